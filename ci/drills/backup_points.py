@@ -28,10 +28,10 @@ STEPS = 5
 class Site:
     """The nodes, and what outlasts their data directories: the store, its key, and the settings of clients."""
 
-    def __init__(self, directory: Path, size: int) -> None:
+    def __init__(self, directory: Path, size: int, store: str | None) -> None:
         self.directory = directory
         (directory / "store").mkdir(parents=True)
-        self.store = [f"file://{directory}/store"]
+        self.store = [f"{store}/{secrets.token_hex(8)}" if store else f"file://{directory}/store"]
         self.admin: list[str] = []
         self.is_secured = size > 1
         self.nodes: list[Node] = [Node(f"{directory}/node")]
@@ -176,10 +176,10 @@ def check(site: Site, access: Access, responses: checker.Responses, point: dict[
     print(f"backup: {title}: passed with {counts}", file=sys.stderr)
 
 
-def main(directory: str, nodes: int | None = None, seed: int | None = None) -> str:
+def main(directory: str, nodes: int | None = None, seed: int | None = None, store: str | None = None) -> str:
     sizes = [nodes] if nodes else [1, 3]
     for size in sizes:
-        site = Site(Path(directory, str(size)), size)
+        site = Site(Path(directory, str(size)), size, store)
         responses = checker.Responses()
         try:
             access = site.create()

@@ -50,12 +50,13 @@ def main():
     parser.add_argument("--jobs", type=int, help="jobs of queue-kills")
     parser.add_argument("--kills", type=int, help="brokers and workers to kill meanwhile")
     parser.add_argument("--nodes", type=int, choices=[1, 3], help="brokers of queue-kills and backup")
+    parser.add_argument("--store", help="the URL of a bucket for backup, with the variables AWS_* [default: a directory]")
     parser.add_argument("--seed", type=int, help="chooses these faults, and the pauses before backups and restores")
     arguments = parser.parse_args()
     if unknown := set(arguments.drills) - set(DRILLS):
         parser.error(f"no drill is called {', '.join(unknown)}")
     options = {"transfer": ["records"], "membership": ["faults", "seed"], "restore": ["backups", "seed"],
-               "queue-kills": ["jobs", "kills", "nodes", "seed"], "backup": ["nodes", "seed"]}
+               "queue-kills": ["jobs", "kills", "nodes", "seed"], "backup": ["nodes", "seed", "store"]}
     tasks = [(name, {key: value for key in options.get(name, []) if (value := getattr(arguments, key))})
              for name in arguments.drills or DEFAULT]
     all_passed = True

@@ -11,8 +11,8 @@ LOSE_RESPONSE = "lose the response"
 IGNORE_CONDITION = "ignore the condition"
 
 
-def error(status, code):
-    return status, f"<Error><Code>{code}</Code></Error>".encode(), {}
+def error(status, code, message="", headers=None):
+    return status, f"<Error><Code>{code}</Code><Message>{message}</Message></Error>".encode(), headers or {}
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -24,7 +24,7 @@ class Handler(BaseHTTPRequestHandler):
         key = unquote(url.path)[1:].partition("/")[2]
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         self.server.requests.append((self.command, key))
-        fault = self.server.fault(self.command, key)
+        fault = self.server.check_headers(self.command, self.headers) or self.server.fault(self.command, key)
         with self.server.lock:
             response = fault if isinstance(fault, tuple) else self.perform(key, dict(parse_qsl(url.query)), body, fault)
         if fault == LOSE_RESPONSE:
@@ -37,7 +37,7 @@ class Handler(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(content)
 
-    do_GET = do_PUT = do_POST = serve
+    do_GET = do_PUT = do_POST = do_DELETE = serve
 
     def perform(self, key, query, body, fault):
         objects = self.server.objects
@@ -48,6 +48,9 @@ class Handler(BaseHTTPRequestHandler):
             return 200, b"", {}
         if self.command == "POST":
             return self.delete(re.findall("<Key>(.*?)</Key>", body.decode()))
+        if self.command == "DELETE":
+            objects.pop(key, None)
+            return 204, b"", {}
         if not key:
             return self.list(query)
         return self.read(objects[key]) if key in objects else error(404, "NoSuchKey")
@@ -61,13 +64,15 @@ class Handler(BaseHTTPRequestHandler):
 
     def list(self, query):
         prefix = query.get("prefix", "")
-        keys = [key for key in self.server.objects if key.startswith(prefix) and key > query.get("start-after", "")]
+        # As in a versioned bucket of SeaweedFS, the list includes the key after which it should begin.
+        keys = [key for key in self.server.objects if key.startswith(prefix) and key >= query.get("start-after", "")]
         if "delimiter" in query:
             folders = {key[: key.index("/", len(prefix)) + 1] for key in keys}
             items = [f"<CommonPrefixes><Prefix>{folder}</Prefix></CommonPrefixes>" for folder in folders]
         else:
-            facts = "<Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified>"
-            items = [f"<Contents><Key>{key}</Key>{facts}</Contents>" for key in reversed(keys)]
+            facts = "<Size>{}</Size><LastModified>2026-01-01T00:00:00Z</LastModified>"
+            sizes = {key: len(self.server.objects[key]) for key in reversed(keys)}
+            items = [f"<Contents><Key>{key}</Key>{facts.format(size)}</Contents>" for key, size in sizes.items()]
         return 200, f"<ListBucketResult>{''.join(items)}</ListBucketResult>".encode(), {}
 
     def delete(self, keys):
@@ -90,6 +95,8 @@ class FaultyS3(ThreadingHTTPServer):
         self.lock = threading.Lock()
         # Returns None, an error, or one of the constants.
         self.fault = lambda method, key: None
+        # Returns None or an error.
+        self.check_headers = lambda method, headers: None
 
 
 @contextlib.contextmanager

@@ -203,7 +203,7 @@ def test_a_failing_expiry_is_reported(tmp_path, monkeypatch):
     with faulty_s3() as store:
         use_s3(monkeypatch, store.server_port)
         with cluster(tmp_path, flags=[*backup.flags("100ms"), "--backup-retention", "200ms"]) as [node]:
-            store.fault = lambda method, _: error(403, "AccessDenied") if method == "POST" else None
+            store.fault = lambda method, _: error(403, "AccessDenied") if method in {"POST", "DELETE"} else None
             reports(node, "cannot delete in s3://bucket")
 
 

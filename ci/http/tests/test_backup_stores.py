@@ -1,11 +1,15 @@
 """Backups to stores that fail."""
 
+import json
+import os
 import shutil
+import subprocess
 import threading
+from pathlib import Path
 
 import pytest
 from backups import Backup, use_s3
-from brokers import Node, cluster, eventually
+from brokers import BINARY, Node, cluster, eventually, healthy, small_disk, values
 from faulty_s3 import IGNORE_CONDITION, LOSE_RESPONSE, error, faulty_s3
 
 
@@ -32,6 +36,8 @@ def test_refusals_name_their_cause_and_stop_no_producer(tmp_path, store, backup)
             (error(404, "NoSuchBucket"), "the bucket does not exist"),
             (error(403, "SignatureDoesNotMatch"), "the credentials are wrong"),
             (error(400, "AuthorizationHeaderMalformed"), "AWS_REGION"),
+            ((301, b"", {"x-amz-bucket-region": "eu-west-3"}), "the region eu-west-3"),
+            (error(402, "PaymentRequired", "pay your bill"), "pay your bill"),
             (IGNORE_CONDITION, "conditional writes"),
         ]:
             store.fault = lambda *_, fault=fault: fault
@@ -122,3 +128,251 @@ def test_the_shutdown_of_a_single_node_writes_a_last_point(tmp_path):
         assert "add --backup to continue" in (node.start().ready().directory / "log").read_text()
     assert len(backup.objects("points")) == len(backup.objects("data"))
     assert b"the last record" in backup.objects("data")[-1].read_bytes()
+
+
+def checks(backup, status):
+    report = json.loads(backup.run("backup", "check", "--json", status=status).stdout)
+    return {check["name"]: check["error"] for check in report["checks"] if not check["ok"]}
+
+
+def test_check_names_what_the_store_lacks_and_leaves_nothing(tmp_path, store, backup):
+    directory = Backup(tmp_path / "directory")
+    assert checks(backup, 0) == checks(directory, 0) == {}
+    assert not store.objects and not list(directory.directory.iterdir())
+    denied = error(403, "AccessDenied")
+    for fault, lacking in [
+        (lambda method, key: IGNORE_CONDITION, {"conditional-write"}),
+        (lambda method, key: denied if method in {"POST", "DELETE"} else None, {"delete"}),
+        (lambda method, key: denied if method == "POST" else None, set()),
+        (lambda method, key: denied if method == "GET" and key else None, {"read"}),
+        (lambda method, key: denied if method == "GET" and not key else None, {"list", "list-histories"}),
+    ]:
+        store.fault = fault
+        assert set(checks(backup, 1 if lacking else 0)) == lacking
+
+
+@pytest.mark.parametrize("needs_checksums", [True, False])
+def test_stores_that_need_or_reject_checksums_work(store, backup, needs_checksums):
+    def check_headers(method, headers):
+        is_wrong = method in {"PUT", "POST"} and ("x-amz-checksum-sha256" in headers) != needs_checksums
+        return error(400, "InvalidRequest") if is_wrong else None
+
+    store.check_headers = check_headers
+    assert checks(backup, 0) == {} and not store.objects
+    assert store.requests.count(next(request for request in store.requests if request[1].endswith("/2"))) == 1
+
+
+def test_foreign_keys_are_ignored_and_status_has_the_size(tmp_path, store, backup):
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        node.append(node.create("t"), [{"value": "v" * 50_000}])
+        history = json.loads(node.run("backup", "now", "--json").stdout)["history"]
+        size = sum(map(len, store.objects.values()))
+        for key in ["/notes", "../x/y", f"{history}/points//9", f"{history}/data/./x", f"{history}/points/x/000000000999"]:
+            store.objects[f"some/prefix/{key}"] = b""
+        node.run("backup", "now")
+        node.stop()
+        node.start().ready()
+        stored = eventually("the size", lambda: json.loads(node.run("backup", "status", "--json").stdout)["stored_bytes"])
+        assert size < stored < size + 20_000
+    backup.run("backup", "verify")
+    backup.run("backup", "prune", "--older-than", "0s", "--yes")
+
+
+def test_a_damaged_point_stops_nothing_and_can_be_removed(tmp_path):
+    backup = Backup(tmp_path)
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        node.append(node.create("t"), [{"value": "v"}])
+        node.run("backup", "now")
+        node.stop()
+        damaged = backup.objects("points")[-1]
+        damaged.write_bytes(b"")
+        assert "the newest point is damaged" in backup.run("backup", "prune", "--damaged", "--yes").stderr
+        node.start().ready().run("backup", "now")
+        eventually("the report", lambda: b"prune --damaged" in node.send("GET", "/v1/cluster").body)
+        node.run("topic", "restore", "t", "--as", "copy")
+        removed = json.loads(backup.run("backup", "prune", "--damaged", "--yes", "--json").stdout)
+        assert removed["damaged_points"] == [int(damaged.name)] and not damaged.exists()
+        node.run("backup", "now")
+        healthy([node])
+
+
+def test_the_part_of_a_log_before_a_corrupt_batch_is_stored_once(tmp_path):
+    backup = Backup(tmp_path)
+    written = [f"{number}:" + "v" * 100_000 for number in range(40)]
+    with cluster(tmp_path) as [node]:
+        path = node.create("t")
+        for value in written:
+            node.append(path, [{"value": value}])
+        node.stop()
+        for segment in node.directory.glob("data/topics/t-0/*.log"):
+            segment.write_bytes(segment.read_bytes().replace(b"37:v", b"37:w"))
+        node.start(*backup.flags()).ready()
+        for _ in range(3):
+            fails_with(node, "cannot read t/0")
+        assert sum(path.stat().st_size for path in backup.objects("data")) < 4_000_000
+        node.run("topic", "restore", "t", "--as", "copy", "--allow-partial")
+        assert values(node.read("topics/copy/records", offset="start")) == written[:37]
+
+
+def test_a_backup_on_the_data_disk_leaves_room_for_records(tmp_path):
+    with small_disk(tmp_path, "size=32m") as disk:
+        backup = Backup(disk)
+        with cluster(disk, flags=backup.flags()) as [node]:
+            path = node.create("t")
+            for _ in range(40):
+                node.append(path, [{"value": "v" * 900_000}])
+                node.run("topic", "empty", "t", "--yes")
+            for _ in range(3):
+                node.append(path, [{"value": "v" * 900_000}])
+            fails_with(node, "the disk of the data directory")
+
+
+def test_each_deletion_without_a_point_is_logged_with_its_topic(tmp_path):
+    backup = Backup(tmp_path)
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        node.run("backup", "now")
+        backup.directory.rename(tmp_path / "away")
+        for topic, command in [("first", "delete"), ("second", "empty"), ("third", "delete")]:
+            node.append(node.create(topic), [{"value": "v"}])
+            node.run("topic", command, topic, "--yes")
+            assert f'topic="{topic}"' in [line for line in (node.directory / "log").open() if "may lack" in line][-1]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can write for another user")
+def test_a_mark_of_root_belongs_to_the_owner_of_the_history(tmp_path):
+    backup = Backup(tmp_path)
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        node.run("backup", "now")
+    [history] = backup.directory.iterdir()
+    os.chown(history, 65534, 65534)
+    subprocess.run([BINARY, "backup", "keep", "--from", backup.url], umask=0o077, check=True)
+    assert {path.stat().st_uid for path in [history / "kept", *backup.objects("kept")]} == {65534}
+
+
+@pytest.mark.long
+def test_the_plan_of_a_restore_does_not_grow_with_the_points(tmp_path, store, backup):
+    def requests_of_a_plan(points):
+        while json.loads(node.run("backup", "now", "--json").stdout)["point"] < points:
+            pass
+        store.requests.clear()
+        node.run("topic", "restore", "t", "--as", "copy", "--dry-run")
+        return len(store.requests)
+
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        node.append(node.create("t"), [{"value": "v" * 1000}])
+        node.call("POST", "/subjects/t-value/versions", {"schema": '"string"'})
+        assert max(requests_of_a_plan(points) for points in [119, 600, 1463]) < 150
+
+
+def test_a_small_restore_does_not_wait_for_a_large_one(tmp_path, store, backup):
+    released = threading.Event()
+    try:
+        with cluster(tmp_path, flags=backup.flags()) as [node]:
+            node.append(node.create("small"), [{"value": "v"}])
+            path = node.create("large")
+            for _ in range(8):
+                node.append(path, [{"value": "v" * 900_000}])
+            node.run("backup", "now")
+            runs = {key for key, content in store.objects.items() if len(content) > 800_000}
+            store.fault = lambda method, key: key in runs and released.wait() and None
+            store.requests.clear()
+            node.run("topic", "restore", "large", "--as", "a-large", "--no-wait")
+            eventually("the download", lambda: any(key in runs for _, key in store.requests))
+            node.run("topic", "restore", "small", "--as", "b-small")
+    finally:
+        released.set()
+
+
+@pytest.mark.long
+def test_a_backup_of_an_earlier_release_is_continued_expired_and_restored(tmp_path):
+    """OLD_BIN names the binary of that release."""
+
+    def add(value):
+        node.append(path, [{"value": value}])
+        written.append(value)
+        return json.loads(node.run("backup", "now", "--json").stdout)
+
+    backup, written = Backup(tmp_path, encrypted=True), []
+    with cluster(tmp_path, flags=backup.flags(), binary=os.environ.get("OLD_BIN", BINARY)) as [node]:
+        path, old_binary = node.create("t"), node.binary
+        old = [add(str(number) * size) for number, size in enumerate([10, 900_000, 10])]
+        backup.run("backup", "keep", "--point", old[0]["point"])
+        node.stop()
+        node.binary = BINARY
+        node.start().ready().run("topic", "restore", "t", "--as", "before", "--point", str(old[1]["point"]))
+        assert values(node.read("topics/before/records", offset="start")) == written[:2]
+        assert add("continued")["history"] == old[0]["history"]
+        node.stop()
+        node.start("--backup-retention", "1s").ready()
+        last_old = backup.objects("points")[-1]
+        eventually("the expiry", lambda: add("later") and not last_old.exists())
+        backup.run("backup", "verify", "--point", old[0]["point"])
+        subprocess.run([old_binary, "backup", "verify", "--from", backup.url, *backup.key_flags], check=True)
+    restored = Node(tmp_path / "restored", [])
+    backup.run("cluster", "recover", "--data-dir", restored.directory / "data", "--yes")
+    try:
+        assert values(restored.start().ready().read(path, offset="start")) == written
+    finally:
+        restored.kill()
+
+
+def test_no_point_builds_on_one_that_is_gone(tmp_path):
+    backup = Backup(tmp_path)
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        for _ in range(2):
+            node.run("backup", "now")
+        backup.objects("points")[-2].unlink()
+        node.run("backup", "now")
+        backup.run("backup", "verify")
+
+
+def test_a_404_of_a_proxy_is_no_missing_object(tmp_path, store, backup):
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        node.run("backup", "now")
+    before = dict(store.objects)
+    store.fault = lambda method, key: (404, b"page not found", {}) if key.endswith("/points/000000000001") else None
+    assert "404" in backup.run("backup", "prune", "--damaged", "--yes", status=1).stderr
+    assert store.objects == before
+
+
+def test_objects_shrink_if_the_store_rejects_large_ones(tmp_path, store, backup):
+    store.check_headers = lambda _, headers: (413, b"", {}) if int(headers.get("Content-Length", 0)) > 1 << 20 else None
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        path = node.create("t")
+        for _ in range(12):
+            node.append(path, [{"value": "v" * 300_000}])
+        eventually("a point", lambda: subprocess.run([BINARY, "backup", "now", "-b", node.kafka]).returncode == 0)
+    backup.run("backup", "verify")
+
+
+@pytest.mark.parametrize("harm", [Path.unlink, lambda path: path.write_bytes(b"")])
+def test_the_last_intact_point_stays_if_a_later_one_has_lost_an_object(tmp_path, harm):
+    backup = Backup(tmp_path)
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        intact = json.loads(node.run("backup", "now", "--json").stdout)["point"]
+        node.append(node.create("t"), [{"value": "v" * 50_000}])
+        # The last point begins a chain.
+        while json.loads(node.run("backup", "now", "--json").stdout)["point"] < 61:
+            pass
+    harm(max(backup.objects("data"), key=lambda path: path.stat().st_size))
+    assert "is damaged" in backup.run("backup", "prune", "--older-than", "0s", "--yes").stderr
+    backup.run("backup", "verify", "--point", intact)
+    removed = json.loads(backup.run("backup", "prune", "--damaged", "--yes", "--json").stdout)
+    assert removed["damaged_points"] == list(range(intact + 1, 61))
+
+
+def test_a_kept_point_that_is_missing_is_reported_and_keeps_its_objects(tmp_path):
+    backup = Backup(tmp_path)
+    with cluster(tmp_path, flags=[*backup.flags("200ms"), "--backup-retention", "2s"]) as [node]:
+        node.append(node.create("t"), [{"value": "v"}])
+        node.run("backup", "now")
+        number = json.loads(node.run("backup", "keep", "--json").stdout)["point"]
+        node.run("topic", "delete", "t")
+        later = json.loads(node.run("backup", "now", "--json").stdout)["point"] + 5
+        point = next(path for path in backup.objects("points") if int(path.name) == number)
+        point.rename(tmp_path / "point")
+        eventually("the expiry", lambda: all(not number < int(path.name) <= later for path in backup.objects("points")))
+        eventually("the report", lambda: point.name.encode() in node.send("GET", "/v1/cluster").body)
+        (tmp_path / "point").rename(point)
+        backup.run("backup", "verify", "--point", number)
+        healthy([node])

@@ -70,7 +70,10 @@ pub struct BackupReport {
     pub error: Option<String>,
     /// For how long all rounds have ended so.
     pub failing_ms: u64,
-    /// Why the last expiry has failed, or what it has found missing.
+    /// The size of the history in the store. It is measured with each expiry.
+    #[serde(default)]
+    pub stored_bytes: Option<u64>,
+    /// Why the last expiry has failed, or what it has found missing or damaged.
     pub upkeep_error: Option<String>,
     /// The start and the end of the last period in which records were deleted that no point has.
     pub unprotected: Option<(i64, i64)>,

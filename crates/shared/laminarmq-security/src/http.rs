@@ -31,12 +31,40 @@ pub enum RequestError {
     Other(String),
 }
 
+/// How long a client waits.
+#[derive(Debug, Clone, Copy)]
+pub struct Timeouts {
+    /// For a whole request, from resolving the name to the last byte.
+    pub total: Duration,
+    /// For a connection, and for each read and write.
+    pub silence: Option<Duration>,
+}
+
 impl Client {
-    /// `wait` is for a whole request, from resolving the name to the last byte.
+    /// `wait` is for a whole request.
     pub fn new(uri: &Uri, tls: &ClientSettings, wait: Duration) -> Result<Self, TlsError> {
+        Self::with_timeouts(
+            uri,
+            tls,
+            Timeouts {
+                total: wait,
+                silence: None,
+            },
+        )
+    }
+
+    pub fn with_timeouts(
+        uri: &Uri,
+        tls: &ClientSettings,
+        timeouts: Timeouts,
+    ) -> Result<Self, TlsError> {
         let (proxy_variable, proxy) = proxy::select(uri, |name| std::env::var(name).ok()).unzip();
         let config = Agent::config_builder()
-            .timeout_global(Some(wait))
+            .timeout_global(Some(timeouts.total))
+            .timeout_resolve(timeouts.silence)
+            .timeout_connect(timeouts.silence)
+            .timeout_per_read(timeouts.silence)
+            .timeout_per_write(timeouts.silence)
             .http_status_as_error(false)
             .max_redirects(0)
             .proxy(proxy);

@@ -23,6 +23,12 @@ pub(crate) const DELETED_TOPICS_MAX: usize = 100;
 /// Maximum number of points from a full one to the last that builds on it.
 pub(crate) const CHAIN_POINTS_MAX: usize = 60;
 
+/// Maximum time that a chain spans. It expires as a whole, so it delays the removal of deleted records.
+pub(crate) const CHAIN_TIME_MAX: Duration = Duration::from_hours(6);
+
+/// A pack of up to this size in bytes is read with one request, instead of its index first.
+pub(crate) const SMALL_PACK_BYTES: u32 = 256 << 10;
+
 /// Attempts of a request after transient errors. The store pauses and retries within each.
 pub(crate) const STORE_ATTEMPTS_MAX: u32 = 3;
 
@@ -35,10 +41,10 @@ pub(crate) const DELETIONS_MAX: usize = 1000;
 /// Points stay this much longer than their retention, for restores in progress; at most a seventh of the retention.
 pub(crate) const EXPIRY_GRACE_MAX: Duration = Duration::from_hours(24);
 
-/// Maximum time between two runs of the expiry, which also checks that the needed objects exist.
-pub(crate) const UPKEEP_INTERVAL_MAX: Duration = Duration::from_hours(6);
+/// Maximum time between two runs of the maintenance: the expiry, and the check that the needed objects exist.
+pub(crate) const MAINTENANCE_INTERVAL_MAX: Duration = Duration::from_hours(6);
 
-/// Retention and compaction wait at most this long for a point.
+/// Retention and compaction wait at most this long after the last complete point.
 pub(crate) const HOLD_TIME_MAX: Duration = Duration::from_hours(24);
 
 /// Interval at which a node checks its free space, and whether it leads.
@@ -58,3 +64,21 @@ pub(crate) const CUT_ATTEMPTS_MAX: u32 = 16;
 
 /// Time between such attempts.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// The node saves the time of the last complete point once that has advanced by this much.
+pub(crate) const HOLD_SAVE_STEP: Duration = Duration::from_hours(1);
+
+/// This long after the time for an upload is over, the remaining logs of topics wait for the next round.
+pub(crate) const UPLOAD_OVERTIME_MAX: Duration = Duration::from_secs(120);
+
+/// Uploads that no point names are deleted once the store has had no room for a point for this long.
+pub(crate) const FULL_STORE_WAIT: Duration = Duration::from_secs(120);
+
+/// The same if a draft names them, for which the expiry may still make room.
+pub(crate) const FULL_STORE_DRAFT_WAIT: Duration = Duration::from_hours(1);
+
+/// The time that one round may spend on removing deleted records from runs.
+pub(crate) const TRIM_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// Number of consecutive rounds that may end with a change of the leader before that counts as a failure.
+pub(crate) const REPLACED_ROUNDS_MAX: u32 = 4;

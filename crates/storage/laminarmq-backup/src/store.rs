@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
+use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
 /// Paths are relative to the prefix of the backup. After an error, a change may still take effect, also later.
@@ -23,15 +24,22 @@ pub trait Store: Send + Sync {
         range: Range<u64>,
     ) -> BoxFuture<'a, Result<Option<Bytes>, StoreError>>;
 
-    /// The names of the objects in a folder that sort after `after`, without the folder, in any order. A missing folder is
-    /// empty, but a missing bucket is an error.
-    fn list(&self, folder: &str, after: Option<&str>) -> BoxStream<'_, Result<String, StoreError>>;
+    /// The objects directly in a folder, in any order. It may leave out those whose names do not sort after `after`. A missing folder is
+    /// empty, but a missing bucket is an error, and so is any sign that the list is incomplete.
+    fn list(&self, folder: &str, after: Option<&str>) -> BoxStream<'_, Result<Listed, StoreError>>;
 
     /// The names of the folders directly below the prefix.
     fn folders(&self) -> BoxFuture<'_, Result<Vec<String>, StoreError>>;
 
     /// Deletes objects in any order. A missing one is no error.
     fn delete<'a>(&'a self, paths: &'a [String]) -> BoxFuture<'a, Result<(), StoreError>>;
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Listed {
+    /// Without the folder.
+    pub name: String,
+    pub bytes: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,11 +50,14 @@ pub enum Creation {
 }
 
 /// The text names the cause and the next step, and has no secret.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum StoreError {
     #[error("{0}")]
     Transient(String),
     /// An operator has to act.
     #[error("{0}")]
     Permanent(String),
+    /// The store has no room for the object, and has not stored it.
+    #[error("{0}")]
+    Full(String),
 }

@@ -8,11 +8,14 @@ pub(crate) const LOCATION_BYTES_MAX: usize = 900;
 /// A key is used as it is, without the slow hashing that a password would need.
 pub(crate) const KEY_CHARACTERS_MIN: usize = 32;
 
-/// Maximum time of a request with its body. Four of the largest objects at once need 4.5 Mbit/s.
-pub(crate) const REQUEST_WAIT_MAX: Duration = Duration::from_secs(120);
+/// Maximum time of a request with its body. The largest object needs 35 kbit/s.
+pub(crate) const REQUEST_TIME_MAX: Duration = Duration::from_hours(1);
 
-/// The same for a request that neither writes nor reads a large object.
-pub(crate) const SMALL_REQUEST_WAIT_MAX: Duration = Duration::from_secs(15);
+/// A request fails if nothing moves for this long. After its last write, megabytes may still be in the buffers of a slow link.
+pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(120);
+
+/// The same for a request that sends little.
+pub(crate) const SMALL_REQUEST_SILENCE_MAX: Duration = Duration::from_secs(30);
 
 /// Maximum size in bytes of the body of such a request.
 pub(crate) const SMALL_REQUEST_BYTES_MAX: usize = 64 << 10;

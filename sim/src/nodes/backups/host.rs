@@ -10,10 +10,11 @@ use futures_util::future::{BoxFuture, Either, ready, select};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, StreamExt, TryFutureExt};
 use laminarmq::Record;
-use laminarmq_backup::{Creation, Host, Layout, Store, StoreError};
+use laminarmq_backup::{AttachmentError, Creation, Host, Layout, Listed, Store, StoreError};
 use laminarmq_core::host::Now;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::{BackupClaims, BackupCommand, Topic};
+use laminarmq_core::shard::ShardError;
 use laminarmq_core::shard::backup::{BackupInput, Export, Exported, ShardAnswer, ShardRequest};
 use tokio::sync::oneshot::{self, Sender};
 
@@ -83,16 +84,19 @@ impl SimulatedHost {
     }
 
     /// A list is no snapshot: each half of it is of another time, and in a random order.
-    async fn names_below(&self, prefix: String) -> Result<Vec<String>, StoreError> {
+    async fn names_below(&self, prefix: String) -> Result<Vec<Listed>, StoreError> {
         let salt = self.random().to_le_bytes();
-        let rank = |name: &String| Hash::of(&[&salt, name.as_bytes()]);
+        let rank = |object: &Listed| Hash::of(&[&salt, object.name.as_bytes()]);
         let mut all = Vec::new();
         for half in 0..2 {
             let Response::Names(names) = self.ask_store(Operation::List(prefix.clone())).await?
             else {
                 unreachable!("the response does not match the request");
             };
-            all.extend(names.into_iter().filter(|name| rank(name) % 2 == half));
+            let objects = names
+                .into_iter()
+                .map(|(name, bytes)| Listed { name, bytes });
+            all.extend(objects.filter(|object| rank(object) % 2 == half));
         }
         all.sort_by_cached_key(rank);
         Ok(all)
@@ -146,12 +150,12 @@ impl Host for SimulatedHost {
         })
     }
 
-    fn commit(&self, command: BackupCommand) -> BoxFuture<'_, Result<(), String>> {
+    fn commit(&self, command: BackupCommand) -> BoxFuture<'_, Result<(), ShardError>> {
         Box::pin(async move {
             let applied = self.request(|reply| HostRequest::Commit(command, reply));
             match select(applied, self.sleep(COMMIT_WAIT_MAX)).await {
                 Either::Left((Some(()), _)) => Ok(()),
-                _ => Err("the command was not confirmed".to_owned()),
+                _ => Err(ShardError::Unconfirmed),
             }
         })
     }
@@ -168,7 +172,7 @@ impl Host for SimulatedHost {
         lock(&self.view).claims.clone()
     }
 
-    fn attachments(&self) -> BoxFuture<'_, Result<BTreeMap<String, String>, String>> {
+    fn attachments(&self) -> BoxFuture<'_, Result<BTreeMap<String, String>, AttachmentError>> {
         ready(Ok(BTreeMap::new())).boxed()
     }
 
@@ -182,7 +186,7 @@ impl Host for SimulatedHost {
         answer.map(Vec::from_iter).boxed()
     }
 
-    fn export(&self, export: Export) -> BoxFuture<'_, Result<Exported<Vec<Record>>, String>> {
+    fn export(&self, export: Export) -> BoxFuture<'_, Result<Exported<Vec<Record>>, ShardError>> {
         Box::pin(async move {
             let planning = self.request(|reply| {
                 HostRequest::Shard(BackupInput::Export(
@@ -190,14 +194,16 @@ impl Host for SimulatedHost {
                     Box::new(|it| drop(reply.send(it))),
                 ))
             });
-            let planned = planning.await.ok_or("the shard has stopped")?;
+            let planned = planning.await.ok_or(ShardError::Closing)?;
             let Exported {
                 entries,
                 prev_term,
                 rewrites,
-            } = planned.map_err(|error| error.to_string())?;
+            } = planned?;
             self.pause(&[0, 1, 2, 20]).await;
-            let mut entries = entries.read().map_err(|error| error.to_string())?;
+            let mut entries = entries
+                .read()
+                .map_err(|error| ShardError::Unreadable(error.to_string()))?;
             // No log of a run reaches the limits of one read.
             entries.truncate(self.pick(&[10, 50, usize::MAX]));
             Ok(Exported {
@@ -210,6 +216,15 @@ impl Host for SimulatedHost {
 
     fn is_short_of_space(&self) -> bool {
         lock(&self.view).is_short_of_space
+    }
+
+    /// No run lasts until the holds end.
+    fn saved_hold_start(&self) -> Option<i64> {
+        None
+    }
+
+    fn save_hold_start(&self, _: i64) -> BoxFuture<'_, ()> {
+        ready(()).boxed()
     }
 }
 
@@ -243,17 +258,25 @@ impl Store for SimulatedHost {
         })
     }
 
-    fn list(&self, folder: &str, after: Option<&str>) -> BoxStream<'_, Result<String, StoreError>> {
+    fn list(&self, folder: &str, after: Option<&str>) -> BoxStream<'_, Result<Listed, StoreError>> {
         let after = after.unwrap_or_default().to_owned();
         let names = self.names_below(format!("{folder}/"));
+        // Some stores include the name after which the list should begin.
         names
-            .map_ok(move |all| stream::iter(all.into_iter().filter(move |it| *it > after).map(Ok)))
+            .map_ok(move |all| {
+                stream::iter(
+                    all.into_iter()
+                        .filter(move |object| object.name >= after)
+                        .map(Ok),
+                )
+            })
             .try_flatten_stream()
             .boxed()
     }
 
     fn folders(&self) -> BoxFuture<'_, Result<Vec<String>, StoreError>> {
-        self.names_below(String::new()).boxed()
+        let names = |folders: Vec<Listed>| folders.into_iter().map(|folder| folder.name).collect();
+        self.names_below(String::new()).map_ok(names).boxed()
     }
 
     fn delete<'a>(&'a self, paths: &'a [String]) -> BoxFuture<'a, Result<(), StoreError>> {

@@ -198,10 +198,17 @@ impl World {
     }
 
     pub(super) fn check_deletion(&mut self, path: &str) -> Result<(), Broken> {
-        match point_at(path) {
-            Some(id) => self.check_expiry(id)?,
-            None => self.counts.expired_objects += 1,
+        if point_at(path).is_some() {
+            // The points that build on it end with it.
+            let present = self.backups().points.present.iter().rev();
+            let ended = Vec::from_iter(
+                present
+                    .filter(|(_, point)| point.needed.contains(path))
+                    .map(|(id, _)| *id),
+            );
+            return ended.into_iter().try_for_each(|id| self.check_expiry(id));
         }
+        self.counts.expired_objects += 1;
         match self
             .backups()
             .points
@@ -222,15 +229,18 @@ impl World {
         let points = &mut self.backups().points;
         let point = points.present.remove(&id).expect("it was in the store");
         points.expired.insert(id);
-        let is_superseded = points
-            .of(history)
-            .any(|(other, it)| other > number && (it.is_complete || !point.is_complete));
-        let reason = if retention.is_none_or(|it| now < point.time.after_millis(millis(it))) {
+        let is_recent = |point: &StoredPoint| {
+            retention.is_none_or(|retention| now < point.time.after_millis(millis(retention)))
+        };
+        let is_superseded = points.of(history).any(|(other, later)| {
+            other > number && !is_recent(later) && (later.is_complete || !point.is_complete)
+        });
+        let reason = if is_recent(&point) {
             "within the retention"
         } else if point.is_kept {
             "kept"
         } else if !is_superseded {
-            "the newest of its kind"
+            "the last of its kind before the retention"
         } else {
             return Ok(());
         };

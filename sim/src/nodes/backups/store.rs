@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use futures_util::stream::BoxStream;
-use laminarmq_backup::{Creation, Store, StoreError};
+use laminarmq_backup::{Creation, Listed, Store, StoreError};
 use tokio::sync::oneshot::Sender;
 
 use super::BackupEvent;
@@ -42,7 +42,8 @@ pub(super) enum Operation {
 pub(super) enum Response {
     Absent,
     Found(Bytes),
-    Names(BTreeSet<String>),
+    /// With their sizes.
+    Names(BTreeMap<String, u64>),
     Deleted,
 }
 
@@ -94,8 +95,13 @@ impl ObjectStore {
         let objects = lock(&self.objects);
         let below = objects
             .range(prefix.to_owned()..)
-            .map_while(|(path, _)| path.strip_prefix(prefix)?.split('/').next());
-        Response::Names(below.map(str::to_owned).collect())
+            .map_while(|(path, object)| {
+                Some((
+                    path.strip_prefix(prefix)?.split('/').next()?.to_owned(),
+                    object.len() as u64,
+                ))
+            });
+        Response::Names(below.collect())
     }
 }
 
@@ -206,7 +212,7 @@ impl Store for DirectStore {
         ready(Ok(lock(&self.objects).get(path).map(|it| slice(it, range)))).boxed()
     }
 
-    fn list(&self, _: &str, _: Option<&str>) -> BoxStream<'_, Result<String, StoreError>> {
+    fn list(&self, _: &str, _: Option<&str>) -> BoxStream<'_, Result<Listed, StoreError>> {
         unreachable!("a point names all that it needs")
     }
 

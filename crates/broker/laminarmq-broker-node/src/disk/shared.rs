@@ -1,8 +1,12 @@
-//! Holds a backup on the disk of the data directory to the [budget](super::budget) of background work.
+//! Holds a backup on the disk of the data directory to the [budget](super::budget) of background work, and away from its last space.
 
 use super::budget::{DiskBudget, Urgency};
 use super::data_dir::DataDir;
-use crate::limits::backup::DELAY_IN_STEPS_MAX;
+use super::space::Space;
+use crate::limits::backup::{
+    DELAY_IN_STEPS_MAX, FREE_BYTES_OF_LARGE_DISK_MAX, FREE_BYTES_OF_SMALL_DISK_MAX,
+    SMALL_OBJECT_BYTES,
+};
 use laminarmq_bucket::SharedDisk;
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -14,6 +18,7 @@ use std::time::Duration;
 pub struct DataDisk {
     /// Its device and its budget, once the directory is open.
     opened: OnceLock<(u64, Arc<DiskBudget>)>,
+    space: OnceLock<Arc<Space>>,
     /// Concurrent steps would add up to a long one.
     turn: Mutex<()>,
     is_backup_late: AtomicBool,
@@ -26,18 +31,52 @@ impl DataDisk {
             .store(delay > DELAY_IN_STEPS_MAX, Ordering::Relaxed);
     }
 
+    fn is_on(&self, device: u64) -> bool {
+        self.opened.get().is_some_and(|(own, _)| *own == device)
+    }
+
     pub fn set(&self, dir: &DataDir) {
         if let Ok(root) = dir.root().metadata() {
             self.opened
                 .get_or_init(|| (root.dev(), Arc::clone(dir.budget())));
+            self.space.get_or_init(|| Arc::clone(dir.space()));
         }
     }
 }
 
+/// The free bytes that an object must leave on a disk. Small ones may take half of that, so that points still record deletions.
+fn bytes_to_leave(total: u64, object_bytes: u64) -> u64 {
+    let of_small_disk = (total / 4).min(FREE_BYTES_OF_SMALL_DISK_MAX);
+    let bytes = of_small_disk.max((total / 20).min(FREE_BYTES_OF_LARGE_DISK_MAX));
+    if object_bytes <= SMALL_OBJECT_BYTES {
+        bytes / 2
+    } else {
+        bytes
+    }
+}
+
 impl SharedDisk for DataDisk {
+    fn check_room(&self, device: u64, bytes: u64) -> io::Result<()> {
+        let Some(disk) = self
+            .space
+            .get()
+            .filter(|_| self.is_on(device))
+            .and_then(|space| space.measure_now())
+        else {
+            return Ok(());
+        };
+        if disk.free >= bytes.saturating_add(bytes_to_leave(disk.total, bytes)) {
+            return Ok(());
+        }
+        let mebibytes = bytes_to_leave(disk.total, u64::MAX).div_ceil(1 << 20);
+        let reason = format!(
+            "the backup is on the disk of the data directory, and leaves the last {mebibytes} MiB of it to the records"
+        );
+        Err(io::Error::new(io::ErrorKind::StorageFull, reason))
+    }
+
     fn needs_steps(&self, device: u64) -> bool {
-        self.opened.get().is_some_and(|(own, _)| *own == device)
-            && !self.is_backup_late.load(Ordering::Relaxed)
+        self.is_on(device) && !self.is_backup_late.load(Ordering::Relaxed)
     }
 
     fn step(&self, write: &mut dyn FnMut() -> io::Result<()>) -> io::Result<()> {

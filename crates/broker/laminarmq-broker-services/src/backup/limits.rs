@@ -12,6 +12,7 @@ pub(crate) const WRITES_MAX: usize = 4;
 pub(crate) const BUFFERS_MIN: usize = 6;
 
 pub(crate) const TAIL_AGE: Duration = Duration::from_hours(24);
+pub(crate) const TAIL_AGE_MIN: Duration = Duration::from_secs(2);
 pub(crate) const UPLOAD_TIME: Duration = Duration::from_secs(600);
 
 /// A deletion of topics or records, and the shutdown of a single node, wait at most this long for a point.
@@ -23,3 +24,6 @@ pub(crate) const HOLD_FREE_BYTES_MIN: u64 = 32 << 30;
 
 /// Interval at which the delay of the last point is checked.
 pub(crate) const DELAY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Interval at which the starts of the partitions are compared with the last point.
+pub(crate) const DELETION_CHECK_INTERVAL: Duration = Duration::from_secs(10);

@@ -35,4 +35,9 @@ pub fn write(report: Option<&BackupReport>, abandoned: Option<&str>, out: &mut E
         "Size of a restore of the last point.",
         report.and_then(|it| Some(it.last_point?.bytes)),
     );
+    gauge(
+        "laminarmq_backup_stored_bytes",
+        "Size of all points of the history in the store.",
+        report.and_then(|report| report.stored_bytes),
+    );
 }

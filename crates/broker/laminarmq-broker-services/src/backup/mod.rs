@@ -8,7 +8,7 @@ pub mod task;
 use crate::monitoring::health;
 use crate::security::access::{Cluster, Permit, Topic, op};
 use crate::{NodeContext, RequestContext};
-use laminarmq_backup::{Agent, HistoryId, Progress, Summary, Ticket};
+use laminarmq_backup::{Agent, ErrorSubject, HistoryId, Progress, Status, Summary, Ticket};
 use laminarmq_broker_node::cluster::control::ControlError;
 use laminarmq_broker_node::limits::PROPOSE_WAIT_MAX;
 use laminarmq_control::backups::{
@@ -94,19 +94,26 @@ async fn await_point(
         Progress::Running => return Ok(PointProgress::Running),
         Progress::Unknown => return Ok(PointProgress::Forgotten),
         Progress::Ended(Err(error)) => {
-            return Ok(PointProgress::Failed(without_hidden_topics(context, error)));
+            // It has no subject of its own, and that of an earlier version may name a topic.
+            let status = Status {
+                error: Some(error),
+                ..agent.status()
+            };
+            return Ok(PointProgress::Failed(
+                visible_error(context, &status).unwrap_or_default(),
+            ));
         }
         Progress::Ended(Ok(point)) => view(&point),
     };
     // The leader announces a round before it responds, so this is the status of that round or of a later one.
     let status = agent.status();
-    Ok(match status.error {
+    Ok(match visible_error(context, &status) {
         _ if point.is_complete => PointProgress::Complete {
             history: history(context.node),
             point,
         },
         _ if status.is_catching_up => PointProgress::CatchingUp(point),
-        Some(error) => PointProgress::Failed(without_hidden_topics(context, error)),
+        Some(error) => PointProgress::Failed(error),
         None => PointProgress::Failed(format!("point {} is partial", point.number)),
     })
 }
@@ -212,11 +219,10 @@ pub fn report(context: RequestContext<'_>) -> Option<BackupReport> {
         history,
         last_point: status.last_point.as_ref().filter(|_| is_current).map(view),
         age_ms: status.last_complete_ms.filter(|_| is_current).map(since),
-        error: status
-            .error
-            .map(|error| without_hidden_topics(context, error)),
+        error: visible_error(context, &status),
+        stored_bytes: status.stored_bytes.filter(|_| is_current),
         failing_ms: status.failing_since_ms.map_or(0, since),
-        upkeep_error: status.upkeep_error,
+        upkeep_error: status.maintenance_error,
         unprotected: status.unprotected.map(|it| (it.from_ms, it.to_ms)),
         excluded: sample(context, |it| {
             !it.settings.is_backed_up && !is_being_restored(it)
@@ -270,19 +276,18 @@ fn visible_topics(
         .collect()
 }
 
-/// An error names a partition as `topic/number`.
-fn without_hidden_topics(context: RequestContext<'_>, error: String) -> String {
+/// The error of the last round, unless it names a topic that the caller may not describe.
+fn visible_error(context: RequestContext<'_>, status: &Status) -> Option<String> {
+    let error = status.error.as_ref()?;
     let image = context.node.image();
-    let names_hidden = error
-        .split(' ')
-        .filter_map(|word| image.topic(word.split_once('/')?.0))
-        .any(|it| {
-            context
-                .may_in(&image, op::Describe, Topic(&it.topic.name))
-                .is_none()
-        });
-    match names_hidden {
-        true => "a topic that this user may not describe cannot be backed up".to_owned(),
-        false => error,
-    }
+    let may_describe = |topic: &str| context.may_in(&image, op::Describe, Topic(topic)).is_some();
+    let is_visible = match &status.error_subject {
+        ErrorSubject::Cluster => true,
+        ErrorSubject::Topic(topic) => may_describe(topic),
+        ErrorSubject::Unknown => image.topics().all(|image| may_describe(&image.topic.name)),
+    };
+    Some(match is_visible {
+        true => error.clone(),
+        false => "a topic that this user may not describe cannot be backed up".to_owned(),
+    })
 }

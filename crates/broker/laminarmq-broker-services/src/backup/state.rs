@@ -66,34 +66,41 @@ impl Backup {
             >= end
     }
 
-    pub(crate) async fn precede_deletion(&self) {
-        if self.await_point().await == Some(false) {
+    /// Waits briefly for a point. Without one, it logs each of the topics that are about to lose records.
+    pub(crate) async fn precede_deletion(&self, topics: &[&str]) {
+        if self.await_point().await {
+            return;
+        }
+        for topic in topics {
             tracing::warn!(
+                topic,
                 "deleting records that the backup may lack, because it has not written a complete point in time; see `laminarmq backup status`"
             );
         }
     }
 
     pub(crate) async fn precede_shutdown(&self) {
-        if self.await_point().await != Some(true) {
+        if !self.await_point().await {
             tracing::warn!(
                 "the backup may lack the latest records, because it has not written a complete point in time; it continues after the next start"
             );
         }
     }
 
-    /// Waits briefly, and returns whether there is a new complete point. `None`: the backup does not run, or is known to be stalled.
-    async fn await_point(&self) -> Option<bool> {
-        let agent = self.agent()?;
+    /// Waits briefly, and returns whether there is a new complete point. It does not wait if the backup is known to be stalled.
+    async fn await_point(&self) -> bool {
+        let Some(agent) = self.agent() else {
+            return false;
+        };
         let last_point = || agent.status().last_point.map_or(0, |it| it.number);
         if self.stalled_after.load(Ordering::Relaxed) == last_point() {
-            return None;
+            return false;
         }
         let point = timeout(POINT_WAIT_MAX, agent.request_point()).await;
         let is_complete = matches!(point, Ok(Ok(point)) if point.is_complete());
         if !is_complete {
             self.stalled_after.store(last_point(), Ordering::Relaxed);
         }
-        Some(is_complete)
+        is_complete
     }
 }

@@ -49,7 +49,7 @@ impl PartitionService<'_> {
             .topic(topic)
             .is_some_and(|it| it.settings.is_backed_up);
         if status.leads && is_backed_up && !backup.covers(group, end) {
-            Box::pin(backup.precede_deletion()).await;
+            Box::pin(backup.precede_deletion(&[topic])).await;
         }
     }
 

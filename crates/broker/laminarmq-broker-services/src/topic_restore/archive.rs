@@ -46,9 +46,9 @@ impl Archive {
             topic: Some(topic),
             ..selection
         };
-        let listing = history.list().await?;
-        let point = history
-            .select(&listing, selection)
+        let claims = node.image().backup().clone();
+        let (listing, point) = history
+            .search(selection, (claims.history == id).then_some(claims.number))
             .await
             .map_err(|error| match error {
                 BackupError::NoPoint(_) => RestoreError::NoPoint(error),
@@ -116,6 +116,12 @@ impl Archive {
             .iter()
             .filter_map(|it| self.point.catalog.logs.get(it));
         logs.any(|it| it.head.start.offset < it.head.end.offset)
+    }
+
+    /// About the size of its download.
+    pub(crate) fn bytes(&self) -> u64 {
+        let logs = (0..self.partitions().len()).filter_map(|partition| self.log(partition));
+        logs.map(Log::bytes).fold(0, u64::saturating_add)
     }
 
     /// A partial point may lack it.

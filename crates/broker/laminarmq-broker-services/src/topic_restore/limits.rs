@@ -19,3 +19,6 @@ pub(crate) const FAILURE_PAUSE_MAX: Duration = Duration::from_hours(1);
 
 /// Maximum number of skipped groups or schemas that a response names.
 pub(crate) const WARNINGS_MAX: usize = 100;
+
+/// These sizes in bytes divide restores into classes. A node works on one of each at a time, so a small one does not wait for a large one.
+pub(crate) const SIZE_CLASS_LIMITS: [u64; 2] = [1 << 20, 128 << 20];

@@ -6,7 +6,7 @@ use super::{progress, schemas};
 use crate::queues::declared::{self, Pass};
 use crate::security::access::{Cluster, Permit, op};
 use crate::{NodeContext, RequestContext};
-use laminarmq_backup::{Log, Partial, Selection};
+use laminarmq_backup::{Partial, Selection};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::restores::{NewRestore, RestorePlan};
 use laminarmq_core::features::Feature;
@@ -245,10 +245,7 @@ fn describe(archive: &Archive, topic: &Topic) -> RestorePlan {
             .filter(|it| point.catalog.incomplete.contains(it))
             .count(),
         replicas: replicas(topic),
-        bytes: (0..partitions.len())
-            .filter_map(|it| archive.log(it))
-            .map(Log::bytes)
-            .fold(0, u64::saturating_add),
+        bytes: archive.bytes(),
         ..RestorePlan::default()
     }
 }

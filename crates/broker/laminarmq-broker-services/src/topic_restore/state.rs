@@ -18,6 +18,8 @@ pub struct LocalRestore {
     /// The partitions that this node has found complete.
     pub copied: BTreeSet<usize>,
     pub failure: Option<Failure>,
+    /// The position of its size among the classes. It begins in the first, which finds that out.
+    pub(crate) size_class: usize,
     /// With the reasons.
     pub(crate) skipped_groups: BTreeMap<String, String>,
 }

@@ -72,12 +72,22 @@ pub async fn delete(
     wait: Duration,
 ) -> Changed<Arc<Topic>, DeleteError> {
     ChangeError::check_count(topics.len(), "topics")?;
+    let topics = Vec::from_iter(topics.into_iter().map(Deletion::into_topic));
     if let Some(backup) = &context.node.backup
         && !topics.is_empty()
     {
-        backup.precede_deletion().await;
+        let image = context.node.image();
+        let known = topics.iter().filter_map(|topic| match topic {
+            TopicRef::Name(name) => image.topic(name),
+            TopicRef::Id(id) => image.topic_by_id(*id),
+        });
+        let backed_up = known.filter(|image| image.settings.is_backed_up);
+        backup
+            .precede_deletion(&Vec::from_iter(
+                backed_up.map(|image| image.topic.name.as_str()),
+            ))
+            .await;
     }
-    let topics = topics.into_iter().map(Deletion::into_topic).collect();
     let deleting = context.node.controller.delete_topics(topics);
     Ok(within(wait, "the topics are still being deleted", deleting).await??)
 }

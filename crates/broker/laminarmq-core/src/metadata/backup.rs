@@ -52,6 +52,15 @@ impl BackupClaims {
         }
     }
 
+    /// The id that was last claimed for one of the two highest numbers.
+    pub fn id_of(&self, number: u64) -> Option<u64> {
+        match self.number.checked_sub(number)? {
+            0 => self.attempts.last().copied(),
+            1 => Some(self.parent),
+            _ => None,
+        }
+    }
+
     pub fn apply(&mut self, command: BackupCommand) {
         match command {
             BackupCommand::Begin {

@@ -1,5 +1,6 @@
 //! `laminarmq backup`, and the flags that the restores share with it.
 
+mod check;
 mod end;
 mod keep;
 mod list;
@@ -28,11 +29,14 @@ pub(crate) enum BackupCommand {
     /// Show the age of the last restore point, and what is wrong
     #[command(aliases = ["info", "describe"], after_help = status::EXAMPLES)]
     Status(status::StatusArgs),
+    /// Try everything that a broker needs of a store, and say what is missing
+    #[command(after_help = check::EXAMPLES)]
+    Check(check::CheckArgs),
     /// List the restore points
     #[command(visible_alias = "ls", after_help = list::EXAMPLES)]
     List(list::ListArgs),
     /// Read and check everything that a restore of a point needs
-    #[command(alias = "check", after_help = verify::EXAMPLES)]
+    #[command(after_help = verify::EXAMPLES)]
     Verify(verify::VerifyArgs),
     /// Exempt a restore point from the expiry
     #[command(alias = "pin", after_help = keep::EXAMPLES)]
@@ -56,6 +60,7 @@ impl BackupCommand {
         match self {
             Self::Now(args) => args.json.json,
             Self::Status(args) => args.json.json,
+            Self::Check(args) => args.json.json,
             Self::List(args) => args.json.json,
             Self::Verify(args) => args.json.json,
             Self::Keep(args) => args.json.json,
@@ -71,6 +76,7 @@ pub(crate) async fn run(command: BackupCommand) -> Result<(), Failure> {
     match command {
         BackupCommand::Now(args) => now::run(&args).await,
         BackupCommand::Status(args) => status::run(&args).await,
+        BackupCommand::Check(args) => check::run(args).await,
         BackupCommand::List(args) => list::run(&args).await,
         BackupCommand::Verify(args) => verify::run(&args).await,
         BackupCommand::Keep(args) => keep::run(&args).await,

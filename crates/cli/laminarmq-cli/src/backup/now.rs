@@ -25,6 +25,9 @@ takes, which goes on after Ctrl-C. It exits with 1 if the point fails or stays p
 /// The time before the first note that the command still waits. It doubles with each.
 const FIRST_NOTE_AFTER: Duration = Duration::from_secs(5);
 
+/// Number of changes of the leader after which the command ends.
+const LEADER_CHANGES_MAX: u32 = 20;
+
 #[derive(Debug, Args)]
 pub(crate) struct NowArgs {
     #[command(flatten)]
@@ -52,6 +55,7 @@ pub(super) async fn run(args: &NowArgs) -> Result<(), Failure> {
 /// Also returns the history.
 async fn complete_point(control: &mut Control) -> Result<(Option<String>, PointView), Failure> {
     let (began, mut note_after) = (clock::now(), FIRST_NOTE_AFTER);
+    let mut leader_changes = 0;
     let mut ticket = control.call(Request::Backup(BackupRequest::Point)).await?;
     loop {
         match control
@@ -80,7 +84,16 @@ async fn complete_point(control: &mut Control) -> Result<(Option<String>, PointV
                     human::bytes(point.bytes)
                 ));
             }
-            PointProgress::Forgotten => clock::pause(POLL_INTERVAL).await,
+            PointProgress::Forgotten if leader_changes == LEADER_CHANGES_MAX => {
+                let failure = Failure::failed(
+                    "no complete restore point was written: the leader of the metadata keeps changing",
+                );
+                return Err(failure.hint("see `laminarmq cluster health`"));
+            }
+            PointProgress::Forgotten => {
+                leader_changes += 1;
+                clock::pause(POLL_INTERVAL).await;
+            }
         }
         ticket = control.call(Request::Backup(BackupRequest::Point)).await?;
     }

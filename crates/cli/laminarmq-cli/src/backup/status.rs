@@ -82,6 +82,10 @@ fn facts(report: &BackupReport) -> Vec<(&'static str, String)> {
         ),
         ("newest", human::or_dash(newest)),
         ("last complete", human::or_dash(age)),
+        (
+            "stored",
+            human::or_dash(report.stored_bytes.map(human::bytes)),
+        ),
     ];
     facts.extend(report.error.clone().map(|error| ("last error", error)));
     if report.excluded.count > 0 {
@@ -109,6 +113,7 @@ fn status_json(report: &BackupReport, problems: &[Problem], reminders: &[Problem
         "history": report.history,
         "last_point": report.last_point,
         "age_ms": report.age_ms,
+        "stored_bytes": report.stored_bytes,
         "last_error": report.error,
         "excluded_topics": report.excluded,
         "unprotected": report.unprotected.map(|(from, to)| json!({ "from_ms": from, "to_ms": to })),

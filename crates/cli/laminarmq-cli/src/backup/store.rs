@@ -14,6 +14,7 @@ use crate::BrokerArgs;
 use crate::brokers::variable;
 
 const LOCATION_VARIABLE: &str = "LAMINARMQ_BACKUP";
+const WITHOUT_BROKER: &str = "--from URL reads a backup without a broker";
 const KEY_VARIABLE: &str = "LAMINARMQ_BACKUP_KEY_FILE";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
@@ -54,27 +55,45 @@ pub(super) struct Source {
 }
 
 impl StoreArgs {
+    /// Without `history`, the cluster must name its own if it was asked. The only one in the store may be that of another cluster.
     pub(super) async fn open(&self, history: Option<HistoryId>) -> Result<Source, Failure> {
-        let parse = |name: &str, text: &str| {
-            text.parse::<Location>()
-                .map_err(|why| Failure::usage(format_args!("{name}: {why}")))
-        };
-        let (location, history) = match (&self.from, variable(LOCATION_VARIABLE)) {
-            (Some(text), _) => (parse("--from", text)?, history),
-            (None, Some(text)) if !self.brokers.is_given() => {
-                (parse(LOCATION_VARIABLE, &text)?, history)
+        let source = self.open_any().await?;
+        match history.or(source.history) {
+            None if self.location()?.is_none() => {
+                Err(Failure::failed("the backup of the cluster has not begun")
+                    .hint("see `laminarmq backup status`")
+                    .also(WITHOUT_BROKER))
             }
-            (None, _) => {
-                let asked = self.ask_cluster(history).await;
-                asked
-                    .map_err(|failure| failure.also("--from URL reads a backup without a broker"))?
-            }
+            history => Ok(Source { history, ..source }),
+        }
+    }
+
+    /// The backup need not have begun.
+    pub(super) async fn open_any(&self) -> Result<Source, Failure> {
+        let (location, history) = match self.location()? {
+            Some(location) => (location, None),
+            None => self
+                .ask_cluster()
+                .await
+                .map_err(|failure| failure.also(WITHOUT_BROKER))?,
         };
         Ok(Source {
             bucket: self.key.open(&location)?,
             location,
             history,
         })
+    }
+
+    /// `None`: it is that of the cluster.
+    fn location(&self) -> Result<Option<Location>, Failure> {
+        let (name, text) = match (&self.from, variable(LOCATION_VARIABLE)) {
+            (Some(text), _) => ("--from", text.clone()),
+            (None, Some(text)) if !self.brokers.is_given() => (LOCATION_VARIABLE, text),
+            (None, _) => return Ok(None),
+        };
+        text.parse()
+            .map(Some)
+            .map_err(|why| Failure::usage(format_args!("{name}: {why}")))
     }
 
     pub(super) async fn open_history(
@@ -85,18 +104,10 @@ impl StoreArgs {
         choose_history(&source.bucket, source.history).await
     }
 
-    async fn ask_cluster(
-        &self,
-        history: Option<HistoryId>,
-    ) -> Result<(Location, Option<HistoryId>), Failure> {
+    async fn ask_cluster(&self) -> Result<(Location, Option<HistoryId>), Failure> {
         let (report, _) = survey::take(&survey::connect(&self.brokers).await?).await?;
         let location = report.settings.location.parse().map_err(Failure::failed)?;
-        // The only history in the store may be that of another cluster.
-        match history.or_else(|| report.history?.parse().ok()) {
-            None => Err(Failure::failed("the backup of the cluster has not begun")
-                .hint("see `laminarmq backup status`")),
-            known => Ok((location, known)),
-        }
+        Ok((location, report.history.and_then(|id| id.parse().ok())))
     }
 }
 

@@ -28,9 +28,9 @@ const DOWNLOAD_BYTES: usize = 64 << 20;
 #[derive(Debug, Args)]
 pub(crate) struct VerifyArgs {
     #[command(flatten)]
-    point: PointArgs,
+    pub(super) point: PointArgs,
     #[command(flatten)]
-    store: StoreArgs,
+    pub(super) store: StoreArgs,
     #[command(flatten)]
     pub(super) json: JsonArgs,
 }

@@ -102,7 +102,7 @@ impl BackupReport {
         let upkeep = self.upkeep_error.as_ref().map(|error| {
             (
                 format!("the check and expiry of the backup have failed: {error}"),
-                "resolve that; the cluster retries, and uploads missing objects again; `laminarmq backup verify` checks a point",
+                "resolve that; the cluster retries, at once after `laminarmq backup now`; `laminarmq backup verify` checks a point",
             )
         });
         self.missing_point().into_iter().chain(upkeep)

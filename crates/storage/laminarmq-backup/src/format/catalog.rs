@@ -113,10 +113,25 @@ impl Log {
         runs.saturating_add(self.head.tail.map_or(0, |tail| tail.bytes))
     }
 
+    /// Its first run, if that also has entries from before the start.
+    pub(crate) fn trimmed_run(&self) -> Option<Run> {
+        let first = self.runs.first().copied();
+        first.filter(|run| run.span.first < self.head.start.index)
+    }
+
     pub(crate) fn may_be_in(&self, pack: &Pack) -> bool {
         self.head
             .tail
             .is_some_and(|tail| tail.point <= pack.id.point)
+    }
+}
+
+impl Changes {
+    /// The size of the new objects.
+    pub(crate) fn bytes(&self) -> u64 {
+        let runs = self.logs.values().flat_map(|log| &log.runs);
+        let packs = self.packs.iter().map(|pack| pack.bytes);
+        runs.map(|run| run.bytes).chain(packs).map(u64::from).sum()
     }
 }
 
@@ -164,9 +179,20 @@ impl Catalog {
     }
 
     pub(crate) fn objects(&self) -> impl Iterator<Item = ObjectId> {
+        self.sized_objects().map(|(id, _)| id)
+    }
+
+    /// Its runs and packs, each with its size in bytes.
+    pub(crate) fn sized_objects(&self) -> impl Iterator<Item = (ObjectId, u32)> {
         let runs = self.logs.values().flat_map(|log| &log.runs);
-        runs.map(|run| run.id)
-            .chain(self.packs.iter().map(|pack| pack.id))
+        runs.map(|run| (run.id, run.bytes))
+            .chain(self.packs.iter().map(|pack| (pack.id, pack.bytes)))
+    }
+
+    /// The runs that still have deleted entries.
+    pub(crate) fn trimmed_runs(&self) -> BTreeSet<ObjectId> {
+        let runs = self.logs.values().filter_map(Log::trimmed_run);
+        runs.map(|run| run.id).collect()
     }
 
     /// Removes the logs that may need one of these objects, so that they are uploaded again.

@@ -7,8 +7,16 @@ use std::io::{self, BufReader, BufWriter, Read};
 
 const COMPRESSION_LEVEL: i32 = 1;
 
+/// Up to this size in bytes, a document is compressed at once. The encoder of a stream would first set up a megabyte.
+const SHORT_BYTES_MAX: usize = 4096;
+
 pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
     let write = || -> io::Result<Vec<u8>> {
+        let mut short = io::Cursor::new([0; SHORT_BYTES_MAX]);
+        if serde_json::to_writer(&mut short, value).is_ok() {
+            let length = usize::try_from(short.position()).expect("it is short");
+            return zstd::bulk::compress(&short.get_ref()[..length], COMPRESSION_LEVEL);
+        }
         let mut out = BufWriter::new(zstd::Encoder::new(Vec::new(), COMPRESSION_LEVEL)?);
         serde_json::to_writer(&mut out, value)?;
         out.into_inner()?.finish()

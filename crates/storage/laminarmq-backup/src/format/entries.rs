@@ -88,10 +88,12 @@ impl BlockBuilder {
         (span, std::mem::take(&mut self.content))
     }
 
-    /// Builds the next block in this buffer.
-    pub(crate) fn reuse(&mut self, buffer: Vec<u8>) {
+    /// Builds the next block in this buffer, with at most this size.
+    pub(crate) fn reuse(&mut self, buffer: Vec<u8>, bytes_max: usize) {
         assert!(self.content.is_empty() && buffer.is_empty());
+        assert!(bytes_max > BLOCK_HEADER_BYTES + ENTRY_HEADER_BYTES);
         self.content = buffer;
+        self.bytes_max = bytes_max;
     }
 
     fn repeat_filler(&mut self, fields: [u8; FIELDS_BYTES]) -> bool {
@@ -207,6 +209,34 @@ impl BlockReader {
     }
 }
 
+/// Returns a block without its entries before `start`. `None`: it is invalid, or does not have the beginning of that entry.
+pub(crate) fn without_entries_before(mut block: Bytes, start: LogIndex) -> Option<Vec<u8>> {
+    let mut index = block
+        .try_get_u64_le()
+        .ok()
+        .filter(|first| *first < start.get())?;
+    let mut in_earlier_blocks = block.try_get_u32_le().ok()? as usize;
+    loop {
+        let (entry, length) = read_header(&mut block, start)?;
+        index = index.checked_add(entry.count.into())?;
+        if index > start.get() {
+            let length_or_count = match entry.record.kind {
+                FILLER => u32::try_from(index - start.get()).ok()?,
+                _ => u32::try_from(length).ok()?,
+            };
+            let mut rest = Vec::with_capacity(block.len() + 2 * TRAILER_BYTES_MAX);
+            rest.put_u64_le(start.get());
+            rest.put_u32_le(0);
+            rest.put_slice(&fields_of(&entry.record));
+            rest.put_u32_le(length_or_count);
+            rest.put_slice(&block);
+            return Some(rest);
+        }
+        let stored = length.checked_sub(std::mem::take(&mut in_earlier_blocks))?;
+        block.advance(stored.min(block.len()));
+    }
+}
+
 /// Returns an entry without its value, and the length of that.
 fn read_header(block: &mut Bytes, index: LogIndex) -> Option<(Entry, usize)> {
     if block.len() < ENTRY_HEADER_BYTES {
@@ -291,6 +321,27 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn trimmed_block_begins_with_the_start_and_keeps_the_rest() {
+        let records = log(&[10, 0, 0, 0, 200, 5, 1, 0, 30, 0, 0]);
+        let mut trimmed = 0;
+        for bytes_max in [64, 150, 1000] {
+            for start in (2..=11).map(LogIndex) {
+                let mut blocks = blocks(&records, bytes_max);
+                blocks.retain(|(span, _)| span.reaches(start));
+                let (span, block) = &mut blocks[0];
+                if span.first < start {
+                    *block = without_entries_before(block.clone().into(), start).unwrap();
+                    assert_eq!(block[..8], start.get().to_le_bytes());
+                    trimmed += 1;
+                }
+                let skipped = usize::try_from(start.get() - 1).unwrap();
+                assert_eq!(read(&blocks, start.get()).unwrap(), records[skipped..]);
+            }
+        }
+        assert!(trimmed > 15);
     }
 
     #[test]

@@ -48,7 +48,7 @@ impl FromStr for HistoryId {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        parse_random(text)
+        parse_random(&text.to_ascii_lowercase())
             .map(Self)
             .ok_or("the id of a history has 16 hexadecimal digits")
     }
@@ -62,6 +62,12 @@ impl ObjectId {
             random: parse_random(random)?,
         })
     }
+
+    /// A directory writes an object under its name followed by `#` and a number, and a kill leaves that file.
+    pub(crate) fn of_unfinished(name: &str) -> Option<Self> {
+        let (object, number) = name.split_once('#')?;
+        number.parse::<u64>().ok().and(Self::parse(object))
+    }
 }
 
 pub(crate) fn point_name(number: u64) -> String {
@@ -71,11 +77,11 @@ pub(crate) fn point_name(number: u64) -> String {
 pub(crate) fn parse_point(name: &str) -> Option<u64> {
     name.parse()
         .ok()
-        .filter(|number| *number > 0 && name.len() == 12)
+        .filter(|number| *number > 0 && name.len() == 12 && name == point_name(*number))
 }
 
 fn parse_random(text: &str) -> Option<u64> {
     u64::from_str_radix(text, 16)
         .ok()
-        .filter(|_| text.len() == 16)
+        .filter(|random| text == format!("{random:016x}"))
 }

@@ -6,13 +6,14 @@ use crate::error::BackupError;
 use crate::format::catalog::{Log, Pack, PackedBlock, Run};
 use crate::format::document;
 use crate::format::entries::{BlockReader, Entry};
-use crate::limits::DOWNLOADS_MAX;
+use crate::limits::{DOWNLOADS_MAX, SMALL_PACK_BYTES};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesOrdered;
 use futures_util::{FutureExt, StreamExt};
 use laminarmq_replica::{GroupId, LogIndex};
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// The logs, each with its first wanted entry.
@@ -35,6 +36,8 @@ pub struct Download<'a> {
     requested: FuturesOrdered<BoxFuture<'a, (Object<'a>, Blocks)>>,
     requested_bytes: usize,
     readers: BTreeMap<GroupId, BlockReader>,
+    /// The number of logs that have not reached their ends. Later packs have nothing for the others.
+    unfinished_logs: usize,
     ready: BTreeMap<GroupId, Vec<Entry>>,
 }
 
@@ -85,6 +88,7 @@ impl<'a> Download<'a> {
                 .iter()
                 .map(|(group, (_, first))| (*group, BlockReader::new(*first)))
                 .collect(),
+            unfinished_logs: wanted.len(),
             ready: BTreeMap::new(),
             wanted: Arc::new(wanted),
         }
@@ -93,7 +97,9 @@ impl<'a> Download<'a> {
     /// Returns the next entries of some log, possibly none. `None`: all logs are complete. Do not call it again after an error.
     pub async fn next(&mut self) -> Result<Option<(GroupId, Vec<Entry>)>, BackupError> {
         while self.ready.is_empty() {
-            if self.requested.is_empty() && self.unrequested.is_empty() {
+            if self.unfinished_logs == 0
+                || (self.requested.is_empty() && self.unrequested.is_empty())
+            {
                 return self.check_ends().map(|()| None);
             }
             self.fill().await?;
@@ -104,7 +110,7 @@ impl<'a> Download<'a> {
     /// Decodes one run, or several packs, so that the caller changes its log less often.
     async fn fill(&mut self) -> Result<(), BackupError> {
         let mut ready_bytes = 0;
-        while ready_bytes <= self.memory / 4 {
+        while ready_bytes <= self.memory / 4 && self.unfinished_logs > 0 {
             self.request(self.memory - ready_bytes);
             let Some((object, blocks)) = self.requested.next().await else {
                 break;
@@ -112,22 +118,25 @@ impl<'a> Download<'a> {
             self.requested_bytes -= object.bytes();
             ready_bytes += object.bytes();
             for (group, block) in blocks? {
-                let reader = self
-                    .readers
-                    .get_mut(&group)
-                    .expect("only wanted blocks are read");
-                if reader
-                    .read(block, self.ready.entry(group).or_default())
-                    .is_none()
-                {
-                    return Err(self.inconsistent(group));
-                }
+                self.decode(group, block)?;
             }
             if matches!(object, Object::Run(..)) {
                 break;
             }
         }
         Ok(())
+    }
+
+    fn decode(&mut self, group: GroupId, block: Bytes) -> Result<(), BackupError> {
+        let end = self.wanted[&group].0.head.end.index;
+        let reader = self
+            .readers
+            .get_mut(&group)
+            .expect("only wanted blocks are read");
+        let was_unfinished = reader.next < end;
+        let decoded = reader.read(block, self.ready.entry(group).or_default());
+        self.unfinished_logs -= usize::from(was_unfinished && reader.next >= end);
+        decoded.ok_or_else(|| self.inconsistent(group))
     }
 
     fn request(&mut self, memory: usize) {
@@ -179,7 +188,18 @@ async fn read_run(history: &History, group: GroupId, run: &Run) -> Blocks {
 async fn read_pack(history: &History, pack: &Pack, wanted: Arc<Wanted<'_>>) -> Blocks {
     let path = history.id.data(pack.id);
     let altered = || BackupError::Altered(path.clone());
-    let index = history.read(&path, pack.index_position).await?;
+    let whole = match pack.bytes <= SMALL_PACK_BYTES {
+        true => Some(history.read_sealed(&path, 0..u64::MAX).await?),
+        false => None,
+    };
+    let index = read_part(
+        history,
+        &path,
+        whole.as_ref(),
+        pack.index_position..u32::MAX,
+    )
+    .await?;
+    let index = history.open(&path, index, pack.index_position.into())?;
     let mut blocks: Vec<PackedBlock> = document::decode(&index).ok_or_else(altered)?;
     blocks.retain(|block| {
         let needs_it =
@@ -192,7 +212,7 @@ async fn read_pack(history: &History, pack: &Pack, wanted: Arc<Wanted<'_>>) -> B
         .map(|it| it.position.saturating_add(it.bytes))
         .max()
         .unwrap_or(0);
-    let bytes = history.read_sealed(&path, start.into()..end.into()).await?;
+    let bytes = read_part(history, &path, whole.as_ref(), start..end).await?;
     let open = |block: &PackedBlock| {
         let first = (block.position - start) as usize;
         let sealed = bytes
@@ -204,4 +224,20 @@ async fn read_pack(history: &History, pack: &Pack, wanted: Arc<Wanted<'_>>) -> B
         ))
     };
     blocks.iter().map(open).collect()
+}
+
+/// Returns as much of a range as an object has. `whole` is its content, if that was read already.
+async fn read_part(
+    history: &History,
+    path: &str,
+    whole: Option<&Bytes>,
+    range: Range<u32>,
+) -> Result<Bytes, BackupError> {
+    let Some(whole) = whole else {
+        return history
+            .read_sealed(path, range.start.into()..range.end.into())
+            .await;
+    };
+    let within = |position: u32| whole.len().min(position as usize);
+    Ok(whole.slice(within(range.start)..within(range.end)))
 }

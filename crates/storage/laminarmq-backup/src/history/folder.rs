@@ -1,14 +1,15 @@
 //! Reads and writes the objects of a history, with their checks and encryption.
 
+use super::expiry::ExpiryMode;
 use crate::error::BackupError;
 use crate::format::block::{self, Cipher};
-use crate::format::names::{self, HistoryId};
-use crate::limits::{DELETIONS_MAX, OBJECT_BYTES_MAX, STORE_ATTEMPTS_MAX};
-use crate::store::{Creation, Store, StoreError};
+use crate::format::names::{self, DATA, HistoryId, ObjectId};
+use crate::limits::{DELETIONS_MAX, DOWNLOADS_MAX, OBJECT_BYTES_MAX, STORE_ATTEMPTS_MAX};
+use crate::store::{Creation, Listed, Store, StoreError};
 use bytes::Bytes;
-use futures_util::TryStreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
@@ -25,6 +26,26 @@ pub struct Bucket {
 pub struct History {
     pub id: HistoryId,
     bucket: Bucket,
+}
+
+/// A name of the backup in the folder of runs, packs and pages.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum DataObject {
+    Stored(ObjectId),
+    /// See [`ObjectId::of_unfinished`].
+    Unfinished(ObjectId),
+}
+
+impl DataObject {
+    fn parse(name: &str) -> Option<Self> {
+        let unfinished = || ObjectId::of_unfinished(name).map(Self::Unfinished);
+        ObjectId::parse(name).map(Self::Stored).or_else(unfinished)
+    }
+
+    pub(crate) fn id(self) -> ObjectId {
+        let (Self::Stored(id) | Self::Unfinished(id)) = self;
+        id
+    }
 }
 
 impl Bucket {
@@ -96,14 +117,45 @@ impl History {
         found.ok_or_else(|| BackupError::Missing(path.to_owned()))
     }
 
-    pub(crate) fn names_in(
+    /// Those of the candidates whose objects exist. Unlike a list, a read cannot leave one out.
+    pub(crate) async fn existing<T: Ord + Send>(
+        &self,
+        candidates: Vec<(T, String)>,
+    ) -> Result<BTreeSet<T>, BackupError> {
+        let mut found = BTreeSet::new();
+        let mut candidates = candidates.into_iter().peekable();
+        while candidates.peek().is_some() {
+            let (keys, paths): (Vec<_>, Vec<_>) = candidates.by_ref().take(DELETIONS_MAX).unzip();
+            let reads = Vec::from_iter(paths.iter().map(|path| self.exists(path)));
+            let results: Vec<_> = stream::iter(reads)
+                .buffered(DOWNLOADS_MAX)
+                .try_collect()
+                .await?;
+            found.extend(
+                keys.into_iter()
+                    .zip(results)
+                    .filter_map(|(key, exists)| exists.then_some(key)),
+            );
+        }
+        Ok(found)
+    }
+
+    pub(crate) async fn exists(&self, path: &str) -> Result<bool, StoreError> {
+        Ok(with_retries(|| self.bucket.store.read(path, 0..1))
+            .await?
+            .is_some())
+    }
+
+    /// It may also return objects of points before `first`, and those of other programs.
+    pub(crate) fn objects_in(
         &self,
         folder: &str,
-        after: Option<&str>,
-    ) -> BoxStream<'_, Result<String, StoreError>> {
+        first: u64,
+    ) -> BoxStream<'_, Result<Listed, StoreError>> {
+        let after = first.checked_sub(1).map(names::point_name);
         self.bucket
             .store
-            .list(&format!("{}/{folder}", self.id), after)
+            .list(&format!("{}/{folder}", self.id), after.as_deref())
     }
 
     /// The numbers of points from `first` on that are names in a folder.
@@ -112,14 +164,38 @@ impl History {
         folder: &str,
         first: u64,
     ) -> Result<BTreeSet<u64>, BackupError> {
-        let after = first.checked_sub(1).map(names::point_name);
-        let names: Vec<String> =
-            with_retries(|| Box::pin(self.names_in(folder, after.as_deref()).try_collect()))
-                .await?;
-        Ok(names
+        let objects: Vec<Listed> =
+            with_retries(|| Box::pin(self.objects_in(folder, first).try_collect())).await?;
+        let numbers = objects
             .iter()
-            .filter_map(|name| names::parse_point(name))
-            .collect())
+            .filter_map(|object| names::parse_point(&object.name));
+        Ok(numbers.filter(|number| *number >= first).collect())
+    }
+
+    /// Removes the objects of the points from `first` on that `is_unused` selects, and returns their number.
+    pub(crate) async fn sweep(
+        &self,
+        first: u64,
+        is_unused: impl Fn(DataObject) -> bool,
+        mode: ExpiryMode,
+    ) -> Result<usize, BackupError> {
+        let mut objects = self.objects_in(DATA, first);
+        let mut count = 0;
+        let mut paths = Vec::new();
+        while let Some(Listed { name, .. }) = objects.try_next().await? {
+            let object = DataObject::parse(&name).filter(|object| object.id().point >= first);
+            if !object.is_some_and(&is_unused) {
+                continue;
+            }
+            count += 1;
+            paths
+                .extend((mode == ExpiryMode::Delete).then(|| format!("{}/{DATA}/{name}", self.id)));
+            if paths.len() >= DELETIONS_MAX {
+                self.delete(&std::mem::take(&mut paths)).await?;
+            }
+        }
+        self.delete(&paths).await?;
+        Ok(count)
     }
 
     pub(crate) async fn delete(&self, paths: &[String]) -> Result<(), BackupError> {
@@ -130,7 +206,7 @@ impl History {
     }
 }
 
-async fn with_retries<'a, T>(
+pub(super) async fn with_retries<'a, T>(
     request: impl Fn() -> BoxFuture<'a, Result<T, StoreError>>,
 ) -> Result<T, StoreError> {
     for _ in 1..STORE_ATTEMPTS_MAX {

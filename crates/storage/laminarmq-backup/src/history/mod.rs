@@ -1,7 +1,9 @@
 //! What needs only the store and the key: lists, restores and expiry.
 
+pub(crate) mod check;
 pub(crate) mod damage;
 pub(crate) mod download;
 pub(crate) mod expiry;
 pub(crate) mod folder;
+pub(crate) mod inventory;
 pub(crate) mod points;

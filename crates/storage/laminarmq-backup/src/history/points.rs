@@ -6,7 +6,7 @@ use crate::format::catalog::Catalog;
 use crate::format::document;
 use crate::format::names::{KEPT, POINTS};
 use crate::format::point::{Head, Summary};
-use crate::limits::{DOCUMENT_BYTES_MAX, DOWNLOADS_MAX};
+use crate::limits::{CHAIN_POINTS_MAX, DOCUMENT_BYTES_MAX, DOWNLOADS_MAX};
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,6 +29,17 @@ pub struct Listing {
     pub kept: BTreeSet<u64>,
     /// The numbers at which chains begin.
     pub(super) chain_starts: BTreeSet<u64>,
+}
+
+impl Listing {
+    /// Those of all points, ascending.
+    pub fn numbers(&self) -> BTreeSet<u64> {
+        self.points
+            .keys()
+            .chain(self.unreadable.keys())
+            .copied()
+            .collect()
+    }
 }
 
 /// Selects the newest point that meets all conditions.
@@ -96,7 +107,50 @@ impl Selection<'_> {
 impl History {
     /// Reads one point of each chain.
     pub async fn list(&self) -> Result<Listing, BackupError> {
-        let mut numbers = self.numbers_in(POINTS, 0).await?;
+        let mut listing = self.describe(self.numbers_in(POINTS, 0).await?).await?;
+        listing.kept = self.numbers_in(KEPT, 0).await?;
+        Ok(listing)
+    }
+
+    /// Selects a point, and reads little of what is older. The listing has the later points, but not which are kept.
+    ///
+    /// `newest` is about the highest number of a point, if the caller knows that.
+    pub async fn search(
+        &self,
+        selection: Selection<'_>,
+        newest: Option<u64>,
+    ) -> Result<(Listing, Point), BackupError> {
+        const GROWTH_FACTOR: u64 = 4;
+        if let Some(number) = selection.number {
+            let mut listing = self.describe([number].into()).await?;
+            listing
+                .unreadable
+                .retain(|_, error| !matches!(error, BackupError::Missing(_)));
+            let point = self.select(&listing, selection).await?;
+            return Ok((listing, point));
+        }
+        let newest = match newest {
+            Some(number) => number,
+            None => self.numbers_in(POINTS, 0).await?.pop_last().unwrap_or(0),
+        };
+        let mut count = CHAIN_POINTS_MAX as u64;
+        loop {
+            let first = newest.saturating_sub(count);
+            let listing = self.describe(self.numbers_in(POINTS, first).await?).await?;
+            match self.select(&listing, selection).await {
+                Err(BackupError::NoPoint(_)) if first > 0 => {
+                    count = count.saturating_mul(GROWTH_FACTOR);
+                }
+                selected => return Ok((listing, selected?)),
+            }
+        }
+    }
+
+    /// Reads the summaries of these points.
+    pub(super) async fn describe(
+        &self,
+        mut numbers: BTreeSet<u64>,
+    ) -> Result<Listing, BackupError> {
         let mut listing = Listing::default();
         while let Some(&number) = numbers.last() {
             match self.read_head(number).await {
@@ -115,7 +169,6 @@ impl History {
                 Err(error) => return Err(error),
             }
         }
-        listing.kept = self.numbers_in(KEPT, 0).await?;
         Ok(listing)
     }
 

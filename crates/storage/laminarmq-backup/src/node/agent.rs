@@ -11,6 +11,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::BackupCommand;
+use laminarmq_core::shard::ShardError;
 use laminarmq_core::shard::backup::ShardRequest;
 use laminarmq_replica::{GroupId, LogIndex, Offset};
 use serde::de::DeserializeOwned;
@@ -37,8 +38,10 @@ pub struct Agent {
 pub(super) struct Heard {
     status: Status,
     pub(super) ends: BTreeMap<GroupId, (LogIndex, Offset)>,
-    /// The monotonic time at which those arrived, or the agent was created.
-    pub(super) ends_at: Duration,
+    /// The time of the last complete point, in milliseconds since 1970. Without one, that at which this node began to wait for it.
+    pub(super) hold_start_ms: i64,
+    /// Whether a round has ended since the start of this process.
+    pub(super) has_round: bool,
     pub(super) is_short_of_space: bool,
 }
 
@@ -64,7 +67,7 @@ impl Agent {
     pub fn new(host: Arc<dyn Host>, bucket: Bucket, config: Config) -> Self {
         assert!(config.block_bytes <= BLOCK_BYTES_MAX && config.concurrent_writes > 0);
         let heard = Heard {
-            ends_at: host.now().mono,
+            hold_start_ms: host.saved_hold_start().unwrap_or(host.now().wall_ms),
             ..Heard::default()
         };
         Self {
@@ -122,7 +125,7 @@ impl Agent {
     }
 
     /// Begins a new history. The cluster never writes or deletes in the old one again.
-    pub async fn restart(&self) -> Result<HistoryId, String> {
+    pub async fn restart(&self) -> Result<HistoryId, ShardError> {
         let begin = BackupCommand::Begin {
             previous: self.host.claims().history,
             history: self.host.random().max(1),
@@ -150,7 +153,7 @@ impl Agent {
             }
             Request::AwaitUpload { round } => document::encode(&self.await_upload(round).await),
             Request::Announce(announcement) => {
-                self.hear(announcement);
+                self.hear(*announcement);
                 document::encode(&self.host.is_short_of_space())
             }
             Request::Demand => document::encode(&self.issue_ticket()),
@@ -207,13 +210,13 @@ impl Agent {
     }
 
     fn hear(&self, announcement: Announcement) {
-        let now = self.host.now().mono;
         self.heard.send_modify(|heard| {
             heard.status = announcement.status;
+            heard.hold_start_ms = heard.status.last_complete_ms.unwrap_or(heard.hold_start_ms);
+            heard.has_round |= announcement.ends.is_some() || heard.status.error.is_some();
             heard.is_short_of_space = announcement.is_short_of_space;
             if let Some(ends) = announcement.ends {
                 heard.ends = ends;
-                heard.ends_at = now;
             }
         });
     }

@@ -89,9 +89,7 @@ async fn attempt(agent: &Agent) -> Result<Option<Cut>, RoundError> {
         return Ok(None);
     }
     // The noted metadata must have the topics whose logs were noted.
-    host.commit(BackupCommand::Barrier)
-        .await
-        .map_err(RoundError::Node)?;
+    host.commit(BackupCommand::Barrier).await?;
     if host.layout() != layout {
         return Ok(None);
     }

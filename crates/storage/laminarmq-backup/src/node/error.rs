@@ -1,9 +1,16 @@
-//! Why a round has written no point.
+//! Why a round has written no point, or a partial one.
 
+use super::host::{AttachmentError, LogName};
+use super::messages::ErrorSubject;
 use crate::error::BackupError;
+use crate::history::check::CheckError;
+use crate::store::StoreError;
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::shard::ShardError;
 
 const RESTART: &str = "`laminarmq backup restart` begins a new history";
 
+/// No such error names a topic.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RoundError {
     #[error(transparent)]
@@ -18,16 +25,63 @@ pub(super) enum RoundError {
         "the points after number {0} are missing in the store; check that all nodes have the same bucket or shared directory; {RESTART}"
     )]
     Vanished(u64),
-    #[error(
-        "the store ignores conditional writes (If-None-Match), so points could be overwritten; use another store, or a later version of it"
-    )]
+    #[error("{}", CheckError::Overwrites)]
     Overwrites,
-    #[error("the leader of the metadata has changed; the new one continues")]
+    #[error(
+        "the leader of the metadata keeps changing, or the store lists points that it should not; see `laminarmq cluster health` and \
+         `laminarmq backup check`"
+    )]
     Replaced,
     #[error(
         "no consistent point was found, because leaders or topics kept changing, or a node responds slowly; see `laminarmq cluster health`"
     )]
     NoCut,
-    #[error("{0}")]
-    Node(String),
+    #[error("cannot change the metadata: {0}")]
+    Commit(#[from] ShardError),
+    #[error(transparent)]
+    Attachment(#[from] AttachmentError),
+    /// No point is of any use without the metadata.
+    #[error(transparent)]
+    MetadataUpload(Shortfall),
+}
+
+/// Why a log has not reached its end in the cut.
+#[derive(Debug, Clone, thiserror::Error)]
+pub(super) enum Shortfall {
+    #[error("cannot read {log}: {reason}")]
+    Unreadable { log: LogName, reason: String },
+    #[error("{0} has no leader, or its nodes lack the setting `backup`")]
+    NoLeader(LogName),
+    #[error("node {0} has stopped or was unreachable during its upload")]
+    NodeLost(NodeId),
+    #[error("node {node} cannot upload: {error}")]
+    Store { node: NodeId, error: StoreError },
+}
+
+impl RoundError {
+    pub(super) fn is_store_full(&self) -> bool {
+        matches!(
+            self,
+            Self::Backup(BackupError::Store(StoreError::Full(_)))
+                | Self::MetadataUpload(Shortfall::Store {
+                    error: StoreError::Full(_),
+                    ..
+                })
+        )
+    }
+}
+
+impl Shortfall {
+    pub(super) fn subject(&self) -> ErrorSubject {
+        match self {
+            Self::Unreadable {
+                log: LogName::Partition { topic, .. },
+                ..
+            }
+            | Self::NoLeader(LogName::Partition { topic, .. }) => {
+                ErrorSubject::Topic(topic.clone())
+            }
+            _ => ErrorSubject::Cluster,
+        }
+    }
 }

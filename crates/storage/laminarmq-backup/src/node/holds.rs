@@ -4,8 +4,9 @@
 
 use super::agent::Agent;
 use super::host::until;
-use crate::limits::{CHECK_INTERVAL, HOLD_TIME_MAX};
+use crate::limits::{CHECK_INTERVAL, HOLD_SAVE_STEP, HOLD_TIME_MAX};
 use laminarmq_core::shard::backup::ShardRequest;
+use laminarmq_core::time::millis;
 use laminarmq_replica::LogIndex;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -13,9 +14,15 @@ use std::sync::Arc;
 
 pub async fn run_holds(agent: &Agent) -> Infallible {
     let mut announcements = agent.heard.subscribe();
+    let mut saved_ms = agent.host.saved_hold_start();
     loop {
         let holds = agent.may_hold();
         agent.update_holds().await;
+        let start_ms = agent.heard.borrow().hold_start_ms;
+        if saved_ms.is_none_or(|saved_ms| start_ms.abs_diff(saved_ms) >= millis(HOLD_SAVE_STEP)) {
+            agent.host.save_hold_start(start_ms).await;
+            saved_ms = Some(start_ms);
+        }
         let reversed = async {
             while agent.may_hold() == holds {
                 agent.host.sleep(CHECK_INTERVAL).await;
@@ -24,7 +31,7 @@ pub async fn run_holds(agent: &Agent) -> Infallible {
         until(reversed, announcements.changed()).await;
         if holds && !agent.may_hold() {
             tracing::warn!(
-                "retention and compaction no longer wait for the backup, because a disk is filling or there was no restore point for a day; see `laminarmq backup status`"
+                "retention and compaction no longer wait for the backup, because a disk is filling or there was no complete restore point for a day; see `laminarmq backup status`"
             );
         }
     }
@@ -47,9 +54,14 @@ impl Agent {
         self.host.ask_shards(Arc::new(request)).await;
     }
 
-    fn may_hold(&self) -> bool {
+    /// Whether retention and compaction wait for the next point.
+    pub fn may_hold(&self) -> bool {
         let heard = self.heard.borrow();
-        let waited = self.host.now().mono.saturating_sub(heard.ends_at);
-        waited < HOLD_TIME_MAX && !heard.is_short_of_space && !self.host.is_short_of_space()
+        // A time in the future counts too, since a wrong clock would let them wait for ever.
+        let waited_ms = self.host.now().wall_ms.abs_diff(heard.hold_start_ms);
+        // After a long stop, the first point comes before the retention catches up.
+        let awaits_first_round = !heard.has_round && self.uptime() < self.config.upload_time;
+        let is_in_time = waited_ms < millis(HOLD_TIME_MAX) || awaits_first_round;
+        is_in_time && !heard.is_short_of_space && !self.host.is_short_of_space()
     }
 }

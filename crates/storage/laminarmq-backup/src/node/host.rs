@@ -7,9 +7,11 @@ use laminarmq::Record;
 use laminarmq_core::host::Now;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::{BackupClaims, BackupCommand, Topic};
+use laminarmq_core::shard::ShardError;
 use laminarmq_core::shard::backup::{Export, Exported, ShardAnswer, ShardRequest};
 use laminarmq_replica::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +24,7 @@ pub struct Config {
     pub interval: Duration,
     /// `None`: the cluster deletes nothing.
     pub retention: Option<Duration>,
-    /// From 64 to [`BLOCK_BYTES_MAX`](crate::limits::BLOCK_BYTES_MAX). An upload has `2 + concurrent_writes` buffers of this size.
+    /// The largest block, from 64 to [`BLOCK_BYTES_MAX`](crate::limits::BLOCK_BYTES_MAX); a slow link gets smaller ones. An upload has `2 + concurrent_writes` buffers of this size.
     pub block_bytes: usize,
     pub concurrent_writes: usize,
     /// Entries move from packs to runs after this time, usually a day. Compacted logs get a new base after seven times that.
@@ -31,7 +33,17 @@ pub struct Config {
     pub upload_time: Duration,
 }
 
-/// Errors are texts for the operator. Any future may be dropped.
+#[derive(Debug, thiserror::Error)]
+pub enum AttachmentError {
+    #[error("{0}")]
+    Unreadable(String),
+    #[error(
+        "the cluster has users or keys, so its backup must be encrypted; add --backup-key-file"
+    )]
+    NeedsKey,
+}
+
+/// Any future may be dropped.
 pub trait Host: Send + Sync {
     fn id(&self) -> NodeId;
     fn now(&self) -> Now;
@@ -45,25 +57,45 @@ pub trait Host: Send + Sync {
     fn call(&self, node: NodeId, request: Bytes) -> BoxFuture<'_, Option<Bytes>>;
 
     /// Returns once [`Self::layout`] and [`Self::claims`] have this command and all before it. It must not wait for ever.
-    fn commit(&self, command: BackupCommand) -> BoxFuture<'_, Result<(), String>>;
+    fn commit(&self, command: BackupCommand) -> BoxFuture<'_, Result<(), ShardError>>;
     fn layout(&self) -> Layout;
     fn claims(&self) -> BackupClaims;
     /// See [`Catalog::attachments`](crate::Catalog::attachments).
-    fn attachments(&self) -> BoxFuture<'_, Result<BTreeMap<String, String>, String>>;
+    fn attachments(&self) -> BoxFuture<'_, Result<BTreeMap<String, String>, AttachmentError>>;
 
     /// Asks every shard that is not blocked.
     fn ask_shards(&self, request: Arc<ShardRequest>) -> BoxFuture<'_, Vec<ShardAnswer>>;
     /// Has the read planned, and runs it within the budget of the disk. Only [`run_uploads`](crate::run_uploads) calls it.
-    fn export(&self, export: Export) -> BoxFuture<'_, Result<Exported<Vec<Record>>, String>>;
+    fn export(&self, export: Export) -> BoxFuture<'_, Result<Exported<Vec<Record>>, ShardError>>;
     /// Whether retention and compaction must not wait for the backup any longer.
     fn is_short_of_space(&self) -> bool;
+
+    /// The time in milliseconds since 1970 that was last saved on this node, also by an earlier process.
+    fn saved_hold_start(&self) -> Option<i64>;
+    /// Saves the time since which retention and compaction wait for a complete point. A failure only lets them wait longer.
+    fn save_hold_start(&self, time_ms: i64) -> BoxFuture<'_, ()>;
 }
 
 /// The logs of all topics, the internal ones included.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Layout {
-    pub(crate) topics: BTreeMap<String, TopicLogs>,
+    pub topics: BTreeMap<String, TopicLogs>,
     pub(crate) exempt: BTreeSet<GroupId>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum LogName {
+    Metadata,
+    Partition { topic: String, number: usize },
+}
+
+impl fmt::Display for LogName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Metadata => f.write_str("the metadata"),
+            Self::Partition { topic, number } => write!(f, "{topic}/{number}"),
+        }
+    }
 }
 
 impl Layout {
@@ -86,12 +118,15 @@ impl Layout {
         topics.flat_map(|(_, it)| &it.groups).copied().collect()
     }
 
-    pub(crate) fn name_of(&self, group: GroupId) -> String {
+    pub(crate) fn name_of(&self, group: GroupId) -> LogName {
         let name = self.topics.iter().find_map(|(name, topic)| {
-            let partition = topic.groups.iter().position(|it| *it == group)?;
-            Some(format!("{name}/{partition}"))
+            let number = topic.groups.iter().position(|other| *other == group)?;
+            Some(LogName::Partition {
+                topic: name.clone(),
+                number,
+            })
         });
-        name.unwrap_or_else(|| "the metadata".to_owned())
+        name.unwrap_or(LogName::Metadata)
     }
 }
 

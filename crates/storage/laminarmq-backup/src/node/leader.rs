@@ -1,22 +1,27 @@
-//! The leader of the metadata starts a round at each interval and on demand, announces its result, and lets old points expire.
+//! The leader of the metadata starts a round at each interval and on demand, and announces its result.
 
 use super::agent::{Agent, wait_for};
-use super::cut;
 use super::error::RoundError;
 use super::host::until;
-use super::messages::{Announcement, Request, Status};
-use super::round::{Completeness, write_point};
-use super::writer::Writer;
-use crate::error::BackupError;
-use crate::history::expiry::{ExpiryMode, expiry_horizon};
-use crate::limits::{CHECK_INTERVAL, RETRY_PAUSE, UPKEEP_INTERVAL_MAX};
+use super::maintenance::{Findings, Maintenance, Report, own_history};
+use super::messages::{Announcement, ErrorSubject, Request, Status};
+use super::plan::Scope;
+use super::round::{self, Completeness};
+use super::writer::{Draft, Writer};
+use super::{cut, trimmed_runs};
+use crate::format::names::HistoryId;
+use crate::history::expiry::ExpiryMode;
+use crate::limits::{
+    CHECK_INTERVAL, FULL_STORE_DRAFT_WAIT, FULL_STORE_WAIT, REPLACED_ROUNDS_MAX, RETRY_PAUSE,
+};
+use futures_util::future::join;
 use laminarmq_replica::GroupId;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// The expiry runs at least so often within the retention.
-const EXPIRIES_PER_RETENTION: u32 = 4;
+type RoundResult = Result<Completeness, RoundError>;
 
 /// It takes milliseconds between its waits if the catalog is large. It may share its thread with [`run_uploads`](crate::run_uploads).
 pub async fn run_leader(agent: &Agent) -> Infallible {
@@ -29,107 +34,219 @@ pub async fn run_leader(agent: &Agent) -> Infallible {
                 agent.host.sleep(CHECK_INTERVAL).await;
             }
         };
-        until(replaced, Leader::new(agent).run()).await;
+        let maintenance = Maintenance::default();
+        let leading = join(
+            Leader::new(agent, &maintenance).run(),
+            maintenance.run(agent),
+        );
+        until(replaced, leading).await;
     }
 }
 
 struct Leader<'a> {
     agent: &'a Agent,
+    maintenance: &'a Maintenance,
     /// Set if the last round has written a point.
     writer: Option<Writer<'a>>,
+    /// The point that the last round could not store.
+    draft: Option<Draft>,
     status: Status,
+    /// The history of the last report of the maintenance, and what the rounds have not dealt with yet.
+    findings: Option<(HistoryId, Findings)>,
+    /// Why the last attempt to copy a run without its deleted entries has failed.
+    trim_error: Option<String>,
+    scope: Scope,
     /// The logs that had no leader in the last round.
     offline: BTreeSet<GroupId>,
     is_short_of_space: bool,
     /// The time between a round without a complete point and the next. It doubles up to the interval.
     retry_pause: Duration,
-    /// Monotonic time.
-    upkeep_due: Duration,
+    /// Whether the last round has written a complete point. Other rounds, and earlier leaders, may leave unused objects.
+    was_complete: bool,
+    /// The number of entries that the last round has left, if it was catching up.
+    backlog: Option<u64>,
+    /// The monotonic time since which the store has had no room for any point.
+    full_since: Option<Duration>,
 }
 
 impl<'a> Leader<'a> {
-    fn new(agent: &'a Agent) -> Self {
+    fn new(agent: &'a Agent, maintenance: &'a Maintenance) -> Self {
         Self {
             agent,
+            maintenance,
             writer: None,
+            draft: None,
             status: agent.status(),
+            findings: None,
+            trim_error: None,
+            scope: Scope::All,
             offline: BTreeSet::new(),
             is_short_of_space: false,
             retry_pause: RETRY_PAUSE,
-            upkeep_due: Duration::ZERO,
+            was_complete: false,
+            backlog: None,
+            full_since: None,
         }
     }
 
-    async fn run(mut self) {
+    async fn run(mut self) -> Infallible {
         let (host, demands) = (&self.agent.host, &self.agent.demands);
         loop {
             let began = host.now().mono;
             let issued = demands.borrow().issued;
-            let result = self.round().await;
-            if matches!(result, Err(RoundError::Replaced)) {
-                return host.sleep(RETRY_PAUSE).await;
-            }
+            let result = self.round_despite_elections().await;
             let due = self.next_round(began, &result);
             self.set_error(&result);
             self.announce().await;
             let point = self.status.last_point.clone();
-            demands.send_modify(|it| {
-                it.served = issued;
-                it.result = result
+            let was_demanded = issued > demands.borrow().served;
+            demands.send_modify(|demands| {
+                demands.served = issued;
+                demands.result = result
+                    .as_ref()
                     .map(|_| point)
-                    .map_err(|error| error.to_string())
+                    .map_err(RoundError::to_string)
                     .transpose();
             });
-            if host.now().mono >= self.upkeep_due {
-                self.keep_up().await;
-            }
-            let demanded = wait_for(demands, |it| it.issued > it.served);
-            until(host.sleep(due.saturating_sub(host.now().mono)), demanded).await;
+            self.request_maintenance(was_demanded);
+            self.clean_up(&result).await;
+            self.wait_until(due).await;
         }
     }
 
-    async fn round(&mut self) -> Result<Completeness, RoundError> {
-        let history = self.agent.host.claims().history;
-        let mut writer = match self.writer.take().filter(|it| it.history.id.0 == history) {
-            Some(writer) => writer,
-            None => Writer::open(self.agent).await?,
-        };
+    /// A change of the leader is no failure, unless it keeps happening while this node leads.
+    async fn round_despite_elections(&mut self) -> RoundResult {
+        let mut count = 0;
+        loop {
+            let result = self.round().await;
+            count += u32::from(self.agent.leads());
+            if !matches!(result, Err(RoundError::Replaced)) || count == REPLACED_ROUNDS_MAX {
+                return result;
+            }
+            self.agent.host.sleep(RETRY_PAUSE * count.max(1)).await;
+        }
+    }
+
+    async fn round(&mut self) -> RoundResult {
+        let mut writer = self.open_writer().await?;
+        self.take_report();
+        writer.check_chain().await?;
+        let cut = cut::find(self.agent, &self.offline).await?;
+        self.offline.clone_from(&cut.offline);
+        self.repair_catalog(&mut writer).await;
+        let uploads = round::upload(self.agent, &writer, &cut, self.scope).await?;
+        let completeness = uploads.completeness(self.agent, &cut)?;
+        self.draft = Some(writer.prepare(uploads.changes, cut.time_ms));
+        self.store_draft(&mut writer).await?;
+        self.writer = Some(writer);
+        Ok(completeness)
+    }
+
+    /// Also stores the draft of an earlier round.
+    async fn open_writer(&mut self) -> Result<Writer<'a>, RoundError> {
+        if !self.agent.leads() {
+            return Err(RoundError::Replaced);
+        }
+        let history = HistoryId(self.agent.host.claims().history);
+        if let Some(writer) = self
+            .writer
+            .take()
+            .filter(|writer| writer.history.id == history)
+        {
+            return Ok(writer);
+        }
+        let mut writer = Writer::open(self.agent).await?;
         self.describe(&writer);
         // After a start, health needs the age of the last point before a long upload has ended.
         if self.agent.status().history.is_none() {
             self.announce().await;
         }
-        let cut = cut::find(self.agent, &self.offline).await?;
-        self.offline.clone_from(&cut.offline);
-        let completeness = write_point(self.agent, &mut writer, &cut).await?;
-        self.describe(&writer);
-        self.writer = Some(writer);
-        Ok(completeness)
+        if let Some(draft) = &self.draft
+            && !writer.can_store(draft).await?
+        {
+            self.draft = None;
+        }
+        if self.draft.is_some() {
+            self.store_draft(&mut writer).await?;
+            writer.load_catalog().await?;
+            writer.remove_unused_objects().await;
+        } else if writer.has_abandoned_uploads().await? {
+            self.scope = Scope::Metadata;
+        }
+        Ok(writer)
+    }
+
+    async fn store_draft(&mut self, writer: &mut Writer<'_>) -> Result<(), RoundError> {
+        let draft = self.draft.as_ref().expect("the caller has set it");
+        writer.store(draft).await?;
+        self.status.stored_bytes = self
+            .status
+            .stored_bytes
+            .map(|bytes| bytes.saturating_add(draft.bytes));
+        self.maintenance
+            .added_bytes
+            .fetch_add(draft.bytes, Ordering::Relaxed);
+        self.draft = None;
+        self.scope = Scope::All;
+        self.describe(writer);
+        Ok(())
+    }
+
+    /// Applies the findings of the maintenance to the catalog of the next point.
+    async fn repair_catalog(&mut self, writer: &mut Writer<'_>) {
+        let findings = self
+            .findings
+            .as_mut()
+            .filter(|(history, _)| *history == writer.history.id);
+        let Some((_, findings)) = findings.filter(|_| self.scope == Scope::All) else {
+            return;
+        };
+        if let Some(missing) = findings.missing.take() {
+            writer.catalog.forget(&missing);
+            writer.begin_chain();
+        }
+        if findings.trimmed_runs.is_empty() {
+            return;
+        }
+        let replaced = trimmed_runs::replace(self.agent, writer, &mut findings.trimmed_runs).await;
+        let error = replaced
+            .err()
+            .map(|error| format!("deleted records cannot be removed from the backup: {error}"));
+        if let Some(error) = &error {
+            tracing::warn!(
+                error,
+                "the expiry of the backup is incomplete, retrying later"
+            );
+        }
+        if self.status.maintenance_error == self.trim_error
+            || self.status.maintenance_error.is_none()
+        {
+            self.status.maintenance_error.clone_from(&error);
+        }
+        self.trim_error = error;
     }
 
     fn describe(&mut self, writer: &Writer<'_>) {
         let head = &writer.head;
         if self.status.history.replace(writer.history.id) != Some(writer.history.id) {
-            self.upkeep_due = Duration::ZERO;
+            self.status.maintenance_error = None;
+            self.status.stored_bytes = (head.summary.number == 0).then_some(0);
         }
-        self.status.last_point = (head.summary.number > 0).then(|| head.summary.clone());
+        // An empty history and a damaged point have no time.
+        self.status.last_point = (head.summary.time_ms != 0).then(|| head.summary.clone());
         self.status.last_complete_ms = head.last_complete_ms;
         self.status.unprotected = head.unprotected;
     }
 
     /// Returns a monotonic time.
-    fn next_round(
-        &mut self,
-        began: Duration,
-        result: &Result<Completeness, RoundError>,
-    ) -> Duration {
+    fn next_round(&mut self, began: Duration, result: &RoundResult) -> Duration {
         let interval = self.agent.config.interval;
         match result {
             Ok(Completeness::Complete) => {
                 self.retry_pause = RETRY_PAUSE;
                 began + interval
             }
-            Ok(Completeness::CatchingUp) => began,
+            Ok(Completeness::CatchingUp(_)) => began,
             Ok(Completeness::Partial(_)) | Err(_) => {
                 self.retry_pause = interval.min(self.retry_pause * 2);
                 self.agent.host.now().mono + self.retry_pause
@@ -137,15 +254,24 @@ impl<'a> Leader<'a> {
         }
     }
 
-    fn set_error(&mut self, result: &Result<Completeness, RoundError>) {
+    fn set_error(&mut self, result: &RoundResult) {
+        let backlog = match result {
+            Ok(Completeness::CatchingUp(backlog)) => Some(*backlog),
+            _ => None,
+        };
+        let earlier = std::mem::replace(&mut self.backlog, backlog);
+        let is_catching_up =
+            backlog.is_some_and(|backlog| earlier.is_none_or(|earlier| backlog < earlier));
+        let partial = |reason: &str| Some(format!("the last point is partial{reason}"));
         let error = match result {
             Ok(Completeness::Complete) => None,
-            Ok(Completeness::CatchingUp) => Some(
-                "the last point is partial, because the upload has not caught up yet".to_owned(),
-            ),
-            Ok(Completeness::Partial(reason)) => {
-                Some(format!("the last point is partial: {reason}"))
+            Ok(Completeness::CatchingUp(_)) if is_catching_up => {
+                partial(", because the upload has not caught up yet")
             }
+            Ok(Completeness::CatchingUp(_)) => partial(
+                ", because records arrive faster than the store takes them; use a faster link, or set backup.enable=false for busy topics",
+            ),
+            Ok(Completeness::Partial(shortfall)) => partial(&format!(": {shortfall}")),
             Err(error) => Some(error.to_string()),
         };
         match &error {
@@ -158,8 +284,12 @@ impl<'a> Leader<'a> {
             .failing_since_ms
             .unwrap_or(self.agent.host.now().wall_ms);
         self.status.failing_since_ms = error.is_some().then_some(since_ms);
-        self.status.is_catching_up = matches!(result, Ok(Completeness::CatchingUp));
+        self.status.is_catching_up = is_catching_up;
         self.status.error = error;
+        self.status.error_subject = match result {
+            Ok(Completeness::Partial(shortfall)) => shortfall.subject(),
+            _ => ErrorSubject::Cluster,
+        };
     }
 
     async fn announce(&mut self) {
@@ -175,58 +305,130 @@ impl<'a> Leader<'a> {
         };
         let shortages = self
             .agent
-            .ask_all(&self.agent.nodes(), &Request::Announce(announcement))
+            .ask_all(&self.agent.nodes(), &Request::Announce(announcement.into()))
             .await;
         self.is_short_of_space = shortages.into_values().any(|is_short| is_short);
     }
 
-    /// Only after a point, which proves that the history is still this cluster's.
-    async fn keep_up(&mut self) {
-        let Some(writer) = &mut self.writer else {
+    /// A new history needs its first run. An error may have ended if the store works again, or if an operator asks for a point.
+    fn request_maintenance(&self, was_demanded: bool) {
+        let Some(writer) = &self.writer else {
             return;
         };
-        let config = &self.agent.config;
-        let result = check_and_expire(self.agent, writer).await;
-        let interval = config
-            .retention
-            .map_or(Duration::MAX, |it| it / EXPIRIES_PER_RETENTION)
-            .min(UPKEEP_INTERVAL_MAX);
-        // Health reports an error until the next attempt.
-        let pause = if result.is_ok() {
-            interval
-        } else {
-            interval.min(config.interval * 10)
-        };
-        self.upkeep_due = self.agent.host.now().mono + pause;
-        let error = result.err().map(|error| error.to_string());
-        if let Some(error) = &error {
-            tracing::warn!(
-                error,
-                "cannot check and expire the restore points, retrying later; missing objects are uploaded again"
-            );
-        }
-        if error != self.status.upkeep_error {
-            self.status.upkeep_error = error;
-            self.announce().await;
+        let is_new = self
+            .findings
+            .as_ref()
+            .is_some_and(|(history, _)| *history != writer.history.id);
+        let has_recovered = !self.was_complete && self.status.error.is_none();
+        if is_new || (self.status.maintenance_error.is_some() && (was_demanded || has_recovered)) {
+            self.maintenance.request_run();
         }
     }
-}
 
-async fn check_and_expire(agent: &Agent, writer: &mut Writer<'_>) -> Result<(), BackupError> {
-    writer.check_objects().await?;
-    if let Some(retention) = agent.config.retention {
-        let horizon_ms = expiry_horizon(agent.host.now().expiry_ms, retention);
-        let expired = writer
-            .history
-            .expire(horizon_ms, ExpiryMode::Delete)
-            .await?;
-        if expired.points > 0 {
-            tracing::info!(
-                points = expired.points,
-                objects = expired.objects,
-                "deleted expired restore points"
-            );
+    /// Deletes the objects that no point will name.
+    async fn clean_up(&mut self, result: &RoundResult) {
+        let is_complete = matches!(result, Ok(Completeness::Complete));
+        let was_complete = std::mem::replace(&mut self.was_complete, is_complete);
+        if let Some(writer) = self
+            .writer
+            .as_ref()
+            .filter(|_| !(is_complete && was_complete))
+        {
+            writer.remove_unused_objects().await;
+        }
+        let now = self.agent.host.now().mono;
+        let is_full = result.as_ref().is_err_and(RoundError::is_store_full);
+        self.full_since = is_full.then(|| self.full_since.unwrap_or(now));
+        let wait = if self.draft.is_some() {
+            FULL_STORE_DRAFT_WAIT
+        } else {
+            FULL_STORE_WAIT
+        };
+        let may_delete = self.agent.config.retention.is_some();
+        if self
+            .full_since
+            .take_if(|since| may_delete && now >= *since + wait)
+            .is_some()
+        {
+            self.abandon_uploads().await;
         }
     }
-    Ok(())
+
+    /// Makes room for a point in a full store. All attempts to store one were refused for minutes, so none can still arrive.
+    async fn abandon_uploads(&mut self) {
+        let Ok(Some((history, newest))) = own_history(self.agent).await else {
+            return;
+        };
+        // The list may have left out the newest point.
+        let next = newest + 1;
+        if history.exists(&history.id.point(next)).await != Ok(false) {
+            return;
+        }
+        self.draft = None;
+        self.scope = Scope::Metadata;
+        match history
+            .sweep(next, |object| object.id().point == next, ExpiryMode::Delete)
+            .await
+        {
+            Ok(0) => {}
+            Ok(objects) => tracing::warn!(
+                objects,
+                "deleted an unfinished upload, to make room for a restore point in the full store"
+            ),
+            Err(error) => {
+                tracing::warn!(%error, "cannot delete an unfinished upload in the full store, retrying later");
+            }
+        }
+    }
+
+    /// Returns at this monotonic time, or when a point is demanded. It announces the reports of the maintenance meanwhile.
+    async fn wait_until(&mut self, due: Duration) {
+        let (agent, maintenance) = (self.agent, self.maintenance);
+        loop {
+            if self.take_report() {
+                self.announce().await;
+            }
+            let demanded = wait_for(&agent.demands, |demands| demands.issued > demands.served);
+            let next_round = until(
+                agent.host.sleep(due.saturating_sub(agent.host.now().mono)),
+                demanded,
+            );
+            if until(next_round, wait_for(&maintenance.report, Option::is_some))
+                .await
+                .is_none()
+            {
+                return;
+            }
+        }
+    }
+
+    /// Returns whether the status has changed.
+    fn take_report(&mut self) -> bool {
+        let Some(Report {
+            history,
+            error,
+            findings,
+        }) = self.maintenance.report.send_replace(None)
+        else {
+            return false;
+        };
+        let before = self.status.clone();
+        if history.0 == self.agent.host.claims().history {
+            if let Some(error) = error.as_ref().filter(|_| error != before.maintenance_error) {
+                tracing::warn!(
+                    error,
+                    "the check and expiry of the backup have failed, retrying later"
+                );
+            }
+            self.trim_error
+                .take_if(|_| findings.trimmed_runs.is_empty());
+            self.status.maintenance_error = error.or_else(|| self.trim_error.clone());
+            self.status.stored_bytes = findings
+                .size
+                .map(|size| size.now(self.maintenance))
+                .or(before.stored_bytes);
+        }
+        self.findings = Some((history, findings));
+        self.status != before
+    }
 }

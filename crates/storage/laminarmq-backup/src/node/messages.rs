@@ -1,8 +1,11 @@
 //! The requests between the agents of a cluster. Each request and response is one [document](crate::format::document).
+//!
+//! Errors travel as texts for the operator. Version 0.2.0 neither sends nor reads the fields that have a default.
 
 use crate::format::catalog::{LogChange, LogHead, Pack};
 use crate::format::names::HistoryId;
 use crate::format::point::{Period, Summary};
+use crate::store::StoreError;
 use laminarmq_core::shard::backup::{Bounds, ShardRequest};
 use laminarmq_replica::{GroupId, LogIndex, Offset};
 use serde::{Deserialize, Serialize};
@@ -17,7 +20,7 @@ pub(super) enum Request {
     /// Returns the [`Progress`] of an upload, with what was [`Uploaded`].
     AwaitUpload { round: u64 },
     /// Returns whether the node is short of disk space.
-    Announce(Announcement),
+    Announce(Box<Announcement>),
     /// Asks the leader of the metadata for a round. Returns a [`Ticket`].
     Demand,
     /// Returns the [`Progress`] of that round, with its [`Summary`].
@@ -76,8 +79,11 @@ pub(super) enum Method {
 pub(super) struct Uploaded {
     pub(super) logs: BTreeMap<GroupId, LogChange>,
     pub(super) packs: Vec<Pack>,
-    /// The first log that could not be read, and why.
+    /// The first log that is incomplete because of an error, and that error.
     pub(super) failure: Option<(GroupId, String)>,
+    /// It has ended the upload. The other fields have what was stored before.
+    #[serde(default)]
+    pub(super) store_error: Option<StoreError>,
 }
 
 /// The leader sends it to all nodes after each round.
@@ -97,14 +103,31 @@ pub struct Status {
     pub last_point: Option<Summary>,
     /// The time of the last complete point, in milliseconds since 1970.
     pub last_complete_ms: Option<i64>,
-    /// Why the last round has written no point, or a partial one. It may name a topic.
+    /// Why the last round has written no point, or a partial one.
     pub error: Option<String>,
+    #[serde(default)]
+    pub error_subject: ErrorSubject,
     /// Since when all rounds have ended so, in milliseconds since 1970.
     pub failing_since_ms: Option<i64>,
-    /// Whether the last point is partial only because the time for its uploads was over.
+    /// Whether the last point is partial only because the time for its uploads was over, and the backlog shrinks.
     pub is_catching_up: bool,
-    /// The error of the last expiry, which includes missing objects.
-    pub upkeep_error: Option<String>,
+    /// The error of the last maintenance, which includes missing objects and damaged points.
+    #[serde(rename = "upkeep_error")]
+    pub maintenance_error: Option<String>,
+    /// The size of the history, as of the last maintenance and the uploads since.
+    #[serde(default)]
+    pub stored_bytes: Option<u64>,
     /// The last period in which records were deleted that no point has.
     pub unprotected: Option<Period>,
+}
+
+/// What an error reveals, and so who may see it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ErrorSubject {
+    /// It names no topic.
+    Cluster,
+    Topic(String),
+    /// It may name any topic.
+    #[default]
+    Unknown,
 }

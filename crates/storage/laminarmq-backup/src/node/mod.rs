@@ -1,20 +1,27 @@
 //! What the nodes of a cluster do for its backup. Each has one [`Agent`](agent::Agent), and runs three tasks with it.
 //!
 //! ```text
-//! leader of the metadata   cut ─▶ plan ─▶ orders ─┐              ┌─▶ claim ─▶ point ─▶ announcement ─▶ expiry
+//! leader of the metadata   cut ─▶ plan ─▶ orders ─┐              ┌─▶ claim ─▶ point ─▶ announcement
 //! leader of each log                              └─▶ upload ────┘                          └─▶ holds, on every node
+//! leader of the metadata   maintenance, beside the rounds: expiry ─▶ check of the newest point
 //! ```
 
 pub(crate) mod agent;
+mod attempt;
 mod cut;
 mod error;
 mod holds;
 pub(crate) mod host;
 mod leader;
+mod log_copy;
+mod maintenance;
 pub(crate) mod messages;
 mod objects;
+mod pace;
 mod plan;
+mod point_checks;
 mod round;
+mod trimmed_runs;
 mod upload;
 mod writer;
 

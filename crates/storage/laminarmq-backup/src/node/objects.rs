@@ -1,30 +1,51 @@
-//! Writes the runs and packs of one upload, several at a time.
+//! Writes the runs and packs of one upload, several at a time. A failed write does not undo the others.
 
 use super::agent::Agent;
+use super::pace::Pace;
 use crate::error::BackupError;
 use crate::format::catalog::{Pack, PackedBlock, Run};
 use crate::format::document;
 use crate::format::entries::Span;
 use crate::format::names::ObjectId;
 use crate::history::folder::History;
-use crate::limits::PACK_BLOCKS_MAX;
+use crate::limits::{PACK_BLOCKS_MAX, RETRY_PAUSE};
+use crate::store::StoreError;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt, TryStreamExt};
+use futures_util::{FutureExt, StreamExt};
 use laminarmq_replica::GroupId;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// A write that follows a run is repeated for at least this long.
+const PATIENCE_MIN: Duration = Duration::from_secs(2);
 
 pub(super) struct Objects<'a> {
     agent: &'a Agent,
     history: &'a History,
     point: u64,
-    /// Each returns its object.
-    writes: FuturesUnordered<BoxFuture<'a, Result<Bytes, BackupError>>>,
+    pace: &'a mut Pace,
+    writes: FuturesUnordered<BoxFuture<'a, EndedWrite>>,
     /// The buffers of written objects. The page faults of a new one take longer than its encryption.
     spare_buffers: Vec<Vec<u8>>,
     open: Option<OpenPack>,
-    /// Each with the log of its last block.
-    packs: Vec<(Pack, Option<GroupId>)>,
+    /// Each with the logs whose blocks in it count.
+    packs: Vec<(Pack, BTreeSet<GroupId>)>,
+    /// The monotonic time at which the first run was added.
+    first_run_at: Option<Duration>,
+    stored: Stored,
+}
+
+/// The result of all writes.
+#[derive(Default)]
+pub(super) struct Stored {
+    pub(super) packs: Vec<Pack>,
+    pub(super) failed_objects: BTreeSet<ObjectId>,
+    /// The logs with a block in a pack that has failed. None of their blocks count.
+    pub(super) failed_tails: BTreeSet<GroupId>,
+    /// That of the first failed write.
+    pub(super) error: Option<BackupError>,
 }
 
 struct OpenPack {
@@ -33,43 +54,64 @@ struct OpenPack {
     blocks: Vec<PackedBlock>,
 }
 
+struct EndedWrite {
+    id: ObjectId,
+    bytes: usize,
+    /// That of its last attempt.
+    time: Duration,
+    result: Result<Bytes, BackupError>,
+}
+
 impl<'a> Objects<'a> {
-    pub(super) fn new(agent: &'a Agent, history: &'a History, point: u64) -> Self {
+    pub(super) fn new(
+        agent: &'a Agent,
+        history: &'a History,
+        point: u64,
+        pace: &'a mut Pace,
+    ) -> Self {
         Self {
             agent,
             history,
             point,
+            pace,
             writes: FuturesUnordered::new(),
             spare_buffers: Vec::new(),
             open: None,
             packs: Vec::new(),
+            first_run_at: None,
+            stored: Stored::default(),
         }
     }
 
-    pub(super) async fn add_run(
-        &mut self,
-        span: Span,
-        mut block: Vec<u8>,
-    ) -> Result<Run, BackupError> {
+    pub(super) fn has_failed(&self) -> bool {
+        self.stored.error.is_some()
+    }
+
+    /// The size for the next block.
+    pub(super) fn block_bytes(&self) -> usize {
+        self.pace.block_bytes()
+    }
+
+    pub(super) async fn add_run(&mut self, span: Span, mut block: Vec<u8>) -> Run {
+        // The pack has the metadata. Without that, no point could use the runs that arrive before a failure.
+        if self.first_run_at.is_none() {
+            self.close_pack().await;
+        }
         let id = self.new_id();
         self.history.seal(&self.history.id.data(id), &mut block, 0);
         let bytes = length(&block);
-        self.write(id, block).await?;
-        Ok(Run { id, bytes, span })
+        self.write(id, block).await;
+        self.first_run_at.get_or_insert(self.agent.host.now().mono);
+        Run { id, bytes, span }
     }
 
-    pub(super) async fn add_to_pack(
-        &mut self,
-        group: GroupId,
-        span: Span,
-        block: &[u8],
-    ) -> Result<(), BackupError> {
+    pub(super) async fn add_to_pack(&mut self, group: GroupId, span: Span, block: &[u8]) {
         let is_full = |pack: &OpenPack| {
-            pack.content.len() + block.len() > self.agent.config.block_bytes
+            pack.content.len() + block.len() > self.block_bytes()
                 || pack.blocks.len() >= PACK_BLOCKS_MAX
         };
         if self.open.as_ref().is_some_and(is_full) {
-            self.close_pack().await?;
+            self.close_pack().await;
         }
         let mut pack = self.open.take().unwrap_or_else(|| OpenPack {
             id: self.new_id(),
@@ -91,34 +133,44 @@ impl<'a> Objects<'a> {
             span,
         });
         self.open = Some(pack);
-        Ok(())
     }
 
-    /// Withdraws the blocks of the log that was added last.
+    /// Withdraws the blocks of a log from the packs.
     pub(super) fn withdraw(&mut self, group: GroupId) {
         if let Some(pack) = &mut self.open {
             pack.blocks.retain(|block| block.group != group);
         }
-        for (pack, last) in &mut self.packs {
-            pack.void.extend(last.take_if(|last| *last == group));
+        for (pack, groups) in &mut self.packs {
+            pack.void.extend(groups.take(&group));
         }
     }
 
-    /// Returns once the store has all objects.
-    pub(super) async fn finish(mut self) -> Result<Vec<Pack>, BackupError> {
-        self.close_pack().await?;
-        while self.writes.try_next().await?.is_some() {}
-        Ok(self.packs.into_iter().map(|(pack, _)| pack).collect())
+    /// Returns once all writes have ended.
+    pub(super) async fn finish(mut self) -> Stored {
+        self.close_pack().await;
+        while let Some(ended) = self.writes.next().await {
+            self.record(ended);
+        }
+        let mut stored = self.stored;
+        let failed = self
+            .packs
+            .extract_if(.., |(pack, _)| stored.failed_objects.contains(&pack.id));
+        stored.failed_tails = failed.flat_map(|(_, groups)| groups).collect();
+        for (mut pack, groups) in self.packs {
+            pack.void.extend(groups.intersection(&stored.failed_tails));
+            stored.packs.push(pack);
+        }
+        stored
     }
 
-    async fn close_pack(&mut self) -> Result<(), BackupError> {
+    async fn close_pack(&mut self) {
         let Some(OpenPack {
             id,
             mut content,
             blocks,
         }) = self.open.take()
         else {
-            return Ok(());
+            return;
         };
         let index_position = length(&content);
         content.extend(document::encode(&blocks));
@@ -134,41 +186,68 @@ impl<'a> Objects<'a> {
             void: Vec::new(),
         };
         self.packs
-            .push((pack, blocks.last().map(|block| block.group)));
-        self.write(id, content).await
+            .push((pack, blocks.iter().map(|block| block.group).collect()));
+        self.write(id, content).await;
     }
 
-    async fn write(&mut self, id: ObjectId, object: Vec<u8>) -> Result<(), BackupError> {
-        let writes_max = self.agent.config.concurrent_writes;
-        while self.writes.len() >= writes_max
-            && let Some(written) = self.writes.try_next().await?
+    async fn write(&mut self, id: ObjectId, object: Vec<u8>) {
+        while self.writes.len() >= self.pace.writes()
+            && let Some(ended) = self.writes.next().await
         {
-            self.keep_buffer(written);
+            self.record(ended);
         }
-        let history = self.history;
+        // Each further write could wait for its own timeouts.
+        if self.has_failed() {
+            self.stored.failed_objects.insert(id);
+            return;
+        }
         let object = Bytes::from(object);
-        // The name is random, so an object that exists is from an earlier attempt.
-        let writing = async move {
-            history
-                .create_sealed(&history.id.data(id), object.clone())
-                .await?;
-            Ok(object)
-        };
+        let patience = self.patience();
+        let writing = create(self.agent, self.history, id, object, patience);
         self.writes.push(writing.boxed());
         // This also starts the new write.
-        while let Some(Some(written)) = self.writes.try_next().now_or_never().transpose()? {
-            self.keep_buffer(written);
+        while let Some(Some(ended)) = self.writes.next().now_or_never() {
+            self.record(ended);
         }
         // One more is for the block that is filled next.
         self.spare_buffers
-            .truncate(writes_max + 1 - self.writes.len());
-        Ok(())
+            .truncate(self.agent.config.concurrent_writes + 1 - self.writes.len());
     }
 
-    fn keep_buffer(&mut self, written: Bytes) {
-        if let Ok(mut buffer) = written.try_into_mut() {
-            buffer.clear();
-            self.spare_buffers.push(buffer.into());
+    /// For how long a failed write is repeated. A compacted log must arrive as a whole, so the wait may be as long as the work at stake.
+    fn patience(&self) -> Duration {
+        let worked = self
+            .first_run_at
+            .map(|began| self.agent.host.now().mono.saturating_sub(began));
+        worked.map_or(Duration::ZERO, |worked| {
+            self.agent.config.upload_time.min(worked + PATIENCE_MIN)
+        })
+    }
+
+    fn record(
+        &mut self,
+        EndedWrite {
+            id,
+            bytes,
+            time,
+            result,
+        }: EndedWrite,
+    ) {
+        match result {
+            Ok(object) => {
+                self.pace.succeeded(bytes, time);
+                if let Ok(mut buffer) = object.try_into_mut() {
+                    buffer.clear();
+                    self.spare_buffers.push(buffer.into());
+                }
+            }
+            Err(error) => {
+                if !is_store_full(&error) {
+                    self.pace.failed(bytes, time);
+                }
+                self.stored.failed_objects.insert(id);
+                self.stored.error.get_or_insert(error);
+            }
         }
     }
 
@@ -183,6 +262,40 @@ impl<'a> Objects<'a> {
             random: self.agent.host.random(),
         }
     }
+}
+
+/// Repeats a failed write for up to `patience`. The name is random, so an object that exists is from an earlier attempt.
+async fn create(
+    agent: &Agent,
+    history: &History,
+    id: ObjectId,
+    object: Bytes,
+    patience: Duration,
+) -> EndedWrite {
+    let (host, bytes) = (&agent.host, object.len());
+    let deadline = host.now().mono + patience;
+    let mut pause = RETRY_PAUSE;
+    loop {
+        let began = host.now().mono;
+        let created = history
+            .create_sealed(&history.id.data(id), object.clone())
+            .await;
+        let now = host.now().mono;
+        if created.as_ref().map_or_else(is_store_full, |_| true) || now + pause > deadline {
+            return EndedWrite {
+                id,
+                bytes,
+                time: now.saturating_sub(began),
+                result: created.map(|_| object),
+            };
+        }
+        host.sleep(pause).await;
+        pause *= 2;
+    }
+}
+
+fn is_store_full(error: &BackupError) -> bool {
+    matches!(error, BackupError::Store(StoreError::Full(_)))
 }
 
 fn length(bytes: &[u8]) -> u32 {

@@ -1,92 +1,123 @@
-//! Has the logs of a cut uploaded, and writes their point.
+//! Has the logs of a cut uploaded, and collects the changes for their point.
 
 use super::agent::Agent;
 use super::cut::Cut;
-use super::error::RoundError;
+use super::error::{RoundError, Shortfall};
 use super::messages::{Request, Upload, Uploaded};
-use super::plan;
+use super::plan::{self, Scope};
 use super::writer::Writer;
 use crate::format::catalog::{Catalog, Changes, TopicLogs};
+use crate::store::StoreError;
 use futures_util::future::join_all;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_replica::GroupId;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 pub(super) enum Completeness {
     Complete,
-    /// The time for uploads was over.
-    CatchingUp,
+    /// The time for uploads was over, and this number of entries is left.
+    CatchingUp(u64),
     /// With the first reason.
-    Partial(String),
+    Partial(Shortfall),
 }
 
-pub(super) async fn write_point(
+/// What the nodes have uploaded for a point.
+pub(super) struct Uploads {
+    pub(super) changes: Changes,
+    /// The first of each node.
+    shortfalls: BTreeMap<NodeId, Shortfall>,
+    /// The number of entries of the cut that are not uploaded.
+    backlog: u64,
+}
+
+impl Uploads {
+    /// Fails if they lack the metadata, which the node of this agent uploads.
+    pub(super) fn completeness(
+        &self,
+        agent: &Agent,
+        cut: &Cut,
+    ) -> Result<Completeness, RoundError> {
+        if self.changes.incomplete.contains(&METADATA_GROUP) {
+            let own = self.shortfalls.get(&agent.host.id()).cloned();
+            return Err(own.map_or(RoundError::Replaced, RoundError::MetadataUpload));
+        }
+        let no_leader = || {
+            Some(Shortfall::NoLeader(
+                cut.layout.name_of(*cut.offline.first()?),
+            ))
+        };
+        Ok(
+            match self.shortfalls.values().next().cloned().or_else(no_leader) {
+                _ if self.changes.incomplete.is_empty() => Completeness::Complete,
+                Some(shortfall) => Completeness::Partial(shortfall),
+                None => Completeness::CatchingUp(self.backlog),
+            },
+        )
+    }
+}
+
+pub(super) async fn upload(
     agent: &Agent,
-    writer: &mut Writer<'_>,
+    writer: &Writer<'_>,
     cut: &Cut,
-) -> Result<Completeness, RoundError> {
-    let attachments = agent.host.attachments().await.map_err(RoundError::Node)?;
+    scope: Scope,
+) -> Result<Uploads, RoundError> {
+    let attachments = agent.host.attachments().await?;
     let mut changes = Changes {
         topics: changed_topics(&writer.catalog, cut),
         attachments: (attachments != writer.catalog.attachments).then_some(attachments),
         ..Changes::default()
     };
-    let mut uploads = Vec::new();
-    for (node, orders) in plan::orders(&writer.catalog, cut, &agent.config) {
+    let point = writer.next_number();
+    let (mut nodes, mut uploads) = (Vec::new(), Vec::new());
+    for (node, orders) in plan::orders(&writer.catalog, cut, point, scope, &agent.config) {
         let upload = Upload {
             round: cut.round,
             history: writer.history.id,
-            point: writer.next_number(),
+            point,
             time_ms: cut.time_ms,
             orders,
         };
+        nodes.push(node);
         uploads.push(upload_on(agent, node, upload));
     }
-    let mut reasons = Vec::new();
-    for result in join_all(uploads).await {
-        match result {
-            Ok(Uploaded {
-                logs,
-                packs,
-                failure,
-            }) => {
-                changes.logs.extend(logs);
-                changes.packs.extend(packs);
-                reasons.extend(failure.map(|(group, reason)| {
-                    format!("cannot read {}: {reason}", cut.layout.name_of(group))
-                }));
-            }
-            Err(reason) => reasons.push(reason),
-        }
+    let mut shortfalls = BTreeMap::new();
+    for (node, result) in nodes.into_iter().zip(join_all(uploads).await) {
+        let shortfall = result.map_or_else(Some, |uploaded| add(&mut changes, node, uploaded, cut));
+        shortfalls.extend(shortfall.map(|shortfall| (node, shortfall)));
     }
-    reasons.extend(cut.offline.first().map(|group| {
-        format!(
-            "{} has no leader, or its nodes lack the setting `backup`",
-            cut.layout.name_of(*group)
-        )
-    }));
-    changes.incomplete = incomplete_logs(&writer.catalog, &changes, cut);
-    let reason = reasons.into_iter().next();
-    if changes.incomplete.contains(&METADATA_GROUP) {
-        return Err(reason.map_or(RoundError::Replaced, RoundError::Node));
-    }
-    let is_complete = changes.incomplete.is_empty();
-    writer.publish(changes, cut.time_ms).await?;
-    Ok(match reason {
-        _ if is_complete => Completeness::Complete,
-        Some(reason) => Completeness::Partial(reason),
-        None => Completeness::CatchingUp,
+    let behind = missing_entries(&writer.catalog, &changes, cut);
+    changes.incomplete = behind.keys().chain(&cut.offline).copied().collect();
+    Ok(Uploads {
+        changes,
+        shortfalls,
+        backlog: behind.values().sum(),
     })
 }
 
-async fn upload_on(agent: &Agent, node: NodeId, upload: Upload) -> Result<Uploaded, String> {
+async fn upload_on(agent: &Agent, node: NodeId, upload: Upload) -> Result<Uploaded, Shortfall> {
     let round = upload.round;
     // The next response says whether it has arrived.
     agent.ask::<()>(node, &Request::Upload(upload)).await;
     let result = agent.poll(node, &Request::AwaitUpload { round }).await;
-    let result = result
-        .ok_or_else(|| format!("node {node} has stopped or was unreachable during its upload"))?;
-    result.map_err(|reason| format!("node {node} cannot upload: {reason}"))
+    result
+        .ok_or(Shortfall::NodeLost(node))?
+        .map_err(|reason| Shortfall::Store {
+            node,
+            error: StoreError::Permanent(reason),
+        })
+}
+
+/// Adds the upload of a node to the changes, and returns why that is incomplete.
+fn add(changes: &mut Changes, node: NodeId, uploaded: Uploaded, cut: &Cut) -> Option<Shortfall> {
+    changes.logs.extend(uploaded.logs);
+    changes.packs.extend(uploaded.packs);
+    if let Some(error) = uploaded.store_error {
+        return Some(Shortfall::Store { node, error });
+    }
+    let (group, reason) = uploaded.failure?;
+    let log = cut.layout.name_of(group);
+    Some(Shortfall::Unreadable { log, reason })
 }
 
 fn changed_topics(catalog: &Catalog, cut: &Cut) -> BTreeMap<String, Option<TopicLogs>> {
@@ -100,15 +131,14 @@ fn changed_topics(catalog: &Catalog, cut: &Cut) -> BTreeMap<String, Option<Topic
         .collect()
 }
 
-fn incomplete_logs(catalog: &Catalog, changes: &Changes, cut: &Cut) -> BTreeSet<GroupId> {
-    let behind = cut.reports.iter().filter(|(group, (_, report))| {
-        let changed = changes.logs.get(group).map(|it| it.head);
-        let head = changed.or_else(|| Some(catalog.logs.get(group)?.head));
-        head.is_none_or(|it| it.end != report.bounds.end)
+/// The logs that end elsewhere than in the cut, each with the number of entries that it lacks.
+fn missing_entries(catalog: &Catalog, changes: &Changes, cut: &Cut) -> BTreeMap<GroupId, u64> {
+    let behind = cut.reports.iter().filter_map(|(group, (_, report))| {
+        let changed = changes.logs.get(group).map(|change| change.head.end);
+        let end = changed.or_else(|| Some(catalog.logs.get(group)?.head.end));
+        let uploaded = end.unwrap_or(report.bounds.start).index;
+        let missing = report.bounds.end.index.get().saturating_sub(uploaded.get());
+        (end != Some(report.bounds.end)).then_some((*group, missing))
     });
-    behind
-        .map(|(group, _)| group)
-        .chain(&cut.offline)
-        .copied()
-        .collect()
+    behind.collect()
 }

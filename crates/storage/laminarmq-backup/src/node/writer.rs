@@ -5,15 +5,17 @@ use super::error::RoundError;
 use crate::error::BackupError;
 use crate::format::catalog::{Catalog, Changes};
 use crate::format::document;
-use crate::format::names::{DATA, HistoryId, ObjectId, POINTS};
+use crate::format::names::{HistoryId, ObjectId, POINTS};
 use crate::format::point::{Head, Period, Summary};
-use crate::history::folder::History;
-use crate::limits::{CHAIN_POINTS_MAX, DELETED_TOPICS_MAX, INLINE_CHANGES_DIVISOR};
+use crate::history::expiry::ExpiryMode;
+use crate::history::folder::{DataObject, History};
+use crate::history::inventory::Inventory;
+use crate::limits::{CHAIN_POINTS_MAX, CHAIN_TIME_MAX, DELETED_TOPICS_MAX, INLINE_CHANGES_DIVISOR};
 use crate::store::Creation;
-use futures_util::TryStreamExt;
-use laminarmq_core::metadata::BackupCommand;
+use laminarmq_core::metadata::{BackupClaims, BackupCommand};
 use laminarmq_core::time::millis;
 use laminarmq_core::topics::is_internal;
+use laminarmq_replica::GroupId;
 use std::collections::BTreeSet;
 
 /// A chain expires as a whole, so it spans at most this part of the retention.
@@ -29,24 +31,30 @@ pub(super) struct Writer<'a> {
     is_stored: bool,
 }
 
+/// A point whose entries the store has. If it cannot be stored, the next round tries it again, and so uploads nothing twice.
+pub(super) struct Draft {
+    history: HistoryId,
+    head: Head,
+    /// Empty if there are pages.
+    body: Vec<u8>,
+    pages: Vec<(ObjectId, Vec<u8>)>,
+    /// The runs and packs that were uploaded for it, with their sizes.
+    objects: Vec<(ObjectId, u32)>,
+    /// The size of all that it adds to the store.
+    pub(super) bytes: u64,
+}
+
 impl<'a> Writer<'a> {
     pub(super) async fn open(agent: &'a Agent) -> Result<Self, RoundError> {
-        agent
-            .host
-            .commit(BackupCommand::Barrier)
-            .await
-            .map_err(RoundError::Node)?;
+        agent.host.commit(BackupCommand::Barrier).await?;
         if agent.host.claims().location != agent.config.location {
             // A mistyped location must not end the history.
             agent.bucket.histories().await?;
-            agent.restart().await.map_err(RoundError::Node)?;
+            agent.restart().await?;
         }
         let claims = agent.host.claims();
         let history = agent.bucket.history(HistoryId(claims.history));
-        let head = match history.numbers_in(POINTS, 0).await?.pop_last() {
-            Some(number) => history.read_head(number).await.map_err(unreadable)?.0,
-            None => Head::default(),
-        };
+        let head = newest_head(&history, &claims).await.map_err(unreadable)?;
         let number = head.summary.number;
         if !claims.includes(number, head.id) {
             return Err(match number + 1 < claims.number {
@@ -85,7 +93,8 @@ impl<'a> Writer<'a> {
         Err(RoundError::Overwrites)
     }
 
-    async fn load_catalog(&mut self) -> Result<(), BackupError> {
+    pub(super) async fn load_catalog(&mut self) -> Result<(), BackupError> {
+        (self.catalog, self.is_stored) = (Catalog::default(), false);
         match self.history.load(self.head.summary.number).await {
             Ok(point) => {
                 self.catalog = point.catalog;
@@ -103,35 +112,136 @@ impl<'a> Writer<'a> {
         self.head.summary.number + 1
     }
 
-    /// Call it once the store has all objects of the changes.
-    pub(super) async fn publish(
-        &mut self,
-        changes: Changes,
-        time_ms: i64,
-    ) -> Result<(), RoundError> {
+    /// Lets the next point have the whole catalog, because the store lacks that of the last one, or changes cannot express the difference.
+    pub(super) fn begin_chain(&mut self) {
+        self.is_stored = false;
+    }
+
+    /// Call it once the store has all objects of the changes. The catalog is then that of the draft.
+    pub(super) fn prepare(&mut self, changes: Changes, time_ms: i64) -> Draft {
         let mut head = self.next_head(&changes, time_ms);
+        let uploaded_bytes = changes.bytes();
         let difference = (!head.earlier.is_empty()).then(|| document::encode(&changes));
         self.catalog.apply(changes);
         head.summary.bytes = self.catalog.bytes();
         let mut body = difference.unwrap_or_else(|| document::encode(&self.catalog));
-        if body.len() > self.agent.config.block_bytes / INLINE_CHANGES_DIVISOR {
-            head.pages = self.write_pages(&std::mem::take(&mut body)).await?;
+        let bytes = uploaded_bytes + head.encode(&body).len() as u64;
+        let block_bytes = self.agent.config.block_bytes;
+        let mut pages = Vec::new();
+        if body.len() > block_bytes / INLINE_CHANGES_DIVISOR {
+            let whole = std::mem::take(&mut body);
+            pages.extend(
+                whole
+                    .chunks(block_bytes)
+                    .map(|page| (self.new_id(), page.to_vec())),
+            );
         }
-        self.claim(&head).await?;
+        head.pages = pages.iter().map(|(id, _)| *id).collect();
+        Draft {
+            history: self.history.id,
+            head,
+            body,
+            pages,
+            objects: self
+                .catalog
+                .sized_objects()
+                .filter(|(id, _)| id.point == self.next_number())
+                .collect(),
+            bytes,
+        }
+    }
+
+    /// For an object of the next point.
+    pub(super) fn new_id(&self) -> ObjectId {
+        ObjectId {
+            point: self.next_number(),
+            random: self.agent.host.random(),
+        }
+    }
+
+    /// Whether a draft follows the newest point.
+    fn precedes(&self, draft: &Draft) -> bool {
+        (draft.history, draft.head.parent, draft.head.summary.number)
+            == (self.history.id, self.head.id, self.next_number())
+    }
+
+    /// Whether a draft can still be stored. Another writer of the history may have deleted its objects, to make room in a full store.
+    pub(super) async fn can_store(&self, draft: &Draft) -> Result<bool, BackupError> {
+        if !self.precedes(draft) {
+            return Ok(false);
+        }
+        let inventory = Inventory::list(&self.history, self.next_number()).await?;
+        Ok(inventory.lost(draft.objects.clone()).await?.is_empty())
+    }
+
+    /// Whether earlier attempts have left more than a block for the next point. Only that point lets their objects be deleted.
+    pub(super) async fn has_abandoned_uploads(&self) -> Result<bool, BackupError> {
+        let next = self.next_number();
+        let bytes = Inventory::list(&self.history, next)
+            .await?
+            .bytes_of(&(next..=next));
+        Ok(bytes > self.agent.config.block_bytes as u64)
+    }
+
+    /// Begins another chain if a point of this one is gone. An operator may have pruned a damaged one.
+    pub(super) async fn check_chain(&mut self) -> Result<(), BackupError> {
+        if self.is_stored {
+            let numbers = self
+                .history
+                .numbers_in(POINTS, self.head.chain_start().number)
+                .await?;
+            self.is_stored = self
+                .head
+                .chain()
+                .all(|point| numbers.contains(&point.number));
+        }
+        Ok(())
+    }
+
+    pub(super) async fn store(&mut self, draft: &Draft) -> Result<(), RoundError> {
+        assert!(self.precedes(draft), "a point follows the newest one");
+        for (id, page) in &draft.pages {
+            self.history
+                .create(&self.history.id.data(*id), page.clone())
+                .await?;
+        }
+        let head = &draft.head;
+        self.claim(head).await?;
         let number = head.summary.number;
-        let creation = self
-            .history
-            .create(&self.history.id.point(number), head.encode(&body))
-            .await?;
-        if creation == Creation::Exists {
+        let path = self.history.id.point(number);
+        if self.history.create(&path, head.encode(&draft.body)).await? == Creation::Exists {
             let (found, _) = self.history.read_head(number).await?;
             if found.id != head.id {
                 return Err(conflict(self.agent, self.history.id, &found).await);
             }
         }
-        self.head = head;
+        self.head = head.clone();
         self.is_stored = true;
         Ok(())
+    }
+
+    /// Deletes what failed attempts have uploaded for the newest point. No later point can name an object that this one does not.
+    pub(super) async fn remove_unused_objects(&self) {
+        if !self.is_stored || self.agent.config.retention.is_none() {
+            return;
+        }
+        let number = self.head.summary.number;
+        let named = self
+            .catalog
+            .objects()
+            .chain(self.head.pages.iter().copied());
+        let named = BTreeSet::from_iter(named.filter(|id| id.point == number));
+        let is_unused = |object| match object {
+            DataObject::Stored(id) => id.point == number && !named.contains(&id),
+            DataObject::Unfinished(id) => id.point == number,
+        };
+        if let Err(error) = self
+            .history
+            .sweep(number, is_unused, ExpiryMode::Delete)
+            .await
+        {
+            tracing::debug!(%error, "cannot delete the objects of a failed upload; they expire with their point");
+        }
     }
 
     fn next_head(&self, changes: &Changes, time_ms: i64) -> Head {
@@ -139,13 +249,14 @@ impl<'a> Writer<'a> {
         let chain_ms = time_ms.abs_diff(last.chain_start().time_ms);
         let continues_chain = self.is_stored
             && last.chain().count() < CHAIN_POINTS_MAX
+            && chain_ms < millis(CHAIN_TIME_MAX)
             && self
                 .agent
                 .config
                 .retention
-                .is_none_or(|it| chain_ms < millis(it / CHAIN_TIME_DIVISOR));
+                .is_none_or(|retention| chain_ms < millis(retention / CHAIN_TIME_DIVISOR));
         let from_ms = last.last_complete_ms.unwrap_or(last.summary.time_ms);
-        let unprotected = self.skips_records(changes).then_some(Period {
+        let unprotected = self.report_skipped_records(changes).then_some(Period {
             from_ms,
             to_ms: time_ms,
         });
@@ -171,16 +282,23 @@ impl<'a> Writer<'a> {
         }
     }
 
-    fn skips_records(&self, changes: &Changes) -> bool {
-        let topics = self
-            .catalog
-            .topics
-            .iter()
-            .filter(|(name, _)| !is_internal(name));
-        let groups = topics.flat_map(|(_, topic)| &topic.groups);
-        let mut changed =
-            groups.filter_map(|group| self.catalog.logs.get(group).zip(changes.logs.get(group)));
-        changed.any(|(old, new)| new.head.start.offset > old.head.end.offset)
+    /// Logs the topics that have lost records since the last point which that does not have. Returns whether there are any.
+    fn report_skipped_records(&self, changes: &Changes) -> bool {
+        let skips = |group: &GroupId| {
+            let log = self.catalog.logs.get(group).zip(changes.logs.get(group));
+            log.is_some_and(|(old, new)| new.head.start.offset > old.head.end.offset)
+        };
+        let topics = self.catalog.topics.iter();
+        let skipping = Vec::from_iter(
+            topics.filter(|(name, logs)| !is_internal(name) && logs.groups.iter().any(skips)),
+        );
+        for (topic, _) in &skipping {
+            tracing::warn!(
+                topic,
+                "records were deleted before a restore point had them, so they cannot be restored"
+            );
+        }
+        !skipping.is_empty()
     }
 
     fn deleted_topics(&self, changes: &Changes) -> Vec<String> {
@@ -192,21 +310,6 @@ impl<'a> Writer<'a> {
             .map(|(name, _)| name.clone())
             .take(DELETED_TOPICS_MAX)
             .collect()
-    }
-
-    async fn write_pages(&self, body: &[u8]) -> Result<Vec<ObjectId>, BackupError> {
-        let mut pages = Vec::new();
-        for page in body.chunks(self.agent.config.block_bytes) {
-            let id = ObjectId {
-                point: self.next_number(),
-                random: self.agent.host.random(),
-            };
-            self.history
-                .create(&self.history.id.data(id), page.to_vec())
-                .await?;
-            pages.push(id);
-        }
-        Ok(pages)
     }
 
     async fn claim(&self, head: &Head) -> Result<(), RoundError> {
@@ -222,11 +325,7 @@ impl<'a> Writer<'a> {
             parent: head.parent,
             id: head.id,
         };
-        self.agent
-            .host
-            .commit(claim)
-            .await
-            .map_err(RoundError::Node)?;
+        self.agent.host.commit(claim).await?;
         self.agent
             .host
             .claims()
@@ -234,33 +333,34 @@ impl<'a> Writer<'a> {
             .then_some(())
             .ok_or(RoundError::Replaced)
     }
+}
 
-    /// Checks that the objects of the newest point exist. If not, the next point does without them.
-    pub(super) async fn check_objects(&mut self) -> Result<(), BackupError> {
-        let mut missing = BTreeSet::from_iter(self.catalog.objects());
-        let mut names = self.history.names_in(DATA, None);
-        while let Some(name) = names.try_next().await? {
-            if let Some(id) = ObjectId::parse(&name) {
-                missing.remove(&id);
-            }
-        }
-        let checked = match missing.first() {
-            Some(id) => Err(BackupError::Missing(self.history.id.data(*id))),
-            None => self.history.load(self.head.summary.number).await.map(drop),
-        };
-        if checked.as_ref().is_err_and(BackupError::is_damage) {
-            self.catalog.forget(&missing);
-            self.is_stored = false;
-        }
-        checked
+/// Returns the default for an empty history. If the newest point is damaged, the claims say what its successor needs to know of it.
+pub(super) async fn newest_head(
+    history: &History,
+    claims: &BackupClaims,
+) -> Result<Head, BackupError> {
+    let Some(number) = history.numbers_in(POINTS, 0).await?.pop_last() else {
+        return Ok(Head::default());
+    };
+    match (history.read_head(number).await, claims.id_of(number)) {
+        (Err(BackupError::Altered(_)), Some(id)) => Ok(Head {
+            id,
+            summary: Summary {
+                number,
+                ..Summary::default()
+            },
+            ..Head::default()
+        }),
+        (read, _) => Ok(read?.0),
     }
 }
 
 /// Says who has written a point that this node does not know.
 async fn conflict(agent: &Agent, history: HistoryId, found: &Head) -> RoundError {
     // A replaced leader may not have heard of its successor, nor of the claims of that.
-    if let Err(reason) = agent.host.commit(BackupCommand::Barrier).await {
-        return RoundError::Node(reason);
+    if let Err(error) = agent.host.commit(BackupCommand::Barrier).await {
+        return error.into();
     }
     let (claims, number) = (agent.host.claims(), found.summary.number);
     let has_moved_on = claims.history != history.0 || claims.number > number + 1;

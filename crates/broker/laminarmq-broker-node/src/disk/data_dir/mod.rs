@@ -9,6 +9,7 @@
 //!
 //! The files are described in `docs/formats/data-directory.md`.
 
+mod backup_hold;
 mod clock;
 mod contents;
 mod download;
@@ -40,6 +41,7 @@ mod shutdown_state;
 mod stopped;
 mod unfinished;
 
+pub use backup_hold::BackupHold;
 pub(crate) use clock::{SavedClock, SavedTime};
 pub use download::{DownloadDir, PointId};
 pub(crate) use epoch::DirectoryEpochs;

@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use laminarmq_replica::journal::JOURNAL_FILES;
 
 /// Files of the broker. Each may also exist as `<name>.new`: it is written under that name and then renamed.
-pub(super) const OWN: [&str; 19] = [
+pub(super) const OWN: [&str; 20] = [
     "LOCK",
+    BACKUP,
     "boot.json",
     "clock.json",
     "epoch.json",
@@ -27,6 +28,7 @@ pub(super) const OWN: [&str; 19] = [
     TOPICS,
 ];
 
+pub(super) const BACKUP: &str = "backup.json";
 /// The logs that the recovery of a cluster has downloaded from a backup.
 pub(super) const DOWNLOAD: &str = "recovery.download";
 /// An empty file in each directory that a version with the HTTP API has created.

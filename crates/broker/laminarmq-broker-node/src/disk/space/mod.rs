@@ -278,6 +278,11 @@ impl Space {
         state.reserve_after_copy(measure, bytes).is_some()
     }
 
+    /// Asks the file system. `None`: it does not respond with its size.
+    pub(crate) fn measure_now(&self) -> Option<Measure> {
+        self.probe.0().ok()
+    }
+
     /// The free space that batches must leave.
     fn kept_bytes(&self, measure: Measure) -> u64 {
         let room = self.copy_room.load(Ordering::Relaxed);

@@ -7,11 +7,13 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, join_all};
 use laminarmq::Record;
-use laminarmq_backup::{Host, Layout};
+use laminarmq_backup::{AttachmentError, Host, Layout};
 use laminarmq_broker_node::base::env::pause;
+use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_broker_node::cluster::Rpc;
 use laminarmq_broker_node::disk::attachments::Attachments;
 use laminarmq_broker_node::disk::budget::Urgency;
+use laminarmq_broker_node::disk::data_dir::BackupHold;
 use laminarmq_broker_node::limits::RPC_WAIT_MAX;
 use laminarmq_core::host::Now;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
@@ -113,12 +115,8 @@ impl Host for NodeHost {
             .boxed()
     }
 
-    fn commit(&self, command: BackupCommand) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async {
-            backup::commit(&self.node, Command::Backup(command))
-                .await
-                .map_err(|error| format!("cannot change the metadata: {error}"))
-        })
+    fn commit(&self, command: BackupCommand) -> BoxFuture<'_, Result<(), ShardError>> {
+        backup::commit(&self.node, Command::Backup(command)).boxed()
     }
 
     fn layout(&self) -> Layout {
@@ -137,16 +135,17 @@ impl Host for NodeHost {
         self.node.image().backup().clone()
     }
 
-    fn attachments(&self) -> BoxFuture<'_, Result<BTreeMap<String, String>, String>> {
+    fn attachments(&self) -> BoxFuture<'_, Result<BTreeMap<String, String>, AttachmentError>> {
         Box::pin(async {
             let config = &self.node.config;
             let attachments = Attachments::read(
                 &config.data_dir,
                 self.node.image().security(),
                 self.knows_http_api,
-            )?;
+            )
+            .map_err(AttachmentError::Unreadable)?;
             if attachments.has_secrets && config.backup.key_file.is_none() {
-                return Err("the cluster has users or keys, so its backup must be encrypted; add --backup-key-file".to_owned());
+                return Err(AttachmentError::NeedsKey);
             }
             Ok(attachments.by_name)
         })
@@ -163,10 +162,8 @@ impl Host for NodeHost {
             .boxed()
     }
 
-    fn export(&self, export: Export) -> BoxFuture<'_, Result<Exported<Vec<Record>>, String>> {
-        self.read(export)
-            .map(|read| read.map_err(|error| error.to_string()))
-            .boxed()
+    fn export(&self, export: Export) -> BoxFuture<'_, Result<Exported<Vec<Record>>, ShardError>> {
+        self.read(export).boxed()
     }
 
     fn is_short_of_space(&self) -> bool {
@@ -174,5 +171,19 @@ impl Host for NodeHost {
         disk.free < HOLD_FREE_BYTES_MIN.min(disk.total / HOLD_FREE_PART_MIN)
             || self.node.disk.space.is_filling()
             || self.node.is_disk_kept_for_jobs()
+    }
+
+    fn saved_hold_start(&self) -> Option<i64> {
+        Some(BackupHold::read(&self.node.config.data_dir)?.start_ms)
+    }
+
+    fn save_hold_start(&self, time_ms: i64) -> BoxFuture<'_, ()> {
+        let root = self.node.config.data_dir.clone();
+        let save = move || {
+            if let Err(error) = BackupHold::new(time_ms).write(&root) {
+                tracing::warn!(%error, "cannot save the time of the last restore point, so retention may wait longer for the next one after a restart");
+            }
+        };
+        blocking(save).map(drop).boxed()
     }
 }

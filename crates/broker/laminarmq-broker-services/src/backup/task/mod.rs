@@ -1,11 +1,13 @@
 //! Runs this node's part of the continuous backup, on a thread of its own.
 
+mod deletions;
 mod host;
 
 use crate::NodeContext;
 use crate::backup;
 use crate::backup::limits::{
-    BLOCK_BYTES_MIN, BUFFERS_MIN, DELAY_CHECK_INTERVAL, TAIL_AGE, UPLOAD_TIME, WRITES_MAX,
+    BLOCK_BYTES_MIN, BUFFERS_MIN, DELAY_CHECK_INTERVAL, TAIL_AGE, TAIL_AGE_MIN, UPLOAD_TIME,
+    WRITES_MAX,
 };
 use crate::monitoring::health;
 use bytes::Bytes;
@@ -16,7 +18,7 @@ use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::base::supervisor::Work;
 use laminarmq_broker_node::cluster::Rpc;
 use laminarmq_broker_node::cluster::peer::AnswerFuture;
-use laminarmq_broker_node::disk::data_dir::DataDir;
+use laminarmq_broker_node::disk::data_dir::{BackupHold, DataDir};
 use laminarmq_broker_node::disk::shared::DataDisk;
 use laminarmq_core::features::Feature;
 use std::convert::Infallible;
@@ -26,6 +28,8 @@ use std::sync::Arc;
 pub async fn prepare(node: &Arc<NodeContext>, dir: &DataDir) -> Option<Arc<Agent>> {
     let Some(backup) = &node.backup else {
         report_abandoned_backup(node);
+        // A stale file only shortens the wait for the first point of a later backup.
+        let _ = BackupHold::remove(dir.root());
         return None;
     };
     backup.disk.set(dir);
@@ -39,7 +43,10 @@ pub async fn prepare(node: &Arc<NodeContext>, dir: &DataDir) -> Option<Arc<Agent
         retention: node.config.backup.retention,
         block_bytes,
         concurrent_writes: WRITES_MAX.min(2 + spare_buffers),
-        tail_age: TAIL_AGE,
+        // Packs have the records of many topics, and must not keep deleted ones for much longer than the retention does.
+        tail_age: node.config.backup.retention.map_or(TAIL_AGE, |retention| {
+            retention.clamp(TAIL_AGE_MIN, TAIL_AGE)
+        }),
         upload_time: UPLOAD_TIME,
     };
     let host = NodeHost {
@@ -100,6 +107,7 @@ async fn take_part(node: &NodeContext, agent: &Arc<Agent>) {
     tokio::select! {
         never = run_holds(agent) => match never {},
         never = follow_delay(node, &backup.disk, agent) => match never {},
+        never = deletions::report(node, agent) => match never {},
         never = run_leader(agent) => match never {},
         never = run_uploads(agent) => match never {},
     }

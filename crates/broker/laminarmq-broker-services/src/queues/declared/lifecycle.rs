@@ -358,7 +358,7 @@ pub async fn purge(context: RequestContext<'_>, name: &str) -> Result<u64, Queue
     let counts = total(&reports)
         .map_err(|error| QueueError::Unavailable(format!("no job was removed: {error}")))?;
     if let Some(backup) = &context.node.backup {
-        backup.precede_deletion().await;
+        backup.precede_deletion(&[name]).await;
     }
     let deadline = clock.monotonic() + LEADER_WAIT_MAX;
     let ends = (0..).zip(

@@ -12,9 +12,11 @@ use crate::NodeContext;
 use crate::backup::commit;
 use crate::topic_restore::limits::{
     CHECK_INTERVAL, FAILURE_PAUSE_FACTOR, FAILURE_PAUSE_MAX, FAILURE_PAUSE_MIN, PARTITIONS_AT_ONCE,
+    SIZE_CLASS_LIMITS,
 };
 use crate::topic_restore::state::Failure;
 use crate::topic_restore::{Archive, RestoreError, progress};
+use futures_util::future::join_all;
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::base::supervisor::Work;
 use laminarmq_core::metadata::{BackupCommand, Command, TopicImage};
@@ -25,15 +27,17 @@ use std::sync::Arc;
 pub fn run(node: Arc<NodeContext>) -> Work {
     Box::pin(async move {
         let mut stopping = node.stopping.clone();
+        let classes =
+            (0..=SIZE_CLASS_LIMITS.len()).map(|size_class| restore_all(&node, size_class));
         tokio::select! {
-            () = restore_all(&node) => {}
+            _ = join_all(Vec::from_iter(classes)) => {}
             // An error means that the broker has stopped.
             _ = stopping.wait_for(|stop| *stop) => {}
         }
     })
 }
 
-async fn restore_all(node: &NodeContext) {
+async fn restore_all(node: &NodeContext, size_class: usize) {
     let mut images = node.image.clone();
     loop {
         let image = Arc::clone(&images.borrow_and_update());
@@ -44,6 +48,13 @@ async fn restore_all(node: &NodeContext) {
                 continue;
             };
             is_idle = false;
+            if node
+                .topic_restores
+                .with(topic.topic.id, |restore| restore.size_class)
+                != size_class
+            {
+                continue;
+            }
             // Each AlterTopic has all configs, so a second end of the restore would undo later changes.
             let has_ended = images.wait_for(|it| {
                 it.topic_by_id(topic.topic.id)
@@ -108,6 +119,13 @@ async fn advance(
     let due = Vec::from_iter((0..partitions.len()).filter(|it| !copied.contains(it) && leads(*it)));
     if !due.is_empty() {
         let archive = Archive::open(node, source).await?;
+        let size_class = SIZE_CLASS_LIMITS.partition_point(|limit| *limit < archive.bytes());
+        if node.topic_restores.with(id, |restore| {
+            std::mem::replace(&mut restore.size_class, size_class)
+        }) != size_class
+        {
+            return Ok(());
+        }
         for some in due.chunks(PARTITIONS_AT_ONCE) {
             copy::partitions(node, topic, &archive, some).await?;
         }

@@ -1,10 +1,13 @@
 //! Sends the requests of `object_store` with the HTTP client that the rest of the program uses.
 
-use crate::limits::{REQUEST_WAIT_MAX, SMALL_REQUEST_BYTES_MAX, SMALL_REQUEST_WAIT_MAX};
+use super::xml;
+use crate::limits::{
+    REQUEST_TIME_MAX, SILENCE_MAX, SMALL_REQUEST_BYTES_MAX, SMALL_REQUEST_SILENCE_MAX,
+};
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use laminarmq_backup::limits::OBJECT_BYTES_MAX;
-use laminarmq_security::http::{Client, RequestError};
+use laminarmq_security::http::{Client, RequestError, Timeouts};
 use laminarmq_security::tls::{ClientSettings, Pem};
 use object_store::ClientOptions;
 use object_store::client::{
@@ -15,32 +18,32 @@ use std::io::Read;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use ureq::http::{Method, Request, Uri, header, request};
+use ureq::http::{Method, Request, StatusCode, Uri, request, response};
 
 /// Errors of TLS name flags with this prefix. A variable takes the place of the one for authorities.
 const FLAG_PREFIX: &str = "--store";
 
-/// By server and timeout. The servers are the store, and the source of its credentials.
+/// By server and longest silence. The servers are the store, and the source of its credentials.
 type Clients = BTreeMap<(String, Duration), Arc<Client>>;
 
 #[derive(Debug, Clone)]
-pub(crate) struct Transport {
+pub(super) struct Transport {
     /// `None`: the authorities of the system.
     ca: Option<PathBuf>,
     clients: Arc<Mutex<Clients>>,
 }
 
 impl Transport {
-    pub(crate) fn new(ca: Option<PathBuf>) -> Self {
+    pub(super) fn new(ca: Option<PathBuf>) -> Self {
         Self {
             ca,
             clients: Arc::default(),
         }
     }
 
-    fn client(&self, uri: &Uri, wait: Duration) -> Result<Arc<Client>, RequestError> {
+    fn client(&self, uri: &Uri, silence: Duration) -> Result<Arc<Client>, RequestError> {
         let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = (server(uri).to_owned(), wait);
+        let key = (server(uri).to_owned(), silence);
         if !clients.contains_key(&key) {
             let tls = ClientSettings {
                 ca: self.ca.clone().map(Pem::File),
@@ -49,9 +52,13 @@ impl Transport {
                 verify_host: true,
                 flag_prefix: FLAG_PREFIX,
             };
+            let timeouts = Timeouts {
+                total: REQUEST_TIME_MAX,
+                silence: Some(silence),
+            };
             clients.insert(
                 key.clone(),
-                Arc::new(Client::new(uri, &tls, wait).map_err(RequestError::Tls)?),
+                Arc::new(Client::with_timeouts(uri, &tls, timeouts).map_err(RequestError::Tls)?),
             );
         }
         Ok(Arc::clone(&clients[&key]))
@@ -59,14 +66,13 @@ impl Transport {
 
     /// Blocks.
     fn exchange(&self, head: &request::Parts, body: &Bytes) -> Result<HttpResponse, RequestError> {
-        let is_large =
-            body.len() > SMALL_REQUEST_BYTES_MAX || head.headers.contains_key(header::RANGE);
+        let is_large = body.len() > SMALL_REQUEST_BYTES_MAX;
         let client = self.client(
             &head.uri,
             if is_large {
-                REQUEST_WAIT_MAX
+                SILENCE_MAX
             } else {
-                SMALL_REQUEST_WAIT_MAX
+                SMALL_REQUEST_SILENCE_MAX
             },
         )?;
         let mut request = Request::builder().method(&head.method).uri(&head.uri);
@@ -77,7 +83,8 @@ impl Transport {
             Method::PUT | Method::POST => client.send(request, &body[..]),
             _ => client.send(request, ()),
         };
-        let (head, body) = response?.into_parts();
+        let query = head.uri.query().unwrap_or_default();
+        let (mut head, body) = response?.into_parts();
         let announced = body
             .content_length()
             .and_then(|it| usize::try_from(it).ok());
@@ -87,7 +94,32 @@ impl Transport {
             .take(OBJECT_BYTES_MAX as u64)
             .read_to_end(&mut content);
         read.map_err(|error| RequestError::Other(error.to_string()))?;
+        if head.status == StatusCode::OK && xml::parameter(query, "list-type").is_some() {
+            let page = xml::own_names(&String::from_utf8_lossy(&content), query);
+            content = page
+                .map_err(|error| RequestError::Other(error.to_string()))?
+                .into_bytes();
+        }
+        name_region(&mut head, &mut content);
         Ok(HttpResponse::from_parts(head, content.into()))
+    }
+}
+
+/// Moves the region of the bucket from the header of an error to its body. `object_store` drops headers, and the body of a redirect.
+fn name_region(head: &mut response::Parts, body: &mut Vec<u8>) {
+    if [
+        StatusCode::MOVED_PERMANENTLY,
+        StatusCode::TEMPORARY_REDIRECT,
+    ]
+    .contains(&head.status)
+    {
+        head.status = StatusCode::BAD_REQUEST;
+        body.extend(b"<Code>PermanentRedirect</Code>");
+    }
+    if head.status == StatusCode::BAD_REQUEST
+        && let Some(region) = head.headers.get("x-amz-bucket-region")
+    {
+        body.extend([b"<Region>", region.as_bytes(), b"</Region>"].concat());
     }
 }
 

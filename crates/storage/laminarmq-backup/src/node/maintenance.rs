@@ -1,0 +1,324 @@
+//! Lets old points expire, and checks the newest one. It runs beside the rounds of the leader, also while those fail.
+
+use super::agent::{Agent, wait_for};
+use super::error::RoundError;
+use super::host::until;
+use super::plan::BASE_AGE_FACTOR;
+use super::point_checks::PointChecks;
+use super::writer::newest_head;
+use crate::error::BackupError;
+use crate::format::names::{HistoryId, ObjectId, POINTS, parse_point};
+use crate::history::expiry::{ExpiryMode, expiry_horizon};
+use crate::history::folder::History;
+use crate::history::inventory::Inventory;
+use crate::history::points::{Partial, Point, Selection};
+use crate::limits::{MAINTENANCE_INTERVAL_MAX, RETRY_PAUSE};
+use futures_util::TryStreamExt;
+use laminarmq_core::metadata::BackupCommand;
+use laminarmq_core::time::millis;
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// The expiry runs at least so often within the retention.
+const EXPIRIES_PER_RETENTION: u32 = 4;
+/// After an error, it runs again within this number of intervals between points.
+const RETRY_INTERVALS_MAX: u32 = 10;
+
+/// Connects the maintenance and the rounds of one leadership.
+#[derive(Default)]
+pub(super) struct Maintenance {
+    /// The result of the last run, until the rounds take it.
+    pub(super) report: watch::Sender<Option<Report>>,
+    /// Each change asks for a run now.
+    requests: watch::Sender<u64>,
+    /// The size of all points that the rounds have stored, with their objects.
+    pub(super) added_bytes: AtomicU64,
+}
+
+pub(super) struct Report {
+    pub(super) history: HistoryId,
+    pub(super) error: Option<String>,
+    pub(super) findings: Findings,
+}
+
+#[derive(Default)]
+pub(super) struct Findings {
+    pub(super) size: Option<Size>,
+    /// Set if the newest point is damaged, with those of its objects that are missing.
+    pub(super) missing: Option<BTreeSet<ObjectId>>,
+    /// The runs that have had deleted entries for long enough to be copied without them.
+    pub(super) trimmed_runs: BTreeSet<ObjectId>,
+}
+
+/// The size of a history up to one point.
+#[derive(Clone, Copy)]
+pub(super) struct Size {
+    bytes: u64,
+    /// [`Maintenance::added_bytes`] at that point.
+    added_bytes: u64,
+}
+
+impl Size {
+    /// With the points that were stored since.
+    pub(super) fn now(self, maintenance: &Maintenance) -> u64 {
+        self.bytes
+            .saturating_add(maintenance.added_bytes.load(Ordering::Relaxed) - self.added_bytes)
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum MaintenanceError {
+    #[error(transparent)]
+    Failed(#[from] BackupError),
+    #[error("{0}; the next point does without it")]
+    NewestDamaged(BackupError),
+    #[error(
+        "point {0} is damaged: {1}; it keeps old objects until it expires, or until `laminarmq backup prune --damaged` removes it"
+    )]
+    Damaged(u64, BackupError),
+    #[error(
+        "deleted records do not leave the backup, because a partition cannot be uploaded again; check that the store has room for a second copy of it, and that it is not corrupt"
+    )]
+    OldPacks,
+}
+
+impl Maintenance {
+    pub(super) fn request_run(&self) {
+        self.requests.send_modify(|count| *count += 1);
+    }
+
+    pub(super) async fn run(&self, agent: &Agent) -> Infallible {
+        let config = &agent.config;
+        let share = config.retention.map_or(Duration::MAX, |retention| {
+            retention / EXPIRIES_PER_RETENTION
+        });
+        let interval = share.min(MAINTENANCE_INTERVAL_MAX);
+        let retry_pause_max = interval.min(config.interval * RETRY_INTERVALS_MAX);
+        let mut failures = 0;
+        let mut checks = None;
+        loop {
+            let requests = *self.requests.borrow();
+            let pause = if self.run_once(agent, &mut checks, failures).await {
+                failures = 0;
+                interval
+            } else {
+                failures += 1;
+                retry_pause_max.min(RETRY_PAUSE * (2 << failures.min(20)))
+            };
+            until(
+                agent.host.sleep(pause),
+                wait_for(&self.requests, |count| *count != requests),
+            )
+            .await;
+        }
+    }
+
+    /// Returns whether everything is in order. `failures` counts the runs before it that were not.
+    async fn run_once(
+        &self,
+        agent: &Agent,
+        checks: &mut Option<(HistoryId, PointChecks)>,
+        failures: u32,
+    ) -> bool {
+        let added_bytes = self.added_bytes.load(Ordering::Relaxed);
+        let mut findings = Findings::default();
+        let (history, result) = match own_history(agent).await {
+            Ok(Some((history, newest))) => {
+                checks.take_if(|(id, _)| *id != history.id);
+                let (_, checks) =
+                    checks.get_or_insert_with(|| (history.id, PointChecks::default()));
+                let expired = expire(agent, &history, checks).await;
+                let check = Check {
+                    agent,
+                    history: &history,
+                    newest,
+                };
+                let checked = check.run(added_bytes, checks, &mut findings).await;
+                // The damage of a point would hide that nothing expires.
+                let is_expiry_first = matches!(checked, Err(MaintenanceError::Damaged(..)));
+                (
+                    history.id,
+                    if is_expiry_first {
+                        expired.and(checked)
+                    } else {
+                        checked.and(expired)
+                    },
+                )
+            }
+            Err(RoundError::Backup(error @ BackupError::Store(_))) => {
+                (HistoryId(agent.host.claims().history), Err(error.into()))
+            }
+            // The rounds report that.
+            Ok(None) | Err(_) => return false,
+        };
+        let is_ok = result.is_ok();
+        let error = match result {
+            // A single failed request is no reason to fail health.
+            Err(MaintenanceError::Failed(BackupError::Store(_))) if failures == 0 => return false,
+            result => result.err().map(|error| error.to_string()),
+        };
+        self.report.send_replace(Some(Report {
+            history,
+            error,
+            findings,
+        }));
+        is_ok
+    }
+}
+
+/// The history of the cluster and the number of its newest point. `None`: it has not begun, or has a point of another cluster.
+pub(super) async fn own_history(agent: &Agent) -> Result<Option<(History, u64)>, RoundError> {
+    agent.host.commit(BackupCommand::Barrier).await?;
+    let before = agent.host.claims();
+    if before.location != agent.config.location {
+        return Ok(None);
+    }
+    let history = agent.bucket.history(HistoryId(before.history));
+    let head = newest_head(&history, &before).await?;
+    let (number, after) = (head.summary.number, agent.host.claims());
+    // Rounds go on meanwhile, and each claim builds on a point of this cluster.
+    let is_built_on = (before.number..after.number).contains(&number);
+    let is_own = before.includes(number, head.id) || after.includes(number, head.id) || is_built_on;
+    Ok((is_own && after.history == before.history).then_some((history, number)))
+}
+
+async fn expire(
+    agent: &Agent,
+    history: &History,
+    checks: &mut PointChecks,
+) -> Result<(), MaintenanceError> {
+    let Some(retention) = agent.config.retention else {
+        return Ok(());
+    };
+    let horizon_ms = expiry_horizon(agent.host.now().expiry_ms, retention);
+    let expired = history.expire(horizon_ms, ExpiryMode::Delete).await?;
+    if expired.points > 0 {
+        tracing::info!(
+            points = expired.points,
+            objects = expired.objects,
+            "deleted expired restore points"
+        );
+    }
+    checks.damaged.extend(expired.damaged);
+    Ok(())
+}
+
+/// The checks of one run.
+struct Check<'a> {
+    agent: &'a Agent,
+    history: &'a History,
+    newest: u64,
+}
+
+impl Check<'_> {
+    /// `added_bytes` is [`Maintenance::added_bytes`] at the newest point.
+    async fn run(
+        &self,
+        added_bytes: u64,
+        checks: &mut PointChecks,
+        findings: &mut Findings,
+    ) -> Result<(), MaintenanceError> {
+        let inventory = Inventory::list(self.history, 0).await?;
+        let bytes = inventory
+            .bytes_of(&(0..=self.newest))
+            .saturating_add(self.bytes_of_points().await?);
+        findings.size = Some(Size { bytes, added_bytes });
+        if self.newest == 0 {
+            return Ok(());
+        }
+        let checked = self.check_newest(&inventory, findings).await;
+        if let Err(MaintenanceError::NewestDamaged(error)) = &checked {
+            checks.damaged.insert(self.newest, error.clone());
+        }
+        checked?;
+        checks
+            .advance(self.history, &inventory, self.newest)
+            .await?;
+        let first = checks.damaged.first_key_value();
+        first.map_or(Ok(()), |(number, error)| {
+            Err(MaintenanceError::Damaged(*number, error.clone()))
+        })
+    }
+
+    async fn bytes_of_points(&self) -> Result<u64, BackupError> {
+        let mut points = self.history.objects_in(POINTS, 0);
+        let mut bytes = 0_u64;
+        while let Some(point) = points.try_next().await? {
+            if parse_point(&point.name).is_some_and(|number| number <= self.newest) {
+                bytes = bytes.saturating_add(point.bytes);
+            }
+        }
+        Ok(bytes)
+    }
+
+    /// Checks that the newest point can be loaded, that it has all of its objects, and that it keeps no deleted records for too long.
+    async fn check_newest(
+        &self,
+        inventory: &Inventory<'_>,
+        findings: &mut Findings,
+    ) -> Result<(), MaintenanceError> {
+        let (objects, trimmed_runs, has_old_packs) = match self.history.load(self.newest).await {
+            Ok(point) => (
+                point.catalog.sized_objects().collect(),
+                point.catalog.trimmed_runs(),
+                has_old_packs(self.agent, &point),
+            ),
+            Err(error) if error.is_damage() => {
+                findings.missing = Some(BTreeSet::new());
+                return Err(MaintenanceError::NewestDamaged(error));
+            }
+            Err(error) => return Err(error.into()),
+        };
+        let lost = inventory.lost(objects).await?;
+        if let Some(error) = lost.values().next().cloned() {
+            findings.missing = Some(lost.into_keys().collect());
+            return Err(MaintenanceError::NewestDamaged(error));
+        }
+        if !trimmed_runs.is_empty() {
+            findings.trimmed_runs = &trimmed_runs
+                & &earlier_trimmed_runs(self.agent, self.history, self.newest).await?;
+        }
+        has_old_packs
+            .then_some(MaintenanceError::OldPacks)
+            .map_or(Ok(()), Err)
+    }
+}
+
+/// Whether a tail is older than any plan allows. It keeps all later packs, with the records of other logs.
+fn has_old_packs(agent: &Agent, point: &Point) -> bool {
+    let age_max_ms = millis(agent.config.tail_age) * (BASE_AGE_FACTOR + 1);
+    let mut tails = point.catalog.logs.values().filter_map(|log| log.head.tail);
+    point.summary.is_complete()
+        && tails.any(|tail| point.summary.time_ms.abs_diff(tail.time_ms) > age_max_ms)
+}
+
+/// Those of about a day ago. The retention of a busy log drops a run sooner, without a copy.
+async fn earlier_trimmed_runs(
+    agent: &Agent,
+    history: &History,
+    newest: u64,
+) -> Result<BTreeSet<ObjectId>, BackupError> {
+    let age = agent
+        .config
+        .tail_age
+        .min(agent.config.retention.unwrap_or(Duration::MAX));
+    let selection = Selection {
+        at_ms: Some(
+            agent
+                .host
+                .now()
+                .wall_ms
+                .saturating_sub_unsigned(millis(age)),
+        ),
+        partial: Partial::Allow,
+        ..Selection::default()
+    };
+    match history.search(selection, Some(newest)).await {
+        Ok((_, point)) => Ok(point.catalog.trimmed_runs()),
+        Err(error @ BackupError::Store(_)) => Err(error),
+        Err(_) => Ok(BTreeSet::new()),
+    }
+}

@@ -1,0 +1,119 @@
+//! Fits the size and the number of concurrent writes to the link, so that each ends within a minute.
+//!
+//! The bytes in flight double after a quick write, and halve after a slow one. Objects grow to their full size before their number does.
+//! A proxy may reject large objects, so after a failure they stay smaller for a while.
+
+use super::host::Config;
+use std::time::Duration;
+
+const BYTES_AT_START: usize = 2 << 20;
+const BYTES_MIN: usize = 256 << 10;
+const QUICK_WRITE: Duration = Duration::from_secs(15);
+const SLOW_WRITE: Duration = Duration::from_secs(60);
+
+/// Number of consecutive full objects that must be stored before they may exceed the half of one that has failed.
+const WRITES_BEFORE_RETRY: u32 = 100;
+
+#[derive(Debug)]
+pub(super) struct Pace {
+    bytes_in_flight: usize,
+    block_bytes_max: usize,
+    writes_max: usize,
+    /// A lower limit for blocks, and the number of writes for which it still applies.
+    after_failure: Option<(usize, u32)>,
+}
+
+impl Pace {
+    pub(super) fn new(config: &Config) -> Self {
+        Self {
+            bytes_in_flight: BYTES_AT_START.min(config.block_bytes * config.concurrent_writes),
+            block_bytes_max: config.block_bytes,
+            writes_max: config.concurrent_writes,
+            after_failure: None,
+        }
+    }
+
+    pub(super) fn block_bytes(&self) -> usize {
+        let limit = self
+            .after_failure
+            .map_or(self.block_bytes_max, |(bytes, _)| bytes);
+        self.bytes_in_flight.min(limit)
+    }
+
+    pub(super) fn writes(&self) -> usize {
+        (self.bytes_in_flight / self.block_bytes_max).max(1)
+    }
+
+    pub(super) fn succeeded(&mut self, bytes: usize, time: Duration) {
+        let is_full = bytes >= self.block_bytes() / 2;
+        if is_full {
+            self.after_failure = self
+                .after_failure
+                .and_then(|(limit, left)| Some((limit, left.checked_sub(1)?)));
+        }
+        if time > SLOW_WRITE {
+            self.halve();
+        } else if time < QUICK_WRITE && is_full {
+            self.bytes_in_flight =
+                (2 * self.bytes_in_flight).min(self.block_bytes_max * self.writes_max);
+        }
+    }
+
+    pub(super) fn failed(&mut self, bytes: usize, time: Duration) {
+        if bytes > BYTES_MIN {
+            let limit = (bytes / 2).max(BYTES_MIN).min(self.block_bytes_max);
+            self.after_failure = Some((limit, WRITES_BEFORE_RETRY));
+        }
+        // A quick refusal says nothing about the speed.
+        if time >= QUICK_WRITE {
+            self.halve();
+        }
+    }
+
+    fn halve(&mut self) {
+        self.bytes_in_flight = (self.bytes_in_flight / 2).max(BYTES_MIN.min(self.block_bytes_max));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the size and the number of writes after many on a link with this speed.
+    fn settle(pace: &mut Pace, kilobits_per_second: u64) -> (usize, usize) {
+        for _ in 0..20 {
+            let bits = 8 * (pace.block_bytes() * pace.writes()) as u64;
+            pace.succeeded(
+                pace.block_bytes(),
+                Duration::from_millis(bits / kilobits_per_second),
+            );
+        }
+        (pace.block_bytes(), pace.writes())
+    }
+
+    #[test]
+    fn writes_follow_the_speed_of_the_link() {
+        let mut pace = Pace {
+            bytes_in_flight: BYTES_AT_START,
+            block_bytes_max: 15 << 20,
+            writes_max: 4,
+            after_failure: None,
+        };
+        assert_eq!(settle(&mut pace, 3_000), (8 << 20, 1));
+        assert_eq!(settle(&mut pace, 1_000_000), (15 << 20, 4));
+        pace.failed(15 << 20, Duration::ZERO);
+        assert_eq!(settle(&mut pace, 1_000_000), (15 << 19, 4));
+        assert_eq!(
+            [(); 5].map(|()| settle(&mut pace, 1_000_000))[4],
+            (15 << 20, 4)
+        );
+        assert_eq!(settle(&mut pace, 3_000), (15 << 20, 1));
+        assert_eq!(settle(&mut pace, 10), (BYTES_MIN, 1));
+        pace.succeeded(100, Duration::ZERO);
+        assert_eq!(
+            pace.block_bytes(),
+            BYTES_MIN,
+            "a small object shows no speed"
+        );
+    }
+}

@@ -1,0 +1,181 @@
+//! Says why S3 has refused a request.
+
+use super::xml::text_of;
+use crate::limits::REASON_CHARACTERS_MAX;
+use crate::location::Location;
+use laminarmq_backup::StoreError;
+use std::error::Error;
+
+const CREDENTIALS: &str = "the credentials are wrong or have expired; check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN";
+
+/// By the codes of S3.
+const CAUSES: [(&str, &str); 7] = [
+    (
+        "NoSuchBucket",
+        "the bucket does not exist; create it, or check its name and AWS_ENDPOINT_URL",
+    ),
+    ("InvalidAccessKeyId", CREDENTIALS),
+    ("SignatureDoesNotMatch", CREDENTIALS),
+    ("ExpiredToken", CREDENTIALS),
+    (
+        "AccessDenied",
+        "access is denied; check the credentials, and the policy of the bucket",
+    ),
+    (
+        "RequestTimeTooSkewed",
+        "the clock of this machine differs from that of the store; correct it",
+    ),
+    (
+        "InvalidObjectState",
+        "the object is archived; retrieve it, and check the lifecycle rules of the bucket",
+    ),
+];
+
+const WRONG_REGION_CODES: [&str; 5] = [
+    "AuthorizationHeaderMalformed",
+    "IllegalLocationConstraintException",
+    "InvalidRegion",
+    "PermanentRedirect",
+    "TemporaryRedirect",
+];
+
+/// Those of Ceph and others, of MinIO, and of Backblaze.
+const FULL_CODES: [&str; 5] = [
+    "QuotaExceeded",
+    "InsufficientStorage",
+    "XMinioAdminBucketQuotaExceeded",
+    "XMinioStorageFull",
+    "storage_cap_exceeded",
+];
+
+/// They have the status 400, and mean that one request has not arrived intact.
+const TRANSFER_CODES: [&str; 5] = [
+    "BadDigest",
+    "IncompleteBody",
+    "RequestTimeout",
+    "XAmzContentChecksumMismatch",
+    "XAmzContentSHA256Mismatch",
+];
+
+/// The innermost message of an error. The others have names and durations, so the same failure would look like a new one each time.
+pub(super) struct Refusal(String);
+
+impl Refusal {
+    pub(super) fn of(error: &object_store::Error) -> Self {
+        let chain = std::iter::successors(Some(error as &dyn Error), |error| (*error).source());
+        Self(chain.last().map(ToString::to_string).unwrap_or_default())
+    }
+
+    pub(super) fn code(&self) -> Option<&str> {
+        text_of(&self.0, "Code")
+    }
+
+    /// No variant of the error has the status. `status` is its number and the first word of its name.
+    pub(super) fn has_status(&self, status: &str) -> bool {
+        self.before_body().contains(status)
+    }
+
+    /// Whether the store may lack an optional feature that the request has used.
+    pub(super) fn may_lack_feature(&self) -> bool {
+        if self
+            .code()
+            .is_some_and(|code| TRANSFER_CODES.contains(&code))
+        {
+            return false;
+        }
+        let is_unknown_path = self.has_status("404 Not") && self.code().is_none();
+        is_unknown_path
+            || ["400 Bad", "405 Method", "501 Not"]
+                .iter()
+                .any(|status| self.has_status(status))
+    }
+
+    fn before_body(&self) -> &str {
+        self.0.split('<').next().unwrap_or_default()
+    }
+
+    /// `action` completes "cannot ... LOCATION". Of a response, only the code and the message are shown: the rest may repeat a token.
+    pub(super) fn explain(&self, action: &str, location: &Location) -> StoreError {
+        let code = self.code().unwrap_or_default();
+        let message = text_of(&self.0, "Message").filter(|message| !message.is_empty());
+        let said = shown(&message.map_or(code.to_owned(), |message| format!("{code}: {message}")));
+        let because = |cause: &str| format!("cannot {action} {location} ({said}): {cause}");
+        if let Some((_, cause)) = CAUSES.iter().find(|(known, _)| *known == code) {
+            return StoreError::Permanent(because(cause));
+        }
+        if WRONG_REGION_CODES.contains(&code) {
+            return StoreError::Permanent(because(&match text_of(&self.0, "Region").map(shown) {
+                Some(region) => {
+                    format!("the bucket is in the region {region}; set AWS_REGION to that")
+                }
+                None => "the bucket may be in another region; check AWS_REGION".to_owned(),
+            }));
+        }
+        if FULL_CODES.contains(&code) || self.has_status("507 Insufficient") {
+            return StoreError::Full(because(
+                "the store is full; give it more space, or lower backup-retention",
+            ));
+        }
+        if self.has_status("413 ") {
+            return StoreError::Permanent(format!(
+                "cannot {action} {location}: the store or a proxy rejects large objects; raise its limit to 16 MiB, or wait for smaller ones"
+            ));
+        }
+        if code == "NotImplemented" {
+            return StoreError::Permanent(because(
+                "a backup needs lists of version 2, ranges and conditional writes (If-None-Match); see `laminarmq backup check`",
+            ));
+        }
+        StoreError::Transient(format!(
+            "cannot {action} {location}: {}{said}",
+            shown(self.before_body())
+        ))
+    }
+}
+
+fn shown(text: &str) -> String {
+    let entities = [
+        ("&#39;", "'"),
+        ("&apos;", "'"),
+        ("&#34;", "\""),
+        ("&quot;", "\""),
+        ("&lt;", "<"),
+        ("&gt;", ">"),
+        ("&amp;", "&"),
+    ];
+    let text = entities
+        .iter()
+        .fold(text.to_owned(), |text, (entity, character)| {
+            text.replace(entity, character)
+        });
+    let characters = text.chars().filter(|character| !character.is_control());
+    characters.take(REASON_CHARACTERS_MAX).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn error_has_the_message_of_the_store_and_not_its_other_fields() {
+        let explain = |fields: &str| {
+            let refusal = Refusal(format!(
+                "400 Bad Request: <Error>{fields}<Token-0>secret</Token-0></Error>"
+            ));
+            refusal.explain("write to", &"s3://b".parse().unwrap())
+        };
+        let unknown = explain("<Code>Odd</Code><Message>it&#39;s\u{1b} odd</Message>");
+        assert_eq!(
+            unknown,
+            StoreError::Transient(
+                "cannot write to s3://b: 400 Bad Request: Odd: it's odd".to_owned()
+            )
+        );
+        let region = explain("<Code>PermanentRedirect</Code><Region>eu-west-3</Region>");
+        assert!(matches!(region, StoreError::Permanent(text) if text.contains("region eu-west-3")));
+        assert!(matches!(
+            explain("<Code>QuotaExceeded</Code>"),
+            StoreError::Full(_)
+        ));
+    }
+}
