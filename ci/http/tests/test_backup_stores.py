@@ -303,6 +303,7 @@ def test_a_backup_of_an_earlier_release_is_continued_expired_and_restored(tmp_pa
         assert values(node.read("topics/before/records", offset="start")) == written[:2]
         assert add("continued")["history"] == old[0]["history"]
         node.stop()
+        node.flags = backup.flags("1s")
         node.start("--backup-retention", "1s").ready()
         last_old = backup.objects("points")[-1]
         eventually("the expiry", lambda: add("later") and not last_old.exists())
