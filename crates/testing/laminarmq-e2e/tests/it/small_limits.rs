@@ -16,8 +16,8 @@ use bytes::Bytes;
 use laminarmq_e2e::{is_long, load};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord};
-use laminarmq_kafka::messages::FetchRequest;
 use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic};
+use laminarmq_kafka::messages::{ApiVersionsRequest, FetchRequest};
 use laminarmq_testkit::{
     BrokerBuilder, BrokerProcess, Client, Deadline, SmallDisk, Stopwatch, eventually, pause,
 };
@@ -119,8 +119,13 @@ fn round(broker: &BrokerProcess, topic: &str, other: &Path) {
     );
 }
 
+/// Connects again, as real clients do, if the broker closes a new connection because too many wait at its limit.
 fn connect(addr: SocketAddr) -> Client {
-    Client::connect(addr).expect("the broker accepts connections")
+    eventually("a place for a connection", Deadline::seconds(60), || {
+        let mut client = Client::connect(addr).expect("the broker accepts connections");
+        let answer = client.call(0, &ApiVersionsRequest::default());
+        answer.ok().map(|_| client)
+    })
 }
 
 fn value(partition: i32, number: u64) -> Vec<u8> {
