@@ -37,7 +37,8 @@ impl<E: SegmentEnv> Log<E> {
         let mut all = probe(&mut env, &begin.bases, OnDamage::Keep).await?;
         add_missing(&mut env, &mut all, start).await?;
         // A crash during a roll can leave an empty store, but never as the only one.
-        let is_emptied = all.len() == 1 && all[0].stored == 0 && !begin.resetting;
+        let was_alone = all.len() == 1 && begin.removed == 0;
+        let is_emptied = was_alone && all[0].stored == 0 && !begin.resetting;
         let footer = all.back().and_then(|last| last.footer);
         let mut recovery = Recovery {
             lacks_last_segment: footer.map_or(is_emptied, |footer| footer.is_sealed),

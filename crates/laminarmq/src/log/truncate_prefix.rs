@@ -282,6 +282,8 @@ pub(super) struct Begin {
     pub(super) bases: Vec<u64>,
     /// Whether an interrupted reset has to be completed, after all segments were removed.
     pub(super) resetting: bool,
+    /// The number of void segments, or segments below the start, that were removed just now.
+    pub(super) removed: usize,
 }
 
 impl Begin {
@@ -294,6 +296,7 @@ impl Begin {
                 floor: 0,
                 bases,
                 resetting: false,
+                removed: 0,
             });
         };
         let said = StartFile::decode(&bytes)
@@ -320,6 +323,7 @@ impl Begin {
             floor: said.start,
             bases,
             resetting: said.resetting,
+            removed: dead,
         })
     }
 
