@@ -73,7 +73,7 @@ pub struct BackupReport {
     /// The size of the history in the store. It is measured with each expiry.
     #[serde(default)]
     pub stored_bytes: Option<u64>,
-    /// Why the last expiry has failed, or what it has found missing or damaged.
+    /// The error of the last expiry, or the missing or damaged object that it reported.
     pub upkeep_error: Option<String>,
     /// The start and the end of the last period in which records were deleted that no point has.
     pub unprotected: Option<(i64, i64)>,

@@ -12,7 +12,7 @@ use crate::limits::TRIM_TIME_MAX;
 use laminarmq_replica::LogIndex;
 use std::collections::BTreeSet;
 
-/// Changes the catalog for the next point, and removes from `due` what it has dealt with. The maintenance finds failed ones again.
+/// Changes the catalog for the next point, and removes from `due` the runs that it has processed. The maintenance finds failed ones again.
 pub(super) async fn replace(
     agent: &Agent,
     writer: &mut Writer<'_>,
