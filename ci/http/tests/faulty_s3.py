@@ -9,6 +9,8 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 # The request takes effect, and its connection is closed.
 LOSE_RESPONSE = "lose the response"
 IGNORE_CONDITION = "ignore the condition"
+# The connection is closed after 64 KiB of the body.
+CUT_RESPONSE = "cut the response"
 
 
 def error(status, code, message="", headers=None):
@@ -35,7 +37,8 @@ class Handler(BaseHTTPRequestHandler):
         for name, value in {"Content-Length": len(content), "ETag": '"1"', **headers}.items():
             self.send_header(name, value)
         self.end_headers()
-        self.wfile.write(content)
+        self.close_connection |= fault == CUT_RESPONSE
+        self.wfile.write(content[: 64 << 10] if fault == CUT_RESPONSE else content)
 
     do_GET = do_PUT = do_POST = do_DELETE = serve
 

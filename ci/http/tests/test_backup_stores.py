@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from backups import Backup, use_s3
 from brokers import BINARY, Node, cluster, eventually, healthy, small_disk, values
-from faulty_s3 import IGNORE_CONDITION, LOSE_RESPONSE, error, faulty_s3
+from faulty_s3 import CUT_RESPONSE, IGNORE_CONDITION, LOSE_RESPONSE, error, faulty_s3
 
 
 @pytest.fixture
@@ -264,11 +264,22 @@ def test_the_plan_of_a_restore_does_not_grow_with_the_points(tmp_path, store, ba
         assert max(requests_of_a_plan(points) for points in [119, 600, 1463]) < 150
 
 
+def test_a_download_continues_where_it_was_cut_off(tmp_path, store, backup):
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        node.append(node.create("t"), [{"value": "v" * 900_000}])
+        node.run("backup", "now")
+        store.fault = lambda method, key: CUT_RESPONSE if method == "GET" and key in store.objects else None
+        node.run("topic", "restore", "t", "--as", "copy")
+        assert values(node.read("topics/copy/records", offset="start")) == ["v" * 900_000]
+
+
 def test_a_small_restore_does_not_wait_for_a_large_one(tmp_path, store, backup):
     released = threading.Event()
     try:
         with cluster(tmp_path, flags=backup.flags()) as [node]:
             node.append(node.create("small"), [{"value": "v"}])
+            # The point of the start could otherwise put a large record into a pack, which each plan reads.
+            node.run("backup", "now")
             path = node.create("large")
             for _ in range(8):
                 node.append(path, [{"value": "v" * 900_000}])

@@ -24,6 +24,9 @@ pub(crate) const SMALL_REQUEST_BYTES_MAX: usize = 64 << 10;
 pub(crate) const RETRIES_MAX: usize = 4;
 pub(crate) const RETRY_TIME_MAX: Duration = Duration::from_secs(10);
 
+/// A download that was cut off continues without a limit on its attempts, as long as each brings at least this many bytes.
+pub(crate) const DOWNLOAD_PROGRESS_BYTES_MIN: usize = 16 << 10;
+
 /// Maximum number of requests in progress. Each has a thread and a file descriptor.
 pub(crate) const REQUESTS_MAX: usize = 16;
 

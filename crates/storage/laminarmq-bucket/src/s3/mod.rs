@@ -6,7 +6,7 @@ mod transport;
 mod xml;
 
 use crate::error::OpenError;
-use crate::limits::LISTED_NAMES_MAX;
+use crate::limits::{DOWNLOAD_PROGRESS_BYTES_MIN, LISTED_NAMES_MAX};
 use crate::threads::Threads;
 use bytes::Bytes;
 use client::Clients;
@@ -16,7 +16,7 @@ use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use laminarmq_backup::{Creation, Listed, Store, StoreError};
 use object_store::aws::AmazonS3;
 use object_store::path::Path;
-use object_store::{Error, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode};
+use object_store::{Error, GetOptions, ObjectMeta, ObjectStore, PutMode};
 use refusal::Refusal;
 use std::ops::Range;
 use std::sync::Arc;
@@ -125,12 +125,50 @@ fn is_missing_object(error: &Error) -> bool {
 }
 
 async fn read(client: AmazonS3, path: Path, range: Range<u64>) -> Result<Option<Bytes>, Error> {
-    match client.get_range(&path, range).await {
+    match download(&client, &path, range).await {
         Ok(bytes) => Ok(Some(bytes)),
         Err(error) if is_missing_object(&error) => Ok(None),
         // The object ends before the range.
         Err(error) if Refusal::of(&error).has_status("416 Range") => Ok(Some(Bytes::new())),
         Err(error) => Err(error),
+    }
+}
+
+/// Continues after the received bytes if the connection breaks. That is safe, because objects never change.
+async fn download(client: &AmazonS3, path: &Path, mut range: Range<u64>) -> Result<Bytes, Error> {
+    let mut parts = Vec::new();
+    loop {
+        let options = GetOptions::new().with_range(Some(range.clone()));
+        let response = client.get_opts(path, options).await?;
+        // The object may end before the requested range does.
+        range.end = response.range.end;
+        let mut body = response.into_stream();
+        let mut received_bytes = 0;
+        let error = loop {
+            match body.try_next().await {
+                Ok(Some(part)) => {
+                    received_bytes += part.len();
+                    parts.push(part);
+                }
+                Ok(None) => return Ok(joined(&parts)),
+                Err(error) => break error,
+            }
+        };
+        if received_bytes < DOWNLOAD_PROGRESS_BYTES_MIN {
+            return Err(error);
+        }
+        range.start += received_bytes as u64;
+        if range.is_empty() {
+            return Ok(joined(&parts));
+        }
+    }
+}
+
+/// A single part is not copied.
+fn joined(parts: &[Bytes]) -> Bytes {
+    match parts {
+        [whole] => whole.clone(),
+        _ => parts.concat().into(),
     }
 }
 

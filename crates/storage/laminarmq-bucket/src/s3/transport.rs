@@ -5,15 +5,17 @@ use crate::limits::{
     REQUEST_TIME_MAX, SILENCE_MAX, SMALL_REQUEST_BYTES_MAX, SMALL_REQUEST_SILENCE_MAX,
 };
 use bytes::Bytes;
-use http_body_util::BodyExt;
+use http_body_util::{BodyExt, Full};
 use laminarmq_backup::limits::OBJECT_BYTES_MAX;
 use laminarmq_security::http::{Client, RequestError, Timeouts};
 use laminarmq_security::tls::{ClientSettings, Pem};
 use object_store::ClientOptions;
 use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
+    HttpResponseBody, HttpService,
 };
 use std::collections::BTreeMap;
+use std::future::ready;
 use std::io::Read;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -83,7 +85,8 @@ impl Transport {
             Method::PUT | Method::POST => client.send(request, &body[..]),
             _ => client.send(request, ()),
         };
-        let query = head.uri.query().unwrap_or_default();
+        let uri = &head.uri;
+        let query = uri.query().unwrap_or_default();
         let (mut head, body) = response?.into_parts();
         let announced = body
             .content_length()
@@ -93,7 +96,14 @@ impl Transport {
             .into_reader()
             .take(OBJECT_BYTES_MAX as u64)
             .read_to_end(&mut content);
-        read.map_err(|error| RequestError::Other(error.to_string()))?;
+        if let Err(error) = read {
+            let error = RequestError::Other(error.to_string());
+            if head.status != StatusCode::PARTIAL_CONTENT {
+                return Err(error);
+            }
+            let body = interrupted_body(content, http_error(uri, &error));
+            return Ok(HttpResponse::from_parts(head, body));
+        }
         if head.status == StatusCode::OK && xml::parameter(query, "list-type").is_some() {
             let page = xml::own_names(&String::from_utf8_lossy(&content), query);
             content = page
@@ -103,6 +113,23 @@ impl Transport {
         name_region(&mut head, &mut content);
         Ok(HttpResponse::from_parts(head, content.into()))
     }
+}
+
+/// A body that fails after `content`, so that the reader can request only the rest.
+fn interrupted_body(content: Vec<u8>, error: HttpError) -> HttpResponseBody {
+    let received = Full::new(Bytes::from(content)).map_err(|never| match never {});
+    HttpResponseBody::new(received.with_trailers(ready(Some(Err(error)))))
+}
+
+fn http_error(uri: &Uri, error: &RequestError) -> HttpError {
+    let reason = error
+        .to_string()
+        .replace(&format!("{FLAG_PREFIX}-ca"), "AWS_CA_BUNDLE");
+    // This kind is always retried, which is safe for each request of a backup.
+    HttpError::new_boxed(
+        HttpErrorKind::Request,
+        format!("{}: {reason}", server(uri)).into(),
+    )
 }
 
 /// Moves the region of the bucket from the header of an error to its body. `object_store` drops headers, and the body of a redirect.
@@ -141,16 +168,7 @@ impl HttpService for Transport {
         let transport = self.clone();
         let exchanging = tokio::task::spawn_blocking(move || {
             let result = transport.exchange(&head, &body);
-            result.map_err(|error| {
-                let reason = error
-                    .to_string()
-                    .replace(&format!("{FLAG_PREFIX}-ca"), "AWS_CA_BUNDLE");
-                // This kind is always retried, which is safe for each request of a backup.
-                HttpError::new_boxed(
-                    HttpErrorKind::Request,
-                    format!("{}: {reason}", server(&head.uri)).into(),
-                )
-            })
+            result.map_err(|error| http_error(&head.uri, &error))
         });
         exchanging
             .await
