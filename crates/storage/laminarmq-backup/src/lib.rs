@@ -52,7 +52,7 @@ pub use history::expiry::{Expiry, ExpiryMode, expiry_horizon};
 pub use history::folder::{Bucket, History};
 pub use history::points::{Listing, Partial, Point, Selection};
 pub use node::agent::Agent;
-pub use node::host::{AttachmentError, Config, Host, Layout};
+pub use node::host::{AttachedFiles, AttachmentError, Config, Host, Layout};
 pub use node::messages::{ErrorSubject, Progress, Status, Ticket};
 pub use node::{run_holds, run_leader, run_uploads};
 pub use store::{Creation, Listed, Store, StoreError};

@@ -1,6 +1,5 @@
 //! The node and the store as an agent sees them. A call leaves a request, and waits for its reply. A dropped reply is a lost one.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -10,7 +9,9 @@ use futures_util::future::{BoxFuture, Either, ready, select};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, StreamExt, TryFutureExt};
 use laminarmq::Record;
-use laminarmq_backup::{AttachmentError, Creation, Host, Layout, Listed, Store, StoreError};
+use laminarmq_backup::{
+    AttachedFiles, AttachmentError, Creation, Host, Layout, Listed, Store, StoreError,
+};
 use laminarmq_core::host::Now;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::{BackupClaims, BackupCommand, Topic};
@@ -172,8 +173,8 @@ impl Host for SimulatedHost {
         lock(&self.view).claims.clone()
     }
 
-    fn attachments(&self) -> BoxFuture<'_, Result<BTreeMap<String, String>, AttachmentError>> {
-        ready(Ok(BTreeMap::new())).boxed()
+    fn attachments(&self) -> BoxFuture<'_, Result<AttachedFiles, AttachmentError>> {
+        ready(Ok(AttachedFiles::new())).boxed()
     }
 
     fn ask_shards(&self, request: Arc<ShardRequest>) -> BoxFuture<'_, Vec<ShardAnswer>> {

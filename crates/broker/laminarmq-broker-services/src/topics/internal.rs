@@ -22,11 +22,11 @@ struct Refusal {
 }
 
 impl InternalTopics {
-    fn check_backoff(&self, now: Duration) -> Result<(), String> {
-        match &*self.last_refusal.lock().expect("no holder panics") {
-            Some(refusal) if now < refusal.retry_at => Err(refusal.reason.clone()),
-            _ => Ok(()),
-        }
+    /// The reason for the last refusal, until it is time to try again.
+    fn recent_refusal(&self, now: Duration) -> Option<String> {
+        let last_refusal = self.last_refusal.lock().expect("no holder panics");
+        let refusal = last_refusal.as_ref()?;
+        (now < refusal.retry_at).then(|| refusal.reason.clone())
     }
 
     fn back_off(&self, now: Duration, reason: String) {
@@ -41,7 +41,9 @@ pub(crate) async fn create(node: &NodeContext, name: &str, partitions: u32) -> R
     if node.image().topic(name).is_some() {
         return Ok(());
     }
-    node.internal_topics.check_backoff(node.env.monotonic())?;
+    if let Some(reason) = node.internal_topics.recent_refusal(node.env.monotonic()) {
+        return Err(reason);
+    }
     let settings = [
         ("flush", "sync".to_owned()),
         ("segment.bytes", GROUP_SEGMENT_BYTES.to_string()),

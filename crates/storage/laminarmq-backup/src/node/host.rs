@@ -43,6 +43,9 @@ pub enum AttachmentError {
     NeedsKey,
 }
 
+/// See [`Catalog::attachments`](crate::Catalog::attachments).
+pub type AttachedFiles = BTreeMap<String, String>;
+
 /// Any future may be dropped.
 pub trait Host: Send + Sync {
     fn id(&self) -> NodeId;
@@ -60,8 +63,7 @@ pub trait Host: Send + Sync {
     fn commit(&self, command: BackupCommand) -> BoxFuture<'_, Result<(), ShardError>>;
     fn layout(&self) -> Layout;
     fn claims(&self) -> BackupClaims;
-    /// See [`Catalog::attachments`](crate::Catalog::attachments).
-    fn attachments(&self) -> BoxFuture<'_, Result<BTreeMap<String, String>, AttachmentError>>;
+    fn attachments(&self) -> BoxFuture<'_, Result<AttachedFiles, AttachmentError>>;
 
     /// Asks every shard that is not blocked.
     fn ask_shards(&self, request: Arc<ShardRequest>) -> BoxFuture<'_, Vec<ShardAnswer>>;

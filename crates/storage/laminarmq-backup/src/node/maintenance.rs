@@ -138,15 +138,11 @@ impl Maintenance {
                 };
                 let checked = check.run(added_bytes, checks, &mut findings).await;
                 // The damage of a point would hide that nothing expires.
-                let is_expiry_first = matches!(checked, Err(MaintenanceError::Damaged(..)));
-                (
-                    history.id,
-                    if is_expiry_first {
-                        expired.and(checked)
-                    } else {
-                        checked.and(expired)
-                    },
-                )
+                let result = match checked {
+                    Err(MaintenanceError::Damaged(..)) => expired.and(checked),
+                    _ => checked.and(expired),
+                };
+                (history.id, result)
             }
             Err(RoundError::Backup(error @ BackupError::Store(_))) => {
                 (HistoryId(agent.host.claims().history), Err(error.into()))
@@ -281,9 +277,10 @@ impl Check<'_> {
             findings.trimmed_runs = &trimmed_runs
                 & &earlier_trimmed_runs(self.agent, self.history, self.newest).await?;
         }
-        has_old_packs
-            .then_some(MaintenanceError::OldPacks)
-            .map_or(Ok(()), Err)
+        if has_old_packs {
+            return Err(MaintenanceError::OldPacks);
+        }
+        Ok(())
     }
 }
 
@@ -305,14 +302,9 @@ async fn earlier_trimmed_runs(
         .config
         .tail_age
         .min(agent.config.retention.unwrap_or(Duration::MAX));
+    let now_ms = agent.host.now().wall_ms;
     let selection = Selection {
-        at_ms: Some(
-            agent
-                .host
-                .now()
-                .wall_ms
-                .saturating_sub_unsigned(millis(age)),
-        ),
+        at_ms: Some(now_ms.saturating_sub_unsigned(millis(age))),
         partial: Partial::Allow,
         ..Selection::default()
     };

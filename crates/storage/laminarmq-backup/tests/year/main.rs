@@ -58,7 +58,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().expect("no holder panics")
 }
 
-/// Runs at least so many days, and until each kind of fault has ended and the store was searched for deleted entries.
+/// Simulates at least `days` days. It continues until each kind of fault has ended, and the checker has searched the store for deleted entries.
 fn run(seed: u64, days: u32) -> Result<YearReport, Broken> {
     let mut year = Year::new(seed);
     for hour in 1.. {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use laminarmq::Record;
-use laminarmq_backup::{AttachmentError, Host, Layout, TopicLogs};
+use laminarmq_backup::{AttachedFiles, AttachmentError, Host, Layout, TopicLogs};
 use laminarmq_core::host::Now;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::metadata::{BackupClaims, BackupCommand};
@@ -271,8 +271,8 @@ impl Host for Node {
         lock(&self.state).claims.clone()
     }
 
-    fn attachments(&self) -> BoxFuture<'_, Result<BTreeMap<String, String>, AttachmentError>> {
-        ready(Ok(BTreeMap::new())).boxed()
+    fn attachments(&self) -> BoxFuture<'_, Result<AttachedFiles, AttachmentError>> {
+        ready(Ok(AttachedFiles::new())).boxed()
     }
 
     fn ask_shards(&self, request: Arc<ShardRequest>) -> BoxFuture<'_, Vec<ShardAnswer>> {

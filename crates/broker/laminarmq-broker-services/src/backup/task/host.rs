@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, join_all};
 use laminarmq::Record;
-use laminarmq_backup::{AttachmentError, Host, Layout};
+use laminarmq_backup::{AttachedFiles, AttachmentError, Host, Layout};
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_broker_node::cluster::Rpc;
@@ -21,7 +21,6 @@ use laminarmq_core::metadata::{BackupClaims, BackupCommand, Command};
 use laminarmq_core::shard::backup::{BackupInput, Export, Exported, ShardAnswer, ShardRequest};
 use laminarmq_core::shard::{Input, ShardError};
 use laminarmq_core::topics::is_internal;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -135,7 +134,7 @@ impl Host for NodeHost {
         self.node.image().backup().clone()
     }
 
-    fn attachments(&self) -> BoxFuture<'_, Result<BTreeMap<String, String>, AttachmentError>> {
+    fn attachments(&self) -> BoxFuture<'_, Result<AttachedFiles, AttachmentError>> {
         Box::pin(async {
             let config = &self.node.config;
             let attachments = Attachments::read(
