@@ -5,6 +5,7 @@ import contextlib
 import http.client
 import json
 import os
+import re
 import socket
 import ssl
 import subprocess
@@ -26,6 +27,11 @@ def eventually(what, probe, seconds=60):
                 return result
         assert time.monotonic() < deadline, f"timed out waiting for {what}"
         time.sleep(0.05)
+
+
+def wait_for_log(node, pattern):
+    """A thread of its own writes the log, so a line may follow the response."""
+    eventually(f"{pattern!r} in the log", lambda: re.search(pattern, (node.directory / "log").read_text()))
 
 
 def reserved_port():

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from backups import Backup, use_s3
-from brokers import BINARY, Node, cluster, eventually, healthy, small_disk, values
+from brokers import BINARY, Node, cluster, eventually, healthy, small_disk, values, wait_for_log
 from faulty_s3 import CUT_RESPONSE, IGNORE_CONDITION, LOSE_RESPONSE, error, faulty_s3
 
 
@@ -66,7 +66,7 @@ def test_a_store_that_hangs_stops_neither_deletions_nor_the_shutdown(tmp_path, s
             store.fault = lambda *_: released.wait() and LOSE_RESPONSE
             node.append(node.create("t"), [{"value": "v"}])
             node.run("topic", "delete", "t")
-            assert "records that the backup may lack" in (node.directory / "log").read_text()
+            wait_for_log(node, "records that the backup may lack")
             node.stop()
     finally:
         released.set()
@@ -125,7 +125,7 @@ def test_the_shutdown_of_a_single_node_writes_a_last_point(tmp_path):
         node.stop()
         assert "add --backup to continue" not in (node.directory / "log").read_text()
         node.flags = []
-        assert "add --backup to continue" in (node.start().ready().directory / "log").read_text()
+        wait_for_log(node.start().ready(), "add --backup to continue")
     assert len(backup.objects("points")) == len(backup.objects("data"))
     assert b"the last record" in backup.objects("data")[-1].read_bytes()
 
@@ -145,6 +145,7 @@ def test_check_names_what_the_store_lacks_and_leaves_nothing(tmp_path, store, ba
         (lambda method, key: denied if method in {"POST", "DELETE"} else None, {"delete"}),
         (lambda method, key: denied if method == "POST" else None, set()),
         (lambda method, key: denied if method == "GET" and key else None, {"read"}),
+        (lambda method, key: denied if method == "GET" and key and key not in store.objects else None, {"read"}),
         (lambda method, key: denied if method == "GET" and not key else None, {"list", "list-histories"}),
     ]:
         store.fault = fault
@@ -235,7 +236,7 @@ def test_each_deletion_without_a_point_is_logged_with_its_topic(tmp_path):
         for topic, command in [("first", "delete"), ("second", "empty"), ("third", "delete")]:
             node.append(node.create(topic), [{"value": "v"}])
             node.run("topic", command, topic, "--yes")
-            assert f'topic="{topic}"' in [line for line in (node.directory / "log").open() if "may lack" in line][-1]
+            wait_for_log(node, f'may lack.*topic="{topic}"')
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can write for another user")
@@ -388,3 +389,78 @@ def test_a_kept_point_that_is_missing_is_reported_and_keeps_its_objects(tmp_path
         (tmp_path / "point").rename(point)
         backup.run("backup", "verify", "--point", number)
         healthy([node])
+
+
+def test_an_object_that_only_the_middle_of_a_chain_needs_is_checked(tmp_path):
+    backup = Backup(tmp_path)
+    with cluster(tmp_path, flags=[*backup.flags(), "--memory", "128MiB"]) as [node]:
+        node.run("backup", "now")
+        node.append(node.create("t"), [{"value": "v" * 900_000}])
+        node.run("backup", "now")
+        node.run("topic", "delete", "t")
+        for _ in range(2):
+            node.run("backup", "now")
+        node.stop()
+        run = max(backup.objects("data"), key=lambda path: path.stat().st_size)
+        run.unlink()
+        node.start().ready()
+        eventually("the reminder", lambda: run.name in str(node.get("cluster")["reminders"]))
+    backup.run("backup", "prune", "--damaged", "--yes")
+    backup.run("backup", "verify")
+
+
+def test_no_point_follows_those_that_the_store_has_lost(tmp_path, store, backup):
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        path = node.create("t")
+        node.run("backup", "now")
+        earlier = dict(store.objects)
+        for _ in range(2):
+            node.append(path, [{"value": "v"}])
+            node.run("backup", "now")
+        store.objects = earlier
+        fails_with(node, "missing in the store")
+        node.run("backup", "restart", "--yes")
+        node.run("backup", "now")
+
+
+@pytest.mark.long
+def test_the_point_of_a_paused_restore_does_not_expire(tmp_path, store, backup):
+    def has_expired(number):
+        return not any(key.endswith(f"/points/{number:012}") for key in store.objects.copy())
+
+    with cluster(tmp_path, flags=[*backup.flags(), "--memory", "128MiB"]) as [node]:
+        node.run("backup", "now")
+        node.append(node.create("t"), [{"value": "v" * 900_000}])
+        node.run("backup", "now")
+        [run] = [key for key, content in store.objects.items() if len(content) > 800_000]
+        node.run("topic", "delete", "t")
+        store.fault = lambda method, key: error(403, "AccessDenied") if (method, key) == ("GET", run) else None
+        node.run("topic", "restore", "t", status=1)
+        later = json.loads(node.run("backup", "now", "--json").stdout)["point"]
+        node.stop()
+        node.flags = backup.flags("200ms")
+        node.start("--backup-retention", "1s").ready()
+        eventually("the expiry", lambda: has_expired(later))
+        store.fault = lambda *_: None
+        eventually("the restore", lambda: node.try_append("topics/t/records", {"value": "new"}), seconds=120)
+        assert values(node.read("topics/t/records", offset="start")) == ["v" * 900_000, "new"]
+
+
+def test_the_plan_of_a_restore_warns_of_a_lack_of_space(tmp_path):
+    backup = Backup(tmp_path)
+    (tmp_path / "disk").mkdir()
+    with small_disk(tmp_path / "disk", "size=32m") as disk, cluster(disk, flags=backup.flags()) as [node]:
+        path = node.create("t")
+        for _ in range(20):
+            node.append(path, [{"value": "v" * 900_000}])
+        node.run("backup", "now")
+        assert "add space" in node.run("topic", "restore", "t", "--as", "copy", "--dry-run").stderr
+
+
+def test_a_point_that_the_store_cannot_read_is_named_and_hides_no_other(tmp_path, store, backup):
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        intact, rotten = (json.loads(node.run("backup", "now", "--json").stdout)["point"] for _ in range(2))
+    name = f"points/{rotten:012}"
+    store.fault = lambda method, key: error(400, "XObjectCorrupt") if key.endswith(name) else None
+    assert name in backup.run("backup", "verify", status=1).stderr
+    backup.run("cluster", "recover", "--point", intact, "--data-dir", tmp_path / "restored", "--yes")

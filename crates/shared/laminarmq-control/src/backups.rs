@@ -75,6 +75,9 @@ pub struct BackupReport {
     pub stored_bytes: Option<u64>,
     /// The error of the last expiry, or the missing or damaged object that it reported.
     pub upkeep_error: Option<String>,
+    /// Points that lack an object, and that cannot be pruned because intact ones build on them.
+    #[serde(default)]
+    pub superseded_damage: Option<String>,
     /// The start and the end of the last period in which records were deleted that no point has.
     pub unprotected: Option<(i64, i64)>,
     /// Those with `backup.enable=false`.

@@ -11,7 +11,7 @@ pub enum BackupError {
     )]
     Missing(String),
     #[error(
-        "the object {0} of the backup was altered or truncated; restore an earlier version of it, or use another point"
+        "the object {0} of the backup was altered or truncated; restore an earlier version of it, or use another point; if the newest point needs it, run `laminarmq backup restart`"
     )]
     Altered(String),
     #[error(

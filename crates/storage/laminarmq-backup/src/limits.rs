@@ -32,6 +32,9 @@ pub(crate) const SMALL_PACK_BYTES: u32 = 256 << 10;
 /// Attempts of a request after transient errors. The store pauses and retries within each.
 pub(crate) const STORE_ATTEMPTS_MAX: u32 = 3;
 
+/// Maximum number of points that the store may fail to read for a list. Each takes all its attempts.
+pub(crate) const FAILED_POINTS_MAX: usize = 2;
+
 /// Maximum number of concurrent reads of one restore.
 pub(crate) const DOWNLOADS_MAX: usize = 32;
 
@@ -43,6 +46,9 @@ pub(crate) const EXPIRY_GRACE_MAX: Duration = Duration::from_hours(24);
 
 /// Maximum time between two runs of the maintenance: the expiry, and the check that the needed objects exist.
 pub(crate) const MAINTENANCE_INTERVAL_MAX: Duration = Duration::from_hours(6);
+
+/// Maximum number of points that a new leader checks at once. The default retention keeps fewer.
+pub(crate) const FIRST_CHECK_POINTS_MAX: u64 = 12_000;
 
 /// Retention and compaction wait at most this long after the last complete point.
 pub(crate) const HOLD_TIME_MAX: Duration = Duration::from_hours(24);

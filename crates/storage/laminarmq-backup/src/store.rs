@@ -61,3 +61,12 @@ pub enum StoreError {
     #[error("{0}")]
     Full(String),
 }
+
+impl StoreError {
+    /// Names the object, because a store may be unable to read just that one.
+    pub(crate) fn of_object(mut self, path: &str) -> Self {
+        let (Self::Transient(text) | Self::Permanent(text) | Self::Full(text)) = &mut self;
+        *text = format!("{text} (object {path})");
+        self
+    }
+}

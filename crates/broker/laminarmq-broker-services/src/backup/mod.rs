@@ -223,6 +223,7 @@ pub fn report(context: RequestContext<'_>) -> Option<BackupReport> {
         stored_bytes: status.stored_bytes.filter(|_| is_current),
         failing_ms: status.failing_since_ms.map_or(0, since),
         upkeep_error: status.maintenance_error,
+        superseded_damage: status.superseded_damage.filter(|_| is_current),
         unprotected: status.unprotected.map(|it| (it.from_ms, it.to_ms)),
         excluded: sample(context, |it| {
             !it.settings.is_backed_up && !is_being_restored(it)

@@ -14,6 +14,7 @@ use laminarmq_core::metadata::{
     CreateError, Image, NewTopic, NodeState, Topic, TopicImage, spread,
 };
 use laminarmq_core::shard::ShardError;
+use laminarmq_core::space::DiskSpace;
 use laminarmq_core::topics::settings::share::DEAD_LETTER_TOPIC;
 use laminarmq_core::topics::settings::{EXPIRY_SUSPENDED, RestoreSource};
 use laminarmq_core::topics::{Resource, default_dead_letter_topic, is_internal};
@@ -56,6 +57,7 @@ pub(super) async fn start(
     }
     plan.warnings
         .extend(newer.map(|it| format!("--allow-partial would use the newer point {it}")));
+    plan.warnings.extend(lack_of_space(node, &plan));
     if planned.settings.queue.is_declared {
         plan.warnings
             .extend(omitted_dead_letters(&archive, &image, new));
@@ -86,6 +88,23 @@ pub(super) async fn start(
         );
     }
     Ok(plan)
+}
+
+/// It assumes that the partitions are spread evenly, and that the other nodes have as much space as this one.
+fn lack_of_space(node: &NodeContext, plan: &RestorePlan) -> Option<String> {
+    let active = node.image().registry().in_state(NodeState::Active).count();
+    let nodes = active.min(plan.partitions * plan.replicas).max(1);
+    let needed = plan.bytes.saturating_mul(plan.replicas as u64) / nodes as u64;
+    let free = node.disk.space.spare_bytes();
+    (needed > free).then(|| {
+        format!(
+            "the restore needs about {} MiB on a node, and node {} has {} MiB; a full disk rejects the producers of all topics, so \
+             add space, or delete the new topic",
+            needed.div_ceil(1 << 20),
+            node.cluster.me,
+            free >> 20
+        )
+    })
 }
 
 fn selection(new: &NewRestore) -> Selection<'static> {

@@ -35,6 +35,8 @@ pub enum Kind {
     Hidden,
     /// Only a reminder, because the growth may end by itself.
     FillingDisk,
+    /// Only a reminder, because no command can end it without removing intact points.
+    DamagedPoints,
     /// Only a reminder.
     UnfinishedRestore,
     /// Only a reminder.
@@ -118,6 +120,15 @@ impl Findings {
                 Kind::FillingDisk,
                 growth_text(*node, growth),
                 "add space, or limit the topics with retention.bytes or a shorter retention",
+            );
+        }
+        if let Some((_, report)) = self.backups.best()
+            && let Some(damage) = &report.superseded_damage
+        {
+            all.add(
+                Kind::DamagedPoints,
+                damage,
+                "later points are intact and build on them, so they stay until they expire; find out what has removed the object, and put it back if you can",
             );
         }
         if unfinished.count > 0 {

@@ -118,7 +118,12 @@ impl Scratch<'_> {
                 return Err(CheckError::WrongContent);
             }
         }
-        Ok(())
+        // The expiry deletes a point only after the store has said that it has no mark.
+        let absent = format!("{}/absent", self.folder);
+        match with_retries(|| self.bucket.store.read(&absent, 0..1)).await? {
+            Some(_) => Err(CheckError::WrongContent),
+            None => Ok(()),
+        }
     }
 
     async fn list(&self) -> Result<(), CheckError> {

@@ -51,9 +51,19 @@ pub fn expiry_horizon(now_ms: i64, retention: Duration) -> i64 {
 impl History {
     /// Removes the points that no restore of a time from `before_ms` on selects, except for kept ones and those on which others build.
     pub async fn expire(&self, before_ms: i64, mode: ExpiryMode) -> Result<Expiry, BackupError> {
+        self.expire_except(BTreeSet::new(), before_ms, mode).await
+    }
+
+    /// As [`Self::expire`]. The points `in_use` count as kept.
+    pub(crate) async fn expire_except(
+        &self,
+        in_use: BTreeSet<u64>,
+        before_ms: i64,
+        mode: ExpiryMode,
+    ) -> Result<Expiry, BackupError> {
         let kept = self.numbers_in(KEPT, 0).await?;
         let mut listing = self.describe(self.all_numbers(&kept).await?).await?;
-        listing.kept = kept;
+        listing.kept = &kept | &in_use;
         self.check_oldest_wanted(&mut listing, before_ms).await?;
         let numbers = listing.numbers();
         let unmarked = remaining_points(&listing, before_ms);

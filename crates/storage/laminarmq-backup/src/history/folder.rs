@@ -64,6 +64,27 @@ impl Bucket {
     }
 }
 
+/// Fails a list whose first name keeps returning, as from a store that ignores the token for the next page.
+fn without_cycles(
+    objects: BoxStream<'_, Result<Listed, StoreError>>,
+) -> BoxStream<'_, Result<Listed, StoreError>> {
+    /// Pages may overlap.
+    const SIGHTINGS_MAX: u32 = 3;
+    let mut first_name = None;
+    let mut sightings = 0;
+    let check = move |object: Result<Listed, StoreError>| {
+        let object = object?;
+        sightings +=
+            u32::from(*first_name.get_or_insert_with(|| object.name.clone()) == object.name);
+        if sightings > SIGHTINGS_MAX {
+            let reason = "the store returns the first page of a list again and again; check that it, and any proxy, supports continuation tokens";
+            return Err(StoreError::Permanent(reason.to_owned()));
+        }
+        Ok(object)
+    };
+    objects.map(check).boxed()
+}
+
 impl History {
     /// See [`block::seal`].
     pub(crate) fn seal(&self, path: &str, object: &mut Vec<u8>, position: usize) {
@@ -113,7 +134,9 @@ impl History {
         if range.is_empty() {
             return Ok(Bytes::new());
         }
-        let found = with_retries(|| self.bucket.store.read(path, range.clone())).await?;
+        let found = with_retries(|| self.bucket.store.read(path, range.clone()))
+            .await
+            .map_err(|error| error.of_object(path))?;
         found.ok_or_else(|| BackupError::Missing(path.to_owned()))
     }
 
@@ -153,9 +176,8 @@ impl History {
         first: u64,
     ) -> BoxStream<'_, Result<Listed, StoreError>> {
         let after = first.checked_sub(1).map(names::point_name);
-        self.bucket
-            .store
-            .list(&format!("{}/{folder}", self.id), after.as_deref())
+        let path = format!("{}/{folder}", self.id);
+        without_cycles(self.bucket.store.list(&path, after.as_deref()))
     }
 
     /// The numbers of points from `first` on that are names in a folder.
@@ -219,4 +241,30 @@ pub(super) async fn with_retries<'a, T>(
         }
     }
     request().await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+
+    #[test]
+    fn list_may_overlap_and_must_not_cycle() {
+        let is_accepted = |names: &str| {
+            let objects = Vec::from_iter(names.chars().map(|name| {
+                Ok(Listed {
+                    name: name.into(),
+                    bytes: 0,
+                })
+            }));
+            let checked = without_cycles(stream::iter(objects).boxed());
+            checked
+                .try_collect::<Vec<_>>()
+                .now_or_never()
+                .unwrap()
+                .is_ok()
+        };
+        assert!(is_accepted("aabbcc"));
+        assert!(!is_accepted("abababab"));
+    }
 }

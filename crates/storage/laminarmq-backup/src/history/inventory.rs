@@ -2,9 +2,11 @@
 
 use super::folder::History;
 use crate::error::BackupError;
+use crate::format::catalog::Catalog;
 use crate::format::names::{DATA, ObjectId};
 use crate::limits::DOWNLOADS_MAX;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -48,7 +50,7 @@ impl<'a> Inventory<'a> {
         objects: Vec<(ObjectId, u32)>,
     ) -> Result<BTreeMap<ObjectId, BackupError>, BackupError> {
         let mut doubtful = objects;
-        doubtful.retain(|(id, bytes)| self.sizes.get(id) != Some(&u64::from(*bytes)));
+        doubtful.retain(|(id, bytes)| !self.is_listed(*id, *bytes));
         let reads = Vec::from_iter(
             doubtful
                 .into_iter()
@@ -59,6 +61,10 @@ impl<'a> Inventory<'a> {
             .try_collect()
             .await?;
         Ok(lost.into_iter().flatten().collect())
+    }
+
+    fn is_listed(&self, id: ObjectId, bytes: u32) -> bool {
+        self.sizes.get(&id) == Some(&u64::from(bytes))
     }
 
     async fn read_last_byte(
@@ -83,8 +89,33 @@ impl<'a> Inventory<'a> {
         &self,
         number: u64,
     ) -> Result<Option<DamagedPoints>, BackupError> {
-        let objects = match self.history.load(number).await {
-            Ok(point) => point.catalog.sized_objects().collect(),
+        let damage = self.check_chain(number).await?;
+        Ok(damage.filter(|damage| damage.numbers.contains(&number)))
+    }
+
+    /// As [`Self::find_damage`]. If the point is intact, it returns the last damaged ones of those on which it builds.
+    pub(crate) async fn check_chain(
+        &self,
+        number: u64,
+    ) -> Result<Option<DamagedPoints>, BackupError> {
+        let mut doubtful = Vec::new();
+        // For each doubtful object, the last point that names it.
+        let mut last_points = BTreeMap::new();
+        // The objects of earlier points have been compared with the list.
+        let mut first_unseen = 0;
+        let visit = |point: u64, catalog: &Catalog| {
+            for (id, bytes) in catalog.sized_objects() {
+                if let Some(last) = last_points.get_mut(&id) {
+                    *last = point;
+                } else if id.point >= first_unseen && !self.is_listed(id, bytes) {
+                    doubtful.push((id, bytes));
+                    last_points.insert(id, point);
+                }
+            }
+            first_unseen = point + 1;
+        };
+        match self.history.load_chain(number, visit).await {
+            Ok(_) => {}
             Err(error) if error.is_damage() => {
                 return Ok(Some(DamagedPoints {
                     numbers: number..=number,
@@ -92,11 +123,14 @@ impl<'a> Inventory<'a> {
                 }));
             }
             Err(error) => return Err(error),
-        };
-        let oldest = self.lost(objects).await?.pop_first();
-        Ok(oldest.map(|(id, error)| DamagedPoints {
-            numbers: id.point.min(number)..=number,
-            error,
-        }))
+        }
+        let damages = self.lost(doubtful).await?.into_iter().map(|(id, error)| {
+            let last = last_points[&id];
+            DamagedPoints {
+                numbers: id.point.min(last)..=last,
+                error,
+            }
+        });
+        Ok(damages.min_by_key(|damage| (Reverse(*damage.numbers.end()), *damage.numbers.start())))
     }
 }

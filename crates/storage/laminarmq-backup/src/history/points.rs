@@ -6,7 +6,7 @@ use crate::format::catalog::Catalog;
 use crate::format::document;
 use crate::format::names::{KEPT, POINTS};
 use crate::format::point::{Head, Summary};
-use crate::limits::{CHAIN_POINTS_MAX, DOCUMENT_BYTES_MAX, DOWNLOADS_MAX};
+use crate::limits::{CHAIN_POINTS_MAX, DOCUMENT_BYTES_MAX, DOWNLOADS_MAX, FAILED_POINTS_MAX};
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::collections::{BTreeMap, BTreeSet};
@@ -105,9 +105,12 @@ impl Selection<'_> {
 }
 
 impl History {
-    /// Reads one point of each chain.
+    /// Reads one point of each chain. A few that the store fails to read count as unreadable, so that the others can be restored.
     pub async fn list(&self) -> Result<Listing, BackupError> {
-        let mut listing = self.describe(self.numbers_in(POINTS, 0).await?).await?;
+        let numbers = self.numbers_in(POINTS, 0).await?;
+        // If no point can be read, the cause is the store.
+        let failures_max = FAILED_POINTS_MAX.min(numbers.len().saturating_sub(1));
+        let mut listing = self.describe_despite(numbers, failures_max).await?;
         listing.kept = self.numbers_in(KEPT, 0).await?;
         Ok(listing)
     }
@@ -137,19 +140,31 @@ impl History {
         loop {
             let first = newest.saturating_sub(count);
             let listing = self.describe(self.numbers_in(POINTS, first).await?).await?;
+            count = count.saturating_mul(GROWTH_FACTOR);
+            let is_ordered = listing
+                .points
+                .values()
+                .is_sorted_by_key(|point| point.time_ms);
+            if first > 0 && selection.at_ms.is_some() && !is_ordered {
+                continue;
+            }
             match self.select(&listing, selection).await {
-                Err(BackupError::NoPoint(_)) if first > 0 => {
-                    count = count.saturating_mul(GROWTH_FACTOR);
-                }
+                Err(BackupError::NoPoint(_)) if first > 0 => {}
                 selected => return Ok((listing, selected?)),
             }
         }
     }
 
     /// Reads the summaries of these points.
-    pub(super) async fn describe(
+    pub(super) async fn describe(&self, numbers: BTreeSet<u64>) -> Result<Listing, BackupError> {
+        self.describe_despite(numbers, 0).await
+    }
+
+    /// As [`Self::describe`], despite this number of errors of the store. Nothing may be deleted because of such an error.
+    async fn describe_despite(
         &self,
         mut numbers: BTreeSet<u64>,
+        mut failures_left: usize,
     ) -> Result<Listing, BackupError> {
         let mut listing = Listing::default();
         while let Some(&number) = numbers.last() {
@@ -162,11 +177,15 @@ impl History {
                     listing.chain_starts.insert(head.chain_start().number);
                     listing.cluster_id.get_or_insert(head.cluster_id);
                 }
-                Err(error) if error.is_damage() => {
+                Err(error) => {
+                    match error {
+                        BackupError::Store(_) if failures_left > 0 => failures_left -= 1,
+                        _ if error.is_damage() => {}
+                        _ => return Err(error),
+                    }
                     numbers.remove(&number);
                     listing.unreadable.insert(number, error);
                 }
-                Err(error) => return Err(error),
             }
         }
         Ok(listing)
@@ -178,8 +197,17 @@ impl History {
         selection: Selection<'_>,
     ) -> Result<Point, BackupError> {
         let mut may_have_topic = true;
+        // A later point may have a much earlier time, from a clock that was behind.
+        let admitted = listing
+            .points
+            .values()
+            .filter(|point| selection.admits(point));
+        let closest_ms = selection
+            .at_ms
+            .and(admitted.map(|point| point.time_ms).max());
         for summary in listing.points.values().rev() {
-            if may_have_topic && selection.admits(summary) {
+            let is_closest = closest_ms.is_none_or(|time_ms| summary.time_ms == time_ms);
+            if may_have_topic && is_closest && selection.admits(summary) {
                 selection.check_unreadable(listing, summary.number)?;
                 let point = self.load(summary.number).await?;
                 if selection
@@ -204,6 +232,15 @@ impl History {
     }
 
     pub async fn load(&self, number: u64) -> Result<Point, BackupError> {
+        self.load_chain(number, |_, _| {}).await
+    }
+
+    /// As [`Self::load`]. It calls `visit` with the number and the catalog of each point of the chain, in ascending order.
+    pub(super) async fn load_chain(
+        &self,
+        number: u64,
+        mut visit: impl FnMut(u64, &Catalog),
+    ) -> Result<Point, BackupError> {
         let (last, _) = self.read_head(number).await?;
         let reads = Vec::from_iter(last.chain().map(|it| self.read_head(it.number)));
         let mut chain = stream::iter(reads).buffered(DOWNLOADS_MAX);
@@ -219,6 +256,7 @@ impl History {
                 }
                 Some(_) => return Err(altered()),
             }
+            visit(head.summary.number, &catalog);
         }
         Ok(Point {
             cluster_id: last.cluster_id,

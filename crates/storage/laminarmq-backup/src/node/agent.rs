@@ -62,6 +62,12 @@ pub(super) struct Demands {
     pub(super) result: Option<Result<Summary, String>>,
 }
 
+impl Demands {
+    pub(super) fn is_pending(&self) -> bool {
+        self.issued > self.served
+    }
+}
+
 impl Agent {
     /// Use it only once the cluster has the feature level of backups.
     pub fn new(host: Arc<dyn Host>, bucket: Bucket, config: Config) -> Self {

@@ -31,6 +31,10 @@ pub(super) enum CopyError {
     Diverged,
     #[error("it has too many new entries for a pack")]
     Outgrown,
+    #[error(
+        "the store was full before a compacted or internal partition had arrived as a whole; add space to it"
+    )]
+    Postponed,
 }
 
 impl Attempt {

@@ -83,6 +83,8 @@ pub trait Host: Send + Sync {
 pub struct Layout {
     pub topics: BTreeMap<String, TopicLogs>,
     pub(crate) exempt: BTreeSet<GroupId>,
+    /// The points of the current history from which topics are being restored.
+    pub points_in_use: BTreeSet<u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

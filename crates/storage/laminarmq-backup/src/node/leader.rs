@@ -1,6 +1,6 @@
 //! The leader of the metadata starts a round at each interval and on demand, and announces its result.
 
-use super::agent::{Agent, wait_for};
+use super::agent::{Agent, Demands, wait_for};
 use super::error::RoundError;
 use super::host::until;
 use super::maintenance::{Findings, Maintenance, Report, own_history};
@@ -230,6 +230,7 @@ impl<'a> Leader<'a> {
         let head = &writer.head;
         if self.status.history.replace(writer.history.id) != Some(writer.history.id) {
             self.status.maintenance_error = None;
+            self.status.superseded_damage = None;
             self.status.stored_bytes = (head.summary.number == 0).then_some(0);
         }
         // An empty history and a damaged point have no time.
@@ -388,7 +389,7 @@ impl<'a> Leader<'a> {
             if self.take_report() {
                 self.announce().await;
             }
-            let demanded = wait_for(&agent.demands, |demands| demands.issued > demands.served);
+            let demanded = wait_for(&agent.demands, Demands::is_pending);
             let next_round = until(
                 agent.host.sleep(due.saturating_sub(agent.host.now().mono)),
                 demanded,
@@ -423,6 +424,9 @@ impl<'a> Leader<'a> {
             self.trim_error
                 .take_if(|_| findings.trimmed_runs.is_empty());
             self.status.maintenance_error = error.or_else(|| self.trim_error.clone());
+            self.status
+                .superseded_damage
+                .clone_from(&findings.superseded_damage);
             self.status.stored_bytes = findings
                 .size
                 .map(|size| size.now(self.maintenance))

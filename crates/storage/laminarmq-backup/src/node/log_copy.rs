@@ -6,8 +6,8 @@
 use super::agent::Agent;
 use super::attempt::{Attempt, CopyError};
 use super::messages::{Order, Upload};
-use super::objects::{Objects, Stored};
-use crate::format::catalog::{Base, LogChange, LogHead, Tail};
+use super::objects::{Objects, Stored, is_store_full};
+use crate::format::catalog::{Base, LogChange, LogHead, Run, Tail};
 use crate::format::entries::BlockBuilder;
 use laminarmq::Record;
 use laminarmq_core::shard::ShardError;
@@ -48,6 +48,15 @@ pub(super) struct Copied {
 }
 
 impl Copied {
+    /// Whether this is a base of which the store has taken at least one run before it was full.
+    pub(super) fn has_filled_store_as_base(&self, stored: &Stored) -> bool {
+        let is_stored_base = |run: &Run| {
+            run.id.point == self.change.head.base.point && !stored.failed_objects.contains(&run.id)
+        };
+        stored.error.as_ref().is_some_and(is_store_full)
+            && self.change.runs.first().is_some_and(is_stored_base)
+    }
+
     /// Its longest part of which the store has all objects.
     pub(super) fn stored_part(mut self, stored: &Stored) -> Option<LogChange> {
         let runs = &mut self.change.runs;

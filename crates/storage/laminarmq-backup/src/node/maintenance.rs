@@ -51,6 +51,8 @@ pub(super) struct Findings {
     pub(super) missing: Option<BTreeSet<ObjectId>>,
     /// The runs that have had deleted entries for long enough to be copied without them.
     pub(super) trimmed_runs: BTreeSet<ObjectId>,
+    /// Describes the first of [`PointChecks::superseded`].
+    pub(super) superseded_damage: Option<String>,
 }
 
 /// The size of a history up to one point.
@@ -137,6 +139,10 @@ impl Maintenance {
                     newest,
                 };
                 let checked = check.run(added_bytes, checks, &mut findings).await;
+                findings.superseded_damage = checks.superseded.values().next().map(|damage| {
+                    let (first, last) = damage.numbers.clone().into_inner();
+                    format!("points {first} to {last} are damaged: {}", damage.error)
+                });
                 // The damage of a point would hide that nothing expires.
                 let result = match checked {
                     Err(MaintenanceError::Damaged(..)) => expired.and(checked),
@@ -190,7 +196,10 @@ async fn expire(
         return Ok(());
     };
     let horizon_ms = expiry_horizon(agent.host.now().expiry_ms, retention);
-    let expired = history.expire(horizon_ms, ExpiryMode::Delete).await?;
+    let in_use = agent.host.layout().points_in_use;
+    let expired = history
+        .expire_except(in_use, horizon_ms, ExpiryMode::Delete)
+        .await?;
     if expired.points > 0 {
         tracing::info!(
             points = expired.points,

@@ -48,6 +48,9 @@ pub(super) struct Upload {
     pub(super) point: u64,
     pub(super) time_ms: i64,
     pub(super) orders: Vec<Order>,
+    /// Whether a command waits for the point. Its operator may have added space, so no needed upload is postponed.
+    #[serde(default)]
+    pub(super) is_demanded: bool,
 }
 
 /// Brings the backup of one log up to its bounds.
@@ -114,6 +117,9 @@ pub struct Status {
     /// The error of the last maintenance, which includes missing objects and damaged points.
     #[serde(rename = "upkeep_error")]
     pub maintenance_error: Option<String>,
+    /// Points that lack an object, and that cannot be pruned because intact ones build on them.
+    #[serde(default)]
+    pub superseded_damage: Option<String>,
     /// The size of the history, as of the last maintenance and the uploads since.
     #[serde(default)]
     pub stored_bytes: Option<u64>,

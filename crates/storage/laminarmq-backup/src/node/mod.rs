@@ -21,6 +21,7 @@ mod pace;
 mod plan;
 mod point_checks;
 mod round;
+mod setbacks;
 mod trimmed_runs;
 mod upload;
 mod writer;

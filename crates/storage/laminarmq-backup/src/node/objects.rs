@@ -294,7 +294,7 @@ async fn create(
     }
 }
 
-fn is_store_full(error: &BackupError) -> bool {
+pub(super) fn is_store_full(error: &BackupError) -> bool {
     matches!(error, BackupError::Store(StoreError::Full(_)))
 }
 

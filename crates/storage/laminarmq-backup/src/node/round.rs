@@ -69,6 +69,7 @@ pub(super) async fn upload(
         ..Changes::default()
     };
     let point = writer.next_number();
+    let is_demanded = agent.demands.borrow().is_pending();
     let (mut nodes, mut uploads) = (Vec::new(), Vec::new());
     for (node, orders) in plan::orders(&writer.catalog, cut, point, scope, &agent.config) {
         let upload = Upload {
@@ -77,6 +78,7 @@ pub(super) async fn upload(
             point,
             time_ms: cut.time_ms,
             orders,
+            is_demanded,
         };
         nodes.push(node);
         uploads.push(upload_on(agent, node, upload));

@@ -5,37 +5,23 @@ use super::attempt::{Attempt, CopyError};
 use super::host::until;
 use super::log_copy::{Copied, LogCopy};
 use super::messages::{Method, Order, Upload, Uploaded};
-use super::objects::Objects;
+use super::objects::{Objects, is_store_full};
 use super::pace::Pace;
+use super::setbacks::{LogSetbacks, Setbacks};
 use crate::error::BackupError;
 use crate::limits::UPLOAD_OVERTIME_MAX;
 use crate::store::StoreError;
 use laminarmq_core::shard::ShardError;
 use laminarmq_core::shard::backup::Export;
-use laminarmq_replica::{GroupId, LogIndex};
-use std::collections::BTreeMap;
+use laminarmq_replica::LogIndex;
 use std::convert::Infallible;
-use std::mem::{Discriminant, discriminant};
+use std::mem::discriminant;
 use std::time::Duration;
-
-/// The first pause after a failed base is this part of [`Config::tail_age`](super::host::Config::tail_age), and the longest is all of it.
-const FIRST_PAUSE_DIVISOR: u32 = 24;
-
-/// What has failed in earlier uploads of a log, so that it is not uploaded in vain again.
-#[derive(Default)]
-struct Setbacks {
-    /// The corrupt entries at which attempts have failed. They are read first.
-    corrupt: Vec<(Discriminant<Attempt>, LogIndex)>,
-    /// The store has not taken a new base. Until this monotonic time, only new entries are added.
-    replace_after: Duration,
-    /// The last such pause.
-    pause: Duration,
-}
 
 /// It takes milliseconds between its waits, so it needs a thread of its own.
 pub async fn run_uploads(agent: &Agent) -> Infallible {
     let mut pace = Pace::new(&agent.config);
-    let mut setbacks = BTreeMap::new();
+    let mut setbacks = Setbacks::new(agent);
     loop {
         wait_for(&agent.work, |work| {
             work.upload.is_some() && work.result.is_none()
@@ -66,11 +52,11 @@ async fn run(
     agent: &Agent,
     upload: &Upload,
     pace: &mut Pace,
-    setbacks: &mut BTreeMap<GroupId, Setbacks>,
+    setbacks: &mut Setbacks<'_>,
 ) -> Result<Uploaded, BackupError> {
     let history = agent.bucket.history(upload.history);
     history.read(&history.id.label(), 0).await?;
-    setbacks.retain(|group, _| upload.orders.iter().any(|order| order.group == *group));
+    setbacks.forget_deleted_logs();
     let uploader = Uploader {
         agent,
         upload,
@@ -81,26 +67,16 @@ async fn run(
     Ok(uploader.fulfil_all().await)
 }
 
-impl Setbacks {
-    fn postpone_replacement(&mut self, agent: &Agent) {
-        let (now, longest) = (agent.host.now().mono, agent.config.tail_age);
-        if now >= self.replace_after {
-            self.pause = (2 * self.pause).clamp(longest / FIRST_PAUSE_DIVISOR, longest);
-            self.replace_after = now + self.pause;
-        }
-    }
-}
-
-struct Uploader<'a> {
+struct Uploader<'a, 'agent> {
     agent: &'a Agent,
     upload: &'a Upload,
     objects: Objects<'a>,
     /// Monotonic time.
     deadline: Duration,
-    setbacks: &'a mut BTreeMap<GroupId, Setbacks>,
+    setbacks: &'a mut Setbacks<'agent>,
 }
 
-impl Uploader<'_> {
+impl Uploader<'_, '_> {
     async fn fulfil_all(mut self) -> Uploaded {
         let mut uploaded = Uploaded::default();
         let mut copies = Vec::new();
@@ -115,6 +91,10 @@ impl Uploader<'_> {
                     copies.push((order, copied));
                     reason
                 }
+                Err(error @ CopyError::Postponed) => {
+                    uploaded.store_error = Some(StoreError::Full(error.to_string()));
+                    Some(error.to_string())
+                }
                 Err(error) => Some(error.to_string()),
             };
             uploaded.failure = uploaded
@@ -123,15 +103,26 @@ impl Uploader<'_> {
         }
         let stored = self.objects.finish().await;
         for (order, copied) in copies {
+            let has_overflowed = copied.has_filled_store_as_base(&stored);
             match copied.stored_part(&stored) {
-                Some(change) => drop(uploaded.logs.insert(order.group, change)),
-                None if order.method != Method::Base => {}
-                None => self
-                    .setbacks
-                    .entry(order.group)
-                    .or_default()
-                    .postpone_replacement(self.agent),
+                Some(change) => {
+                    if change.head.base.point == self.upload.point {
+                        self.setbacks.logs.remove(&order.group);
+                    }
+                    uploaded.logs.insert(order.group, change);
+                }
+                None => {
+                    if order.method == Method::Base && order.known.is_some() {
+                        self.setbacks.postpone_replacement(order.group);
+                    }
+                    if has_overflowed {
+                        self.setbacks.postpone_base(order.group);
+                    }
+                }
             }
+        }
+        if stored.error.as_ref().is_some_and(is_store_full) {
+            self.setbacks.postpone_all_replacements();
         }
         uploaded.packs = stored.packs;
         if let Some((error, last)) = stored.error.zip(self.upload.orders.last()) {
@@ -146,15 +137,16 @@ impl Uploader<'_> {
     }
 
     async fn fulfil(&mut self, order: &Order) -> Result<Copied, CopyError> {
-        let now = self.agent.host.now().mono;
-        let is_postponed = self
-            .setbacks
-            .get(&order.group)
-            .is_some_and(|setbacks| now < setbacks.replace_after);
-        let postponed = order
-            .known
-            .filter(|_| is_postponed && order.method == Method::Base);
-        let mut attempt = postponed.map_or_else(|| Attempt::first(order), Attempt::Append);
+        let order = if self.setbacks.is_replacement_postponed(order.group) {
+            &Order {
+                method: Method::Append,
+                rewrite_from: None,
+                ..*order
+            }
+        } else {
+            order
+        };
+        let mut attempt = Attempt::first(order);
         loop {
             let error = match self.copy(order, attempt).await {
                 Ok(copied) => return Ok(copied),
@@ -166,12 +158,18 @@ impl Uploader<'_> {
     }
 
     async fn copy(&mut self, order: &Order, attempt: Attempt) -> Result<Copied, CopyError> {
+        if attempt.known().is_none()
+            && !self.upload.is_demanded
+            && self.setbacks.is_base_postponed(order.group)
+        {
+            return Err(CopyError::Postponed);
+        }
         let mut copy = LogCopy::new(self.agent, self.upload, order, attempt, self.deadline);
         self.check_corrupt_entry(order, attempt, copy.next())
             .await?;
         let result = copy.run(&mut self.objects).await;
         if let Err(CopyError::Unreadable(ShardError::Unreadable(_))) = &result {
-            let setbacks = self.setbacks.entry(order.group).or_default();
+            let setbacks = self.setbacks.logs.entry(order.group).or_default();
             setbacks.corrupt.push((discriminant(&attempt), copy.next()));
         }
         result.map(|()| copy.finish())
@@ -184,7 +182,8 @@ impl Uploader<'_> {
         attempt: Attempt,
         first: LogIndex,
     ) -> Result<(), ShardError> {
-        let Some(Setbacks { corrupt: known, .. }) = self.setbacks.get_mut(&order.group) else {
+        let Some(LogSetbacks { corrupt: known, .. }) = self.setbacks.logs.get_mut(&order.group)
+        else {
             return Ok(());
         };
         let Some(position) = known

@@ -184,12 +184,24 @@ impl<'a> Writer<'a> {
     }
 
     /// Begins another chain if a point of this one is gone. An operator may have pruned a damaged one.
-    pub(super) async fn check_chain(&mut self) -> Result<(), BackupError> {
+    ///
+    /// Fails if the newest point is gone. Nothing prunes that one, so the store has lost writes, and the catalog may name lost objects.
+    pub(super) async fn check_chain(&mut self) -> Result<(), RoundError> {
         if self.is_stored {
             let numbers = self
                 .history
                 .numbers_in(POINTS, self.head.chain_start().number)
                 .await?;
+            let newest = self.head.summary.number;
+            if !numbers.contains(&newest)
+                && !self
+                    .history
+                    .exists(&self.history.id.point(newest))
+                    .await
+                    .map_err(BackupError::from)?
+            {
+                return Err(RoundError::Vanished(newest - 1));
+            }
             self.is_stored = self
                 .head
                 .chain()

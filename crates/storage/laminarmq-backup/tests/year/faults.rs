@@ -189,7 +189,7 @@ impl Year {
         Ok(())
     }
 
-    fn history(&self) -> History {
+    pub(crate) fn history(&self) -> History {
         let bucket = Bucket {
             store: self.store.direct(),
             cipher: None,

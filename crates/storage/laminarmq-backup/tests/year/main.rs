@@ -6,6 +6,7 @@
 //! store       the objects, and what the store does during a fault
 //! faults      which fault comes when, and what the operator does about it
 //! checker     what must hold after each hour
+//! scenarios   single faults that the schedule does not have
 //! ```
 //!
 //! `cargo test` runs each fault once. With `LAMINARMQ_LONG=1` and `--profile sim`, it runs 200 seeds of a whole year, from `LAMINARMQ_SEED` on.
@@ -15,6 +16,7 @@ mod clock;
 mod faults;
 mod node;
 mod random;
+mod scenarios;
 mod store;
 mod task;
 

@@ -40,6 +40,8 @@ const READ_ENTRIES_MAX: u64 = 16;
 
 pub(crate) struct Node {
     clock: Arc<Clock>,
+    /// What the wall clock adds to the true time.
+    pub(crate) skew_ms: Mutex<i64>,
     pub(crate) state: Mutex<State>,
 }
 
@@ -63,12 +65,15 @@ pub(crate) struct Log {
     pub(crate) start: u64,
     pub(crate) end: u64,
     pub(crate) corrupt_entry: Option<u64>,
+    /// The entries before this one are of use only together.
+    pub(crate) compacted_end: u64,
 }
 
 const EMPTY: Log = Log {
     start: 1,
     end: 1,
     corrupt_entry: None,
+    compacted_end: 0,
 };
 
 pub(crate) fn value(group: GroupId, index: u64) -> Bytes {
@@ -98,6 +103,7 @@ impl Node {
         };
         Self {
             clock,
+            skew_ms: Mutex::new(0),
             state: Mutex::new(state),
         }
     }
@@ -147,7 +153,7 @@ impl State {
         self.last_group
     }
 
-    fn append(&mut self, group: GroupId, count: u64) {
+    pub(crate) fn append(&mut self, group: GroupId, count: u64) {
         self.logs.get_mut(&group).expect("it exists").end += count;
         self.appended_entries += count;
     }
@@ -171,7 +177,7 @@ impl State {
             bounds: Bounds {
                 start: position(log.start),
                 end: position(log.end),
-                compacted_end: LogIndex(0),
+                compacted_end: LogIndex(log.compacted_end),
                 bytes: (log.end - log.start) * VALUE_BYTES as u64,
             },
             leader: ReplicaId(1),
@@ -219,7 +225,7 @@ impl Host for Node {
         let mono = self.clock.now();
         Now {
             mono,
-            wall_ms: wall_ms(mono),
+            wall_ms: wall_ms(mono) + *lock(&self.skew_ms),
             expiry_ms: wall_ms(mono),
         }
     }

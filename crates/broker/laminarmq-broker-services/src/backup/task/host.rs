@@ -120,7 +120,13 @@ impl Host for NodeHost {
 
     fn layout(&self) -> Layout {
         let mut layout = Layout::default();
-        for topic in self.node.image().topics() {
+        let image = self.node.image();
+        for topic in image.topics() {
+            if let Some(source) = &topic.settings.restore
+                && source.history == image.backup().history
+            {
+                layout.points_in_use.insert(source.point);
+            }
             if topic.settings.is_backed_up || is_internal(&topic.topic.name) {
                 layout.include(&topic.topic);
             } else {

@@ -1,0 +1,126 @@
+//! Single faults at fixed times.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use laminarmq_backup::Selection;
+
+use crate::faults::Fault;
+use crate::node::{VALUE_BYTES, wall_ms};
+use crate::store::total_bytes;
+use crate::task::{Task, complete};
+use crate::{DAY, HOUR, Year, lock};
+
+const ENTRIES: u64 = 4000;
+
+impl Year {
+    fn with_a_point_each_minute() -> Self {
+        let mut year = Self::new(0);
+        year.config.interval = HOUR / 60;
+        year.restart();
+        year
+    }
+
+    fn run_for(&mut self, time: Duration) {
+        let end = self.clock.now() + time;
+        self.task.run();
+        while self.clock.advance(end) {
+            self.task.run();
+        }
+    }
+
+    /// Writes a topic that exists for this long, and removes one of its objects three hours later. Returns the path of the object.
+    fn lose_object_of_a_topic(&mut self, lifetime: Duration) -> String {
+        let topic = lock(&self.node.state).create_topic(ENTRIES);
+        self.run_for(lifetime);
+        let mut objects = Vec::from_iter(lock(&self.store.objects).clone());
+        objects.retain(|(path, _)| path.contains("/data/"));
+        objects.sort_by_key(|(_, content)| content.len());
+        // Most of the larger objects are full runs of the topic.
+        let (path, _) = objects.swap_remove(objects.len() - 10);
+        lock(&self.node.state).logs.remove(&topic);
+        self.run_for(3 * HOUR);
+        lock(&self.store.objects).remove(&path);
+        path
+    }
+}
+
+#[test]
+fn compacted_log_that_does_not_fit_is_tried_rarely_and_on_demand() {
+    let mut year = Year::with_a_point_each_minute();
+    year.run_for(HOUR / 6);
+    let quota = ENTRIES * VALUE_BYTES as u64;
+    lock(&year.store.state).fault = Fault::Quota { bytes: quota };
+    let topic = lock(&year.node.state).create_topic(ENTRIES);
+    lock(&year.node.state)
+        .logs
+        .get_mut(&topic)
+        .unwrap()
+        .compacted_end = ENTRIES;
+    year.run_for(2 * HOUR);
+    let uploaded = lock(&year.store.state).uploaded_bytes;
+    assert!(uploaded < 10 * quota, "{uploaded} bytes were uploaded");
+    assert!(year.agent.status().error.is_some());
+
+    lock(&year.store.state).fault = Fault::None;
+    let agent = Arc::clone(&year.agent);
+    assert!(Task::new(agent.demand_point()).run().is_some());
+    year.run_for(HOUR / 60);
+    assert_eq!(year.agent.status().error, None);
+}
+
+#[test]
+fn new_leader_finds_the_damage_of_an_old_point_at_once() {
+    let mut year = Year::with_a_point_each_minute();
+    let path = year.lose_object_of_a_topic(HOUR + HOUR / 6);
+    year.restart();
+    year.run_for(HOUR / 60);
+    let error = year.agent.status().maintenance_error;
+    assert!(error.is_some_and(|error| error.contains(&path)));
+}
+
+#[test]
+fn damage_in_the_middle_of_a_chain_is_reported_without_an_error() {
+    let mut year = Year::with_a_point_each_minute();
+    let path = year.lose_object_of_a_topic(HOUR / 6);
+    year.restart();
+    year.run_for(HOUR / 60);
+    let status = year.agent.status();
+    assert!(
+        status
+            .superseded_damage
+            .is_some_and(|damage| damage.contains(&path))
+    );
+    assert_eq!(status.maintenance_error, None);
+}
+
+#[test]
+fn new_entries_are_stored_although_no_tail_can_be_replaced() {
+    const TAIL_ENTRIES: u64 = 2000;
+    let mut year = Year::new(0);
+    year.config.block_bytes = 1 << 20;
+    year.restart();
+    let topic = lock(&year.node.state).create_topic(TAIL_ENTRIES);
+    year.run_for(20 * HOUR);
+    let bytes = total_bytes(&year.store.objects) + TAIL_ENTRIES * VALUE_BYTES as u64 / 2;
+    lock(&year.store.state).fault = Fault::Quota { bytes };
+    lock(&year.node.state).append(topic, 1);
+    year.run_for(DAY / 2);
+    lock(&year.node.state).append(topic, 1);
+    year.run_for(HOUR + HOUR / 2);
+    assert_eq!(year.agent.status().error, None);
+}
+
+#[test]
+fn point_from_a_clock_that_was_behind_is_not_selected_for_earlier_times() {
+    let mut year = Year::with_a_point_each_minute();
+    year.run_for(2 * HOUR);
+    *lock(&year.node.skew_ms) = -400 * 86_400_000;
+    year.run_for(HOUR / 6);
+    let selection = Selection {
+        at_ms: Some(wall_ms(HOUR / 2)),
+        ..Selection::default()
+    };
+    let (_, point) = complete(year.history().search(selection, None)).unwrap();
+    assert!(point.summary.time_ms >= wall_ms(HOUR / 2 - HOUR / 60));
+}
