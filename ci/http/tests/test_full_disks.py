@@ -9,7 +9,8 @@ import threading
 import time
 
 import pytest
-from brokers import Node, cluster, eventually
+from brokers import Node, cluster, eventually, healthy, kafka_settings, small_disk
+from confluent_kafka import Producer
 
 RECORDS = "topics/t/records"
 DAY_MS = 86_400_000
@@ -154,3 +155,63 @@ def test_size_limit_that_is_set_later_applies_inside_a_segment(tmp_path):
         node.run("topic", "alter-config", "t", "-c", "retention.bytes=3MiB")
         eventually("the limit", lambda: stored() < 4 << 20, seconds=120)
         assert stored() >= 3 << 20
+
+
+def test_trim_does_not_promise_space_that_an_open_transaction_keeps(tmp_path):
+    with cluster(tmp_path) as [node]:
+        node.create("t")
+        producer = Producer({**kafka_settings(node), "transactional.id": "open", "transaction.timeout.ms": 600_000})
+        producer.init_transactions(60)
+        producer.begin_transaction()
+        for _ in range(10):
+            producer.produce("t", bytes(600_000))
+        assert producer.flush(60) == 0
+        eventually("the warning", lambda: "open transaction" in node.run("topic", "trim", "t", "--to", "9", "--dry-run").stderr)
+
+
+def test_trim_and_start_work_after_a_roll_has_found_no_inode(tmp_path):
+    with small_disk(tmp_path, "size=32m,nr_inodes=500") as disk, cluster(disk) as [node]:
+        node.create("t", configs={"segment.bytes": str(1 << 20)})
+        for _ in range(4):
+            node.append(RECORDS, [{"value": "v" * 600_000}])
+        with contextlib.suppress(OSError):
+            for number in range(500):
+                (disk / f"filler-{number}").touch()
+        node.send("POST", f"/v1/{RECORDS}", b"the first of the next segment")
+        node.run("topic", "trim", "t", "--to", "2")
+        node.kill()
+        node.start().ready().run("topic", "delete", "t")
+
+
+@pytest.mark.long
+def test_compaction_frees_a_full_disk(tmp_path):
+    def is_accepted():
+        return node.try_append(RECORDS, {"key": "k", "value": "v" * 100_000}) is not None
+
+    with small_disk(tmp_path, "size=64m") as disk, cluster(disk) as [node]:
+        node.create("t", configs={"cleanup.policy": "compact", "min.compaction.lag.ms": str(DAY_MS)})
+        while is_accepted():
+            pass
+        node.run("topic", "alter-config", "t", "-c", "min.compaction.lag.ms=0")
+        eventually("free space", lambda: os.statvfs(disk).f_bavail > os.statvfs(disk).f_blocks / 2, seconds=90)
+        eventually("a write", is_accepted)
+
+
+@pytest.mark.long
+def test_trim_frees_a_full_follower_while_the_third_node_is_down(tmp_path):
+    def move_first(nodes):
+        nodes[0].directory = disk
+
+    (tmp_path / "disk").mkdir()
+    with small_disk(tmp_path / "disk", "size=128m") as disk, cluster(tmp_path, 3, prepare=move_first) as nodes:
+        nodes[1].create("t", configs={"segment.bytes": str(1 << 20)})
+        healthy(nodes)
+        eventually("a write", lambda: write(nodes[1], 0))
+        nodes[2].kill()
+        (disk / "filler").write_bytes(bytes(110 << 20))
+        eventually("a write", lambda: write(nodes[1], 0))
+        eventually("a full disk", lambda: not write(nodes[1], 0) and "full_disk" in str(nodes[1].get("cluster")), seconds=180)
+        assert "stay in memory" not in (disk / "log").read_text()
+        assert os.statvfs(disk).f_bavail > 100
+        nodes[1].run("topic", "trim", "t", "--to", "-2")
+        eventually("a write", lambda: write(nodes[1], 0))

@@ -8,9 +8,10 @@ import socket
 import struct
 import subprocess
 import threading
+import time
 
 import pytest
-from brokers import BINARY, cluster, eventually, fill, healthy, kafka_settings, known_to_all, small_disk
+from brokers import BINARY, cluster, eventually, fill, healthy, kafka_settings, known_to_all, small_disk, wait_for_log
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from links import relay_links
 
@@ -227,10 +228,14 @@ def no_inodes(directory):
                 (disk / f"filler-{number}").touch()
         for number in range(20):
             (disk / f"filler-{number}").unlink()
+        began = time.monotonic()
+        producer = Producer({**kafka_settings(node), "transactional.id": "x", "log_level": 0})
         with pytest.raises(KafkaException):
-            Producer({**kafka_settings(node), "transactional.id": "x", "log_level": 0}).init_transactions(2)
+            producer.init_transactions(2)
+        wait_for_log(node, "cannot create an internal topic")
+        del producer
         attempts = (node.directory / "log").read_text().count("cannot create an internal topic")
-        assert 1 <= attempts <= 3, attempts
+        assert attempts <= 1 + time.monotonic() - began, "at most one attempt in a second"
         yield node
 
 
@@ -298,7 +303,7 @@ def broken_link(directory, directions=2):
             for partition in range(3):
                 record = {"partition": partition, "value": 1}
                 eventually("an append", lambda node=node, record=record: node.try_append(path, record) is not None)
-        assert "leaderless" not in str(nodes[0].get("cluster"))
+        eventually("a leader of each partition", lambda: "leaderless" not in str(nodes[0].get("cluster")))
         nodes[2].create("later")
         known_to_all(nodes, "later")
         for producer in producers:
@@ -355,6 +360,23 @@ def lost_journals(directory):
         eventually("the acceptance", lambda: nodes[0].run(*accept) and nodes[0].get("cluster")["healthy"])
 
 
+@contextlib.contextmanager
+def lost_metadata(directory):
+    with cluster(directory, 3) as nodes:
+        healthy(nodes)
+        segments = [max(node.directory.glob("data/topics/__cluster_metadata-0/*.log")) for node in nodes]
+        nodes[0].create("forgotten")
+        known_to_all(nodes, "forgotten")
+        for node in nodes:
+            node.stop()
+        for node, segment in zip(nodes, segments, strict=True):
+            os.truncate(segment, segment.read_bytes().index(b"forgotten"))
+            node.start()
+        yield nodes[0].ready()
+        accept = ["cluster", "discard-lost", "--yes"]
+        eventually("the acceptance", lambda: nodes[0].run(*accept) and nodes[0].get("cluster")["healthy"])
+
+
 def command_health(node, tmp_path):
     settings = tmp_path / "client.properties"
     settings.write_text("".join(f"{name}={value}\n" for name, value in kafka_settings(node, node.login).items()))
@@ -401,6 +423,7 @@ def long(*values):
         long(two_replicas, {"leaderless": "pair/0"}),
         long(replica_in_doubt, {"leaderless": "t/0"}),
         (lost_journals, {"lost_records": "most of their replicas have lost files"}),
+        long(lost_metadata, {"lost_records": "__cluster_metadata/0"}),
     ],
 )
 def test_command_and_api_find_the_same(tmp_path, state, expected):

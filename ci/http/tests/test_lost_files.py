@@ -162,9 +162,12 @@ def test_loss_is_repaired_or_named(tmp_path, kind, harm, is_running, size):
         node, records, discards, restarts = nodes[0], prepare(nodes), [], []
         if not is_running:
             node.stop()
+        # A running node would create and rename files in the middle of these steps.
+        node.process.send_signal(signal.SIGSTOP)
         path = find(node, kind)
         copy(path, tmp_path / "saved")
         harm(path)
+        node.process.send_signal(signal.SIGCONT)
         if is_running:
             if kind not in {"data", "topics"}:
                 records.write(node)
@@ -223,3 +226,43 @@ def test_second_broker_is_rejected_although_the_lock_file_was_removed(tmp_path):
         (node.directory / "data/LOCK").unlink()
         second = node.run("serve", "--data-dir", node.directory / "data", "--listen", "127.0.0.1:0", "--http", "off", status=1)
         assert "in use" in second.stderr
+
+
+def test_lost_journal_is_no_restore_if_the_lock_and_the_reserve_are_removed_too(tmp_path):
+    with cluster(tmp_path) as [node]:
+        prepare([node])
+        node.kill()
+        for name in ["LOCK", "reserve", "journal-0", "journal-1"]:
+            (node.directory / "data" / name).unlink()
+        node.start()
+        eventually("the report", lambda: b"discard-lost" in node.send("GET", "/v1/cluster").body)
+
+
+@pytest.mark.parametrize("lost", [[PARTITION], [PARTITION, "journal-0"]], ids=["directory", "journal-too"])
+def test_group_skips_no_new_job_of_a_lost_queue(tmp_path, lost):
+    with cluster(tmp_path) as [node]:
+        node.run("queue", "create", "t")
+        node.run("queue", "send", "t", input="lost\n" * 3)
+        node.run("consume", "t", "-g", "audit", "-o", "start", "-e")
+        # The commit must not be in the journal alone.
+        node.stop()
+        node.start().ready().kill()
+        for name in lost:
+            remove(node.directory / "data" / name)
+        node.start()
+        eventually("the report", lambda: b"discard-lost" in node.send("GET", "/v1/cluster").body)
+        node.run("cluster", "discard-lost", "--yes")
+        node.run("queue", "send", "t", input="new\n" * 5)
+        assert node.run("consume", "t", "-g", "audit", "-e").stdout.split() == ["new"] * 5
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("harm", [remove, halve])
+def test_sealed_segment_is_repaired_without_a_read(tmp_path, harm):
+    with cluster(tmp_path, 3, ["--scrub-interval", "none"]) as nodes:
+        prepare(nodes)
+        path = find(nodes[0], "sealed-segment")
+        size = path.stat().st_size
+        harm(path)
+        eventually("the repair", lambda: path.stat().st_size > size * 0.9, seconds=90)
+        healthy(nodes)

@@ -26,6 +26,7 @@ use laminarmq_replica::GroupId;
 use laminarmq_replica::wire::{Cursor, Decode};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tokio::time::timeout;
 
 /// Any other response means that the request must be sent again.
@@ -37,7 +38,7 @@ const _: () = assert!(12 + PARTITIONS_MAX * 28 <= PEER_CALL_BYTES_MAX);
 pub async fn reconcile(node: &NodeContext) {
     let is_whole = node.reconciliation.is_pending(RestoreStep::FenceProducers);
     if is_whole {
-        ask_coordinators(node, TRANSACTIONS_TOPIC, EndOffsets::new()).await;
+        reconcile_coordinators(node, TRANSACTIONS_TOPIC, EndOffsets::new()).await;
         node.reconciliation
             .has_fenced
             .store(true, Ordering::Relaxed);
@@ -49,9 +50,9 @@ pub async fn reconcile(node: &NodeContext) {
         let ends = own_ends(node);
         if !ends.is_empty() {
             if !is_whole {
-                ask_coordinators(node, TRANSACTIONS_TOPIC, ends.clone()).await;
+                reconcile_coordinators(node, TRANSACTIONS_TOPIC, ends.clone()).await;
             }
-            ask_coordinators(node, GROUPS_TOPIC, ends).await;
+            reconcile_coordinators(node, GROUPS_TOPIC, ends).await;
         }
         node.reconciliation
             .finish_async(RestoreStep::LowerOffsets)
@@ -86,16 +87,40 @@ fn own_ends(node: &NodeContext) -> EndOffsets {
     ends
 }
 
-async fn ask_coordinators(node: &NodeContext, topic: &str, ends: EndOffsets) {
-    let Some(found) = node.image().topic(topic).cloned() else {
-        return;
-    };
+/// Lowers the groups that have committed higher offsets. Returns whether all coordinators have confirmed that.
+pub(crate) async fn lower_groups(node: &NodeContext, ends: EndOffsets) -> bool {
+    ask_coordinators(node, GROUPS_TOPIC, ends, PROPOSE_WAIT_MAX)
+        .await
+        .is_empty()
+}
+
+async fn reconcile_coordinators(node: &NodeContext, topic: &str, ends: EndOffsets) {
     // Other nodes may still be opening their partitions. Those of an earlier version never confirm the request.
     let is_mixed = common_level(&node.cluster).is_ok_and(|it| !it.has(Feature::Restores));
     let wait = if node.cluster.is_alone() || is_mixed {
         PROPOSE_WAIT_MAX
     } else {
         RECONCILE_WAIT_MAX
+    };
+    for partition in ask_coordinators(node, topic, ends, wait).await {
+        tracing::error!(
+            topic,
+            partition,
+            "cannot reconcile a coordinator with the restored data directory; stop the clients, resolve what `laminarmq cluster \
+             health` reports, create the file `restored` in the data directory, and restart the node"
+        );
+    }
+}
+
+/// Returns the partitions of the coordinators that have not confirmed the request in time.
+async fn ask_coordinators(
+    node: &NodeContext,
+    topic: &str,
+    ends: EndOffsets,
+    wait: Duration,
+) -> Vec<usize> {
+    let Some(found) = node.image().topic(topic).cloned() else {
+        return Vec::new();
     };
     let ends = Arc::new(ends);
     let requests = Vec::from_iter(found.topic.partitions.iter().map(|it| Reconcile {
@@ -104,16 +129,11 @@ async fn ask_coordinators(node: &NodeContext, topic: &str, ends: EndOffsets) {
         ends: Arc::clone(&ends),
     }));
     let results = join_all(requests.iter().map(|it| timeout(wait, it.send()))).await;
-    for (partition, result) in results.into_iter().enumerate() {
-        if result.is_err() {
-            tracing::error!(
-                topic,
-                partition,
-                "cannot reconcile a coordinator with the restored data directory; stop the clients, resolve what `laminarmq cluster \
-                 health` reports, create the file `restored` in the data directory, and restart the node"
-            );
-        }
-    }
+    let failed = results
+        .iter()
+        .enumerate()
+        .filter(|(_, result)| result.is_err());
+    failed.map(|(partition, _)| partition).collect()
 }
 
 struct Reconcile<'a> {

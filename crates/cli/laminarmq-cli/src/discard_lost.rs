@@ -120,7 +120,10 @@ fn lost_json((node, lost): &Listed) -> Value {
 }
 
 async fn discard(client: &Client, listed: &[Listed]) -> Result<(), Failure> {
-    for (node, lost) in listed {
+    // A queue needs the coordinators, which lower the groups that read it.
+    let mut ordered = Vec::from_iter(listed);
+    ordered.sort_by_key(|(_, lost)| lost.topic != "__consumer_offsets");
+    for (node, lost) in ordered {
         for partitions in lost.partitions.chunks(REQUEST_PARTITIONS_MAX) {
             let request = Request::DiscardLost {
                 topic: lost.topic.clone(),

@@ -13,7 +13,7 @@ use laminarmq_broker_node::disk::data_dir::DataDir;
 use laminarmq_broker_node::limits::DRAIN_WAIT_MAX;
 use laminarmq_broker_node::net::Sockets;
 use laminarmq_broker_services::control::node_port;
-use laminarmq_broker_services::disks::{free_space, growth, scrub, watchdog};
+use laminarmq_broker_services::disks::{free_space, growth, scrub, sealed_segments, watchdog};
 use laminarmq_broker_services::membership::{balancer, feature_levels};
 use laminarmq_broker_services::transactions::{delivery, errands};
 use laminarmq_broker_services::{
@@ -100,6 +100,7 @@ pub(super) fn start_periodic(
     tasks.spawn("dead letters", queues::tasks::move_dead_letters(it()));
     tasks.spawn("growth", growth::run(it()));
     tasks.spawn("scrub", scrub::run(it()));
+    tasks.spawn("sealed segments", sealed_segments::run(it()));
     tasks.spawn("preferred leaders", leaders::task::run(it()));
     tasks.spawn("feature levels", feature_levels::run(it()));
     tasks.spawn("clock checks", clock_checks::run(it(), its_dir()));

@@ -114,6 +114,7 @@ impl Engine {
                 node: policy.node,
                 replicas: Mutex::default(),
                 leaders: Arc::clone(&cluster.leaders),
+                image: image_sender.subscribe(),
             },
             policy,
             env: env.clone(),

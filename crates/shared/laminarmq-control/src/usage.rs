@@ -60,6 +60,8 @@ pub struct FreedSpace {
     pub shared_bytes: u64,
     /// They share a segment with other records, and the disk has no room for a copy of those.
     pub waiting_bytes: u64,
+    /// They share a segment with other records, which are not copied while a transaction is open.
+    pub unstable_bytes: u64,
 }
 
 impl std::ops::AddAssign for FreedSpace {
@@ -68,6 +70,7 @@ impl std::ops::AddAssign for FreedSpace {
         self.held_bytes = self.held_bytes.saturating_add(other.held_bytes);
         self.shared_bytes = self.shared_bytes.saturating_add(other.shared_bytes);
         self.waiting_bytes = self.waiting_bytes.saturating_add(other.waiting_bytes);
+        self.unstable_bytes = self.unstable_bytes.saturating_add(other.unstable_bytes);
     }
 }
 

@@ -20,6 +20,15 @@ pub struct Corruption {
 }
 
 impl Corruption {
+    /// Anywhere in the segment with this base index.
+    #[must_use]
+    pub fn in_segment(segment: u64) -> Self {
+        Self {
+            segment,
+            index: None,
+        }
+    }
+
     /// The corruption that caused an error, if any.
     #[must_use]
     pub fn of(error: &ReadError) -> Option<Self> {

@@ -11,14 +11,14 @@ use laminarmq_broker_node::disk::data_dir::PartitionName;
 use laminarmq_broker_node::limits::LEADERS_WAIT_MAX;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::{
-    LostReplica, OnLoss, OpenReplicas, Reassignment, Topic, TopicImage,
+    Image, LostReplica, OnLoss, OpenReplicas, Reassignment, Topic, TopicImage,
 };
 use laminarmq_core::moves::Target;
 use laminarmq_core::shard::{AssignedPartition, Input, Readiness, ShardError};
 use laminarmq_replica::{GroupId, Replica};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
 /// Resolves once a shard has accepted a partition and it is ready, or has failed.
@@ -72,6 +72,7 @@ pub struct LocalPartitions {
     /// This node.
     pub node: NodeId,
     pub leaders: Arc<LeaderCache>,
+    pub image: watch::Receiver<Arc<Image>>,
 }
 
 impl LocalPartitions {
@@ -85,7 +86,7 @@ impl LocalPartitions {
     ) -> Result<Ready, ShardError> {
         let (reply, ready) = oneshot::channel();
         let shard = self.router.add(group).shard;
-        let doubt = replica.is_in_doubt().then(|| self.doubt(group, on_loss));
+        let doubt = Some(self.on_recovered(group, &replica, on_loss));
         let assigned = Box::new(AssignedPartition {
             replica,
             group,

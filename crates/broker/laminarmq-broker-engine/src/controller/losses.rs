@@ -8,14 +8,16 @@ use super::local::{LocalPartitions, ToOpen};
 use super::opener::OpenError;
 use super::service::Controller;
 use laminarmq::FileEnv;
-use laminarmq_broker_node::disk::data_dir::{RestoreEvidence, RestoreStep};
+use laminarmq_broker_node::base::supervisor::blocking;
+use laminarmq_broker_node::disk::data_dir::{MajorityLosses, RestoreEvidence, RestoreStep};
 use laminarmq_core::features::Feature;
-use laminarmq_core::metadata::{Loss, LostReplica, OnLoss, Topic};
+use laminarmq_core::metadata::{Image, Loss, LostReplica, OnLoss, Topic};
 use laminarmq_core::shard::{OnRecovered, ShardError};
 use laminarmq_core::topics::{SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
 use laminarmq_replica::{DoubtOutcome, GroupId, GroupState, Replica};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tokio::sync::watch;
 
 impl LocalPartitions {
     /// Opens the replica of the metadata group, and saves it if that has lost entries.
@@ -29,22 +31,30 @@ impl LocalPartitions {
         opened
     }
 
-    /// Registers a replica that is in doubt, and returns what ends that.
-    pub(super) fn doubt(&self, group: GroupId, on_loss: OnLoss) -> OnRecovered {
-        let doubt = self.opener.dir().shutdown_state().doubt();
-        let losses = Arc::clone(self.opener.dir().majority_losses());
+    /// Registers the doubt of a replica that is opened with one, and returns what ends that and later doubts.
+    pub(super) fn on_recovered(
+        &self,
+        group: GroupId,
+        replica: &Replica<FileEnv>,
+        on_loss: OnLoss,
+    ) -> OnRecovered {
+        let dir = self.opener.dir();
+        let mut first_doubt = replica.is_in_doubt().then(|| dir.shutdown_state().doubt());
+        let losses = Arc::clone(dir.majority_losses());
+        let image = self.image.clone();
         let runtime = tokio::runtime::Handle::current();
         Box::new(move |outcome| {
-            if on_loss == OnLoss::StayOffline && outcome == DoubtOutcome::Unproven {
-                tracing::error!(
-                    %group,
-                    "a majority of the replicas has lost files, so the partition may lack its latest records; \
-                     `laminarmq cluster health` names it"
-                );
-                losses.groups().insert(group);
-                runtime.spawn_blocking(move || losses.save());
+            let is_expected = first_doubt.is_some() && on_loss != OnLoss::StayOffline;
+            if outcome == DoubtOutcome::Unproven && !is_expected {
+                runtime.spawn(record_majority_loss(
+                    group,
+                    Arc::clone(&losses),
+                    image.clone(),
+                ));
             }
-            doubt.mark_recovered();
+            if let Some(doubt) = first_doubt.take() {
+                doubt.mark_recovered();
+            }
         })
     }
 
@@ -70,16 +80,42 @@ impl LocalPartitions {
     }
 }
 
+async fn record_majority_loss(
+    group: GroupId,
+    losses: Arc<MajorityLosses>,
+    mut image: watch::Receiver<Arc<Image>>,
+) {
+    tracing::error!(
+        %group,
+        "a majority of the replicas has lost files, so the partition may lack its latest records; \
+         `laminarmq cluster health` names it"
+    );
+    // The doubt of the metadata ends before the feature level is known.
+    let has_level = image.wait_for(|image| image.level().has(Feature::LostPartitions));
+    if has_level.await.is_ok() {
+        losses.groups().insert(group);
+        blocking(move || losses.save()).await;
+    }
+}
+
 impl Controller {
     /// What happens to the replicas that are found to be lost at the start.
     pub(super) fn on_loss(&self) -> OnLoss {
-        let restore = self.wiring.local.opener.dir().restore();
         let has_level = self.metadata.state().level().has(Feature::LostPartitions);
+        match self.on_loss_at_latest_level() {
+            OnLoss::StayOffline if !has_level => OnLoss::RequireDirectory,
+            on_loss => on_loss,
+        }
+    }
+
+    /// As [`Self::on_loss`], before the metadata is read.
+    pub(super) fn on_loss_at_latest_level(&self) -> OnLoss {
+        let restore = self.wiring.local.opener.dir().restore();
         let evidence = Some(restore.evidence);
         match evidence.filter(|_| restore.is_pending(RestoreStep::LowerOffsets)) {
             Some(RestoreEvidence::Certain) => OnLoss::Continue,
-            None | Some(RestoreEvidence::CopyWithoutJournal) if has_level => OnLoss::StayOffline,
-            _ => OnLoss::RequireDirectory,
+            None | Some(RestoreEvidence::CopyWithoutJournal) => OnLoss::StayOffline,
+            Some(_) => OnLoss::RequireDirectory,
         }
     }
 

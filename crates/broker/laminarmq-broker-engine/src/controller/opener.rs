@@ -312,20 +312,20 @@ impl Opener {
             && matches!(on_loss, OnLoss::RequireDirectory | OnLoss::StayOffline)
             && stored()?.is_none()
         {
-            return Ok(self.lost(&name, Loss::Directory, state));
+            return Ok(self.lost(&name, Loss::Directory, state, Offset(0)));
         }
         let mut recovered = self.recover(&name, &meta, config, Some((placed, settings)))?;
         let (log, flush) = (&recovered.log, recovered.config.flush);
         let was_unclean = self.dir.shutdown_state().was_unclean();
         let watched = only_copy.clone().filter(|_| on_loss == OnLoss::StayOffline);
         if let Some(state) = watched.filter(|state| lacks_end(log, state, flush, was_unclean)) {
-            return Ok(self.lost(&name, Loss::End, state));
+            return Ok(self.lost(&name, Loss::End, state, last_offset(&recovered.log)));
         }
         if on_loss == OnLoss::StayOffline
             && placed.is_alone()
             && let Some(state) = self.loss_without_state(&mut recovered)?
         {
-            return Ok(self.lost(&name, Loss::End, state));
+            return Ok(self.lost(&name, Loss::End, state, last_offset(&recovered.log)));
         }
         if let Some(state) = only_copy.filter(|_| on_loss == OnLoss::Discard) {
             tracing::warn!(partition = %name, "discarding the lost records");
@@ -364,7 +364,13 @@ impl Opener {
         Ok(Some(GroupState { term, ..state }))
     }
 
-    fn lost(&self, name: &PartitionName, loss: Loss, state: GroupState) -> Opened {
+    fn lost(
+        &self,
+        name: &PartitionName,
+        loss: Loss,
+        state: GroupState,
+        known_offset: Offset,
+    ) -> Opened {
         // An unclaimed state would be deleted.
         let mut saved = self.saved.lock().expect("no holder panics");
         saved.remove(&state.group);
@@ -376,7 +382,11 @@ impl Opener {
             partition = %name,
             "the partition is offline: {what}, and there is no other replica; `laminarmq cluster health` says how to continue"
         );
-        Opened::Lost(LostReplica { loss, state })
+        Opened::Lost(LostReplica {
+            loss,
+            state,
+            known_offset,
+        })
     }
 
     /// Returns the state of a lost replica, before that is opened with [`OnLoss::Discard`].
@@ -629,4 +639,10 @@ fn log_recovery(
             "log recovered: {result}"
         );
     }
+}
+
+/// The offset of the last entry of a log, or 0 if that is unknown.
+fn last_offset(log: &Log<FileEnv>) -> Offset {
+    let last = poll_ready(log.entry(log.end_index().saturating_sub(1)));
+    Offset(last.map_or(0, |entry| entry.key))
 }

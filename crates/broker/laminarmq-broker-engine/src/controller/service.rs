@@ -94,7 +94,12 @@ impl Controller {
             }
             Some(clients) => {
                 let taken = local
-                    .assign(METADATA_GROUP, metadata, Readiness::Taken, OnLoss::Continue)
+                    .assign(
+                        METADATA_GROUP,
+                        metadata,
+                        Readiness::Taken,
+                        controller.on_loss_at_latest_level(),
+                    )
                     .await?;
                 controller
                     .wiring

@@ -3,6 +3,7 @@
 use super::{Compactor, Due, Local, Pace, policy};
 use laminarmq::{RewriteError, RewrittenSegment, sync_directory};
 use laminarmq_broker_node::disk::data_dir::{PartitionName, segment_paths};
+use laminarmq_broker_node::disk::space::CopyRoom;
 use laminarmq_broker_node::limits::{
     BATCH_BYTES_MAX, LARGE_FILE_BYTES, LOOKUP_INFLATION_BYTES_MAX, MERGED_SEGMENT_BYTES_MAX,
 };
@@ -105,9 +106,7 @@ impl Compactor {
         for segment in merge_small(segments, merged_bytes_max(settings, image.level())) {
             let (base, old_bytes) = (segment.info().base_index, segment.info().store_bytes);
             before += old_bytes;
-            if !self.dir.space().has_room_for_copy(old_bytes) {
-                return Err(CompactError::NoRoom(old_bytes));
-            }
+            let _room = self.room_for_copy(old_bytes)?;
             let _old_store = segment.hold_old_store();
             let Some(rewritten) = pass.rewrite(segment, &mut |bytes| pace.step(bytes))? else {
                 after += old_bytes;
@@ -144,6 +143,18 @@ impl Compactor {
         }
         self.tombstones.insert(due.local.group, pass.tombstones());
         Ok(pass.resume_point())
+    }
+
+    /// On a full disk, the copy takes the space that batches have left for one: nothing else frees a compacted topic without a loss.
+    fn room_for_copy(&self, bytes: u64) -> Result<Option<CopyRoom<'_>>, CompactError> {
+        let space = self.dir.space();
+        if space.has_room_for_copy(bytes) {
+            return Ok(None);
+        }
+        space
+            .take_room_for_copy(bytes)
+            .map(Some)
+            .ok_or(CompactError::NoRoom(bytes))
     }
 
     /// Puts a rewritten segment in place, and has the old files freed.

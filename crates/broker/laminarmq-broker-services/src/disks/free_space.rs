@@ -5,6 +5,7 @@ use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_broker_node::cluster::Cluster;
 use laminarmq_broker_node::disk::space::Space;
 use laminarmq_broker_node::limits::{SPACE_CHECK_INTERVAL, SPACE_RETRY_EVERY};
+use laminarmq_core::ids::NodeId;
 use laminarmq_core::shard::Input;
 use laminarmq_core::space::{DiskSpace, Level};
 use std::sync::Arc;
@@ -18,11 +19,18 @@ pub async fn run(space: Arc<Space>, router: Arc<Router>, cluster: Cluster) {
     loop {
         pace.tick().await;
 
+        // The appends of followers use up no budget, so only a check stops their leaders before the margin is gone.
+        let is_filling = space.level() == Level::Open && space.is_nearly_full();
+        let wait = if is_filling && !cluster.is_alone() {
+            SPACE_RETRY_EVERY
+        } else {
+            SPACE_CHECK_INTERVAL
+        };
         tokio::select! {
-            _ = timeout(SPACE_CHECK_INTERVAL, space.wake.notified()) => {}
+            _ = timeout(wait, space.wake.notified()) => {}
             () = cluster.rooms.reported.notified() => {}
         }
-        space.set_full_nodes(cluster.rooms.full(cluster.liveness.ticks()));
+        space.set_full_nodes(nodes_without_space(&cluster));
         let looking = Arc::clone(&space);
         // Runs on the pool for blocking work, because it may write the reserve.
         let Some(retry) = blocking(move || looking.check_free_space()).await else {
@@ -39,4 +47,14 @@ pub async fn run(space: Arc<Space>, router: Arc<Router>, cluster: Cluster) {
             }
         }
     }
+}
+
+/// While a node is full, those that are down count too. Otherwise a leader would accept batches that no majority can store, and no
+/// trim could be committed behind them.
+fn nodes_without_space(cluster: &Cluster) -> Arc<[NodeId]> {
+    let full = cluster.rooms.full(cluster.liveness.ticks());
+    if full.is_empty() {
+        return full;
+    }
+    full.iter().chain(&*cluster.nodes_down()).copied().collect()
 }

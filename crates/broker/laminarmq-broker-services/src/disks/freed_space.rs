@@ -157,6 +157,8 @@ fn of_part(
         result.shared_bytes = deleted;
     } else if store.metadata().is_ok_and(|file| holders.hold(&file)) {
         result.held_bytes = deleted;
+    } else if segment.is_unstable {
+        result.unstable_bytes = deleted;
     } else if space.would_fit_copy(segment.info.store_bytes - deleted, freed) {
         result.freed_bytes = deleted;
     } else {

@@ -5,6 +5,7 @@ pub(crate) mod freed_space;
 pub mod growth;
 mod losses;
 pub mod scrub;
+pub mod sealed_segments;
 pub mod watchdog;
 
 pub(crate) use losses::discard_partitions;
@@ -32,25 +33,29 @@ use tokio::time::{Instant, timeout, timeout_at};
 const NOT_FINALIZED: &str =
     "the upgrade of the cluster is not finalized; run `laminarmq cluster finalize-upgrade`";
 
+/// The topic, the number and the Raft group of the metadata and of each partition.
+fn all_logs(image: &Image) -> Vec<(&str, u32, GroupId)> {
+    let mut logs = vec![(METADATA_TOPIC, 0, METADATA_GROUP)];
+    for topic in image.topics().map(|image| &image.topic) {
+        let partitions = (0..).zip(&topic.partitions);
+        logs.extend(partitions.map(|(number, placed)| (&*topic.name, number, placed.group)));
+    }
+    logs
+}
+
 /// Describes what is wrong on this node. It waits only briefly for shards and coordinators, which may be blocked.
 pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster>) -> DiskReport {
     let (node, image) = (context.node, context.node.image());
-    let of_topics = image.topics().flat_map(|it| {
-        let partitions = (0..).zip(&it.topic.partitions);
-        partitions.map(|(number, partition)| (&*it.topic.name, number, partition.group))
-    });
-    let mut all = vec![(METADATA_TOPIC, 0, METADATA_GROUP)];
-    all.extend(of_topics);
     let deadline = Instant::now() + DISK_REPORT_WAIT_MAX;
     let mut corrupt = Vec::new();
-    for (topic, partition, group) in all {
+    for (topic, partition, group) in all_logs(&image) {
         let status = node.router.route(group).map(|it| it.watch.status());
         let Some(status) = status.filter(|it| it.corrupt_segments > 0) else {
             continue;
         };
         let mut replica = CorruptReplica {
             topic: name_for(context, &image, topic).to_owned(),
-            partition,
+            partition: partition.cast_signed(),
             is_internal: is_internal(topic),
             segments: status.corrupt_segments,
             ..CorruptReplica::default()

@@ -167,7 +167,7 @@ impl Scrubber<'_> {
 }
 
 /// Returns the segment with the entry `index` or the next one, and the end of the log. Partitions of other nodes have none.
-async fn segment(
+pub(super) async fn segment(
     context: &NodeContext,
     group: GroupId,
     index: u64,

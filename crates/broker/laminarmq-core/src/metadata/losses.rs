@@ -3,7 +3,7 @@
 //! It then stays offline. If it continued, it would give the lost offsets to new records, and its consumers would skip those.
 
 use laminarmq::{Log, LogEnv};
-use laminarmq_replica::{Flush, GroupState};
+use laminarmq_replica::{Flush, GroupState, Offset};
 use serde::{Deserialize, Serialize};
 
 /// What a partition has lost.
@@ -24,6 +24,8 @@ pub enum Loss {
 pub struct LostReplica {
     pub loss: Loss,
     pub state: GroupState,
+    /// What is left of its log ends at this offset, or with the batch that begins there.
+    pub known_offset: Offset,
 }
 
 /// What happens to a replica that is found to have lost records when it is opened.

@@ -105,8 +105,8 @@ pub trait ShardTypeConfig {
     type QueueReply;
 }
 
-/// Called once a replica that was in doubt has recovered its entries, or was removed.
-pub type OnRecovered = Box<dyn FnOnce(laminarmq_replica::DoubtOutcome) + Send>;
+/// Called each time that a replica in doubt has recovered its entries, and when any replica is reopened without a doubt, or removed.
+pub type OnRecovered = Box<dyn FnMut(laminarmq_replica::DoubtOutcome) + Send>;
 
 /// Receives the description of a replica.
 pub type DescribeReply = Box<dyn FnOnce(Result<ReplicaDescription, ShardError>) + Send>;
@@ -382,7 +382,7 @@ pub struct AssignedPartition<O: ShardTypeConfig> {
     pub replica: Replica<O::Env>,
     /// Its group.
     pub group: GroupId,
-    /// Set if this replica may be missing acknowledged entries.
+    /// A doubt may also begin later, when the replica drops the corrupt end of its log.
     pub doubt: Option<OnRecovered>,
     /// When to reply.
     pub answer: Readiness,

@@ -40,8 +40,8 @@ use crate::moves::Target;
 use crate::space::DiskSpace;
 use bytes::Bytes;
 use laminarmq_replica::{
-    ConfigError, Fatal, FetchPlan, GroupId, OffsetAnswer, PersistDone, Replica, ReplicaDescription,
-    Term, Token, TrimProposed, TrimTo, Tuning,
+    ConfigError, DoubtOutcome, Fatal, FetchPlan, GroupId, OffsetAnswer, PersistDone, Replica,
+    ReplicaDescription, Term, Token, TrimProposed, TrimTo, Tuning,
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -165,8 +165,12 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     /// Clears the in-doubt state: all entries that may have been lost are recovered or no longer matter.
     pub(super) fn forget_doubt(&mut self) {
-        if let Some(on_recovered) = self.doubt.take() {
-            on_recovered(self.replica.doubt_outcome());
+        self.end_doubt(DoubtOutcome::Complete);
+    }
+
+    fn end_doubt(&mut self, outcome: DoubtOutcome) {
+        if let Some(on_recovered) = &mut self.doubt {
+            on_recovered(outcome);
         }
     }
 
@@ -219,6 +223,8 @@ impl<O: ShardTypeConfig> Partition<O> {
                 return;
             }
             Ok(TrimProposed::Already) => Ok(self.replica.start_offset()),
+            // The caller retries, and the replica then leads again.
+            Err(_) if self.replica.abandon_unwritten_data() => Err(ShardError::NotLeader),
             Err(error) => Err(error.into()),
         };
         out.push(Output::Trimmed { reply, result });

@@ -63,17 +63,24 @@ pub struct TrimmedSegment {
     pub info: SegmentInfo,
     /// All of the store if no entry is left.
     pub deleted_bytes: u64,
+    /// Whether it ends after the first record of an open transaction. Its rest is not copied until that has ended.
+    pub is_unstable: bool,
 }
 
 /// Receives the segments of which a trim would delete entries.
 pub type TrimPreviewReply = Box<dyn FnOnce(Result<Vec<TrimmedSegment>, super::ShardError>) + Send>;
 
-/// The segments with entries before `first`.
-pub(super) fn trimmed_segments<E: LogEnv>(log: &Log<E>, first: LogIndex) -> Vec<TrimmedSegment> {
+/// The segments with entries before `first`. `unstable` is the first entry of the oldest open transaction.
+pub(super) fn trimmed_segments<E: LogEnv>(
+    log: &Log<E>,
+    first: LogIndex,
+    unstable: Option<LogIndex>,
+) -> Vec<TrimmedSegment> {
     let affected = log
         .segments()
         .take_while(|segment| segment.base_index < first.get());
-    let describe = |info| TrimmedSegment {
+    let describe = |info: SegmentInfo| TrimmedSegment {
+        is_unstable: unstable.is_some_and(|index| index.get() < info.end_index),
         deleted_bytes: bytes_before(log, first.get(), &info),
         info,
     };

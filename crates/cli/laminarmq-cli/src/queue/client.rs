@@ -18,7 +18,7 @@ use super::limits::{RETRY_PAUSE_MAX, RETRY_PAUSE_MIN, RETRY_TIME};
 use crate::brokers::control;
 
 pub(super) struct QueueClient {
-    cluster: Client,
+    pub(super) cluster: Client,
     /// Never locked across an await.
     routes: Mutex<Routes>,
 }

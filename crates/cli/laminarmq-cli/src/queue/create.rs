@@ -64,6 +64,7 @@ pub(super) async fn run(args: &CreateArgs) -> Result<(), Failure> {
         Err(QueueError::Exists) if args.if_not_exists => false,
         result => queue.explain(result).await.map(|()| true)?,
     };
+    crate::topic::two_replicas::warn(&queue.client.cluster, args.replicas.unwrap_or(0)).await;
     let (mut out, name) = (Out::stdout(), &queue.name);
     if args.target.json.json {
         out.json(&json!({ "queue": name, "created": is_created }))?;

@@ -80,6 +80,11 @@ impl FreedByTopic {
                 "{bytes} of `{topic}` {stay} on the disks, because a hard link or another program holds the files; remove the link, or end that program"
             ));
         }
+        if let Some(bytes) = amount(space.unstable_bytes) {
+            output::warn(format_args!(
+                "{bytes} of `{topic}` {stay} on the disks until an open transaction has ended; see `laminarmq transaction list`"
+            ));
+        }
         if let Some(bytes) = amount(space.waiting_bytes) {
             output::warn(format_args!(
                 "{bytes} of `{topic}` {stay} on the disks, because there is no room to copy the rest of their segments; trim more, or free other space"

@@ -15,7 +15,7 @@ mod reassign;
 mod restore;
 mod sizes;
 mod trim;
-mod two_replicas;
+pub(crate) mod two_replicas;
 pub(super) mod typed_setting;
 
 use clap::Subcommand;

@@ -4,7 +4,7 @@ use laminarmq_client::Client;
 use laminarmq_control::health::TWO_REPLICAS;
 use laminarmq_text::output;
 
-pub(super) async fn warn(client: &Client, replicas: impl Into<i32>) {
+pub(crate) async fn warn(client: &Client, replicas: impl Into<i32>) {
     // Kafka has no feature levels of ours.
     if replicas.into() == 2 && matches!(client.feature_levels().await, Ok(Some(_))) {
         output::warn(TWO_REPLICAS);

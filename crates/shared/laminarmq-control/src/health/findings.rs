@@ -206,8 +206,11 @@ impl Findings {
              restores the cluster from the copies on the other nodes"
         } else if self.lost.keys().any(|(_, loss)| *loss == Loss::Majority) {
             "check the latest records of these partitions, then run `laminarmq cluster discard-lost`"
+        } else if self.lost.keys().any(|(_, loss)| *loss == Loss::End) {
+            "put back the missing files that you still have and restart the node; then `laminarmq cluster discard-lost` lets the \
+             partitions continue with the records that they have"
         } else if !self.lost.is_empty() {
-            "put the missing files back and restart the node, or discard their records with `laminarmq cluster discard-lost`"
+            "put the missing directories back and restart the node, or discard their records with `laminarmq cluster discard-lost`"
         } else if !self.addresses.is_empty() {
             "give each node an address of its own"
         } else if self.has_lost_majority {

@@ -96,6 +96,21 @@ impl<E: LogEnv> Replica<E> {
         }
     }
 
+    /// Gives up the batches that wait for disk space, as a restart would, so that a trim can free that space. None of them is
+    /// acknowledged. Returns whether the replica halts for that; with other members, those may have the batches.
+    pub fn abandon_unwritten_data(&mut self) -> bool {
+        let is_possible = self.is_leader() && self.is_only_member() && self.has_unwritten_data();
+        if is_possible {
+            let group = self.config.group.get();
+            tracing::warn!(
+                group,
+                "rejecting the batches that wait for disk space, because they hold up a trim; their producers retry"
+            );
+            self.halt(Change::None);
+        }
+        is_possible
+    }
+
     /// Halts after an error that corruption has caused. Returns any other one.
     pub(super) fn halt_for_error(&mut self, error: Fatal) -> Result<(), Fatal> {
         let Some(found) = error.corruption() else {

@@ -179,3 +179,23 @@ fn a_follower_without_room_does_not_count_as_knowing_the_members() {
     (0..20).for_each(|_| group.tick());
     assert!(group.node(leader).replica.knows_members(id));
 }
+
+#[test]
+fn only_member_gives_up_its_unwritten_batches_for_a_trim() {
+    let mut node = alone();
+    let before = node.values(1);
+    leave_room(&node, 2000);
+    node.propose(2, 1000);
+    node.settle();
+    assert!(node.replica.abandon_unwritten_data());
+    node.settle();
+    assert_eq!(node.seen.committed, [(1, 0)]);
+    node.replica
+        .propose_trim(TrimTo::Offset(Offset(1)), Token(3))
+        .unwrap();
+    node.settle();
+    node.restart(true);
+    node.settle();
+    assert_eq!(node.replica.start_offset(), Offset(1));
+    assert_eq!(node.values(1), before);
+}

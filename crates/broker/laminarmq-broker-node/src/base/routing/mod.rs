@@ -191,7 +191,14 @@ impl Router {
     /// Reports the corruption that a read of a group's log has found, if any, so that it is repaired. If the shard is busy, the next
     /// read reports it again.
     pub fn report_unreadable(&self, group: GroupId, error: &ReadError) {
-        if let Some((shard, found)) = self.shard_of(group).zip(Corruption::of(error))
+        if let Some(found) = Corruption::of(error) {
+            self.report_corruption(group, found);
+        }
+    }
+
+    /// Has a replica verify a segment, unless the mailbox of its shard is full.
+    pub fn report_corruption(&self, group: GroupId, found: Corruption) {
+        if let Some(shard) = self.shard_of(group)
             && let Ok(place) = self.try_reserve(shard)
         {
             place.send(Input::Corrupt(group, found));

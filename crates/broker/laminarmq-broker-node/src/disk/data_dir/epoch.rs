@@ -207,6 +207,13 @@ fn file_id(found: &Metadata) -> FileId {
     }
 }
 
+/// Whether the file is certainly the one that the node has written. Without a time of creation, its inode may have been reused.
+pub(super) fn is_original(root: &Path) -> bool {
+    let found = fs::metadata(root.join(FILE)).map(|found| file_id(&found));
+    let known = read(root).and_then(|saved| saved.file);
+    found.is_ok_and(|found| found.created_ns.is_some() && known == Some(found))
+}
+
 /// Reads the file. An unreadable file counts as missing.
 fn read(root: &Path) -> Option<EpochState> {
     let path = root.join(FILE);

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use laminarmq_replica::journal::JOURNAL_FILES;
 
 /// Files of the broker. Each may also exist as `<name>.new`: it is written under that name and then renamed.
-pub(super) const OWN: [&str; 20] = [
+pub(super) const OWN: [&str; 21] = [
     "LOCK",
     BACKUP,
     "boot.json",
@@ -22,6 +22,7 @@ pub(super) const OWN: [&str; 20] = [
     RAFT_STATE,
     RAFT_STATE_ASIDE,
     "reserve",
+    crate::disk::space::inodes::DIRECTORY,
     RESTORE,
     RESTORED,
     "scrub.json",

@@ -3,7 +3,7 @@
 
 use super::error::DataDirError;
 use super::names::{RESTORE, RESTORED};
-use super::{files, json};
+use super::{epoch, files, json};
 use crate::base::supervisor::blocking;
 use laminarmq_core::restore::term_after;
 use laminarmq_replica::{GroupState, RaftStateFile, StateDir};
@@ -103,11 +103,13 @@ fn is_marked(root: &Path) -> bool {
     !is_stale
 }
 
-/// Whether the directory lacks the files that the backup of a running node leaves out. Opening it creates them.
+/// Whether the directory lacks the files that the backup of a running node leaves out. Opening it creates them. An operator who
+/// has removed them from the original has restored nothing.
 pub(super) fn is_partial_copy(root: &Path) -> bool {
     ["LOCK", "reserve"]
         .iter()
         .all(|name| !root.join(name).exists())
+        && !epoch::is_original(root)
 }
 
 /// Whether a file was created after its last change. That needs no `epoch.json`, which single nodes of earlier versions lack.

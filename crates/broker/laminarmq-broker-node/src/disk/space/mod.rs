@@ -15,14 +15,17 @@
 //! Margin and reserve are proportional to the size of the disk, within limits.
 
 mod indexes;
+pub(super) mod inodes;
 mod reserve;
 
 use laminarmq_core::space::{DiskSpace, Level, Need};
 
 use crate::limits::{
-    COPY_INODES, FREE_INODES_MIN, NEARLY_FULL_BYTES, PARTITION_BYTES, RESERVE_BYTES_MAX,
-    RESERVE_BYTES_MIN, RESERVE_PART, SPACE_WARNING_PART,
+    COPY_INODES, NEARLY_FULL_BYTES, PARTITION_BYTES, RESERVE_BYTES_MAX, RESERVE_BYTES_MIN,
+    RESERVE_PART, SPACE_WARNING_PART,
 };
+pub(crate) use inodes::lacks_inodes;
+use inodes::{InodeReserve, has_fewer_inodes};
 use laminarmq::{WriteBehind, is_out_of_room};
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::limits::segment_bytes_of_disk;
@@ -118,6 +121,7 @@ impl Drop for CopyRoom<'_> {
 #[derive(Debug)]
 struct State {
     reserve: Reserve,
+    inodes: InodeReserve,
     measure: Measure,
     /// The early warning was logged.
     warned: bool,
@@ -203,6 +207,7 @@ impl Space {
         let reserve = Reserve::open(root)?;
         let mut state = State {
             reserve,
+            inodes: InodeReserve::open(root),
             measure: probe.0()?,
             warned: false,
             was_refused: false,
@@ -352,6 +357,7 @@ impl Space {
     /// new partitions, or for a few small files.
     pub fn make_room(&self, partitions: usize) {
         let mut state = lock(&self.state);
+        state.inodes.release();
         let Ok(measure) = self.probe.0() else {
             return;
         };
@@ -393,6 +399,7 @@ impl Space {
         let rejected = self.rejected.load(Ordering::Relaxed);
         match self.level() {
             Level::Open => {
+                state.inodes.refill();
                 let margin = state.measure.reserve();
                 let missing = margin.saturating_sub(state.reserve.bytes());
                 if missing > 0 && state.measure.free >= 2 * margin + missing {
@@ -444,6 +451,7 @@ impl Space {
 
     /// Shrinks the reserve for writes that found no space.
     fn release(&self, state: &mut State, is_upkeep: bool) {
+        state.inodes.release();
         let (bytes, half) = (state.reserve.bytes(), state.measure.reserve() / 2);
         if bytes > half {
             state.reserve.shrink_to(half);
@@ -471,7 +479,7 @@ impl Space {
         }
         let free = state.measure.free.saturating_sub(missing);
         let kept = self.kept_bytes(state.measure);
-        if free < kept + wanted + rejected {
+        if free < kept + wanted + rejected || self.lacks_inodes() {
             return;
         }
         if state.was_refused && !state.reserve.can_grow(wanted) {
@@ -486,16 +494,6 @@ impl Space {
             "disk space is available again: accepting produce requests"
         );
     }
-}
-
-/// Whether the file system of a path has too few inodes for an internal topic.
-pub(crate) fn lacks_inodes(path: &Path) -> bool {
-    has_fewer_inodes(path, FREE_INODES_MIN)
-}
-
-/// Some file systems have no limit, and report a total of 0.
-fn has_fewer_inodes(path: &Path, needed: u64) -> bool {
-    rustix::fs::statvfs(path).is_ok_and(|stat| stat.f_files > 0 && stat.f_favail < needed)
 }
 
 /// Logs one warning when the disk is nearly full.

@@ -22,7 +22,12 @@ impl<O: ShardTypeConfig> Partition<O> {
     /// A replica that does not know its high watermark yet reports no segments.
     pub(in crate::shard) fn preview_trim(&self, before: Offset) -> Vec<TrimmedSegment> {
         let to = TrimTo::Offset(before.min(self.replica.high_watermark()));
-        let segments = |(first, _)| trimmed_segments(self.replica.log(), first);
+        let stable_end = self.replica.last_stable_offset();
+        let unstable = Some(stable_end)
+            .filter(|offset| *offset < self.replica.high_watermark())
+            .and_then(|offset| self.replica.start_after(TrimTo::Offset(offset)).ok())
+            .map(|(index, _)| index);
+        let segments = |(first, _)| trimmed_segments(self.replica.log(), first, unstable);
         self.replica
             .start_after(to)
             .map(segments)

@@ -23,7 +23,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             let more = effects.more;
             self.must_reopen = effects.must_reopen;
             if effects.doubt_resolved {
-                self.forget_doubt();
+                self.end_doubt(self.replica.doubt_outcome());
             }
             // Loss of leadership also ends the wait for room.
             let got_on = !effects.committed.is_empty()
