@@ -153,7 +153,8 @@ def test_size_limit_that_is_set_later_applies_inside_a_segment(tmp_path):
         node.create("t")
         assert all(write(node, number) for number in range(150))
         node.run("topic", "alter-config", "t", "-c", "retention.bytes=3MiB")
-        eventually("the limit", lambda: stored() < 4 << 20, seconds=120)
+        # The limit ends inside a batch, and the new write segment may have 1 MiB of preallocated zeros.
+        eventually("the limit", lambda: stored() < (4 << 20) + 100_000, seconds=120)
         assert stored() >= 3 << 20
 
 

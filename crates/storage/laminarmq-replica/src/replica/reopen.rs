@@ -96,7 +96,7 @@ impl<E: LogEnv> Replica<E> {
         }
     }
 
-    /// Gives up the batches that wait for disk space, as a restart would, so that a trim can free that space. None of them is
+    /// Drops the batches that wait for disk space, as a restart would, so that a trim can free that space. None of them is
     /// acknowledged. Returns whether the replica halts for that; with other members, those may have the batches.
     pub fn abandon_unwritten_data(&mut self) -> bool {
         let is_possible = self.is_leader() && self.is_only_member() && self.has_unwritten_data();

@@ -181,7 +181,7 @@ fn a_follower_without_room_does_not_count_as_knowing_the_members() {
 }
 
 #[test]
-fn only_member_gives_up_its_unwritten_batches_for_a_trim() {
+fn only_member_drops_its_unwritten_batches_for_a_trim() {
     let mut node = alone();
     let before = node.values(1);
     leave_room(&node, 2000);
