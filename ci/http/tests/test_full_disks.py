@@ -178,6 +178,7 @@ def test_trim_and_start_work_after_a_roll_has_found_no_inode(tmp_path):
         with contextlib.suppress(OSError):
             for number in range(500):
                 (disk / f"filler-{number}").touch()
+        assert "inodes" in node.run("topic", "create", "new", status=1).stderr
         node.send("POST", f"/v1/{RECORDS}", b"the first of the next segment")
         node.run("topic", "trim", "t", "--to", "2")
         node.kill()

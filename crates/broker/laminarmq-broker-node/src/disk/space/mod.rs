@@ -357,7 +357,10 @@ impl Space {
     /// new partitions, or for a few small files.
     pub fn make_room(&self, partitions: usize) {
         let mut state = lock(&self.state);
-        state.inodes.release();
+        // New topics would use up the inodes that are reserved for trims and starts.
+        if partitions == 0 {
+            state.inodes.release();
+        }
         let Ok(measure) = self.probe.0() else {
             return;
         };
