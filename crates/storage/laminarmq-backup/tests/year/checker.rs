@@ -341,6 +341,10 @@ impl Checker {
                 })
             }
             Fault::OddLists => true,
+            // After an interrupted upload, a partial point is the newest until the slow upload of the next one has ended.
+            Fault::SlowLink { .. } => self
+                .newest_complete()
+                .is_some_and(|number| self.points[&number].time + 3 * HOUR > node.now()),
             _ => newest.is_complete,
         };
         match is_recent && is_intact && is_whole {
