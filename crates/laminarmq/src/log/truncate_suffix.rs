@@ -210,6 +210,15 @@ impl<E: SegmentEnv> Log<E> {
 
     /// Durably removes the footers of the sealed segments from number `first` on.
     async fn unseal_from(&mut self, first: usize) -> Result<(), (u64, io::Error)> {
+        let last = self.segments.len() - 1;
+        for segment in self.segments.range_mut(first..last) {
+            let base = segment.base();
+            let at = |error| (base, error);
+            if segment.remove_failed_footer().await.map_err(at)? {
+                let synced = self.env.sync(base, &mut segment.files, Part::Index).await;
+                synced.map_err(at)?;
+            }
+        }
         let mut removed = None;
         for segment in self.segments.range(first..) {
             if segment.footer == SegmentEnd::Sealed {

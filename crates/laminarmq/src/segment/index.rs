@@ -79,6 +79,17 @@ impl<F: LogFile> Segment<F> {
         Ok(IndexCut { written, crc })
     }
 
+    /// Removes what a failed write of the footer has left, which may be all of it. Returns whether there was anything.
+    pub(crate) async fn remove_failed_footer(&mut self) -> io::Result<bool> {
+        let end = index_entry_position(self.count);
+        let is_left = self.footer == SegmentEnd::Open && self.files.index.len() > end;
+        if is_left {
+            self.index_writes += 1;
+            self.files.index.truncate(end).await?;
+        }
+        Ok(is_left)
+    }
+
     /// Truncates the index file and removes the footer. Entries in memory are kept.
     pub(crate) async fn cut_index(&mut self, cut: IndexCut) -> io::Result<()> {
         let IndexCut { written, crc } = cut;

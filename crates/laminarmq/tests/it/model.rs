@@ -6,11 +6,12 @@
 mod act;
 mod run;
 
-use laminarmq::MemEnv;
+use laminarmq::test_util::faults::{Call, Left};
+use laminarmq::{FlushPolicy, IndexCache, MemEnv};
 
-use crate::common;
+use crate::common::{self, ops::Op};
 use crate::replay;
-use act::{Case, case};
+use act::{Act, Case, Settings, case};
 use run::Run;
 
 fn in_memory(case: &Case) {
@@ -26,6 +27,36 @@ fn on_files_in(case: &Case, dir: &std::path::Path) {
 fn in_memory_with_crashes_and_faults() {
     let name = "in_memory_with_crashes_and_faults";
     replay::cases("model", name, 40_000, &case(), in_memory);
+}
+
+/// Among them are a footer whose write fails after its effect, and a truncation that stops after it has removed the next segment.
+#[test]
+fn pairs_of_faults_around_a_seal_and_a_truncation() {
+    let fail = |call, after, left| Act::Fail { call, after, left };
+    for (change, sync) in (0..8).flat_map(|change| (0..10).map(move |sync| (change, sync))) {
+        let settings = Settings {
+            segment_bytes: 128,
+            auto_roll: true,
+            flush: FlushPolicy::OnRequest,
+            index_cache: IndexCache::Recent,
+            write_ahead: false,
+            open_files: 0,
+        };
+        let acts = vec![
+            Act::Do(Op::Append {
+                lengths: vec![8, 8, 8, 0],
+                term: 0,
+                key_step: 0,
+                timestamp: 0,
+            }),
+            fail(Call::Change, change, Left::All),
+            Act::Do(Op::Sync),
+            fail(Call::Sync, sync, Left::Nothing),
+            Act::Do(Op::Roll),
+            Act::Do(Op::Truncate { permille: 0 }),
+        ];
+        in_memory(&Case { settings, acts });
+    }
 }
 
 #[test]
