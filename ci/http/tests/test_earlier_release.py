@@ -99,7 +99,8 @@ def test_either_version_replays_the_journal_of_the_other_after_sigkill(tmp_path,
         for binary in (BINARY, OLD, BINARY):
             for _ in range(5):
                 append_to_each_partition(nodes[0], written)
-            if nodes[0].binary == BINARY:
+            # While an earlier release can return, segments are written at once.
+            if OLD == BINARY:
                 eventually("a record that waits in memory", lambda: freeze_with_unwritten_records(nodes[0], written))
             for node in nodes:
                 node.kill()

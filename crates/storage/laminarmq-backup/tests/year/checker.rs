@@ -23,7 +23,8 @@ const REMOVAL_DELAY: Duration = Duration::from_hours(24 + 6 + 2);
 const STORED_FACTOR_MAX: f64 = 2.0;
 /// The uploads have at most this multiple of the appended bytes. With so few records, most of them are points and indexes.
 const UPLOADED_FACTOR_MAX: f64 = 4.0;
-const REQUESTS_PER_HOUR_MAX: u64 = 2_000;
+/// A new leader checks all points, and reads each object that an odd list has left out.
+const REQUESTS_PER_HOUR_MAX: u64 = 3_000;
 const MEAN_REQUESTS_PER_HOUR_MAX: u64 = 60;
 
 /// What a year has done.

@@ -48,6 +48,10 @@ impl Year {
 #[test]
 fn compacted_log_that_does_not_fit_is_tried_rarely_and_on_demand() {
     let mut year = Year::with_a_point_each_minute();
+    // The rejected run is so large that the space which it leaves takes the partial points.
+    year.config.block_bytes = 110_000;
+    year.config.concurrent_writes = 1;
+    year.restart();
     year.run_for(HOUR / 6);
     let quota = ENTRIES * VALUE_BYTES as u64;
     lock(&year.store.state).fault = Fault::Quota { bytes: quota };
@@ -57,7 +61,9 @@ fn compacted_log_that_does_not_fit_is_tried_rarely_and_on_demand() {
         .get_mut(&topic)
         .unwrap()
         .compacted_end = ENTRIES;
-    year.run_for(2 * HOUR);
+    for _ in 0..20 {
+        year.run_for(HOUR / 60);
+    }
     let uploaded = lock(&year.store.state).uploaded_bytes;
     assert!(uploaded < 10 * quota, "{uploaded} bytes were uploaded");
     assert!(year.agent.status().error.is_some());
@@ -123,4 +129,18 @@ fn point_from_a_clock_that_was_behind_is_not_selected_for_earlier_times() {
     };
     let (_, point) = complete(year.history().search(selection, None)).unwrap();
     assert!(point.summary.time_ms >= wall_ms(HOUR / 2 - HOUR / 60));
+}
+
+#[test]
+fn old_points_expire_while_no_point_can_be_written() {
+    let mut year = Year::new(0);
+    year.config.retention = Some(DAY);
+    year.restart();
+    year.run_for(DAY);
+    lock(&year.store.state).fault = Fault::RefusedPoints;
+    for _ in 0..48 {
+        year.run_for(HOUR);
+    }
+    let points = complete(year.history().list()).unwrap().points.len();
+    assert!((1..=6).contains(&points), "{points} points are left");
 }
