@@ -50,7 +50,7 @@ impl<E: SegmentEnv> Log<E> {
         if index > end {
             return Err(OutOfBounds { index, start, end }.into());
         }
-        if index > self.durable || self.leaves_only_unsynced_segment(index) {
+        if index > self.durable || self.starts_in_unsynced_segment(index) {
             self.sync().await.map_err(|error| match error {
                 SyncError::Io { segment, source } => TruncateError::Io { segment, source },
                 SyncError::Poisoned(poisoned) => poisoned.into(),
@@ -129,11 +129,12 @@ impl<E: SegmentEnv> Log<E> {
         synced.map_err(|source| TruncateError::StartFile { source })
     }
 
-    /// Whether only the write segment would remain, and a crash could empty that. It would then look like one that has lost its records.
-    fn leaves_only_unsynced_segment(&self, start: u64) -> bool {
-        let last = self.write_segment();
-        let is_unsynced = self.durable <= last.base() && last.changed_at > self.synced;
-        self.segments.len() > 1 && last.base() <= start && is_unsynced
+    /// Whether a crash could empty the segment that would become the first. Once no other follows it, it would then look like one that
+    /// has lost its records.
+    fn starts_in_unsynced_segment(&self, start: u64) -> bool {
+        let mut later = self.segments.iter().skip(1);
+        let first = later.rfind(|segment| segment.base() <= start);
+        first.is_some_and(|first| self.durable <= first.base() && first.changed_at > self.synced)
     }
 
     /// Completes the work of [`Log::detach_prefix`] on this thread.
@@ -240,10 +241,10 @@ impl<E: LogEnv> Log<E> {
     /// As [`Log::truncate_prefix`], without waiting for the disk: the log starts at `index` at once, and the result deletes the
     /// files on any thread. Until it has, a crash brings records back, so store `index` elsewhere first.
     ///
-    /// Returns `None` and changes nothing if `index` is not after the start, if a record before it or the only remaining segment
+    /// Returns `None` and changes nothing if `index` is not after the start, if a record before it or the first remaining segment
     /// is not durable, or if the storage does not support it.
     pub fn detach_prefix(&mut self, index: u64) -> Option<PrefixRemoval> {
-        let needs_sync = index > self.durable || self.leaves_only_unsynced_segment(index);
+        let needs_sync = index > self.durable || self.starts_in_unsynced_segment(index);
         if index <= self.start || needs_sync || self.poisoned.is_some() {
             return None;
         }
