@@ -225,6 +225,7 @@ _LONG = [
     # Their tests have deadlines, and must run with the binaries of the mutants.
     Step("mutants", "env -u LAMINARMQ_BIN ci/mutants/run", Lane.WAITS, weight=2, needs=("tools", "test-programs")),
     computes("fuzz", FUZZ),
+    computes("log-models", f"{EXHAUSTIVE_LOG_TESTS} model::", "simulator-program"),
     computes("backup-year", "LAMINARMQ_LONG=1 cargo test --locked --profile sim --package laminarmq-backup --test year"),
     computes("simulator-syncs", f"{SIMULATOR} --scenario journal-syncs --seed 2000 --seeds 3", "simulator-program"),
     computes("simulator-long", simulator(first_seed=2000, seeds=200, nodes=100), "simulator-program"),

@@ -21,6 +21,8 @@ OTHER_PACKAGES = "--package laminarmq-e2e --package laminarmq-testkit --package 
 OTHER_TESTS = f"cargo test --locked {OTHER_PACKAGES}"
 IO_URING_TESTS = "cargo test --locked --features laminarmq/io_uring --test io_uring"
 EXHAUSTIVE_LOG_TESTS = "cargo test --locked --profile sim --package laminarmq --test exhaustive"
+# The same cases each time, so that only a change of the code can make them fail. The step "log-models" of ci/all tries new ones.
+SEEDED_LOG_TESTS = f'LAMINARMQ_SEED="${{LAMINARMQ_SEED:-1}}" {EXHAUSTIVE_LOG_TESTS}'
 SIMULATOR_TESTS = "cargo test --locked --profile sim --package laminarmq-sim"
 
 
@@ -41,7 +43,7 @@ def main() -> int:
         Step("HTTP API and schema registry", "ci/http/run", Lane.WAITS),
         Step("real clients and tools", f"{OTHER_TESTS} --no-fail-fast", Lane.WAITS, limit_seconds=LIMIT_SECONDS),
         Step("simulator", f"{SIMULATOR_TESTS} --no-fail-fast", Lane.COMPUTES, limit_seconds=LIMIT_SECONDS),
-        Step("crash matrices and models of the log", EXHAUSTIVE_LOG_TESTS, Lane.COMPUTES, limit_seconds=LIMIT_SECONDS),
+        Step("crash matrices and models of the log", SEEDED_LOG_TESTS, Lane.COMPUTES, limit_seconds=LIMIT_SECONDS),
         Step("io_uring", IO_URING_TESTS, Lane.COMPUTES),
     ]
     results = scheduler.run(steps, {Lane.WAITS: 2, Lane.COMPUTES: 2})
