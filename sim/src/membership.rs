@@ -190,10 +190,13 @@ impl Cluster {
                 continue;
             }
             let offset = end - self.timing.below(end - start) / self.timing.pick(&[1, 4, 16]);
-            if replica
-                .propose_trim(TrimTo::Offset(Offset(offset)), token)
-                .is_ok()
-            {
+            let to = TrimTo::Offset(Offset(offset));
+            // A broker does both only for full disks, but they must be safe at any time.
+            let early = (replica.plan_early_trim(to)).filter(|_| self.timing.per_mille(300));
+            let is_early = early.is_some_and(|trim| replica.trim_early(trim));
+            replica.announce_start(|_| true);
+            self.counts.early_trims += u64::from(is_early);
+            if replica.propose_trim(to, token).is_ok() || is_early {
                 self.counts.trims += 1;
                 self.trims.insert(token.get(), offset);
                 let history = &mut self.workload.history;

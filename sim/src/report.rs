@@ -286,6 +286,8 @@ counts! {
     snapshots: "snapshots",
     /// Requested deletions of records.
     trims: "deletions of records",
+    /// Those of which the leader has applied a part before the commit.
+    early_trims: "early trims",
     /// Compacted segments that were put in place.
     compacted: "compacted segments",
     /// Passes that removed tombstones with the agreement of all members.
@@ -603,6 +605,7 @@ impl Counts {
                 "unreachable nodes detected while quiesced",
             ),
             (self.trims, "deletions of records"),
+            (self.early_trims, "early trims"),
             (self.acknowledged, "acknowledged requests"),
             (self.unknown, "requests without a response"),
             (self.sent_again, "idempotent requests retried"),

@@ -266,6 +266,13 @@ pub const SHARDS_MAX: usize = 256;
 /// 1.6 s.
 pub const ELECTION_TICKS: u32 = laminarmq_replica::ELECTION_TICKS;
 
+/// Ticks after which a leader applies a trim that full disks keep from being committed. A leader that was already replaced
+/// when it got the request has stepped down by then.
+pub const BLOCKED_TRIM_TICKS: u32 = 4 * ELECTION_TICKS;
+
+/// Ticks after which a leader repeats the start of its log to followers that are full and behind.
+pub const START_ANNOUNCEMENT_TICKS: u32 = 10;
+
 /// Minimum time for which a quiesced (idle) group sends no heartbeats, in ticks: 2 s. The maximum is half
 /// as much more. Then the leader proposes quiescence again.
 pub const QUIESCE_TICKS: u32 = 20;

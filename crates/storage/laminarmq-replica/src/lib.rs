@@ -81,7 +81,7 @@ pub use message::{
 pub use persist_job::{PersistDone, PersistId, PersistJob, PersistStep};
 pub use producers::{PRODUCERS_BYTES_MAX, PRODUCERS_MAX};
 pub use replica::{
-    Damage, DoubtOutcome, FetchPlan, FetchQuery, FileRange, FoundOffset, Isolation,
+    Damage, DoubtOutcome, EarlyTrim, FetchPlan, FetchQuery, FileRange, FoundOffset, Isolation,
     OFFSETS_PER_COMMAND, OffsetAnswer, OffsetQuery, OffsetSearch, PeerProgress, Piece,
     ProducerDescription, Proposed, Replica, ReplicaDescription, Sendable, TrimProposed,
     command_offsets,

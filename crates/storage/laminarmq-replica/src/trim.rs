@@ -28,7 +28,7 @@ pub enum TrimTo {
 }
 
 /// The log start that the leader decided.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Trim {
     /// The first entry to keep.
     pub(crate) first: LogIndex,

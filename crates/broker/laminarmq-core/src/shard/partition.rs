@@ -3,6 +3,7 @@
 mod acks;
 mod append;
 mod backup;
+mod blocked_trims;
 mod caching;
 mod compaction;
 mod damage;
@@ -89,6 +90,9 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     space: Arc<dyn DiskSpace>,
     observed: Observed,
     hold: BackupHold,
+    watched_trim: Option<Box<blocked_trims::WatchedTrim>>,
+    /// Ticks since full followers were told the start of the log.
+    announcement_ticks: u32,
     target: Option<Box<Target>>,
     /// Ticks until a report about its move may be repeated.
     report_in: u32,
@@ -155,6 +159,8 @@ impl<O: ShardTypeConfig> Partition<O> {
             space,
             observed: Observed::default(),
             hold: BackupHold::default(),
+            watched_trim: None,
+            announcement_ticks: 0,
             target: None,
             report_in: 0,
             must_reopen: false,
@@ -216,6 +222,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             let result = Ok(self.replica.start_offset());
             return out.push(Output::Trimmed { reply, result });
         }
+        self.watch_trim(to);
         let this = next(token);
         let result = match self.replica.propose_trim(to, this) {
             Ok(TrimProposed::Queued) => {

@@ -4,6 +4,7 @@ use super::test_cluster::{LONG, TestCluster};
 use super::tests::{Bench, ONE, QUORUM, Seen, config, produce, read};
 use super::*;
 use crate::ids::NodeId;
+use crate::limits::{BLOCKED_TRIM_TICKS, START_ANNOUNCEMENT_TICKS};
 use crate::moves::Goal;
 use crate::space::{FixedSpace, Level};
 use laminarmq::MemEnv;
@@ -114,4 +115,29 @@ fn joint_configuration_needs_space_on_the_old_voters() {
     cluster.ticks(1);
     cluster.append(1, 0, QUORUM, 2);
     assert_eq!(cluster.appended(), [(2, Ok(0))]);
+}
+
+#[test]
+fn blocked_trim_is_applied_early_only_if_a_majority_is_full() {
+    let trim = |offset| Input::Trim {
+        group: ONE,
+        to: TrimTo::Offset(Offset(offset)),
+        reply: 100,
+    };
+    for (full, start) in [(&[2][..], 1), (&[2, 3], 4)] {
+        let mut cluster = TestCluster::new();
+        (0..8).for_each(|number| cluster.append(1, number, QUORUM, 1));
+        // The first trim writes a checkpoint.
+        cluster.input(1, trim(1));
+        cluster.space(2).set_level(Level::Exhausted);
+        cluster.space(3).set_level(Level::Exhausted);
+        cluster.append(1, 8, QUORUM, 2);
+        cluster.space(1).set_full_nodes(nodes(full));
+        cluster.input(1, trim(5));
+        cluster.ticks(BLOCKED_TRIM_TICKS - 1);
+        assert_eq!(cluster.replica(1).start_offset(), Offset(1));
+        cluster.ticks(2 + START_ANNOUNCEMENT_TICKS);
+        let starts = [1, 2, 3].map(|node| cluster.replica(node).start_offset());
+        assert_eq!(starts, [Offset(start); 3], "{full:?}");
+    }
 }

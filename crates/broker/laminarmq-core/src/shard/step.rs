@@ -561,6 +561,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             // The transfer is first, because each change of the members would delay it.
             partition.hand_over_if_full()
                 | partition.can_free_space()
+                | partition.unblock_trims()
                 | partition.hand_over_if_slow()
                 | partition.hand_over_if_drained()
                 | partition.change_members(&mut token, out)

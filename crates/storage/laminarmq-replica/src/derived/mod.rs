@@ -8,6 +8,7 @@ use crate::outcomes::Outcomes;
 use crate::producers::{Checkpoint, Producers};
 use crate::transactions::Transactions;
 use crate::{EntryKind, LogIndex};
+pub(crate) use rebuild::newest_checkpoint;
 use schedule::SinceCheckpoint;
 
 #[derive(Debug, Default)]
@@ -54,7 +55,7 @@ impl Derived {
         if entry.kind == EntryKind::Producers
             && self.producers.table().is_whole_in(&entry.payload.body)
         {
-            self.checkpoint.written(entry.index);
+            self.checkpoint.written(entry.index, entry.payload.len());
             return Ok(());
         }
         self.apply(entry)
@@ -97,7 +98,7 @@ impl Derived {
         self.producers.load_checkpoint(index, producers);
         self.transactions.load_checkpoint(index, transactions);
         self.outcomes.load_checkpoint(index, outcomes);
-        self.checkpoint.written(index);
+        self.checkpoint.written(index, bytes.len());
         Ok(())
     }
 

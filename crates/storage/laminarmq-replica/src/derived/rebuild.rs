@@ -77,20 +77,18 @@ impl Derived {
         losses: &Losses,
         end: LogIndex,
     ) -> Result<u64, RebuildError> {
-        for index in losses.intact(log.start_index()..end.get()).rev() {
-            if poll_ready(log.entry(index))?.kind != EntryKind::Producers.as_u8() {
-                continue;
-            }
-            let record = poll_ready(log.read(index))?;
-            self.load_checkpoint(LogIndex(index), &record.value)
-                .map_err(RebuildError::Entry)?;
-            if self.transactions.table().is_used() {
-                // A discard may have added aborts of which the checkpoint does not know.
-                self.transactions.aborts.forget_before(Offset(record.key));
-            }
-            return Ok(index + 1);
+        let intact = losses.intact(log.start_index()..end.get());
+        let Some(index) = newest_checkpoint(log, intact)? else {
+            return Ok(log.start_index());
+        };
+        let record = poll_ready(log.read(index.get()))?;
+        self.load_checkpoint(index, &record.value)
+            .map_err(RebuildError::Entry)?;
+        if self.transactions.table().is_used() {
+            // A discard may have added aborts of which the checkpoint does not know.
+            self.transactions.aborts.forget_before(Offset(record.key));
         }
-        Ok(log.start_index())
+        Ok(index.get() + 1)
     }
 
     fn replay<E: LogEnv>(&mut self, log: &Log<E>, index: LogIndex) -> Result<(), RebuildError> {
@@ -122,4 +120,17 @@ impl Derived {
         self.settle(index);
         Ok(())
     }
+}
+
+/// The last of these entries that is a checkpoint.
+pub(crate) fn newest_checkpoint<E: LogEnv>(
+    log: &Log<E>,
+    entries: impl DoubleEndedIterator<Item = u64>,
+) -> Result<Option<LogIndex>, ReadError> {
+    for index in entries.rev() {
+        if poll_ready(log.entry(index))?.kind == EntryKind::Producers.as_u8() {
+            return Ok(Some(LogIndex(index)));
+        }
+    }
+    Ok(None)
 }

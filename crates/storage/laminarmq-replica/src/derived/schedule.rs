@@ -6,6 +6,11 @@ use crate::{FLAG_PRODUCER, FLAG_ROLL, LogIndex};
 /// Size in bytes of the batches between two checkpoints; after a crash, at most this much is read
 /// again.
 const CHECKPOINT_BYTES: u64 = 64 << 20;
+/// A small disk has small segments, and gets a checkpoint after every so many of them: an early trim ends at the last one.
+const CHECKPOINT_SEGMENTS: u64 = 2;
+/// The least size of the batches between two such checkpoints: in bytes, and as a multiple of the previous checkpoint.
+const CHECKPOINT_BYTES_MIN: u64 = 2 << 20;
+const BYTES_PER_CHECKPOINT_BYTE: u64 = 16;
 /// Entries between two checkpoints; after a crash, at most this many index entries are read again.
 const CHECKPOINT_ENTRIES: u64 = 1 << 16;
 /// Minimum number of entries since the last checkpoint for a checkpoint when the log is closed.
@@ -15,13 +20,15 @@ const ROLL_BATCHES: u64 = 256;
 const ROLL_BATCHES_PER_PRODUCER: u64 = 32;
 
 // A checkpoint must be small compared with the data between two checkpoints.
-const _: () = assert!(PRODUCERS_BYTES_MAX * 16 <= CHECKPOINT_BYTES);
+const _: () = assert!(PRODUCERS_BYTES_MAX * BYTES_PER_CHECKPOINT_BYTE <= CHECKPOINT_BYTES);
 
 /// Entries after the newest checkpoint.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SinceCheckpoint {
     /// Index of the newest checkpoint; 0 if there is none.
     pub(super) last: LogIndex,
+    /// The size of that checkpoint.
+    last_bytes: u64,
     bytes: u64,
     entries: u64,
     /// Number of batches of idempotent producers.
@@ -33,8 +40,11 @@ pub(crate) struct SinceCheckpoint {
 }
 
 impl SinceCheckpoint {
-    pub(crate) fn is_due(&self) -> bool {
-        self.bytes >= CHECKPOINT_BYTES || self.entries >= CHECKPOINT_ENTRIES
+    pub(crate) fn is_due(&self, segment_bytes: u64) -> bool {
+        let interval = (segment_bytes.saturating_mul(CHECKPOINT_SEGMENTS))
+            .max(self.last_bytes * BYTES_PER_CHECKPOINT_BYTE)
+            .clamp(CHECKPOINT_BYTES_MIN, CHECKPOINT_BYTES);
+        self.bytes >= interval || self.entries >= CHECKPOINT_ENTRIES
     }
 
     /// Whether a checkpoint would make the next start faster.
@@ -55,9 +65,10 @@ impl SinceCheckpoint {
         self.flagged += u64::from(flags & FLAG_PRODUCER != 0);
     }
 
-    pub(super) fn written(&mut self, at: LogIndex) {
+    pub(super) fn written(&mut self, at: LogIndex, bytes: usize) {
         *self = Self {
             last: at,
+            last_bytes: bytes as u64,
             ..Self::default()
         };
     }

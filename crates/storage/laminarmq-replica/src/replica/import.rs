@@ -49,7 +49,7 @@ impl<E: LogEnv> Replica<E> {
             }
             ImportStep::Finish => of_bookmark(Change::Delete),
         };
-        if self.derived.checkpoint.is_due() {
+        if self.derived.checkpoint.is_due(self.config.segment_bytes) {
             self.propose_checkpoint();
         }
         let waiting = Waiting::Own(EntryKind::Outcomes, Payload::whole(update.encode().into()));

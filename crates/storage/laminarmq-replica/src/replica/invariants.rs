@@ -72,7 +72,7 @@ impl<E: LogEnv> Replica<E> {
                 self.start.index.get(),
                 self.applied.get() + 1,
             ],
-            "only an applied trim deletes entries",
+            "only applied entries are deleted",
         );
         assert_ordered(
             &[

@@ -25,6 +25,7 @@ mod deriving;
 mod describe;
 mod discard;
 mod doubt;
+mod early_trim;
 mod export;
 mod failover;
 mod fetch;
@@ -67,6 +68,7 @@ use crate::{
 pub use commands::{OFFSETS_PER_COMMAND, command_offsets};
 pub use damage::Damage;
 pub use describe::{ProducerDescription, ReplicaDescription};
+pub use early_trim::EarlyTrim;
 pub use fetch::{FetchPlan, FetchQuery, FileRange, Isolation, Piece, Sendable};
 pub use offsets::{FoundOffset, OffsetAnswer, OffsetQuery, OffsetSearch};
 pub use peers::PeerProgress;
@@ -113,6 +115,10 @@ pub struct Replica<E: LogEnv> {
     consensus: Consensus<E>,
     members: MembershipAt,
     start: LogStart,
+    /// The highest offset of a trim entry that was applied since the replica was opened. `start` can be that of an early trim.
+    committed_start: Offset,
+    /// Followers that are told the start of the log with the next effects.
+    start_recipients: Vec<ReplicaId>,
     queue: PayloadQueue,
     tail_cache: TailCache,
     tracked: VecDeque<Tracked>,

@@ -182,6 +182,8 @@ impl<E: LogEnv> Replica<E> {
             halt: None,
             is_reluctant: false,
             uninitialized: false,
+            committed_start: Offset(0),
+            start_recipients: Vec::new(),
             start_waits: false,
             retries: false,
             ended: false,

@@ -40,7 +40,7 @@ impl<E: LogEnv> Replica<E> {
             .propose(EntryKind::Outcomes, self.queue.next_number())?;
         let payload = Payload::whole(update.encode().into());
         self.enqueue(index, 0, None, Waiting::Own(EntryKind::Outcomes, payload));
-        if self.derived.checkpoint.is_due() {
+        if self.derived.checkpoint.is_due(self.config.segment_bytes) {
             self.propose_checkpoint();
         }
         Ok(index)

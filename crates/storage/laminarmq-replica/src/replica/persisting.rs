@@ -258,7 +258,9 @@ impl<E: LogEnv> Replica<E> {
         let done = unwritten.map_or(seen, |unwritten| unwritten.since() - 1);
         let is_over = self.persisting.done == done && self.persisting.vote_states == seen;
         let revokes = self.log().has_stale_copies();
-        if is_over && !self.uninitialized && !installs && !doubt && !revokes {
+        // An early trim comes without a `Ready`.
+        let trims = self.persisting.state && self.start.index.get() > self.log().start_index();
+        if is_over && !self.uninitialized && !installs && !doubt && !revokes && !trims {
             return Ok(false);
         }
         let want_log = std::mem::take(&mut self.persisting.log) && self.config.flush == Flush::Sync;

@@ -56,7 +56,7 @@ impl<E: LogEnv> Replica<E> {
         if let Some(stamp) = stamp {
             self.derived.producers.propose(stamp, last_delta);
         }
-        if self.derived.checkpoint.is_due() {
+        if self.derived.checkpoint.is_due(self.config.segment_bytes) {
             self.propose_checkpoint();
         }
         Ok(Proposed::Queued)

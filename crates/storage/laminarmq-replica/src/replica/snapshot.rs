@@ -1,8 +1,7 @@
 //! Installs a snapshot: resets the log of a follower that needs entries which the leader no longer has.
 //!
 //! A snapshot contains only the log start and the members. All other state is in the entries after it, because a leader
-//! moves its log start only after a trim, and writes a checkpoint of the producer state before the trim. The steps, in
-//! this order:
+//! never moves its log start past its last committed checkpoint of the producer state. The steps, in this order:
 //!
 //! ```text
 //! came     the raft crate accepted it: other messages are rejected until it is installed
@@ -24,6 +23,7 @@ use crate::derived::Derived;
 use crate::membership::MembershipAt;
 use crate::replica::Replica;
 use crate::state::LogStart;
+use crate::trim::Trim;
 use crate::{
     DropReason, Effects, Fatal, GroupState, LogIndex, LogPoint, Offset, PeerBody, PeerError,
     PeerMessage, ReplicaId, Term,
@@ -60,6 +60,7 @@ impl<E: LogEnv> Replica<E> {
         else {
             return self.consensus.step(from, &message, |_| None);
         };
+        let (at, start_offset) = (*at, *offset);
         // Among removed batches, the leader knows only where their offsets begin.
         *offset = self.high_watermark.max(*offset);
         if members.index < self.members.index {
@@ -77,9 +78,20 @@ impl<E: LogEnv> Replica<E> {
             step: Step::Came,
             ready: None,
         };
-        self.consensus.step(from, &message, |_| None)?;
+        // The leader repeats its start while the disk is full, and each reply would wait in memory for the unwritten entries.
+        let is_answered_later = self.consensus.store().unwritten().is_some()
+            && message.term == self.leader_epoch()
+            && at.index <= self.consensus.commit();
+        if !is_answered_later {
+            self.consensus.step(from, &message, |_| None)?;
+        }
         if self.consensus.has_snapshot() {
             self.install = Some(install);
+        } else {
+            self.trim_applied(Trim {
+                first: install.start.index,
+                offset: start_offset,
+            });
         }
         Ok(())
     }

@@ -32,7 +32,10 @@ impl<E: LogEnv> Replica<E> {
     pub fn propose_trim(&mut self, to: TrimTo, token: Token) -> Result<TrimProposed, TrimError> {
         self.may_propose(0)?;
         let trim = self.resolve(to)?;
-        if trim.first <= self.start.index && trim.offset <= self.start.offset {
+        // After an early trim, other replicas may still have the records.
+        let is_unconfirmed = !self.is_only_member()
+            && matches!(to, TrimTo::Offset(offset) if offset > self.committed_start);
+        if trim.first <= self.start.index && trim.offset <= self.start.offset && !is_unconfirmed {
             return Ok(TrimProposed::Already);
         }
         let everything = trim.first > self.visible;
@@ -76,6 +79,11 @@ impl<E: LogEnv> Replica<E> {
         if !self.is_watermark_known() {
             return Err(TrimError::NotAvailable);
         }
+        self.resolve_visible(to)
+    }
+
+    /// The same among the entries that this replica knows to be committed.
+    pub(super) fn resolve_visible(&self, to: TrimTo) -> Result<Trim, TrimError> {
         let (start, high_watermark) = (self.start_offset(), self.high_watermark());
         let offset = match to {
             TrimTo::Offset(offset) => offset,
@@ -118,22 +126,29 @@ impl<E: LogEnv> Replica<E> {
         if trim.first > index || trim.offset > self.end_offset {
             return Err(bad("a trim past the end of the log"));
         }
+        self.committed_start = self.committed_start.max(trim.offset);
+        self.move_start(trim)
+            .ok_or_else(|| bad("a trim before the start of the log"))
+    }
+
+    /// Moves the start forward. `None`: the log lacks the entry before it.
+    pub(super) fn move_start(&mut self, trim: Trim) -> Option<()> {
         let first = trim.first.max(self.start.index);
         let offset = trim.offset.max(self.start.offset);
         if (first, offset) == (self.start.index, self.start.offset) {
             // A duplicate, or a later trim was committed first.
-            return Ok(());
+            return Some(());
         }
         let before = LogIndex(first.get() - 1);
-        let prev_term = self.consensus.store().terms().get(before);
+        let prev_term = self.consensus.store().terms().get(before)?;
         self.start = LogStart {
             index: first,
-            prev_term: prev_term.ok_or_else(|| bad("a trim before the start of the log"))?,
+            prev_term,
             offset,
         };
         self.derived.outcomes.table.overhead.forget_before(first);
         self.persisting.state = true;
-        Ok(())
+        Some(())
     }
 
     /// Deletes the entries before the saved log start.

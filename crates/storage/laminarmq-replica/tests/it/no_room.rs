@@ -3,7 +3,8 @@
 use crate::common::{Group, Node, batch, config, run};
 use laminarmq::{MemEnv, Part};
 use laminarmq_replica::{
-    LogIndex, MemberStep, MembershipChange, Offset, ProposeError, ReplicaId, Token, TrimTo,
+    LogIndex, MemberStep, MembershipChange, Offset, ProposeError, ReplicaId, Token, TrimProposed,
+    TrimTo,
 };
 
 /// Limits the free space of the disk to `bytes`.
@@ -198,4 +199,84 @@ fn only_member_drops_its_unwritten_batches_for_a_trim() {
     node.settle();
     assert_eq!(node.replica.start_offset(), Offset(1));
     assert_eq!(node.values(1), before);
+}
+
+/// A group with 20 batches of 50 records in several segments, and a checkpoint after them. Returns its leader and followers.
+fn group_with_checkpoint() -> (Group, [u64; 3]) {
+    let mut group = Group::new([1, 2, 3].map(|id| {
+        let mut config = config(id, &[1, 2, 3]);
+        config.segment_bytes = 2000;
+        Node::new(config)
+    }));
+    let leader = group.elect();
+    for token in 0..20 {
+        group.node(leader).propose(token, 50);
+        group.settle();
+    }
+    group.node(leader).replica.roll_now();
+    (0..5).for_each(|_| group.tick());
+    (group, [leader, leader % 3 + 1, (leader + 1) % 3 + 1])
+}
+
+fn announce_and_retry(group: &mut Group, leader: u64) {
+    for _ in 0..30 {
+        group.node(leader).replica.announce_start(|_| true);
+        (1..=3).for_each(|id| group.node(id).replica.retry());
+        group.tick();
+    }
+}
+
+#[test]
+fn full_follower_applies_a_trim_whose_entry_it_cannot_store() {
+    let (mut group, [leader, full, _]) = group_with_checkpoint();
+    leave_room(group.node(full), 0);
+    group.node(leader).propose(20, 100);
+    group.settle();
+    let replica = &mut group.node(leader).replica;
+    (replica.propose_trim(TrimTo::Offset(Offset(510)), Token(21))).unwrap();
+    (0..30).for_each(|_| group.tick());
+    assert_eq!(group.node(full).replica.start_offset(), Offset(0));
+
+    announce_and_retry(&mut group, leader);
+    assert!(!group.node(full).replica.waits_for_room());
+    assert_eq!(group.node(full).replica.start_offset(), Offset(510));
+    assert_eq!(group.node(full).values(550), group.node(leader).values(550));
+}
+
+#[test]
+fn early_trim_lets_a_full_majority_commit_again() {
+    let (mut group, [leader, followers @ ..]) = group_with_checkpoint();
+    for follower in followers {
+        leave_room(group.node(follower), 0);
+    }
+    group.node(leader).propose(20, 100);
+    group.settle();
+    let replica = &mut group.node(leader).replica;
+    assert_eq!(replica.plan_early_trim(TrimTo::Offset(Offset(1001))), None);
+    let early = replica.plan_early_trim(TrimTo::Offset(Offset(500)));
+    assert!(replica.trim_early(early.unwrap()));
+    assert_eq!(replica.start_offset(), Offset(450));
+
+    announce_and_retry(&mut group, leader);
+    assert_eq!(group.node(leader).seen.committed.last(), Some(&(20, 1000)));
+    let replica = &mut group.node(leader).replica;
+    let smaller = replica.propose_trim(TrimTo::Offset(Offset(100)), Token(21));
+    assert_eq!(smaller.unwrap(), TrimProposed::Queued, "none is committed");
+}
+
+#[test]
+fn early_trim_keeps_the_last_committed_checkpoint() {
+    let (mut group, [leader, ..]) = group_with_checkpoint();
+    for token in 20..25 {
+        group.node(leader).propose(token, 50);
+        group.settle();
+    }
+    let node = group.node(leader);
+    let early = node.replica.plan_early_trim(TrimTo::HighWatermark);
+    (node.replica.propose_trim(TrimTo::HighWatermark, Token(25))).unwrap();
+    node.settle();
+    assert!(node.replica.trim_early(early.unwrap()));
+    node.settle();
+    node.restart(true);
+    assert_eq!(node.replica.start_offset(), Offset(1000));
 }

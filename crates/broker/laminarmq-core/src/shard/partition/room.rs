@@ -61,7 +61,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         self.space.is_nearly_full() && self.replica.log().has_spare_blocks()
     }
 
-    fn quorum_has_room(&self) -> bool {
+    pub(super) fn quorum_has_room(&self) -> bool {
         if !self.space.has_full_nodes() {
             return true;
         }
@@ -131,6 +131,6 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 }
 
-fn has_room(replica: ReplicaId, full: &[NodeId]) -> bool {
+pub(super) fn has_room(replica: ReplicaId, full: &[NodeId]) -> bool {
     NodeId::of(replica).is_none_or(|node| !full.contains(&node))
 }
