@@ -464,3 +464,47 @@ def test_a_point_that_the_store_cannot_read_is_named_and_hides_no_other(tmp_path
     store.fault = lambda method, key: error(400, "XObjectCorrupt") if key.endswith(name) else None
     assert name in backup.run("backup", "verify", status=1).stderr
     backup.run("cluster", "recover", "--point", intact, "--data-dir", tmp_path / "restored", "--yes")
+
+
+def new_point(node):
+    return json.loads(node.run("backup", "now", "--json").stdout)["point"]
+
+
+def problems_after_a_point(node):
+    new_point(node)
+    return str(node.get("cluster")["problems"])
+
+
+@pytest.mark.parametrize("size", [20_000, 900_000])
+def test_an_altered_object_that_a_restore_finds_is_reported_and_replaced(tmp_path, store, backup, size):
+    with cluster(tmp_path, flags=[*backup.flags(), "--memory", "128MiB"]) as [node]:
+        node.append(node.create("t"), [{"value": "v" * size}])
+        new_point(node)
+        key, intact = max(store.objects.items(), key=lambda item: len(item[1]))
+        store.objects[key] = intact[:10_000] + bytes([intact[10_000] ^ 1]) + intact[10_001:]
+        node.run("topic", "restore", "t", "--as", "copy", status=1)
+        name = key.rsplit("/", 1)[1]
+        eventually("the report", lambda: name in str(node.get("cluster")["problems"]))
+        new_point(node)
+        backup.run("backup", "verify")
+        node.stop()
+        node.start().ready()
+        eventually("the report of the next leader", lambda: "prune --damaged" in problems_after_a_point(node))
+        store.objects[key] = intact
+        eventually("the end of the report", lambda: "prune --damaged" not in problems_after_a_point(node))
+        assert not any("/suspects/" in key for key in store.objects.copy())
+
+
+def test_an_unreadable_newest_point_is_followed_by_others_and_can_be_pruned(tmp_path, store, backup):
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        node.append(node.create("t"), [{"value": "v"}])
+        new_point(node)
+        node.stop()
+        rotten = max(key for key in store.objects if "/points/" in key)
+        store.fault = lambda *request: request == ("GET", rotten) and rotten in store.objects and error(400, "XObjectCorrupt") or None
+        node.start().ready()
+        eventually("the report", lambda: "keeps failing to read" in problems_after_a_point(node))
+        backup.run("backup", "verify")
+        backup.run("backup", "prune", "--damaged", "--yes")
+        assert rotten not in store.objects
+        eventually("the end of the report", lambda: "damaged" not in problems_after_a_point(node))

@@ -11,9 +11,13 @@ pub enum BackupError {
     )]
     Missing(String),
     #[error(
-        "the object {0} of the backup was altered or truncated; restore an earlier version of it, or use another point; if the newest point needs it, run `laminarmq backup restart`"
+        "the object {0} of the backup was altered or truncated; restore an earlier version of it, or use another point"
     )]
     Altered(String),
+    #[error(
+        "the store keeps failing to read the object {path} of the backup, although it reads others ({cause}); repair it there, or use another point"
+    )]
+    Unreadable { path: String, cause: StoreError },
     #[error(
         "the object {0} of the backup has a newer format; use the version of laminarmq that wrote it"
     )]
@@ -35,6 +39,16 @@ pub enum BackupError {
 impl BackupError {
     /// Whether it concerns only one object.
     pub fn is_damage(&self) -> bool {
-        matches!(self, Self::Missing(_) | Self::Altered(_))
+        self.damaged_name().is_some()
+    }
+
+    /// The name of that object, without its folder.
+    pub(crate) fn damaged_name(&self) -> Option<&str> {
+        match self {
+            Self::Missing(path) | Self::Altered(path) | Self::Unreadable { path, .. } => {
+                path.rsplit('/').next()
+            }
+            _ => None,
+        }
     }
 }

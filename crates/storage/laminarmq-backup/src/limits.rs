@@ -35,6 +35,14 @@ pub(crate) const STORE_ATTEMPTS_MAX: u32 = 3;
 /// Maximum number of points that the store may fail to read for a list. Each takes all its attempts.
 pub(crate) const FAILED_POINTS_MAX: usize = 2;
 
+/// An object counts as unreadable after so many further reads have failed, each after so many successful ones of the label. In a store
+/// whose requests fail at random, that happens to less than one read in a million.
+pub(crate) const UNREADABLE_PROBES: u32 = 3;
+pub(crate) const LABEL_READS_PER_PROBE: u32 = 8;
+
+/// With more unreadable ends of chains than this, the store counts as failing, and nothing is deleted.
+pub(crate) const UNREADABLE_POINTS_MAX: usize = 8;
+
 /// Maximum number of concurrent reads of one restore.
 pub(crate) const DOWNLOADS_MAX: usize = 32;
 

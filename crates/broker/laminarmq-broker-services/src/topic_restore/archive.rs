@@ -4,7 +4,9 @@ use super::error::RestoreError;
 use crate::NodeContext;
 use bytes::Bytes;
 use laminarmq::Record;
-use laminarmq_backup::{BackupError, Download, History, HistoryId, Log, Partial, Point, Selection};
+use laminarmq_backup::{
+    Agent, BackupError, Download, Entry, History, HistoryId, Log, Partial, Point, Selection,
+};
 use laminarmq_core::groups::{SavedOffsets, TopicOffsets};
 use laminarmq_core::ids::METADATA_GROUP;
 use laminarmq_core::metadata::MetadataMachine;
@@ -16,6 +18,7 @@ use laminarmq_replica::{EntryKind, GroupId, LogIndex};
 use laminarmq_schema::registry::{Follower, Registry};
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::sync::Arc;
 use tokio::sync::OnceCell;
 
 /// A topic at a point.
@@ -26,6 +29,26 @@ pub(crate) struct Archive {
     /// For one download, in bytes.
     memory: usize,
     decisions: OnceCell<Decisions>,
+    agent: Option<Arc<Agent>>,
+}
+
+/// A download that reports damaged objects to the backup of this cluster.
+pub(crate) struct ArchiveDownload<'a> {
+    archive: &'a Archive,
+    download: Download<'a>,
+}
+
+impl ArchiveDownload<'_> {
+    /// See [`Download::next`].
+    pub(crate) async fn next(&mut self) -> Result<Option<(GroupId, Vec<Entry>)>, BackupError> {
+        let (archive, result) = (self.archive, self.download.next().await);
+        if let (Err(error), Some(agent)) = (&result, &archive.agent) {
+            agent
+                .report_damage(&archive.history, &archive.point, error)
+                .await;
+        }
+        result
+    }
 }
 
 fn history(node: &NodeContext, id: u64) -> Result<History, RestoreError> {
@@ -91,6 +114,7 @@ impl Archive {
             topic: topic.to_owned(),
             memory: node.memory.backup_bytes / 2,
             decisions: OnceCell::new(),
+            agent: node.backup.as_ref().and_then(|backup| backup.agent()),
         };
         match archive.partitions() {
             [] => Err(archive.inconsistent("it lacks the topic")),
@@ -132,8 +156,11 @@ impl Archive {
             .get(self.partitions().get(partition)?)
     }
 
-    pub(crate) fn download(&self, logs: &BTreeMap<GroupId, LogIndex>) -> Download<'_> {
-        Download::new(&self.history, &self.point, logs, self.memory)
+    pub(crate) fn download(&self, logs: &BTreeMap<GroupId, LogIndex>) -> ArchiveDownload<'_> {
+        ArchiveDownload {
+            archive: self,
+            download: Download::new(&self.history, &self.point, logs, self.memory),
+        }
     }
 
     pub(crate) fn inconsistent(&self, reason: impl Display) -> RestoreError {

@@ -45,7 +45,9 @@ pub(super) async fn run(args: &VerifyArgs) -> Result<(), Failure> {
     let entries = read.map_err(|error| {
         let failure = Failure::failed(format_args!("cannot verify point {}: {error}", view.number));
         match point.damage(&error) {
-            Some(damage) => failure.hint(damage.to_string()),
+            Some(damage) => failure.hint(format!(
+                "{damage}; if the newest point needs it, run `laminarmq backup restart`"
+            )),
             None => failure,
         }
     })?;

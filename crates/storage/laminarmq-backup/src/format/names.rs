@@ -7,6 +7,8 @@ use std::str::FromStr;
 pub(crate) const POINTS: &str = "points";
 pub(crate) const DATA: &str = "data";
 pub(crate) const KEPT: &str = "kept";
+pub(crate) const PRUNED: &str = "pruned";
+pub(crate) const SUSPECTS: &str = "suspects";
 
 /// The points of one cluster, and the name of their folder. It is random.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -18,6 +20,24 @@ pub(crate) struct ObjectId {
     /// The point for which it was written. The points that name it are consecutive, and begin with this one.
     pub(crate) point: u64,
     pub(crate) random: u64,
+}
+
+/// A run or a pack that was found damaged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Suspect {
+    pub(crate) id: ObjectId,
+    /// The position of its last block, which is 0 in a run.
+    pub(crate) last_block: u32,
+}
+
+impl Suspect {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        let (object, position) = name.rsplit_once('-')?;
+        Some(Self {
+            id: ObjectId::parse(object)?,
+            last_block: position.parse().ok()?,
+        })
+    }
 }
 
 impl HistoryId {
@@ -33,8 +53,22 @@ impl HistoryId {
         format!("{self}/{KEPT}/{}", point_name(number))
     }
 
+    pub(crate) fn pruned(self, successor: u64) -> String {
+        format!("{self}/{PRUNED}/{}", point_name(successor))
+    }
+
     pub(crate) fn data(self, id: ObjectId) -> String {
-        format!("{self}/{DATA}/{}-{:016x}", point_name(id.point), id.random)
+        format!("{self}/{DATA}/{id}")
+    }
+
+    pub(crate) fn suspect(self, Suspect { id, last_block }: Suspect) -> String {
+        format!("{self}/{SUSPECTS}/{id}-{last_block}")
+    }
+}
+
+impl fmt::Display for ObjectId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{:016x}", point_name(self.point), self.random)
     }
 }
 

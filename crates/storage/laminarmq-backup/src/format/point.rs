@@ -43,6 +43,9 @@ pub(crate) struct Head {
     pub(crate) unprotected: Option<Period>,
     /// They have the body if that is large.
     pub(crate) pages: Vec<ObjectId>,
+    /// Whether the version that wrote it marks the points that follow deleted ones. Version 0.2.0 ignores this field.
+    #[serde(default)]
+    pub(crate) marks_gaps: bool,
 }
 
 impl Summary {

@@ -19,10 +19,7 @@ pub struct Damage {
 impl Point {
     /// `None`: the error is not about an object with entries.
     pub fn damage(&self, error: &BackupError) -> Option<Damage> {
-        let (BackupError::Missing(path) | BackupError::Altered(path)) = error else {
-            return None;
-        };
-        let id = ObjectId::parse(path.rsplit('/').next()?)?;
+        let id = ObjectId::parse(error.damaged_name()?)?;
         let has_object = |log: &Log| log.runs.iter().any(|run| run.id == id);
         let owner = self.catalog.topics.iter().find(|(name, topic)| {
             let mut logs = topic

@@ -4,10 +4,11 @@
 //! has to be read, and uploads for the next point are never touched.
 
 use super::folder::{DataObject, History};
+use super::gaps::after_gaps;
 use super::inventory::{DamagedPoints, Inventory};
 use super::points::Listing;
 use crate::error::BackupError;
-use crate::format::names::{KEPT, ObjectId, POINTS};
+use crate::format::names::{KEPT, ObjectId, POINTS, PRUNED};
 use crate::format::point::Summary;
 use crate::limits::{CHAIN_POINTS_MAX, EXPIRY_GRACE_MAX};
 use laminarmq_core::time::millis;
@@ -62,7 +63,9 @@ impl History {
         mode: ExpiryMode,
     ) -> Result<Expiry, BackupError> {
         let kept = self.numbers_in(KEPT, 0).await?;
-        let mut listing = self.describe(self.all_numbers(&kept).await?).await?;
+        let mut listing = self
+            .describe(self.all_numbers(&kept, before_ms).await?)
+            .await?;
         listing.kept = &kept | &in_use;
         self.check_oldest_wanted(&mut listing, before_ms).await?;
         let numbers = listing.numbers();
@@ -81,21 +84,54 @@ impl History {
         let mut damaged = listing.unreadable;
         damaged.retain(|number, _| remaining.contains(number));
         let needed = self.needed_by(remaining, &mut damaged).await?;
-        if mode == ExpiryMode::Delete {
-            self.delete(&expired).await?;
-        }
+        let objects = match mode {
+            ExpiryMode::DryRun => {
+                self.sweep(0, |object| !needed.contains(object), mode)
+                    .await?
+            }
+            ExpiryMode::Delete => self.delete_expired(&expired, &needed, &damaged).await?,
+        };
         Ok(Expiry {
             points: expired.len(),
-            objects: self
-                .sweep(0, |object| !needed.contains(object), mode)
-                .await?,
+            objects,
             damaged,
         })
     }
 
+    /// Returns the number of deleted objects, without the points.
+    async fn delete_expired(
+        &self,
+        points: &[String],
+        needed: &Needed,
+        damaged: &BTreeMap<u64, BackupError>,
+    ) -> Result<usize, BackupError> {
+        // The gap before a damaged point may be the rest of a lost range.
+        let explained = after_gaps(&needed.points).filter(|number| !damaged.contains_key(number));
+        let explained = BTreeSet::from_iter(explained);
+        let marks = self.numbers_in(PRUNED, 0).await?;
+        let unmarked = &explained - &marks;
+        let marked = self.mark_gaps(&unmarked).await;
+        self.delete(points).await?;
+        let objects = self
+            .sweep(0, |object| !needed.contains(object), ExpiryMode::Delete)
+            .await?;
+        // A full store may take the marks only now.
+        if marked.is_err()
+            && let Err(error) = self.mark_gaps(&unmarked).await
+        {
+            tracing::warn!(%error, "cannot mark expired restore points as deleted, retrying with the next expiry");
+        }
+        self.remove_stale_marks(&marks, &needed.points).await?;
+        Ok(objects)
+    }
+
     /// The numbers of all points. A list is no snapshot, and a store may leave out names. So there are two lists, and direct reads
-    /// at the ends of each gap. A kept point counts also if it is missing.
-    async fn all_numbers(&self, kept: &BTreeSet<u64>) -> Result<BTreeSet<u64>, BackupError> {
+    /// at the ends of each gap. A kept point counts also if it is missing, and so does the end of a range that is lost since `since_ms`.
+    async fn all_numbers(
+        &self,
+        kept: &BTreeSet<u64>,
+        since_ms: i64,
+    ) -> Result<BTreeSet<u64>, BackupError> {
         let mut numbers = self.numbers_in(POINTS, 0).await?;
         numbers.extend(self.numbers_in(POINTS, 0).await?);
         let newest = numbers.last().copied().unwrap_or(0);
@@ -111,6 +147,8 @@ impl History {
             candidates = found.iter().flat_map(neighbours).collect();
             numbers.extend(found);
         }
+        let lost = self.lost_points(&numbers, since_ms).await?;
+        numbers.extend(lost);
         Ok(numbers)
     }
 
@@ -120,7 +158,8 @@ impl History {
         listing: &mut Listing,
         before_ms: i64,
     ) -> Result<(), BackupError> {
-        let inventory = Inventory::list(self, 0).await?;
+        let mut inventory = Inventory::list(self, 0).await?;
+        inventory.distrust_suspects().await?;
         while let Some(number) = last_complete_before(listing, before_ms)
             && let Some(DamagedPoints { numbers, error }) = inventory.find_damage(number).await?
         {
@@ -139,10 +178,7 @@ impl History {
         damaged: &mut BTreeMap<u64, BackupError>,
     ) -> Result<Needed, BackupError> {
         let mut needed = Needed::default();
-        for &number in &points {
-            if number == 1 || points.contains(&(number - 1)) {
-                continue;
-            }
+        for number in Vec::from_iter(after_gaps(&points)) {
             match self.load(number).await {
                 Ok(point) => needed.inherited.extend(point.catalog.objects()),
                 Err(error) if error.is_damage() => {
@@ -158,10 +194,13 @@ impl History {
     /// Reads all points, and returns those that cannot be loaded or lack an object. It does not read their entries.
     pub async fn damaged_points(&self) -> Result<BTreeMap<u64, BackupError>, BackupError> {
         let kept = self.numbers_in(KEPT, 0).await?;
-        let listing = self.describe(self.all_numbers(&kept).await?).await?;
+        let listing = self
+            .describe(self.all_numbers(&kept, i64::MIN).await?)
+            .await?;
         let mut unchecked = listing.numbers();
         let mut damaged = BTreeMap::new();
-        let inventory = Inventory::list(self, 0).await?;
+        let mut inventory = Inventory::list(self, 0).await?;
+        inventory.verify_suspects().await?;
         while let Some(&number) = unchecked.last() {
             match inventory.find_damage(number).await? {
                 None => drop(unchecked.split_off(with_chain(&listing, number).start())),
@@ -178,7 +217,15 @@ impl History {
     pub async fn remove_points(&self, numbers: &BTreeSet<u64>) -> Result<(), BackupError> {
         let points = numbers.iter().rev().map(|number| self.id.point(*number));
         let marks = numbers.iter().map(|number| self.id.kept(*number));
-        self.delete(&Vec::from_iter(points.chain(marks))).await
+        let paths = Vec::from_iter(points.chain(marks));
+        let successors = &BTreeSet::from_iter(numbers.iter().map(|number| number + 1)) - numbers;
+        // A full store may take the marks only afterwards.
+        let marked = self.mark_gaps(&successors).await;
+        self.delete(&paths).await?;
+        match marked {
+            Ok(()) => Ok(()),
+            Err(_) => self.mark_gaps(&successors).await,
+        }
     }
 }
 

@@ -4,7 +4,10 @@ use super::expiry::ExpiryMode;
 use crate::error::BackupError;
 use crate::format::block::{self, Cipher};
 use crate::format::names::{self, DATA, HistoryId, ObjectId};
-use crate::limits::{DELETIONS_MAX, DOWNLOADS_MAX, OBJECT_BYTES_MAX, STORE_ATTEMPTS_MAX};
+use crate::limits::{
+    DELETIONS_MAX, DOWNLOADS_MAX, LABEL_READS_PER_PROBE, OBJECT_BYTES_MAX, STORE_ATTEMPTS_MAX,
+    UNREADABLE_PROBES,
+};
 use crate::store::{Creation, Listed, Store, StoreError};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -134,10 +137,33 @@ impl History {
         if range.is_empty() {
             return Ok(Bytes::new());
         }
-        let found = with_retries(|| self.bucket.store.read(path, range.clone()))
-            .await
-            .map_err(|error| error.of_object(path))?;
+        let found = match with_retries(|| self.bucket.store.read(path, range.clone())).await {
+            Err(cause @ StoreError::Transient(_)) => self.probe(path, range, cause).await?,
+            result => result.map_err(|error| error.of_object(path))?,
+        };
         found.ok_or_else(|| BackupError::Missing(path.to_owned()))
+    }
+
+    /// Repeats a read that has failed with `cause`, in turn with reads of the label, to learn whether the object or the store is at fault.
+    async fn probe(
+        &self,
+        path: &str,
+        range: Range<u64>,
+        cause: StoreError,
+    ) -> Result<Option<Bytes>, BackupError> {
+        let (store, label) = (&self.bucket.store, self.id.label());
+        for _ in 0..UNREADABLE_PROBES {
+            for _ in 0..LABEL_READS_PER_PROBE {
+                if path == label || !matches!(store.read(&label, 0..1).await, Ok(Some(_))) {
+                    return Err(cause.of_object(path).into());
+                }
+            }
+            if let Ok(found) = store.read(path, range.clone()).await {
+                return Ok(found);
+            }
+        }
+        let path = path.to_owned();
+        Err(BackupError::Unreadable { path, cause })
     }
 
     /// Those of the candidates whose objects exist. Unlike a list, a read cannot leave one out.

@@ -1,9 +1,10 @@
-//! Checks that the objects of points exist and have their sizes, with one list and without reading them.
+//! Checks that the objects of points exist and have their sizes, with one list and without reading them. Those that are
+//! [marked](super::suspects) count as damaged.
 
 use super::folder::History;
 use crate::error::BackupError;
 use crate::format::catalog::Catalog;
-use crate::format::names::{DATA, ObjectId};
+use crate::format::names::{DATA, ObjectId, Suspect, parse_point};
 use crate::limits::DOWNLOADS_MAX;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::cmp::Reverse;
@@ -14,6 +15,7 @@ pub(crate) struct Inventory<'a> {
     history: &'a History,
     /// In bytes.
     sizes: BTreeMap<ObjectId, u64>,
+    damaged: BTreeMap<ObjectId, BackupError>,
 }
 
 /// Consecutive points that cannot be restored as a whole.
@@ -30,7 +32,35 @@ impl<'a> Inventory<'a> {
         while let Some(object) = listed.try_next().await? {
             sizes.extend(ObjectId::parse(&object.name).map(|id| (id, object.bytes)));
         }
-        Ok(Self { history, sizes })
+        Ok(Self {
+            history,
+            sizes,
+            damaged: BTreeMap::new(),
+        })
+    }
+
+    /// Lets the marked objects count as damaged, without reading them.
+    pub(crate) async fn distrust_suspects(&mut self) -> Result<(), BackupError> {
+        for Suspect { id, .. } in self.history.suspects().await? {
+            self.damaged
+                .insert(id, BackupError::Altered(self.history.id.data(id)));
+        }
+        Ok(())
+    }
+
+    /// Reads the marked objects, and notes those that are damaged. Returns the marks of the others, which are intact or gone.
+    pub(crate) async fn verify_suspects(&mut self) -> Result<Vec<String>, BackupError> {
+        let mut stale_marks = Vec::new();
+        for suspect in self.history.suspects().await? {
+            match self.history.verify(suspect).await {
+                Ok(()) | Err(BackupError::Missing(_)) => {
+                    stale_marks.push(self.history.id.suspect(suspect));
+                }
+                Err(error) if error.is_damage() => drop(self.damaged.insert(suspect.id, error)),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(stale_marks)
     }
 
     /// The size of the objects that were written for these points.
@@ -44,17 +74,17 @@ impl<'a> Inventory<'a> {
             .fold(0, u64::saturating_add)
     }
 
-    /// Those of these objects that are missing or too short. A list may be wrong, so a read of their last byte decides.
+    /// Those of these objects that are damaged, missing or too short. A list may be wrong, so a read of their last byte decides.
     pub(crate) async fn lost(
         &self,
         objects: Vec<(ObjectId, u32)>,
     ) -> Result<BTreeMap<ObjectId, BackupError>, BackupError> {
         let mut doubtful = objects;
-        doubtful.retain(|(id, bytes)| !self.is_listed(*id, *bytes));
+        doubtful.retain(|(id, bytes)| !self.seems_intact(*id, *bytes));
         let reads = Vec::from_iter(
             doubtful
                 .into_iter()
-                .map(|(id, bytes)| self.read_last_byte(id, bytes.into())),
+                .map(|(id, bytes)| self.confirm_loss(id, bytes.into())),
         );
         let lost: Vec<_> = stream::iter(reads)
             .buffered(DOWNLOADS_MAX)
@@ -63,15 +93,18 @@ impl<'a> Inventory<'a> {
         Ok(lost.into_iter().flatten().collect())
     }
 
-    fn is_listed(&self, id: ObjectId, bytes: u32) -> bool {
-        self.sizes.get(&id) == Some(&u64::from(bytes))
+    fn seems_intact(&self, id: ObjectId, bytes: u32) -> bool {
+        self.sizes.get(&id) == Some(&u64::from(bytes)) && !self.damaged.contains_key(&id)
     }
 
-    async fn read_last_byte(
+    async fn confirm_loss(
         &self,
         id: ObjectId,
         bytes: u64,
     ) -> Result<Option<(ObjectId, BackupError)>, BackupError> {
+        if let Some(error) = self.damaged.get(&id) {
+            return Ok(Some((id, error.clone())));
+        }
         let path = self.history.id.data(id);
         match self
             .history
@@ -107,7 +140,7 @@ impl<'a> Inventory<'a> {
             for (id, bytes) in catalog.sized_objects() {
                 if let Some(last) = last_points.get_mut(&id) {
                     *last = point;
-                } else if id.point >= first_unseen && !self.is_listed(id, bytes) {
+                } else if id.point >= first_unseen && !self.seems_intact(id, bytes) {
                     doubtful.push((id, bytes));
                     last_points.insert(id, point);
                 }
@@ -117,8 +150,10 @@ impl<'a> Inventory<'a> {
         match self.history.load_chain(number, visit).await {
             Ok(_) => {}
             Err(error) if error.is_damage() => {
+                // The later points of a chain build on a damaged one.
+                let first = error.damaged_name().and_then(parse_point);
                 return Ok(Some(DamagedPoints {
-                    numbers: number..=number,
+                    numbers: first.unwrap_or(number)..=number,
                     error,
                 }));
             }

@@ -5,5 +5,7 @@ pub(crate) mod damage;
 pub(crate) mod download;
 pub(crate) mod expiry;
 pub(crate) mod folder;
+mod gaps;
 pub(crate) mod inventory;
 pub(crate) mod points;
+mod suspects;

@@ -6,7 +6,9 @@ use crate::format::catalog::Catalog;
 use crate::format::document;
 use crate::format::names::{KEPT, POINTS};
 use crate::format::point::{Head, Summary};
-use crate::limits::{CHAIN_POINTS_MAX, DOCUMENT_BYTES_MAX, DOWNLOADS_MAX, FAILED_POINTS_MAX};
+use crate::limits::{
+    CHAIN_POINTS_MAX, DOCUMENT_BYTES_MAX, DOWNLOADS_MAX, FAILED_POINTS_MAX, UNREADABLE_POINTS_MAX,
+};
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::collections::{BTreeMap, BTreeSet};
@@ -167,6 +169,7 @@ impl History {
         mut failures_left: usize,
     ) -> Result<Listing, BackupError> {
         let mut listing = Listing::default();
+        let mut unreadable_left = UNREADABLE_POINTS_MAX;
         while let Some(&number) = numbers.last() {
             match self.read_head(number).await {
                 Ok((head, _)) => {
@@ -180,6 +183,12 @@ impl History {
                 Err(error) => {
                     match error {
                         BackupError::Store(_) if failures_left > 0 => failures_left -= 1,
+                        BackupError::Unreadable { .. } if unreadable_left > 0 => {
+                            unreadable_left -= 1;
+                        }
+                        BackupError::Unreadable { path, cause } => {
+                            return Err(cause.of_object(&path).into());
+                        }
                         _ if error.is_damage() => {}
                         _ => return Err(error),
                     }

@@ -2,10 +2,12 @@
 
 use super::host::{Config, Host, until};
 use super::messages::{Announcement, Progress, Request, Status, Ticket, Upload, Uploaded};
+use crate::error::BackupError;
 use crate::format::document;
 use crate::format::names::HistoryId;
 use crate::format::point::Summary;
-use crate::history::folder::Bucket;
+use crate::history::folder::{Bucket, History};
+use crate::history::points::Point;
 use crate::limits::{BLOCK_BYTES_MAX, CALL_WAIT_MAX, POLL_FAILURES_MAX, POLL_WAIT, RETRY_PAUSE};
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -128,6 +130,15 @@ impl Agent {
     pub async fn point_progress(&self, ticket: Ticket) -> Option<Progress<Summary>> {
         self.ask(self.host.metadata_leader()?, &Request::AwaitPoint(ticket))
             .await
+    }
+
+    /// Reports the error of a download. If it names a damaged object of this cluster's history, health shows that, and later points do without it.
+    pub async fn report_damage(&self, history: &History, point: &Point, error: &BackupError) {
+        if history.id.0 == self.host.claims().history
+            && history.mark_suspect(&point.catalog, error).await
+        {
+            self.demand_point().await;
+        }
     }
 
     /// Begins a new history. The cluster never writes or deletes in the old one again.

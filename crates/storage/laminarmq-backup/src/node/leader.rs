@@ -9,7 +9,7 @@ use super::plan::Scope;
 use super::round::{self, Completeness};
 use super::writer::{Draft, Writer};
 use super::{cut, trimmed_runs};
-use crate::format::names::HistoryId;
+use crate::format::names::{HistoryId, Suspect};
 use crate::history::expiry::ExpiryMode;
 use crate::limits::{
     CHECK_INTERVAL, FULL_STORE_DRAFT_WAIT, FULL_STORE_WAIT, REPLACED_ROUNDS_MAX, RETRY_PAUSE,
@@ -55,6 +55,8 @@ struct Leader<'a> {
     findings: Option<(HistoryId, Findings)>,
     /// Why the last attempt to copy a run without its deleted entries has failed.
     trim_error: Option<String>,
+    /// The marks of damaged objects after the last round that was demanded.
+    suspects: BTreeSet<Suspect>,
     scope: Scope,
     /// The logs that had no leader in the last round.
     offline: BTreeSet<GroupId>,
@@ -79,6 +81,7 @@ impl<'a> Leader<'a> {
             status: agent.status(),
             findings: None,
             trim_error: None,
+            suspects: BTreeSet::new(),
             scope: Scope::All,
             offline: BTreeSet::new(),
             is_short_of_space: false,
@@ -109,6 +112,9 @@ impl<'a> Leader<'a> {
                     .transpose();
             });
             self.request_maintenance(was_demanded);
+            if was_demanded {
+                self.look_for_suspects().await;
+            }
             self.clean_up(&result).await;
             self.wait_until(due).await;
         }
@@ -323,6 +329,18 @@ impl<'a> Leader<'a> {
         let has_recovered = !self.was_complete && self.status.error.is_none();
         if is_new || (self.status.maintenance_error.is_some() && (was_demanded || has_recovered)) {
             self.maintenance.request_run();
+        }
+    }
+
+    /// A node that marks a damaged object demands a point. After an error, the next regular run of the maintenance finds the mark.
+    async fn look_for_suspects(&mut self) {
+        if let Some(writer) = &self.writer
+            && let Ok(suspects) = writer.history.suspects().await
+        {
+            if !suspects.is_subset(&self.suspects) {
+                self.maintenance.request_run();
+            }
+            self.suspects = suspects;
         }
     }
 

@@ -187,15 +187,22 @@ pub(super) async fn own_history(agent: &Agent) -> Result<Option<(History, u64)>,
     Ok((is_own && after.history == before.history).then_some((history, number)))
 }
 
+/// `None`: brokers delete nothing.
+fn horizon_ms(agent: &Agent) -> Option<i64> {
+    Some(expiry_horizon(
+        agent.host.now().expiry_ms,
+        agent.config.retention?,
+    ))
+}
+
 async fn expire(
     agent: &Agent,
     history: &History,
     checks: &mut PointChecks,
 ) -> Result<(), MaintenanceError> {
-    let Some(retention) = agent.config.retention else {
+    let Some(horizon_ms) = horizon_ms(agent) else {
         return Ok(());
     };
-    let horizon_ms = expiry_horizon(agent.host.now().expiry_ms, retention);
     let in_use = agent.host.layout().points_in_use;
     let expired = history
         .expire_except(in_use, horizon_ms, ExpiryMode::Delete)
@@ -226,7 +233,7 @@ impl Check<'_> {
         checks: &mut PointChecks,
         findings: &mut Findings,
     ) -> Result<(), MaintenanceError> {
-        let inventory = Inventory::list(self.history, 0).await?;
+        let inventory = self.take_inventory().await?;
         let bytes = inventory
             .bytes_of(&(0..=self.newest))
             .saturating_add(self.bytes_of_points().await?);
@@ -239,13 +246,24 @@ impl Check<'_> {
             checks.damaged.insert(self.newest, error.clone());
         }
         checked?;
+        let horizon_ms = horizon_ms(self.agent).unwrap_or(i64::MIN);
         checks
-            .advance(self.history, &inventory, self.newest)
+            .advance(self.history, &inventory, self.newest, horizon_ms)
             .await?;
         let first = checks.damaged.first_key_value();
         first.map_or(Ok(()), |(number, error)| {
             Err(MaintenanceError::Damaged(*number, error.clone()))
         })
+    }
+
+    async fn take_inventory(&self) -> Result<Inventory<'_>, BackupError> {
+        let mut inventory = Inventory::list(self.history, 0).await?;
+        let stale_marks = inventory.verify_suspects().await?;
+        // A broker may lack the right to delete.
+        if let Err(error) = self.history.delete(&stale_marks).await {
+            tracing::debug!(%error, "cannot delete the marks of objects that are no longer damaged");
+        }
+        Ok(inventory)
     }
 
     async fn bytes_of_points(&self) -> Result<u64, BackupError> {

@@ -21,16 +21,21 @@ pub(super) struct PointChecks {
 
 impl PointChecks {
     /// Reads twice as many points as were written since the last run, so a pass takes half of the retention. The first run reads
-    /// many more, because the findings of the previous leader are gone.
+    /// many more, because the findings of the previous leader are gone. Points before `horizon_ms` may be lost.
     pub(super) async fn advance(
         &mut self,
         history: &History,
         inventory: &Inventory<'_>,
         newest: u64,
+        horizon_ms: i64,
     ) -> Result<(), BackupError> {
         let mut numbers = history.numbers_in(POINTS, 0).await?;
         forget_resolved(&mut self.damaged, history, inventory, &numbers).await?;
         forget_resolved(&mut self.superseded, history, inventory, &numbers).await?;
+        for number in history.lost_points(&numbers, horizon_ms).await? {
+            self.damaged
+                .insert(number, BackupError::Missing(history.id.point(number)));
+        }
         let mut budget = self.newest.map_or(FIRST_CHECK_POINTS_MAX, |last| {
             2 * newest.saturating_sub(last)
         });

@@ -291,6 +291,7 @@ impl<'a> Writer<'a> {
                 .or(last.last_complete_ms),
             unprotected: unprotected.or(last.unprotected),
             pages: Vec::new(),
+            marks_gaps: true,
         }
     }
 
@@ -356,7 +357,7 @@ pub(super) async fn newest_head(
         return Ok(Head::default());
     };
     match (history.read_head(number).await, claims.id_of(number)) {
-        (Err(BackupError::Altered(_)), Some(id)) => Ok(Head {
+        (Err(BackupError::Altered(_) | BackupError::Unreadable { .. }), Some(id)) => Ok(Head {
             id,
             summary: Summary {
                 number,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use laminarmq_backup::Selection;
+use laminarmq_backup::{ExpiryMode, Selection};
 
 use crate::faults::Fault;
 use crate::node::{VALUE_BYTES, wall_ms};
@@ -27,6 +27,17 @@ impl Year {
         while self.clock.advance(end) {
             self.task.run();
         }
+    }
+
+    /// The error of the first run of the maintenance after a start.
+    fn maintenance_error(&mut self) -> Option<String> {
+        self.restart();
+        self.run_for(HOUR / 60);
+        self.agent.status().maintenance_error
+    }
+
+    fn point_path(&self, number: u64) -> String {
+        format!("{}/points/{number:012}", self.history().id)
     }
 
     /// Writes a topic that exists for this long, and removes one of its objects three hours later. Returns the path of the object.
@@ -143,4 +154,67 @@ fn old_points_expire_while_no_point_can_be_written() {
     }
     let points = complete(year.history().list()).unwrap().points.len();
     assert!((1..=6).contains(&points), "{points} points are left");
+}
+
+#[test]
+fn lost_chain_is_reported_and_keeps_its_objects_until_it_is_pruned() {
+    let mut year = Year::with_a_point_each_minute();
+    let topic = lock(&year.node.state).create_topic(ENTRIES);
+    year.run_for(HOUR / 6);
+    lock(&year.node.state).logs.remove(&topic);
+    year.run_for(2 * HOUR);
+    for number in 1..=60 {
+        let path = year.point_path(number);
+        lock(&year.store.objects).remove(&path).unwrap();
+    }
+    let bytes = total_bytes(&year.store.objects);
+    assert!(year.maintenance_error().unwrap().contains("point 60 "));
+    assert!(total_bytes(&year.store.objects) >= bytes);
+
+    let history = year.history();
+    let damaged = complete(history.damaged_points()).unwrap();
+    complete(history.remove_points(&damaged.into_keys().collect())).unwrap();
+    assert_eq!(year.maintenance_error(), None);
+    assert!(total_bytes(&year.store.objects) < bytes);
+}
+
+#[test]
+fn points_that_are_pruned_within_the_retention_are_no_loss() {
+    let mut year = Year::with_a_point_each_minute();
+    year.run_for(4 * HOUR);
+    let history = year.history();
+    for hours in [2, 3] {
+        let before_ms = wall_ms(hours * HOUR - HOUR / 2);
+        assert!(
+            complete(history.expire(before_ms, ExpiryMode::Delete))
+                .unwrap()
+                .points
+                > 0
+        );
+        assert_eq!(year.maintenance_error(), None);
+    }
+    let objects = lock(&year.store.objects);
+    assert_eq!(
+        objects
+            .keys()
+            .filter(|path| path.contains("/pruned/"))
+            .count(),
+        1
+    );
+}
+
+#[test]
+fn point_that_the_store_cannot_read_is_reported_and_expires() {
+    let mut year = Year::new(0);
+    year.config.retention = Some(DAY);
+    year.restart();
+    year.run_for(DAY / 2);
+    let path = year.point_path(3);
+    lock(&year.store.state).rotten = Some(path.clone());
+    assert!(year.maintenance_error().unwrap().contains(&path));
+    for _ in 0..36 {
+        year.run_for(HOUR);
+    }
+    assert!(!lock(&year.store.objects).contains_key(&path));
+    assert_eq!(year.maintenance_error(), None);
 }

@@ -30,6 +30,8 @@ pub(crate) struct FaultyStore {
 pub(crate) struct State {
     random: Random,
     pub(crate) fault: Fault,
+    /// Each read of this object fails, as long as it exists.
+    pub(crate) rotten: Option<String>,
     /// What the checker has not seen yet.
     pub(crate) changes: Vec<Change>,
     pub(crate) requests: u64,
@@ -82,6 +84,7 @@ impl FaultyStore {
         let state = State {
             random,
             fault: Fault::None,
+            rotten: None,
             changes: Vec::new(),
             requests: 0,
             uploaded_bytes: 0,
@@ -206,6 +209,11 @@ impl Store for FaultyStore {
                 .get(path)
                 .map(|object| slice(object, range))
         };
+        if lock(&self.state).rotten.as_deref() == Some(path)
+            && lock(&self.objects).contains_key(path)
+        {
+            return ready(Err(StoreError::Transient("internal error".to_owned()))).boxed();
+        }
         ready(self.admit().map(|()| read())).boxed()
     }
 
