@@ -190,9 +190,10 @@ fn proofs(media: &MemEnv, base: u64, from: u64) -> Vec<u64> {
 /// The entries that a change of a store makes unreadable. `next` is the base index of the next segment.
 fn hit(base: u64, next: Option<u64>, store: &[u8], change: Change) -> Option<Range<u64>> {
     let chunk_at = |byte| {
-        chunks(base, store)
-            .into_iter()
-            .find(|it| it.bytes.contains(&byte))
+        let mut chunks = chunks(base, store);
+        // Earlier damage to the length of a chunk can make it cover the next ones.
+        chunks.pop_if(|last| Some(last.entries.end) != next);
+        chunks.into_iter().find(|chunk| chunk.bytes.contains(&byte))
     };
     match change {
         Change::Flip { byte, .. } if byte < FILE_HEADER_BYTES => Some(base..base),
