@@ -40,7 +40,7 @@ pub(crate) const FAILED_POINTS_MAX: usize = 2;
 pub(crate) const UNREADABLE_PROBES: u32 = 3;
 pub(crate) const LABEL_READS_PER_PROBE: u32 = 8;
 
-/// With more unreadable ends of chains than this, the store counts as failing, and nothing is deleted.
+/// With more unreadable points than this, the store counts as failing, and nothing is deleted.
 pub(crate) const UNREADABLE_POINTS_MAX: usize = 8;
 
 /// Maximum number of concurrent reads of one restore.

@@ -116,6 +116,11 @@ async fn delete_old(
             .await
             .map_err(Failure::failed)?;
     }
+    if let Some(error) = &expiry.mark_error {
+        output::warn(format_args!(
+            "the deleted points are not marked, so health may report them as lost; run `laminarmq backup prune --damaged` once the store accepts writes: {error}"
+        ));
+    }
     if args.json.json {
         out.json(&json!({
             "history": history.id.to_string(),

@@ -22,6 +22,23 @@ pub(crate) struct ObjectId {
     pub(crate) random: u64,
 }
 
+/// The absent points between two others. `previous` is 0 at the start of a history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Gap {
+    pub(crate) previous: u64,
+    pub(crate) next: u64,
+}
+
+impl Gap {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        let (first, last) = name.split_once('-')?;
+        Some(Self {
+            previous: parse_point(first)? - 1,
+            next: parse_point(last)? + 1,
+        })
+    }
+}
+
 /// A run or a pack that was found damaged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Suspect {
@@ -53,8 +70,12 @@ impl HistoryId {
         format!("{self}/{KEPT}/{}", point_name(number))
     }
 
-    pub(crate) fn pruned(self, successor: u64) -> String {
-        format!("{self}/{PRUNED}/{}", point_name(successor))
+    pub(crate) fn pruned(self, Gap { previous, next }: Gap) -> String {
+        format!(
+            "{self}/{PRUNED}/{}-{}",
+            point_name(previous + 1),
+            point_name(next - 1)
+        )
     }
 
     pub(crate) fn data(self, id: ObjectId) -> String {

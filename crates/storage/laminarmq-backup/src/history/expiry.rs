@@ -4,13 +4,13 @@
 //! has to be read, and uploads for the next point are never touched.
 
 use super::folder::{DataObject, History};
-use super::gaps::after_gaps;
+use super::gaps::gaps;
 use super::inventory::{DamagedPoints, Inventory};
 use super::points::Listing;
 use crate::error::BackupError;
-use crate::format::names::{KEPT, ObjectId, POINTS, PRUNED};
+use crate::format::names::{Gap, KEPT, ObjectId, POINTS};
 use crate::format::point::Summary;
-use crate::limits::{CHAIN_POINTS_MAX, EXPIRY_GRACE_MAX};
+use crate::limits::{CHAIN_POINTS_MAX, EXPIRY_GRACE_MAX, UNREADABLE_POINTS_MAX};
 use laminarmq_core::time::millis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -30,6 +30,8 @@ pub struct Expiry {
     pub objects: usize,
     /// The remaining points that were found to be damaged. Everything that they may need has stayed.
     pub damaged: BTreeMap<u64, BackupError>,
+    /// Why the points could not be marked as deleted. Brokers with a longer retention report them as lost.
+    pub mark_error: Option<BackupError>,
 }
 
 /// The objects that the remaining points may need.
@@ -84,45 +86,23 @@ impl History {
         let mut damaged = listing.unreadable;
         damaged.retain(|number, _| remaining.contains(number));
         let needed = self.needed_by(remaining, &mut damaged).await?;
-        let objects = match mode {
-            ExpiryMode::DryRun => {
-                self.sweep(0, |object| !needed.contains(object), mode)
-                    .await?
+        let sweep = self.sweep(0, |object| !needed.contains(object), mode);
+        let (objects, mark_error) = match mode {
+            ExpiryMode::DryRun => (sweep.await?, None),
+            ExpiryMode::Delete => {
+                let deletion = async {
+                    self.delete(&expired).await?;
+                    sweep.await
+                };
+                self.with_gap_marks(&needed.points, deletion).await?
             }
-            ExpiryMode::Delete => self.delete_expired(&expired, &needed, &damaged).await?,
         };
         Ok(Expiry {
             points: expired.len(),
             objects,
             damaged,
+            mark_error,
         })
-    }
-
-    /// Returns the number of deleted objects, without the points.
-    async fn delete_expired(
-        &self,
-        points: &[String],
-        needed: &Needed,
-        damaged: &BTreeMap<u64, BackupError>,
-    ) -> Result<usize, BackupError> {
-        // The gap before a damaged point may be the rest of a lost range.
-        let explained = after_gaps(&needed.points).filter(|number| !damaged.contains_key(number));
-        let explained = BTreeSet::from_iter(explained);
-        let marks = self.numbers_in(PRUNED, 0).await?;
-        let unmarked = &explained - &marks;
-        let marked = self.mark_gaps(&unmarked).await;
-        self.delete(points).await?;
-        let objects = self
-            .sweep(0, |object| !needed.contains(object), ExpiryMode::Delete)
-            .await?;
-        // A full store may take the marks only now.
-        if marked.is_err()
-            && let Err(error) = self.mark_gaps(&unmarked).await
-        {
-            tracing::warn!(%error, "cannot mark expired restore points as deleted, retrying with the next expiry");
-        }
-        self.remove_stale_marks(&marks, &needed.points).await?;
-        Ok(objects)
     }
 
     /// The numbers of all points. A list is no snapshot, and a store may leave out names. So there are two lists, and direct reads
@@ -159,7 +139,7 @@ impl History {
         before_ms: i64,
     ) -> Result<(), BackupError> {
         let mut inventory = Inventory::list(self, 0).await?;
-        inventory.distrust_suspects().await?;
+        inventory.verify_suspects().await?;
         while let Some(number) = last_complete_before(listing, before_ms)
             && let Some(DamagedPoints { numbers, error }) = inventory.find_damage(number).await?
         {
@@ -178,7 +158,7 @@ impl History {
         damaged: &mut BTreeMap<u64, BackupError>,
     ) -> Result<Needed, BackupError> {
         let mut needed = Needed::default();
-        for number in Vec::from_iter(after_gaps(&points)) {
+        for Gap { next: number, .. } in gaps(&points) {
             match self.load(number).await {
                 Ok(point) => needed.inherited.extend(point.catalog.objects()),
                 Err(error) if error.is_damage() => {
@@ -201,10 +181,15 @@ impl History {
         let mut damaged = BTreeMap::new();
         let mut inventory = Inventory::list(self, 0).await?;
         inventory.verify_suspects().await?;
+        let mut unreadable_left = UNREADABLE_POINTS_MAX;
         while let Some(&number) = unchecked.last() {
             match inventory.find_damage(number).await? {
                 None => drop(unchecked.split_off(with_chain(&listing, number).start())),
                 Some(DamagedPoints { numbers, error }) => {
+                    if let BackupError::Unreadable { path, cause } = &error {
+                        let store_error = || cause.clone().of_object(path);
+                        unreadable_left = unreadable_left.checked_sub(1).ok_or_else(store_error)?;
+                    }
                     let lost = unchecked.split_off(numbers.start());
                     damaged.extend(lost.into_iter().map(|number| (number, error.clone())));
                 }
@@ -218,14 +203,10 @@ impl History {
         let points = numbers.iter().rev().map(|number| self.id.point(*number));
         let marks = numbers.iter().map(|number| self.id.kept(*number));
         let paths = Vec::from_iter(points.chain(marks));
-        let successors = &BTreeSet::from_iter(numbers.iter().map(|number| number + 1)) - numbers;
-        // A full store may take the marks only afterwards.
-        let marked = self.mark_gaps(&successors).await;
-        self.delete(&paths).await?;
-        match marked {
-            Ok(()) => Ok(()),
-            Err(_) => self.mark_gaps(&successors).await,
-        }
+        let kept = self.numbers_in(KEPT, 0).await?;
+        let remaining = &self.all_numbers(&kept, i64::MIN).await? - numbers;
+        let ((), mark_error) = self.with_gap_marks(&remaining, self.delete(&paths)).await?;
+        mark_error.map_or(Ok(()), Err)
     }
 }
 
@@ -244,11 +225,11 @@ impl Needed {
     }
 }
 
-/// A point and those on which it builds. One that is unreadable may build on the last chain before it.
+/// A point and those on which it builds. One that is unreadable may build on the last chain before it, or on other unreadable ones.
 fn with_chain(listing: &Listing, number: u64) -> RangeInclusive<u64> {
     let earliest = number.saturating_sub(CHAIN_POINTS_MAX as u64 - 1);
     let first = listing.chain_starts.range(earliest..=number).next_back();
-    first.copied().unwrap_or(number)..=number
+    first.copied().unwrap_or(earliest)..=number
 }
 
 /// The point that a restore of this time selects.
@@ -284,7 +265,9 @@ mod tests {
         let mut listing = Listing::default();
         let mut number = 0;
         for chain in text.split(' ') {
-            listing.chain_starts.insert(number + 1);
+            if chain.contains(['c', 'p', 'k', 'f']) {
+                listing.chain_starts.insert(number + 1);
+            }
             for kind in chain.chars() {
                 number += 1;
                 let summary = Summary {
@@ -314,7 +297,7 @@ mod tests {
 
     #[test]
     fn each_time_of_the_retention_keeps_its_point() {
-        let cases: [(&str, i64, &[u64]); 14] = [
+        let cases: [(&str, i64, &[u64]); 15] = [
             ("c c c c", 0, &[1, 2, 3, 4]),
             ("c c c c", 3, &[2, 3, 4]),
             ("c c c c", 100, &[4]),
@@ -327,6 +310,7 @@ mod tests {
             ("cx c c", 4, &[3, 4]),
             ("c c cx c", 3, &[2, 3, 4, 5]),
             ("cX c c", 100, &[1, 2, 4]),
+            ("xxX c c", 100, &[1, 2, 3, 5]),
             ("c f c c c", 5, &[2, 4, 5]),
             ("c c-c c", 5, &[2, 4, 5]),
         ];

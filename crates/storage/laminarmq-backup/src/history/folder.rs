@@ -137,33 +137,30 @@ impl History {
         if range.is_empty() {
             return Ok(Bytes::new());
         }
-        let found = match with_retries(|| self.bucket.store.read(path, range.clone())).await {
-            Err(cause @ StoreError::Transient(_)) => self.probe(path, range, cause).await?,
-            result => result.map_err(|error| error.of_object(path))?,
-        };
-        found.ok_or_else(|| BackupError::Missing(path.to_owned()))
+        match with_retries(|| self.bucket.store.read(path, range.clone())).await {
+            Ok(found) => found.ok_or_else(|| BackupError::Missing(path.to_owned())),
+            Err(cause @ StoreError::Transient(_)) if self.fails_alone(path).await => {
+                let path = path.to_owned();
+                Err(BackupError::Unreadable { path, cause })
+            }
+            Err(error) => Err(error.of_object(path).into()),
+        }
     }
 
-    /// Repeats a read that has failed with `cause`, in turn with reads of the label, to learn whether the object or the store is at fault.
-    async fn probe(
-        &self,
-        path: &str,
-        range: Range<u64>,
-        cause: StoreError,
-    ) -> Result<Option<Bytes>, BackupError> {
+    /// Whether reads of an object keep failing while those of the label succeed. Each asks for one byte, so a bad link treats them alike.
+    async fn fails_alone(&self, path: &str) -> bool {
         let (store, label) = (&self.bucket.store, self.id.label());
         for _ in 0..UNREADABLE_PROBES {
             for _ in 0..LABEL_READS_PER_PROBE {
                 if path == label || !matches!(store.read(&label, 0..1).await, Ok(Some(_))) {
-                    return Err(cause.of_object(path).into());
+                    return false;
                 }
             }
-            if let Ok(found) = store.read(path, range.clone()).await {
-                return Ok(found);
+            if store.read(path, 0..1).await.is_ok() {
+                return false;
             }
         }
-        let path = path.to_owned();
-        Err(BackupError::Unreadable { path, cause })
+        true
     }
 
     /// Those of the candidates whose objects exist. Unlike a list, a read cannot leave one out.
@@ -212,12 +209,23 @@ impl History {
         folder: &str,
         first: u64,
     ) -> Result<BTreeSet<u64>, BackupError> {
+        let mut numbers = self.names_in(folder, first, names::parse_point).await?;
+        Ok(numbers.split_off(&first))
+    }
+
+    /// The names of [`Self::objects_in`] that `parse` accepts.
+    pub(super) async fn names_in<T: Ord>(
+        &self,
+        folder: &str,
+        first: u64,
+        parse: fn(&str) -> Option<T>,
+    ) -> Result<BTreeSet<T>, BackupError> {
         let objects: Vec<Listed> =
             with_retries(|| Box::pin(self.objects_in(folder, first).try_collect())).await?;
-        let numbers = objects
+        Ok(objects
             .iter()
-            .filter_map(|object| names::parse_point(&object.name));
-        Ok(numbers.filter(|number| *number >= first).collect())
+            .filter_map(|object| parse(&object.name))
+            .collect())
     }
 
     /// Removes the objects of the points from `first` on that `is_unused` selects, and returns their number.

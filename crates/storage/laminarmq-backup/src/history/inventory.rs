@@ -1,10 +1,10 @@
 //! Checks that the objects of points exist and have their sizes, with one list and without reading them. Those that are
-//! [marked](super::suspects) count as damaged.
+//! [marked](super::suspects) are read.
 
 use super::folder::History;
 use crate::error::BackupError;
 use crate::format::catalog::Catalog;
-use crate::format::names::{DATA, ObjectId, Suspect, parse_point};
+use crate::format::names::{DATA, ObjectId, parse_point};
 use crate::limits::DOWNLOADS_MAX;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::cmp::Reverse;
@@ -39,13 +39,9 @@ impl<'a> Inventory<'a> {
         })
     }
 
-    /// Lets the marked objects count as damaged, without reading them.
-    pub(crate) async fn distrust_suspects(&mut self) -> Result<(), BackupError> {
-        for Suspect { id, .. } in self.history.suspects().await? {
-            self.damaged
-                .insert(id, BackupError::Altered(self.history.id.data(id)));
-        }
-        Ok(())
+    /// The points for which the objects were written that [`Self::verify_suspects`] has found damaged.
+    pub(crate) fn first_damaged_points(&self) -> Vec<u64> {
+        self.damaged.keys().map(|id| id.point).collect()
     }
 
     /// Reads the marked objects, and notes those that are damaged. Returns the marks of the others, which are intact or gone.

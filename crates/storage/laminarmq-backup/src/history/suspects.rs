@@ -6,7 +6,6 @@ use crate::format::catalog::{Catalog, PackedBlock};
 use crate::format::document;
 use crate::format::names::{ObjectId, SUSPECTS, Suspect};
 use crate::store::Creation;
-use futures_util::TryStreamExt;
 use std::collections::BTreeSet;
 
 impl History {
@@ -26,12 +25,7 @@ impl History {
     }
 
     pub(crate) async fn suspects(&self) -> Result<BTreeSet<Suspect>, BackupError> {
-        let mut suspects = BTreeSet::new();
-        let mut marks = self.objects_in(SUSPECTS, 0);
-        while let Some(mark) = marks.try_next().await? {
-            suspects.extend(Suspect::parse(&mark.name));
-        }
-        Ok(suspects)
+        self.names_in(SUSPECTS, 0, Suspect::parse).await
     }
 
     /// Reads the object, and checks all of its blocks.

@@ -4,7 +4,7 @@ use crate::error::BackupError;
 use crate::format::names::POINTS;
 use crate::history::folder::History;
 use crate::history::inventory::{DamagedPoints, Inventory};
-use crate::limits::FIRST_CHECK_POINTS_MAX;
+use crate::limits::{CHAIN_POINTS_MAX, FIRST_CHECK_POINTS_MAX};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
@@ -36,6 +36,12 @@ impl PointChecks {
             self.damaged
                 .insert(number, BackupError::Missing(history.id.point(number)));
         }
+        for first in inventory.first_damaged_points() {
+            if let Some(&number) = numbers.range(first..).next() {
+                let last = chain_end(history, &numbers, number).await;
+                self.check_chain(inventory, last).await?;
+            }
+        }
         let mut budget = self.newest.map_or(FIRST_CHECK_POINTS_MAX, |last| {
             2 * newest.saturating_sub(last)
         });
@@ -46,15 +52,7 @@ impl PointChecks {
             // Loading a point reads its whole chain.
             let head = history.read_head(number).await;
             let first = head.map_or(number, |(head, _)| head.chain_start().number);
-            match inventory.check_chain(number).await? {
-                Some(damage) if damage.numbers.contains(&number) => {
-                    self.damaged.insert(number, damage.error);
-                }
-                Some(damage) => {
-                    self.superseded.insert(*damage.numbers.end(), damage);
-                }
-                None => {}
-            }
+            self.check_chain(inventory, number).await?;
             numbers.split_off(&first);
             self.checked_from = Some(first);
             budget = budget.saturating_sub(number - first + 1);
@@ -65,6 +63,37 @@ impl PointChecks {
         self.newest = Some(newest);
         Ok(())
     }
+
+    /// `number` is the last point of its chain.
+    async fn check_chain(
+        &mut self,
+        inventory: &Inventory<'_>,
+        number: u64,
+    ) -> Result<(), BackupError> {
+        match inventory.check_chain(number).await? {
+            Some(damage) if damage.numbers.contains(&number) => {
+                self.damaged.insert(number, damage.error);
+            }
+            Some(damage) => {
+                self.superseded.insert(*damage.numbers.end(), damage);
+            }
+            None => {}
+        }
+        Ok(())
+    }
+}
+
+/// The last of the listed points that is known to build on this one.
+async fn chain_end(history: &History, listed: &BTreeSet<u64>, number: u64) -> u64 {
+    let mut end = number + CHAIN_POINTS_MAX as u64;
+    while let Some(&last) = listed.range(number + 1..end).next_back() {
+        end = match history.read_head(last).await {
+            Ok((head, _)) if head.chain_start().number <= number => return last,
+            Ok((head, _)) => head.chain_start().number,
+            Err(_) => break,
+        };
+    }
+    number
 }
 
 /// Removes findings up to the first whose point still exists and is damaged. One is enough for the report.
