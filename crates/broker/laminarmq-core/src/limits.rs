@@ -203,6 +203,9 @@ pub fn segment_bytes_of_disk(disk_bytes: u64) -> u64 {
 /// The same in a declared queue, where one unfinished job keeps its whole segment.
 pub const QUEUE_SEGMENT_BYTES_DEFAULT: u64 = 64 << 20;
 
+/// The value that `queue create` sets. Like a default, it is lowered to fit the disk.
+pub const CREATED_QUEUE_SEGMENT_BYTES: u64 = 16 << 20;
+
 /// Default of the topic config `queue.delay.max.ms` in a declared queue without order.
 pub const DELAY_MAX_DEFAULT_MS: u64 = 7 * 24 * 3600 * 1000;
 

@@ -16,6 +16,7 @@ use laminarmq_broker_node::limits::BATCH_BYTES_MAX;
 use laminarmq_broker_node::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX};
 use laminarmq_control::queues::{DeadLetters, NewQueue, Order, QueueError, QueueOptions};
 use laminarmq_control::shares::{Change, Position};
+use laminarmq_core::limits::CREATED_QUEUE_SEGMENT_BYTES;
 use laminarmq_core::metadata::{
     AlterError, CreateError, DeleteError, Image, NewTopic, SettingsChange, TopicImage,
 };
@@ -30,9 +31,6 @@ use laminarmq_core::topics::{Edit, GROUPS_TOPIC, Operation, Resource, default_de
 use laminarmq_kafka::messages::{DescribeGroupsRequest, FindCoordinatorRequest};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// Small, because one unfinished job keeps its whole segment.
-const SEGMENT_BYTES: u64 = 16 << 20;
 
 type MayCreate = Permit<op::Create, Topic<NewTopic>>;
 type ConfigChange = (ConfigPermit<op::AlterConfigs>, SettingsChange);
@@ -211,7 +209,7 @@ fn new_topic(name: &str, new: &NewQueue) -> NewTopic {
         ("flush", "sync".to_owned()),
         // A default of the node is meant to delete old records, and would reject new jobs here.
         ("retention.bytes", "-1".to_owned()),
-        ("segment.bytes", SEGMENT_BYTES.to_string()),
+        ("segment.bytes", CREATED_QUEUE_SEGMENT_BYTES.to_string()),
     ]);
     if name.starts_with(dead_letter::TOPIC_PREFIX) {
         configs.insert(DEAD_LETTERS_ENABLE, true.to_string());

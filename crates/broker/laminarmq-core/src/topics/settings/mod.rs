@@ -179,8 +179,11 @@ impl TopicSettings {
 
     /// Whether `segment.bytes` differs from its default. Tools that copy all configs set the default value too.
     pub fn has_own_segment_bytes(&self) -> bool {
-        let is_of_queue =
-            self.queue.is_declared && self.segment_bytes == limits::QUEUE_SEGMENT_BYTES_DEFAULT;
+        let is_of_queue = self.queue.is_declared
+            && matches!(
+                self.segment_bytes,
+                limits::QUEUE_SEGMENT_BYTES_DEFAULT | limits::CREATED_QUEUE_SEGMENT_BYTES
+            );
         self.segment_bytes != limits::SEGMENT_BYTES_DEFAULT && !is_of_queue
     }
 

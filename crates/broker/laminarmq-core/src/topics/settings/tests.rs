@@ -487,6 +487,11 @@ fn segments_fit_the_disk_and_the_retention_unless_their_size_is_set() {
         [0, 1 << 40, 10 << 30, 24 * MIB].map(|disk| size(&[], disk)),
         [1024, 1024, 80, 1]
     );
+    let created_queue = [("queue.enable", "true"), ("segment.bytes", "16777216")];
+    assert_eq!(
+        [1 << 40, 256 * MIB].map(|disk| size(&created_queue, disk)),
+        [16, 2]
+    );
     let retention = ("retention.bytes", "104857600");
     assert_eq!(size(&[retention], 1 << 40), 25);
     assert_eq!(
