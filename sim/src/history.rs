@@ -81,6 +81,8 @@ pub(crate) struct History {
     /// The highest offset before which a client has requested the deletion of records.
     pub(crate) to_delete: u64,
     pub(crate) deletions: Vec<Deletion>,
+    /// The log start offsets that leaders have set before their deletions were committed.
+    pub(crate) early_starts: Vec<u64>,
 }
 
 impl History {

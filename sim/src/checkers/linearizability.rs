@@ -13,7 +13,7 @@
 //! client has received a response from a leader with a higher term. A leader with a lower term may be stale
 //! for `stale_micros_max` after the first response from a higher term; a follower may always be stale.
 //! Deletions follow the same rules: the log start offset of the latest leader does not decrease, and includes
-//! all deletions.
+//! all deletions. Only a start from an early trim (ADR 0016) is no promise: the next leader may have those records.
 //!
 //! Operations at the same time can have any order.
 
@@ -85,7 +85,9 @@ pub(crate) fn linearizable(
             return Err(format!("{seen:?}, but {shown:?} was returned before"));
         }
         let (start, end) = shown_now.1;
-        shown_now.1 = (start.max(seen.start), end.max(seen.end));
+        let is_early = history.early_starts.contains(&seen.start);
+        let promised_start = if is_early { start } else { seen.start };
+        shown_now.1 = (start.max(promised_start), end.max(seen.end));
     }
     nothing_below_what_was_seen(history, records)?;
     Ok(views)

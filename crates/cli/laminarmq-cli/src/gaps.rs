@@ -5,10 +5,27 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use laminarmq_client::{ClientError, Coverage};
+use laminarmq_kafka::ErrorCode;
 use laminarmq_text::failure::Failure;
 use serde_json::{Value, json};
 
 const NO_COORDINATOR: &str = "no coordinator";
+const BLOCKED_LEADER: &str = "the new leader has not committed yet";
+const BLOCKED_LEADER_HINT: &str = "if `laminarmq cluster health` reports full disks, lower the retention, or run \
+    `laminarmq topic trim` with an offset or `--to end`";
+
+/// Whether a leader does not know the end of its partition. That lasts while most replicas have no space for its entries.
+pub(super) fn is_leader_blocked(error: &ClientError) -> bool {
+    error.code() == Some(ErrorCode::OFFSET_NOT_AVAILABLE)
+}
+
+/// The failure of a command that has got this error from all partitions.
+pub(super) fn failure(error: ClientError) -> Failure {
+    match is_leader_blocked(&error) {
+        true => Failure::from(error).hint(BLOCKED_LEADER_HINT),
+        false => error.into(),
+    }
+}
 
 /// The missing parts of a result.
 #[derive(Debug, Default)]
@@ -37,6 +54,7 @@ impl Gaps {
         for (partition, error) in missing {
             let reason = match error {
                 ClientError::NoLeader { .. } => String::from("no leader"),
+                error if is_leader_blocked(&error) => String::from(BLOCKED_LEADER),
                 error => error.to_string(),
             };
             let named = self.partitions.entry((topic.to_owned(), reason));
@@ -58,6 +76,12 @@ impl Gaps {
 
     pub(super) fn node(&mut self, node: i32, reason: &impl Display) {
         self.nodes.insert(node, reason.to_string());
+    }
+
+    pub(super) fn has_blocked_leaders(&self) -> bool {
+        self.partitions
+            .keys()
+            .any(|(_, reason)| reason == BLOCKED_LEADER)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -103,6 +127,8 @@ impl Gaps {
         let mut reasons = self.partitions.keys().map(|(_, reason)| reason);
         let hint = if self.nodes.is_empty() && reasons.all(|reason| reason == NO_COORDINATOR) {
             "`laminarmq cluster health` says why there is no leader"
+        } else if self.has_blocked_leaders() {
+            BLOCKED_LEADER_HINT
         } else {
             "start the nodes that are down; `laminarmq cluster health` names them"
         };

@@ -19,6 +19,8 @@ mod sequence_gaps;
 mod status;
 mod transactions;
 
+pub(super) use blocked_trims::TrimCause;
+
 use self::participation::Participation;
 use self::producer_limit::ProducerAccount;
 use self::sequence_gaps::SequenceGaps;
@@ -39,6 +41,7 @@ use crate::envelope::Envelope;
 use crate::ids::NodeId;
 use crate::moves::Target;
 use crate::space::DiskSpace;
+use blocked_trims::WatchedTrims;
 use bytes::Bytes;
 use laminarmq_replica::{
     ConfigError, DoubtOutcome, Fatal, FetchPlan, GroupId, OffsetAnswer, PersistDone, Replica,
@@ -90,9 +93,11 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     space: Arc<dyn DiskSpace>,
     observed: Observed,
     hold: BackupHold,
-    watched_trim: Option<Box<blocked_trims::WatchedTrim>>,
-    /// Ticks since full followers were told the start of the log.
+    watched_trims: Option<Box<WatchedTrims>>,
+    /// Ticks since full followers were sent the start of the log.
     announcement_ticks: u32,
+    /// The in-sync replicas have changed since the last tick, so some may have an earlier start.
+    must_align_starts: bool,
     target: Option<Box<Target>>,
     /// Ticks until a report about its move may be repeated.
     report_in: u32,
@@ -159,8 +164,9 @@ impl<O: ShardTypeConfig> Partition<O> {
             space,
             observed: Observed::default(),
             hold: BackupHold::default(),
-            watched_trim: None,
+            watched_trims: None,
             announcement_ticks: 0,
+            must_align_starts: false,
             target: None,
             report_in: 0,
             must_reopen: false,
@@ -214,6 +220,7 @@ impl<O: ShardTypeConfig> Partition<O> {
     pub(super) fn trim(
         &mut self,
         to: TrimTo,
+        cause: TrimCause,
         reply: O::TrimReply,
         token: &mut Token,
         out: &mut Outputs<O>,
@@ -222,7 +229,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             let result = Ok(self.replica.start_offset());
             return out.push(Output::Trimmed { reply, result });
         }
-        self.watch_trim(to);
+        self.watch_trim(to, cause);
         let this = next(token);
         let result = match self.replica.propose_trim(to, this) {
             Ok(TrimProposed::Queued) => {
@@ -284,7 +291,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             self.replica.roll_next();
         }
         match plan.trim.and_then(|to| self.limit_retention(to, &segments)) {
-            Some(to) => self.trim(to, reply, token, out),
+            Some(to) => self.trim(to, TrimCause::Retention, reply, token, out),
             None => out.push(Output::Trimmed {
                 reply,
                 result: Ok(self.replica.start_offset()),

@@ -53,6 +53,10 @@ impl QueueCapacity {
         capacity
     }
 
+    pub(super) fn name(&self) -> &str {
+        &self.name
+    }
+
     /// Counts a batch of a producer, unless the queue is full.
     pub(super) fn admit<E: LogEnv>(
         &mut self,

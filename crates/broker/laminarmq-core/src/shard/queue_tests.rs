@@ -493,3 +493,30 @@ fn planned_transfer_waits_briefly_for_locked_jobs() {
         assert_eq!(queue.cluster.leader(), Some(3));
     }
 }
+
+#[test]
+fn early_trim_of_a_queue_counts_only_committed_outcomes() {
+    let expired = Retention {
+        age_ms: Some(1),
+        ..Retention::default()
+    };
+    let mut queue = Queue::with(Policy::QUEUE, 0);
+    for _ in 0..8 {
+        queue.send([(None, None)]).unwrap();
+    }
+    queue.take(LEASE, 8);
+    queue.end(&[0], Outcome::Accept).unwrap();
+    assert_eq!(queue.retain(expired), 1, "that writes a checkpoint");
+    queue.end(&[1, 2, 3], Outcome::Accept).unwrap();
+    queue.cluster.no_appends = true;
+    let followers = [2, 3].map(|node| NodeId::new(node).unwrap());
+    queue.cluster.space(1).set_full_nodes(followers.into());
+    assert!(
+        queue
+            .try_ask(acknowledge(&[4, 5, 6], Outcome::Accept))
+            .is_none()
+    );
+    queue.retain(expired);
+    queue.cluster.ticks(crate::limits::BLOCKED_TRIM_TICKS);
+    assert_eq!(queue.cluster.replica(1).start_offset(), Offset(3));
+}

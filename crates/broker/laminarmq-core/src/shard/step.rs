@@ -4,7 +4,7 @@ mod backup;
 
 use self::backup::Pause;
 use super::caches::{CacheLimits, Caches};
-use super::partition::Partition;
+use super::partition::{Partition, TrimCause};
 use super::retention::RetentionTime;
 use super::share_groups::{Outbox, QueueResources};
 use super::{
@@ -291,7 +291,7 @@ impl<O: ShardTypeConfig> Shard<O> {
                 }),
             },
             Input::Trim { group, to, reply } => match self.partition(group) {
-                Ok((partition, token)) => partition.trim(to, reply, token, out),
+                Ok((partition, token)) => partition.trim(to, TrimCause::Request, reply, token, out),
                 Err(error) => out.push(Output::Trimmed {
                     reply,
                     result: Err(error),

@@ -11,9 +11,9 @@ use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{Out, human};
 use serde_json::{Value, json};
 
-use super::existing;
 use super::freed_space::FreedByTopic;
-use crate::gaps::Gaps;
+use super::{blocked_trim, existing};
+use crate::gaps::{self, Gaps, is_leader_blocked};
 use crate::offset_position::{self, Bounds, Position};
 use crate::queue::losses::{self, Removal};
 use crate::{BrokerArgs, JsonArgs, partitions};
@@ -62,8 +62,17 @@ pub(super) async fn run(args: &TrimArgs) -> Result<(), Failure> {
     let topic = existing::topic(&client, &args.name).await?;
     let chosen = partitions::choose(&topic, &args.partition)?;
     let mut gaps = Gaps::default();
-    let known =
-        offset_position::look_up(&client, &topic.name, &chosen, [args.to], &mut gaps).await?;
+    let mut known =
+        offset_position::look_up(&client, &topic.name, &chosen, [args.to], &mut gaps).await;
+    let is_blocked = gaps.has_blocked_leaders() || known.as_ref().is_err_and(is_leader_blocked);
+    if is_blocked
+        && !args.dry_run
+        && blocked_trim::run(&client, &topic.name, &chosen, args.to).await?
+    {
+        gaps = Gaps::default();
+        known = offset_position::look_up(&client, &topic.name, &chosen, [args.to], &mut gaps).await;
+    }
+    let known = known.map_err(gaps::failure)?;
     let mut rows = Vec::new();
     for (&partition, (bounds, found)) in &known {
         let target = args.to.resolve(*bounds, found);

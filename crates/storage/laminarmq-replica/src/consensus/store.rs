@@ -213,7 +213,7 @@ impl<E: LogEnv> Store<E> {
     }
 
     /// Resets the log to be empty, with this start, which must be saved already. Returns false if
-    /// the disk is too full; the log is then unchanged.
+    /// the disk is too full; the log may then lack its first segments.
     pub(crate) fn reset(&mut self, start: LogStart) -> Result<bool, Fatal> {
         if !reset_log(&mut self.log, start.index)? {
             return Ok(false);

@@ -7,7 +7,7 @@ use super::ledger::{Amendment, Change, Ledger, Update};
 use super::overhead::Overhead;
 use crate::config::RECORD_OVERHEAD_BYTES;
 use crate::derived_state::{DerivedState, Entry, InvalidEntry};
-use crate::{EntryKind, LogIndex};
+use crate::{EntryKind, LogIndex, Offset};
 
 /// The part of a checkpoint.
 #[derive(Clone, Debug, Default)]
@@ -66,6 +66,21 @@ impl Table {
             Before::Ledger(group, None) => drop(self.ledgers.remove(&group)),
             Before::Table(table) => *self = table,
         }
+    }
+}
+
+impl Outcomes {
+    /// The start of a ledger without the entries after `commit`. `None`: one of those resets it, or cannot be undone.
+    pub(crate) fn start_at(&self, group: &str, commit: LogIndex) -> Option<Offset> {
+        let mut ledger = self.table.ledgers.get(group)?.clone();
+        for (index, before) in self.undo.iter().rev() {
+            if let Before::Values(_, values) = before
+                && *index == ledger.updated
+            {
+                ledger.amend(values.previous, values.clone());
+            }
+        }
+        (ledger.updated <= commit).then(|| ledger.start_offset())
     }
 }
 

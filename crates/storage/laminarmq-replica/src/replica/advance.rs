@@ -8,7 +8,7 @@ use crate::jobs::Work;
 use crate::membership::MembershipAt;
 use crate::replica::persisting::EndOfDoubt;
 use crate::replica::snapshot::snapshot;
-use crate::replica::{Answered, Replica, Tracked};
+use crate::replica::{Answered, Replica, Retry, Tracked};
 use crate::tail_cache::TailCache;
 use crate::{
     AppendResult, Committed, Effects, EntryKind, Fatal, Jobs, LogIndex, LogPoint, MembershipChange,
@@ -91,12 +91,13 @@ impl<E: LogEnv> Replica<E> {
         if let Some(start) = self.moved_start.take() {
             effects.reset = Some(start);
         }
-        if std::mem::take(&mut self.retries) {
+        if let Some(retry) = self.retries.take() {
             self.start_waits = false;
             self.persisting.state_waits = false;
             // A snapshot replaces the unwritten entries, and after a reset that was interrupted by a full disk, the log
             // accepts nothing but another reset.
-            if !self.waits_for_snapshot() {
+            if !self.waits_for_snapshot() && (retry == Retry::All || !self.has_unwritten_records())
+            {
                 self.write_unwritten(effects)?;
             }
         }

@@ -12,27 +12,48 @@ use crate::derived::newest_checkpoint;
 use crate::replica::Replica;
 use crate::replica::snapshot::snapshot;
 use crate::trim::Trim;
-use crate::{Effects, Fatal, LogIndex, Offset, PeerMessage, ReplicaId, TrimTo};
+use crate::{Effects, Fatal, LogIndex, Offset, PeerMessage, PeerProgress, ReplicaId, TrimTo};
 
 /// The part of a requested trim that may be applied before it is committed. Of two, the greater deletes more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EarlyTrim(Trim);
 
 impl<E: LogEnv> Replica<E> {
-    /// As leader: plans the early part of a trim, if it has one. That keeps the last record of the request, so a
-    /// repeated request still has something to propose, and reaches all replicas.
+    /// As leader: plans the early part of a trim, if it has one. Of a trim to an offset, that keeps the last record,
+    /// so a repeated request still has something to propose, and reaches all replicas.
     pub fn plan_early_trim(&self, to: TrimTo) -> Option<EarlyTrim> {
         if !self.is_leader() || self.is_only_member() || self.config.state_machine {
             return None;
         }
         let to = match to {
             TrimTo::Index(first) => TrimTo::Index(first.min(LogIndex(self.visible.get() + 1))),
-            TrimTo::Offset(_) | TrimTo::HighWatermark => to,
+            TrimTo::Offset(_) | TrimTo::HighWatermark => {
+                let end = self.resolve_visible(to).ok()?.offset;
+                TrimTo::Offset(Offset(end.get().checked_sub(1)?))
+            }
         };
-        let whole = self.resolve_visible(to).ok()?;
-        let last = Offset(whole.offset.get().checked_sub(1)?);
-        let early = self.resolve_visible(TrimTo::Offset(last)).ok()?;
+        let early = self.resolve_visible(to).ok()?;
         (early.first > self.start.index).then_some(EarlyTrim(early))
+    }
+
+    /// The offset before which a share group has finished all records, whatever becomes of the uncommitted entries. `None`: unknown.
+    pub fn committed_ledger_start(&self, group: &str) -> Option<Offset> {
+        self.derived.outcomes.start_at(group, self.visible)
+    }
+
+    /// Saves the commit index if batches wait behind it. After a crash, a leader that cannot commit knows no later one, and can trim
+    /// only up to there. Returns whether [`Replica::advance`] must be called.
+    pub fn save_commit(&mut self) -> bool {
+        let is_due = self.takes_part()
+            && !self.is_only_member()
+            && !self.config.state_machine
+            && self.end_offset > self.high_watermark
+            && self.applied > self.persisting.requested_commit;
+        if is_due {
+            self.persisting.requested_commit = self.applied;
+            self.persisting.save_state_now();
+        }
+        is_due
     }
 
     /// Deletes the planned entries on this replica, as far as possible. Returns whether its start has moved; call
@@ -50,7 +71,11 @@ impl<E: LogEnv> Replica<E> {
             return false;
         }
         match self.limit_to_checkpoint(wanted) {
-            Ok(trim) => trim.is_some_and(|trim| self.move_start(trim).is_some()),
+            Ok(None) => false,
+            Ok(Some(trim)) => {
+                self.persisting.save_state_now();
+                self.move_start(trim).is_some()
+            }
             Err(error) => {
                 self.consensus.store().suspect(&error);
                 false
@@ -59,6 +84,9 @@ impl<E: LogEnv> Replica<E> {
     }
 
     fn limit_to_checkpoint(&self, wanted: Trim) -> Result<Option<Trim>, ReadError> {
+        if self.derived.first_needed() == self.start.index {
+            return Ok(None);
+        }
         let applied = self.start.index.get() + 1..self.applied.get() + 1;
         let Some(checkpoint) = newest_checkpoint(self.log(), applied)? else {
             return Ok(None);
@@ -71,19 +99,31 @@ impl<E: LogEnv> Replica<E> {
     /// As leader: tells the start of the log to those followers that lack entries and have a full disk. Returns whether there
     /// are any; call [`Replica::advance`] then.
     pub fn announce_start(&mut self, is_full: impl Fn(ReplicaId) -> bool) -> bool {
+        let last = self.last_index();
+        self.announce_start_to(|peer, progress| progress.matched < last && is_full(peer))
+    }
+
+    /// The same for the followers that have that start. Theirs is earlier if they have missed an early trim that was never committed.
+    pub fn align_starts(&mut self) -> bool {
+        let start = self.start;
+        start.offset > self.committed_start
+            && self.announce_start_to(|_, progress| progress.matched >= start.index)
+    }
+
+    fn announce_start_to(&mut self, is_chosen: impl Fn(ReplicaId, PeerProgress) -> bool) -> bool {
         if self.config.state_machine || self.consensus.store().start().index.get() <= 1 {
             return false;
         }
-        let lacks_entries = |peer: &ReplicaId| {
+        let is_recipient = |peer: &ReplicaId| {
             (self.progress(*peer))
-                .is_some_and(|progress| progress.responds && progress.matched < self.last_index())
+                .is_some_and(|progress| progress.responds && is_chosen(*peer, progress))
         };
         let members = self.members();
         let peers = (members.voters.iter())
             .chain(&members.outgoing)
             .chain(&members.learners);
-        let full = peers.copied().filter(|peer| is_full(*peer));
-        self.start_recipients = full.filter(lacks_entries).collect();
+        let recipients = Vec::from_iter(peers.copied().filter(is_recipient));
+        self.start_recipients.extend(recipients);
         !self.start_recipients.is_empty()
     }
 

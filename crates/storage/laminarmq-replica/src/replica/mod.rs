@@ -59,10 +59,11 @@ use crate::membership::MembershipAt;
 use crate::payload_queue::{PayloadQueue, Waiting};
 use crate::state::LogStart;
 use crate::tail_cache::TailCache;
+use crate::unwritten::Unwritten;
 use crate::{
-    ConfigError, EntryKind, Fatal, FetchError, GroupId, GroupState, Leadership, LogIndex, LogPoint,
-    Membership, MembershipChange, Offset, Payload, PeerError, PeerMessage, ProposeError,
-    ReplicaConfig, ReplicaId, Role, Term, Token, Tuning,
+    ConfigError, EntryKind, FLAG_MARKER, Fatal, FetchError, GroupId, GroupState, Leadership,
+    LogIndex, LogPoint, Membership, MembershipChange, Offset, Payload, PeerError, PeerMessage,
+    ProposeError, ReplicaConfig, ReplicaId, Role, Term, Token, Tuning,
 };
 
 pub use commands::{OFFSETS_PER_COMMAND, command_offsets};
@@ -109,6 +110,13 @@ enum Answered {
     Applied,
 }
 
+/// Which of the writes that have found the disk full are tried again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Retry {
+    All,
+    Upkeep,
+}
+
 /// One replica of one group; see the module documentation.
 pub struct Replica<E: LogEnv> {
     config: ReplicaConfig,
@@ -117,7 +125,7 @@ pub struct Replica<E: LogEnv> {
     start: LogStart,
     /// The highest offset of a trim entry that was applied since the replica was opened. `start` can be that of an early trim.
     committed_start: Offset,
-    /// Followers that are told the start of the log with the next effects.
+    /// Followers that are sent the start of the log with the next effects.
     start_recipients: Vec<ReplicaId>,
     queue: PayloadQueue,
     tail_cache: TailCache,
@@ -170,7 +178,7 @@ pub struct Replica<E: LogEnv> {
     /// The disk was too full to move the start of the log.
     start_waits: bool,
     /// There may be free disk space again: retry the pending writes.
-    retries: bool,
+    retries: Option<Retry>,
     ended: bool,
 }
 
@@ -370,7 +378,32 @@ impl<E: LogEnv> Replica<E> {
 
     /// Reports that there may be free disk space again: the next [`Replica::advance`] retries the pending writes.
     pub fn retry(&mut self) {
-        self.retries = true;
+        self.retries = Some(Retry::All);
+    }
+
+    /// As [`Replica::retry`], but batches keep waiting: the space is meant for deletions.
+    pub fn retry_upkeep(&mut self) {
+        self.retries.get_or_insert(Retry::Upkeep);
+    }
+
+    /// Whether [`Replica::retry_upkeep`] has something to write.
+    pub fn upkeep_waits_for_room(&self) -> bool {
+        let has_unwritten = self.consensus.store().unwritten().is_some();
+        self.persisting.waits_for_room()
+            || self.start_waits
+            || (has_unwritten && !self.has_unwritten_records())
+    }
+
+    /// As [`Replica::has_unwritten_data`], without the markers of transactions.
+    fn has_unwritten_records(&self) -> bool {
+        let mut entries = self
+            .consensus
+            .store()
+            .unwritten()
+            .into_iter()
+            .flat_map(Unwritten::iter);
+        entries
+            .any(|entry| entry.cached.kind.has_offsets() && entry.cached.flags & FLAG_MARKER == 0)
     }
 
     /// Closes the replica. Returns the log and the state; if both are saved, the next start is

@@ -185,7 +185,7 @@ impl<E: LogEnv> Replica<E> {
             committed_start: Offset(0),
             start_recipients: Vec::new(),
             start_waits: false,
-            retries: false,
+            retries: None,
             ended: false,
         })
     }

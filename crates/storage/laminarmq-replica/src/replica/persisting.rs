@@ -9,7 +9,9 @@ use crate::persist_job::{JournalUse, PersistId};
 use crate::replica::Replica;
 use crate::replica::reopen::Halt;
 use crate::state::LogStart;
-use crate::{Effects, Fatal, GroupState, PeerMessage, PersistDone, PersistJob, ReplicaId};
+use crate::{
+    Effects, Fatal, GroupState, LogIndex, PeerMessage, PersistDone, PersistJob, ReplicaId,
+};
 
 /// Tracks what is being persisted, and the messages that wait for it.
 ///
@@ -33,6 +35,10 @@ pub(super) struct Persisting {
     /// Whether the state must be saved: one of these changed it, or a save is useful for
     /// another reason.
     pub(super) state: bool,
+    /// Whether that save does not wait for the next `Ready`.
+    is_state_urgent: bool,
+    /// The last commit index of [`Replica::save_commit`].
+    pub(super) requested_commit: LogIndex,
     /// The log start in the state that is being saved, if the log does not start there yet.
     out_start: Option<LogStart>,
     /// The same for a state that is saved.
@@ -92,6 +98,10 @@ impl Persisting {
             self.held.front().is_none_or(waits),
             "messages wait only for a `Ready` that is not persisted"
         );
+    }
+
+    pub(super) fn save_state_now(&mut self) {
+        (self.state, self.is_state_urgent) = (true, true);
     }
 
     pub(super) fn is_out(&self) -> bool {
@@ -206,7 +216,7 @@ impl<E: LogEnv> Replica<E> {
     /// The disk was too full to save the state: it is saved again after [`Replica::retry`].
     fn state_was_refused(&mut self) {
         self.persisting.state_waits = true;
-        self.persisting.state = true;
+        self.persisting.save_state_now();
         self.persisting.out_start = None;
         if self.persisting.doubt == EndOfDoubt::Out {
             self.persisting.doubt = EndOfDoubt::Unsaved;
@@ -217,7 +227,7 @@ impl<E: LogEnv> Replica<E> {
 
     /// Starts the last job of a halted replica, unless another one is in flight or the disk is full. Returns whether it did.
     pub(super) fn persist_all(&mut self, state: GroupState, effects: &mut Effects<E>) -> bool {
-        self.persisting.state_waits &= !std::mem::take(&mut self.retries);
+        self.persisting.state_waits &= self.retries.take().is_none();
         if self.persisting.out.is_some() || self.persisting.state_waits {
             return false;
         }
@@ -258,9 +268,8 @@ impl<E: LogEnv> Replica<E> {
         let done = unwritten.map_or(seen, |unwritten| unwritten.since() - 1);
         let is_over = self.persisting.done == done && self.persisting.vote_states == seen;
         let revokes = self.log().has_stale_copies();
-        // An early trim comes without a `Ready`.
-        let trims = self.persisting.state && self.start.index.get() > self.log().start_index();
-        if is_over && !self.uninitialized && !installs && !doubt && !revokes && !trims {
+        let is_urgent = std::mem::take(&mut self.persisting.is_state_urgent);
+        if is_over && !self.uninitialized && !installs && !doubt && !revokes && !is_urgent {
             return Ok(false);
         }
         let want_log = std::mem::take(&mut self.persisting.log) && self.config.flush == Flush::Sync;

@@ -22,6 +22,8 @@ use crate::consensus::{Consensus, RaftReady};
 use crate::derived::Derived;
 use crate::membership::MembershipAt;
 use crate::replica::Replica;
+use crate::replica::reopen::Change;
+use crate::replica::trim::drop_segments_before;
 use crate::state::LogStart;
 use crate::trim::Trim;
 use crate::{
@@ -87,6 +89,9 @@ impl<E: LogEnv> Replica<E> {
         }
         if self.consensus.has_snapshot() {
             self.install = Some(install);
+        } else if is_answered_later && at.index > self.last_written() {
+            // Only entries in memory keep this snapshot from replacing the log. Without them, the next one does.
+            self.halt(Change::None);
         } else {
             self.trim_applied(Trim {
                 first: install.start.index,
@@ -257,12 +262,16 @@ pub(super) fn is_snapshot(state: &GroupState, term_before: Option<Term>) -> bool
 
 /// Resets the log to start at `index`. Returns false if the disk is too full.
 ///
-/// If the start file cannot be written, for instance on a full disk, the log is unchanged.
+/// If the start file cannot be written, for instance on a full disk, whole segments are deleted to make room for it.
 pub(crate) fn reset_log<E: LogEnv>(
     log: &mut Log<E>,
     index: LogIndex,
 ) -> Result<bool, TruncateError> {
-    match poll_ready(log.reset(index.get())) {
+    let mut result = poll_ready(log.reset(index.get()));
+    if matches!(result, Err(TruncateError::StartFile { .. })) && drop_segments_before(log, index)? {
+        result = poll_ready(log.reset(index.get()));
+    }
+    match result {
         Ok(()) => Ok(true),
         Err(error @ (TruncateError::StartFile { .. } | TruncateError::NoRoom { .. })) => {
             tracing::warn!(%error, "cannot reset a log now, retrying later");

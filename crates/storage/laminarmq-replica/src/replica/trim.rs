@@ -180,14 +180,9 @@ pub(crate) fn drop_prefix<E: LogEnv>(
     index: LogIndex,
 ) -> Result<bool, TruncateError> {
     let mut result = poll_ready(log.truncate_prefix(index.get()));
-    if matches!(result, Err(TruncateError::StartFile { .. })) {
-        let bases = log.segments().map(|segment| segment.base_index);
-        let base = bases.take_while(|base| *base <= index.get()).last();
-        if let Some(base) = base.filter(|base| *base > log.start_index()) {
-            poll_ready(log.truncate_prefix(base))?;
-            // That may have freed enough space.
-            result = poll_ready(log.truncate_prefix(index.get()));
-        }
+    if matches!(result, Err(TruncateError::StartFile { .. })) && drop_segments_before(log, index)? {
+        // That may have freed enough space.
+        result = poll_ready(log.truncate_prefix(index.get()));
     }
     match result {
         Ok(()) => Ok(true),
@@ -197,4 +192,17 @@ pub(crate) fn drop_prefix<E: LogEnv>(
         }
         Err(error) => Err(error),
     }
+}
+
+/// Deletes the sealed segments that have only entries before `index`, which needs no free space. Returns whether there were any.
+pub(super) fn drop_segments_before<E: LogEnv>(
+    log: &mut Log<E>,
+    index: LogIndex,
+) -> Result<bool, TruncateError> {
+    let bases = log.segments().map(|segment| segment.base_index);
+    let base = bases.take_while(|base| *base <= index.get()).last();
+    let Some(base) = base.filter(|base| *base > log.start_index()) else {
+        return Ok(false);
+    };
+    poll_ready(log.truncate_prefix(base)).map(|()| true)
 }

@@ -206,7 +206,9 @@ fn group_with_checkpoint() -> (Group, [u64; 3]) {
     let mut group = Group::new([1, 2, 3].map(|id| {
         let mut config = config(id, &[1, 2, 3]);
         config.segment_bytes = 2000;
-        Node::new(config)
+        let mut node = Node::new(config);
+        node.replica.set_write_ahead(false);
+        node
     }));
     let leader = group.elect();
     for token in 0..20 {
@@ -279,4 +281,55 @@ fn early_trim_keeps_the_last_committed_checkpoint() {
     node.settle();
     node.restart(true);
     assert_eq!(node.replica.start_offset(), Offset(1000));
+}
+
+#[test]
+fn commit_before_blocked_batches_survives_a_crash() {
+    let (mut group, [leader, ..]) = group_with_checkpoint();
+    let node = group.node(leader);
+    node.propose(20, 1);
+    node.settle();
+    assert!(node.replica.save_commit() && !node.replica.save_commit());
+    node.settle();
+    node.restart(true);
+    assert_eq!(node.replica.high_watermark(), Offset(1000));
+}
+
+#[test]
+fn full_follower_makes_room_for_the_reset_of_its_log() {
+    let (mut group, [leader, full, _]) = group_with_checkpoint();
+    leave_room(group.node(full), 0);
+    for token in 20..25 {
+        group.node(leader).propose(token, 100);
+        group.settle();
+    }
+    leave_room(group.node(full), 0);
+    let replica = &mut group.node(leader).replica;
+    (replica.propose_trim(TrimTo::HighWatermark, Token(25))).unwrap();
+    announce_and_retry(&mut group, leader);
+    assert_eq!(group.node(full).replica.start_offset(), Offset(1500));
+}
+
+#[test]
+fn unwritten_batches_do_not_take_the_space_for_deletions() {
+    let mut node = alone();
+    leave_room(&node, 0);
+    node.propose(2, 1000);
+    node.settle();
+    node.disk.set_capacity(None);
+    node.replica.retry_upkeep();
+    node.settle();
+    assert!(node.replica.has_unwritten_data() && !node.replica.upkeep_waits_for_room());
+}
+
+#[test]
+fn early_trim_that_is_never_committed_reaches_all_replicas() {
+    let (mut group, [leader, follower, _]) = group_with_checkpoint();
+    let replica = &mut group.node(leader).replica;
+    let early = replica.plan_early_trim(TrimTo::Offset(Offset(500)));
+    assert!(replica.trim_early(early.unwrap()));
+    group.settle();
+    assert!(group.node(leader).replica.align_starts());
+    group.settle();
+    assert_eq!(group.node(follower).replica.start_offset(), Offset(450));
 }

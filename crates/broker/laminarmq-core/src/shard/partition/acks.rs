@@ -84,6 +84,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         });
         self.in_sync = in_sync;
         self.in_sync_moved |= is_news;
+        self.must_align_starts |= is_news;
         is_news
     }
 

@@ -4,62 +4,105 @@ use super::Partition;
 use super::room::has_room;
 use crate::limits::{BLOCKED_TRIM_TICKS, START_ANNOUNCEMENT_TICKS};
 use crate::shard::ShardTypeConfig;
+use crate::space::Level;
 use laminarmq_replica::{EarlyTrim, Term, TrimTo};
 
-/// The trims that a leader was recently asked for.
+/// Who has asked for a trim.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct WatchedTrim {
-    /// The first of them. It is applied early when `ticks_left` have passed.
-    first: EarlyTrim,
-    ticks_left: u32,
-    /// The greatest of the later ones, whose time begins afterwards.
-    next: Option<EarlyTrim>,
+pub(in crate::shard) enum TrimCause {
+    Request,
+    Retention,
+}
+
+/// The trims that a leader was recently asked for.
+#[derive(Debug, Default)]
+pub(super) struct WatchedTrims {
     term: Term,
+    requested: Countdown,
+    expired: Countdown,
+}
+
+/// Holds each trim back for at least [`BLOCKED_TRIM_TICKS`].
+#[derive(Debug, Default)]
+struct Countdown {
+    running: Option<EarlyTrim>,
+    ticks: u32,
+    /// The greatest of the later trims.
+    next: Option<EarlyTrim>,
+}
+
+impl Countdown {
+    fn is_idle(&self) -> bool {
+        self.running.is_none() && self.next.is_none()
+    }
+
+    /// Returns the trim that is due.
+    fn tick(&mut self) -> Option<EarlyTrim> {
+        if self.running.is_none() {
+            (self.running, self.ticks) = (self.next.take(), 0);
+        }
+        self.ticks += 1;
+        self.running.take_if(|_| self.ticks == BLOCKED_TRIM_TICKS)
+    }
 }
 
 impl<O: ShardTypeConfig> Partition<O> {
-    /// Remembers a requested trim, in case it cannot be committed.
-    pub(super) fn watch_trim(&mut self, to: TrimTo) {
-        if let Some(trim) = self.replica.plan_early_trim(to) {
-            self.watch(trim);
-        }
+    /// Remembers a trim, in case it cannot be committed.
+    pub(super) fn watch_trim(&mut self, to: TrimTo, cause: TrimCause) {
+        let Some(trim) = self.replica.plan_early_trim(to) else {
+            return;
+        };
+        self.forget_outdated_trims();
+        let watched = self.watched_trims.get_or_insert_default();
+        watched.term = self.replica.leader_epoch();
+        let countdown = match cause {
+            TrimCause::Request => &mut watched.requested,
+            TrimCause::Retention => &mut watched.expired,
+        };
+        countdown.next = countdown.next.max(Some(trim));
     }
 
-    fn watch(&mut self, trim: EarlyTrim) {
-        let term = self.replica.leader_epoch();
-        match &mut self.watched_trim {
-            Some(watched) if watched.term == term => watched.next = watched.next.max(Some(trim)),
-            slot => {
-                *slot = Some(Box::new(WatchedTrim {
-                    first: trim,
-                    ticks_left: BLOCKED_TRIM_TICKS,
-                    next: None,
-                    term,
-                }));
-            }
-        }
+    fn forget_outdated_trims(&mut self) {
+        self.watched_trims.take_if(|watched| {
+            let is_idle = watched.requested.is_idle() && watched.expired.is_idle();
+            is_idle || !self.replica.is_leader() || self.replica.leader_epoch() != watched.term
+        });
     }
 
     /// Runs at each tick. Returns whether the partition has work to do.
     pub(in crate::shard) fn unblock_trims(&mut self) -> bool {
-        self.apply_blocked_trim() | self.announce_start_to_full_nodes()
+        let aligns = std::mem::take(&mut self.must_align_starts) && self.replica.align_starts();
+        aligns | self.apply_blocked_trim() | self.tend_full_nodes()
+    }
+
+    fn tend_full_nodes(&mut self) -> bool {
+        if !self.space.has_full_nodes() && self.space.level() == Level::Open {
+            return false;
+        }
+        self.announcement_ticks = (self.announcement_ticks + 1) % START_ANNOUNCEMENT_TICKS;
+        if self.announcement_ticks > 0 {
+            return false;
+        }
+        let full = self.space.full_nodes();
+        let saves = self.lacks_room_to_commit() && self.replica.save_commit();
+        self.replica.announce_start(|peer| !has_room(peer, &full)) || saves
+    }
+
+    fn lacks_room_to_commit(&self) -> bool {
+        !self.quorum_has_room() || self.replica.has_unwritten_data()
     }
 
     fn apply_blocked_trim(&mut self) -> bool {
-        let Some(due) = self.watched_trim.take_if(|watched| {
-            watched.ticks_left -= 1;
-            watched.ticks_left == 0
-        }) else {
+        self.forget_outdated_trims();
+        let Some(watched) = &mut self.watched_trims else {
             return false;
         };
-        if !self.replica.is_leader() || self.replica.leader_epoch() != due.term {
+        let (requested, expired) = (watched.requested.tick(), watched.expired.tick());
+        if !self.lacks_room_to_commit() {
             return false;
         }
-        if let Some(next) = due.next {
-            self.watch(next);
-        }
-        let lacks_room = !self.quorum_has_room() || self.replica.has_unwritten_data();
-        let has_trimmed = lacks_room && self.replica.trim_early(due.first);
+        let due = requested.max(expired.and_then(|trim| self.without_unfinished_jobs(trim)));
+        let has_trimmed = due.is_some_and(|trim| self.replica.trim_early(trim));
         if has_trimmed {
             tracing::warn!(
                 group = self.group.get(),
@@ -70,15 +113,12 @@ impl<O: ShardTypeConfig> Partition<O> {
         has_trimmed
     }
 
-    fn announce_start_to_full_nodes(&mut self) -> bool {
-        if !self.replica.is_leader() || !self.space.has_full_nodes() {
-            return false;
-        }
-        self.announcement_ticks = (self.announcement_ticks + 1) % START_ANNOUNCEMENT_TICKS;
-        if self.announcement_ticks > 0 {
-            return false;
-        }
-        let full = self.space.full_nodes();
-        self.replica.announce_start(|peer| !has_room(peer, &full))
+    /// The retention of a queue has counted outcomes that may never be committed, and the queue may have been reset since.
+    fn without_unfinished_jobs(&self, trim: EarlyTrim) -> Option<EarlyTrim> {
+        let Some(queue) = &self.queue_capacity else {
+            return Some(trim);
+        };
+        let oldest_job = self.replica.committed_ledger_start(queue.name())?;
+        Some(trim.min(self.replica.plan_early_trim(TrimTo::Offset(oldest_job))?))
     }
 }

@@ -87,8 +87,10 @@ impl<O: ShardTypeConfig> Partition<O> {
     /// Returns whether the partition has work to do.
     pub(in crate::shard) fn make_use_of_room(&mut self) -> bool {
         let waits = self.replica.waits_for_room();
-        if waits {
-            self.replica.retry();
+        match self.space.level() {
+            _ if !waits => {}
+            Level::Exhausted => self.replica.retry_upkeep(),
+            Level::Open | Level::Stopped => self.replica.retry(),
         }
         self.hand_over_if_full() || waits
     }
@@ -120,13 +122,11 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     /// Reports to the space keeper that writes wait for disk space.
     pub(super) fn report_full_disk(&self) {
-        if self.replica.waits_for_room() {
-            let need = if self.replica.has_unwritten_data() {
-                Need::Data
-            } else {
-                Need::Upkeep
-            };
-            self.space.is_short(need);
+        if self.replica.upkeep_waits_for_room() {
+            self.space.is_short(Need::Upkeep);
+        } else if self.replica.waits_for_room() && self.space.level() < Level::Exhausted {
+            // On an exhausted disk, the keeper must first refill its reserve, which it does not while writes ask for space.
+            self.space.is_short(Need::Data);
         }
     }
 }
