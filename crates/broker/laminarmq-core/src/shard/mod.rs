@@ -26,6 +26,7 @@ mod replica_replacement;
 mod retention;
 mod share_groups;
 mod step;
+mod watched_trims;
 
 #[cfg(test)]
 mod cache_tests;

@@ -19,8 +19,6 @@ mod sequence_gaps;
 mod status;
 mod transactions;
 
-pub(super) use blocked_trims::TrimCause;
-
 use self::participation::Participation;
 use self::producer_limit::ProducerAccount;
 use self::sequence_gaps::SequenceGaps;
@@ -33,6 +31,7 @@ use super::queue_capacity::QueueCapacity;
 use super::reclaim::{self, Scarcity};
 use super::retention::{Observed, RetentionTime};
 use super::share_groups::{Outbox, QueueResources, ShareGroups};
+use super::watched_trims::{TrimCause, WatchedTrims};
 use super::{
     Ack, Append, AssignedPartition, Lookup, NextScrub, OnRecovered, Output, PartitionStatus, Read,
     ReadFrom, Readiness, Retention, ShardError, ShardTypeConfig, retention,
@@ -41,7 +40,6 @@ use crate::envelope::Envelope;
 use crate::ids::NodeId;
 use crate::moves::Target;
 use crate::space::DiskSpace;
-use blocked_trims::WatchedTrims;
 use bytes::Bytes;
 use laminarmq_replica::{
     ConfigError, DoubtOutcome, Fatal, FetchPlan, GroupId, OffsetAnswer, PersistDone, Replica,

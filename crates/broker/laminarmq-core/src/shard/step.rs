@@ -4,9 +4,10 @@ mod backup;
 
 use self::backup::Pause;
 use super::caches::{CacheLimits, Caches};
-use super::partition::{Partition, TrimCause};
+use super::partition::Partition;
 use super::retention::RetentionTime;
 use super::share_groups::{Outbox, QueueResources};
+use super::watched_trims::TrimCause;
 use super::{
     Append, AssignedPartition, Input, Output, QueueInput, Read, ShardError, ShardTypeConfig,
     TransactionInput,

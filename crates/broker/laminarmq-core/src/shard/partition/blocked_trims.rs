@@ -2,49 +2,11 @@
 
 use super::Partition;
 use super::room::has_room;
-use crate::limits::{BLOCKED_TRIM_TICKS, START_ANNOUNCEMENT_TICKS};
+use crate::limits::START_ANNOUNCEMENT_TICKS;
 use crate::shard::ShardTypeConfig;
+use crate::shard::watched_trims::TrimCause;
 use crate::space::Level;
-use laminarmq_replica::{EarlyTrim, Term, TrimTo};
-
-/// Who has asked for a trim.
-#[derive(Debug, Clone, Copy)]
-pub(in crate::shard) enum TrimCause {
-    Request,
-    Retention,
-}
-
-/// The trims that a leader was recently asked for.
-#[derive(Debug, Default)]
-pub(super) struct WatchedTrims {
-    term: Term,
-    requested: Countdown,
-    expired: Countdown,
-}
-
-/// Holds each trim back for at least [`BLOCKED_TRIM_TICKS`].
-#[derive(Debug, Default)]
-struct Countdown {
-    running: Option<EarlyTrim>,
-    ticks: u32,
-    /// The greatest of the later trims.
-    next: Option<EarlyTrim>,
-}
-
-impl Countdown {
-    fn is_idle(&self) -> bool {
-        self.running.is_none() && self.next.is_none()
-    }
-
-    /// Returns the trim that is due.
-    fn tick(&mut self) -> Option<EarlyTrim> {
-        if self.running.is_none() {
-            (self.running, self.ticks) = (self.next.take(), 0);
-        }
-        self.ticks += 1;
-        self.running.take_if(|_| self.ticks == BLOCKED_TRIM_TICKS)
-    }
-}
+use laminarmq_replica::{EarlyTrim, TrimTo};
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// Remembers a trim, in case it cannot be committed.
