@@ -501,7 +501,8 @@ def test_an_unreadable_newest_point_is_followed_by_others_and_can_be_pruned(tmp_
         new_point(node)
         node.stop()
         rotten = max(key for key in store.objects if "/points/" in key)
-        store.fault = lambda *request: request == ("GET", rotten) and rotten in store.objects and error(400, "XObjectCorrupt") or None
+        refusal = error(400, "XObjectCorrupt")
+        store.fault = lambda *request: refusal if request == ("GET", rotten) and rotten in store.objects else None
         node.start().ready()
         eventually("the report", lambda: "keeps failing to read" in problems_after_a_point(node))
         backup.run("backup", "verify")
