@@ -269,7 +269,9 @@ def test_health_reminds_of_an_unfinished_restore(tmp_path):
         node.run("topic", "restore", "t", "--as", "copy", status=1)
         [reminder] = node.get("cluster")["reminders"]
         assert reminder["kind"] == "unfinished_restore" and "copy" in reminder["summary"]
-        assert result(node, "resume-expiry", "--yes")["topics"] == result(node, "status")["excluded_topics"]["names"] == []
+        eventually("the report of the altered object", lambda: largest.name in str(node.get("cluster")["problems"]))
+        status = json.loads(node.run("backup", "status", "--json", status=1).stdout)
+        assert result(node, "resume-expiry", "--yes")["topics"] == status["excluded_topics"]["names"] == []
 
 
 def test_rights_and_the_audit_log(tmp_path):

@@ -121,6 +121,13 @@ impl Refusal {
                 "cannot {action} {location}: the store or a proxy rejects large objects; raise its limit to 16 MiB, or wait for smaller ones"
             ));
         }
+        // A transient error that persists would make the object count as damaged.
+        if self.has_status("404 Not") && code.is_empty() {
+            return StoreError::Permanent(format!(
+                "cannot {action} {location}: {}; check the endpoint, and any proxy in front of the store",
+                shown(self.before_body())
+            ));
+        }
         if code == "NotImplemented" {
             return StoreError::Permanent(because(
                 "a backup needs lists of version 2, ranges and conditional writes (If-None-Match); see `laminarmq backup check`",
