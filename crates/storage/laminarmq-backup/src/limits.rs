@@ -35,8 +35,8 @@ pub(crate) const STORE_ATTEMPTS_MAX: u32 = 3;
 /// Maximum number of points that the store may fail to read for a list. Each takes all its attempts.
 pub(crate) const FAILED_POINTS_MAX: usize = 2;
 
-/// An object counts as unreadable after so many further reads have failed, each after so many successful ones of the label. In a store
-/// whose requests fail at random, that happens to less than one read in a million.
+/// Number of further failed reads after which an object counts as unreadable, and of successful reads of the label before each. In a
+/// store whose requests fail at random, that happens to less than one read in a million.
 pub(crate) const UNREADABLE_PROBES: u32 = 3;
 pub(crate) const LABEL_READS_PER_PROBE: u32 = 8;
 

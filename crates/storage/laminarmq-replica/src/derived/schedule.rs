@@ -6,7 +6,7 @@ use crate::{FLAG_PRODUCER, FLAG_ROLL, LogIndex};
 /// Size in bytes of the batches between two checkpoints; after a crash, at most this much is read
 /// again.
 const CHECKPOINT_BYTES: u64 = 64 << 20;
-/// A small disk has small segments, and gets a checkpoint after every so many of them: an early trim ends at the last one.
+/// Number of segments between two checkpoints, if segments are small, as on a small disk. An early trim ends at the last checkpoint.
 const CHECKPOINT_SEGMENTS: u64 = 2;
 /// The least size of the batches between two such checkpoints: in bytes, and as a multiple of the previous checkpoint.
 const CHECKPOINT_BYTES_MIN: u64 = 2 << 20;
