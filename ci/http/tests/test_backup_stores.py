@@ -509,3 +509,16 @@ def test_an_unreadable_newest_point_is_followed_by_others_and_can_be_pruned(tmp_
         backup.run("backup", "prune", "--damaged", "--yes")
         assert rotten not in store.objects
         eventually("the end of the report", lambda: "damaged" not in problems_after_a_point(node))
+
+
+@pytest.mark.parametrize("harm", ["lost", "altered"])
+def test_a_damaged_point_that_a_restore_finds_is_reported(tmp_path, store, backup, harm):
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        node.append(node.create("t"), [{"value": "v"}])
+        numbers = [new_point(node) for _ in range(4)]
+        [key] = [key for key in store.objects.copy() if key.endswith(f"points/{numbers[1]:012}")]
+        intact = store.objects.pop(key)
+        if harm == "altered":
+            store.objects[key] = intact[:-1] + bytes([intact[-1] ^ 1])
+        node.run("topic", "restore", "t", "--as", "copy", "--point", str(numbers[2]), status=1)
+        eventually("the report", lambda: key.rsplit("/", 1)[1] in str(node.get("cluster")["problems"]))

@@ -44,7 +44,7 @@ impl ArchiveDownload<'_> {
         let (archive, result) = (self.archive, self.download.next().await);
         if let (Err(error), Some(agent)) = (&result, &archive.agent) {
             agent
-                .report_damage(&archive.history, &archive.point, error)
+                .report_damage(&archive.history, Some(&archive.point), error)
                 .await;
         }
         result
@@ -54,6 +54,21 @@ impl ArchiveDownload<'_> {
 fn history(node: &NodeContext, id: u64) -> Result<History, RestoreError> {
     let backup = node.backup.as_ref().ok_or(RestoreError::NoBackup)?;
     Ok(backup.bucket.history(HistoryId(id)))
+}
+
+/// Returns the result of loading a point, after the backup of this cluster has learned of its error.
+async fn report_damage<T>(
+    node: &NodeContext,
+    history: &History,
+    result: Result<T, BackupError>,
+) -> Result<T, BackupError> {
+    if let (Err(error), Some(agent)) = (
+        &result,
+        node.backup.as_ref().and_then(|backup| backup.agent()),
+    ) {
+        agent.report_damage(history, None, error).await;
+    }
+    result
 }
 
 impl Archive {
@@ -70,8 +85,10 @@ impl Archive {
             ..selection
         };
         let claims = node.image().backup().clone();
-        let (listing, point) = history
+        let found = history
             .search(selection, (claims.history == id).then_some(claims.number))
+            .await;
+        let (listing, point) = report_damage(node, &history, found)
             .await
             .map_err(|error| match error {
                 BackupError::NoPoint(_) => RestoreError::NoPoint(error),
@@ -98,7 +115,7 @@ impl Archive {
         source: &RestoreSource,
     ) -> Result<Self, RestoreError> {
         let history = history(node, source.history)?;
-        let point = history.load(source.point).await?;
+        let point = report_damage(node, &history, history.load(source.point).await).await?;
         Self::new(node, history, point, &source.topic)
     }
 

@@ -39,21 +39,34 @@ impl Gap {
     }
 }
 
-/// A run or a pack that was found damaged.
+/// An object that was found damaged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Suspect {
-    pub(crate) id: ObjectId,
-    /// The position of its last block, which is 0 in a run.
-    pub(crate) last_block: u32,
+pub(crate) enum Suspect {
+    Data {
+        id: ObjectId,
+        /// The position of its last block, which is 0 unless it is a pack.
+        last_block: u32,
+    },
+    Point(u64),
 }
 
 impl Suspect {
     pub(crate) fn parse(name: &str) -> Option<Self> {
-        let (object, position) = name.rsplit_once('-')?;
-        Some(Self {
+        let Some((object, position)) = name.rsplit_once('-') else {
+            return parse_point(name).map(Self::Point);
+        };
+        Some(Self::Data {
             id: ObjectId::parse(object)?,
             last_block: position.parse().ok()?,
         })
+    }
+
+    /// The first point that needs the object.
+    pub(crate) fn first_point(self) -> u64 {
+        match self {
+            Self::Data { id, .. } => id.point,
+            Self::Point(number) => number,
+        }
     }
 }
 
@@ -82,8 +95,11 @@ impl HistoryId {
         format!("{self}/{DATA}/{id}")
     }
 
-    pub(crate) fn suspect(self, Suspect { id, last_block }: Suspect) -> String {
-        format!("{self}/{SUSPECTS}/{id}-{last_block}")
+    pub(crate) fn suspect(self, suspect: Suspect) -> String {
+        match suspect {
+            Suspect::Data { id, last_block } => format!("{self}/{SUSPECTS}/{id}-{last_block}"),
+            Suspect::Point(number) => format!("{self}/{SUSPECTS}/{}", point_name(number)),
+        }
     }
 }
 

@@ -4,11 +4,11 @@
 use super::folder::History;
 use crate::error::BackupError;
 use crate::format::catalog::Catalog;
-use crate::format::names::{DATA, ObjectId, parse_point};
+use crate::format::names::{DATA, ObjectId, Suspect, parse_point};
 use crate::limits::DOWNLOADS_MAX;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 pub(crate) struct Inventory<'a> {
@@ -16,6 +16,7 @@ pub(crate) struct Inventory<'a> {
     /// In bytes.
     sizes: BTreeMap<ObjectId, u64>,
     damaged: BTreeMap<ObjectId, BackupError>,
+    first_damaged_points: BTreeSet<u64>,
 }
 
 /// Consecutive points that cannot be restored as a whole.
@@ -36,24 +37,30 @@ impl<'a> Inventory<'a> {
             history,
             sizes,
             damaged: BTreeMap::new(),
+            first_damaged_points: BTreeSet::new(),
         })
     }
 
-    /// The points for which the objects were written that [`Self::verify_suspects`] has found damaged.
-    pub(crate) fn first_damaged_points(&self) -> Vec<u64> {
-        self.damaged.keys().map(|id| id.point).collect()
+    /// For each object that [`Self::verify_suspects`] has found damaged or missing, the first point that needs it.
+    pub(crate) fn first_damaged_points(&self) -> BTreeSet<u64> {
+        self.first_damaged_points.clone()
     }
 
     /// Reads the marked objects, and notes those that are damaged. Returns the marks of the others, which are intact or gone.
     pub(crate) async fn verify_suspects(&mut self) -> Result<Vec<String>, BackupError> {
         let mut stale_marks = Vec::new();
         for suspect in self.history.suspects().await? {
-            match self.history.verify(suspect).await {
-                Ok(()) | Err(BackupError::Missing(_)) => {
+            let verified = self.history.verify(suspect).await;
+            if verified.is_err() {
+                self.first_damaged_points.insert(suspect.first_point());
+            }
+            match (verified, suspect) {
+                (Ok(()) | Err(BackupError::Missing(_)), _) => {
                     stale_marks.push(self.history.id.suspect(suspect));
                 }
-                Err(error) if error.is_damage() => drop(self.damaged.insert(suspect.id, error)),
-                Err(error) => return Err(error),
+                (Err(error), _) if !error.is_damage() => return Err(error),
+                (Err(error), Suspect::Data { id, .. }) => drop(self.damaged.insert(id, error)),
+                (Err(_), Suspect::Point(_)) => {}
             }
         }
         Ok(stale_marks)

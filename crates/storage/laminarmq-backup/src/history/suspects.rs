@@ -1,22 +1,27 @@
-//! Remembers in the store which runs and packs a broker has found damaged. No list shows that, and any node may lead next.
+//! Remembers in the store which objects a broker has found damaged. No list shows that, and any node may lead next.
 
 use super::folder::History;
 use crate::error::BackupError;
 use crate::format::catalog::{Catalog, PackedBlock};
 use crate::format::document;
-use crate::format::names::{ObjectId, SUSPECTS, Suspect};
+use crate::format::names::{ObjectId, SUSPECTS, Suspect, parse_point};
 use crate::store::Creation;
 use std::collections::BTreeSet;
 
 impl History {
-    /// Marks the run or pack of `catalog` that `error` names as damaged. Returns whether that is news.
-    pub(crate) async fn mark_suspect(&self, catalog: &Catalog, error: &BackupError) -> bool {
-        let Some(id) = error.damaged_name().and_then(ObjectId::parse) else {
+    /// Marks the object that `error` names as damaged. `catalog` is that of its point, if the point was loaded. Returns whether that is news.
+    pub(crate) async fn mark_suspect(
+        &self,
+        catalog: Option<&Catalog>,
+        error: &BackupError,
+    ) -> bool {
+        let Some(suspect) = error
+            .damaged_name()
+            .and_then(|name| suspect_named(name, catalog))
+        else {
             return false;
         };
-        let pack = catalog.packs.iter().find(|pack| pack.id == id);
-        let last_block = pack.map_or(0, |pack| pack.index_position);
-        let path = self.id.suspect(Suspect { id, last_block });
+        let path = self.id.suspect(suspect);
         let created = self.create(&path, Vec::new()).await;
         if let Err(error) = &created {
             tracing::warn!(%error, "cannot mark a damaged object of the backup; run `laminarmq backup verify`");
@@ -30,15 +35,18 @@ impl History {
 
     /// Reads the object, and checks all of its blocks.
     pub(super) async fn verify(&self, suspect: Suspect) -> Result<(), BackupError> {
-        let path = self.id.data(suspect.id);
+        let (path, last_block) = match suspect {
+            Suspect::Data { id, last_block } => (self.id.data(id), last_block),
+            Suspect::Point(number) => return self.load(number).await.map(drop),
+        };
         let altered = || BackupError::Altered(path.clone());
         let object = self.read_sealed(&path, 0..u64::MAX).await?;
         let open = |position: u32, end: usize| {
             let block = object.get(position as usize..end).ok_or_else(altered)?;
             self.open(&path, object.slice_ref(block), position.into())
         };
-        let last = open(suspect.last_block, object.len())?;
-        if suspect.last_block > 0 {
+        let last = open(last_block, object.len())?;
+        if last_block > 0 {
             let blocks: Vec<PackedBlock> = document::decode(&last).ok_or_else(altered)?;
             for block in blocks {
                 open(
@@ -49,4 +57,13 @@ impl History {
         }
         Ok(())
     }
+}
+
+fn suspect_named(name: &str, catalog: Option<&Catalog>) -> Option<Suspect> {
+    let Some(id) = ObjectId::parse(name) else {
+        return parse_point(name).map(Suspect::Point);
+    };
+    let pack = catalog.and_then(|catalog| catalog.packs.iter().find(|pack| pack.id == id));
+    let last_block = pack.map_or(0, |pack| pack.index_position);
+    Some(Suspect::Data { id, last_block })
 }

@@ -132,10 +132,18 @@ impl Agent {
             .await
     }
 
-    /// Reports the error of a download. If it names a damaged object of this cluster's history, health shows that, and later points do without it.
-    pub async fn report_damage(&self, history: &History, point: &Point, error: &BackupError) {
+    /// Reports the error of a restore, with its point if that was loaded. If it names a damaged object of this cluster's history,
+    /// health shows that, and later points do without it.
+    pub async fn report_damage(
+        &self,
+        history: &History,
+        point: Option<&Point>,
+        error: &BackupError,
+    ) {
         if history.id.0 == self.host.claims().history
-            && history.mark_suspect(&point.catalog, error).await
+            && history
+                .mark_suspect(point.map(|point| &point.catalog), error)
+                .await
         {
             self.demand_point().await;
         }

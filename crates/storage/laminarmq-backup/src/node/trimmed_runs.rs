@@ -45,7 +45,10 @@ pub(super) async fn replace(
             }
             Err(error) if error.is_damage() => {
                 tracing::error!(%error, "a run of the backup is damaged; uploading its log again");
-                writer.history.mark_suspect(&writer.catalog, &error).await;
+                writer
+                    .history
+                    .mark_suspect(Some(&writer.catalog), &error)
+                    .await;
                 writer.catalog.forget(&[run.id].into());
                 writer.begin_chain();
             }
