@@ -160,10 +160,10 @@ class Node:
         return parse()
 
     def run(self, *words, input="", status=0):
-        """Runs the command line, for this node."""
+        """Runs the command line, for this node. A status of None allows any."""
         variables = {**os.environ, "LAMINARMQ_BROKERS": self.kafka, "XDG_CONFIG_HOME": str(self.directory)}
         result = subprocess.run([BINARY, *words], input=input, capture_output=True, encoding="utf-8", env=variables, timeout=120)
-        assert result.returncode == status, result
+        assert status in (None, result.returncode), result
         return result
 
     def audit_lines(self, **fields):

@@ -10,6 +10,7 @@ import time
 
 import pytest
 from brokers import Node, cluster, eventually, healthy, kafka_settings, small_disk
+from brokers import fill as fill_disk
 from confluent_kafka import Producer
 
 RECORDS = "topics/t/records"
@@ -217,3 +218,34 @@ def test_trim_frees_a_full_follower_while_the_third_node_is_down(tmp_path):
         assert os.statvfs(disk).f_bavail > 100
         nodes[1].run("topic", "trim", "t", "--to", "-2")
         eventually("a write", lambda: write(nodes[1], 0))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("has_election", [False, True])
+def test_trim_of_a_small_partition_frees_a_follower_that_is_full_and_behind(tmp_path, has_election):
+    def move_first(nodes):
+        nodes[0].directory = disk
+
+    def write_some():
+        for _ in range(15):
+            eventually("a write", lambda: write(leader, 0))
+
+    (tmp_path / "disk").mkdir()
+    with small_disk(tmp_path / "disk") as disk, cluster(tmp_path, 3, prepare=move_first) as nodes:
+        follower, leader, other = nodes
+        leader.create("t")
+        healthy(nodes)
+        write_some()
+        follower.stop()
+        write_some()
+        eventually("a smaller ISR", lambda: "under_replicated" in str(leader.get("cluster")["problems"]))
+        write_some()
+        fill_disk(disk)
+        follower.start()
+        eventually("a full disk", lambda: "full_disk" in str(leader.get("cluster")["problems"]))
+        other.stop()
+        if has_election:
+            leader.stop()
+            leader.start()
+        eventually("the trim", lambda: leader.run("topic", "trim", "t", "--to", "end", status=None).returncode == 0, seconds=120)
+        assert leader.read(RECORDS, offset="start") == []

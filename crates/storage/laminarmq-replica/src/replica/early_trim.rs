@@ -36,6 +36,15 @@ impl<E: LogEnv> Replica<E> {
         (early.first > self.start.index).then_some(EarlyTrim(early))
     }
 
+    /// As leader, while a replica is out of sync: keeps a checkpoint near the end of the log. If that replica returns with a full
+    /// disk, an early trim can then delete what it lacks. Returns whether [`Replica::advance`] must be called.
+    pub fn prepare_early_trim(&mut self) -> bool {
+        !self.config.state_machine
+            && self.derived.checkpoint.is_due_while_degraded()
+            && self.may_propose(0).is_ok()
+            && self.propose_checkpoint()
+    }
+
     /// The offset before which a share group has finished all records, whatever becomes of the uncommitted entries. `None`: unknown.
     pub fn committed_ledger_start(&self, group: &str) -> Option<Offset> {
         self.derived.outcomes.start_at(group, self.visible)

@@ -34,7 +34,10 @@ impl<O: ShardTypeConfig> Partition<O> {
     /// Runs at each tick. Returns whether the partition has work to do.
     pub(in crate::shard) fn unblock_trims(&mut self) -> bool {
         let aligns = std::mem::take(&mut self.must_align_starts) && self.replica.align_starts();
-        aligns | self.apply_blocked_trim() | self.tend_full_nodes()
+        let is_degraded =
+            self.replica.is_leader() && self.in_sync.len() < self.replica.members().voters.len();
+        let prepares = is_degraded && self.replica.prepare_early_trim();
+        aligns | prepares | self.apply_blocked_trim() | self.tend_full_nodes()
     }
 
     fn tend_full_nodes(&mut self) -> bool {
