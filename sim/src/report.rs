@@ -146,6 +146,18 @@ counts! {
     woken_workers: "workers woken",
     /// Reports of a partition that takes up no further records.
     queue_stalls: "reports of stalled queues",
+    /// Acknowledged purges.
+    purges: "purges",
+    /// Acknowledged cancellations.
+    cancelled_jobs: "cancelled jobs",
+    /// Jobs that a producer sent again.
+    repeated_ids: "jobs that were sent again with their id",
+    /// Times that an operator paused a queue.
+    queue_pauses: "pauses of queues",
+    /// Dead letters that became jobs again.
+    redriven_jobs: "redriven jobs",
+    /// Compared ledgers that had parked jobs.
+    parked_lists: "ledgers with parked jobs",
     /// Batches that a queue rejected for its size.
     full_queues: "batches rejected by a full queue",
     /// Times that the log start of a queue advanced.
@@ -494,6 +506,12 @@ impl Counts {
             (self.vanished_workers, "workers that vanished"),
             (self.woken_workers, "workers woken"),
             (self.queue_stalls, "reports of stalled queues"),
+            (self.purges, "purges"),
+            (self.cancelled_jobs, "cancelled jobs"),
+            (self.repeated_ids, "jobs that were sent again with their id"),
+            (self.queue_pauses, "pauses of queues"),
+            (self.redriven_jobs, "redriven jobs"),
+            (self.parked_lists, "ledgers with parked jobs"),
             (self.full_queues, "batches rejected by a full queue"),
             (self.queue_trims, "trims of queues"),
             (self.timetables, "ledgers with timetables"),

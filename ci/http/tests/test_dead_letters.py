@@ -7,17 +7,14 @@ from confluent_kafka import AcknowledgeType, ShareConsumer
 from queues import Queue
 
 
-def test_a_letter_that_is_too_large_is_kept_and_blocks_no_other(node):
+def test_a_letter_is_stored_whatever_its_destination_allows_producers(node):
     queue = Queue.create([node], "sizes")
     node.call("PATCH", "topics/dlq.sizes/configs", {"max.message.bytes": 4000, "schema.validation": "value"})
     large, compressible = random.Random(1).randbytes(8000).hex(), "x" * 16_000
     queue.send(large, compressible, "small")
     queue.finish_all(queue.take(3), "reject")
-    queue.reaches(failed=1, dead=2)
-    eventually("the cause", lambda: "max.message.bytes" in str(queue.describe()["problems"]))
-    node.call("PATCH", "topics/dlq.sizes/configs", {"max.message.bytes": 40_000})
     queue.reaches(dead=3, problems=[])
-    assert values(queue.dead_letters.peek()) == [compressible, "small", large]
+    assert values(queue.dead_letters.peek()) == [large, compressible, "small"]
 
 
 def test_a_queue_stores_no_letter_where_retention_would_delete_it(node):

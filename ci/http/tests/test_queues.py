@@ -278,7 +278,7 @@ def test_jobs_behind_an_open_transaction_are_counted_and_purged(node):
     producer.produce(queue.name, "inside")
     producer.flush()
     queue.send("behind")
-    assert (queue.describe()["delayed"], queue.post("purge")) == (2, {"removed": 2})
+    assert (queue.describe()["delayed"], queue.post("purge")) == (2, {"removed": 2, "estimated": True})
     producer.commit_transaction()
     queue.send("later")
     assert values(queue.take(1)) == ["later"]

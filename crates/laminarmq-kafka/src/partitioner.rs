@@ -1,6 +1,61 @@
-//! Selects the partition of a record with a key as the Java client does: by the murmur2 hash of the key.
+//! Selects the partition of a record with a key as Kafka's clients do.
 
-/// The partition of `key`, out of `count`, which must not be 0.
+/// The default hash of keys in a family of clients.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Partitioner {
+    /// The hash of the Java client, franz-go, KafkaJS and kafka-python.
+    #[default]
+    Murmur2,
+    /// The hash of librdkafka.
+    Crc32,
+    /// The hash of Sarama.
+    Fnv1a,
+}
+
+impl Partitioner {
+    /// All partitioners, the default first.
+    pub const ALL: &[Self] = &[Self::Murmur2, Self::Crc32, Self::Fnv1a];
+
+    /// The name in configs and flags.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Murmur2 => "murmur2",
+            Self::Crc32 => "crc32",
+            Self::Fnv1a => "fnv1a",
+        }
+    }
+
+    /// Finds a partitioner by its name, in either case.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL
+            .iter()
+            .copied()
+            .find(|partitioner| partitioner.name().eq_ignore_ascii_case(name))
+    }
+
+    /// The partition of `key`, out of `count`, which must not be 0.
+    #[must_use]
+    pub fn partition(self, key: &[u8], count: usize) -> usize {
+        match self {
+            Self::Murmur2 => by_key(key, count),
+            Self::Crc32 => crc_fast::crc32_iso_hdlc(key) as usize % count,
+            Self::Fnv1a => fnv1a(key).cast_signed().unsigned_abs() as usize % count,
+        }
+    }
+}
+
+fn fnv1a(bytes: &[u8]) -> u32 {
+    const OFFSET_BASIS: u32 = 0x811c_9dc5;
+    const PRIME: u32 = 0x0100_0193;
+    bytes.iter().fold(OFFSET_BASIS, |hash, byte| {
+        (hash ^ u32::from(*byte)).wrapping_mul(PRIME)
+    })
+}
+
+/// The partition of `key`, out of `count`, which must not be 0, as in the Java client.
 #[must_use]
 pub fn by_key(key: &[u8], count: usize) -> usize {
     let positive = murmur2(key) & 0x7fff_ffff;

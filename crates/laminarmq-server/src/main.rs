@@ -15,5 +15,12 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     host_names::resolve_without_modules();
+    if std::env::args_os()
+        .next()
+        .is_some_and(|name| name == laminarmq_cli::guard::NAME)
+    {
+        laminarmq_cli::guard::run();
+        return ExitCode::SUCCESS;
+    }
     commands::run(std::env::args_os())
 }

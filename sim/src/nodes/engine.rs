@@ -294,7 +294,7 @@ impl World {
     pub(super) fn step(&mut self, id: NodeId) -> Result<(), Broken> {
         let (engine, mut outputs) = (self.running(id), Vec::new());
         engine.shard.step(engine.inputs.drain(..), &mut outputs);
-        self.follow_purges();
+
         self.follow_logs(id);
         for output in outputs {
             if self.engine(id).is_some() {

@@ -115,6 +115,7 @@ impl World {
                     batch,
                     ack: Ack::Leader,
                     roll_before_ms: None,
+                    ids: None,
                     reply: None,
                 }));
             }
@@ -284,6 +285,7 @@ impl World {
             batch,
             ack,
             roll_before_ms: None,
+            ids: None,
             reply: Some(AppendCall::Plain(reply)),
         }));
     }

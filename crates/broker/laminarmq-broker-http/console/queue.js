@@ -38,6 +38,7 @@ export function queuePage({ root, signal, reload, path: [, name] }) {
       button("Delete", () => remove(queue), "danger"),
     ),
     queue.problems.map(problem),
+    queue.paused && problem("The queue is paused, and delivers no jobs."),
     facts({
       Ready: count(queue.ready),
       Held: count(queue.held),
@@ -45,6 +46,7 @@ export function queuePage({ root, signal, reload, path: [, name] }) {
       Dead: count(queue.dead),
       Oldest: oldestAge(queue),
     }),
+    queue.estimated && hint("These numbers are estimates."),
     policy(queue),
     queue.partitions > 1 && card("Partitions", partitionTable(queue)),
   ]);

@@ -17,9 +17,11 @@ export const COUNT_COLUMNS = [
 export const oldestAge = ({ oldest_age: age }) => (age === null ? count(null) : duration(age));
 
 /** @param {Queue} queue */
-const title = ({ name, problems }) => [
+const title = ({ name, problems, paused, estimated }) => [
   link(path`#/queues/${name}`, name),
   problems.length > 0 && [" ", badge("Problem", "bad")],
+  paused && [" ", badge("Paused", "muted")],
+  estimated && [" ", badge("Estimated", "muted")],
 ];
 
 /** @param {Visit} visit */

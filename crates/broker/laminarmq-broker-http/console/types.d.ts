@@ -220,6 +220,7 @@ interface JobCounts {
   held: number | null;
   delayed: number | null;
   failed: number | null;
+  estimated: boolean;
 }
 interface Queue extends JobCounts {
   name: string;
@@ -234,6 +235,7 @@ interface Queue extends JobCounts {
   max_delay: number;
   max_bytes: number | null;
   dead_letter_queue: string | null;
+  paused: boolean;
   partition_states: (JobCounts & { partition: number; start_offset: number | null })[];
 }
 interface Job extends LogRecord {

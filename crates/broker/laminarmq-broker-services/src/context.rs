@@ -26,6 +26,7 @@ use laminarmq_broker_node::disk::timekeeping::Timekeeper;
 use laminarmq_broker_node::limits::Limits;
 use laminarmq_broker_node::metrics::Metrics;
 use laminarmq_broker_node::net::Admission;
+use laminarmq_broker_node::net::ClientInfo;
 use laminarmq_broker_node::net::listeners::{Listener, Listeners};
 use laminarmq_control::messages::ConnectionLimit;
 use laminarmq_core::access::{Enforcement, Principal};
@@ -279,6 +280,8 @@ pub struct RequestContext<'a> {
     pub client_id: &'a str,
     /// The name of the request in the audit log.
     pub request: &'a str,
+    /// What the client has said about itself, if the request has come over Kafka's protocol.
+    pub client: Option<&'a ClientInfo>,
 }
 
 impl<'a> RequestContext<'a> {
@@ -289,6 +292,7 @@ impl<'a> RequestContext<'a> {
             caller,
             client_id: "",
             request: "",
+            client: None,
         }
     }
 
@@ -300,6 +304,13 @@ impl<'a> RequestContext<'a> {
     pub fn with_client_id(self, client_id: Option<&'a str>) -> Self {
         let client_id = client_id.unwrap_or_default();
         Self { client_id, ..self }
+    }
+
+    pub fn with_client(self, client: &'a ClientInfo) -> Self {
+        Self {
+            client: Some(client),
+            ..self
+        }
     }
 
     pub fn with_request(self, request: &'a str) -> Self {

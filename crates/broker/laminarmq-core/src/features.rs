@@ -85,6 +85,9 @@ pub enum Feature {
     LostPartitions,
     /// Requests between nodes that pass a third one, that return start offsets, and that say what a deletion frees.
     Detours,
+    /// Ids, notes and parked jobs of queues, their further configs and requests, the metadata command that swaps a config, and
+    /// relayed requests in parts.
+    JobControl,
 }
 
 impl Feature {
@@ -120,6 +123,7 @@ impl Feature {
             Self::Backups => FeatureLevel(18),
             Self::LostPartitions => FeatureLevel(19),
             Self::Detours => FeatureLevel(20),
+            Self::JobControl => FeatureLevel(21),
         }
     }
 }
@@ -128,7 +132,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(20);
+    pub const SUPPORTED: Self = Self(21);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

@@ -63,5 +63,6 @@ use command::on_client_runtime;
 pub use command::{ClientCommand, JsonArgs};
 pub use data_dirs::DataDirs;
 pub use login::{Properties, jaas};
+pub use queue::guard;
 pub use recover::RecoverArgs;
 pub use topic::typed_setting::parse as parse_topic_config;

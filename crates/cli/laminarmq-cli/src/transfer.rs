@@ -340,12 +340,22 @@ async fn start(
         batch_bytes: batch_bytes.map_or(BATCH_BYTES, |bytes| bytes.min(BATCH_BYTES)),
         first_partition: clock::wall_ms().unsigned_abs(),
     };
-    if is_by_key {
-        return Ok((Producer::open(client, topic, options).await?, None));
+    let (mut producer, positions) = if is_by_key {
+        (Producer::open(client, topic, options).await?, None)
+    } else {
+        let (identity, sequences) = positions.resume(client, source, &bounds).await?;
+        (
+            Producer::resume(client, topic, options, identity, sequences).await?,
+            Some(positions),
+        )
+    };
+    if configs
+        .get("queue.enable")
+        .is_some_and(|value| value == "true")
+    {
+        producer.set_client_id(laminarmq_control::queues::COPY_CLIENT_ID);
     }
-    let (identity, sequences) = positions.resume(client, source, &bounds).await?;
-    let producer = Producer::resume(client, topic, options, identity, sequences).await?;
-    Ok((producer, Some(positions)))
+    Ok((producer, positions))
 }
 
 /// Warns if the target `topic`, which has these configs, will remove records that the source retains.

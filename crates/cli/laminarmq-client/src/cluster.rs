@@ -392,6 +392,7 @@ impl Client {
     /// request times out. So other brokers are asked for the current leader while no response arrives.
     pub(super) async fn call_leader<R: Request>(
         &self,
+        client_id: &str,
         leader: i32,
         topic: &str,
         partition: i32,
@@ -414,7 +415,7 @@ impl Client {
         };
         tokio::select! {
             biased;
-            answered = connection.call(request) => answered,
+            answered = connection.call_as(client_id, request) => answered,
             () = watching => {
                 connection.give_up();
                 Err(ClientError::Lost {

@@ -59,7 +59,7 @@ impl CheckedBatch {
         &self.header
     }
 
-    /// Number of records, at least 1, and also the number of offsets that they take.
+    /// Number of records. Before [`Self::without_records`], it is at least 1, and also the number of offsets that they take.
     #[must_use]
     pub fn record_count(&self) -> u32 {
         self.header.record_count.unsigned_abs()
@@ -219,6 +219,47 @@ impl CheckedBatch {
             header,
             codec,
             body: Bytes::from(batch).slice(HEAD_BYTES..),
+            ..*self
+        })
+    }
+
+    /// Returns the batch without the records at these ascending indexes. It keeps its offsets and sequence numbers, as a compacted
+    /// batch does, and may have no record left. The decompressed records are in memory meanwhile, unless all are removed.
+    pub fn without_records(&self, indexes: &[u32]) -> Result<Self, BatchError> {
+        let mut header = BatchHeader {
+            base_offset: 0,
+            ..self.header
+        };
+        if indexes.iter().copied().eq(0..=self.last_offset_delta()) {
+            header.record_count = 0;
+            header.clear_for_no_records();
+            header.seal(&mut [0; HEAD_BYTES]);
+            return Ok(Self {
+                header,
+                codec: Compression::None,
+                body: Bytes::new(),
+                ..*self
+            });
+        }
+        // The batch was validated against its limits before.
+        let limits = BatchLimits {
+            batch_bytes_max: usize::MAX,
+            decompressed_bytes_max: u32::MAX.into(),
+        };
+        let retained = super::retain_records_in(header, &self.body, &limits, None, |record| {
+            indexes
+                .binary_search_by_key(&record.offset, |index| (*index).into())
+                .is_err()
+        })?;
+        let Some(batch) = retained else {
+            return Ok(self.clone());
+        };
+        let header = BatchHeader::parse(&batch)?;
+        Ok(Self {
+            header,
+            codec: header.attributes.codec()?,
+            // Caches count the length of a batch, not the capacity of its buffer.
+            body: Bytes::copy_from_slice(&batch[HEAD_BYTES..]),
             ..*self
         })
     }

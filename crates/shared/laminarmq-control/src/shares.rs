@@ -1,7 +1,10 @@
 //! What one node asks of the leader of partitions about a share group. The asking node has authorized its client, so only the
 //! principal `Broker` may send these requests. The value of a response is a `Result<ShareAnswer, LeaderError>`.
 
-use crate::queues::{Job, Outcome, PartitionProgress, QueueError};
+use crate::queues::{
+    Job, JobAction, JobRefusal, JobReport, Outcome, PartitionProgress, QueueError,
+};
+pub use laminarmq_core::queues::Position;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -25,6 +28,9 @@ pub struct Lease {
     pub holder: u64,
     pub lease_ms: u64,
     pub jobs_max: usize,
+    /// For a redrive: the first offset to lease. Jobs that wait for a retry are leased too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<i64>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -32,10 +38,16 @@ pub enum PartitionAction {
     /// Returns [`ShareAnswer::Done`].
     Change(Change),
     Describe,
-    Acknowledge(Vec<Acknowledgement>),
+    Acknowledge(Vec<LeaseOutcome>),
     Peek {
         jobs_max: usize,
     },
+    /// As [`Self::Acknowledge`], with a reason for each outcome.
+    Report(Vec<LeaseOutcome>, Vec<Option<String>>),
+    /// With the offset of the job. Returns [`ShareAnswer::Job`].
+    Job(i64, JobAction),
+    /// With the id that a sender has chosen. Returns [`ShareAnswer::Found`].
+    FindId(String),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,18 +56,13 @@ pub enum Change {
     Start(Position),
     Reset(Position),
     Delete,
+    /// Removes the jobs before this offset.
+    Purge(i64),
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Position {
-    Oldest,
-    End,
-    /// An offset outside of the log means its nearer end.
-    At(i64),
-}
-
+/// The outcome of one leased job.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub struct Acknowledgement {
+pub struct LeaseOutcome {
     pub holder: u64,
     pub offset: i64,
     pub outcome: Outcome,
@@ -68,14 +75,17 @@ pub enum ShareAnswer {
     Ready(Vec<i32>),
     Jobs(Vec<Job>),
     /// In the order of the request.
-    Acknowledged(Vec<Result<(), Stale>>),
+    Acknowledged(Vec<Result<(), RefusedOutcome>>),
     /// `None`: the partition does not know the group.
     Progress(Option<PartitionProgress>),
+    Job(Result<JobReport, JobRefusal>),
+    /// The offset of a job.
+    Found(Option<i64>),
 }
 
 /// An acknowledgement that has had no effect.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Stale {
+pub struct RefusedOutcome {
     pub reason: String,
     /// Whether the job is in a state that an earlier copy of the acknowledgement would explain.
     pub may_be_duplicate: bool,
@@ -101,6 +111,12 @@ pub enum LeaderError {
     #[error("{0}")]
     Refused(String),
 }
+
+#[deprecated(note = "use `LeaseOutcome`")]
+pub type Acknowledgement = LeaseOutcome;
+
+#[deprecated(note = "use `RefusedOutcome`")]
+pub type Stale = RefusedOutcome;
 
 impl From<LeaderError> for QueueError {
     fn from(error: LeaderError) -> Self {

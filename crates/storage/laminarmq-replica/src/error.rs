@@ -80,6 +80,12 @@ pub enum OpenError {
 /// Why a proposal was rejected. A rejected proposal never reaches the log.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ProposeError {
+    /// The new ids of the batch do not fit beside those that the partition remembers.
+    #[error("the partition can remember only {max} ids of jobs")]
+    TooManyIds {
+        /// The limit.
+        max: usize,
+    },
     /// The batch is of a transaction that is not open in this partition.
     #[error("the transaction of the batch is not open")]
     NoTransaction,

@@ -30,6 +30,8 @@ pub(in crate::nodes) struct Partition {
 /// The offsets of jobs.
 pub(super) struct Unfinished {
     pub(super) all_from: u64,
+    /// The exceptions from `all_from`.
+    pub(super) cancelled: BTreeSet<u64>,
     pub(super) earlier: BTreeSet<u64>,
 }
 
@@ -80,7 +82,10 @@ impl Partition {
     pub(in crate::nodes) fn is_unfinished(&self, group: &str, offset: u64) -> bool {
         let jobs = self.unfinished.get(group);
         offset >= self.start
-            && jobs.is_none_or(|it| offset >= it.all_from || it.earlier.contains(&offset))
+            && jobs.is_none_or(|it| {
+                offset >= it.all_from && !it.cancelled.contains(&offset)
+                    || it.earlier.contains(&offset)
+            })
     }
 }
 

@@ -58,6 +58,7 @@ impl World {
             batch: build(&values, Compression::None, None, Cleanup::Compact),
             ack: Ack::Quorum { min_in_sync: 1 },
             roll_before_ms: None,
+            ids: None,
             reply: Some(AppendCall::Keys { end }),
         }));
     }

@@ -6,7 +6,7 @@ use laminarmq_backup::Catalog;
 use laminarmq_core::groups::{Answer, Request};
 use laminarmq_core::host::Output;
 use laminarmq_core::topics::is_internal;
-use laminarmq_replica::outcomes::{Change, DueJob, Ledger, Update};
+use laminarmq_replica::outcomes::{Change, DueJob, Ledger, Note, Update};
 use laminarmq_replica::{LogIndex, Replica};
 
 use super::checker::{Contents, Partition, Unfinished};
@@ -173,6 +173,11 @@ fn read_unfinished(replica: &Replica<Disk>, ledger: &Ledger) -> Unfinished {
     }
     Unfinished {
         all_from: ledger.cursor.get(),
+        cancelled: ledger
+            .notes
+            .iter()
+            .filter_map(|(offset, note)| (*note == Note::Cancelled).then_some(offset.get()))
+            .collect(),
         earlier,
     }
 }
@@ -181,6 +186,6 @@ fn read_timetable(replica: &Replica<Disk>, index: LogIndex) -> Option<Vec<DueJob
     let record = replica.plan_outcomes(index).ok()??.read().ok()?.pop()?;
     match Update::decode(&record.value, index)?.change {
         Change::Amend(amendment) => Some(amendment.scheduled),
-        Change::Start(_) | Change::Delete => None,
+        Change::Start(_) | Change::Delete | Change::Claim(..) => None,
     }
 }

@@ -80,6 +80,20 @@ struct Job {
     accepted: Option<Exchange>,
     has_dead_letter: bool,
     reservation: Option<Reservation>,
+    /// The number of cancellations that may have taken effect, or still may.
+    possible_cancellations: u32,
+    cancelled: Option<Exchange>,
+    /// Whether an operator may have ended a delay of the job.
+    may_come_early: bool,
+}
+
+/// An id that a producer has sent.
+#[derive(Debug, Default)]
+struct Id {
+    /// Its job has no lower offset.
+    offset_min: u64,
+    offset: Option<u64>,
+    is_acknowledged: bool,
 }
 
 #[derive(Default)]
@@ -92,6 +106,11 @@ pub(super) struct Checker {
     /// Jobs before this offset may be removed unfinished.
     removable_before: u64,
     pub(super) skews: Skews,
+    /// Set if the value of each job is its id.
+    ids: Option<BTreeMap<String, Id>>,
+    /// The ends of the acknowledged purges.
+    purges: Vec<(u64, Exchange)>,
+    pub(super) paused_since: Option<Time>,
 }
 
 impl Delivery {
@@ -104,7 +123,10 @@ impl Delivery {
 
 impl Job {
     fn may_be_finished(&self) -> bool {
-        self.accepted.is_some() || self.has_dead_letter || !self.possible_accepts.is_empty()
+        self.accepted.is_some()
+            || self.has_dead_letter
+            || !self.possible_accepts.is_empty()
+            || self.possible_cancellations > 0
     }
 }
 
@@ -116,7 +138,24 @@ impl Checker {
         }
     }
 
+    pub(super) fn with_ids(self) -> Self {
+        Self {
+            ids: Some(BTreeMap::new()),
+            ..self
+        }
+    }
+
     pub(super) fn sent(&mut self, content: &Content, now: Time) {
+        if let Some(ids) = &mut self.ids {
+            let offset_min = self
+                .jobs
+                .last_key_value()
+                .map_or(0, |(offset, _)| offset + 1);
+            ids.entry(content.value.clone()).or_insert(Id {
+                offset_min,
+                ..Id::default()
+            });
+        }
         if content.due.is_some() {
             self.sent.insert(content.value.clone(), now);
         }
@@ -124,6 +163,12 @@ impl Checker {
 
     /// A client has learned that the partition has this job.
     pub(super) fn stored(&mut self, offset: u64, content: &Content) -> Result<(), Broken> {
+        let earlier = self
+            .id(&content.value)
+            .and_then(|id| id.offset.replace(offset));
+        if let Some(earlier) = earlier.filter(|earlier| *earlier != offset) {
+            return Err(format!("the jobs {earlier} and {offset} have the same id"));
+        }
         let job = self.jobs.entry(offset).or_insert_with(|| Job {
             content: content.clone(),
             ..Job::default()
@@ -152,8 +197,11 @@ impl Checker {
         {
             return Err(format!("job {offset} returns after an acknowledged accept"));
         }
-        self.check_due_time(offset, delivery)?;
-        self.check_reservation(offset, delivery)?;
+        self.check_operations(offset, delivery)?;
+        if !self.job(offset).may_come_early {
+            self.check_due_time(offset, delivery)?;
+            self.check_reservation(offset, delivery)?;
+        }
         self.check_order(offset, exchange.asked)?;
         let job = self.job(offset);
         job.first_delivered.get_or_insert(exchange.answered);
@@ -164,6 +212,31 @@ impl Checker {
             self.confirmed(offset, delivery.worker, Verdict::Reserve(millis), exchange);
         }
         Ok(())
+    }
+
+    fn check_operations(&self, offset: u64, delivery: Delivery) -> Result<(), Broken> {
+        let operation = if self.jobs[&offset]
+            .cancelled
+            .is_some_and(|cancelled| delivery.follows(cancelled))
+        {
+            "cancellation"
+        } else if self
+            .purges
+            .iter()
+            .any(|(end, purged)| offset < *end && delivery.follows(*purged))
+        {
+            "purge"
+        } else if self
+            .paused_since
+            .is_some_and(|since| since < delivery.exchange.asked)
+        {
+            "pause"
+        } else {
+            return Ok(());
+        };
+        Err(format!(
+            "job {offset} is delivered after an acknowledged {operation}"
+        ))
     }
 
     /// A job may be as early as the clock of its leader was ahead at its first delivery.
@@ -284,6 +357,56 @@ impl Checker {
         Ok(())
     }
 
+    /// The worker returns all of its jobs.
+    pub(super) fn closed(&mut self, worker: u64, now: Time) {
+        for offset in Vec::from_iter(self.jobs.keys().copied()) {
+            self.requested(offset, worker, Verdict::Reserve(0), now);
+        }
+    }
+
+    pub(super) fn unfinished(&self) -> Vec<u64> {
+        let kept = self.jobs.range(self.removable_before..);
+        kept.filter_map(|(offset, job)| (!job.may_be_finished()).then_some(*offset))
+            .collect()
+    }
+
+    pub(super) fn cancellation_requested(&mut self, offset: u64) {
+        self.job(offset).possible_cancellations += 1;
+    }
+
+    /// `None`: the cancellation was refused.
+    pub(super) fn cancellation_answered(&mut self, offset: u64, confirmed: Option<Exchange>) {
+        let job = self.job(offset);
+        job.cancelled = job.cancelled.or(confirmed);
+        job.possible_cancellations -= u32::from(confirmed.is_none());
+    }
+
+    pub(super) fn allow_early_delivery(&mut self, offset: u64) {
+        self.job(offset).may_come_early = true;
+    }
+
+    pub(super) fn purged(&mut self, end: u64, by: Exchange) {
+        self.purges.push((end, by));
+    }
+
+    pub(super) fn id_acknowledged(&mut self, id: &str) {
+        self.id(id).expect("it was sent").is_acknowledged = true;
+    }
+
+    /// Checks at the end of a run that no job was taken for the duplicate of one that is not stored.
+    pub(super) fn check_ids(&self) -> Result<(), Broken> {
+        let lost = self.ids.iter().flatten().find(|(_, id)| {
+            id.is_acknowledged && id.offset.is_none() && id.offset_min >= self.removable_before
+        });
+        lost.map_or(Ok(()), |(id, _)| {
+            Err(format!("no job has the acknowledged id {id}"))
+        })
+    }
+
+    fn id(&mut self, value: &str) -> Option<&mut Id> {
+        self.ids.as_mut()?.get_mut(value)
+    }
+
     pub(super) fn allow_removal(&mut self, before: u64) {
         self.removable_before = self.removable_before.max(before);
     }
@@ -322,12 +445,17 @@ impl Checker {
                 continue;
             }
             if partition.is_unfinished(group, offset) {
-                if job.accepted.is_some_and(|it| it.answered < time) {
+                if job
+                    .accepted
+                    .or(job.cancelled)
+                    .is_some_and(|finished| finished.answered < time)
+                {
                     return Err(format!("job {offset} returns after an acknowledged accept"));
                 }
                 unfinished += 1;
             } else if job.accepted.is_none()
                 && job.possible_accepts.is_empty()
+                && job.possible_cancellations == 0
                 && !letters.contains(value)
             {
                 return Err(format!(

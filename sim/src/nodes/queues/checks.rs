@@ -68,7 +68,7 @@ impl World {
         let groups: Vec<_> = queues
             .filter_map(|it| self.group_of(it.topic, it.partition))
             .collect();
-        let (mut compared, mut with_timetables) = (0, 0);
+        let (mut compared, mut with_timetables, mut with_parked) = (0, 0, 0);
         for group in groups {
             let mut by_log = BTreeMap::new();
             for replica in self.ids.iter().filter_map(|id| self.replica(*id, group)) {
@@ -84,11 +84,21 @@ impl World {
                         other.id()
                     ));
                 }
+                if replica.job_ids() != other.job_ids() {
+                    return Err(format!(
+                        "replicas of group {group} have equal logs, but different ids of jobs"
+                    ));
+                }
+                let mut timetables = ledgers
+                    .values()
+                    .flat_map(|ledger| ledger.timetables.values());
+                with_parked += u64::from(timetables.any(|timetable| timetable.key().is_some()));
                 compared += 1;
                 with_timetables += u64::from(ledgers.values().any(|it| !it.timetables.is_empty()));
             }
         }
         self.counts.compared_ledgers += compared;
+        self.counts.parked_lists += with_parked;
         self.counts.timetables += with_timetables;
         Ok(())
     }
@@ -158,7 +168,11 @@ impl SharePartition {
     fn unfinished_job(&self, log_end: Offset) -> Option<String> {
         // A report from before the last append or commit says nothing about its jobs.
         let is_final = |it: Progress| it.unfinished() == 0 && it.start_offset == log_end;
-        let reason = match self.checker.check_finished(u64::MAX) {
+        let reason = match self
+            .checker
+            .check_finished(u64::MAX)
+            .and_then(|()| self.checker.check_ids())
+        {
             Err(failure) => failure,
             Ok(()) if self.progress.is_some_and(is_final) => return None,
             Ok(()) => "its workers know no unfinished job".to_owned(),

@@ -3,19 +3,23 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::queues::{
-    Answer, Jobs, Policy, Progress, QueueRequest, QueueTime, Request, Run,
+    Answer, Holder, Jobs, Policy, Progress, QueueRequest, QueueTime, Request, Run, ids,
 };
 use laminarmq_core::shard::{Ack, Append, Appended, Input, QueueInput, QueueOutput, ShardError};
 use laminarmq_core::time::millis;
 use laminarmq_kafka::batch::{CheckedBatch, Record};
-use laminarmq_replica::GroupId;
+use laminarmq_replica::outcomes::{BatchIds, IdHash};
+use laminarmq_replica::{FetchPlan, GroupId};
 
 use super::QueueEvent;
 use super::checker::{Content, Exchange};
-use super::mover::Letter;
+use super::mover::Letters;
 use super::records::{decode, numbers, true_wall_ms};
+use super::redriver::Redrive;
+use super::setup::{ID_WINDOW, ORDERED};
 use super::skews::READING_MILLIS;
 use super::workers::WorkerCall;
 use crate::checkers::Broken;
@@ -44,7 +48,11 @@ pub(super) enum Caller {
     Worker(WorkerCall),
     Mover,
     Describer,
-    Purger,
+    /// With the end of the purge.
+    Purger(u64),
+    /// With the offset of the job.
+    Canceller(u64),
+    Redriver(Holder),
     Nobody,
 }
 
@@ -53,7 +61,8 @@ pub(in crate::nodes) struct QueueAppend(Sender);
 
 pub(super) enum Sender {
     Producer { producer: usize, jobs: Vec<Content> },
-    Mover(Letter),
+    Mover(Letters),
+    Redriver(Box<Redrive>),
 }
 
 impl World {
@@ -207,7 +216,21 @@ impl World {
             (Caller::Worker(call), answer) => {
                 self.on_worker_response(target, &call, exchange, answer)?;
             }
-            (Caller::Purger, _) => self.end_purge(target),
+            (Caller::Purger(end), Some(_)) => {
+                self.counts.purges += 1;
+                self.queues.shares[target.share]
+                    .checker
+                    .purged(end, exchange);
+            }
+            (Caller::Canceller(offset), Some(Answer::Job(result))) => {
+                self.counts.cancelled_jobs += u64::from(result.is_ok());
+                self.queues.shares[target.share]
+                    .checker
+                    .cancellation_answered(offset, result.ok().map(|_| exchange));
+            }
+            (Caller::Redriver(holder), Some(Answer::Jobs(jobs))) => {
+                self.on_letters_leased(target, holder, jobs)?;
+            }
             (Caller::Mover, Some(Answer::Jobs(jobs))) => self.send_letters(target, jobs)?,
             (Caller::Describer, Some(Answer::Progress(Some(progress)))) => {
                 self.on_progress(target, &progress);
@@ -241,6 +264,24 @@ impl World {
         }
     }
 
+    /// `None`: the log is corrupt.
+    pub(super) fn read_batches(
+        &self,
+        from: Target,
+        reads: Vec<FetchPlan<Disk>>,
+    ) -> Result<Option<Bytes>, Broken> {
+        let name = || self.queues.shares[from.share].name();
+        let mut batches = Vec::new();
+        for plan in reads {
+            let read = plan.read().map_err(|error| format!("{}: {error}", name()));
+            match self.unless_suspect(from.node, from.group, read)? {
+                Some(more) => batches.extend(more),
+                None => return Ok(None),
+            }
+        }
+        Ok(Some(batches.concat().into()))
+    }
+
     /// Reads the record of each job; none if the log is corrupt. No topic is compacted, so none may be missing.
     pub(super) fn read_jobs(
         &self,
@@ -248,15 +289,10 @@ impl World {
         jobs: Jobs<Disk>,
     ) -> Result<Vec<(Run, Record)>, Broken> {
         let name = || self.queues.shares[from.share].name();
-        let mut batches = Vec::new();
-        for plan in jobs.reads {
-            let read = plan.read().map_err(|error| format!("{}: {error}", name()));
-            match self.unless_suspect(from.node, from.group, read)? {
-                Some(more) => batches.extend(more),
-                None => return Ok(Vec::new()),
-            }
-        }
-        let (mut records, mut found) = (decode(batches.concat().into())?, Vec::new());
+        let Some(batches) = self.read_batches(from, jobs.reads)? else {
+            return Ok(Vec::new());
+        };
+        let (mut records, mut found) = (decode(batches)?, Vec::new());
         for run in &jobs.runs {
             for offset in numbers(&run.offsets) {
                 let missing = || format!("{}: job {offset} comes without a record", name());
@@ -268,11 +304,19 @@ impl World {
 
     pub(super) fn append_to_queue(&mut self, topic: &str, batch: CheckedBatch, sender: Sender) {
         if let Some((id, group, _)) = self.connect(topic, 0) {
+            let hashes = match &sender {
+                Sender::Producer { jobs, .. } if topic == ORDERED => (0..)
+                    .zip(jobs.iter().map(|job| IdHash::of(job.value.as_bytes())))
+                    .collect(),
+                _ => Vec::new(),
+            };
+            let ids = ids::claim(BatchIds::New, hashes, self.clocks_of(id).wall_ms, ID_WINDOW);
             self.running(id).inputs.push(Input::Append(Append {
                 group,
                 batch,
                 ack: Ack::Quorum { min_in_sync: 1 },
                 roll_before_ms: None,
+                ids,
                 reply: Some(AppendCall::Queue(QueueAppend(sender))),
             }));
         }
@@ -293,7 +337,8 @@ impl World {
         };
         match sender {
             Sender::Producer { producer, jobs } => self.on_jobs_stored(producer, offset, &jobs),
-            Sender::Mover(letter) => self.on_letter_stored(letter, offset),
+            Sender::Mover(letters) => self.on_letters_stored(letters, offset),
+            Sender::Redriver(redrive) => self.on_redriven(redrive, offset),
         }
     }
 }

@@ -8,6 +8,7 @@ mod mover;
 mod operator;
 mod producers;
 mod records;
+mod redriver;
 mod setup;
 mod skews;
 mod workers;
@@ -30,8 +31,6 @@ pub(super) struct QueueClients {
     workers: Vec<Worker>,
     /// The number of sessions that workers have begun.
     sessions: u64,
-    /// The purges without a response, which may be waiting for the cut of a backup. Each with the lifetime of its node.
-    open_purges: Vec<(host::Target, u64)>,
     /// The configs of retention that all queues have.
     retention: &'static [(&'static str, &'static str)],
     pub(super) limits: QueueLimits,

@@ -1,13 +1,15 @@
-//! Moves dead letters as the broker does: a leader lists its failed jobs, appends a letter for each, and archives the job once that is
-//! acknowledged. Its process may end between any two of these steps.
+//! Moves dead letters as the broker does: a leader lists its failed jobs, appends the product's batches of letters, and archives the
+//! jobs once those are acknowledged. Its process may end between any two of these steps.
 
-use laminarmq_core::queues::{Amount, JobState, Jobs, Listing, Request, dead_letter};
-use laminarmq_kafka::batch::{BatchBuilder, BatchLimits, Compression, validate};
+use laminarmq_core::queues::{
+    Amount, JobState, Jobs, Listing, Request, dead_letter, letter_batches,
+};
+use laminarmq_kafka::batch::{BatchLimits, batches, validate};
 use laminarmq_replica::Offset;
 
 use super::checker::Content;
 use super::host::{Caller, Sender, Target};
-use super::records::{content_of, decode};
+use super::records::{content_of, decode, numbers};
 use crate::checkers::Broken;
 use crate::disk::Disk;
 use crate::nodes::world::World;
@@ -15,14 +17,14 @@ use crate::nodes::world::World;
 /// The time between two attempts. A letter that takes longer is stored twice.
 const PAUSE_MILLIS: u64 = 300;
 
-/// A dead letter in flight.
-pub(super) struct Letter {
+/// A batch of dead letters in flight.
+pub(super) struct Letters {
     source: Target,
     /// Of the process that has sent it.
     lifetime: u64,
-    /// Of the failed job.
-    offset: u64,
-    content: Content,
+    /// The failed jobs.
+    jobs: Vec<Offset>,
+    contents: Vec<Content>,
 }
 
 impl World {
@@ -44,49 +46,66 @@ impl World {
     }
 
     pub(super) fn send_letters(&mut self, source: Target, jobs: Jobs<Disk>) -> Result<(), Broken> {
-        let now_ms = self.clocks_of(source.node).wall_ms;
-        for (run, record) in self.read_jobs(source, jobs)? {
-            let share = &mut self.queues.shares[source.share];
-            let (JobState::Failed(_), Some(destination)) = (run.state, share.destination) else {
+        let Some(stored) = self.read_batches(source, jobs.reads)? else {
+            return Ok(());
+        };
+        let share = &mut self.queues.shares[source.share];
+        let records = decode(stored.clone())?;
+        for run in &jobs.runs {
+            if run.state != JobState::Failed || share.destination.is_none() {
                 return Err(format!("{}: {run:?} needs no dead letters", share.name()));
-            };
-            let offset = record.offset.unsigned_abs();
-            share.check(|it| it.stored(offset, &content_of(&record)))?;
-            let origin = dead_letter::Source {
-                topic: share.topic,
-                partition: i32::try_from(share.partition).expect("a few"),
-                group: share.group,
-                content: dead_letter::Content::Record,
-            };
-            let mut builder = BatchBuilder::new(Compression::None);
-            dead_letter::letter(&mut builder, &origin, &run, &record, now_ms)
-                .expect("a small record");
-            let bytes = builder.build();
-            let batch = validate(bytes.clone(), &BatchLimits::default()).expect("a valid batch");
-            let letter = Letter {
+            }
+            for offset in numbers(&run.offsets) {
+                share.check(|checker| checker.stored(offset, &content_of(&records[&offset])))?;
+            }
+        }
+        let origin = dead_letter::Source {
+            topic: share.topic,
+            partition: i32::try_from(share.partition).expect("a few"),
+            group: share.group,
+            content: dead_letter::Content::Record,
+        };
+        let destination = share.destination.unwrap_or_default();
+        let stored = Vec::from_iter(
+            batches(stored).map(|batch| batch.expect("it was decoded").bytes().clone()),
+        );
+        let (bytes_max, now_ms) = (
+            self.random.pick(&[600, 2000]),
+            self.clocks_of(source.node).wall_ms,
+        );
+        let built = letter_batches::build(&origin, &stored, &jobs.runs, bytes_max, now_ms)
+            .map_err(|error| error.to_string())?;
+        for letter_batches::Letters { batch, jobs } in built {
+            let letters = Letters {
                 source,
                 lifetime: self.nodes[&source.node].lifetime,
-                offset,
-                content: content_of(&decode(bytes)?[&0]),
+                jobs,
+                contents: decode(batch.clone())?.values().map(content_of).collect(),
             };
-            self.append_to_queue(destination, batch, Sender::Mover(letter));
+            let batch = validate(batch, &BatchLimits::default()).expect("a valid batch");
+            self.append_to_queue(destination, batch, Sender::Mover(letters));
         }
         Ok(())
     }
 
-    pub(super) fn on_letter_stored(
+    pub(super) fn on_letters_stored(
         &mut self,
-        letter: Letter,
+        letters: Letters,
         stored_at: u64,
     ) -> Result<(), Broken> {
-        self.counts.dead_letters += 1;
-        let share = &mut self.queues.shares[letter.source.share];
-        share.check(|it| it.dead_lettered(letter.offset, &letter.content))?;
-        let destination = share.destination.expect("the letter was sent there");
-        if self.is_running(letter.source.node, letter.lifetime) {
-            let request = Request::Archive(vec![Offset(letter.offset)]);
-            self.ask_share(letter.source, request, Caller::Nobody);
+        self.counts.dead_letters += letters.jobs.len() as u64;
+        let share = &mut self.queues.shares[letters.source.share];
+        for (job, content) in letters.jobs.iter().zip(&letters.contents) {
+            share.check(|checker| checker.dead_lettered(job.get(), content))?;
         }
-        self.expect_jobs(destination, stored_at, &[letter.content])
+        let destination = share.destination.expect("the letters were sent there");
+        if self.is_running(letters.source.node, letters.lifetime) {
+            self.ask_share(
+                letters.source,
+                Request::Archive(letters.jobs),
+                Caller::Nobody,
+            );
+        }
+        self.expect_jobs(destination, stored_at, &letters.contents)
     }
 }

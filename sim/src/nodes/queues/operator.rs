@@ -1,6 +1,7 @@
-//! An operator who purges queues, transfers their leaderships, and starts, resets and deletes a further group on their partitions.
+//! An operator who purges, pauses and redrives queues, cancels jobs and transfers leaderships. The operator also
+//! starts, resets and deletes a further group on their partitions.
 
-use laminarmq_core::queues::{Policy, Position, Request};
+use laminarmq_core::queues::{JobAction, Kind, Policy, Position, Request};
 use laminarmq_core::shard::Input;
 use laminarmq_replica::Offset;
 
@@ -10,56 +11,71 @@ use crate::nodes::world::{Event, World};
 
 impl World {
     pub(super) fn operate_queues(&mut self) {
+        for share in &mut self.queues.shares {
+            share.policy.is_paused = false;
+            share.checker.paused_since = None;
+        }
         if self.is_calm() {
             return;
         }
-        self.within(1_000, Event::Queue(QueueEvent::Operate));
+        self.within(500, Event::Queue(QueueEvent::Operate));
         let shares = Vec::from_iter(0..self.queues.shares.len());
         let share = self.random.pick(&shares);
-        match self.connect_to_share(share) {
-            // Rarely, because the promise no longer covers those jobs.
-            Some(target) if self.random.per_mille(15) => self.purge(target),
-            Some(target) if self.random.per_mille(500) => self.transfer_share(target),
-            Some(target) => self.change_other_group(target),
-            None => {}
+        let Some(target) = self.connect_to_share(share) else {
+            return;
+        };
+        let is_queue = self.queues.shares[share].policy.kind == Kind::Queue;
+        match self.random.below(100) {
+            0..6 => self.purge(target),
+            6..16 => self.begin_redrive(),
+            16..24 if is_queue => self.pause_queue(target),
+            24..50 if is_queue => (0..3).for_each(|_| self.act_on_job(target)),
+            50..75 => self.transfer_share(target),
+            _ => self.change_other_group(target),
         }
     }
 
+    /// Purges a few jobs, because the promise no longer covers them. Workers have finished later ones, as during a slow purge.
     fn purge(&mut self, target: Target) {
-        self.allow_removal(target);
-        if self.backups.is_some() {
-            self.queues
-                .open_purges
-                .push((target, self.nodes[&target.node].lifetime));
-        }
-        self.ask_share(target, Request::Reset(Position::End), Caller::Purger);
+        let committed = self
+            .replica(target.node, target.group)
+            .map_or(0, |replica| replica.high_watermark().get());
+        let share = &mut self.queues.shares[target.share];
+        let oldest = share
+            .progress
+            .map_or(0, |progress| progress.start_offset.get());
+        let end = committed.min(oldest + self.random.below(12));
+        share.checker.allow_removal(end);
+        self.ask_share(target, Request::Purge(Offset(end)), Caller::Purger(end));
     }
 
-    /// A purge that waits also removes the jobs that arrive meanwhile.
-    pub(in crate::nodes) fn follow_purges(&mut self) {
-        for (target, lifetime) in self.queues.open_purges.clone() {
-            if self
-                .nodes
-                .get(&target.node)
-                .is_some_and(|it| it.lifetime == lifetime)
-            {
-                self.allow_removal(target);
-            }
+    fn act_on_job(&mut self, target: Target) {
+        let checker = &mut self.queues.shares[target.share].checker;
+        let unfinished = checker.unfinished();
+        if unfinished.is_empty() {
+            return;
         }
+        let offset = self.random.pick(&unfinished);
+        let (action, caller) = if self.random.per_mille(700) {
+            checker.cancellation_requested(offset);
+            (JobAction::Cancel, Caller::Canceller(offset))
+        } else {
+            checker.allow_early_delivery(offset);
+            (JobAction::RunNow, Caller::Nobody)
+        };
+        self.note(format_args!(
+            "an operator asks to {action:?} job {offset} of g{}",
+            target.group
+        ));
+        self.ask_share(target, Request::Job(Offset(offset), action), caller);
     }
 
-    pub(super) fn end_purge(&mut self, target: Target) {
-        let open = &mut self.queues.open_purges;
-        if let Some(position) = open.iter().position(|(it, _)| *it == target) {
-            open.remove(position);
-        }
-    }
-
-    fn allow_removal(&mut self, target: Target) {
-        if let Some(replica) = self.replica(target.node, target.group) {
-            let end = replica.high_watermark().get();
-            self.queues.shares[target.share].checker.allow_removal(end);
-        }
+    /// The pause lasts until the next operation.
+    fn pause_queue(&mut self, target: Target) {
+        self.counts.queue_pauses += 1;
+        let share = &mut self.queues.shares[target.share];
+        share.policy.is_paused = true;
+        share.checker.paused_since = Some(self.clock.now());
     }
 
     fn transfer_share(&mut self, target: Target) {
@@ -72,7 +88,7 @@ impl World {
 
     /// It has no workers. Its entries are among those of the checked groups, which must not notice.
     fn change_other_group(&mut self, target: Target) {
-        let offset = Offset(self.random.below(300));
+        let offset = self.random.below(300).cast_signed();
         let position = self
             .random
             .pick(&[Position::Oldest, Position::End, Position::At(offset)]);
@@ -81,6 +97,10 @@ impl World {
             1 => Request::Reset(position),
             _ => Request::Delete,
         };
-        self.ask_as("other", Policy::PLAIN, target, request, Caller::Nobody);
+        let policy = Policy {
+            id_window: super::setup::ID_WINDOW,
+            ..Policy::PLAIN
+        };
+        self.ask_as("other", policy, target, request, Caller::Nobody);
     }
 }

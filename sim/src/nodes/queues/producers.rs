@@ -1,4 +1,6 @@
-//! Producers of jobs. They do not repeat a batch, so the logs also have jobs that were never acknowledged.
+//! Producers of jobs. They repeat only some jobs with ids, so the logs also have jobs that were never acknowledged.
+
+use std::collections::BTreeSet;
 
 use laminarmq_kafka::batch::Compression;
 
@@ -6,7 +8,7 @@ use super::QueueEvent;
 use super::checker::Content;
 use super::host::Sender;
 use super::records::{encode, true_wall_ms};
-use super::setup::DELAYED;
+use super::setup::{DELAYED, ORDERED};
 use crate::checkers::Broken;
 use crate::clock::Time;
 use crate::nodes::world::{Event, World};
@@ -14,6 +16,9 @@ use crate::nodes::world::{Event, World};
 pub(super) struct Producer {
     topic: &'static str,
     jobs_sent: u64,
+    last_batch: Vec<Content>,
+    /// The values of the jobs that it has sent more than once. No response says which offsets these have.
+    repeated: BTreeSet<String>,
     /// Whether it had an acknowledgement after the last fault, and has stopped.
     pub(super) is_done: bool,
 }
@@ -23,6 +28,8 @@ impl Producer {
         Self {
             topic,
             jobs_sent: 0,
+            last_batch: Vec::new(),
+            repeated: BTreeSet::new(),
             is_done: false,
         }
     }
@@ -37,7 +44,9 @@ impl World {
         let pause = self.random.pick(&[10, 300, 2_500]);
         self.within(pause, Event::Queue(QueueEvent::Produce(producer)));
         let count = self.random.pick(&[1, 1, 2, 4, 12]);
-        let jobs: Vec<_> = (0..count).map(|_| self.next_job(producer)).collect();
+        let mut jobs = self.jobs_to_repeat(producer);
+        jobs.extend((jobs.len()..count).map(|_| self.next_job(producer)));
+        self.queues.producers[producer].last_batch.clone_from(&jobs);
         let now = self.clock.now();
         for share in self.queues.shares_of(topic, 0) {
             jobs.iter().for_each(|job| share.checker.sent(job, now));
@@ -47,6 +56,17 @@ impl World {
         let codec = self.random.pick(&[Compression::None, Compression::Snappy]);
         let batch = encode(&jobs, timestamp, codec);
         self.append_to_queue(topic, batch, Sender::Producer { producer, jobs });
+    }
+
+    fn jobs_to_repeat(&mut self, producer: usize) -> Vec<Content> {
+        let sender = &mut self.queues.producers[producer];
+        let mut jobs = std::mem::take(&mut sender.last_batch);
+        jobs.retain(|_| sender.topic == ORDERED && self.random.per_mille(300));
+        sender
+            .repeated
+            .extend(jobs.iter().map(|job| job.value.clone()));
+        self.counts.repeated_ids += jobs.len() as u64;
+        jobs
     }
 
     fn next_job(&mut self, producer: usize) -> Content {
@@ -84,7 +104,20 @@ impl World {
         jobs: &[Content],
     ) -> Result<(), Broken> {
         self.queues.producers[producer].is_done = self.is_calm();
-        self.expect_jobs(self.queues.producers[producer].topic, base_offset, jobs)
+        let topic = self.queues.producers[producer].topic;
+        for (offset, job) in (base_offset..).zip(jobs) {
+            if self.queues.producers[producer]
+                .repeated
+                .contains(&job.value)
+            {
+                self.queues
+                    .shares_of(topic, 0)
+                    .for_each(|share| share.checker.id_acknowledged(&job.value));
+            } else {
+                self.expect_jobs(topic, offset, std::slice::from_ref(job))?;
+            }
+        }
+        Ok(())
     }
 
     /// From now on, the promise covers these jobs.

@@ -15,11 +15,14 @@ use crate::random::Random;
 
 /// The queue with delays. It also has the plain group.
 pub(super) const DELAYED: &str = "delayed";
-/// The queue with an order per key.
+/// The queue with an order per key. The value of each job is also its id.
 pub(super) const ORDERED: &str = "ordered";
-const DELAYED_LETTERS: &str = "dlq.delayed";
+pub(super) const DELAYED_LETTERS: &str = "dlq.delayed";
 const ORDERED_LETTERS: &str = "dlq.ordered";
 const OUTPUT_LETTERS: &str = "dlq.outputs";
+
+/// No jump of a clock ends it.
+pub(super) const ID_WINDOW: Duration = Duration::from_secs(1 << 40);
 
 const WORKERS_PER_SHARE: usize = 3;
 
@@ -39,7 +42,8 @@ impl World {
             ..Policy::QUEUE
         };
         let ordered = Policy {
-            order: Order::PerKey,
+            order: Order::Key,
+            id_window: ID_WINDOW,
             ..undelayed
         };
         let mut shares = vec![
@@ -66,7 +70,7 @@ impl World {
             shares,
             producers: [DELAYED, DELAYED, ORDERED].map(Producer::new).into(),
             sessions: 0,
-            open_purges: Vec::new(),
+
             retention: random.pick(&RETENTIONS),
             limits: limits(random),
             memory_max: random.pick(&[24 << 10, u64::MAX, u64::MAX]),
@@ -89,7 +93,7 @@ impl QueueClients {
             return Vec::new();
         };
         let mut configs = vec![("queue.enable", "true")];
-        if queue.policy.order == Order::PerKey {
+        if queue.policy.order == Order::Key {
             configs.push(("queue.order", "key"));
         }
         configs.extend(self.retention);
@@ -106,7 +110,7 @@ fn queue(topic: &'static str, policy: Policy, destination: Option<&'static str>)
         destination,
         checker: match policy.order {
             Order::None => Checker::default(),
-            Order::PerKey => Checker::ordered_per_key(),
+            Order::Key => Checker::ordered_per_key().with_ids(),
         },
         log_start: 0,
         progress: None,

@@ -180,6 +180,11 @@ impl World {
         gone.held.clear();
         if session.hold == Hold::Lock && self.random.per_mille(500) {
             self.ask_share(target, Request::Disconnect(session.holder), Caller::Nobody);
+        } else if session.hold == Hold::Lock && self.random.per_mille(500) {
+            self.queues.shares[target.share]
+                .checker
+                .closed(session.holder.0, self.clock.now());
+            self.ask_share(target, Request::Close(session.holder), Caller::Nobody);
         }
     }
 
@@ -226,6 +231,7 @@ impl World {
                     holder,
                     offsets: Offset(offset)..Offset(offset + 1),
                     outcome,
+                    reason: offset.is_multiple_of(2).then(|| "failed".into()),
                 }),
             }
         }
@@ -234,15 +240,16 @@ impl World {
     }
 
     fn choose_outcome(&mut self, offset: u64) -> Outcome {
-        let duration = Duration::from_millis(self.random.between(1, 5_000));
+        let millis = Some(self.random.between(1, 5_000));
         match self.random.below(100) {
             _ if self.is_calm() => Outcome::Accept,
-            _ if offset.is_multiple_of(POISON_EVERY) => Outcome::Release(None),
-            0..8 => Outcome::Release(None),
-            8..13 => Outcome::Release(Some(duration)),
+            _ if offset.is_multiple_of(POISON_EVERY) => Outcome::Release { delay_ms: None },
+            0..8 => Outcome::Release { delay_ms: None },
+            8..13 => Outcome::Release { delay_ms: millis },
             13..19 => Outcome::Reject,
-            19..29 => Outcome::Extend(duration),
+            19..29 => Outcome::Extend { lease_ms: millis },
             29..32 => Outcome::Undelivered,
+            32..35 => Outcome::Postpone { delay_ms: millis },
             _ => Outcome::Accept,
         }
     }
@@ -304,7 +311,7 @@ impl World {
                     .read_as_committed(offset, &content.value)?;
             }
             let share = &mut self.queues.shares[target.share];
-            self.counts.ordered_deliveries += u64::from(share.policy.order == Order::PerKey);
+            self.counts.ordered_deliveries += u64::from(share.policy.order == Order::Key);
             let delivery = Delivery {
                 exchange,
                 worker: call.session.holder.0,
@@ -329,7 +336,7 @@ impl World {
         let share = &mut self.queues.shares[worker.share];
         let verdict = verdict_of(sent.outcome, &share.policy);
         let is_lease = matches!(grant_of(call.session.hold, &share.policy), Grant::Lease(_));
-        let extends = matches!(sent.outcome, Outcome::Extend(_));
+        let extends = matches!(sent.outcome, Outcome::Extend { .. });
         for offset in numbers(&sent.offsets) {
             if result.is_err() {
                 self.counts.stale_outcomes += 1;
@@ -356,7 +363,7 @@ impl World {
 fn grant_of(hold: Hold, policy: &Policy) -> Grant {
     match (hold, policy.order, policy.kind) {
         (Hold::Lease(duration), ..) => Grant::Lease(millis(duration)),
-        (Hold::Lock, Order::PerKey, _) => Grant::Lease(millis(policy.lock_duration)),
+        (Hold::Lock, Order::Key, _) => Grant::Lease(millis(policy.lock_duration)),
         (Hold::Lock, Order::None, Kind::Queue) => Grant::CommittedLock,
         (Hold::Lock, Order::None, Kind::Plain) => Grant::LocalLock,
     }
@@ -366,9 +373,9 @@ fn verdict_of(outcome: Outcome, policy: &Policy) -> Verdict {
     match outcome {
         Outcome::Accept | Outcome::Gap => Verdict::Finish,
         Outcome::Reject if policy.on_failure == OnFailure::Drop => Verdict::Finish,
-        Outcome::Release(Some(duration)) | Outcome::Extend(duration) => {
-            Verdict::Reserve(millis(duration))
-        }
-        Outcome::Release(None) | Outcome::Reject | Outcome::Undelivered => Verdict::Reserve(0),
+        Outcome::Release { delay_ms: millis }
+        | Outcome::Postpone { delay_ms: millis }
+        | Outcome::Extend { lease_ms: millis } => Verdict::Reserve(millis.unwrap_or(0)),
+        Outcome::Reject | Outcome::Undelivered => Verdict::Reserve(0),
     }
 }

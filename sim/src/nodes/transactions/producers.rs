@@ -353,6 +353,7 @@ impl World {
                 ),
                 ack: Ack::Quorum { min_in_sync: 1 },
                 roll_before_ms: None,
+                ids: None,
                 reply: Some(AppendCall::Transaction(caller)),
             };
             self.take_part(id, group, TransactionInput::Append(append, join));

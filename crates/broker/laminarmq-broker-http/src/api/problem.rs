@@ -7,7 +7,7 @@ use laminarmq_broker_node::cluster::control::ControlError;
 use laminarmq_broker_services::security::access::Denied;
 use laminarmq_broker_services::security::logins::{Ending, LoginError};
 use laminarmq_broker_services::security::throttles::Exceeded;
-use laminarmq_control::queues::QueueError;
+use laminarmq_control::queues::{JobRefusal, QueueError};
 use laminarmq_kafka::ErrorCode;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -258,10 +258,18 @@ impl From<QueueError> for Problem {
             QueueError::Unknown => (StatusCode::NOT_FOUND, "unknown_queue"),
             QueueError::NotAQueue => (StatusCode::CONFLICT, "not_a_queue"),
             QueueError::Exists => (StatusCode::CONFLICT, "queue_exists"),
-            QueueError::Disabled => (StatusCode::CONFLICT, "queues_disabled"),
+            QueueError::Job(JobRefusal::Unknown) => (StatusCode::NOT_FOUND, "unknown_job"),
+            QueueError::Job(JobRefusal::Finished) => (StatusCode::CONFLICT, "job_finished"),
+            QueueError::Job(JobRefusal::Held) => (StatusCode::CONFLICT, "job_held"),
+            QueueError::Job(JobRefusal::Failed) => (StatusCode::CONFLICT, "job_failed"),
+            QueueError::Disabled | QueueError::NoJobControl => {
+                (StatusCode::CONFLICT, "queues_disabled")
+            }
             QueueError::Stale(_) => (StatusCode::CONFLICT, "stale_receipt"),
             QueueError::InvalidReceipt => (StatusCode::UNPROCESSABLE_ENTITY, "invalid_receipt"),
-            QueueError::Full(_) => (StatusCode::INSUFFICIENT_STORAGE, "queue_full"),
+            QueueError::Full(_) | QueueError::Job(JobRefusal::NoRoom) => {
+                (StatusCode::INSUFFICIENT_STORAGE, "queue_full")
+            }
             QueueError::Invalid(why) => return Self::invalid(why),
             QueueError::Denied(why) => return ControlError::Denied(why).into(),
             QueueError::Unavailable(why) => return Self::unavailable(why),

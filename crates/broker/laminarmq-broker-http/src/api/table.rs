@@ -37,13 +37,20 @@ pub(super) fn operations() -> Vec<Operation> {
         POST "/v1/queues/{queue}/leases/{receipt}/accept" acceptJob "Finish a job" => queues::accept;
         POST "/v1/queues/{queue}/leases/{receipt}/release" releaseJob "Return a job for a retry" => queues::release;
         POST "/v1/queues/{queue}/leases/{receipt}/reject" rejectJob "Move a job to the dead letters" => queues::reject;
+        POST "/v1/queues/{queue}/leases/{receipt}/postpone" postponeJob "Return a job without using up a delivery" => queues::postpone;
         POST "/v1/queues/{queue}/leases/{receipt}/extend" extendLease "Set the end of a lease" => queues::extend;
         POST "/v1/queues/{queue}/outcomes" acknowledgeJobs "Accept, release, reject or extend several jobs" => queues::acknowledge;
         GET "/v1/queues/{queue}/jobs" peekJobs "Show the oldest unfinished jobs, and take none" => queues::peek;
+        GET "/v1/queues/{queue}/jobs/{job}" getJob "Show one job" => queues::show;
+        DELETE "/v1/queues/{queue}/jobs/{job}" cancelJob "Cancel a job that no worker holds" => queues::cancel;
+        POST "/v1/queues/{queue}/jobs/{job}/run" runJob "End the delay of a job" => queues::run_now;
 
         GET "/v1/queues" listQueues "List queues with the numbers of their jobs" => queues::list;
         POST "/v1/queues" createQueue "Create a queue, and one for its dead letters" => queues::create;
         GET "/v1/queues/{queue}" getQueue "Describe a queue" => queues::describe;
+        PATCH "/v1/queues/{queue}" changeQueue "Change the limits and times of a queue" => queues::alter;
+        POST "/v1/queues/{queue}/pause" pauseQueue "Stop delivering jobs" => queues::pause;
+        POST "/v1/queues/{queue}/resume" resumeQueue "Deliver jobs again" => queues::resume;
         DELETE "/v1/queues/{queue}" deleteQueue "Delete a queue with its jobs and dead letters" => queues::delete;
         POST "/v1/queues/{queue}/purge" purgeQueue "Remove all unfinished jobs" => queues::purge;
         POST "/v1/queues/{queue}/redrive" redriveQueue "Move dead letters back into their queue" => queues::redrive;

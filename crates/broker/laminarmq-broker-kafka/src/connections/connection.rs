@@ -228,7 +228,9 @@ async fn start(
         context.metrics.requests.received(ApiKey::Produce);
         let client_id = SingleProduce::client_id(&frame);
         client.record_id(client_id);
-        let context = RequestContext::new(context, &peer.caller).with_client_id(client_id);
+        let context = RequestContext::new(context, &peer.caller)
+            .with_client_id(client_id)
+            .with_client(client);
         let admitted = peer.meter.admit(context, ApiKey::Produce, frame_length);
         admitted.await.map_err(WriteError::Refused)?;
         let starting = pin!(produce_single::start(context, request, frame_length));

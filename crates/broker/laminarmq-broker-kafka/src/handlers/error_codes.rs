@@ -37,6 +37,7 @@ pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {
         ShardError::TooLarge { .. } => ErrorCode::MESSAGE_TOO_LARGE,
         ShardError::Unsuitable(_) => ErrorCode::INVALID_CONFIG,
         ShardError::QueueFull { .. }
+        | ShardError::TooManyIds { .. }
         | ShardError::TooManyShareGroups
         | ShardError::RestoreInProgress => ErrorCode::POLICY_VIOLATION,
         ShardError::Discard(_) => ErrorCode::INVALID_REQUEST,
@@ -65,7 +66,8 @@ pub(super) fn produce_code(error: &ProduceError) -> ErrorCode {
         ProduceError::NoRecords
         | ProduceError::Keys(_)
         | ProduceError::SchemaIds(_)
-        | ProduceError::Delay(_) => ErrorCode::INVALID_RECORD,
+        | ProduceError::Jobs(_)
+        | ProduceError::Misplaced(_) => ErrorCode::INVALID_RECORD,
         // Producers retry, and know that nothing was written.
         ProduceError::Schemas(_) => ErrorCode::NOT_ENOUGH_REPLICAS,
         ProduceError::Batch(error) => error.error_code(),
@@ -220,7 +222,9 @@ pub(super) fn grow_code(error: &GrowError) -> ErrorCode {
         GrowError::Unknown => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         GrowError::Internal | GrowError::Twice => ErrorCode::INVALID_REQUEST,
         GrowError::NotMore { .. } | GrowError::TooMany(_) => ErrorCode::INVALID_PARTITIONS,
-        GrowError::TooManyOnNode { .. } | GrowError::Ordered => ErrorCode::POLICY_VIOLATION,
+        GrowError::TooManyOnNode { .. } | GrowError::Ordered | GrowError::Partitioned => {
+            ErrorCode::POLICY_VIOLATION
+        }
         GrowError::Assignment(_) => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
         GrowError::Open(_) => ErrorCode::KAFKA_STORAGE_ERROR,
         GrowError::Refused(error) => change_code(error),

@@ -157,8 +157,9 @@ async fn run(
     request: AnyRequest,
     frame_length: usize,
 ) -> Response {
-    let context =
-        RequestContext::new(node, &peer.caller).with_client_id(header.client_id.as_deref());
+    let context = RequestContext::new(node, &peer.caller)
+        .with_client_id(header.client_id.as_deref())
+        .with_client(&peer.activity.client);
     let mut handler = table::run(context, peer, header, request, frame_length);
     peer.meter
         .timed(context, header.api_key, Pin::new(&mut handler))

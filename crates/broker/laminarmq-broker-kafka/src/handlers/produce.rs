@@ -339,7 +339,7 @@ impl StartedPartition {
                 record_errors: match &error {
                     ProduceError::Timestamps(error) => error.records(),
                     ProduceError::Keys(error) => error.records(),
-                    ProduceError::Delay(error) => error.records(),
+                    ProduceError::Jobs(error) => error.records(),
                     ProduceError::SchemaIds(error) => error.records(),
                     _ => Vec::new(),
                 },

@@ -121,6 +121,7 @@ pub async fn join(
         detour_requests: Arc::default(),
         forwarded: Arc::default(),
         relayed: Arc::default(),
+        relay_parts: Default::default(),
         transaction_requests: Arc::default(),
         backup_requests: Arc::default(),
         restore_requests: Arc::default(),

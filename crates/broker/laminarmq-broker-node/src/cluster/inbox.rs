@@ -6,6 +6,7 @@
 
 use super::port_requests::PortRequests;
 use super::receive_budget::ReceiveBudget;
+use super::relay_parts::{Joined, RelayParts};
 use super::rpc::ignores_case;
 use super::{
     ClientAddresses, EpochReports, ForwardedHandler, KnownNodes, LeaderCache, LeaderRequestHandler,
@@ -41,6 +42,7 @@ pub(super) struct PeerInbox {
     pub(super) slow_disks: Arc<SlowDisks>,
     pub(super) forwarded: Arc<ForwardedHandler>,
     pub(super) relayed: Arc<ForwardedHandler>,
+    pub(super) relay_parts: RelayParts,
     pub(super) transaction_requests: Arc<LeaderRequestHandler>,
     pub(super) backup_requests: Arc<LeaderRequestHandler>,
     pub(super) restore_requests: Arc<LeaderRequestHandler>,
@@ -52,6 +54,15 @@ pub(super) struct PeerInbox {
 }
 
 impl PeerInbox {
+    fn take_relay_part(&self, part: Bytes) -> AnswerFuture {
+        let answer = match self.relay_parts.add(part, self.liveness.ticks()) {
+            Some(Joined::Incomplete) => return Box::pin(async { Bytes::from_static(&[1]) }),
+            Some(Joined::Request(request)) => self.relayed.respond(request),
+            None => None,
+        };
+        answer.unwrap_or_else(|| Box::pin(async { Bytes::new() }))
+    }
+
     /// Reports the failure of a node. A shard whose queue is full detects it later, by its timers.
     fn notify_shards(&self, input: impl Fn() -> ShardInput) {
         let Some(router) = self.router.get() else {
@@ -219,6 +230,7 @@ impl Inbox for PeerInbox {
             Some(rpc @ (Rpc::AskCoordinator | Rpc::Mark)) => {
                 self.transaction_requests.respond(rpc, bytes)
             }
+            Some(Rpc::RelayPart) => self.take_relay_part(bytes),
             Some(rpc @ Rpc::Backup) => self.backup_requests.respond(rpc, bytes),
             Some(rpc @ Rpc::Reconcile) => self.restore_requests.respond(rpc, bytes),
             Some(Rpc::IgnoresCase) => {

@@ -37,6 +37,7 @@ mod quorum;
 mod receive_budget;
 mod rejection;
 mod relay;
+mod relay_parts;
 mod reports;
 mod room;
 mod rpc;

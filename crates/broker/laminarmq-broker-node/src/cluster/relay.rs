@@ -1,11 +1,13 @@
 //! Takes a request of the HTTP API to the node that can serve it.
 
 use super::peer::CallError;
+use super::relay_parts::{self, PART_BYTES_MAX};
 use super::{Cluster, Forwarded, Rpc};
 use crate::limits::TICK;
 use bytes::Bytes;
 use laminarmq_core::features::Feature;
 use laminarmq_core::ids::NodeId;
+use std::hash::{BuildHasher, RandomState};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -41,7 +43,29 @@ impl Cluster {
             return Err(RelayError::Outdated);
         }
         let bytes = request.encode().ok_or(RelayError::NotServed)?;
-        let mut call = pin!(self.call_leader(node, Rpc::Relay, bytes, wait));
+        if bytes.len() <= PART_BYTES_MAX || !self.supports(next, Feature::JobControl) {
+            return self
+                .relay_call(node, Rpc::Relay, bytes, wait, is_unreachable)
+                .await;
+        }
+        let mut response = Bytes::new();
+        for part in relay_parts::split(RandomState::new().hash_one(node), &bytes) {
+            response = self
+                .relay_call(node, Rpc::RelayPart, part, wait, is_unreachable)
+                .await?;
+        }
+        Ok(response)
+    }
+
+    async fn relay_call(
+        &self,
+        node: NodeId,
+        rpc: Rpc,
+        bytes: Bytes,
+        wait: Duration,
+        is_unreachable: impl Fn() -> bool,
+    ) -> Result<Bytes, RelayError> {
+        let mut call = pin!(self.call_leader(node, rpc, bytes, wait));
         loop {
             return match timeout(TICK, &mut call).await {
                 Ok(Ok(response)) if response.is_empty() => Err(RelayError::NotServed),

@@ -101,6 +101,8 @@ pub enum Rpc {
     StartOffsets = 26,
     /// Tells the receiver, through a third node, that its heartbeats do not arrive.
     BrokenLink = 27,
+    /// Carries a part of a request that is too large for [`Self::Relay`].
+    RelayPart = 28,
 }
 
 impl Rpc {
@@ -133,6 +135,7 @@ impl Rpc {
             Self::Detour,
             Self::StartOffsets,
             Self::BrokenLink,
+            Self::RelayPart,
         ];
         all.into_iter().find(|rpc| *rpc as u8 == number)
     }

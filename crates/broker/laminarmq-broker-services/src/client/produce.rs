@@ -13,6 +13,9 @@ use std::time::Duration;
 /// The first version with topic ids, so that no batch reaches a new topic of the same name. Each release that relays requests has it.
 pub const VERSION: i16 = 13;
 
+/// A queue does not take the jobs of this client for duplicates: they have the ids of the jobs that have failed.
+pub(crate) const REDRIVE_CLIENT_ID: &str = "laminarmq-redrive";
+
 const ACKS_ALL: i16 = -1;
 
 /// A leader's rejection of a batch, or its report that the batch was not confirmed in time.

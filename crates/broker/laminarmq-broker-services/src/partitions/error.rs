@@ -5,9 +5,12 @@ use super::schema_ids::InvalidSchemaIds;
 use super::timestamps::InvalidTimestamps;
 use crate::schemas;
 use laminarmq_core::queues::delay::InvalidDelay;
+use laminarmq_core::queues::ids::{ID_BATCH_BYTES_MAX, InvalidId};
+use laminarmq_core::queues::partitioning::Misplaced;
 use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::batch::BatchError;
 use laminarmq_kafka::messages::produce::BatchIndexAndErrorMessage;
+use laminarmq_replica::outcomes::IDS_MAX;
 
 /// Why a batch was rejected.
 #[derive(Debug, thiserror::Error)]
@@ -37,7 +40,9 @@ pub enum ProduceError {
     #[error(transparent)]
     SchemaIds(#[from] InvalidSchemaIds),
     #[error(transparent)]
-    Delay(#[from] InvalidDelays),
+    Jobs(#[from] InvalidJobs),
+    #[error(transparent)]
+    Misplaced(#[from] Misplaced),
     #[error(transparent)]
     Schemas(#[from] schemas::Unavailable),
     #[error(
@@ -48,15 +53,27 @@ pub enum ProduceError {
     Refused(#[from] ShardError),
 }
 
-/// The records with invalid due times, by their indexes. It has at least one.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum InvalidJob {
+    #[error(transparent)]
+    Delay(#[from] InvalidDelay),
+    #[error(transparent)]
+    Id(#[from] InvalidId),
+    #[error(
+        "a batch of several jobs with ids has at most {IDS_MAX} ids, and {ID_BATCH_BYTES_MAX} bytes before compression; send smaller batches"
+    )]
+    TooManyIds,
+}
+
+/// The records that are no valid jobs, by their indexes. It has at least one.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", .0[0].1)]
-pub struct InvalidDelays(pub(super) Vec<(i32, InvalidDelay)>);
+pub struct InvalidJobs(pub(super) Vec<(i32, InvalidJob)>);
 
-impl InvalidDelays {
+impl InvalidJobs {
     /// The records in the format of the response.
     pub fn records(&self) -> Vec<BatchIndexAndErrorMessage> {
-        let record = |(index, why): &(i32, InvalidDelay)| BatchIndexAndErrorMessage {
+        let record = |(index, why): &(i32, InvalidJob)| BatchIndexAndErrorMessage {
             batch_index: *index,
             batch_index_error_message: Some(why.to_string()),
         };

@@ -4,11 +4,12 @@
 //! to the shard.
 
 mod compression;
-mod delays;
 mod empty_batches;
 mod error;
 mod fetch;
 mod fetch_set;
+mod jobs;
+mod key_placement;
 mod keys;
 mod lookup;
 mod plan;

@@ -3,7 +3,7 @@
 use super::compression::convert_and_append;
 use super::keys::MissingKeys;
 use super::timestamps::InvalidTimestamps;
-use super::{PartitionService, ProduceError, delays, schema_ids};
+use super::{PartitionService, ProduceError, jobs, schema_ids};
 use crate::security::access::{Permit, Topic, op};
 use crate::transactions::Transactional;
 use crate::{NodeContext, Principal};
@@ -12,13 +12,16 @@ use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_node::base::routing::append_input;
 use laminarmq_broker_node::limits::{BATCH_INFLATION_MAX, BATCH_INFLATION_MIN_BYTES};
 use laminarmq_broker_node::metrics::Amount;
+use laminarmq_core::limits::BATCH_BYTES_MAX;
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::participant::{Join, Participant, Producer};
+use laminarmq_core::queues::dead_letter;
 use laminarmq_core::shard::{Ack, Append, Appended, ShardError};
 use laminarmq_core::topics::{SchemaValidation, TimestampType, TopicSettings};
 use laminarmq_kafka::batch::{
     BatchError, BatchHeader, BatchLimits, CheckedBatch, validate, validate_transactional,
 };
+use laminarmq_replica::outcomes::BatchIds;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
@@ -51,11 +54,11 @@ impl Wait<'_> {
     }
 }
 
-fn limits(settings: &TopicSettings) -> BatchLimits {
-    let max = u64::from(settings.max_message_bytes);
+fn limits_of_size(max: u32) -> BatchLimits {
     BatchLimits {
-        batch_bytes_max: settings.max_message_bytes as usize,
-        decompressed_bytes_max: (max * BATCH_INFLATION_MAX).max(BATCH_INFLATION_MIN_BYTES),
+        batch_bytes_max: max as usize,
+        decompressed_bytes_max: (u64::from(max) * BATCH_INFLATION_MAX)
+            .max(BATCH_INFLATION_MIN_BYTES),
     }
 }
 
@@ -109,19 +112,23 @@ impl<'a> PartitionService<'a> {
             .partition(partition)
             .ok_or(ProduceError::UnknownPartition)?;
         let (group, settings) = (partition.group, &topic.settings);
+        let limits = self.limits(settings);
         let has_record_checks =
-            settings.schema_validation != SchemaValidation::None || delays::are_checked(settings);
+            settings.schema_validation != SchemaValidation::None || jobs::are_checked(settings);
         let sent = has_record_checks.then(|| records.clone());
         let (batch, join) = match wait {
             Wait::Transaction(it) if is_transactional(&records) => {
-                check_in_transaction(context, settings, records, *it, participant)?
+                check_in_transaction(context, settings, limits, records, *it, participant)?
             }
-            _ => (check(context, settings, records, validate)?, None),
+            _ => (check(context, settings, limits, records, validate)?, None),
         };
         let shard = self.shard_of(group)?;
+        let mut ids = None;
         if let Some(sent) = sent {
             // Boxed, so that the future of other topics stays small.
-            Box::pin(self.check_records(topic, sent, handover.as_deref_mut())).await?;
+            let checking =
+                self.check_records(topic, participant.partition, sent, handover.as_deref_mut());
+            ids = Box::pin(checking).await?;
         }
         let (reply, result) = oneshot::channel();
         let appending = Appending::of(&batch, result);
@@ -130,6 +137,7 @@ impl<'a> PartitionService<'a> {
             group,
             batch,
             ack,
+            ids,
             // A wrong clock only starts a segment early or late, so it need not be confirmed.
             roll_before_ms: settings
                 .retention_in_effect()
@@ -141,14 +149,8 @@ impl<'a> PartitionService<'a> {
                 Box::pin(earlier.send(&context.router)).await;
             }
             // Boxed, so that the future of all other requests stays small.
-            Box::pin(convert_and_append(
-                context,
-                shard,
-                (append, join),
-                target,
-                limits(settings),
-            ))
-            .await?;
+            let converting = convert_and_append(context, shard, (append, join), target, limits);
+            Box::pin(converting).await?;
             return Ok(appending);
         }
         if let Some(handover) = handover {
@@ -176,31 +178,52 @@ impl<'a> PartitionService<'a> {
         Ok(topic)
     }
 
-    /// The checks that read each record of a batch which is valid otherwise.
+    /// The checks that read each record of a batch which is valid otherwise. Returns the ids of its jobs.
     async fn check_records(
         self,
         topic: &Arc<TopicImage>,
+        partition: i32,
         batch: Bytes,
         mut earlier: Option<&mut Handover>,
-    ) -> Result<(), ProduceError> {
-        let (settings, limits) = (&topic.settings, limits(&topic.settings));
-        if delays::are_checked(settings) {
-            delays::check(
+    ) -> Result<Option<Box<BatchIds>>, ProduceError> {
+        let (settings, limits) = (&topic.settings, self.limits(&topic.settings));
+        if settings.schema_validation != SchemaValidation::None
+            && !self.stores_dead_letters(settings)
+        {
+            schema_ids::check(
                 self.context,
-                settings,
+                topic,
                 batch.clone(),
                 limits,
                 earlier.as_deref_mut(),
             )
             .await?;
         }
-        // A dead letter must be stored whatever it contains.
-        let is_dead_letter =
-            settings.queue.takes_dead_letters && self.caller.principal == Principal::Broker;
-        if settings.schema_validation != SchemaValidation::None && !is_dead_letter {
-            schema_ids::check(self.context, topic, batch, limits, earlier).await?;
+        match jobs::are_checked(settings) {
+            true => {
+                self.check_jobs(topic, partition, batch, limits, earlier)
+                    .await
+            }
+            false => Ok(None),
         }
-        Ok(())
+    }
+
+    /// A dead letter must be stored whatever it contains.
+    #[inline]
+    fn stores_dead_letters(self, settings: &TopicSettings) -> bool {
+        settings.queue.takes_dead_letters && self.caller.principal == Principal::Broker
+    }
+
+    /// Each job that a queue takes fits among the dead letters, whatever their topic allows its producers.
+    #[inline]
+    fn limits(self, settings: &TopicSettings) -> BatchLimits {
+        limits_of_size(match settings.queue.is_declared {
+            true if self.stores_dead_letters(settings) => BATCH_BYTES_MAX,
+            true => settings
+                .max_message_bytes
+                .min(BATCH_BYTES_MAX - dead_letter::HEADER_BYTES_MAX),
+            false => settings.max_message_bytes,
+        })
     }
 }
 
@@ -211,11 +234,12 @@ fn is_transactional(batch: &[u8]) -> bool {
 fn check_in_transaction(
     context: &NodeContext,
     settings: &TopicSettings,
+    limits: BatchLimits,
     records: Bytes,
     transactional: Transactional<'_>,
     participant: Participant,
 ) -> Result<(CheckedBatch, Option<Box<Join>>), ProduceError> {
-    let batch = check(context, settings, records, validate_transactional)?;
+    let batch = check(context, settings, limits, records, validate_transactional)?;
     let producer = Producer {
         id: batch.header().producer_id,
         epoch: batch.header().producer_epoch,
@@ -232,21 +256,28 @@ pub fn check_batch(
     settings: &TopicSettings,
     batch: Bytes,
 ) -> Result<(), String> {
-    check(context, settings, batch, validate)
-        .map(drop)
-        .map_err(|error| error.to_string())
+    check(
+        context,
+        settings,
+        limits_of_size(settings.max_message_bytes),
+        batch,
+        validate,
+    )
+    .map(drop)
+    .map_err(|error| error.to_string())
 }
 
 fn check(
     context: &NodeContext,
     settings: &TopicSettings,
+    limits: BatchLimits,
     records: Bytes,
     validate: impl FnOnce(Bytes, &BatchLimits) -> Result<CheckedBatch, BatchError>,
 ) -> Result<CheckedBatch, ProduceError> {
     if records.is_empty() {
         return Err(ProduceError::NoRecords);
     }
-    let mut batch = validate(records, &limits(settings))?;
+    let mut batch = validate(records, &limits)?;
     if settings.cleanup.compacts() {
         MissingKeys::check(&batch)?;
     }

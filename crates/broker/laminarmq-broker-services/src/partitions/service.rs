@@ -4,6 +4,7 @@ use crate::security::access::{Cluster, Permit, op};
 use crate::{Caller, NodeContext, Principal, RequestContext};
 use laminarmq_broker_node::base::routing::{Handover, Route, ShardInput};
 use laminarmq_broker_node::limits::READS_PER_INPUT;
+use laminarmq_broker_node::net::ClientInfo;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::{Input, Retention, ShardError};
 use laminarmq_core::topics::is_internal;
@@ -18,6 +19,8 @@ pub struct PartitionService<'a> {
     pub context: &'a NodeContext,
     pub image: &'a Image,
     pub caller: &'a Caller,
+    pub(super) client_id: &'a str,
+    pub(super) client: Option<&'a ClientInfo>,
 }
 
 /// A request that a shard has received, or that was rejected before. Callers send all of their requests before they wait for
@@ -37,6 +40,8 @@ impl<'a> PartitionService<'a> {
             context: request.node,
             image,
             caller: request.caller,
+            client_id: request.client_id,
+            client: request.client,
         }
     }
 

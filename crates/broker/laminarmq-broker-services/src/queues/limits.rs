@@ -5,7 +5,7 @@ use laminarmq_broker_node::limits::{
     CONTROL_REQUEST_BYTES_MAX, PEER_CALL_BYTES_MAX, PEER_FORWARDS_MAX, TOPIC_PARTITIONS_MAX,
 };
 pub(crate) use laminarmq_control::limits::{JOB_WAIT_MAX, JOBS_MAX, LEASE_MIN};
-use laminarmq_core::queues::Amount;
+use laminarmq_core::queues::limits::REASON_BYTES_MAX;
 use std::time::Duration;
 
 /// Maximum size of the jobs of a response as JSON, in bytes, unless it has only one.
@@ -24,6 +24,12 @@ pub(crate) const LISTED_PARTITIONS: usize = 256;
 // A request can list all partitions of a topic, with four digits and a comma for each.
 const _: () = assert!(5 * TOPIC_PARTITIONS_MAX < CONTROL_REQUEST_BYTES_MAX / 2);
 
+/// Maximum number of outcomes with reasons in one request to a leader. JSON needs up to six bytes for a byte of text.
+pub(crate) const REASONS_PER_REQUEST: usize = 40;
+const _: () = assert!(
+    REASONS_PER_REQUEST * (6 * REASON_BYTES_MAX + 256) < CONTROL_REQUEST_BYTES_MAX as usize
+);
+
 /// How long a leader waits for a job on behalf of a watcher. New leaders and partitions are noticed after this time.
 pub(crate) const WATCH_WAIT: Duration = Duration::from_secs(1);
 /// Maximum number of such waits on other nodes. Further watchers poll.
@@ -40,8 +46,6 @@ pub(crate) const LEASE_FILL_MAX: Duration = Duration::from_millis(100);
 
 /// A step of a redrive takes no further letters after this time.
 pub(crate) const REDRIVE_STEP: Duration = Duration::from_secs(2);
-/// How long a letter that a redrive cannot move stays out of its way.
-pub(crate) const REDRIVE_SKIP_DELAY: Duration = Duration::from_secs(30);
 
 /// The description of a queue names a transaction that has been open for so many milliseconds.
 pub(crate) const SLOW_TRANSACTION_MS: i64 = 5000;
@@ -57,12 +61,6 @@ pub(crate) const CHECK_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Maximum number of partitions whose dead letters are moved at once.
 pub(crate) const DEAD_LETTER_MOVES_MAX: usize = 4;
-
-/// The failed jobs of one move.
-pub(crate) const DEAD_LETTERS_PER_MOVE: Amount = Amount {
-    records_max: 1000,
-    bytes_max: 512 << 10,
-};
 
 /// Maximum wait for the commit of dead letters.
 pub(crate) const DEAD_LETTER_WAIT_MAX: Duration = Duration::from_secs(5);

@@ -16,6 +16,7 @@ pub mod limits;
 pub mod metrics;
 mod partitions;
 pub(crate) mod reports;
+pub(crate) mod seen_keys;
 pub(crate) mod signals;
 mod state;
 pub mod tasks;

@@ -42,9 +42,13 @@ impl PartitionService<'_> {
         let topic = permit.name();
         let input = |group, reply| {
             let topic = self.image.topic(topic).expect("its partition was found");
+            // A long request may have an image from before a pause, and must not undo that.
+            let latest = self.context.image();
+            let policy =
+                latest.share_policy(latest.topic_by_id(topic.topic.id).unwrap_or(topic), name);
             let request = QueueRequest {
                 group: Arc::clone(name),
-                policy: self.image.share_policy(topic, name),
+                policy,
                 now: self.context.time.for_queues(),
                 request,
             };

@@ -1,6 +1,7 @@
 //! The state that the services, the tasks and the shards of a node share for queues.
 
 use super::reports::QueueReports;
+use super::seen_keys::SeenKeys;
 use super::signals::QueueSignals;
 use super::watchers::JobWatchers;
 use laminarmq_core::queues::QueueBudget;
@@ -11,6 +12,7 @@ pub struct Queues {
     pub budget: Arc<QueueBudget>,
     pub signals: Arc<QueueSignals>,
     pub reports: QueueReports,
+    pub(crate) seen_keys: SeenKeys,
     pub(super) watchers: JobWatchers,
 }
 
@@ -20,6 +22,7 @@ impl Queues {
             budget,
             signals: Arc::default(),
             reports: QueueReports::default(),
+            seen_keys: SeenKeys::default(),
             watchers: JobWatchers::new(),
         }
     }

@@ -6,7 +6,7 @@ use crate::RequestContext;
 use crate::queues::reports::QueueReport;
 use crate::security::access::{Group, Topic, op};
 use laminarmq_control::health::{QueueCause, QueueTrouble};
-use laminarmq_core::queues::{Kind, Order, Stall};
+use laminarmq_core::queues::{Kind, Order, Progress, Stall};
 use std::cmp::Reverse;
 
 /// Maximum number of partitions that a node names for each cause. The metrics have all.
@@ -17,6 +17,9 @@ pub(crate) fn queue_troubles(caller: RequestContext<'_>) -> Vec<QueueTrouble> {
     let stalled = reports
         .iter()
         .filter_map(|it| Some((it, stall(caller, it)?)));
+    let rejecting = reports
+        .iter()
+        .filter_map(|report| Some((report, rejection(&report.progress)?)));
     let dead_letters = reports
         .iter()
         .filter_map(|it| Some((it, dead_letters(caller, it)?)));
@@ -32,6 +35,7 @@ pub(crate) fn queue_troubles(caller: RequestContext<'_>) -> Vec<QueueTrouble> {
     });
     let named = stalled
         .take(NAMED_MAX)
+        .chain(rejecting.take(NAMED_MAX))
         .chain(dead_letters.take(NAMED_MAX))
         .chain(oldest.take(NAMED_MAX));
     let no_room = caller.node.is_disk_kept_for_jobs().then(|| QueueTrouble {
@@ -52,11 +56,20 @@ fn stall(caller: RequestContext<'_>, report: &QueueReport) -> Option<QueueCause>
     let order = image
         .share_policy(image.topic(&report.topic)?, &report.group)
         .order;
-    // Any long backlog fills the lookahead of an ordered queue.
-    let is_backlog = stall == Stall::TooManyUnfinished && order == Order::PerKey;
+    // Any long backlog fills the lookahead of an ordered queue. That ends by itself while workers finish jobs.
+    let is_backlog =
+        stall == Stall::TooManyUnfinished && order == Order::Key && report.progress.held > 0;
     (!is_backlog).then(|| QueueCause::Stalled {
         reason: stall.to_string(),
     })
+}
+
+/// A full queue whose jobs can be delivered only waits for its workers.
+fn rejection(progress: &Progress) -> Option<QueueCause> {
+    let is_stuck = progress.is_full && progress.held == 0 && !progress.can_deliver;
+    is_stuck
+        .then_some(QueueCause::Full)
+        .or(progress.is_out_of_ids.then_some(QueueCause::OutOfIds))
 }
 
 fn dead_letters(caller: RequestContext<'_>, report: &QueueReport) -> Option<QueueCause> {

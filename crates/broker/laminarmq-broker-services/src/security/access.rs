@@ -139,6 +139,16 @@ impl RequestContext<'_> {
         }
     }
 
+    /// Audits a change whose right is no administrative one.
+    pub(crate) fn record_use<O: Op, R: Resource>(self, _: O, resource: &R, detail: &str) {
+        self.record(
+            O::OPERATION,
+            &format!("{:?}:{}", R::TYPE, resource.name()),
+            Outcome::Allowed,
+            detail,
+        );
+    }
+
     #[cold]
     pub(crate) fn record_denial(self, denied: &Denied, outcome: Outcome, detail: &str) {
         self.node.metrics.security.denials.inc();

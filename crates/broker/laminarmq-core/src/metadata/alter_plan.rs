@@ -6,11 +6,12 @@ use super::create_plan::CreatePolicy;
 use super::state::{MetadataState, Topic};
 use crate::limits::{COMMAND_BYTES_MAX, REPLICAS_MAX, TOPIC_PARTITIONS_MAX};
 use crate::queues::Order;
+use crate::queues::partitioning::partitioner_in;
 use crate::shard::ShardError;
 use crate::topics::settings::RESTORE_SOURCE;
+use crate::topics::settings::replace::{is_own, replace_pairs};
 use crate::topics::{
-    Edit, Operation, SettingError, TopicSettings, collect_pairs, edit_pairs, fit_to_level,
-    is_internal,
+    Edit, Operation, SettingError, TopicSettings, edit_pairs, fit_to_level, is_internal,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ pub struct Alteration {
 /// The requested configs of a topic.
 #[derive(Debug, Clone)]
 pub enum SettingsChange {
-    /// Sets these configs and resets all others to their defaults.
+    /// Sets these configs and resets Kafka's other ones to their defaults.
     Replace(Vec<(String, Option<String>)>),
     /// Edits these configs and keeps all others.
     Edit(Vec<Edit>),
@@ -40,12 +41,10 @@ impl SettingsChange {
         names: &[&str],
     ) -> Option<BTreeMap<String, String>> {
         let requested = |name: &str| match self {
-            Self::Replace(pairs) => Some(
-                pairs
-                    .iter()
-                    .find(|it| it.0 == name)
-                    .and_then(|it| it.1.as_ref()),
-            ),
+            Self::Replace(pairs) => match pairs.iter().find(|(given, _)| given == name) {
+                Some((_, value)) => Some(value.as_ref()),
+                None => (!is_own(name)).then_some(None),
+            },
             Self::Edit(edits) => {
                 let edit = edits.iter().find(|it| it.name == name)?;
                 Some(
@@ -106,9 +105,13 @@ pub enum GrowError {
     TooMany(i32),
     #[error(
         "the queue is ordered by key, and further partitions would change the partition of a key; when it has no unfinished jobs, \
-         set queue.order=none, add the partitions, and set it again"
+         set queue.order=none and queue.partitioner=any, add the partitions, and set both again"
     )]
     Ordered,
+    #[error(
+        "the queue checks the partitions of jobs with ids, and further partitions would change those; set queue.partitioner=any first. Jobs from before the change can then be stored a second time"
+    )]
+    Partitioned,
     #[error("the node would have {wanted} partitions, at most {max} are allowed")]
     TooManyOnNode { wanted: usize, max: usize },
     #[error("{0}")]
@@ -141,7 +144,7 @@ pub fn plan_alter(
         return Err(ShardError::RestoreInProgress.into());
     }
     let mut pairs = match requested.change {
-        SettingsChange::Replace(pairs) => collect_pairs(pairs.into_iter())?,
+        SettingsChange::Replace(pairs) => replace_pairs(&topic.settings, pairs)?,
         SettingsChange::Edit(edits) => edit_pairs(&topic.settings, edits)?,
     };
     let dynamic = policy.inherited_configs(state);
@@ -204,9 +207,12 @@ pub fn plan_grow(
         return Err(GrowError::TooMany(requested.count));
     }
     if TopicSettings::resolve(&topic.settings, policy.defaults)
-        .is_ok_and(|it| it.queue.order == Order::PerKey)
+        .is_ok_and(|it| it.queue.order == Order::Key)
     {
         return Err(GrowError::Ordered);
+    }
+    if partitioner_in(&topic.settings).is_some() {
+        return Err(GrowError::Partitioned);
     }
     let on_node = state.partitions() + reserved + added;
     if on_node > policy.partitions_max {

@@ -59,6 +59,11 @@ impl Encoder {
         self
     }
 
+    pub(super) fn id(&mut self, id: &laminarmq_kafka::Uuid) -> &mut Self {
+        self.0.extend_from_slice(&id.0);
+        self
+    }
+
     pub(super) fn text(&mut self, text: &str) {
         self.bytes(text.as_bytes());
     }

@@ -38,6 +38,7 @@ const GUARDED: u8 = 17;
 const SECURITY: u8 = 18;
 const ALLOCATE_PRODUCER_IDS_FROM: u8 = 19;
 const BACKUP: u8 = 20;
+const SWAP_TOPIC_CONFIGS: u8 = 21;
 
 /// A change of the cluster metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,6 +55,13 @@ pub enum Command {
     AlterTopic {
         topic_id: Uuid,
         /// As given in the request. Configs that are missing here are reset to their defaults.
+        settings: BTreeMap<String, String>,
+    },
+    /// Sets some configs of the topic with this id, unless one of them differs from `expected`. It needs [`Feature::JobControl`].
+    SwapTopicConfigs {
+        topic_id: Uuid,
+        /// Lacks the configs that must not be set yet.
+        expected: BTreeMap<String, String>,
         settings: BTreeMap<String, String>,
     },
     /// Adds partitions to the topic with this id. They are assigned the next group ids when the command is
@@ -148,15 +156,12 @@ impl Command {
         match self {
             Command::Guarded(command) => command.encode_to(out.kind(GUARDED)),
             Command::CreateTopic(topic) => {
-                out.0.push(CREATE_TOPIC);
-                out.0.extend_from_slice(&topic.topic_id.0);
-                out.text(&topic.name);
+                out.kind(CREATE_TOPIC).id(&topic.topic_id).text(&topic.name);
                 out.replicas(&topic.replicas);
                 out.settings(&topic.settings);
             }
             Command::DeleteTopic { topic_id } => {
-                out.0.push(DELETE_TOPIC);
-                out.0.extend_from_slice(&topic_id.0);
+                out.kind(DELETE_TOPIC).id(topic_id);
             }
             Command::AllocateProducerIds { node, count } => {
                 out.0.push(ALLOCATE_PRODUCER_IDS);
@@ -167,19 +172,23 @@ impl Command {
                 out.kind(ALLOCATE_PRODUCER_IDS_FROM).u64(*floor);
                 out.u64(*count);
             }
-            Command::AlterTopic { topic_id, settings } => {
-                out.0.push(ALTER_TOPIC);
-                out.0.extend_from_slice(&topic_id.0);
+            Command::SwapTopicConfigs {
+                topic_id,
+                expected,
+                settings,
+            } => {
+                out.kind(SWAP_TOPIC_CONFIGS).id(topic_id).settings(expected);
                 out.settings(settings);
+            }
+            Command::AlterTopic { topic_id, settings } => {
+                out.kind(ALTER_TOPIC).id(topic_id).settings(settings);
             }
             Command::AddPartitions {
                 topic_id,
                 present,
                 replicas,
             } => {
-                out.0.push(ADD_PARTITIONS);
-                out.0.extend_from_slice(&topic_id.0);
-                out.u32(*present);
+                out.kind(ADD_PARTITIONS).id(topic_id).u32(*present);
                 out.replicas(replicas);
             }
             Command::RegisterNode { node, host, port } => {
@@ -257,6 +266,11 @@ impl Command {
             ALLOCATE_PRODUCER_IDS_FROM => Command::AllocateProducerIdsFrom {
                 floor: input.u64()?,
                 count: input.u64()?,
+            },
+            SWAP_TOPIC_CONFIGS => Command::SwapTopicConfigs {
+                topic_id: Uuid(input.array()?),
+                expected: input.settings()?,
+                settings: input.settings()?,
             },
             ALTER_TOPIC => Command::AlterTopic {
                 topic_id: Uuid(input.array()?),
@@ -354,6 +368,11 @@ mod tests {
             registration(),
             replacement(),
             Command::FinalizeLevel { level: 2 },
+            Command::SwapTopicConfigs {
+                topic_id: Uuid([6; 16]),
+                expected: BTreeMap::new(),
+                settings: BTreeMap::from([("a".to_owned(), "b".to_owned())]),
+            },
             Command::AlterResource {
                 resource: Resource::Loggers(2),
                 settings: BTreeMap::new(),

@@ -3,6 +3,7 @@
 //! [`plan_create`] and [`plan_delete`] are pure functions of the state and the request.
 
 use super::command::{Command, CreateTopic};
+use super::former_names::note_rename;
 use super::state::{MetadataState, Topic};
 use crate::features::Feature;
 use crate::ids::{NodeId, REPLICAS_TO_REPLACE};
@@ -169,6 +170,11 @@ pub fn plan_create(
         });
     }
     let mut pairs = collect_pairs(requested.settings.into_iter())?;
+    if let Some(source) = &requested.restore
+        && state.level().has(Feature::JobControl)
+    {
+        note_rename(&mut pairs, &source.topic, &requested.name);
+    }
     pairs.extend(
         requested
             .restore

@@ -6,6 +6,7 @@
 use super::state::{ClientAddress, MetadataState, ResourceConfigs, Topic};
 use super::{BackupClaims, Registry, SecurityState, TopicPartition};
 use crate::access::AclIndex;
+use crate::features::Feature;
 use crate::features::FeatureLevel;
 use crate::queues::{Kind, Policy};
 use crate::topics::{
@@ -151,7 +152,16 @@ impl Image {
 
     /// How the partitions of a topic treat the jobs of a share group.
     pub fn share_policy(&self, topic: &TopicImage, group: &str) -> Policy {
-        self.share_configs(Some(topic), group).policy()
+        let mut policy = self.share_configs(Some(topic), group).policy();
+        if policy.kind == Kind::Queue {
+            policy.has_job_control = self.level().has(Feature::JobControl);
+            policy.bytes_max = topic.settings.retention.bytes;
+            if let held_max @ 1.. = topic.settings.queue.held_max {
+                let share = held_max / topic.topic.partitions.len().max(1);
+                policy.held_max = policy.held_max.min(share.max(1));
+            }
+        }
+        policy
     }
 
     pub fn share_settings(&self, group: &str) -> ShareSettings {

@@ -6,6 +6,7 @@ mod checkpoint;
 mod codec;
 mod command;
 mod create_plan;
+mod former_names;
 mod guard_error;
 mod image;
 mod local_changes;

@@ -257,6 +257,10 @@ pub fn tuning(settings: &TopicSettings, disk_bytes: u64) -> Tuning {
     Tuning {
         flush: settings.flush,
         segment_bytes: settings.segment_bytes_on(disk_bytes),
-        entry_bytes_max: settings.max_message_bytes,
+        // A queue of dead letters applies its limit only to clients, when it validates their batches.
+        entry_bytes_max: match settings.queue.is_declared && settings.queue.takes_dead_letters {
+            true => BATCH_BYTES_MAX,
+            false => settings.max_message_bytes,
+        },
     }
 }

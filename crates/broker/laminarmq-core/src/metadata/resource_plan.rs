@@ -2,7 +2,8 @@
 
 use super::{Command, MetadataState, SettingsChange};
 use crate::limits::GROUPS_WITH_CONFIGS_MAX;
-use crate::topics::{Resource, SettingError, collect_pairs, edit_dynamic};
+use crate::topics::settings::replace::replace_pairs;
+use crate::topics::{Resource, SettingError, edit_dynamic};
 
 /// A requested change of dynamic configs.
 #[derive(Debug, Clone)]
@@ -19,7 +20,7 @@ pub fn plan_resource(
     let ResourceAlteration { resource, change } = requested;
     let before = state.configs_of(&resource);
     let settings = match change {
-        SettingsChange::Replace(pairs) => collect_pairs(pairs.into_iter())?,
+        SettingsChange::Replace(pairs) => replace_pairs(&before, pairs)?,
         SettingsChange::Edit(edits) => edit_dynamic(&resource, &before, edits)?,
     };
     resource.check(&settings)?;

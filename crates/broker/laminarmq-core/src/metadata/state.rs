@@ -284,6 +284,11 @@ impl MetadataState {
                 self.allocate_producer_ids(floor, count)
             }
             Command::AlterTopic { topic_id, settings } => self.alter_topic(topic_id, settings),
+            Command::SwapTopicConfigs {
+                topic_id,
+                expected,
+                settings,
+            } => self.swap_configs(topic_id, &expected, settings),
             Command::RegisterNode { node, .. } if self.was_removed(node) => Applied::NodesUnchanged,
             Command::RegisterNode { node, host, port } => {
                 self.nodes.insert(node, ClientAddress { host, port });
@@ -416,6 +421,24 @@ impl MetadataState {
             return Applied::TopicUnknown;
         };
         Arc::make_mut(topic).settings = settings;
+        Applied::TopicAltered(Arc::clone(topic))
+    }
+
+    fn swap_configs(
+        &mut self,
+        id: Uuid,
+        expected: &BTreeMap<String, String>,
+        new: BTreeMap<String, String>,
+    ) -> Applied {
+        let Some(topic) = self.topic_mut(id) else {
+            return Applied::TopicUnknown;
+        };
+        if new
+            .keys()
+            .all(|name| topic.settings.get(name) == expected.get(name))
+        {
+            Arc::make_mut(topic).settings.extend(new);
+        }
         Applied::TopicAltered(Arc::clone(topic))
     }
 

@@ -9,12 +9,20 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 /// Approximate memory in bytes, with the unused parts of the trees: of a job or a timetable in a ledger, and in a dispatcher.
 const STORED_BYTES: u64 = 96;
 const DISPATCHED_BYTES: u64 = 160;
+/// The same for a note, for the longest reason in a note, and for the id of a job.
+const NOTE_BYTES: u64 = 64;
+const REASON_BYTES: u64 = 256;
+const ID_BYTES: u64 = 112;
+/// The number of ids that a partition may have, whatever the others use.
+const IDS_GUARANTEED: usize = 1000;
 
 /// Shared by all shards. Followers count too, but only leaders can take up fewer jobs.
 #[derive(Debug)]
 pub struct QueueBudget {
     memory_max: u64,
     memory: AtomicU64,
+    /// The part of `memory` that ids use.
+    id_memory: AtomicU64,
     /// Free disk space that is needed to work off all queues, in bytes.
     headroom: AtomicU64,
 }
@@ -24,8 +32,17 @@ impl QueueBudget {
         Arc::new(Self {
             memory_max,
             memory: AtomicU64::new(0),
+            id_memory: AtomicU64::new(0),
             headroom: AtomicU64::new(0),
         })
+    }
+
+    /// The number of ids that a partition may have, if it has `count` now. Ids leave half of the memory to the jobs.
+    pub(crate) fn ids_max(&self, count: usize) -> usize {
+        let free = (self.memory_max / 2).saturating_sub(self.id_memory.load(Relaxed));
+        count
+            .saturating_add(usize::try_from(free / ID_BYTES).unwrap_or(usize::MAX))
+            .max(IDS_GUARANTEED)
     }
 
     /// Whether the producers of queues must stop, if the disk has space for so many more bytes.
@@ -45,11 +62,29 @@ pub(crate) struct Usage {
 impl Usage {
     pub(crate) fn of_ledger(ledger: &Ledger) -> Self {
         Self::of(ledger.jobs.len(), ledger.timetables.len(), STORED_BYTES)
+            .with_notes(ledger.notes.len())
     }
 
     /// Including the ledger.
     pub(super) fn of_dispatcher(jobs: usize, timetables: usize) -> Self {
         Self::of(jobs, timetables, STORED_BYTES + DISPATCHED_BYTES)
+    }
+
+    pub(super) fn with_notes(self, count: usize) -> Self {
+        Self {
+            // Only a job in memory has a reason.
+            bytes: self.bytes
+                + count as u64 * NOTE_BYTES
+                + count.min(self.jobs) as u64 * REASON_BYTES,
+            ..self
+        }
+    }
+
+    pub(crate) fn of_ids(count: usize) -> Self {
+        Self {
+            bytes: count as u64 * ID_BYTES,
+            ..Self::default()
+        }
     }
 
     fn of(jobs: usize, timetables: usize, bytes_each: u64) -> Self {
@@ -83,6 +118,7 @@ pub(crate) struct Room {
 pub(crate) struct Charge {
     budget: Arc<QueueBudget>,
     memory: u64,
+    id_memory: u64,
     headroom: u64,
 }
 
@@ -91,12 +127,21 @@ impl Charge {
         Self {
             budget: Arc::clone(budget),
             memory: 0,
+            id_memory: 0,
             headroom: 0,
         }
     }
 
     pub(crate) fn set_usage(&mut self, usage: Usage) {
         replace_part(&self.budget.memory, &mut self.memory, usage.bytes);
+    }
+
+    pub(crate) fn set_id_count(&mut self, count: usize) {
+        replace_part(
+            &self.budget.id_memory,
+            &mut self.id_memory,
+            Usage::of_ids(count).bytes,
+        );
     }
 
     pub(crate) fn set_headroom(&mut self, bytes: u64) {
@@ -134,6 +179,7 @@ impl Drop for Charge {
     fn drop(&mut self) {
         self.set_usage(Usage::default());
         self.set_headroom(0);
+        self.set_id_count(0);
     }
 }
 

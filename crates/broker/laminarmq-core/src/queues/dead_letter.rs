@@ -1,7 +1,7 @@
 //! The record that stands for a failed job in the destination of dead letters.
 
 use super::delay::DUE_HEADER;
-use super::request::{JobState, Run};
+use super::request::Run;
 use laminarmq_kafka::batch::{BatchBuilder, Header, NewRecord, PushError, Record};
 use laminarmq_replica::outcomes::Failure;
 
@@ -10,6 +10,9 @@ pub const TOPIC_PREFIX: &str = "dlq.";
 
 /// The headers that say where a letter is from start with this, as in Kafka.
 pub const HEADER_PREFIX: &str = "__dlq.errors.";
+
+/// The header with the reason that a worker has given for the last failure.
+pub const REASON_HEADER: &str = "__dlq.errors.reason";
 
 /// Upper bound of the size of those headers, in bytes.
 pub const HEADER_BYTES_MAX: u32 = 1024;
@@ -36,6 +39,14 @@ pub fn is_carried(header: &Header) -> bool {
     header.key != DUE_HEADER && !header.key.starts_with(HEADER_PREFIX.as_bytes())
 }
 
+/// The value of the header of a letter whose name is `field` after [`HEADER_PREFIX`].
+pub fn origin<'a>(letter: &'a Record, field: &str) -> Option<&'a str> {
+    let header = letter.headers.iter().rfind(|header| {
+        header.key.strip_prefix(HEADER_PREFIX.as_bytes()) == Some(field.as_bytes())
+    })?;
+    str::from_utf8(header.value.as_deref()?).ok()
+}
+
 /// Adds the letter for a job of `run` to a batch. It has a new timestamp, so that retention counts from the failure.
 pub fn letter(
     batch: &mut BatchBuilder,
@@ -44,8 +55,8 @@ pub fn letter(
     job: &Record,
     now_ms: i64,
 ) -> Result<(), PushError> {
-    let reason = match run.state {
-        JobState::Failed(Failure::Rejected) => "rejected by its worker",
+    let cause = match run.failure {
+        Some(Failure::Rejected) => "rejected by its worker",
         _ => "reached the delivery limit",
     };
     let origin = [
@@ -54,7 +65,7 @@ pub fn letter(
         ("__dlq.errors.offset", job.offset.to_string()),
         ("__dlq.errors.group", source.group.to_owned()),
         ("__dlq.errors.delivery.count", run.deliveries.to_string()),
-        ("__dlq.errors.message", reason.to_owned()),
+        ("__dlq.errors.message", cause.to_owned()),
     ];
     let copied = (source.content == Content::Record).then_some(job);
     let own = copied
@@ -70,6 +81,11 @@ pub fn letter(
         origin
             .iter()
             .map(|(key, value)| (*key, Some(value.as_bytes()))),
+    );
+    headers.extend(
+        run.reason
+            .iter()
+            .map(|reason| (REASON_HEADER, Some(reason.as_bytes()))),
     );
     batch.push(&NewRecord {
         timestamp: now_ms,

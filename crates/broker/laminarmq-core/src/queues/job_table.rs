@@ -62,7 +62,7 @@ impl Tracked {
             Stage::Ready => JobState::Ready,
             Stage::Delayed(_) | Stage::Retry(_) => JobState::Delayed,
             Stage::Held(..) => JobState::Held,
-            Stage::Failed(failure) => JobState::Failed(failure),
+            Stage::Failed(_) => JobState::Failed,
         }
     }
 
@@ -96,6 +96,9 @@ pub(super) fn deadline(wait: Duration, now: QueueTime) -> Deadline {
     }
 }
 
+/// Debug builds compare each index with the jobs while a table has at most this number of them.
+const FULLY_CHECKED_JOBS_MAX: usize = 128;
+
 #[derive(Debug, Default)]
 pub(super) struct JobTable {
     all: BTreeMap<Offset, Tracked>,
@@ -106,7 +109,10 @@ pub(super) struct JobTable {
     retries: BTreeSet<(u64, Offset)>,
     held: BTreeSet<(u64, Offset)>,
     failed: BTreeSet<Offset>,
+    /// The jobs with keys, and the first job of each list of parked ones, which is not in memory.
     by_key: BTreeSet<(KeyHash, Offset)>,
+    /// Those parked jobs that are the first of their keys.
+    unblocked: BTreeSet<Offset>,
 }
 
 impl JobTable {
@@ -138,11 +144,18 @@ impl JobTable {
         self.all.range(range).map(|(offset, _)| *offset)
     }
 
-    /// Adds or changes a job. Jobs with keys are added in the order of their offsets, and keep their keys.
+    /// Adds or changes a job. A job keeps its key.
     pub(super) fn set(&mut self, offset: Offset, tracked: Tracked) {
         match self.all.insert(offset, tracked) {
-            Some(before) => self.unindex(offset, &before),
-            None => self.by_key.extend(tracked.job.key.map(|key| (key, offset))),
+            Some(before) => {
+                assert_eq!(before.job.key, tracked.job.key);
+                self.unindex(offset, &before);
+            }
+            None => {
+                if let Some(key) = tracked.job.key {
+                    self.join_key(key, offset);
+                }
+            }
         }
         match tracked.job.stage {
             Stage::Ready => {
@@ -167,12 +180,110 @@ impl JobTable {
             .expect("the caller has found the job");
         self.unindex(offset, &before);
         if let Some(key) = before.job.key {
-            self.by_key.remove(&(key, offset));
-            let next = self
-                .first_with(key)
-                .filter(|next| self.all[next].job.stage == Stage::Ready);
-            self.deliverable.extend(next);
+            self.leave_key(key, offset);
         }
+    }
+
+    /// Gives a job its place among those with its key. For a list of parked jobs, the first one stands for all.
+    pub(super) fn join_key(&mut self, key: KeyHash, offset: Offset) {
+        let former_first = self.first_with(key);
+        assert!(self.by_key.insert((key, offset)), "a job is in one place");
+        if let Some(later) = former_first.filter(|first| *first > offset) {
+            self.deliverable.remove(&later);
+            self.unblocked.remove(&later);
+        }
+        self.unblock_first(key);
+    }
+
+    /// Reverts [`Self::join_key`].
+    pub(super) fn leave_key(&mut self, key: KeyHash, offset: Offset) {
+        assert!(
+            self.by_key.remove(&(key, offset)),
+            "the job has joined its key"
+        );
+        self.unblocked.remove(&offset);
+        self.unblock_first(key);
+    }
+
+    fn unblock_first(&mut self, key: KeyHash) {
+        if let Some(first) = self.first_with(key) {
+            match self.all.get(&first) {
+                None => self.unblocked.insert(first),
+                Some(tracked) => {
+                    tracked.job.stage == Stage::Ready && self.deliverable.insert(first)
+                }
+            };
+        }
+    }
+
+    /// The oldest parked job that no earlier job with its key blocks.
+    pub(super) fn next_unblocked(&self) -> Option<Offset> {
+        self.unblocked.first().copied()
+    }
+
+    /// The longest series of jobs that follow each other in the order of one key, and wait only for an earlier one.
+    pub(super) fn longest_blocked_series(&self) -> Vec<DueJob> {
+        let is_blocked = |offset: &Offset| {
+            let is_untried = |tracked: &Tracked| {
+                tracked.job.stage == Stage::Ready && tracked.job.deliveries == 0
+            };
+            self.all.get(offset).is_some_and(is_untried) && !self.deliverable.contains(offset)
+        };
+        // The first job of each key is not blocked, so no series has two keys.
+        let in_order = Vec::from_iter(&self.by_key);
+        let longest = in_order
+            .split(|(_, offset)| !is_blocked(offset))
+            .max_by_key(|series| series.len());
+        longest
+            .into_iter()
+            .flatten()
+            .map(|(key, offset)| DueJob::parked(*key, *offset))
+            .collect()
+    }
+
+    /// Checks that the indexes agree with the jobs. It takes constant time, except for small tables in debug builds.
+    pub(super) fn assert_invariants(&self, parked_lists: usize) {
+        let indexed = self.deliverable.len()
+            + self.delayed.len()
+            + self.retries.len()
+            + self.held.len()
+            + self.failed.len();
+        assert!(indexed <= self.all.len(), "a job waits for one thing");
+        assert!(
+            self.all.len() - indexed + parked_lists <= self.by_key.len(),
+            "only a key keeps a ready job from being deliverable"
+        );
+        assert!(self.unblocked.len() <= parked_lists);
+        if cfg!(debug_assertions) && self.all.len() <= FULLY_CHECKED_JOBS_MAX {
+            let expected = self
+                .all
+                .iter()
+                .filter(|(offset, tracked)| self.assert_indexed(**offset, tracked));
+            assert_eq!(expected.count(), indexed, "no index has a job that is gone");
+            let keyed = self
+                .all
+                .values()
+                .filter(|tracked| tracked.job.key.is_some());
+            assert_eq!(keyed.count() + parked_lists, self.by_key.len());
+        }
+    }
+
+    /// Returns whether the job belongs in the index of its stage. A job that its key blocks does not.
+    fn assert_indexed(&self, offset: Offset, tracked: &Tracked) -> bool {
+        let key = tracked.job.key;
+        assert!(key.is_none_or(|key| self.by_key.contains(&(key, offset))));
+        let is_indexed = match tracked.job.stage {
+            Stage::Ready if key.is_some_and(|key| self.first_with(key) != Some(offset)) => {
+                return false;
+            }
+            Stage::Ready => self.deliverable.contains(&offset),
+            Stage::Delayed(due_ms) => self.delayed.contains(&DueJob { due_ms, offset }),
+            Stage::Retry(_) => self.retries.contains(&(tracked.ends_ms, offset)),
+            Stage::Held(..) => self.held.contains(&(tracked.ends_ms, offset)),
+            Stage::Failed(_) => self.failed.contains(&offset),
+        };
+        assert!(is_indexed, "job {offset} is not in its index: {tracked:?}");
+        true
     }
 
     fn unindex(&mut self, offset: Offset, tracked: &Tracked) {

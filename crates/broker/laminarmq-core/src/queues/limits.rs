@@ -3,7 +3,7 @@
 use laminarmq_replica::outcomes::{JOBS_MAX, TIMETABLES_MAX};
 use std::time::Duration;
 
-pub use laminarmq_replica::outcomes::{GROUP_NAME_BYTES_MAX, GROUPS_MAX};
+pub use laminarmq_replica::outcomes::{GROUP_NAME_BYTES_MAX, GROUPS_MAX, REASON_BYTES_MAX};
 
 /// Maximum number of jobs of a partition that the workers of one group hold.
 pub const HELD_MAX: usize = 8192;
@@ -54,16 +54,31 @@ pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The read of a timetable also takes jobs that are due within so many milliseconds, which saves reads.
 pub(super) const TIMETABLE_HORIZON_MS: i64 = 5000;
 
+/// How long a letter that a redrive cannot move stays out of its way.
+pub const REDRIVE_SKIP_DELAY: Duration = Duration::from_secs(30);
+
+/// The unread jobs of a queue are counted only if their records have at most this size in bytes.
+pub(super) const CENSUS_BYTES_MAX: u64 = 64 << 20;
+
+/// Maximum number of jobs that one read counts.
+pub(super) const CENSUS_READ_JOBS_MAX: usize = 32_768;
+
+/// A partition without new jobs forgets expired ids after this number of milliseconds, all in one entry.
+pub(super) const ID_SWEEP_MS: i64 = 5000;
+
+/// A queue reports for this number of milliseconds that it has rejected a batch for its ids.
+pub(super) const ID_REJECTION_REPORT_MS: u64 = 60_000;
+
 /// Numbers of jobs in the memory of one group. Tests and simulations lower them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct QueueLimits {
     /// At most: ready, held, failed, and those that wait for a retry or a due time.
     pub jobs_max: usize,
-    /// It may have so many whatever other groups use. At least 4.
+    /// The number that the group may have, whatever other groups use. At least 4.
     pub jobs_guaranteed: usize,
-    /// It reads ahead until at most so many are ready.
+    /// The group reads ahead until this number is ready, at most.
     pub ready_max: usize,
-    /// So many delayed ones move to a timetable.
+    /// The number of delayed jobs at which they move to a timetable.
     pub timetable_jobs: usize,
     /// Maximum number of timetables of all groups of a partition.
     pub timetables_max: usize,

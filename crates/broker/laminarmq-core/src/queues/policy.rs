@@ -1,6 +1,7 @@
 //! How a partition treats the jobs of one share group. It follows from the configs of the group and of the topic.
 
 use laminarmq_replica::Isolation;
+use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// Which of the two sets of defaults and guarantees a share group has on a topic.
@@ -12,12 +13,13 @@ pub enum Kind {
     Queue,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Order {
     #[default]
     None,
     /// A job is delivered once all earlier jobs with its key are finished.
-    PerKey,
+    Key,
 }
 
 /// What happens to a job that was rejected, or has had its last delivery.
@@ -52,6 +54,13 @@ pub struct Policy {
     pub lock_duration: Duration,
     /// Maximum number of jobs of the partition that workers hold.
     pub held_max: usize,
+    pub is_paused: bool,
+    /// Whether the ledger may have notes and parked jobs. Only a queue has them, from feature level 21.
+    pub has_job_control: bool,
+    /// For how long a queue remembers the id of a job.
+    pub id_window: Duration,
+    /// The size of the unfinished jobs from which a queue rejects new ones, in bytes.
+    pub bytes_max: Option<u64>,
 }
 
 impl Policy {
@@ -69,6 +78,10 @@ impl Policy {
         },
         lock_duration: Duration::from_secs(30),
         held_max: 2000,
+        is_paused: false,
+        has_job_control: false,
+        id_window: super::ids::WINDOW_DEFAULT,
+        bytes_max: None,
     };
 
     /// The defaults of a declared queue.
@@ -76,6 +89,7 @@ impl Policy {
         kind: Kind::Queue,
         isolation: Isolation::ReadCommitted,
         has_delays: true,
+        has_job_control: true,
         on_failure: OnFailure::DeadLetter,
         backoff: Backoff {
             first: Duration::from_secs(1),

@@ -12,13 +12,24 @@ use laminarmq_kafka::batch::{
 };
 use laminarmq_kafka::messages::fetch::AbortedTransaction;
 use laminarmq_replica::outcomes::{Change, DueJob, KeyHash, Update, key_hash};
-use laminarmq_replica::{FetchError, FetchPlan, Isolation, LogIndex, Offset, Piece};
+use laminarmq_replica::{
+    FetchError, FetchPlan, FetchQuery, Isolation, LogIndex, Offset, Piece, Replica,
+};
 use std::sync::Arc;
 
 /// It may wait for the disk, or decompress batches.
 pub struct ReadJob<E: LogEnv> {
     pub(super) group: Arc<str>,
+    pub(super) purpose: Purpose,
     pub(super) source: Source<E>,
+}
+
+/// The part of a dispatcher that waits for a read. Each has at most one read in progress.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Purpose {
+    Intake,
+    Census,
+    Lookup,
 }
 
 pub(super) enum Source<E: LogEnv> {
@@ -28,6 +39,7 @@ pub(super) enum Source<E: LogEnv> {
 
 pub struct ReadDone {
     pub(crate) group: Arc<str>,
+    pub(super) purpose: Purpose,
     pub(super) found: Result<Found, ScanError>,
 }
 
@@ -56,7 +68,7 @@ impl From<ReadError> for ScanError {
 /// The part of a policy on which the result of a scan depends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ScanRules {
-    isolation: Isolation,
+    pub(super) isolation: Isolation,
     order: Order,
     has_delays: bool,
 }
@@ -77,6 +89,7 @@ pub(super) struct Scanned {
     pub(super) bytes_per_job: u64,
 }
 
+#[derive(Debug, Clone, Copy)]
 pub(super) struct NewJob {
     pub(super) offset: Offset,
     pub(super) due_ms: Option<i64>,
@@ -101,7 +114,7 @@ impl ScanRules {
     fn job(self, record: &Record) -> NewJob {
         let offset = Offset(record.offset.unsigned_abs());
         match self.order {
-            Order::PerKey => NewJob {
+            Order::Key => NewJob {
                 offset,
                 due_ms: None,
                 key: record.key.as_deref().map(key_hash),
@@ -125,6 +138,7 @@ impl<E: LogEnv> ReadJob<E> {
     pub fn run(self) -> ReadDone {
         ReadDone {
             group: self.group,
+            purpose: self.purpose,
             found: self.source.read(),
         }
     }
@@ -161,7 +175,9 @@ impl<E: LogEnv> Source<E> {
                     .and_then(|entry| Update::decode(&entry.value, index));
                 let jobs = match update.map(|it| it.change) {
                     Some(Change::Amend(amendment)) => amendment.scheduled,
-                    Some(Change::Start(_) | Change::Delete) | None => Vec::new(),
+                    Some(Change::Start(_) | Change::Delete | Change::Claim(..)) | None => {
+                        Vec::new()
+                    }
                 };
                 Ok(Found::Timetable(index, jobs))
             }
@@ -170,6 +186,21 @@ impl<E: LogEnv> Source<E> {
 }
 
 impl Scan {
+    /// Plans to read about `max_bytes`. `None`: compaction or an operator has removed the last batches.
+    pub(super) fn plan<E: LogEnv>(
+        self,
+        max_bytes: u64,
+        replica: &Replica<E>,
+    ) -> Result<Option<Source<E>>, FetchError> {
+        let plan = replica.fetch(FetchQuery {
+            offset: self.from,
+            max_bytes,
+            at_least_one: true,
+            isolation: self.rules.isolation,
+        })?;
+        Ok((!plan.pieces.is_empty() || replica.is_damaged()).then(|| Source::Records(self, plan)))
+    }
+
     fn run<E: LogEnv>(self, plan: FetchPlan<E>) -> Result<Scanned, ScanError> {
         let aborted = plan
             .aborted

@@ -2,8 +2,9 @@
 
 use super::policy::Policy;
 use laminarmq::LogEnv;
-use laminarmq_replica::outcomes::{Failure, Holder};
+use laminarmq_replica::outcomes::{Failure, Holder, IdHash};
 use laminarmq_replica::{FetchPlan, Offset};
+use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,8 +47,16 @@ pub enum Request {
     Wait(Arc<dyn Waiter>),
     /// The answer is [`Answer::Acknowledged`].
     Acknowledge(Vec<Acknowledgement>, Atomicity),
-    /// Ends the locks of a session. The answer is [`Answer::Done`].
+    /// Ends the locks of a lost session, except in an ordered queue, because its worker may go on. The answer is [`Answer::Done`].
     Disconnect(Holder),
+    /// Ends all locks of a session that its worker has closed. The answer is [`Answer::Done`].
+    Close(Holder),
+    /// Removes the jobs before this offset, and leaves all others as they are. The answer is [`Answer::Done`].
+    Purge(Offset),
+    /// The answer is [`Answer::Job`].
+    Job(Offset, JobAction),
+    /// Finds the job to which a sender has given this id within the window. The answer is [`Answer::Found`].
+    FindId(IdHash),
     /// The answer is [`Answer::Progress`].
     Describe,
     /// Returns the oldest jobs of those in memory, without taking them. The answer is [`Answer::Jobs`].
@@ -56,13 +65,44 @@ pub enum Request {
     Archive(Vec<Offset>),
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Position {
     Oldest,
     /// After the last record that the group may read.
     End,
     /// An offset outside of the log means its nearer end.
-    At(Offset),
+    At(i64),
+}
+
+/// What an operator asks about one job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JobAction {
+    Show,
+    /// Finishes the job without a further delivery.
+    Cancel,
+    /// Ends the delay of the job, or its wait for a retry.
+    RunNow,
+}
+
+/// Why a [`JobAction`] has had no effect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum JobRefusal {
+    #[error(
+        "there is no such job; an id of a sender is known only within the id window of the queue"
+    )]
+    Unknown,
+    #[error(
+        "the job is finished already: it was accepted, cancelled, purged or moved to the dead letters"
+    )]
+    Finished,
+    #[error("a worker holds the job; try again after this delivery")]
+    Held,
+    #[error("the job has failed, and is moving to the dead letters; look for it there")]
+    Failed,
+    #[error(
+        "the partition has no room to note the change; let workers finish earlier jobs, and try again"
+    )]
+    NoRoom,
 }
 
 pub struct Acquire {
@@ -92,9 +132,11 @@ pub struct Amount {
 /// Kafka's `share.acquire.mode`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AcquireMode {
-    /// Takes the rest of the last batch too, beyond [`Amount::records_max`].
+    /// Takes the rest of the last batch too, beyond [`Amount::records_max`]. A declared queue does not.
     BatchOptimized,
     RecordLimit,
+    /// For a redrive: takes jobs from this offset on, also those that wait for a retry, and also in a paused queue.
+    From(Offset),
 }
 
 /// A worker that waits for jobs. A partition wakes only as many as it has jobs for, in the order of their arrival.
@@ -110,17 +152,28 @@ pub struct Acknowledgement {
     pub holder: Holder,
     pub offsets: Range<Offset>,
     pub outcome: Outcome,
+    /// Why the jobs are released or rejected. A queue keeps its first [`REASON_BYTES_MAX`](super::limits::REASON_BYTES_MAX) bytes.
+    pub reason: Option<Arc<str>>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
     Accept,
     /// The job is delivered again after this time, or after its backoff.
-    Release(Option<Duration>),
+    Release {
+        delay_ms: Option<u64>,
+    },
+    /// The same, but the delivery does not count.
+    Postpone {
+        delay_ms: Option<u64>,
+    },
     Reject,
-    /// The lock or lease ends this long from now.
-    Extend(Duration),
+    /// The lock or lease ends this long from now. `None`: the default of the group.
+    Extend {
+        lease_ms: Option<u64>,
+    },
     /// The offset has no record, because compaction has removed it. It may be finished already.
+    #[serde(skip)]
     Gap,
     /// The job did not reach its worker. It is ready again, and the delivery does not count.
     Undelivered,
@@ -158,6 +211,9 @@ pub enum Listing {
 pub enum Answer<E: LogEnv> {
     Done,
     Jobs(Jobs<E>),
+    /// The job after the action. Only [`JobAction::Show`] has a read, unless the record was deleted.
+    Job(Result<Jobs<E>, JobRefusal>),
+    Found(Option<Offset>),
     /// In the order of the request.
     Acknowledged(Vec<Result<(), Stale>>),
     /// `None`: the partition does not know the group.
@@ -180,16 +236,26 @@ pub struct Run {
     /// Including the current one.
     pub deliveries: u16,
     pub state: JobState,
+    /// Set for failed jobs.
+    pub failure: Option<Failure>,
+    /// When delayed jobs become ready, in milliseconds since the Unix epoch.
+    pub due_ms: Option<i64>,
+    /// Why their last delivery has failed.
+    pub reason: Option<Arc<str>>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum JobState {
     /// It waits for a worker, or for an earlier job with its key.
     Ready,
     Held,
     /// It waits for its due time, or for a retry.
     Delayed,
-    Failed(Failure),
+    /// Its dead letter is not stored yet.
+    Failed,
+    /// It was accepted, cancelled, purged or moved to the dead letters.
+    Finished,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -197,15 +263,21 @@ pub struct Progress {
     /// The oldest unfinished job, or the next record if there is none.
     pub start_offset: Offset,
     pub leader_epoch: i32,
-    /// Includes all offsets that the leader has not read yet, which may be markers, aborted or delayed.
     pub ready: u64,
     pub held: u64,
     /// In a queue, it includes all offsets from the first open transaction on.
     pub delayed: u64,
     /// Those whose dead letters are not stored yet.
     pub failed: u64,
-    /// The size of the records from `start_offset` on.
-    pub kept_bytes: u64,
+    /// Whether the counts include offsets that may be no jobs, or jobs in another state.
+    pub is_estimate: bool,
+    pub is_paused: bool,
+    /// Whether a worker may get a job now. Ready jobs can all be waiting for their keys.
+    pub can_deliver: bool,
+    /// Whether the unfinished jobs have reached [`Policy::bytes_max`].
+    pub is_full: bool,
+    /// Whether the queue has recently rejected jobs with new ids.
+    pub is_out_of_ids: bool,
     /// The timestamp of the batch of the oldest unfinished job, in milliseconds since the Unix epoch.
     pub oldest_timestamp_ms: Option<i64>,
     /// For how long jobs have been ready without any delivery, as far as this leader knows.
@@ -244,6 +316,25 @@ pub struct Totals {
 }
 
 impl Run {
+    /// One job that has had no delivery.
+    pub fn of(offset: Offset, state: JobState) -> Self {
+        Self {
+            offsets: offset..offset.next(),
+            deliveries: 0,
+            state,
+            failure: None,
+            due_ms: None,
+            reason: None,
+        }
+    }
+
+    pub(super) fn is_continued_by(&self, next: &Self) -> bool {
+        (self.offsets.end, self.deliveries, self.state)
+            == (next.offsets.start, next.deliveries, next.state)
+            && (self.failure, self.due_ms, &self.reason)
+                == (next.failure, next.due_ms, &next.reason)
+    }
+
     pub fn each_offset(&self) -> impl Iterator<Item = Offset> + use<> {
         (self.offsets.start.get()..self.offsets.end.get()).map(Offset)
     }

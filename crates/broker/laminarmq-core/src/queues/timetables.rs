@@ -1,13 +1,16 @@
-//! The timetables of a dispatcher, by their next due times.
+//! The timetables of a dispatcher, by what their first jobs wait for: a due time, or a key.
 
-use laminarmq_replica::LogIndex;
+use super::job_table::JobTable;
 use laminarmq_replica::outcomes::Timetable;
+use laminarmq_replica::{LogIndex, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
 pub(super) struct Timetables {
     all: BTreeMap<LogIndex, Timetable>,
     by_due: BTreeSet<(i64, LogIndex)>,
+    /// The lists of parked jobs, by their first jobs.
+    parked: BTreeMap<Offset, LogIndex>,
     changed: BTreeSet<LogIndex>,
 }
 
@@ -21,20 +24,32 @@ impl Timetables {
         self.by_due.first().copied()
     }
 
-    /// Adds one that the ledger has.
-    pub(super) fn add(&mut self, index: LogIndex, timetable: Timetable) {
-        self.by_due.insert((timetable.first_due_ms, index));
+    pub(super) fn parked(&self) -> &BTreeMap<Offset, LogIndex> {
+        &self.parked
+    }
+
+    /// Adds a timetable that the ledger has. A list of parked jobs also takes its place in the order of its key.
+    pub(super) fn add(&mut self, index: LogIndex, timetable: Timetable, jobs: &mut JobTable) {
+        if let Some(key) = timetable.key() {
+            jobs.join_key(key, timetable.offsets.start);
+            self.parked.insert(timetable.offsets.start, index);
+        } else {
+            self.by_due.insert((timetable.first_due_ms, index));
+        }
         self.all.insert(index, timetable);
     }
 
-    /// Replaces one with what is left of it.
-    pub(super) fn shorten(&mut self, index: LogIndex, rest: Option<Timetable>) {
-        let before = self.all.remove(&index).expect("the caller has found it");
-        self.by_due.remove(&(before.first_due_ms, index));
-        self.changed.insert(index);
-        if let Some(rest) = rest {
-            self.add(index, rest);
+    /// Removes a timetable. The next update stores that, or what is added in its place.
+    pub(super) fn remove(&mut self, index: LogIndex, jobs: &mut JobTable) -> Timetable {
+        let timetable = self.all.remove(&index).expect("the caller has found it");
+        if let Some(key) = timetable.key() {
+            jobs.leave_key(key, timetable.offsets.start);
+            self.parked.remove(&timetable.offsets.start);
+        } else {
+            self.by_due.remove(&(timetable.first_due_ms, index));
         }
+        self.changed.insert(index);
+        timetable
     }
 
     pub(super) fn has_changes(&self) -> bool {
@@ -48,11 +63,19 @@ impl Timetables {
             .collect()
     }
 
+    /// Whether [`Self::due_count`] is exact, and no timetable counts trimmed jobs.
+    pub(super) fn are_counts_exact(&self, now_ms: i64, log_start: Offset) -> bool {
+        self.all.values().all(|timetable| {
+            !(timetable.first_due_ms..timetable.last_due_ms).contains(&now_ms)
+                && timetable.offsets.start >= log_start
+        })
+    }
+
     pub(super) fn job_count(&self) -> u64 {
         self.all.values().map(|it| u64::from(it.remaining)).sum()
     }
 
-    /// Estimates how many of the jobs are due, as if the due times of each timetable were spread evenly.
+    /// Estimates how many of the jobs are due, as if the due times of each timetable were spread evenly. Parked jobs are due.
     pub(super) fn due_count(&self, now_ms: i64) -> u64 {
         let due = |timetable: &Timetable| {
             let after_first = |ms: i64| u128::from(ms.abs_diff(timetable.first_due_ms)) + 1;

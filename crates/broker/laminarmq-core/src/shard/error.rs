@@ -114,9 +114,14 @@ pub enum ShardError {
     NoRoom,
     /// The unfinished jobs of a declared queue have reached its `retention.bytes`.
     #[error(
-        "the queue is full: the partition has {bytes} bytes from its oldest unfinished job on, and retention.bytes is {max}; finish the oldest jobs, or raise that limit with `laminarmq queue alter --max-bytes`"
+        "the queue is full: the partition has {bytes} bytes of unfinished jobs, and retention.bytes is {max}; finish or cancel jobs, or raise that limit with `laminarmq queue alter --max-bytes`"
     )]
     QueueFull { bytes: u64, max: u64 },
+    /// A declared queue cannot remember the new ids of a batch.
+    #[error(
+        "the queue is full: the partition can remember only {max} ids of jobs now; try again when some have expired, shorten the window with `laminarmq queue alter --id-window`, or raise --memory"
+    )]
+    TooManyIds { max: usize },
     /// The free disk space is reserved for the outcomes and the dead letters of the jobs that are stored.
     #[error(
         "the queue is full: the rest of the disk is needed to finish its jobs; run workers, or make the disk larger"
@@ -147,6 +152,7 @@ impl ShardError {
 impl From<ProposeError> for ShardError {
     fn from(error: ProposeError) -> Self {
         match error {
+            ProposeError::TooManyIds { max } => Self::TooManyIds { max },
             ProposeError::NotLeader { .. } | ProposeError::HandingOver => ShardError::NotLeader,
             ProposeError::TooLarge { bytes, max } => ShardError::TooLarge { bytes, max },
             ProposeError::Full { .. } | ProposeError::MembershipBusy | ProposeError::Unsettled => {

@@ -75,6 +75,7 @@ use bytes::Bytes;
 use laminarmq::{LogEnv, RewrittenSegment, SegmentRewrite, SegmentScrub, SyncDone, SyncTicket};
 use laminarmq_kafka::batch::CheckedBatch;
 use laminarmq_replica::import::Import;
+use laminarmq_replica::outcomes::BatchIds;
 use laminarmq_replica::{
     AbortSearch, Corruption, FetchQuery, GroupId, JobDone, LogIndex, Offset, OffsetQuery,
     OpenTransaction, PersistDone, Replica, ReplicaDescription, ReplicaId, Term, TrimTo, Tuning,
@@ -410,6 +411,8 @@ pub struct Append<O: ShardTypeConfig> {
     pub ack: Ack,
     /// The batch starts a new segment if the write segment was created before this time, in milliseconds since the Unix epoch.
     pub roll_before_ms: Option<i64>,
+    /// The ids of its records, if they are jobs of a queue.
+    pub ids: Option<Box<BatchIds>>,
     /// Reply handle.
     pub reply: O::AppendReply,
 }

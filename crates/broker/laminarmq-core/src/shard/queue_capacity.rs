@@ -5,7 +5,7 @@
 
 use super::ShardError;
 use crate::queues::dead_letter::TOPIC_PREFIX;
-use crate::queues::{Charge, QueueBudget};
+use crate::queues::{Charge, QueueBudget, backlog};
 use crate::space::{DiskSpace, Level};
 use laminarmq::{LogEnv, SegmentInfo};
 use laminarmq_kafka::batch::CheckedBatch;
@@ -18,11 +18,11 @@ const OUTCOME_BYTES_PER_JOB: u64 = 256;
 /// So many bytes of jobs may become dead letters before the first segment can be deleted: two segments of `queue create`.
 const DEAD_LETTER_BYTES_MAX: u64 = 32 << 20;
 
-/// The records from the oldest unfinished job on.
+/// The unfinished jobs.
 #[derive(Debug, Clone, Copy, Default)]
 struct Backlog {
-    /// Those that are unfinished.
     jobs: u64,
+    /// See [`backlog::bytes`].
     bytes: u64,
 }
 
@@ -122,7 +122,7 @@ impl QueueCapacity {
                 .end_offset()
                 .get()
                 .saturating_sub(cursor.max(replica.start_offset()).get());
-        let bytes = replica.record_bytes_from(self.oldest_job(replica)) * u64::from(jobs > 0);
+        let bytes = backlog::bytes(ledger, replica, self.bytes_max.unwrap_or(u64::MAX));
         Backlog {
             jobs,
             bytes: bytes + replica.proposed_bytes(),

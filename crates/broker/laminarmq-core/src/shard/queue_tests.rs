@@ -1,5 +1,7 @@
 //! Share groups and queues in a partition with three replicas.
 
+mod job_control;
+
 use super::test_cluster::{LONG, TestCluster};
 use super::tests::{ONE, QUORUM};
 use super::*;
@@ -15,6 +17,7 @@ use laminarmq_kafka::batch::{BatchBuilder, BatchLimits, Compression, NewRecord, 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 const LEASE: Hold = Hold::Lease(Duration::from_hours(1));
+const RELEASE: Outcome = Outcome::Release { delay_ms: None };
 const NOTHING: [u64; 0] = [];
 
 struct Queue {
@@ -24,6 +27,8 @@ struct Queue {
     group: Arc<str>,
     policy: Policy,
     now: QueueTime,
+    /// For the next batch.
+    ids: Option<Box<BatchIds>>,
 }
 
 fn amount(records_max: usize) -> Amount {
@@ -48,6 +53,7 @@ fn acknowledge(offsets: &[u64], outcome: Outcome) -> Request {
         holder: Holder(1),
         offsets: Offset(*offset)..Offset(offset + 1),
         outcome,
+        reason: Some("é".repeat(150).into()),
     };
     Request::Acknowledge(offsets.iter().map(of).collect(), Atomicity::AllOrNone)
 }
@@ -60,6 +66,7 @@ impl Queue {
             group: "mails".into(),
             policy,
             now: QueueTime::default(),
+            ids: None,
         };
         if jobs > 0 {
             queue.send(vec![(None, None); jobs]).unwrap();
@@ -91,6 +98,7 @@ impl Queue {
             batch,
             ack: QUORUM,
             roll_before_ms: Some(i64::MAX),
+            ids: self.ids.take(),
             reply: 0,
         };
         self.cluster.input(self.node, Input::Append(append));
@@ -240,7 +248,7 @@ fn leader_without_a_quorum_neither_delivers_nor_confirms_nor_refuses() {
 fn backoff_doubles_and_a_failed_job_stays_until_its_letter_is_stored() {
     let mut queue = Queue::with(Policy::QUEUE, 1);
     for backoff_ms in [1000, 2000, 4000, 8000, 16_000] {
-        assert_eq!(queue.work_off(Outcome::Release(None)), [0]);
+        assert_eq!(queue.work_off(RELEASE), [0]);
         queue.pass(backoff_ms - 1);
         assert_eq!(queue.take(LEASE, 1), NOTHING);
         queue.pass(backoff_ms / 4 + 2);
@@ -289,7 +297,7 @@ fn slow_job_blocks_nothing_and_retries_are_bounded() {
         queue.send(vec![(None, None); 1000]).unwrap();
     }
     assert_eq!(queue.take(LEASE, 1), [0]);
-    assert!(queue.work_off(Outcome::Release(None)).len() < QueueLimits::DEFAULT.jobs_max);
+    assert!(queue.work_off(RELEASE).len() < QueueLimits::DEFAULT.jobs_max);
     assert_eq!(queue.progress().stall, Some(Stall::TooManyUnfinished));
     queue.pass(2000);
     assert!(queue.work_off(Outcome::Accept).into_iter().eq(1..30_000));
@@ -340,7 +348,7 @@ fn job_waits_again_after_the_clock_was_ahead() {
 fn key_is_blocked_until_its_job_is_finished_also_for_the_next_leader() {
     let mut queue = Queue::with(
         Policy {
-            order: Order::PerKey,
+            order: Order::Key,
             ..Policy::QUEUE
         },
         0,
@@ -350,7 +358,7 @@ fn key_is_blocked_until_its_job_is_finished_also_for_the_next_leader() {
         .unwrap();
     assert_eq!(queue.take(Hold::Lock, 9), [0, 2, 4, 5]);
     queue.fail_over();
-    queue.end(&[0], Outcome::Release(None)).unwrap();
+    queue.end(&[0], RELEASE).unwrap();
     queue.end(&[2], Outcome::Reject).unwrap();
     assert_eq!(queue.take(LEASE, 9), NOTHING);
     queue.ask(Request::Archive(vec![Offset(2)]));
@@ -414,9 +422,7 @@ fn outcomes_push_no_records_out() {
     queue.send([(None, None)]).unwrap();
     queue.take(LEASE, 1);
     for _ in 0..200 {
-        queue
-            .end(&[0], Outcome::Extend(Duration::from_secs(1)))
-            .unwrap();
+        queue.end(&[0], Outcome::Extend { lease_ms: None }).unwrap();
     }
     assert_eq!(
         queue.retain(Retention {
@@ -433,7 +439,7 @@ fn start_is_set_once_and_groups_are_bounded() {
     queue.ask(Request::Start(Position::End));
     queue.ask(Request::Start(Position::Oldest));
     assert_eq!(queue.take(LEASE, 9), NOTHING);
-    queue.ask(Request::Reset(Position::At(Offset(1))));
+    queue.ask(Request::Reset(Position::At(1)));
     assert_eq!(queue.take(LEASE, 9), [1]);
     queue.ask(Request::Delete);
     assert!(matches!(

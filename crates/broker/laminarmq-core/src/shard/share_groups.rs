@@ -7,7 +7,7 @@ use crate::queues::limits::{
 };
 use crate::queues::{
     Answer, Charge, Dispatcher, QueueBudget, QueueLimits, QueueRequest, QueueTime, ReadDone,
-    Request, Room, Served, Usage,
+    Request, Room, Served, Step, Usage,
 };
 use laminarmq_replica::outcomes::{Change, Update};
 use laminarmq_replica::{GroupId, LogIndex, ProposeError, Replica, Term};
@@ -64,6 +64,8 @@ struct Group<O: ShardTypeConfig> {
     reads: u64,
     /// Requests that wait for reads, each with the value of `reads` at which it stops waiting.
     deferred: VecDeque<(u64, Request, O::QueueReply)>,
+    /// Requests that are served in steps, one after the other.
+    lookups: VecDeque<(Request, O::QueueReply)>,
     /// Answers whose changes are not proposed yet.
     storing: Vec<(O::QueueReply, Answer<O::Env>)>,
 }
@@ -185,6 +187,11 @@ impl<O: ShardTypeConfig> ShareGroups<O> {
         if let Err(error) = group.take_up(room, replica, out).map_err(ShardError::from) {
             self.groups.remove(at).end(&error, out);
             out.reply(reply, Err(error));
+        } else if matches!(request.request, Request::Purge(_) | Request::Job(..)) {
+            match group.lookups.len() < DEFERRED_MAX {
+                true => group.lookups.push_back((request.request, reply)),
+                false => out.reply(reply, Err(ShardError::NotAvailable)),
+            }
         } else if group.dispatcher.is_reading_for(&request.request)
             && group.deferred.len() < DEFERRED_MAX
         {
@@ -209,6 +216,7 @@ impl<O: ShardTypeConfig> ShareGroups<O> {
             ),
             reads: 0,
             deferred: VecDeque::new(),
+            lookups: VecDeque::new(),
             storing: Vec::new(),
         });
         Some(self.groups.len() - 1)
@@ -252,6 +260,7 @@ impl<O: ShardTypeConfig> ShareGroups<O> {
             out.push(QueueOutput::ClockAt(next));
         }
         self.charge.set_usage(self.usage(None, replica));
+        self.charge.set_id_count(replica.job_ids().count());
     }
 
     /// After an error, the group is still there.
@@ -263,6 +272,7 @@ impl<O: ShardTypeConfig> ShareGroups<O> {
     ) -> Result<(), ShardError> {
         let room = self.room(at, replica);
         let group = &mut self.groups[at];
+        group.serve_lookups(room, replica, out)?;
         group.serve_deferred(room, replica, out)?;
         let index = group.dispatcher.store(replica)?;
         self.committing.extend(
@@ -305,7 +315,7 @@ impl<O: ShardTypeConfig> ShareGroups<O> {
             .take(idle_count);
         dispatched
             .chain(idle.map(|(_, ledger)| Usage::of_ledger(ledger)))
-            .fold(Usage::default(), Usage::plus)
+            .fold(Usage::of_ids(replica.job_ids().count()), Usage::plus)
     }
 }
 
@@ -326,14 +336,47 @@ impl<O: ShardTypeConfig> Group<O> {
         &mut self,
         request: Request,
         reply: O::QueueReply,
-        replica: &Replica<O::Env>,
+        replica: &mut Replica<O::Env>,
         out: &mut Outbox<'_, O>,
     ) {
-        match self.dispatcher.serve(request, replica) {
+        let served = self.dispatcher.serve(request, replica);
+        self.answer(reply, served.map_err(ShardError::from), out);
+    }
+
+    fn answer(
+        &mut self,
+        reply: O::QueueReply,
+        served: Result<Served<O::Env>, ShardError>,
+        out: &mut Outbox<'_, O>,
+    ) {
+        match served {
             Ok(Served::Now(answer)) => out.reply(reply, Ok(answer)),
             Ok(Served::AfterCommit(answer)) => self.storing.push((reply, answer)),
-            Err(error) => out.reply(reply, Err(error.into())),
+            Err(error) => out.reply(reply, Err(error)),
         }
+    }
+
+    fn serve_lookups(
+        &mut self,
+        room: Room,
+        replica: &mut Replica<O::Env>,
+        out: &mut Outbox<'_, O>,
+    ) -> Result<(), ProposeError> {
+        while let Some((request, _)) = self.lookups.front() {
+            let served = match self.dispatcher.step(request, room, replica) {
+                Ok(served) => Ok(served),
+                Err(Step::Unreadable(reason)) => Err(ShardError::Unreadable(reason)),
+                Err(Step::Read(job)) => {
+                    out.push(QueueOutput::Read(*job));
+                    break;
+                }
+                Err(Step::Wait) => break,
+                Err(Step::Lost(error)) => return Err(error),
+            };
+            let (_, reply) = self.lookups.pop_front().expect("the request was served");
+            self.answer(reply, served, out);
+        }
+        Ok(())
     }
 
     fn serve_deferred(
@@ -344,10 +387,19 @@ impl<O: ShardTypeConfig> Group<O> {
     ) -> Result<(), ProposeError> {
         loop {
             self.take_up(room, replica, out)?;
-            let is_due = |(last_read, request, _): &mut (u64, _, _)| {
+            let is_due = |(last_read, request, _): &(u64, _, _)| {
                 self.reads >= *last_read || !self.dispatcher.is_reading_for(request)
             };
-            let Some((_, request, reply)) = self.deferred.pop_front_if(is_due) else {
+            // A description that waits for a count must not hold up the workers behind it.
+            let first_worker = self
+                .deferred
+                .iter()
+                .position(|(_, request, _)| !matches!(request, Request::Describe));
+            let due = [0]
+                .into_iter()
+                .chain(first_worker)
+                .find(|at| self.deferred.get(*at).is_some_and(is_due));
+            let Some((_, request, reply)) = due.and_then(|at| self.deferred.remove(at)) else {
                 return Ok(());
             };
             self.serve(request, reply, replica, out);
@@ -357,6 +409,10 @@ impl<O: ShardTypeConfig> Group<O> {
     fn end(self, error: &ShardError, out: &mut Outbox<'_, O>) {
         // The entry of a new timetable may have taken their changes along.
         for (reply, _) in self.storing {
+            out.reply(reply, Err(ShardError::Unconfirmed));
+        }
+        // A purge may have had a part of its effect.
+        for (_, reply) in self.lookups {
             out.reply(reply, Err(ShardError::Unconfirmed));
         }
         for (_, _, reply) in self.deferred {

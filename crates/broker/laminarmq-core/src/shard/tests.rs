@@ -74,6 +74,7 @@ pub(super) fn produce(id: i64, epoch: i16, number: i32, ack: Ack, reply: u32) ->
         group: ONE,
         batch,
         roll_before_ms: None,
+        ids: None,
         ack,
         reply,
     })
@@ -237,6 +238,7 @@ pub(super) fn append(group: GroupId, values: &[&str], ack: Ack, reply: u32) -> I
         batch: batch(values),
         ack,
         roll_before_ms: None,
+        ids: None,
         reply,
     })
 }

@@ -1,19 +1,20 @@
 //! The points in which producers differ: the partition of a key, and lines that are empty or have no key.
 
-use clap::{Args, ValueEnum};
+use clap::Args;
+use laminarmq_client::Client;
+use laminarmq_control::queues::partitioner_in;
+use laminarmq_kafka::partitioner::Partitioner;
 
 /// The flags with which `produce` writes the same records as another producer.
 #[derive(Debug, Clone, Copy, Args)]
-pub(super) struct Conventions {
+pub(crate) struct Conventions {
     /// Hash that selects the partition of a key: `murmur2` as in the Java client and rpk, `crc32` as in librdkafka and
-    /// kcat
+    /// kcat, `fnv1a` as in Sarama [default: that of a queue, or murmur2]
     #[arg(
         long,
-        value_name = "murmur2|crc32",
-        default_value = "murmur2",
-        hide_possible_values = true
+        value_name = "NAME", value_parser = parse_partitioner
     )]
-    partitioner: Partitioner,
+    partitioner: Option<Partitioner>,
     /// With -K, a line without the delimiter is invalid instead of a record without a key
     #[arg(long, requires = "key_delimiter")]
     pub(super) require_key: bool,
@@ -22,18 +23,34 @@ pub(super) struct Conventions {
     pub(super) skip_zero_length: bool,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Partitioner {
-    Murmur2,
-    Crc32,
+fn parse_partitioner(name: &str) -> Result<Partitioner, &'static str> {
+    Partitioner::named(name).ok_or("the partitioners are murmur2, crc32 and fnv1a")
 }
 
 impl Conventions {
+    /// Uses the partitioner of a queue, unless the flag names one.
+    pub(crate) fn follow(&mut self, partitioner: Option<Partitioner>) {
+        self.partitioner = self.partitioner.or(partitioner);
+    }
+
+    /// The same for a topic that may be a queue, if the user may read its configs.
+    pub(super) async fn follow_configs(&mut self, client: &Client, topic: &str) {
+        let settings = client
+            .topic_settings(topic)
+            .await
+            .ok()
+            .flatten()
+            .unwrap_or_default();
+        let configs = settings
+            .into_iter()
+            .filter_map(|setting| Some((setting.name, setting.value?)));
+        self.follow(partitioner_in(&configs.collect()));
+    }
+
     /// The partition of `key`, out of `count`. `None`: the producer selects it.
     pub(super) fn partition(self, key: Option<&[u8]>, count: usize) -> Option<usize> {
         // For librdkafka an empty key has no partition of its own.
-        let key = key.filter(|key| self.partitioner == Partitioner::Crc32 && !key.is_empty())?;
-        let hash = usize::try_from(crc_fast::crc32_iso_hdlc(key)).expect("32 bits fit");
-        hash.checked_rem(count)
+        let key = key.filter(|key| !key.is_empty())?;
+        Some(self.partitioner?.partition(key, count))
     }
 }

@@ -8,6 +8,7 @@ mod destination;
 pub(super) mod import;
 #[cfg(test)]
 mod input_tests;
+mod job_id;
 mod outcome;
 mod reading;
 mod schemas;
@@ -32,6 +33,7 @@ use laminarmq_text::read::record::Form;
 
 use self::conventions::Conventions;
 pub(super) use self::destination::{Destination, Due};
+pub(super) use self::job_id::IdSource;
 use self::outcome::{End, Outcome};
 use self::reading::Reading;
 use self::writer::Writer;
@@ -133,7 +135,7 @@ pub(super) struct ProduceArgs {
     #[arg(long, alias = "skip-empty")]
     skip_blank: bool,
     #[command(flatten)]
-    conventions: Conventions,
+    pub(super) conventions: Conventions,
     /// Maximum time that a record waits for others to fill its batch
     #[arg(long, value_name = "TIME", default_value = "5ms", value_parser = quantity::parse_duration)]
     linger: Duration,
@@ -164,7 +166,7 @@ pub(super) struct ProduceArgs {
     from_line: u64,
     /// Do not print a summary
     #[arg(short, long)]
-    quiet: bool,
+    pub(super) quiet: bool,
     #[command(flatten)]
     pub(super) brokers: BrokerArgs,
     #[command(flatten)]
@@ -173,6 +175,8 @@ pub(super) struct ProduceArgs {
     schemas: schemas::SchemaArgs,
     #[arg(skip)]
     pub(super) destination: Destination,
+    #[arg(skip)]
+    pub(super) job_id: Option<IdSource>,
 }
 
 /// Compression codecs, as named by `--compression`.
@@ -273,12 +277,18 @@ impl ProduceArgs {
 }
 
 pub(super) async fn run(mut args: ProduceArgs) -> Result<(), Failure> {
+    let (outcome, is_file) = write(&mut args).await?;
+    outcome.report(&args, is_file)
+}
+
+/// Also returns whether the input can be read again.
+pub(super) async fn write(args: &mut ProduceArgs) -> Result<(Outcome, bool), Failure> {
     args.check_stdin()?;
     // Before the input is read, which may be the same terminal as that of a prompt.
     args.brokers.bootstrap()?;
     // Before anything is read: all records that were read are sent, also after Ctrl-C.
     let mut interrupt = Interrupt::listen()?;
-    let mut reading = Reading::new(&args);
+    let mut reading = Reading::new(args);
     if let Some(encoders) = args.schemas.encoders(&args.brokers).await? {
         reading.encode_with(encoders).map_err(Failure::usage)?;
     }
@@ -299,11 +309,11 @@ pub(super) async fn run(mut args: ProduceArgs) -> Result<(), Failure> {
         && (reading.can_reject() || input.is_compressed())
     {
         if let Err(outcome) = check::run(input, first.take(), &mut reading, &mut interrupt).await {
-            return outcome.report(&args, true);
+            return Ok((*outcome, true));
         }
         input = Input::open(args.file(), reading.options.clone())?;
     }
-    let mut writer = open_writer(&args, reading, &client).await?;
+    let mut writer = open_writer(args, reading, &client).await?;
     if input.is_terminal() {
         output::note("one record per line; Ctrl-D ends");
     }
@@ -318,7 +328,7 @@ pub(super) async fn run(mut args: ProduceArgs) -> Result<(), Failure> {
         summary: writer.producer.finish().await,
     };
     progress.finish();
-    outcome.report(&args, input.length().is_some())
+    Ok((outcome, input.length().is_some()))
 }
 
 async fn open_writer<'a>(
@@ -330,6 +340,10 @@ async fn open_writer<'a>(
         .topic(&args.topic, args.destination.if_missing())
         .await?;
     let partition = args.partition(&topic)?;
+    let mut conventions = args.conventions;
+    if topic.partitions.len() > 1 && matches!(args.destination, Destination::Topic) {
+        conventions.follow_configs(client, &args.topic).await;
+    }
     let options = ProducerOptions {
         acks: args.acks,
         codec: args.compression.into(),
@@ -349,6 +363,8 @@ async fn open_writer<'a>(
         reading,
         producer: Producer::open(client, &topic, options).await?,
         next_line: 1,
+        pushed: 0,
+        conventions,
     })
 }
 

@@ -29,7 +29,7 @@ pub(super) enum End {
 
 /// The result of an import.
 #[derive(Debug)]
-pub(super) struct Outcome {
+pub(crate) struct Outcome {
     pub(super) end: End,
     /// The first line that was not processed.
     pub(super) next_line: u64,
@@ -38,7 +38,7 @@ pub(super) struct Outcome {
 
 impl Outcome {
     /// Prints the result. Returns an error if anything was not written. `is_file`: the input can be read again.
-    pub(super) fn report(self, args: &ProduceArgs, is_file: bool) -> Result<(), Failure> {
+    pub(crate) fn report(self, args: &ProduceArgs, is_file: bool) -> Result<(), Failure> {
         let mut out = Out::stdout();
         if args.json.json {
             out.json(&self.json(args))?;
@@ -48,6 +48,16 @@ impl Outcome {
         }
         out.flush()?;
         self.failure(args, is_file).map_or(Ok(()), Err)
+    }
+
+    /// The offset of the record, if the input had exactly one and that was written.
+    pub(crate) fn only_offset(&self) -> Option<i64> {
+        let summary = &self.summary;
+        let is_complete = matches!(self.end, End::Input)
+            && summary.refused_count == 0
+            && summary.failures.is_empty();
+        let (first, _) = summary.partitions.first()?.offsets?;
+        (is_complete && summary.records() == 1).then_some(first)
     }
 
     /// The first line that may not have been written, except rejected lines.

@@ -1,10 +1,11 @@
 //! Parses lines into records, and passes them to the producer.
 
+use super::conventions::Conventions;
 use std::time::Instant;
 
 use laminarmq_client::clock;
 use laminarmq_client::{ClientError, Producer, Stopped};
-use laminarmq_control::queues::DUE_HEADER;
+use laminarmq_control::queues::{DUE_HEADER, ID_HEADER};
 use laminarmq_kafka::batch::NewRecord;
 use laminarmq_text::output;
 use laminarmq_text::read::input::{Chunk, Input};
@@ -26,6 +27,9 @@ pub(super) struct Writer<'a> {
     pub(super) producer: Producer,
     /// The first line that was not processed.
     pub(super) next_line: u64,
+    /// The number of records that the producer has got.
+    pub(super) pushed: u64,
+    pub(super) conventions: Conventions,
 }
 
 impl Writer<'_> {
@@ -115,10 +119,26 @@ impl Writer<'_> {
         let own = own.map(|(name, value)| (name.as_str(), value.as_deref()));
         let all: Vec<(&str, Option<&[u8]>)>;
         let due = self.args.destination.due_header(timestamp);
-        let headers = if let Some(due) = &due {
+        let id =
+            self.args.job_id.as_ref().map(|source| {
+                source.id_of(parsed.value.as_deref().unwrap_or_default(), self.pushed)
+            });
+        let Ok(id) = id
+            .transpose()
+            .map_err(|error| self.producer.refuse(number, error))
+        else {
+            return Ok(());
+        };
+        self.pushed += 1;
+        let headers = if due.is_some() || id.is_some() {
+            let of_job = [
+                (DUE_HEADER, due.as_deref().map(str::as_bytes)),
+                (ID_HEADER, id.as_deref()),
+            ];
+            let of_job = of_job.into_iter().filter(|(_, value)| value.is_some());
             let others = own.chain(self.headers.iter().copied());
-            let others = others.filter(|(name, _)| *name != DUE_HEADER);
-            all = others.chain([(DUE_HEADER, Some(due.as_bytes()))]).collect();
+            let others = others.filter(|(name, _)| of_job.clone().all(|(added, _)| added != *name));
+            all = others.chain(of_job.clone()).collect();
             &all
         } else if parsed.headers.is_empty() {
             &self.headers
@@ -129,12 +149,15 @@ impl Writer<'_> {
         let key = self.reading.fixed_key.as_deref().or(parsed.key.as_deref());
         let record = NewRecord {
             timestamp: parsed.timestamp.unwrap_or(timestamp),
-            key: key.filter(|key| !(null_empty && key.is_empty())),
+            // With its id as the key, the duplicates of a job reach the same partition.
+            key: key
+                .filter(|key| !(null_empty && key.is_empty()))
+                .or(id.as_deref()),
             value: (parsed.value.as_deref()).filter(|value| !(null_empty && value.is_empty())),
             headers,
         };
         let partition =
-            partition.or_else(|| self.args.conventions.partition(record.key, self.partitions));
+            partition.or_else(|| self.conventions.partition(record.key, self.partitions));
         let pushed = self.producer.push(&record, partition, number, now);
         pushed.await.map_err(|Stopped| End::Broken)
     }

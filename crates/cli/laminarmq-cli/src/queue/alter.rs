@@ -1,4 +1,4 @@
-//! `laminarmq queue alter`.
+//! `laminarmq queue alter`, `pause` and `resume`.
 
 use clap::Args;
 use laminarmq_control::queues::{QueueAction, QueueOptions};
@@ -16,6 +16,13 @@ Examples:
 What no flag names stays as it is. Waits and leases that have begun keep their ends.
 `laminarmq topic alter-config NAME -c retention.bytes=-1` removes the limit of --max-bytes.";
 
+pub(super) const PAUSE_EXAMPLES: &str = "\
+Examples:
+  laminarmq queue pause mails
+  laminarmq queue resume mails
+
+A paused queue still takes new jobs, and workers finish those that they hold.";
+
 #[derive(Debug, Args)]
 pub(crate) struct AlterArgs {
     #[command(flatten)]
@@ -30,14 +37,26 @@ pub(super) async fn run(args: &AlterArgs) -> Result<(), Failure> {
         return Err(Failure::usage("there is nothing to change")
             .hint("add a flag, such as --max-deliveries 10"));
     }
-    let queue = args.target.connect().await?;
+    apply(&args.target, options, "altered").await
+}
+
+/// `verb` says in the output what has happened.
+pub(super) async fn apply(
+    target: &Target,
+    options: QueueOptions,
+    verb: &str,
+) -> Result<(), Failure> {
+    let queue = target.connect().await?;
+    if options.needs_job_control() {
+        queue.client.check_job_control()?;
+    }
     let altered = queue.change::<()>(QueueAction::Alter(options)).await;
     queue.explain(altered).await?;
     let mut out = Out::stdout();
-    if args.target.json.json {
-        out.json(&json!({ "queue": queue.name, "altered": true }))?;
+    if target.json.json {
+        out.json(&json!({ "queue": queue.name, verb: true }))?;
     } else {
-        out.line(format_args!("altered queue `{}`", queue.name))?;
+        out.line(format_args!("{verb} queue `{}`", queue.name))?;
     }
     out.flush()
 }

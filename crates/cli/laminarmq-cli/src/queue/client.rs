@@ -10,7 +10,9 @@ use bytes::Bytes;
 use laminarmq_client::{BrokerAddress, Client, ClientError, FrameConnection, clock};
 use laminarmq_control::limits::CONTROL_WAIT_MAX;
 use laminarmq_control::messages::{ControlError, Request};
-use laminarmq_control::queues::{LEVEL, QueueDescription, QueueError, QueuePage, QueueRequest};
+use laminarmq_control::queues::{
+    JOB_CONTROL_LEVEL, LEVEL, QueueDescription, QueueError, QueuePage, QueueRequest,
+};
 use laminarmq_text::failure::Failure;
 use serde::de::DeserializeOwned;
 
@@ -19,6 +21,8 @@ use crate::brokers::control;
 
 pub(super) struct QueueClient {
     pub(super) cluster: Client,
+    /// Whether the cluster had [`JOB_CONTROL_LEVEL`] when this client connected.
+    pub(super) has_job_control: bool,
     /// Never locked across an await.
     routes: Mutex<Routes>,
 }
@@ -33,25 +37,32 @@ struct Routes {
 impl QueueClient {
     /// Fails if the cluster has no queues: its brokers would close the connection without a reason.
     pub(super) async fn new(cluster: Client) -> Result<Self, Failure> {
-        match cluster.feature_levels().await? {
-            Some(levels) if levels.finalized >= LEVEL => {}
+        let has_job_control = match cluster.feature_levels().await? {
+            Some(levels) if levels.finalized >= LEVEL => levels.finalized >= JOB_CONTROL_LEVEL,
             Some(_) => return Err(Failure::failed(QueueError::Disabled)),
             None => {
                 let hint =
                     "check that the address is that of a current laminarmq, and not of Kafka";
                 return Err(Failure::failed("this broker has no declared queues").hint(hint));
             }
-        }
+        };
         let routes = Routes {
             nodes: VecDeque::from([cluster.any().await?.broker().clone()]),
             idle: Vec::new(),
         };
         let client = Self {
             cluster,
+            has_job_control,
             routes: Mutex::new(routes),
         };
         client.refresh_nodes().await;
         Ok(client)
+    }
+
+    pub(super) fn check_job_control(&self) -> Result<(), Failure> {
+        self.has_job_control
+            .then_some(())
+            .ok_or_else(|| Failure::failed(QueueError::NoJobControl))
     }
 
     /// Learns of new nodes, and forgets removed ones. If no node responds, the known ones stay.

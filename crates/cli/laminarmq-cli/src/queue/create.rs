@@ -1,7 +1,7 @@
 //! `laminarmq queue create`.
 
 use clap::Args;
-use laminarmq_control::queues::{NewQueue, Order, QueueAction, QueueError};
+use laminarmq_control::queues::{NewQueue, Order, QUEUE_PARTITIONER, QueueAction, QueueError};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::Out;
 use serde_json::json;
@@ -27,6 +27,9 @@ pub(crate) struct CreateArgs {
     /// With `key`, a job waits until all earlier ones with its key are finished
     #[arg(long, value_name = "none|key", default_value = "none", value_parser = parse_order)]
     order: Order,
+    /// Hash of keys that all senders must use: `murmur2` (Java), `crc32` (librdkafka), `fnv1a` (Sarama), or `any` [default: learned]
+    #[arg(long, value_name = "NAME")]
+    partitioner: Option<String>,
     /// Number of partitions [default: the broker's]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
@@ -53,12 +56,19 @@ fn parse_order(text: &str) -> Result<Order, String> {
 
 pub(super) async fn run(args: &CreateArgs) -> Result<(), Failure> {
     let queue = args.target.connect().await?;
+    if args.options.values().needs_job_control() {
+        queue.client.check_job_control()?;
+    }
+    let partitioner = args
+        .partitioner
+        .clone()
+        .map(|name| (QUEUE_PARTITIONER.to_owned(), name));
     let new = NewQueue {
         partitions: args.partitions,
         replicas: args.replicas,
         order: args.order,
         options: args.options.values(),
-        configs: args.configs.iter().cloned().collect(),
+        configs: args.configs.iter().cloned().chain(partitioner).collect(),
     };
     let is_created = match queue.change(QueueAction::Create(new)).await {
         Err(QueueError::Exists) if args.if_not_exists => false,

@@ -32,7 +32,7 @@ Examples:
 Ready jobs wait for a worker, or for an earlier job with their key. Held ones have a worker, and
 delayed ones wait for their time or for a retry. Failed jobs are moving to the dead letters, and
 dead ones have arrived there.
-Jobs far back in a long queue count as ready until the broker has read them.";
+A note says if the numbers are estimates, as in a very long queue.";
 
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
@@ -76,12 +76,27 @@ fn report_problems(queues: &[QueueDescription], json: JsonArgs) -> Result<(), Fa
         for problem in queue.problems.iter().filter(|_| !json.json) {
             output::warn(format_args!("queue `{}`: {problem}", queue.name));
         }
+        if !json.json {
+            print_notes(queue);
+        }
         let silent = (0..)
             .zip(&queue.partitions)
             .filter(|(_, progress)| progress.is_none());
         gaps.silent_leaders(&queue.name, silent.map(|(partition, _)| partition));
     }
     gaps.report("the numbers of jobs are incomplete")
+}
+
+fn print_notes(queue: &QueueDescription) {
+    let name = &queue.name;
+    if queue.policy.is_paused {
+        output::note(format_args!(
+            "queue `{name}` is paused; `laminarmq queue resume {name}` continues it"
+        ));
+    }
+    if queue.counts.is_some_and(|counts| counts.is_estimate) {
+        output::note(format_args!("the numbers of queue `{name}` are estimates"));
+    }
 }
 
 pub(super) fn table(queues: &[QueueDescription]) -> Table {
@@ -129,7 +144,7 @@ fn page(queue: &QueueDescription) -> Page {
     page
 }
 
-fn policy_lines(policy: &QueuePolicy) -> [(&'static str, String); 8] {
+fn policy_lines(policy: &QueuePolicy) -> [(&'static str, String); 12] {
     let time = |millis| quantity::exact_duration(Duration::from_millis(millis));
     let or_unlimited = |limit: Option<String>| limit.unwrap_or_else(|| String::from("unlimited"));
     let order = match policy.order {
@@ -149,6 +164,16 @@ fn policy_lines(policy: &QueuePolicy) -> [(&'static str, String); 8] {
         (
             "max bytes",
             or_unlimited(policy.bytes_max.map(quantity::exact_bytes)),
+        ),
+        (
+            "max held",
+            or_unlimited(policy.held_max.map(|max| max.to_string())),
+        ),
+        ("id window", human::or_dash(policy.id_window_ms.map(time))),
+        ("partitioner", human::or_dash(policy.partitioner.as_ref())),
+        (
+            "paused",
+            String::from(if policy.is_paused { "yes" } else { "no" }),
         ),
         (
             "dead letters",
@@ -173,6 +198,10 @@ fn queue_json(queue: &QueueDescription) -> Value {
         "order": policy.order,
         "max_delay_ms": policy.delay_max_ms,
         "max_bytes": policy.bytes_max,
+        "max_held": policy.held_max,
+        "id_window_ms": policy.id_window_ms,
+        "partitioner": policy.partitioner,
+        "paused": policy.is_paused,
         "dead_letter_topic": policy.dead_letter_topic,
         "replicas": queue.replicas,
         "partitions": partitions.collect::<Value>(),
@@ -194,6 +223,7 @@ fn with_counts(mut object: Value, counts: Option<Counts>) -> Value {
     for (state, count) in by_state(counts) {
         object[state] = count.into();
     }
+    object["estimated"] = counts.is_some_and(|counts| counts.is_estimate).into();
     object["unfinished"] = counts.map(Counts::unfinished).into();
     object
 }

@@ -90,7 +90,7 @@ impl Loss {
         let unfinished = progress.counts.unfinished();
         let most = unfinished.min(span(progress.start_offset, kept));
         let least = unfinished.saturating_sub(span(kept, progress.end_offset));
-        match least < most {
+        match least < most || progress.counts.is_estimate && most > 0 {
             true => Self::AtMost(most),
             false => Self::Exactly(most),
         }

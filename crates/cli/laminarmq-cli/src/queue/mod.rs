@@ -4,6 +4,7 @@ mod alter;
 mod client;
 mod create;
 mod describe;
+mod job;
 mod limits;
 pub(super) mod losses;
 mod options;
@@ -15,7 +16,9 @@ mod target;
 mod work;
 
 use clap::Subcommand;
+use laminarmq_control::queues::{JobAction, QueueOptions};
 use laminarmq_text::failure::Failure;
+pub use work::guard;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum QueueCommand {
@@ -40,12 +43,27 @@ pub(super) enum QueueCommand {
     /// Show the oldest unfinished jobs, without taking them
     #[command(after_help = peek::EXAMPLES)]
     Peek(peek::PeekArgs),
+    /// Show one job: its state, deliveries, due time and last error
+    #[command(after_help = job::SHOW_EXAMPLES)]
+    Job(job::JobArgs),
+    /// Remove one job that no worker holds
+    #[command(after_help = job::CANCEL_EXAMPLES)]
+    Cancel(job::JobArgs),
+    /// End the delay of one job, or its wait for a retry
+    #[command(after_help = job::RUN_NOW_EXAMPLES, alias = "promote")]
+    RunNow(job::JobArgs),
+    /// Stop delivering the jobs of a queue
+    #[command(after_help = alter::PAUSE_EXAMPLES)]
+    Pause(target::Target),
+    /// Deliver the jobs of a paused queue again
+    #[command(after_help = alter::PAUSE_EXAMPLES)]
+    Resume(target::Target),
     /// Remove all unfinished jobs, and keep the queue
     #[command(after_help = remove::PURGE_EXAMPLES, aliases = ["empty", "clear"])]
     Purge(remove::PurgeArgs),
     /// Move the dead letters of a queue back into it
     #[command(after_help = redrive::EXAMPLES)]
-    Redrive(target::Target),
+    Redrive(redrive::RedriveArgs),
     /// Delete a queue with its jobs and dead letters
     #[command(after_help = remove::DELETE_EXAMPLES, visible_alias = "rm")]
     Delete(remove::DeleteArgs),
@@ -56,7 +74,9 @@ impl QueueCommand {
         match self {
             Self::Create(args) => args.target.json.json,
             Self::List(args) => args.json.json,
-            Self::Describe(target) | Self::Redrive(target) => target.json.json,
+            Self::Describe(target) | Self::Pause(target) | Self::Resume(target) => target.json.json,
+            Self::Redrive(args) => args.target.json.json,
+            Self::Job(args) | Self::Cancel(args) | Self::RunNow(args) => args.target.json.json,
             Self::Alter(args) => args.target.json.json,
             Self::Send(args) => args.produce.json.json,
             Self::Work(args) => args.target.json.json,
@@ -77,7 +97,14 @@ pub(super) async fn run(command: QueueCommand) -> Result<(), Failure> {
         QueueCommand::Work(args) => work::run(&args).await,
         QueueCommand::Peek(args) => peek::run(&args).await,
         QueueCommand::Purge(args) => remove::purge(&args).await,
-        QueueCommand::Redrive(target) => redrive::run(&target).await,
+        QueueCommand::Redrive(args) => redrive::run(&args).await,
+        QueueCommand::Job(args) => job::run(&args, JobAction::Show).await,
+        QueueCommand::Cancel(args) => job::run(&args, JobAction::Cancel).await,
+        QueueCommand::RunNow(args) => job::run(&args, JobAction::RunNow).await,
+        QueueCommand::Pause(target) => alter::apply(&target, QueueOptions::pause(), "paused").await,
+        QueueCommand::Resume(target) => {
+            alter::apply(&target, QueueOptions::resume(), "resumed").await
+        }
         QueueCommand::Delete(args) => remove::delete(&args).await,
     }
 }

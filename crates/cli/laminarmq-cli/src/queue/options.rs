@@ -29,6 +29,12 @@ pub(super) struct OptionArgs {
     /// Size of a partition from which it rejects new jobs [new queue: no limit]
     #[arg(long, value_name = "SIZE", value_parser = quantity::parse_bytes)]
     max_bytes: Option<u64>,
+    /// Number of jobs that all workers together may hold; 0 for no limit [new queue: 0]
+    #[arg(long, value_name = "N")]
+    max_held: Option<u64>,
+    /// Time for which the id of a job keeps out its duplicates [new queue: 5m]
+    #[arg(long, value_name = "TIME", value_parser = quantity::parse_duration)]
+    id_window: Option<Duration>,
 }
 
 impl OptionArgs {
@@ -40,6 +46,9 @@ impl OptionArgs {
             lease_ms: self.lease.map(millis),
             delay_max_ms: self.max_delay.map(millis),
             bytes_max: self.max_bytes,
+            held_max: self.max_held,
+            id_window_ms: self.id_window.map(millis),
+            is_paused: None,
         }
     }
 }

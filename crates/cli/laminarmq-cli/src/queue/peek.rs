@@ -1,6 +1,5 @@
 //! `laminarmq queue peek`.
 
-use bytes::Bytes;
 use clap::Args;
 use clap::builder::RangedU64ValueParser;
 use laminarmq_client::clock;
@@ -20,7 +19,7 @@ use crate::gaps::Gaps;
 pub(super) const EXAMPLES: &str = "\
 Examples:
   laminarmq queue peek mails
-  laminarmq queue peek dlq.mails -n 100 --json     dead letters, with the cause in their headers
+  laminarmq queue peek dlq.mails -n 100 --json     dead letters, with their causes
 
 Jobs with a long delay may be missing. `laminarmq consume NAME -o start -e` prints all stored jobs,
 also finished ones.";
@@ -66,11 +65,6 @@ pub(super) async fn run(args: &PeekArgs) -> Result<(), Failure> {
     gaps.report("the list of jobs is incomplete")
 }
 
-/// Partition and offset, which are the same in all deliveries.
-pub(super) fn job_id(job: &Job) -> String {
-    format!("{}-{}", job.partition, job.record.offset)
-}
-
 /// The record as `consume --json` prints it, with its state.
 pub(super) fn job_json(queue: &str, job: &Job) -> Value {
     let record = &job.record;
@@ -81,7 +75,7 @@ pub(super) fn job_json(queue: &str, job: &Job) -> Value {
             header.value.clone(),
         )
     });
-    let mut object = json::value(&Printable {
+    let object = json::value(&Printable {
         topic: queue,
         partition: job.partition,
         offset: record.offset,
@@ -90,17 +84,28 @@ pub(super) fn job_json(queue: &str, job: &Job) -> Value {
         value: record.value.as_deref(),
         headers: &headers.collect::<Vec<_>>(),
     });
+    state_json(object, job)
+}
+
+/// Adds the state of a job to an object.
+pub(super) fn state_json(mut object: Value, job: &Job) -> Value {
+    object["job"] = job.id().to_string().into();
+    object["due_ms"] = job.due_ms.into();
+    object["last_error"] = job.last_error.clone().into();
     object["state"] = state_name(job.state).into();
-    object["deliveries"] = job.deliveries.into();
+    object["deliveries"] = (job.state != JobState::Finished)
+        .then_some(job.deliveries)
+        .into();
     object
 }
 
-fn state_name(state: JobState) -> &'static str {
+pub(super) fn state_name(state: JobState) -> &'static str {
     match state {
         JobState::Ready => "ready",
         JobState::Held => "held",
         JobState::Delayed => "delayed",
         JobState::Failed => "failed",
+        JobState::Finished => "finished",
     }
 }
 
@@ -117,7 +122,7 @@ fn table(jobs: &[Job]) -> Table {
     for job in jobs {
         let age_ms = u64::try_from(now.saturating_sub(job.record.timestamp)).unwrap_or(0);
         table.row([
-            job_id(job),
+            job.id().to_string(),
             state_name(job.state).to_owned(),
             job.deliveries.to_string(),
             human::elapsed(age_ms / 1000),
@@ -128,8 +133,8 @@ fn table(jobs: &[Job]) -> Table {
     table
 }
 
-fn escaped(bytes: &Bytes) -> String {
+pub(super) fn escaped(bytes: impl AsRef<[u8]>) -> String {
     let mut text = Vec::new();
-    shown::bytes(bytes, Keep::Nothing, &mut text);
+    shown::bytes(bytes.as_ref(), Keep::Nothing, &mut text);
     String::from_utf8(text).expect("invalid UTF-8 is escaped")
 }

@@ -1,10 +1,11 @@
 //! `laminarmq queue redrive`.
 
+use clap::Args;
 use std::pin::pin;
 use std::time::Duration;
 
 use laminarmq_client::clock;
-use laminarmq_control::queues::{QueueAction, QueueError, RedriveStep};
+use laminarmq_control::queues::{JobId, QueueAction, QueueError, RedriveStep};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out, human};
 use serde_json::json;
@@ -15,6 +16,7 @@ pub(super) const EXAMPLES: &str = "\
 Examples:
   laminarmq queue peek dlq.mails      look at the dead letters first
   laminarmq queue redrive mails
+  laminarmq queue redrive mails 0-3   only this letter, as `peek` names it
 
 Each becomes a new job at the end of the queue, with all of its deliveries. Jobs that fail again
 meanwhile stay among the dead letters. An interrupted redrive loses none, and may send some twice.";
@@ -22,10 +24,25 @@ meanwhile stay among the dead letters. An interrupted redrive loses none, and ma
 /// A step takes about two seconds unless the queue rejects jobs.
 const STALL_REPORTED_AFTER: Duration = Duration::from_secs(5);
 
-pub(super) async fn run(target: &Target) -> Result<(), Failure> {
+#[derive(Debug, Args)]
+pub(crate) struct RedriveArgs {
+    #[command(flatten)]
+    pub(super) target: Target,
+    /// Partition and offset of each dead letter to move, such as 0-3 [default: all]
+    #[arg(value_name = "LETTER", help_heading = None)]
+    letters: Vec<JobId>,
+}
+
+pub(super) async fn run(RedriveArgs { target, letters }: &RedriveArgs) -> Result<(), Failure> {
     let queue = target.connect().await?;
     let mut total = RedriveStep::default();
-    let ended = queue.explain(move_all(&queue, &mut total).await).await;
+    let ended = if letters.is_empty() {
+        move_all(&queue, &mut total).await
+    } else {
+        queue.client.check_job_control()?;
+        move_selected(&queue, letters, &mut total).await
+    };
+    let ended = queue.explain(ended).await;
     let moved = human::plural(total.moved, "dead letter");
     ended.map_err(|failure| match total.moved {
         0 => failure,
@@ -45,6 +62,29 @@ pub(super) async fn run(target: &Target) -> Result<(), Failure> {
     };
     let skipped = human::plural(total.skipped, "dead letter");
     Err(Failure::failed(format_args!("{skipped} could not be moved")).hint(reason))
+}
+
+async fn move_selected(
+    queue: &Queue,
+    letters: &[JobId],
+    total: &mut RedriveStep,
+) -> Result<(), QueueError> {
+    for letter in letters {
+        let skip_reason = match queue
+            .change::<RedriveStep>(QueueAction::RedriveLetter(*letter))
+            .await
+        {
+            Err(QueueError::Job(refusal)) => Some(refusal.to_string()),
+            result => result?.skip_reason,
+        };
+        if let Some(reason) = skip_reason {
+            total.skipped += 1;
+            total.skip_reason = Some(format!("letter {letter}: {reason}"));
+        } else {
+            total.moved += 1;
+        }
+    }
+    Ok(())
 }
 
 async fn move_all(queue: &Queue, total: &mut RedriveStep) -> Result<(), QueueError> {

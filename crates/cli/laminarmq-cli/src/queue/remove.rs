@@ -57,6 +57,9 @@ pub(super) async fn purge(args: &PurgeArgs) -> Result<(), Failure> {
     let described = queue.describe().await?;
     let (name, unfinished) = (&queue.name, described.counts.map(Counts::unfinished));
     let jobs = amount(unfinished, "unfinished job");
+    if described.counts.is_some_and(|counts| counts.is_estimate) {
+        laminarmq_text::output::note("the number of jobs is an estimate");
+    }
     // Without a question, a job that arrives now must not be removed.
     let has_nothing_to_do = unfinished == Some(0) && !args.confirm.yes;
     let confirm = ConfirmArgs {

@@ -1,15 +1,17 @@
 //! `laminarmq queue send`: `produce` to a queue that exists, with a delay.
 
+use laminarmq_kafka::partitioner::Partitioner;
 use std::time::Duration;
 
 use clap::Args;
 use laminarmq_client::clock;
-use laminarmq_control::queues::QueueAction;
+use laminarmq_control::queues::{JobId, QueueAction};
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Out};
+use serde_json::json;
 
 use super::target::Queue;
-use crate::produce::{self, Destination, Due, ProduceArgs};
+use crate::produce::{self, Destination, Due, IdSource, ProduceArgs};
 use crate::values::quantity;
 use crate::{names, time};
 
@@ -19,6 +21,7 @@ Examples:
   laminarmq queue send mails --value reminder --delay 1h
   laminarmq queue send reports --value daily --at 06:00+01:00
   laminarmq queue send payments -k .account payments.ndjson    the key is a field of each line
+  laminarmq queue send mails --value welcome --id user-7       stored once, also if this is repeated
   laminarmq queue send thumbnails --input whole photo.jpg      the whole file is one job
 
 Each line is a job. The input is read as by `laminarmq produce`. Exit code 0: all jobs are stored.";
@@ -35,6 +38,9 @@ pub(crate) struct SendArgs {
     /// Deliver the jobs at this time, such as 2027-01-31T06:00 or 06:00; UTC unless an offset follows
     #[arg(long, value_name = "TIME", conflicts_with = "delay", value_parser = parse_time)]
     at: Option<i64>,
+    /// Store the job once within the --id-window of the queue; with a leading dot, a field of each JSON line is its id
+    #[arg(long, value_name = "ID|.FIELD", value_parser = IdSource::parse)]
+    id: Option<IdSource>,
     #[command(flatten)]
     pub(super) produce: ProduceArgs,
 }
@@ -65,9 +71,53 @@ pub(super) async fn run(mut args: SendArgs) -> Result<(), Failure> {
     if let Some(due) = due {
         check_delay(&queue.name, due, delay_max_ms)?;
     }
-    drop(queue);
+    if args.id.is_some() {
+        queue.client.check_job_control()?;
+    }
+    if queue.client.has_job_control {
+        let name: Option<String> = queue
+            .explain(queue.ask(QueueAction::Partitioner).await)
+            .await?;
+        args.produce
+            .conventions
+            .follow(name.as_deref().and_then(Partitioner::named));
+    }
+    args.produce.job_id = args.id.clone();
     args.produce.destination = Destination::Queue(due);
-    produce::run(args.produce).await
+    match args.id {
+        Some(IdSource::Fixed(id)) if !args.produce.quiet || args.produce.json.json => {
+            send_one(&queue, id, args.produce).await
+        }
+        _ => {
+            drop(queue);
+            if args.produce.job_id.is_some() && !args.produce.quiet {
+                output::note("the count of written jobs includes duplicates, which are not stored");
+            }
+            produce::run(args.produce).await
+        }
+    }
+}
+
+/// The offset that a producer gets for a duplicate has no job, so this reports the job that has the id.
+async fn send_one(queue: &Queue, id: String, mut args: ProduceArgs) -> Result<(), Failure> {
+    let (outcome, is_file) = produce::write(&mut args).await?;
+    let Some(offset) = outcome.only_offset() else {
+        return outcome.report(&args, is_file);
+    };
+    let Ok(job) = queue.ask::<JobId>(QueueAction::FindJob(id)).await else {
+        return outcome.report(&args, is_file);
+    };
+    let (mut out, name, is_duplicate) = (Out::stdout(), &queue.name, job.offset < offset);
+    if args.json.json {
+        out.json(&json!({ "queue": name, "job": job.to_string(), "duplicate": is_duplicate }))?;
+    } else if is_duplicate {
+        out.line(format_args!(
+            "job {job} of queue `{name}` has this id already; stored nothing"
+        ))?;
+    } else {
+        out.line(format_args!("sent job {job} to queue `{name}`"))?;
+    }
+    out.flush()
 }
 
 fn check_delay(name: &str, due: Due, delay_max_ms: Option<u64>) -> Result<(), Failure> {

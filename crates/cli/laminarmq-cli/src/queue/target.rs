@@ -102,9 +102,9 @@ impl Queue {
             QueueError::Unavailable(_) => {
                 failure.hint("`laminarmq cluster health` checks the cluster")
             }
-            QueueError::Unconfirmed(_) => {
-                failure.hint("`laminarmq queue list` shows whether the request has taken effect")
-            }
+            QueueError::Unconfirmed(_) => failure.hint(
+                "`laminarmq queue list` or `queue job` shows whether the request has taken effect",
+            ),
             _ => failure,
         }
     }

@@ -8,7 +8,7 @@ use laminarmq_text::failure::Failure;
 use crate::values::{quantity, suggest, typed};
 
 /// Topic configs, except those of tiered storage and those without an effect.
-const NAMES: [&str; 24] = [
+const NAMES: [&str; 29] = [
     "backup.enable",
     "cleanup.policy",
     "compression.type",
@@ -28,7 +28,12 @@ const NAMES: [&str; 24] = [
     "min.insync.replicas",
     "queue.delay.max.ms",
     "queue.enable",
+    "queue.former.names",
+    "queue.held.max",
+    "queue.id.window.ms",
     "queue.order",
+    "queue.partitioner",
+    "queue.paused",
     "retention.bytes",
     "retention.ms",
     "segment.bytes",

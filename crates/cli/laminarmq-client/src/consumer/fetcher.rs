@@ -181,7 +181,8 @@ impl Fetcher {
             }
             let (client, topic) = (self.client.clone(), self.topic.clone());
             requests.spawn(async move {
-                let asked = client.call_leader(node, &topic, partitions[0], &request);
+                let asked =
+                    client.call_leader(crate::CLIENT_ID, node, &topic, partitions[0], &request);
                 Answer {
                     node,
                     result: asked.await,

@@ -159,7 +159,7 @@ impl Probe {
         };
         let leader = client.leader_node(topic, *partition).await?;
         let response = client
-            .call_leader(leader, topic, *partition, &request)
+            .call_leader(crate::CLIENT_ID, leader, topic, *partition, &request)
             .await?;
         self.check(response.error_code)?;
         let mut reported = response.responses.into_iter().flat_map(|it| it.partitions);

@@ -172,6 +172,7 @@ impl Producer {
                 topic: topic.name.clone(),
                 acks: options.acks,
                 keeps_timestamps: false,
+                client_id: crate::CLIENT_ID,
                 identity,
                 sequences: sequences.map(Arc::new),
                 refusals: Arc::default(),
@@ -189,6 +190,12 @@ impl Producer {
     pub fn keep_timestamps(&mut self) {
         assert!(self.queues.is_empty(), "no record was added yet");
         self.target.keeps_timestamps = true;
+    }
+
+    /// Sets the client id of the requests that are acknowledged.
+    pub fn set_client_id(&mut self, client_id: &'static str) {
+        assert!(self.queues.is_empty(), "no record was added yet");
+        self.target.client_id = client_id;
     }
 
     /// Sets the codec for the following records. A batch is compressed if any of its records has a codec.

@@ -36,6 +36,7 @@ pub(super) struct Target {
     pub(super) acks: Acks,
     /// Whether it is an error if the broker replaces timestamps.
     pub(super) keeps_timestamps: bool,
+    pub(super) client_id: &'static str,
     pub(super) identity: Option<Identity>,
     /// Set if each partition must get a prefix of its records; has the first sequence numbers.
     pub(super) sequences: Option<Arc<Sequences>>,
@@ -364,7 +365,7 @@ impl Target {
         let leader = self.client.leader_node(&self.topic, partition).await?;
         let response = self
             .client
-            .call_leader(leader, &self.topic, partition, request)
+            .call_leader(self.client_id, leader, &self.topic, partition, request)
             .await?;
         let answer = response
             .responses

@@ -17,7 +17,8 @@ fn flags_of_create_are_in_effect() {
     );
     let described = mails.ok("queue describe mails");
     let expected = "QUEUE READY HELD DELAYED FAILED DEAD OLDEST mails 0 0 0 0 0 - max deliveries 7 backoff 3s max backoff 1m \
-                    lease 2m order none max delay 1h max bytes 1GiB dead letters dlq.mails partitions 2 replicas 1";
+                    lease 2m order none max delay 1h max bytes 1GiB max held unlimited id window 5m partitioner - paused no \
+                    dead letters dlq.mails partitions 2 replicas 1";
     assert_eq!(words(&described), words(expected));
     assert_eq!(
         mails.json("queue list"),
@@ -45,7 +46,7 @@ fn alter_changes_all_named_options_or_none() {
     mails.says(
         "queue describe mails",
         0,
-        "the unfinished job at offset 0 keeps",
+        "the unfinished ones fill the queue",
     );
 }
 
@@ -60,6 +61,9 @@ fn wrong_names_and_delays_are_refused_and_create_nothing() {
         "work mials -- cat",
         "alter mials --lease 1m",
         "peek mials",
+        "job mials 0-0",
+        "cancel mials --id x",
+        "pause mials",
         "redrive mials",
         "purge mials",
         "delete mials",

@@ -49,7 +49,7 @@ fn exit_code_decides_the_outcome_and_redrive_returns_dead_letters() {
     let summary: Value = serde_json::from_str(lines.pop().expect("a line")).expect("JSON");
     assert_eq!(
         summary,
-        json!({ "queue": "mails", "accepted": 1, "released": 4, "rejected": 1, "unconfirmed": 0 })
+        json!({ "queue": "mails", "accepted": 1, "released": 4, "rejected": 1, "postponed": 0, "unconfirmed": 0 })
     );
     lines.sort_unstable();
     let deliveries = ["0-0 1", "0-1 1", "0-1 2", "0-2 1", "0-3 1", "0-3 2"];
@@ -121,8 +121,8 @@ fn signal_to_the_process_group_lets_running_commands_finish() {
 }
 
 #[test]
-fn second_signal_kills_the_commands_and_keeps_their_jobs() {
-    let mails = Mails::create("");
+fn second_signal_kills_the_commands_and_releases_their_jobs() {
+    let mails = Mails::create("--lease 1h");
     mails.send(&["a"]);
     let mut worker = Running::start(&mut mails.worker("", UNTIL_GO));
     assert_eq!(worker.line().as_deref(), Some("a"));
@@ -130,7 +130,7 @@ fn second_signal_kills_the_commands_and_keeps_their_jobs() {
     worker.signal(Signal::INT);
     // The output ends only when the command has ended too.
     assert_eq!(worker.end().0.code(), Some(1));
-    assert_eq!(mails.count("unfinished"), 1);
+    assert_eq!((mails.count("unfinished"), mails.count("held")), (1, 0));
 }
 
 #[test]

@@ -27,6 +27,9 @@ pub enum QueueCause {
     },
     /// The subject is a node, whose free disk space is kept for outcomes and dead letters.
     NoRoom,
+    /// The queue has reached its size, and no job is held or can be delivered.
+    Full,
+    OutOfIds,
     /// One of a later version.
     #[serde(other)]
     Other,
@@ -59,6 +62,16 @@ impl QueueTrouble {
                     "the queues of {subject} reject new jobs, because the rest of its disk is needed to finish those that they have"
                 ),
                 "run workers, or make the disk larger",
+            ),
+            QueueCause::Full => (
+                format!(
+                    "{subject} rejects new jobs, because jobs that workers cannot take yet fill it"
+                ),
+                "raise its limit with `laminarmq queue alter --max-bytes`, or remove jobs with `laminarmq queue cancel`",
+            ),
+            QueueCause::OutOfIds => (
+                format!("{subject} rejects jobs with new ids, because it can remember no more"),
+                "shorten its window with `laminarmq queue alter --id-window`, or raise --memory",
             ),
             QueueCause::Other => (
                 format!("{subject} has a problem"),

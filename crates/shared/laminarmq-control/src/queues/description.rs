@@ -1,6 +1,6 @@
 //! The state of a queue.
 
-use super::requests::Order;
+use laminarmq_core::queues::Order;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -43,18 +43,28 @@ pub struct QueuePolicy {
     pub bytes_max: Option<u64>,
     /// `None` in a queue of dead letters.
     pub dead_letter_topic: Option<String>,
+    /// Of all partitions together. `None`: no limit is set.
+    pub held_max: Option<u64>,
+    /// `None`: the queue stores all duplicates.
+    pub id_window_ms: Option<u64>,
+    /// The partitioner that senders must use.
+    pub partitioner: Option<String>,
+    #[serde(default)]
+    pub is_paused: bool,
 }
 
 /// Numbers of unfinished jobs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts {
-    /// Includes the offsets that the leader has not read yet, which may be markers, aborted or delayed.
     pub ready: u64,
     pub held: u64,
     /// They wait for their due time, or for a retry.
     pub delayed: u64,
     /// Their dead letters are not stored yet.
     pub failed: u64,
+    /// Whether they include offsets that may be no jobs, or jobs in another state.
+    #[serde(default)]
+    pub is_estimate: bool,
 }
 
 impl Counts {
@@ -72,6 +82,7 @@ impl std::iter::Sum for Counts {
             held: sum.held.saturating_add(part.held),
             delayed: sum.delayed.saturating_add(part.delayed),
             failed: sum.failed.saturating_add(part.failed),
+            is_estimate: sum.is_estimate || part.is_estimate,
         })
     }
 }
@@ -85,6 +96,9 @@ pub struct PartitionProgress {
     pub end_offset: i64,
     pub leader_epoch: i32,
     pub counts: Counts,
+    /// Whether the leader knows of a pause.
+    #[serde(default)]
+    pub is_paused: bool,
     pub oldest_timestamp_ms: Option<i64>,
     pub problems: Vec<String>,
 }

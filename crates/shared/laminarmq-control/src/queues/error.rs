@@ -1,5 +1,6 @@
 //! Errors of requests about queues.
 
+use laminarmq_core::queues::JobRefusal;
 use serde::{Deserialize, Serialize};
 
 /// The messages leave the name of the queue to the caller.
@@ -35,6 +36,12 @@ pub enum QueueError {
     /// The request may have taken effect.
     #[error("{0}")]
     Unconfirmed(String),
+    #[error(
+        "this request needs a later feature level; upgrade all nodes, then run `laminarmq cluster finalize-upgrade`"
+    )]
+    NoJobControl,
+    #[error(transparent)]
+    Job(#[from] JobRefusal),
 }
 
 impl QueueError {

@@ -1,8 +1,10 @@
 //! Jobs and their outcomes. In JSON, the bytes of a record are base64.
 
+use super::JobId;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use laminarmq_core::queues::{JobState, Outcome};
 use laminarmq_kafka::batch::{Header, Record};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -12,18 +14,22 @@ pub struct Job {
     /// Including the current one.
     pub deliveries: u16,
     pub state: JobState,
+    /// When a delayed job becomes ready, in milliseconds since the Unix epoch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub due_ms: Option<i64>,
+    /// Why its last delivery has failed. For a dead letter: why its job has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_error: Option<String>,
     #[serde(serialize_with = "write_record", deserialize_with = "read_record")]
     pub record: Record,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum JobState {
-    Ready,
-    Held,
-    Delayed,
-    /// Its dead letter is not stored yet.
-    Failed,
+/// One job after a [`JobAction`](super::JobAction).
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct JobReport {
+    pub job: Job,
+    /// Otherwise only the offset of its record is set: the action needs no more, or the record is deleted or too large.
+    pub has_record: bool,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -47,27 +53,38 @@ pub struct Peeked {
     pub unavailable_partitions: Vec<i32>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Outcome {
-    Accept,
-    /// The job is delivered again after this time, or after its backoff.
-    Release {
-        delay_ms: Option<u64>,
-    },
-    /// The job moves to the dead letters.
-    Reject,
-    /// The lease ends this long from now. `None`: the default of the queue.
-    Extend {
-        lease_ms: Option<u64>,
-    },
-    /// No work on the job has begun. It is ready again, and the delivery does not count.
-    Undelivered,
+/// What a worker says about one delivery.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Verdict {
+    pub receipt: String,
+    pub outcome: Outcome,
+    /// Why the job is released or rejected.
+    pub reason: Option<String>,
+}
+
+impl From<(String, Outcome)> for Verdict {
+    fn from((receipt, outcome): (String, Outcome)) -> Self {
+        Self {
+            receipt,
+            outcome,
+            reason: None,
+        }
+    }
 }
 
 impl Job {
+    pub fn id(&self) -> JobId {
+        JobId {
+            partition: self.partition,
+            offset: self.record.offset,
+        }
+    }
+
     /// An upper bound of its size as JSON, with a receipt.
     pub fn json_bytes(&self) -> usize {
-        const NAMES_AND_NUMBERS: usize = 256;
+        const NAMES_AND_NUMBERS: usize = 320;
+        /// The size of an escaped control character.
+        const ESCAPE_BYTES: usize = 6;
         const PADDING_AND_PUNCTUATION: usize = 8;
         let size =
             |bytes: Option<&Bytes>| bytes.map_or(0, Bytes::len) / 3 * 4 + PADDING_AND_PUNCTUATION;
@@ -80,7 +97,11 @@ impl Job {
         let headers = headers
             .iter()
             .map(|header| size(Some(&header.key)) + size(header.value.as_ref()));
-        NAMES_AND_NUMBERS + size(key.as_ref()) + size(value.as_ref()) + headers.sum::<usize>()
+        NAMES_AND_NUMBERS
+            + size(key.as_ref())
+            + size(value.as_ref())
+            + headers.sum::<usize>()
+            + ESCAPE_BYTES * self.last_error.as_ref().map_or(0, String::len)
     }
 }
 

@@ -5,19 +5,26 @@
 
 mod description;
 mod error;
+mod job_id;
 mod jobs;
 mod requests;
 
 pub use description::{Counts, PartitionProgress, QueueDescription, QueuePage, QueuePolicy};
 pub use error::QueueError;
-pub use jobs::{Job, JobState, LeasedJob, Outcome, Peeked, Received};
+pub use job_id::{InvalidJobId, JobId, JobSelector};
+pub use jobs::{Job, JobReport, LeasedJob, Peeked, Received, Verdict};
 use laminarmq_core::features::Feature;
 pub use laminarmq_core::queues::dead_letter::TOPIC_PREFIX as DEAD_LETTER_PREFIX;
 pub use laminarmq_core::queues::delay::DUE_HEADER;
-pub use laminarmq_core::queues::limits::{DELIVERIES_MAX, LEASE_MAX};
-pub use requests::{
-    DeadLetters, NewQueue, Order, QueueAction, QueueOptions, QueueRequest, RedriveStep,
-};
+pub use laminarmq_core::queues::ids::{COPY_CLIENT_ID, ID_BYTES_MAX, ID_HEADER};
+pub use laminarmq_core::queues::limits::{DELIVERIES_MAX, LEASE_MAX, RETRY_DELAY_MAX};
+pub use laminarmq_core::queues::partitioning::partitioner_in;
+pub use laminarmq_core::queues::{JobAction, JobRefusal, JobState, Order, Outcome};
+pub use laminarmq_core::topics::settings::queue::QUEUE_PARTITIONER;
+pub use requests::{DeadLetters, NewQueue, QueueAction, QueueOptions, QueueRequest, RedriveStep};
 
 /// The first feature level with queues.
 pub const LEVEL: i16 = Feature::Queues.level().0.cast_signed();
+
+/// The first feature level with single jobs, ids, reasons, pauses and partitioners.
+pub const JOB_CONTROL_LEVEL: i16 = Feature::JobControl.level().0.cast_signed();

@@ -1,6 +1,7 @@
 //! What a client can ask of a queue.
 
-use super::jobs::Outcome;
+use super::{JobId, JobSelector, Verdict};
+use laminarmq_core::queues::{JobAction, Order, Outcome};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -49,6 +50,16 @@ pub enum QueueAction {
     },
     /// Returns nothing.
     Delete(DeadLetters),
+    /// As [`Self::Acknowledge`], with reasons. This action and the following ones need [`JOB_CONTROL_LEVEL`](super::JOB_CONTROL_LEVEL).
+    Report(Vec<Verdict>),
+    /// Returns a [`JobReport`](super::JobReport).
+    Job(JobSelector, JobAction),
+    /// Returns the [`JobId`] of the job with this id of its sender. It needs the right to send.
+    FindJob(String),
+    /// Moves one dead letter back into the queue. Returns a [`RedriveStep`].
+    RedriveLetter(JobId),
+    /// Returns the name of the partitioner that senders must use, if the queue has one.
+    Partitioner,
 }
 
 /// What is `None` has its default.
@@ -74,14 +85,31 @@ pub struct QueueOptions {
     pub delay_max_ms: Option<u64>,
     /// The size of a partition from which it rejects new jobs.
     pub bytes_max: Option<u64>,
+    /// The number of jobs that workers may hold at once; 0 for no limit.
+    pub held_max: Option<u64>,
+    pub id_window_ms: Option<u64>,
+    pub is_paused: Option<bool>,
 }
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Order {
-    #[default]
-    None,
-    Key,
+impl QueueOptions {
+    pub fn pause() -> Self {
+        Self {
+            is_paused: Some(true),
+            ..Self::default()
+        }
+    }
+
+    pub fn resume() -> Self {
+        Self {
+            is_paused: Some(false),
+            ..Self::default()
+        }
+    }
+
+    /// Whether a broker before [`JOB_CONTROL_LEVEL`](super::JOB_CONTROL_LEVEL) would ignore one of them.
+    pub fn needs_job_control(&self) -> bool {
+        self.held_max.is_some() || self.id_window_ms.is_some() || self.is_paused.is_some()
+    }
 }
 
 /// What the deletion of a queue does to the topic `dlq.NAME`. It is kept in any case if another queue uses it.

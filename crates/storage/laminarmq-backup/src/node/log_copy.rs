@@ -13,6 +13,7 @@ use laminarmq::Record;
 use laminarmq_core::shard::ShardError;
 use laminarmq_core::shard::backup::{Export, Rewrites};
 use laminarmq_kafka::batch::BatchHeader;
+use laminarmq_replica::outcomes::Update;
 use laminarmq_replica::{EntryKind, GroupId, LogIndex, LogStart, Offset, Term};
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -29,6 +30,10 @@ pub(super) struct LogCopy<'a> {
     block: BlockBuilder,
     /// Whether it may end early, and be continued for the next point.
     is_divisible: bool,
+    /// Set if the last entry claims ids of jobs for a batch with this CRC.
+    claimed_crc: Option<u32>,
+    /// The last batch that follows a claim. A copy must not begin with it.
+    claimed_batch: Option<LogIndex>,
     /// As of its first read.
     rewrites: Option<Rewrites>,
     /// Set after a corrupt read, which may have begun with intact entries.
@@ -119,6 +124,8 @@ impl<'a> LogCopy<'a> {
                 unreadable: None,
             },
             block: BlockBuilder::new(from.max(bounds.start.index), agent.config.block_bytes),
+            claimed_crc: None,
+            claimed_batch: None,
             is_divisible: order.is_divisible && !matches!(attempt, Attempt::WholeBase),
             rewrites: None,
             reads_single_entries: false,
@@ -265,14 +272,16 @@ impl<'a> LogCopy<'a> {
     }
 
     fn check(&mut self, record: &Record, position: LogStart) -> Result<(), CopyError> {
+        let claimed_crc = std::mem::replace(&mut self.claimed_crc, crc_claimed_by(record));
+        self.claimed_batch = claimed_crc.map(|_| position.index);
         match self.attempt.known() {
-            Some(_) if is_compacted(record) => Err(CopyError::Compacted),
+            Some(_) if is_compacted(record, claimed_crc) => Err(CopyError::Compacted),
             Some(known) if known.end.index == position.index && known.end != position => {
                 Err(CopyError::Diverged)
             }
             Some(_) => Ok(()),
             None => {
-                self.is_divisible &= !is_compacted(record);
+                self.is_divisible &= !is_compacted(record, claimed_crc);
                 Ok(())
             }
         }
@@ -285,6 +294,7 @@ impl<'a> LogCopy<'a> {
             .is_none_or(|known| position.index > known.end.index);
         self.is_divisible
             && has_advanced
+            && self.claimed_batch != Some(position.index)
             && !self.block.is_within_entry()
             && position.index >= self.order.bounds.compacted_end
     }
@@ -317,9 +327,16 @@ fn with_all_fillers(mut next: LogIndex, records: Vec<Record>) -> impl Iterator<I
     })
 }
 
+fn crc_claimed_by(record: &Record) -> Option<u32> {
+    (record.kind == EntryKind::Outcomes.as_u8()).then(|| Update::claimed_crc(&record.value))?
+}
+
 /// Judges by the content, because a replica may have got the entry from another one that had compacted it.
-fn is_compacted(record: &Record) -> bool {
-    let lacks_records = |header: BatchHeader| header.record_count <= header.last_offset_delta;
+/// A batch with the CRC of its claim lacks only the duplicates that the leader has never stored.
+fn is_compacted(record: &Record, claimed_crc: Option<u32>) -> bool {
+    let lacks_records = |header: BatchHeader| {
+        header.record_count <= header.last_offset_delta && Some(header.crc) != claimed_crc
+    };
     record.kind == EntryKind::Filler.as_u8()
         || (EntryKind::stored_has_offsets(record.kind)
             && BatchHeader::parse(&record.value).is_ok_and(lacks_records))

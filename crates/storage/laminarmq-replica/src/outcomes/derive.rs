@@ -1,8 +1,9 @@
 //! Derives the ledgers from the entries of the log.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use super::job_ids::{Claim, FormerIds, IdHash, JobIds};
 use super::ledger::{Amendment, Change, Ledger, Update};
 use super::overhead::Overhead;
 use crate::config::RECORD_OVERHEAD_BYTES;
@@ -15,6 +16,7 @@ pub(crate) struct Table {
     pub(crate) ledgers: BTreeMap<Arc<str>, Ledger>,
     /// An estimate, which is not undone, and may differ between replicas.
     pub(crate) overhead: Overhead,
+    pub(crate) ids: JobIds,
 }
 
 #[derive(Debug, Default)]
@@ -23,6 +25,19 @@ pub(crate) struct Outcomes {
     /// For the entries after `settled`, oldest first.
     undo: VecDeque<(LogIndex, Before)>,
     settled: LogIndex,
+    /// The claim in the last entry. No checkpoint comes between a claim and its batch.
+    open_claim: Option<OpenClaim>,
+    /// The ids of the claims that are proposed, and not in the log yet.
+    pub(crate) proposed_ids: BTreeSet<IdHash>,
+    /// See [`Replica::ids_rejected_ms`](crate::Replica::ids_rejected_ms).
+    pub(crate) ids_rejected_ms: Option<i64>,
+}
+
+#[derive(Debug)]
+struct OpenClaim {
+    claim: Claim,
+    batch_index: LogIndex,
+    batch_crc: u32,
 }
 
 #[derive(Debug)]
@@ -30,25 +45,43 @@ enum Before {
     Values(Arc<str>, Amendment),
     Ledger(Arc<str>, Option<Ledger>),
     Table(Table),
+    Ids(FormerIds, Option<OpenClaim>),
 }
 
 impl Table {
     pub(crate) fn is_used(&self) -> bool {
-        !self.ledgers.is_empty() || !self.overhead.0.is_empty()
+        !self.ledgers.is_empty() || !self.overhead.0.is_empty() || self.ids.count() > 0
     }
+}
 
+impl Outcomes {
     /// `None`: the update has no effect, because one before it is missing.
-    fn apply(&mut self, index: LogIndex, Update { group, change }: Update) -> Option<Before> {
+    fn apply_update(
+        &mut self,
+        index: LogIndex,
+        Update { group, change }: Update,
+    ) -> Option<Before> {
         let before = match change {
             Change::Amend(amendment) => {
-                let ledger = self.ledgers.get_mut(&group);
+                let ledger = self.table.ledgers.get_mut(&group);
                 let ledger = ledger.filter(|it| it.updated == amendment.previous)?;
                 return Some(Before::Values(group, ledger.amend(index, amendment)));
             }
             Change::Start(cursor) => self
+                .table
                 .ledgers
                 .insert(Arc::clone(&group), Ledger::starting_at(cursor, index)),
-            Change::Delete => self.ledgers.remove(&group),
+            Change::Delete => self.table.ledgers.remove(&group),
+            Change::Claim(claim, batch_crc) => {
+                let forgotten = self.table.ids.forget_before(claim.horizon_ms);
+
+                self.open_claim = Some(OpenClaim {
+                    claim,
+                    batch_index: LogIndex(index.get() + 1),
+                    batch_crc,
+                });
+                return Some(Before::Ids(forgotten, None));
+            }
         };
         Some(Before::Ledger(group, before))
     }
@@ -57,19 +90,40 @@ impl Table {
         match before {
             Before::Values(group, values) => {
                 let ledger = self
+                    .table
                     .ledgers
                     .get_mut(&group)
                     .expect("later entries are undone");
                 ledger.amend(values.previous, values);
             }
-            Before::Ledger(group, Some(ledger)) => drop(self.ledgers.insert(group, ledger)),
-            Before::Ledger(group, None) => drop(self.ledgers.remove(&group)),
-            Before::Table(table) => *self = table,
+            Before::Ledger(group, Some(ledger)) => drop(self.table.ledgers.insert(group, ledger)),
+            Before::Ledger(group, None) => drop(self.table.ledgers.remove(&group)),
+            Before::Table(table) => self.table = table,
+            Before::Ids(former, open_claim) => {
+                for (id, stored) in former.into_iter().rev() {
+                    self.table.ids.replace(id, stored);
+                }
+                self.open_claim = open_claim;
+            }
         }
     }
-}
 
-impl Outcomes {
+    /// Stores the ids of the open claim if this entry is its batch, and otherwise drops the claim.
+    fn close_claim(&mut self, entry: &Entry<'_>) {
+        let Some(open) = self.open_claim.take() else {
+            return;
+        };
+        let former = match entry.header {
+            Some(header) if (entry.index, header.crc) == (open.batch_index, open.batch_crc) => self
+                .table
+                .ids
+                .add(&open.claim, Offset(header.base_offset.unsigned_abs())),
+            _ => Vec::new(),
+        };
+        self.undo
+            .push_back((entry.index, Before::Ids(former, Some(open))));
+    }
+
     /// The start of a ledger without the entries after `commit`. `None`: one of those resets it, or cannot be undone.
     pub(crate) fn start_at(&self, group: &str, commit: LogIndex) -> Option<Offset> {
         let mut ledger = self.table.ledgers.get(group)?.clone();
@@ -88,14 +142,18 @@ impl DerivedState for Outcomes {
     type Checkpoint = Table;
 
     fn depends_on(&self, kind: EntryKind, _flags: u8) -> bool {
-        kind == EntryKind::Outcomes
+        kind == EntryKind::Outcomes || self.open_claim.is_some()
     }
 
     fn apply(&mut self, entry: &Entry<'_>) -> Result<(), InvalidEntry> {
+        self.close_claim(entry);
+        if entry.kind != EntryKind::Outcomes {
+            return Ok(());
+        }
         let (index, what) = (entry.index, "not the outcomes of a share group");
         let update =
             Update::decode(&entry.payload.body, index).ok_or(InvalidEntry { index, what })?;
-        let before = self.table.apply(index, update);
+        let before = self.apply_update(index, update);
         self.undo.extend(before.map(|before| (index, before)));
         self.table
             .overhead
@@ -108,7 +166,7 @@ impl DerivedState for Outcomes {
             return false;
         }
         while let Some((_, before)) = self.undo.pop_back_if(|(index, _)| *index >= from) {
-            self.table.restore(before);
+            self.restore(before);
         }
         true
     }
@@ -126,7 +184,9 @@ impl DerivedState for Outcomes {
         self.settle(last);
     }
 
-    fn end_ready(&mut self) {}
+    fn end_ready(&mut self) {
+        self.proposed_ids.clear();
+    }
 
     fn write_checkpoint(&self, out: &mut Vec<u8>) {
         self.table.encode(out);

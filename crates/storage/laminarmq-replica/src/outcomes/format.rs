@@ -5,9 +5,10 @@
 use std::sync::Arc;
 
 use super::derive::Table;
+use super::job_ids::{Claim, IdHash, JobIds, StoredId};
 use super::ledger::{
-    Amendment, Change, Deadline, DueJob, Failure, Holder, Job, KeyHash, Ledger, Stage, Timetable,
-    Update,
+    Amendment, Change, Deadline, DueJob, Failure, Holder, Job, KeyHash, Ledger, Note, Stage,
+    Timetable, Update,
 };
 use super::overhead::{Overhead, SPANS_MAX, Span};
 use super::{GROUP_NAME_BYTES_MAX, JOBS_MAX};
@@ -19,6 +20,8 @@ const VERSION: u8 = 1;
 const START: u8 = 1;
 const AMEND: u8 = 2;
 const DELETE: u8 = 3;
+const AMEND_WITH_NOTES: u8 = 4;
+const CLAIM: u8 = 5;
 
 const REMOVED: u8 = 0;
 const READY: u8 = 1;
@@ -28,10 +31,16 @@ const HELD: u8 = 4;
 const REJECTED: u8 = 5;
 const EXHAUSTED: u8 = 6;
 
-pub(super) const TABLE_BYTES_MAX: usize = 4 + 4 + SPANS_MAX * (8 + 8);
-pub(super) const LEDGER_BYTES_MAX: usize = 1 + GROUP_NAME_BYTES_MAX + 8 + 8 + 3 * 4;
+const CANCELLED: u8 = 1;
+const EXPEDITED: u8 = 2;
+const REASON: u8 = 3;
+
+pub(super) const TABLE_BYTES_MAX: usize = 3 * 4 + SPANS_MAX * (8 + 8);
+pub(super) const LEDGER_BYTES_MAX: usize = 1 + GROUP_NAME_BYTES_MAX + 8 + 8 + 4 * 4;
 pub(super) const RUN_BYTES_MAX: usize = 8 + 4 + 1 + (8 + 8 + 4) + 2 + 4;
 pub(super) const TIMETABLE_BYTES: usize = 8 + 4 + 4 * 8;
+pub(super) const NOTE_BYTES: usize = 8 + 1 + 1;
+pub(super) const ID_BYTES: usize = 16 + 8 + 8;
 
 /// A run of a few bytes stands for many jobs, so their number has a limit of its own. An update may remove all jobs, and add as many.
 const DECODED_JOBS_MAX: usize = 2 * JOBS_MAX;
@@ -40,19 +49,38 @@ impl Update {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(128);
         out.push(VERSION);
-        write_name(&mut out, &self.group);
+        write_text(&mut out, &self.group);
         match &self.change {
             Change::Start(cursor) => {
                 out.push(START);
                 out.extend(cursor.get().to_le_bytes());
             }
-            Change::Amend(amendment) => {
+            Change::Amend(amendment) if amendment.notes.is_empty() => {
                 out.push(AMEND);
                 write_amendment(&mut out, amendment);
             }
+            Change::Amend(amendment) => {
+                out.push(AMEND_WITH_NOTES);
+                write_amendment(&mut out, amendment);
+                write_list(&mut out, &amendment.notes, |out, (offset, note)| {
+                    write_note(out, *offset, note.as_ref());
+                });
+            }
             Change::Delete => out.push(DELETE),
+            Change::Claim(claim, batch_crc) => {
+                out.push(CLAIM);
+                write_claim(&mut out, claim);
+                out.extend(batch_crc.to_le_bytes());
+            }
         }
         out
+    }
+
+    /// If this payload is a claim, the CRC of its batch. It decodes nothing else.
+    #[must_use]
+    pub fn claimed_crc(bytes: &[u8]) -> Option<u32> {
+        let claim = bytes.strip_prefix(&[VERSION, 0, CLAIM])?;
+        claim.last_chunk().copied().map(u32::from_le_bytes)
     }
 
     /// Decodes and checks the payload of the entry at `index`.
@@ -79,14 +107,31 @@ impl Table {
                     .iter()
                     .map(|(index, it)| (*index, Some(it.clone())))
                     .collect(),
-                scheduled: Vec::new(),
+                ..Amendment::default()
             };
-            write_name(out, group);
+            write_text(out, group);
             write_amendment(out, &whole);
         });
         write_list(out, &self.overhead.0, |out, span| {
             out.extend(span.last.get().to_le_bytes());
             out.extend(span.bytes.to_le_bytes());
+        });
+        // Versions before feature level 21 know no further bytes.
+        if self.ids.count() > 0 || self.ledgers.values().any(|ledger| !ledger.notes.is_empty()) {
+            self.encode_notes_and_ids(out);
+        }
+    }
+
+    fn encode_notes_and_ids(&self, out: &mut Vec<u8>) {
+        for ledger in self.ledgers.values() {
+            write_list(out, &ledger.notes, |out, (offset, note)| {
+                write_note(out, *offset, Some(note));
+            });
+        }
+        write_list(out, &self.ids.all, |out, (id, stored)| {
+            out.extend(id.0);
+            out.extend(stored.offset.get().to_le_bytes());
+            out.extend(stored.stored_ms.to_le_bytes());
         });
     }
 
@@ -99,9 +144,9 @@ impl Table {
     }
 }
 
-fn write_name(out: &mut Vec<u8>, group: &str) {
-    out.push(u8::try_from(group.len()).expect("bounded by GROUP_NAME_BYTES_MAX"));
-    out.extend(group.as_bytes());
+fn write_text(out: &mut Vec<u8>, text: &str) {
+    out.push(u8::try_from(text.len()).expect("names and reasons are bounded"));
+    out.extend(text.as_bytes());
 }
 
 fn write_list<T>(
@@ -155,6 +200,28 @@ fn write_amendment(out: &mut Vec<u8>, amendment: &Amendment) {
     write_list(out, &amendment.scheduled, |out, job| {
         out.extend(job.due_ms.to_le_bytes());
         out.extend(job.offset.get().to_le_bytes());
+    });
+}
+
+fn write_note(out: &mut Vec<u8>, offset: Offset, note: Option<&Note>) {
+    out.extend(offset.get().to_le_bytes());
+    match note {
+        None => out.push(REMOVED),
+        Some(Note::Cancelled) => out.push(CANCELLED),
+        Some(Note::Expedited) => out.push(EXPEDITED),
+        Some(Note::Reason(reason)) => {
+            out.push(REASON);
+            write_text(out, reason);
+        }
+    }
+}
+
+fn write_claim(out: &mut Vec<u8>, claim: &Claim) {
+    out.extend(claim.now_ms.to_le_bytes());
+    out.extend(claim.horizon_ms.to_le_bytes());
+    write_list(out, &claim.ids, |out, (index, id)| {
+        out.extend(index.to_le_bytes());
+        out.extend(id.0);
     });
 }
 
@@ -224,11 +291,19 @@ impl<'a> Reader<'a> {
 
     fn update(&mut self) -> Result<Update, Invalid> {
         require(self.u8()? == VERSION)?;
-        let group = self.name()?;
+        let group = self.text()?;
         let change = match self.u8()? {
             START => Change::Start(self.offset()?),
             AMEND => Change::Amend(self.amendment()?),
             DELETE => Change::Delete,
+            AMEND_WITH_NOTES => {
+                let amendment = self.amendment()?;
+                Change::Amend(Amendment {
+                    notes: self.notes()?,
+                    ..amendment
+                })
+            }
+            CLAIM => Change::Claim(self.claim()?, self.u32()?),
             _ => return Err(Invalid),
         };
         Ok(Update { group, change })
@@ -236,7 +311,7 @@ impl<'a> Reader<'a> {
 
     fn table(&mut self) -> Result<Table, Invalid> {
         let ledgers = self.list(|reader| {
-            let (group, whole) = (reader.name()?, reader.amendment()?);
+            let (group, whole) = (reader.text()?, reader.amendment()?);
             require(whole.scheduled.is_empty())?;
             let mut ledger = Ledger::starting_at(whole.cursor, whole.previous);
             ledger.amend(whole.previous, whole);
@@ -249,13 +324,59 @@ impl<'a> Reader<'a> {
             })
         })?;
         require(spans.len() <= SPANS_MAX)?;
-        Ok(Table {
+        let mut table = Table {
             ledgers,
             overhead: Overhead(spans),
+            ids: JobIds::default(),
+        };
+        if !self.rest.is_empty() {
+            self.add_notes_and_ids(&mut table)?;
+        }
+        Ok(table)
+    }
+
+    fn add_notes_and_ids(&mut self, table: &mut Table) -> Result<(), Invalid> {
+        for ledger in table.ledgers.values_mut() {
+            for (offset, note) in self.notes()? {
+                ledger.notes.insert(offset, note.ok_or(Invalid)?);
+            }
+        }
+        for _ in 0..self.u32()? {
+            let id = IdHash(self.array()?);
+            let stored = StoredId {
+                offset: self.offset()?,
+                stored_ms: self.i64()?,
+            };
+            table.ids.replace(id, Some(stored));
+        }
+        Ok(())
+    }
+
+    fn notes(&mut self) -> Result<Vec<(Offset, Option<Note>)>, Invalid> {
+        let notes: Vec<_> = self.list(|reader| Ok((reader.offset()?, reader.note()?)))?;
+        require(notes.is_sorted_by(|(offset, _), (next, _)| offset < next))?;
+        Ok(notes)
+    }
+
+    fn note(&mut self) -> Result<Option<Note>, Invalid> {
+        Ok(match self.u8()? {
+            REMOVED => None,
+            CANCELLED => Some(Note::Cancelled),
+            EXPEDITED => Some(Note::Expedited),
+            REASON => Some(Note::Reason(self.text()?)),
+            _ => return Err(Invalid),
         })
     }
 
-    fn name(&mut self) -> Result<Arc<str>, Invalid> {
+    fn claim(&mut self) -> Result<Claim, Invalid> {
+        Ok(Claim {
+            now_ms: self.i64()?,
+            horizon_ms: self.i64()?,
+            ids: self.list(|reader| Ok((reader.u32()?, IdHash(reader.array()?))))?,
+        })
+    }
+
+    fn text(&mut self) -> Result<Arc<str>, Invalid> {
         let length = self.u8()?;
         let name = str::from_utf8(self.take(length.into())?);
         name.map(Arc::from).map_err(|_| Invalid)
@@ -289,6 +410,7 @@ impl<'a> Reader<'a> {
             jobs,
             timetables,
             scheduled,
+            notes: Vec::new(),
         })
     }
 

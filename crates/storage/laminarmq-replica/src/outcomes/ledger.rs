@@ -5,9 +5,11 @@ use std::num::NonZeroU32;
 use std::ops::Range;
 use std::sync::Arc;
 
+use super::Claim;
 use crate::{LogIndex, Offset};
 
-/// A record before the cursor is finished, unless it is among the jobs or in a timetable. No record from the cursor on is.
+/// A record before the cursor is finished, unless it is among the jobs or in a timetable. A later one is finished only if it was
+/// cancelled.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ledger {
     /// The entry of its last update.
@@ -18,6 +20,19 @@ pub struct Ledger {
     pub jobs: BTreeMap<Offset, Job>,
     /// By the entry that lists their jobs.
     pub timetables: BTreeMap<LogIndex, Timetable>,
+    /// What workers and operators have said about single jobs.
+    pub notes: BTreeMap<Offset, Note>,
+}
+
+/// A fact about a job that its [`Stage`] does not hold.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Note {
+    /// The job was cancelled before the cursor reached it.
+    Cancelled,
+    /// The delay of the job was ended before the cursor reached it.
+    Expedited,
+    /// Why the last delivery of the job has failed.
+    Reason(Arc<str>),
 }
 
 /// An unfinished record.
@@ -117,6 +132,8 @@ pub enum Change {
     Amend(Amendment),
     /// Removes it.
     Delete,
+    /// Leaves it as it is, and claims ids for the batch in the next entry. That batch has this CRC.
+    Claim(Claim, u32),
 }
 
 /// New values of a ledger.
@@ -132,9 +149,28 @@ pub struct Amendment {
     pub timetables: Vec<(LogIndex, Option<Timetable>)>,
     /// Ascending. Unless it is empty, this is a new timetable.
     pub scheduled: Vec<DueJob>,
+    /// Ascending. `None` removes a note.
+    pub notes: Vec<(Offset, Option<Note>)>,
+}
+
+impl DueJob {
+    /// A job that waits on disk for the earlier jobs with its key. Its due time is below all real ones, and stands for that key.
+    #[must_use]
+    pub fn parked(key: KeyHash, offset: Offset) -> Self {
+        Self {
+            due_ms: i64::MIN + i64::from(key.get()),
+            offset,
+        }
+    }
 }
 
 impl Timetable {
+    /// The key for which all of its jobs wait, if they are [parked](DueJob::parked) and not delayed.
+    #[must_use]
+    pub fn key(&self) -> Option<KeyHash> {
+        KeyHash::new(self.first_due_ms.abs_diff(i64::MIN).try_into().ok()?)
+    }
+
     /// Summarizes an ascending list. `None` if it is empty.
     #[must_use]
     pub fn of(jobs: &[DueJob]) -> Option<Self> {
@@ -155,6 +191,7 @@ impl Ledger {
             cursor,
             jobs: BTreeMap::new(),
             timetables: BTreeMap::new(),
+            notes: BTreeMap::new(),
         }
     }
 
@@ -181,6 +218,7 @@ impl Ledger {
         self.updated = index;
         std::mem::swap(&mut self.cursor, &mut amendment.cursor);
         swap_values(&mut self.jobs, &mut amendment.jobs);
+        swap_values(&mut self.notes, &mut amendment.notes);
         swap_values(&mut self.timetables, &mut amendment.timetables);
         amendment
     }

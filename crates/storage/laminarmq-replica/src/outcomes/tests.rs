@@ -3,6 +3,7 @@ use super::*;
 use crate::derived_state::{DerivedState, Entry};
 use crate::wire::Cursor;
 use crate::{EntryKind, LogIndex, Offset, Payload};
+use laminarmq_kafka::batch::{BatchBuilder, BatchHeader, Compression, NewRecord};
 
 const DEADLINE: Deadline = Deadline {
     at_ms: 77,
@@ -47,6 +48,7 @@ fn history() -> Vec<Update> {
             jobs: (10..).map(Offset).zip(stages.map(job).map(Some)).collect(),
             timetables: Vec::new(),
             scheduled: scheduled.into(),
+            notes: Vec::new(),
         }),
         Change::Amend(Amendment {
             previous: LogIndex(2),
@@ -54,6 +56,7 @@ fn history() -> Vec<Update> {
             jobs: vec![(Offset(10), None), (Offset(12), Some(job(Stage::Ready)))],
             timetables: vec![(LogIndex(2), Timetable::of(&scheduled[1..]))],
             scheduled: Vec::new(),
+            notes: Vec::new(),
         }),
         Change::Start(Offset(2)),
         Change::Delete,
@@ -168,4 +171,41 @@ fn overhead_is_bounded_and_errs_only_upwards() {
         let exact = (100_000 - first) * 100;
         assert!((exact..exact + 400_000).contains(&overhead.bytes_from(LogIndex(first))));
     }
+}
+
+#[test]
+fn claim_takes_effect_only_with_its_batch() {
+    let id = IdHash::of(b"order-7");
+    let claim = Claim {
+        ids: vec![(0, id)],
+        ..Claim::default()
+    };
+    let mut builder = BatchBuilder::new(Compression::None);
+    builder.push(&NewRecord::default()).unwrap();
+    let header = BatchHeader::parse(&builder.build()).unwrap();
+    let payload = &Payload::whole(update(Change::Claim(claim, header.crc)).encode().into());
+    let mut outcomes = Outcomes::default();
+    // An entry replaces those from its index on.
+    let mut has_id_after = |index, kind| {
+        let (index, header) = (
+            LogIndex(index),
+            (kind == EntryKind::Data).then_some(&header),
+        );
+        assert!(outcomes.undo(index));
+        outcomes
+            .apply(&Entry {
+                index,
+                kind,
+                flags: 0,
+                payload,
+                header,
+            })
+            .unwrap();
+        outcomes.table.ids.find(id, 0).is_some()
+    };
+    assert!(!has_id_after(1, EntryKind::Outcomes));
+    assert!(has_id_after(2, EntryKind::Data));
+    assert!(!has_id_after(2, EntryKind::Noop));
+    assert!(!has_id_after(3, EntryKind::Data));
+    assert!(has_id_after(2, EntryKind::Data));
 }

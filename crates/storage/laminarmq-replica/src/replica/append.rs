@@ -156,7 +156,7 @@ impl<E: LogEnv> Replica<E> {
                     base_offset: base,
                     ..*batch.header()
                 };
-                let records = u64::from(batch.record_count());
+                let records = u64::from(batch.last_offset_delta()) + 1;
                 let producer = if batch.producer().is_some() {
                     FLAG_PRODUCER
                 } else {

@@ -172,15 +172,19 @@ impl<E: LogEnv> Reader<'_, E> {
             u64::try_from(it.base_offset) == Ok(entry.key)
                 && it.last_offset_delta.checked_add(1) == Some(it.record_count)
         };
-        let header = remains
-            .and_then(|it| BatchHeader::parse(&it).ok())
-            .filter(is_sound);
-        let records = match (lost.kind, header) {
+        let header = remains.and_then(|remains| BatchHeader::parse(&remains).ok());
+        // A batch without its duplicates has more offsets than its size suggests.
+        let with_gaps = header
+            .filter(|header| u64::try_from(header.base_offset) == Ok(entry.key))
+            .map_or(0, |header| {
+                u64::from(header.last_offset_delta.unsigned_abs()) + 1
+            });
+        let records = match (lost.kind, header.filter(is_sound)) {
             (Some(kind), _) if !EntryKind::stored_has_offsets(kind) => 0,
             (Some(_), _) if entry.flags & FLAG_MARKER != 0 => 1,
             (Some(_), Some(header)) => header.record_count.unsigned_abs().into(),
             (Some(_), None) if entry.length > 0 => {
-                UNKNOWN_OFFSETS.min(entry.length * OFFSETS_PER_BYTE)
+                UNKNOWN_OFFSETS.min(with_gaps.max(entry.length * OFFSETS_PER_BYTE))
             }
             _ => UNKNOWN_OFFSETS,
         };

@@ -32,6 +32,7 @@ mod fetch;
 mod import;
 mod inspection;
 mod invariants;
+mod job_ids;
 mod log_facts;
 mod lost_markers;
 mod offsets;

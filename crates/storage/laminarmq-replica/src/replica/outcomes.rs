@@ -35,14 +35,19 @@ impl<E: LogEnv> Replica<E> {
     /// Returns the entry of the update, which is committed once it [is visible](Self::is_visible) in the same leadership.
     pub fn propose_outcomes(&mut self, update: &Update) -> Result<LogIndex, ProposeError> {
         self.may_propose_outcomes()?;
+        let index = self.enqueue_outcomes(update)?;
+        if self.derived.checkpoint.is_due(self.config.segment_bytes) {
+            self.propose_checkpoint();
+        }
+        Ok(index)
+    }
+
+    pub(super) fn enqueue_outcomes(&mut self, update: &Update) -> Result<LogIndex, ProposeError> {
         let index = self
             .consensus
             .propose(EntryKind::Outcomes, self.queue.next_number())?;
         let payload = Payload::whole(update.encode().into());
         self.enqueue(index, 0, None, Waiting::Own(EntryKind::Outcomes, payload));
-        if self.derived.checkpoint.is_due(self.config.segment_bytes) {
-            self.propose_checkpoint();
-        }
         Ok(index)
     }
 
@@ -79,6 +84,13 @@ impl<E: LogEnv> Replica<E> {
         stored
             .saturating_sub(before)
             .saturating_sub(self.outcome_bytes_from(first))
+    }
+
+    /// The average size in bytes of the records of the batch that has this offset, if it is known.
+    pub fn record_bytes_at(&self, offset: Offset) -> Option<u64> {
+        let entry = poll_ready(self.log().last_with_key_at_most(offset.get())).ok()??;
+        let end = self.offset_after(LogIndex(entry.index)).ok()?;
+        entry.length.checked_div(end.get().checked_sub(entry.key)?)
     }
 
     /// The size in bytes of the proposals that are not in the log yet.

@@ -38,18 +38,39 @@ impl<E: LogEnv> Replica<E> {
         batch: CheckedBatch,
         token: Token,
     ) -> Result<Proposed, ProposeError> {
+        if let Some(repeated) = self.check_batch(&batch)? {
+            return Ok(repeated);
+        }
+        self.enqueue_batch(batch, token).map(|()| Proposed::Queued)
+    }
+
+    /// Checks that the batch may be proposed. Returns the result for a batch that the log has already.
+    #[inline]
+    pub(super) fn check_batch(
+        &mut self,
+        batch: &CheckedBatch,
+    ) -> Result<Option<Proposed>, ProposeError> {
         self.may_propose(batch.size() as u64)?;
-        self.check_transaction(&batch)?;
-        let stamp = batch.producer();
-        if let Some(stamp) = stamp
-            && let Verdict::Duplicate(known) = self.check_producer(stamp, &batch)?
+        self.check_transaction(batch)?;
+        if let Some(stamp) = batch.producer()
+            && let Verdict::Duplicate(known) = self.check_producer(stamp, batch)?
         {
-            return Ok(Proposed::Duplicate {
+            return Ok(Some(Proposed::Duplicate {
                 index: known.index,
                 base_offset: known.base_offset,
                 timestamp: known.timestamp,
-            });
+            }));
         }
+        Ok(None)
+    }
+
+    #[inline]
+    pub(super) fn enqueue_batch(
+        &mut self,
+        batch: CheckedBatch,
+        token: Token,
+    ) -> Result<(), ProposeError> {
+        let stamp = batch.producer();
         let last_delta = batch.last_offset_delta();
         let waiting = Waiting::Batch(Box::new(batch));
         self.propose(EntryKind::Data, u64::from(last_delta) + 1, token, waiting)?;
@@ -59,7 +80,7 @@ impl<E: LogEnv> Replica<E> {
         if self.derived.checkpoint.is_due(self.config.segment_bytes) {
             self.propose_checkpoint();
         }
-        Ok(Proposed::Queued)
+        Ok(())
     }
 
     /// Whether the log already contains this batch of an idempotent producer, so that proposing it again writes

@@ -6,9 +6,10 @@ use crate::api::problem::Problem;
 use bytes::Bytes;
 use laminarmq_broker_node::limits::api::{APPEND_BYTES_MAX, APPEND_RECORDS_MAX};
 use laminarmq_core::metadata::TopicImage;
+use laminarmq_core::queues::partitioning::partitioner_in;
 use laminarmq_core::topics::TimestampType;
 use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
-use laminarmq_kafka::partitioner;
+use laminarmq_kafka::partitioner::Partitioner;
 use laminarmq_query::is_in_seconds;
 use siphasher::sip::SipHasher24;
 use std::collections::BTreeMap;
@@ -76,6 +77,7 @@ pub(super) struct Batches<'a> {
     sequence: Option<Sequence>,
     /// Selects the partition of the records without a key.
     turn: usize,
+    partitioner: Partitioner,
     builders: BTreeMap<i32, BatchBuilder>,
     /// The partition of each record, and its number in that batch.
     places: Vec<(i32, i64)>,
@@ -90,6 +92,7 @@ impl<'a> Batches<'a> {
             topic,
             sequence,
             turn,
+            partitioner: partitioner_in(&topic.topic.settings).unwrap_or_default(),
             builders: BTreeMap::new(),
             places: Vec::new(),
             bytes: 0,
@@ -148,11 +151,9 @@ impl<'a> Batches<'a> {
     fn push(&mut self, partition: Option<i32>, record: &NewRecord<'_>) -> Result<(), Problem> {
         let count = self.topic.topic.partitions.len();
         let chosen = || {
-            i32::try_from(
-                record
-                    .key
-                    .map_or(self.turn % count, |key| partitioner::by_key(key, count)),
-            )
+            i32::try_from(record.key.map_or(self.turn % count, |key| {
+                self.partitioner.partition(key, count)
+            }))
             .expect("a partition")
         };
         let partition = partition.unwrap_or_else(chosen);

@@ -2,6 +2,7 @@
 
 use super::encoding::Encoded;
 use super::formats::Format;
+use super::job_ids::IdSource;
 use super::{Appended, Parameters, Records, append};
 use crate::api::call::Call;
 use crate::api::operation::Json;
@@ -9,13 +10,15 @@ use crate::api::problem::Problem;
 use crate::api::seconds::Seconds;
 use laminarmq_broker_services::queues::declared;
 use laminarmq_broker_services::security::access::{Topic, op};
+use laminarmq_control::queues::{JobRefusal, QueueError};
+use laminarmq_core::features::Feature;
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::queues::delay::{DUE_HEADER, InvalidDelay};
 use laminarmq_core::time::millis;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-/// Those after `due` are as in an append.
+/// Those after `id_field` are as in an append.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(in crate::api) struct Sending {
@@ -24,6 +27,10 @@ pub(in crate::api) struct Sending {
     delay: Option<Seconds>,
     /// The time at which they are delivered.
     due: Option<i64>,
+    /// An id of the sender's choice. The queue stores no further job with it within its `id_window`.
+    id: Option<String>,
+    /// Takes such an id from this field of each JSON value.
+    id_field: Option<String>,
     partition: Option<i32>,
     key: Option<String>,
     key_base64: Option<String>,
@@ -54,7 +61,7 @@ pub(in crate::api) async fn send(
     let due_header =
         due_ms.map(|due_ms| (DUE_HEADER.to_owned(), Some(due_ms.to_string().into_bytes())));
     let parameters = Parameters {
-        topic: sending.queue,
+        topic: sending.queue.clone(),
         partition: sending.partition,
         key: sending.key,
         key_base64: sending.key_base64,
@@ -67,14 +74,54 @@ pub(in crate::api) async fn send(
         encode: sending.encode,
         schema_message: sending.schema_message,
     };
-    append(
-        call,
+    let ids = IdSource::of(sending.id.clone(), sending.id_field.as_deref())?;
+    // A leader of an earlier version would ignore the ids.
+    if ids.is_some() && !call.node().image().level().has(Feature::JobControl) {
+        return Err(QueueError::NoJobControl.into());
+    }
+    let Json(mut appended) = append(
+        &call,
         parameters,
         records,
         Some(queue),
         Vec::from_iter(due_header),
+        ids,
     )
-    .await
+    .await?;
+    if let Some(id) = &sending.id {
+        name_original(&call, &sending.queue, id, &mut appended).await?;
+    }
+    Ok(Json(appended))
+}
+
+/// The offset of a duplicate has no job, so the response gets that of the original.
+async fn name_original(
+    call: &Call,
+    queue: &str,
+    id: &str,
+    appended: &mut Appended,
+) -> Result<(), Problem> {
+    let places = match appended {
+        Appended::One(place) => std::slice::from_mut(place),
+        Appended::Lines { records } => records,
+    };
+    for place in places {
+        match declared::find_sent(call.context(), queue, Some(place.partition), id).await {
+            Ok(job) => {
+                place.duplicate = Some(job.offset < place.offset);
+                place.offset = place.offset.min(job.offset);
+            }
+            // The window has just ended, or the queue has none.
+            Err(QueueError::Job(JobRefusal::Unknown)) => {}
+            Err(error) => {
+                return Err(QueueError::Unconfirmed(format!(
+                    "the job is stored, but its offset is not confirmed: {error}"
+                ))
+                .into());
+            }
+        }
+    }
+    Ok(())
 }
 
 /// The leader checks the due time too, but its verdict depends on its clock.

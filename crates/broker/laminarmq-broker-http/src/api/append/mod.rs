@@ -5,6 +5,7 @@ mod draft;
 mod encoding;
 mod formats;
 mod headers;
+mod job_ids;
 pub(super) mod jobs;
 mod lines;
 mod produce;
@@ -13,6 +14,7 @@ use self::batches::{Batches, Sequence, Sorted};
 use self::draft::{Common, Headers};
 use self::encoding::Encoded;
 use self::formats::Format;
+use self::job_ids::IdSource;
 use self::produce::Append;
 use super::body::{self, Received};
 use super::call::Call;
@@ -107,6 +109,9 @@ impl Input for Records {
 pub(super) struct Place {
     partition: i32,
     offset: i64,
+    /// For a job with the parameter `id`: whether the queue had it already. The offset is then that of the earlier job.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    duplicate: Option<bool>,
 }
 
 /// The records are on disk on a quorum.
@@ -125,18 +130,19 @@ pub(super) async fn handle(
     parameters: Parameters,
     records: Records,
 ) -> Result<Json<Appended>, Problem> {
-    append(call, parameters, records, None, Headers::new()).await
+    append(&call, parameters, records, None, Headers::new(), None).await
 }
 
 /// Without `topic`, it is found by its name, or created. Each record gets `shared_headers`.
 async fn append(
-    call: Call,
+    call: &Call,
     parameters: Parameters,
     Records { body, headers }: Records,
     topic: Option<Arc<TopicImage>>,
     mut shared_headers: Headers,
+    ids: Option<IdSource>,
 ) -> Result<Json<Appended>, Problem> {
-    let sequence = Sequence::of(&call, parameters.producer.clone(), parameters.sequence)?;
+    let sequence = Sequence::of(call, parameters.producer.clone(), parameters.sequence)?;
     let common = parameters
         .common(call.node().env.now_ms())
         .map_err(Problem::invalid)?;
@@ -155,22 +161,25 @@ async fn append(
             records: Vec::new(),
         }));
     }
+    if let Some(ids) = ids {
+        ids.assign(&mut drafts)?;
+    }
     if let Some(chosen) = &parameters.headers {
         shared_headers.extend(headers::select(chosen, &headers)?);
     }
     if let Some(encoded) = parameters.encode {
         let message = parameters.schema_message.as_deref();
-        Box::pin(encoding::encode(&call, name, encoded, message, &mut drafts)).await?;
+        Box::pin(encoding::encode(call, name, encoded, message, &mut drafts)).await?;
     }
     let sort = |topic: &TopicImage| {
-        let mut batches = Batches::new(&call, topic, sequence);
+        let mut batches = Batches::new(call, topic, sequence);
         batches.push_all(&drafts, &shared_headers)?;
         Ok(batches.finish())
     };
     let known = topic.or_else(|| call.node().image().topic(name).cloned());
     let topic = match known {
         Some(topic) => topic,
-        None => Box::pin(create_topic(&call, name, sort)).await?,
+        None => Box::pin(create_topic(call, name, sort)).await?,
     };
     let sorted = sort(&topic)?;
     drop(drafts);
@@ -180,7 +189,7 @@ async fn append(
     } else {
         Retry::Always
     };
-    let places = store(&call, &topic, sorted, retries, body.bytes.len()).await?;
+    let places = store(call, &topic, sorted, retries, body.bytes.len()).await?;
     Ok(Json(match format {
         Format::Value => Appended::One(places[0]),
         _ => Appended::Lines { records: places },
@@ -226,7 +235,11 @@ fn stored_places(places: &[(i32, i64)], results: &ByPartition<i64>) -> Result<Ve
     }
     let stored = places.iter().zip(offsets.flatten());
     Ok(stored
-        .map(|(&(partition, _), offset)| Place { partition, offset })
+        .map(|(&(partition, _), offset)| Place {
+            partition,
+            offset,
+            duplicate: None,
+        })
         .collect())
 }
 

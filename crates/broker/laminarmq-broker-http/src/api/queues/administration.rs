@@ -1,4 +1,4 @@
-//! Creates, purges, redrives and deletes queues.
+//! Creates, alters, pauses, purges, redrives and deletes queues.
 
 use super::description::JobOrder;
 use crate::api::call::Call;
@@ -8,7 +8,7 @@ use crate::api::parameters::OfQueue;
 use crate::api::problem::Problem;
 use crate::api::seconds::Seconds;
 use laminarmq_broker_services::queues::declared;
-use laminarmq_control::queues::{self as messages, DeadLetters, Order};
+use laminarmq_control::queues::{self as messages, DeadLetters, JobId, Order};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::num::{NonZeroU16, NonZeroU32, NonZeroU64};
@@ -33,6 +33,10 @@ pub(in crate::api) struct NewQueue {
     max_delay: Option<Seconds>,
     /// The size of a partition from which it rejects new jobs.
     max_bytes: Option<NonZeroU64>,
+    /// The most jobs that workers hold at once; 0 for no limit.
+    max_held: Option<u64>,
+    /// For how long the id of a job keeps out its duplicates; by default 300.
+    id_window: Option<Seconds>,
     /// Further configs of its topic.
     #[serde(default)]
     configs: Configs,
@@ -48,14 +52,28 @@ pub(in crate::api) async fn create(
     _: NoParameters,
     Json(new): Json<NewQueue>,
 ) -> Result<Created<CreatedQueue>, Problem> {
-    let options = messages::QueueOptions {
-        deliveries_max: new.max_deliveries.map(NonZeroU32::get),
-        backoff_ms: new.backoff.map(Seconds::millis),
-        backoff_max_ms: new.max_backoff.map(Seconds::millis),
-        lease_ms: new.lease.map(Seconds::millis),
-        delay_max_ms: new.max_delay.map(Seconds::millis),
-        bytes_max: new.max_bytes.map(NonZeroU64::get),
-    };
+    let NewQueue {
+        max_deliveries,
+        backoff,
+        max_backoff,
+        lease,
+        max_delay,
+        max_bytes,
+        max_held,
+        id_window,
+        ..
+    } = new;
+    let options = QueueChange {
+        max_deliveries,
+        backoff,
+        max_backoff,
+        lease,
+        max_delay,
+        max_bytes,
+        max_held,
+        id_window,
+    }
+    .options();
     let queue = messages::NewQueue {
         partitions: new.partitions.map(|count| count.get().into()),
         replicas: new
@@ -74,6 +92,70 @@ pub(in crate::api) async fn create(
     };
     declared::create(call.checked_context()?, &new.name, &queue).await?;
     Ok(Created(CreatedQueue { name: new.name }))
+}
+
+/// The fields are those of a new queue. What is left out stays as it is.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(in crate::api) struct QueueChange {
+    max_deliveries: Option<NonZeroU32>,
+    backoff: Option<Seconds>,
+    max_backoff: Option<Seconds>,
+    lease: Option<Seconds>,
+    max_delay: Option<Seconds>,
+    max_bytes: Option<NonZeroU64>,
+    max_held: Option<u64>,
+    id_window: Option<Seconds>,
+}
+
+impl QueueChange {
+    fn options(self) -> messages::QueueOptions {
+        messages::QueueOptions {
+            deliveries_max: self.max_deliveries.map(NonZeroU32::get),
+            backoff_ms: self.backoff.map(Seconds::millis),
+            backoff_max_ms: self.max_backoff.map(Seconds::millis),
+            lease_ms: self.lease.map(Seconds::millis),
+            delay_max_ms: self.max_delay.map(Seconds::millis),
+            bytes_max: self.max_bytes.map(NonZeroU64::get),
+            held_max: self.max_held,
+            id_window_ms: self.id_window.map(Seconds::millis),
+            is_paused: None,
+        }
+    }
+}
+
+pub(in crate::api) async fn alter(
+    call: Call,
+    OfQueue { queue }: OfQueue,
+    Json(change): Json<QueueChange>,
+) -> Result<(), Problem> {
+    Ok(declared::alter(call.checked_context()?, &queue, &change.options()).await?)
+}
+
+pub(in crate::api) async fn pause(
+    call: Call,
+    OfQueue { queue }: OfQueue,
+    _: EmptyBody,
+) -> Result<(), Problem> {
+    Ok(declared::alter(
+        call.checked_context()?,
+        &queue,
+        &messages::QueueOptions::pause(),
+    )
+    .await?)
+}
+
+pub(in crate::api) async fn resume(
+    call: Call,
+    OfQueue { queue }: OfQueue,
+    _: EmptyBody,
+) -> Result<(), Problem> {
+    Ok(declared::alter(
+        call.checked_context()?,
+        &queue,
+        &messages::QueueOptions::resume(),
+    )
+    .await?)
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -95,6 +177,9 @@ pub(in crate::api) async fn delete(call: Call, deletion: Deletion, (): ()) -> Re
 pub(in crate::api) struct Purged {
     /// The number of jobs that were unfinished just before.
     removed: u64,
+    /// Present if that number is an estimate.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    estimated: Option<bool>,
 }
 
 pub(in crate::api) async fn purge(
@@ -102,8 +187,11 @@ pub(in crate::api) async fn purge(
     OfQueue { queue }: OfQueue,
     _: EmptyBody,
 ) -> Result<Json<Purged>, Problem> {
-    let removed = declared::purge(call.checked_context()?, &queue).await?;
-    Ok(Json(Purged { removed }))
+    let counts = declared::purge(call.checked_context()?, &queue).await?;
+    Ok(Json(Purged {
+        removed: counts.unfinished(),
+        estimated: counts.is_estimate.then_some(true),
+    }))
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -112,6 +200,8 @@ pub(in crate::api) struct Redrive {
     queue: String,
     /// The field `next` of the previous step.
     cursor: Option<String>,
+    /// Moves only this letter: its partition and offset among the dead letters, as in `0-17`.
+    letter: Option<String>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -127,10 +217,19 @@ pub(in crate::api) struct RedriveStep {
 
 pub(in crate::api) async fn redrive(
     call: Call,
-    Redrive { queue, cursor }: Redrive,
+    Redrive {
+        queue,
+        cursor,
+        letter,
+    }: Redrive,
     _: EmptyBody,
 ) -> Result<Json<RedriveStep>, Problem> {
-    let step = declared::redrive(call.checked_context()?, &queue, cursor.as_deref()).await?;
+    let context = call.checked_context()?;
+    let step = match letter.map(|text| text.parse::<JobId>()) {
+        None => declared::redrive(context, &queue, cursor.as_deref()).await?,
+        Some(Ok(letter)) => declared::redrive_letter(context, &queue, letter).await?,
+        Some(Err(error)) => return Err(Problem::invalid(error.to_string())),
+    };
     Ok(Json(RedriveStep {
         moved: step.moved,
         skipped: step.skipped,

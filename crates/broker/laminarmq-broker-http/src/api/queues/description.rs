@@ -40,12 +40,18 @@ pub(in crate::api) struct Queue {
     max_delay: Seconds,
     max_bytes: Option<u64>,
     dead_letter_queue: Option<String>,
+    max_held: Option<u64>,
+    id_window: Option<Seconds>,
+    /// The hash of keys that senders must use, once the queue has one.
+    partitioner: Option<String>,
+    paused: bool,
     partition_states: Vec<QueuePartition>,
 }
 
 #[derive(Serialize, JsonSchema)]
 struct JobCounts {
-    /// In a long backlog, it includes delayed jobs and the markers of transactions.
+    /// Whether the numbers include offsets that may be no jobs, or jobs in another state.
+    estimated: bool,
     ready: Option<u64>,
     held: Option<u64>,
     /// They wait for their due time, or for a retry.
@@ -57,6 +63,7 @@ struct JobCounts {
 impl JobCounts {
     fn of(counts: Option<Counts>) -> Self {
         Self {
+            estimated: counts.is_some_and(|counts| counts.is_estimate),
             ready: counts.map(|counts| counts.ready),
             held: counts.map(|counts| counts.held),
             delayed: counts.map(|counts| counts.delayed),
@@ -102,6 +109,10 @@ impl From<QueueDescription> for Queue {
             },
             max_delay: Seconds::from_millis(policy.delay_max_ms.unwrap_or(0)),
             max_bytes: policy.bytes_max,
+            max_held: policy.held_max,
+            id_window: policy.id_window_ms.map(Seconds::from_millis),
+            partitioner: policy.partitioner,
+            paused: policy.is_paused,
             dead_letter_queue: policy.dead_letter_topic,
             partition_states: states.collect(),
         }

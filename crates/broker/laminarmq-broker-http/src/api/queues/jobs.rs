@@ -126,7 +126,7 @@ async fn give_back(queue: &Queue<'_, op::Read>, received: Received) {
         received
             .jobs
             .into_iter()
-            .map(|leased| (leased.receipt, Outcome::Undelivered)),
+            .map(|leased| (leased.receipt, Outcome::Undelivered).into()),
     );
     // If this fails, their leases end by themselves.
     let _ = declared::acknowledge(queue, &outcomes).await;
@@ -153,6 +153,12 @@ struct PeekedJob<'a> {
     /// `ready`, `held`, `delayed`, or `failed` while it moves to the dead letters.
     #[schemars(with = "String")]
     state: JobState,
+    /// When a delayed job becomes ready.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    due: Option<i64>,
+    /// Why its last delivery has failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_error: Option<&'a str>,
     deliveries: u16,
     #[serde(flatten)]
     record: RecordView<'a>,
@@ -183,6 +189,8 @@ pub(in crate::api) async fn peek(
     call.check_login()?;
     let jobs = peeked.jobs.iter().map(|job| PeekedJob {
         state: job.state,
+        due: job.due_ms,
+        last_error: job.last_error.as_deref(),
         deliveries: job.deliveries,
         record: RecordView::plain(job.partition, &job.record),
     });

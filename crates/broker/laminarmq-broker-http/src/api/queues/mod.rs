@@ -4,8 +4,10 @@ mod administration;
 mod description;
 mod jobs;
 mod outcomes;
+mod single_jobs;
 
-pub(super) use self::administration::{create, delete, purge, redrive};
+pub(super) use self::administration::{alter, create, delete, pause, purge, redrive, resume};
 pub(super) use self::description::{describe, list};
 pub(super) use self::jobs::{peek, receive};
-pub(super) use self::outcomes::{accept, acknowledge, extend, reject, release};
+pub(super) use self::outcomes::{accept, acknowledge, extend, postpone, reject, release};
+pub(super) use self::single_jobs::{cancel, run_now, show};

@@ -7,7 +7,7 @@ use crate::api::problem::Problem;
 use crate::api::seconds::Seconds;
 use laminarmq_broker_services::queues::declared::{self, Queue};
 use laminarmq_broker_services::security::access::op;
-use laminarmq_control::queues::Outcome;
+use laminarmq_control::queues::{Outcome, Verdict};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -23,15 +23,64 @@ pub(in crate::api) async fn accept(
     OfLease { queue, receipt }: OfLease,
     _: Budgeted<EmptyBody>,
 ) -> Result<(), Problem> {
-    acknowledge_one(&call, &queue, receipt, Outcome::Accept).await
+    acknowledge_one(&call, &queue, (receipt, Outcome::Accept).into()).await
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(in crate::api) struct Rejection {
+    queue: String,
+    receipt: String,
+    /// Why the job has failed. Its dead letter keeps the first 200 bytes.
+    reason: Option<String>,
 }
 
 pub(in crate::api) async fn reject(
     call: Call,
-    OfLease { queue, receipt }: OfLease,
+    Rejection {
+        queue,
+        receipt,
+        reason,
+    }: Rejection,
     _: Budgeted<EmptyBody>,
 ) -> Result<(), Problem> {
-    acknowledge_one(&call, &queue, receipt, Outcome::Reject).await
+    acknowledge_one(
+        &call,
+        &queue,
+        Verdict {
+            receipt,
+            outcome: Outcome::Reject,
+            reason,
+        },
+    )
+    .await
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(in crate::api) struct Postponement {
+    queue: String,
+    receipt: String,
+    /// Seconds until the job is delivered again; by default the backoff of the queue.
+    delay: Option<Seconds>,
+}
+
+pub(in crate::api) async fn postpone(
+    call: Call,
+    Postponement {
+        queue,
+        receipt,
+        delay,
+    }: Postponement,
+    _: Budgeted<EmptyBody>,
+) -> Result<(), Problem> {
+    let delay_ms = delay.map(Seconds::millis);
+    acknowledge_one(
+        &call,
+        &queue,
+        (receipt, Outcome::Postpone { delay_ms }).into(),
+    )
+    .await
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -41,6 +90,8 @@ pub(in crate::api) struct Release {
     receipt: String,
     /// Seconds until the next delivery; by default the backoff of the queue.
     delay: Option<Seconds>,
+    /// Why the delivery has failed. The job keeps the first 200 bytes.
+    reason: Option<String>,
 }
 
 pub(in crate::api) async fn release(
@@ -52,8 +103,11 @@ pub(in crate::api) async fn release(
     acknowledge_one(
         &call,
         &release.queue,
-        release.receipt,
-        Outcome::Release { delay_ms },
+        Verdict {
+            receipt: release.receipt,
+            outcome: Outcome::Release { delay_ms },
+            reason: release.reason,
+        },
     )
     .await
 }
@@ -76,20 +130,14 @@ pub(in crate::api) async fn extend(
     acknowledge_one(
         &call,
         &extension.queue,
-        extension.receipt,
-        Outcome::Extend { lease_ms },
+        (extension.receipt, Outcome::Extend { lease_ms }).into(),
     )
     .await
 }
 
-async fn acknowledge_one(
-    call: &Call,
-    queue: &str,
-    receipt: String,
-    outcome: Outcome,
-) -> Result<(), Problem> {
+async fn acknowledge_one(call: &Call, queue: &str, verdict: Verdict) -> Result<(), Problem> {
     let queue = Queue::open(call.checked_context()?, op::Read, queue)?;
-    let mut results = declared::acknowledge(&queue, &[(receipt, outcome)]).await?;
+    let mut results = declared::acknowledge(&queue, &[verdict]).await?;
     Ok(results.pop().expect("one per receipt")?)
 }
 
@@ -105,7 +153,9 @@ pub(in crate::api) struct Outcomes {
 struct JobOutcome {
     receipt: String,
     outcome: OutcomeName,
-    /// Only for `release`.
+    /// Only for `release` and `reject`.
+    reason: Option<String>,
+    /// Only for `release` and `postpone`.
     delay: Option<Seconds>,
     /// Only for `extend`.
     lease: Option<Seconds>,
@@ -119,10 +169,16 @@ enum OutcomeName {
     Release,
     Reject,
     Extend,
+    Postpone,
 }
 
 impl JobOutcome {
-    fn into_pair(self) -> Result<(String, Outcome), Problem> {
+    fn into_verdict(self) -> Result<Verdict, Problem> {
+        if self.reason.is_some()
+            && !matches!(self.outcome, OutcomeName::Release | OutcomeName::Reject)
+        {
+            return Err(Problem::invalid("only release and reject have a reason"));
+        }
         let outcome = match (
             self.outcome,
             self.delay.map(Seconds::millis),
@@ -131,14 +187,19 @@ impl JobOutcome {
             (OutcomeName::Accept, None, None) => Outcome::Accept,
             (OutcomeName::Reject, None, None) => Outcome::Reject,
             (OutcomeName::Release, delay_ms, None) => Outcome::Release { delay_ms },
+            (OutcomeName::Postpone, delay_ms, None) => Outcome::Postpone { delay_ms },
             (OutcomeName::Extend, None, lease_ms) => Outcome::Extend { lease_ms },
             _ => {
                 return Err(Problem::invalid(
-                    "only release has a delay, and only extend a lease",
+                    "only release and postpone have a delay, and only extend a lease",
                 ));
             }
         };
-        Ok((self.receipt, outcome))
+        Ok(Verdict {
+            receipt: self.receipt,
+            outcome,
+            reason: self.reason,
+        })
     }
 }
 
@@ -161,26 +222,28 @@ pub(in crate::api) async fn acknowledge(
     Budgeted(Json(body)): Budgeted<Json<Outcomes>>,
 ) -> Result<Json<Acknowledged>, Problem> {
     let queue = Queue::open(call.checked_context()?, op::Read, &queue)?;
-    let bytes = body
-        .outcomes
-        .iter()
-        .map(|outcome| size_of_val(outcome) + outcome.receipt.len());
+    let bytes = body.outcomes.iter().map(|outcome| {
+        size_of_val(outcome)
+            + outcome.receipt.len()
+            + outcome.reason.as_ref().map_or(0, String::len)
+    });
     let _share = call.shared.requests.try_take(bytes.sum())?;
     let outcomes = body
         .outcomes
         .into_iter()
-        .map(JobOutcome::into_pair)
+        .map(JobOutcome::into_verdict)
         .collect::<Result<Vec<_>, _>>()?;
     let results = declared::acknowledge(&queue, &outcomes).await?;
-    let failures = outcomes
-        .into_iter()
-        .zip(results)
-        .filter_map(|((receipt, _), result)| {
-            Some(FailedOutcome {
-                receipt,
-                problem: result.err()?.into(),
-            })
-        });
+    let failures =
+        outcomes
+            .into_iter()
+            .zip(results)
+            .filter_map(|(Verdict { receipt, .. }, result)| {
+                Some(FailedOutcome {
+                    receipt,
+                    problem: result.err()?.into(),
+                })
+            });
     Ok(Json(Acknowledged {
         failures: failures.collect(),
     }))

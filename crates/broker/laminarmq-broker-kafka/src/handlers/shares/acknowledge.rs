@@ -3,7 +3,7 @@
 use super::acknowledgements::{Named, Renewal};
 use super::error::RequestError;
 use super::member::{Member, by_topic};
-use super::session::{CLOSING_EPOCH, OPENING_EPOCH};
+use super::session::{CLOSING_EPOCH, Ending, OPENING_EPOCH};
 use crate::handlers::error_codes::{acknowledge_code, share_request_code};
 use crate::handlers::{Peer, leader_hints};
 use laminarmq_broker_node::base::routing::Handover;
@@ -61,7 +61,7 @@ async fn acknowledge(
     let acknowledging = named.acknowledge(context, &image, &member, renewal, &mut handover);
     handover.send(&context.node.router).await;
     if epoch == CLOSING_EPOCH {
-        turn.close(context.node).await;
+        turn.close(context.node, Ending::Closed).await;
     }
     drop(turn);
 

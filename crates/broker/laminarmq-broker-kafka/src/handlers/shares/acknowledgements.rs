@@ -9,6 +9,7 @@ use laminarmq_broker_services::RequestContext;
 use laminarmq_core::groups::OffsetKey;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::queues::{Acknowledgement, Answer, Atomicity, Holder, Outcome, Request};
+use laminarmq_core::time::millis;
 use laminarmq_kafka::messages::share_acknowledge::{self as wire, AcknowledgementBatch};
 use laminarmq_replica::Offset;
 use std::collections::BTreeMap;
@@ -137,6 +138,7 @@ fn parse(
         for equal in batch.acknowledge_types.chunk_by(i8::eq) {
             let end = Offset(start.0 + equal.len() as u64 * offsets_per_type);
             parsed.push(Acknowledgement {
+                reason: None,
                 holder,
                 offsets: start..end,
                 outcome: outcome(equal[0], renewal)?,
@@ -151,9 +153,11 @@ fn outcome(acknowledge_type: i8, renewal: Renewal) -> Result<Outcome, PartitionE
     match (acknowledge_type, renewal) {
         (wire::GAP, _) => Ok(Outcome::Gap),
         (wire::ACCEPT, _) => Ok(Outcome::Accept),
-        (wire::RELEASE, _) => Ok(Outcome::Release(None)),
+        (wire::RELEASE, _) => Ok(Outcome::Release { delay_ms: None }),
         (wire::REJECT, _) => Ok(Outcome::Reject),
-        (wire::RENEW, Renewal::For(duration)) => Ok(Outcome::Extend(duration)),
+        (wire::RENEW, Renewal::For(duration)) => Ok(Outcome::Extend {
+            lease_ms: Some(millis(duration)),
+        }),
         (wire::RENEW, Renewal::Disabled) => Err(PartitionError::RenewalDisabled),
         (wire::RENEW, Renewal::NotAnnounced) => Err(PartitionError::Invalid(
             "a renewal needs a request with IsRenewAck",

@@ -135,6 +135,7 @@ impl JobReader<'_> {
         }
         let (node, holder) = (self.context.node, self.member.holder);
         let acknowledgement = |offsets| Acknowledgement {
+            reason: None,
             holder,
             offsets,
             outcome,

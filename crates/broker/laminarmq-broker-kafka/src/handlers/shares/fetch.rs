@@ -9,7 +9,7 @@ use super::acquire::{Demand, acquire};
 use super::delivery::{Delivery, JobReader};
 use super::error::{PartitionError, RequestError};
 use super::member::{Member, by_topic};
-use super::session::{CLOSING_EPOCH, OPENING_EPOCH, Session};
+use super::session::{CLOSING_EPOCH, Ending, OPENING_EPOCH, Session};
 use super::sessions::Claim;
 use crate::handlers::error_codes::{acknowledge_code, acquire_code, share_request_code};
 use crate::handlers::fetch::interrupted;
@@ -114,7 +114,7 @@ async fn fetch(
     }
     let session = turn.resume(epoch)?;
     if let Err(error) = update(session, &request, &named) {
-        turn.close(node).await;
+        turn.close(node, Ending::Lost).await;
         return Err(error);
     }
 
@@ -125,7 +125,7 @@ async fn fetch(
     let mut delivery = deliver(reader, peer, &request, &claim, session, &mut handover).await;
     handover.send(&node.router).await;
     if epoch == CLOSING_EPOCH {
-        turn.close(node).await;
+        turn.close(node, Ending::Closed).await;
     }
     let unacknowledged = acknowledging.failures().await;
     if *peer.gone.borrow() {

@@ -132,7 +132,7 @@ fn within(runs: &[Run], Range { start, end }: Range<Offset>) -> impl Iterator<It
         .take_while(move |it| it.offsets.start < end);
     overlapping.map(move |it| Run {
         offsets: it.offsets.start.max(start)..it.offsets.end.min(end),
-        ..*it
+        ..it.clone()
     })
 }
 
@@ -146,7 +146,7 @@ mod tests {
         Run {
             offsets: range(first, last),
             deliveries,
-            state: JobState::Held,
+            ..Run::of(Offset(0), JobState::Held)
         }
     }
 

@@ -46,6 +46,15 @@ pub(super) enum Supply {
     Backlog,
 }
 
+/// How a session ends.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Ending {
+    /// The member has closed it, and so has returned its jobs.
+    Closed,
+    /// The member may still work on its jobs.
+    Lost,
+}
+
 impl Session {
     pub(super) fn new(budget: &Arc<Semaphore>) -> Result<Self, RequestError> {
         Ok(Self {
@@ -162,11 +171,14 @@ impl Session {
     }
 
     /// Ends the locks of the member. The broker asks for that, because the user may have lost its rights.
-    pub(super) async fn close(self, node: &NodeContext, member: &Member) {
+    pub(super) async fn close(self, node: &NodeContext, member: &Member, ending: Ending) {
         let (context, image) = (RequestContext::internal(node), node.image());
         let mut handover = Handover::default();
         for key in self.partitions.into_keys() {
-            let request = Request::Disconnect(member.holder);
+            let request = match ending {
+                Ending::Closed => Request::Close(member.holder),
+                Ending::Lost => Request::Disconnect(member.holder),
+            };
             // After a failure, the locks expire or have ended with their leader.
             drop(member.ask(context, &image, key, request, &mut handover));
         }

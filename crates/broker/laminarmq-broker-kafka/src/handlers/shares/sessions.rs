@@ -6,7 +6,7 @@
 
 use super::error::RequestError;
 use super::member::Member;
-use super::session::Session;
+use super::session::{Ending, Session};
 use futures_util::future::join_all;
 use laminarmq_broker_services::NodeContext;
 use std::collections::BTreeMap;
@@ -69,7 +69,7 @@ impl ShareSessions {
         let claim = self.claim(member);
         let mut turn = claim.turn().await;
         if claim.with_entry(|it| it.is_abandoned()) {
-            turn.close(node).await;
+            turn.close(node, Ending::Lost).await;
         }
     }
 
@@ -180,7 +180,7 @@ impl Turn<'_> {
         node: &NodeContext,
         owner: &Arc<ShareConnection>,
     ) -> Result<(), RequestError> {
-        self.close(node).await;
+        self.close(node, Ending::Lost).await;
         *self.session = Some(Session::new(&node.budgets.session_bytes)?);
         owner.is_owner.store(true, Ordering::Relaxed);
         self.claim
@@ -195,10 +195,10 @@ impl Turn<'_> {
         Ok(session)
     }
 
-    pub(super) async fn close(&mut self, node: &NodeContext) {
+    pub(super) async fn close(&mut self, node: &NodeContext, ending: Ending) {
         if let Some(session) = self.session.take() {
             self.claim.with_entry(|it| it.owner = None);
-            session.close(node, self.claim.member).await;
+            session.close(node, self.claim.member, ending).await;
         }
     }
 }

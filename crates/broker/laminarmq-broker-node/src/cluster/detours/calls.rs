@@ -18,7 +18,8 @@ const UNKNOWN: u8 = 0;
 const SERVED: u8 = 1;
 
 /// The requests whose handlers do not ask which node has sent them.
-const PASSED_ON: [Rpc; 5] = [
+const PASSED_ON: [Rpc; 6] = [
+    Rpc::RelayPart,
     Rpc::Relay,
     Rpc::AskCoordinator,
     Rpc::Mark,

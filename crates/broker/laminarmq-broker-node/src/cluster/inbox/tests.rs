@@ -63,6 +63,7 @@ fn inbox(two: NodeId, len: usize) -> (PeerInbox, mpsc::Receiver<ShardInput>, tem
         detour_requests: Arc::default(),
         forwarded: Arc::default(),
         relayed: Arc::default(),
+        relay_parts: Default::default(),
         transaction_requests: Arc::default(),
         backup_requests: Arc::default(),
         restore_requests: Arc::default(),

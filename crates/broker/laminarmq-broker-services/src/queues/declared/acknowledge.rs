@@ -3,19 +3,20 @@
 use super::queue::Queue;
 use super::receipt::Receipt;
 use crate::queues::leaders::concurrently;
-use crate::queues::limits::JOBS_MAX;
+use crate::queues::limits::{JOBS_MAX, REASONS_PER_REQUEST};
 use crate::security::access::op;
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
-use laminarmq_control::queues::{Outcome, QueueError};
-use laminarmq_control::shares::Acknowledgement;
+use laminarmq_control::queues::{Outcome, QueueError, Verdict};
+use laminarmq_control::shares::LeaseOutcome;
 use laminarmq_core::queues::limits::RETRY_DELAY_MAX;
+use laminarmq_core::queues::shorten;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Returns a result for each receipt, once its outcome is committed. After an error of the whole request, none has had an effect.
 pub async fn acknowledge(
     queue: &Queue<'_, op::Read>,
-    outcomes: &[(String, Outcome)],
+    outcomes: &[Verdict],
 ) -> Result<Vec<Result<(), QueueError>>, QueueError> {
     if outcomes.len() > JOBS_MAX {
         return Err(QueueError::Invalid(format!(
@@ -23,34 +24,55 @@ pub async fn acknowledge(
             outcomes.len()
         )));
     }
-    let mut by_partition = BTreeMap::<i32, (Vec<usize>, Vec<Acknowledgement>)>::new();
-    for (index, (text, outcome)) in outcomes.iter().enumerate() {
+    let mut by_partition = BTreeMap::<i32, Vec<(usize, LeaseOutcome)>>::new();
+    for (
+        index,
+        Verdict {
+            receipt, outcome, ..
+        },
+    ) in outcomes.iter().enumerate()
+    {
         check(queue, *outcome)?;
         if let Some(Receipt {
             partition,
             offset,
             holder,
-        }) = Receipt::decode(text, queue.id())
+        }) = Receipt::decode(receipt, queue.id())
         {
-            let (indexes, acknowledgements) = by_partition.entry(partition).or_default();
-            indexes.push(index);
-            acknowledgements.push(Acknowledgement {
-                holder,
-                offset,
-                outcome: *outcome,
-            });
+            by_partition.entry(partition).or_default().push((
+                index,
+                LeaseOutcome {
+                    holder,
+                    offset,
+                    outcome: *outcome,
+                },
+            ));
         }
     }
+    let reason = |index: &usize| {
+        let reason = outcomes[*index]
+            .reason
+            .as_deref()
+            .filter(|_| queue.policy.has_job_control)?;
+        Some(shorten(reason).to_owned())
+    };
+    let per_request = match outcomes.iter().any(|verdict| verdict.reason.is_some()) {
+        true => REASONS_PER_REQUEST,
+        false => JOBS_MAX,
+    };
     let deadline = queue.node.env.monotonic() + LEADER_WAIT_MAX;
-    let requests = Vec::from_iter(by_partition.into_iter().map(
-        |(partition, (indexes, acknowledgements))| async move {
-            let answer = queue
-                .partition(partition, deadline)
-                .acknowledge(queue.name(), acknowledgements)
-                .await;
-            (indexes, answer)
-        },
-    ));
+    let mut requests = Vec::new();
+    for (&partition, list) in &by_partition {
+        for part in list.chunks(per_request) {
+            let (indexes, part): (Vec<_>, Vec<_>) = part.iter().copied().unzip();
+            let asking = queue.partition(partition, deadline).acknowledge(
+                queue.name(),
+                part,
+                indexes.iter().map(reason).collect(),
+            );
+            requests.push(async move { (indexes, asking.await) });
+        }
+    }
     let mut results = vec![Err(QueueError::InvalidReceipt); outcomes.len()];
     for (indexes, answer) in concurrently(requests).await {
         for (position, index) in indexes.into_iter().enumerate() {
@@ -68,12 +90,15 @@ pub async fn acknowledge(
 fn check(queue: &Queue<'_, op::Read>, outcome: Outcome) -> Result<(), QueueError> {
     match outcome {
         Outcome::Extend { lease_ms } => queue.lease(lease_ms).map(drop),
-        Outcome::Release { delay_ms } => match delay_ms.map(Duration::from_millis) {
-            Some(delay) if delay > RETRY_DELAY_MAX => Err(QueueError::Invalid(format!(
-                "the delay of a retry is at most {RETRY_DELAY_MAX:?}, not {delay:?}"
-            ))),
-            _ => Ok(()),
-        },
-        Outcome::Accept | Outcome::Reject | Outcome::Undelivered => Ok(()),
+        Outcome::Postpone { .. } if !queue.policy.has_job_control => Err(QueueError::NoJobControl),
+        Outcome::Release { delay_ms } | Outcome::Postpone { delay_ms } => {
+            match delay_ms.map(Duration::from_millis) {
+                Some(delay) if delay > RETRY_DELAY_MAX => Err(QueueError::Invalid(format!(
+                    "the delay of a retry is at most {RETRY_DELAY_MAX:?}, not {delay:?}"
+                ))),
+                _ => Ok(()),
+            }
+        }
+        Outcome::Accept | Outcome::Reject | Outcome::Undelivered | Outcome::Gap => Ok(()),
     }
 }

@@ -1,17 +1,19 @@
 //! The control requests of the command line about queues.
 
 use super::{
-    Queue, acknowledge, alter, create, delete, describe, find, list, peek, purge, receive, redrive,
-    wait,
+    Queue, acknowledge, act_on_job, alter, create, delete, describe, find, find_sent, list, peek,
+    purge, receive, redrive, redrive_letter, wait,
 };
 use crate::RequestContext;
 use crate::queues::limits::JOB_WAIT_MAX;
 use crate::security::access::{Topic, op};
 use crate::security::throttles::{Exceeded, Quota};
 use laminarmq_broker_node::cluster::control::ControlError;
-use laminarmq_control::queues::{Job, QueueAction, QueueError, QueueRequest};
+use laminarmq_control::queues::{Job, JobAction, QueueAction, QueueError, QueueRequest, Verdict};
 use laminarmq_core::metadata::QuotaKey;
+use laminarmq_core::queues::partitioning::partitioner_in;
 use laminarmq_core::time::millis;
+use laminarmq_kafka::partitioner::Partitioner;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -24,13 +26,17 @@ pub(crate) fn name(request: &QueueRequest) -> &'static str {
         QueueAction::Create(_) => "CreateQueue",
         QueueAction::Alter(_) => "AlterQueue",
         QueueAction::Describe => "DescribeQueue",
-        QueueAction::Find => "FindQueue",
+        QueueAction::Find | QueueAction::Partitioner => "FindQueue",
         QueueAction::Wait { .. } => "WaitForJobs",
         QueueAction::Receive { .. } => "ReceiveJobs",
-        QueueAction::Acknowledge(_) => "AcknowledgeJobs",
+        QueueAction::Job(_, JobAction::Show) => "DescribeJob",
+        QueueAction::Job(_, JobAction::Cancel) => "CancelJob",
+        QueueAction::Job(_, JobAction::RunNow) => "RunJob",
+        QueueAction::FindJob(_) => "FindJob",
+        QueueAction::Acknowledge(_) | QueueAction::Report(_) => "AcknowledgeJobs",
         QueueAction::Peek { .. } => "PeekJobs",
         QueueAction::Purge => "PurgeQueue",
-        QueueAction::Redrive { .. } => "RedriveQueue",
+        QueueAction::Redrive { .. } | QueueAction::RedriveLetter(_) => "RedriveQueue",
         QueueAction::Delete(_) => "DeleteQueue",
     }
 }
@@ -89,14 +95,31 @@ async fn act(
             );
             json!(received)
         }
-        QueueAction::Acknowledge(outcomes) => json!(acknowledge(&as_worker()?, &outcomes).await?),
+        QueueAction::Acknowledge(outcomes) => {
+            let verdicts = Vec::from_iter(outcomes.into_iter().map(Verdict::from));
+            json!(acknowledge(&as_worker()?, &verdicts).await?)
+        }
+        QueueAction::Report(verdicts) => json!(acknowledge(&as_worker()?, &verdicts).await?),
+        QueueAction::Job(job, action) => {
+            quota.admit(0).await.map_err(throttled)?;
+            let report = act_on_job(context, name, &job, action).await?;
+            quota.charge(report.job.json_bytes());
+            json!(report)
+        }
+        QueueAction::FindJob(id) => json!(find_sent(context, name, None, &id).await?),
+        QueueAction::RedriveLetter(letter) => json!(redrive_letter(context, name, letter).await?),
+        QueueAction::Partitioner => {
+            context.permit(op::Describe, Topic(name))?;
+            let queue = find(&context.node.image(), name)?;
+            json!(partitioner_in(&queue.topic.settings).map(Partitioner::name))
+        }
         QueueAction::Peek { jobs_max } => {
             quota.admit(0).await.map_err(throttled)?;
             let peeked = peek(&as_worker()?, jobs_max).await;
             quota.charge(peeked.jobs.iter().map(Job::json_bytes).sum());
             json!(peeked)
         }
-        QueueAction::Purge => json!(purge(context, name).await?),
+        QueueAction::Purge => json!(purge(context, name).await?.unfinished()),
         QueueAction::Redrive { cursor } => json!(redrive(context, name, cursor.as_deref()).await?),
         QueueAction::Delete(dead_letters) => json!(delete(context, name, dead_letters).await?),
     })

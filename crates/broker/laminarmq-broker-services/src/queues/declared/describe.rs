@@ -9,12 +9,12 @@ use crate::security::access::{Topic, op};
 use futures_util::{StreamExt, stream};
 use laminarmq_broker_node::limits::api::NODE_WAIT_MAX;
 use laminarmq_control::queues::{
-    Counts, Job, Order, PartitionProgress, Peeked, QueueDescription, QueueError, QueuePage,
-    QueuePolicy,
+    Counts, Job, PartitionProgress, Peeked, QueueDescription, QueueError, QueuePage, QueuePolicy,
 };
 use laminarmq_control::shares::LeaderError;
 use laminarmq_core::access::Op;
-use laminarmq_core::queues::{self, dead_letter};
+use laminarmq_core::queues::dead_letter;
+use laminarmq_core::queues::partitioning::Knowledge;
 use laminarmq_core::time::millis;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -187,10 +187,19 @@ fn policy(queue: &Queue<'_, op::Describe>) -> QueuePolicy {
         backoff_ms: millis(policy.backoff.first),
         backoff_max_ms: millis(policy.backoff.max.max(policy.backoff.first)),
         lease_ms: millis(policy.lock_duration),
-        order: match policy.order {
-            queues::Order::None => Order::None,
-            queues::Order::PerKey => Order::Key,
-        },
+        order: policy.order,
+        held_max: (topic.settings.queue.held_max > 0)
+            .then(|| (policy.held_max * topic.topic.partitions.len()) as u64),
+        id_window_ms: (policy.has_job_control && dead_letter_topic.is_some())
+            .then(|| millis(policy.id_window)),
+        partitioner: Knowledge::of(&topic.topic.settings).map(|known| {
+            known
+                .candidates
+                .first()
+                .map_or("custom", |partitioner| partitioner.name())
+                .to_owned()
+        }),
+        is_paused: policy.is_paused,
         delay_max_ms: topic.settings.queue.delay_max().map(millis),
         bytes_max: topic.settings.retention.bytes,
         dead_letter_topic,

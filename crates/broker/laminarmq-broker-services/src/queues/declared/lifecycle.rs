@@ -8,13 +8,13 @@ use super::describe::{progress, total};
 use super::queue::{Queue, check_level, checked_lease, destination, find};
 use crate::configs::{self, ConfigChangeError, ConfigPermit, ConfigResource};
 use crate::queues::dead_letter_rights::DeadLetterDenial;
-use crate::queues::leaders::concurrently;
+use crate::queues::leaders::{concurrently, may_retry};
 use crate::security::access::{Permit, Topic, op};
 use crate::topics::{self, Deletion};
 use crate::{Caller, ChangeError, NodeContext, RequestContext};
 use laminarmq_broker_node::limits::BATCH_BYTES_MAX;
 use laminarmq_broker_node::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX};
-use laminarmq_control::queues::{DeadLetters, NewQueue, Order, QueueError, QueueOptions};
+use laminarmq_control::queues::{Counts, DeadLetters, NewQueue, Order, QueueError, QueueOptions};
 use laminarmq_control::shares::{Change, Position};
 use laminarmq_core::limits::CREATED_QUEUE_SEGMENT_BYTES;
 use laminarmq_core::metadata::{
@@ -22,7 +22,8 @@ use laminarmq_core::metadata::{
 };
 use laminarmq_core::queues::dead_letter;
 use laminarmq_core::topics::settings::queue::{
-    DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_ORDER,
+    DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_HELD_MAX, QUEUE_ID_WINDOW,
+    QUEUE_ORDER, QUEUE_PAUSED,
 };
 use laminarmq_core::topics::settings::share::{
     BACKOFF, BACKOFF_MAX, DELIVERY_LIMIT, LOCK_DURATION,
@@ -120,9 +121,11 @@ pub async fn alter(
     context.permit(op::Describe, Topic(name))?;
     let queue = find(&context.node.image(), name)?;
     check_options(&queue, options)?;
-    let edits = |configs: &[(&str, Option<u64>)]| {
+    let edits = |configs: &[OptionConfig]| {
         let given = configs.iter().filter(|(_, value)| value.is_some());
-        given.map(|&(name, value)| edit(name, value)).collect()
+        given
+            .map(|(name, value)| edit(name, value.clone()))
+            .collect()
     };
     for pass in [Pass::Validate, Pass::Apply] {
         let topic = ConfigResource::Topic(name.to_owned());
@@ -131,11 +134,43 @@ pub async fn alter(
         alter_configs(context, of_topic, pass).await?;
         alter_configs(context, of_group, pass).await?;
     }
-    Ok(())
+    match options.is_paused {
+        Some(true) => await_pause(context.node, name).await,
+        _ => Ok(()),
+    }
+}
+
+/// Other nodes learn of a change of configs a little later, and deliver jobs until then.
+async fn await_pause(node: &NodeContext, name: &str) -> Result<(), QueueError> {
+    let queue = Queue::<op::Describe>::authorized(node, &node.image(), name)?;
+    let deadline = node.env.monotonic() + LEADER_WAIT_MAX;
+    loop {
+        let reports = progress(&queue, deadline).await;
+        let Some(partition) = reports
+            .iter()
+            .position(|report| !report.as_ref().is_ok_and(|progress| progress.is_paused))
+        else {
+            return Ok(());
+        };
+        if !may_retry(node, deadline).await {
+            return Err(QueueError::Unconfirmed(format!(
+                "the pause is stored, but no leader of partition {partition} has confirmed it; see `laminarmq cluster health`"
+            )));
+        }
+    }
 }
 
 fn check_options(queue: &TopicImage, options: &QueueOptions) -> Result<(), QueueError> {
     options.lease_ms.map(checked_lease).transpose()?;
+    let partitions = queue.topic.partitions.len() as u64;
+    if options
+        .held_max
+        .is_some_and(|max| (1..partitions).contains(&max))
+    {
+        return Err(QueueError::Invalid(format!(
+            "each of the {partitions} partitions needs a share of the held jobs; allow at least {partitions}, or use a queue with fewer partitions"
+        )));
+    }
     if holds_dead_letters(queue) && options.deliveries_max.is_some() {
         let reason = "a queue of dead letters has no delivery limit; leave that option out";
         return Err(QueueError::Invalid(reason.to_owned()));
@@ -143,19 +178,29 @@ fn check_options(queue: &TopicImage, options: &QueueOptions) -> Result<(), Queue
     Ok(())
 }
 
-fn topic_configs(options: &QueueOptions) -> [(&'static str, Option<u64>); 2] {
+/// The name of a config, and its value if the option is given.
+type OptionConfig = (&'static str, Option<String>);
+
+fn config(name: &'static str, value: Option<impl ToString>) -> OptionConfig {
+    (name, value.map(|value| value.to_string()))
+}
+
+fn topic_configs(options: &QueueOptions) -> [OptionConfig; 5] {
     [
-        (QUEUE_DELAY_MAX, options.delay_max_ms),
-        ("retention.bytes", options.bytes_max),
+        config(QUEUE_DELAY_MAX, options.delay_max_ms),
+        config("retention.bytes", options.bytes_max),
+        config(QUEUE_HELD_MAX, options.held_max),
+        config(QUEUE_ID_WINDOW, options.id_window_ms),
+        config(QUEUE_PAUSED, options.is_paused),
     ]
 }
 
-fn group_configs(options: &QueueOptions) -> [(&'static str, Option<u64>); 4] {
+fn group_configs(options: &QueueOptions) -> [OptionConfig; 4] {
     [
-        (DELIVERY_LIMIT, options.deliveries_max.map(u64::from)),
-        (BACKOFF, options.backoff_ms),
-        (BACKOFF_MAX, options.backoff_max_ms),
-        (LOCK_DURATION, options.lease_ms),
+        config(DELIVERY_LIMIT, options.deliveries_max),
+        config(BACKOFF, options.backoff_ms),
+        config(BACKOFF_MAX, options.backoff_max_ms),
+        config(LOCK_DURATION, options.lease_ms),
     ]
 }
 
@@ -222,7 +267,7 @@ fn new_topic(name: &str, new: &NewQueue) -> NewTopic {
     configs.insert(QUEUE_ENABLE, true.to_string());
     configs.extend((new.order == Order::Key).then(|| (QUEUE_ORDER, "key".to_owned())));
     for (name, value) in topic_configs(&new.options) {
-        configs.extend(value.map(|value| (name, value.to_string())));
+        configs.extend(value.map(|value| (name, value)));
     }
     NewTopic {
         name: name.to_owned(),
@@ -304,11 +349,11 @@ fn group_edits(image: &Image, group: &str, options: &QueueOptions) -> Vec<Edit> 
     changed.map(|(name, value)| edit(name, value)).collect()
 }
 
-fn edit(name: &str, value: Option<u64>) -> Edit {
+fn edit(name: &str, value: Option<String>) -> Edit {
     Edit {
         name: name.to_owned(),
-        operation: value.map_or(Operation::Reset, |_| Operation::Set),
-        value: value.map(|value| value.to_string()),
+        operation: value.as_ref().map_or(Operation::Reset, |_| Operation::Set),
+        value,
     }
 }
 
@@ -346,9 +391,9 @@ async fn alter_configs(
         })
 }
 
-/// Returns the number of jobs that were unfinished just before. It starts only if all partitions respond soon, and
+/// Returns the counts of the jobs that were unfinished just before. It starts only if all partitions respond soon, and
 /// ends at the offsets that they name. So an attempt that is repeated after its client has left removes no later job.
-pub async fn purge(context: RequestContext<'_>, name: &str) -> Result<u64, QueueError> {
+pub async fn purge(context: RequestContext<'_>, name: &str) -> Result<Counts, QueueError> {
     let queue = &Queue::open(context, op::Read, name)?;
     context.permit(op::DeleteRecords, Topic(name))?;
     let clock = &context.node.env;
@@ -366,9 +411,14 @@ pub async fn purge(context: RequestContext<'_>, name: &str) -> Result<u64, Queue
             .map(|report| report.end_offset),
     );
     let requests = Vec::from_iter(ends.map(|(partition, end)| async move {
+        // A leader of an earlier version can only start the group again, which repeats later jobs that are finished.
+        let change = match queue.policy.has_job_control {
+            true => Change::Purge(end),
+            false => Change::Reset(Position::At(end)),
+        };
         let result = queue
             .partition(partition, deadline)
-            .change(name, Change::Reset(Position::At(end)))
+            .change(name, change)
             .await;
         result.map_err(|error| {
             QueueError::Unconfirmed(format!(
@@ -380,7 +430,7 @@ pub async fn purge(context: RequestContext<'_>, name: &str) -> Result<u64, Queue
         .await
         .into_iter()
         .collect::<Result<(), _>>()?;
-    Ok(counts.unfinished())
+    Ok(counts)
 }
 
 pub async fn delete(

@@ -41,7 +41,11 @@ impl<'a, O: Op> Queue<'a, O> {
         Self::authorized(context.node, &image, name).ok()
     }
 
-    fn authorized(node: &'a NodeContext, image: &Image, name: &str) -> Result<Self, QueueError> {
+    pub(super) fn authorized(
+        node: &'a NodeContext,
+        image: &Image,
+        name: &str,
+    ) -> Result<Self, QueueError> {
         let topic = find(image, name)?;
         Ok(Self {
             node,
@@ -79,6 +83,13 @@ impl<'a, O: Op> Queue<'a, O> {
             group: self.name().to_owned(),
             action,
         }
+    }
+
+    pub(super) fn check_job_control(&self) -> Result<(), QueueError> {
+        self.policy
+            .has_job_control
+            .then_some(())
+            .ok_or(QueueError::NoJobControl)
     }
 
     /// Validates the duration of a lease, or returns the default.

@@ -35,7 +35,10 @@ pub async fn receive(
         let extend = Outcome::Extend {
             lease_ms: Some(lease_ms),
         };
-        let outcomes = Vec::from_iter(jobs.iter().map(|leased| (leased.receipt.clone(), extend)));
+        let outcomes = Vec::from_iter(
+            jobs.iter()
+                .map(|leased| (leased.receipt.clone(), extend).into()),
+        );
         let mut results = acknowledge(queue, &outcomes).await?.into_iter();
         // An extension that is not confirmed may hold its job for hours, so a worker must get that job.
         jobs.retain(|_| {
@@ -53,6 +56,7 @@ pub(super) fn new_lease(queue: &Queue<'_, op::Read>, jobs_max: usize, duration: 
         holder: queue.node.env.next_u64(),
         lease_ms: millis(duration),
         jobs_max: jobs_max.clamp(1, JOBS_MAX),
+        from: None,
     }
 }
 

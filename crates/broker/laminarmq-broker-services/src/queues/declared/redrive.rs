@@ -7,16 +7,18 @@ use super::acknowledge::acknowledge;
 use super::describe::progress;
 use super::queue::{Queue, destination, find};
 use super::receive::{lease, new_lease};
-use super::resend::{home_partition, resend};
+use super::resend::resend;
+use super::single_jobs::act;
 use crate::RequestContext;
-use crate::queues::limits::{FIRST_LEASE_MAX, JOBS_MAX, REDRIVE_SKIP_DELAY, REDRIVE_STEP};
+use crate::queues::limits::{FIRST_LEASE_MAX, JOBS_MAX, REDRIVE_STEP};
 use crate::security::access::{Topic, op};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
-use laminarmq_control::queues::{LeasedJob, Outcome, QueueError, RedriveStep};
+use laminarmq_control::queues::{
+    JobAction, JobId, JobRefusal, JobSelector, JobState, Outcome, QueueError, RedriveStep,
+};
 use laminarmq_control::shares::LeaderError;
 use laminarmq_core::metadata::TopicImage;
-use laminarmq_core::time::millis;
-use std::collections::BTreeMap;
+use laminarmq_core::queues::redrive::{Home, Round};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,19 +28,27 @@ struct Rest {
     end_offset: i64,
     /// An upper bound. It ends a redrive to which skipped letters return.
     letters: u64,
+    /// The letters before this offset are moved or skipped.
+    next_offset: i64,
 }
 
 impl Rest {
     fn encode(&self) -> String {
-        format!("{}.{}.{}", self.partition, self.end_offset, self.letters)
+        let text = format!("{}.{}.{}", self.partition, self.end_offset, self.letters);
+        // Earlier versions know no fourth field.
+        match self.next_offset {
+            0 => text,
+            next => format!("{text}.{next}"),
+        }
     }
 
     fn decode(text: &str) -> Option<Self> {
-        let mut fields = text.splitn(3, '.');
+        let mut fields = text.splitn(4, '.');
         Some(Self {
             partition: fields.next()?.parse().ok()?,
             end_offset: fields.next()?.parse().ok()?,
             letters: fields.next()?.parse().ok()?,
+            next_offset: fields.next().unwrap_or("0").parse().ok()?,
         })
     }
 }
@@ -48,20 +58,10 @@ pub async fn redrive(
     name: &str,
     cursor: Option<&str>,
 ) -> Result<RedriveStep, QueueError> {
-    context.permit(op::Write, Topic(name))?;
-    let queue = find(&context.node.image(), name)?;
-    let source = open_dead_letters(context, &queue)?;
+    let mut redrive = Redrive::open(context, name)?;
     let mut rests = match cursor {
-        Some(cursor) => resume(&source, cursor)?,
-        None => begin(&source).await?,
-    };
-    let deadline = context.node.env.monotonic() + REDRIVE_STEP;
-    let mut redrive = Redrive {
-        context,
-        queue,
-        source,
-        deadline,
-        step: RedriveStep::default(),
+        Some(cursor) => resume(&redrive.source, cursor)?,
+        None => begin(&redrive.source).await?,
     };
     let mut is_blocked = false;
     while let Some(rest) = rests.last_mut() {
@@ -77,6 +77,39 @@ pub async fn redrive(
                     is_blocked = true;
                 }
                 result => result?,
+            }
+        }
+    }
+    Ok(redrive.step)
+}
+
+/// Moves one letter, however many are before it. The letter is cancelled once its job is committed.
+pub async fn redrive_letter(
+    context: RequestContext<'_>,
+    name: &str,
+    letter: JobId,
+) -> Result<RedriveStep, QueueError> {
+    let mut redrive = Redrive::open(context, name)?;
+    let selector = JobSelector::At(letter);
+    let report = act(&redrive.source, &selector, JobAction::Show).await?;
+    match report.job.state {
+        JobState::Finished => return Err(JobRefusal::Finished.into()),
+        JobState::Held => return Err(JobRefusal::Held.into()),
+        _ if !report.has_record => {
+            let JobId { partition, offset } = letter;
+            return Err(LeaderError::JobTooLarge { partition, offset }.into());
+        }
+        JobState::Ready | JobState::Delayed | JobState::Failed => {}
+    }
+    let mut round = Round::new(&redrive.home, [report.job.record], i64::MAX);
+    redrive.send(&mut round).await?;
+    if round.moved > 0 {
+        match act(&redrive.source, &selector, JobAction::Cancel).await {
+            Ok(_) | Err(QueueError::Job(JobRefusal::Finished)) => {}
+            Err(error) => {
+                return Err(QueueError::Unconfirmed(format!(
+                    "the job is in the queue again, but its letter may remain: {error}"
+                )));
             }
         }
     }
@@ -108,6 +141,7 @@ async fn begin(source: &Queue<'_, op::Read>) -> Result<Vec<Rest>, QueueError> {
             partition,
             end_offset: progress.end_offset,
             letters: progress.counts.unfinished(),
+            next_offset: 0,
         })
     });
     rests.collect()
@@ -129,15 +163,28 @@ fn resume(source: &Queue<'_, op::Read>, cursor: &str) -> Result<Vec<Rest>, Queue
 struct Redrive<'a> {
     context: RequestContext<'a>,
     queue: Arc<TopicImage>,
+    home: Home,
     source: Queue<'a, op::Read>,
     deadline: Duration,
     step: RedriveStep,
 }
 
-/// Of the leased letters, by their receipts.
-type Outcomes = BTreeMap<String, Outcome>;
+impl<'a> Redrive<'a> {
+    fn open(context: RequestContext<'a>, name: &str) -> Result<Self, QueueError> {
+        context.permit(op::Write, Topic(name))?;
+        let image = context.node.image();
+        let queue = find(&image, name)?;
+        let source = open_dead_letters(context, &queue)?;
+        Ok(Self {
+            context,
+            home: image.home_of_letters(&queue, &source.topic),
+            queue,
+            source,
+            deadline: context.node.env.monotonic() + REDRIVE_STEP,
+            step: RedriveStep::default(),
+        })
+    }
 
-impl Redrive<'_> {
     fn handled(&self) -> u64 {
         self.step.moved + self.step.skipped
     }
@@ -148,27 +195,39 @@ impl Redrive<'_> {
     }
 
     async fn move_some(&mut self, rest: &mut Rest) -> Result<(), QueueError> {
-        let wanted = new_lease(&self.source, JOBS_MAX, FIRST_LEASE_MAX);
-        let mut letters = match lease(&self.source, &[rest.partition], wanted).await {
-            Err(error @ LeaderError::JobTooLarge { .. }) => {
+        let has_job_control = self.source.policy.has_job_control;
+        let mut wanted = new_lease(&self.source, JOBS_MAX, FIRST_LEASE_MAX);
+        wanted.from = has_job_control.then_some(rest.next_offset);
+        let letters = match lease(&self.source, &[rest.partition], wanted).await {
+            Err(error @ LeaderError::JobTooLarge { offset, .. }) => {
+                rest.next_offset = if has_job_control { offset + 1 } else { 0 };
                 self.count_skipped(error.to_string());
                 rest.letters -= 1;
                 return Ok(());
             }
             other => other?,
         };
-        let mut outcomes = Outcomes::from_iter(
-            letters
-                .iter()
-                .map(|letter| (letter.receipt.clone(), Outcome::Undelivered)),
-        );
-        letters.retain(|letter| letter.job.record.offset < rest.end_offset);
-        let handled_before = self.handled();
-        let sent = self.send(&letters, &mut outcomes).await;
-        rest.letters = rest.letters.saturating_sub(self.handled() - handled_before);
-        let acknowledged = acknowledge(&self.source, &Vec::from_iter(outcomes)).await?;
+        let records = letters.iter().map(|letter| letter.job.record.clone());
+        let mut round = Round::new(&self.home, records, rest.end_offset);
+        let sent = self.send(&mut round).await;
+        rest.letters = rest.letters.saturating_sub(round.moved + round.skipped);
+        rest.next_offset = round
+            .next_offset()
+            .filter(|_| has_job_control)
+            .unwrap_or(rest.next_offset);
+        let verdicts = Vec::from_iter(letters.iter().map(|letter| {
+            let outcome = match round.outcomes[&letter.job.record.offset] {
+                Outcome::Postpone { delay_ms } if !has_job_control => Outcome::Release { delay_ms },
+                outcome => outcome,
+            };
+            (letter.receipt.clone(), outcome).into()
+        }));
+        let acknowledged = acknowledge(&self.source, &verdicts).await?;
         sent?;
-        if letters.is_empty() {
+        if letters
+            .iter()
+            .all(|letter| letter.job.record.offset >= rest.end_offset)
+        {
             self.count_unavailable(rest).await?;
             rest.letters = 0;
         }
@@ -185,59 +244,32 @@ impl Redrive<'_> {
         if left > 0 {
             self.step.skipped += left;
             self.step.skip_reason = Some(
-                "a worker holds it, or it waits for a retry; repeat the redrive later".to_owned(),
+                "a worker holds it, or thousands of letters of other queues are before it; redrive those first, or repeat this later".to_owned(),
             );
         }
         Ok(())
     }
 
-    /// Sets the outcomes of those that it has moved or skipped, also if it fails afterwards.
-    async fn send(
-        &mut self,
-        letters: &[LeasedJob],
-        outcomes: &mut Outcomes,
-    ) -> Result<(), QueueError> {
-        let mut by_partition = BTreeMap::<i32, Vec<&LeasedJob>>::new();
-        for letter in letters {
-            match home_partition(&self.queue, &letter.job.record) {
-                Some(partition) => by_partition.entry(partition).or_default().push(letter),
-                None => self.skip(
-                    letter,
-                    "it has failed in another topic or group".to_owned(),
-                    outcomes,
-                ),
+    /// Sends the batches of a round for as long as the step lasts, and counts its letters, also after an error.
+    async fn send(&mut self, round: &mut Round) -> Result<(), QueueError> {
+        let mut result = Ok(());
+        while let Some((partition, batch)) = round.next_batch(self.context.node.env.now_ms()) {
+            match resend(self.context, &self.queue, partition, batch).await {
+                Ok(()) => round.stored(),
+                Err(QueueError::Invalid(reason)) => round.rejected(reason),
+                Err(error) => result = Err(error),
+            }
+            let is_late = round.moved + round.skipped > 0
+                && self.context.node.env.monotonic() >= self.deadline;
+            if result.is_err() || is_late {
+                break;
             }
         }
-        let mut batches = Vec::from_iter(by_partition);
-        while !self.is_out_of_time()
-            && let Some((partition, mut batch)) = batches.pop()
-        {
-            let records = Vec::from_iter(batch.iter().map(|letter| &letter.job.record));
-            match resend(self.context, &self.queue, partition, &records).await {
-                Ok(()) => {
-                    self.step.moved += batch.len() as u64;
-                    outcomes.extend(
-                        batch
-                            .iter()
-                            .map(|letter| (letter.receipt.clone(), Outcome::Accept)),
-                    );
-                }
-                // The batch is too large, or some of its records are invalid. Its first half is next, which keeps the order.
-                Err(QueueError::Invalid(_)) if batch.len() > 1 => {
-                    batches.push((partition, batch.split_off(batch.len() / 2)));
-                    batches.push((partition, batch));
-                }
-                Err(QueueError::Invalid(reason)) => self.skip(batch[0], reason, outcomes),
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(())
-    }
-
-    fn skip(&mut self, letter: &LeasedJob, reason: String, outcomes: &mut Outcomes) {
-        let delay_ms = Some(millis(REDRIVE_SKIP_DELAY));
-        outcomes.insert(letter.receipt.clone(), Outcome::Release { delay_ms });
-        self.count_skipped(reason);
+        round.stop();
+        self.step.moved += round.moved;
+        self.step.skipped += round.skipped;
+        self.step.skip_reason = round.skip_reason.take().or(self.step.skip_reason.take());
+        result
     }
 
     fn count_skipped(&mut self, reason: String) {

@@ -1,7 +1,7 @@
-//! Turns dead letters into jobs again, and appends them as the caller.
+//! Appends the jobs of a redrive, as the caller.
 
 use crate::RequestContext;
-use crate::client::produce::{Append, AppendError};
+use crate::client::produce::{Append, AppendError, REDRIVE_CLIENT_ID};
 use crate::queues::leaders::{leader_of, may_retry};
 use bytes::Bytes;
 use laminarmq_broker_node::cluster::RelayError;
@@ -9,50 +9,16 @@ use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::queues::QueueError;
 use laminarmq_control::shares::LeaderError;
 use laminarmq_core::metadata::TopicImage;
-use laminarmq_core::queues::dead_letter::{HEADER_PREFIX, is_carried};
-use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord, Record};
-use laminarmq_kafka::{ErrorCode, partitioner};
-
-/// The partition to which a letter returns: the one that it came from, whatever partitioner its producer has. `None`: it has
-/// failed in another topic or group.
-pub(super) fn home_partition(queue: &TopicImage, letter: &Record) -> Option<i32> {
-    let origin = |field: &str| {
-        let header = letter.headers.iter().rfind(|header| {
-            header.key.strip_prefix(HEADER_PREFIX.as_bytes()) == Some(field.as_bytes())
-        })?;
-        str::from_utf8(header.value.as_deref()?).ok()
-    };
-    let topic = &queue.topic;
-    if [origin("topic"), origin("group")]
-        .into_iter()
-        .flatten()
-        .any(|name| name != topic.name)
-    {
-        return None;
-    }
-    let by_key = || {
-        let index = letter
-            .key
-            .as_ref()
-            .map_or(0, |key| partitioner::by_key(key, topic.partitions.len()));
-        i32::try_from(index).expect("a partition")
-    };
-    let named = origin("partition").and_then(|text| text.parse().ok());
-    Some(
-        named
-            .filter(|number| topic.partition(*number).is_some())
-            .unwrap_or_else(by_key),
-    )
-}
+use laminarmq_kafka::ErrorCode;
 
 /// Succeeds once all are committed. [`QueueError::Invalid`]: the queue rejects this batch.
 pub(super) async fn resend(
     context: RequestContext<'_>,
     queue: &TopicImage,
     partition: i32,
-    letters: &[&Record],
+    batch: Bytes,
 ) -> Result<(), QueueError> {
-    let batch = batch(queue, letters, context.node.env.now_ms())?;
+    let context = context.with_client_id(Some(REDRIVE_CLIENT_ID));
     let deadline = context.node.env.monotonic() + LEADER_WAIT_MAX;
     loop {
         let append = Append {
@@ -70,29 +36,6 @@ pub(super) async fn resend(
             return result;
         }
     }
-}
-
-fn batch(queue: &TopicImage, letters: &[&Record], now_ms: i64) -> Result<Bytes, QueueError> {
-    let mut batch = BatchBuilder::new(Compression::None);
-    for letter in letters {
-        let carried = letter.headers.iter().filter(|header| is_carried(header));
-        let carried =
-            Vec::from_iter(carried.map(|header| (header.key_text(), header.value.as_deref())));
-        let job = NewRecord {
-            timestamp: now_ms,
-            key: letter.key.as_deref(),
-            value: letter.value.as_deref(),
-            headers: &Vec::from_iter(carried.iter().map(|(key, value)| (key.as_ref(), *value))),
-        };
-        batch
-            .push(&job)
-            .map_err(|error| QueueError::Invalid(error.to_string()))?;
-    }
-    // Its producer may have compressed it too.
-    if letters.len() == 1 && batch.estimated_size() > queue.settings.max_message_bytes as usize {
-        batch.set_codec(Compression::Zstd);
-    }
-    Ok(batch.build())
 }
 
 fn queue_error(error: AppendError) -> QueueError {

@@ -1,22 +1,24 @@
 //! Serves a request in partitions that this node leads.
 
-use super::local::{LocalGroup, leader_error, log_offset};
+use super::local::{LocalGroup, log_offset};
 use super::problems::problems;
-use super::reading::{Extracted, Omission, read};
+use super::reading::{Extracted, Omission, read, report};
 use super::waiting::wait;
 use crate::NodeContext;
 use crate::queues::limits::{JOBS_BYTES_MAX, JOBS_MAX, LEASE_FILL_MAX};
 use laminarmq_control::queues::{Counts, Job, Outcome, PartitionProgress};
 use laminarmq_control::shares::{
-    Acknowledgement, Change, LeaderError, Lease, PartitionAction, Position, ShareAction,
-    ShareAnswer, ShareRequest, Stale,
+    Change, LeaderError, Lease, LeaseOutcome, PartitionAction, RefusedOutcome, ShareAction,
+    ShareAnswer, ShareRequest,
 };
-use laminarmq_core::queues::limits::{LEASE_MAX, RETRY_DELAY_MAX};
+use laminarmq_core::queues::limits::LEASE_MAX;
 use laminarmq_core::queues::{
-    self, Acquire, AcquireMode, Amount, Answer, Atomicity, Hold, Holder, Listing, Progress, Request,
+    Acknowledgement, Acquire, AcquireMode, Amount, Answer, Atomicity, Hold, Holder, Listing,
+    Progress, Request, Stale,
 };
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::Offset;
+use laminarmq_replica::outcomes::IdHash;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -40,26 +42,17 @@ async fn serve_partition(
     partition: i32,
     action: PartitionAction,
 ) -> Result<ShareAnswer, LeaderError> {
-    let mut outcomes = Vec::new();
-    let pending = match action {
-        PartitionAction::Change(change) => group.send(partition, change_request(change)).await,
-        PartitionAction::Describe => group.send(partition, Request::Describe).await,
-        PartitionAction::Peek { jobs_max } => {
-            group
-                .send(
-                    partition,
-                    Request::List(Listing::Unfinished, amount(jobs_max, 0)),
-                )
-                .await
-        }
-        PartitionAction::Acknowledge(acknowledgements) => {
-            outcomes.extend(acknowledgements.iter().map(|given| given.outcome));
-            group
-                .send(partition, acknowledge_request(group, &acknowledgements))
-                .await
-        }
+    let request = request_for(action);
+    let outcomes = match &request {
+        Request::Acknowledge(list, _) => list.iter().map(|given| given.outcome).collect(),
+        _ => Vec::new(),
     };
-    Ok(match pending.result().await.map_err(leader_error)? {
+    Ok(match group.ask(partition, request).await? {
+        Answer::Job(Ok(job)) => ShareAnswer::Job(Ok(report(group, partition, job).await?)),
+        Answer::Job(Err(refusal)) => ShareAnswer::Job(Err(refusal)),
+        Answer::Found(offset) => {
+            ShareAnswer::Found(offset.map(|offset| offset.get().cast_signed()))
+        }
         Answer::Done => ShareAnswer::Done,
         Answer::Jobs(jobs) => ShareAnswer::Jobs(read(group, partition, jobs, 0).await?.jobs),
         Answer::Acknowledged(results) => {
@@ -77,42 +70,35 @@ async fn serve_partition(
     })
 }
 
-fn change_request(change: Change) -> Request {
-    let in_log = |position| match position {
-        Position::Oldest => queues::Position::Oldest,
-        Position::End => queues::Position::End,
-        Position::At(offset) => queues::Position::At(log_offset(offset)),
-    };
-    match change {
-        Change::Start(position) => Request::Start(in_log(position)),
-        Change::Reset(position) => Request::Reset(in_log(position)),
-        Change::Delete => Request::Delete,
+fn request_for(action: PartitionAction) -> Request {
+    match action {
+        PartitionAction::Change(Change::Start(position)) => Request::Start(position),
+        PartitionAction::Change(Change::Reset(position)) => Request::Reset(position),
+        PartitionAction::Change(Change::Purge(end)) => Request::Purge(log_offset(end)),
+        PartitionAction::Change(Change::Delete) => Request::Delete,
+        PartitionAction::Describe => Request::Describe,
+        PartitionAction::Peek { jobs_max } => {
+            Request::List(Listing::Unfinished, amount(jobs_max, 0))
+        }
+        PartitionAction::Acknowledge(outcomes) => acknowledge_request(&outcomes, &[]),
+        PartitionAction::Report(outcomes, reasons) => acknowledge_request(&outcomes, &reasons),
+        PartitionAction::Job(offset, action) => Request::Job(log_offset(offset), action),
+        PartitionAction::FindId(id) => Request::FindId(IdHash::of(id.as_bytes())),
     }
 }
 
-fn acknowledge_request(group: &LocalGroup<'_>, acknowledgements: &[Acknowledgement]) -> Request {
-    let default_lease = group
-        .image
-        .share_policy(group.topic, &group.name)
-        .lock_duration;
-    let converted = acknowledgements
+fn acknowledge_request(outcomes: &[LeaseOutcome], reasons: &[Option<String>]) -> Request {
+    let converted = outcomes
         .iter()
-        .map(|given| queues::Acknowledgement {
+        .enumerate()
+        .map(|(index, given)| Acknowledgement {
             holder: Holder(given.holder),
             offsets: only(log_offset(given.offset)),
-            outcome: match given.outcome {
-                Outcome::Accept => queues::Outcome::Accept,
-                Outcome::Reject => queues::Outcome::Reject,
-                Outcome::Undelivered => queues::Outcome::Undelivered,
-                Outcome::Release { delay_ms } => queues::Outcome::Release(
-                    delay_ms.map(|delay_ms| Duration::from_millis(delay_ms).min(RETRY_DELAY_MAX)),
-                ),
-                Outcome::Extend { lease_ms } => queues::Outcome::Extend(
-                    lease_ms
-                        .map_or(default_lease, Duration::from_millis)
-                        .min(LEASE_MAX),
-                ),
-            },
+            outcome: given.outcome,
+            reason: reasons
+                .get(index)
+                .and_then(Option::as_deref)
+                .map(Into::into),
         });
     Request::Acknowledge(converted.collect(), Atomicity::Each)
 }
@@ -121,15 +107,18 @@ fn only(offset: Offset) -> Range<Offset> {
     offset..Offset(offset.0 + 1)
 }
 
-fn stale(reason: queues::Stale, outcome: Outcome) -> Stale {
-    use queues::Stale::{Failed, Finished};
+fn stale(reason: Stale, outcome: Outcome) -> RefusedOutcome {
+    use Stale::{Failed, Finished};
     let may_be_duplicate = match outcome {
         Outcome::Accept => reason == Finished,
         Outcome::Reject => matches!(reason, Failed | Finished),
-        Outcome::Release { .. } | Outcome::Undelivered => true,
+        Outcome::Release { .. }
+        | Outcome::Postpone { .. }
+        | Outcome::Gap
+        | Outcome::Undelivered => true,
         Outcome::Extend { .. } => false,
     };
-    Stale {
+    RefusedOutcome {
         reason: reason.to_string(),
         may_be_duplicate,
     }
@@ -153,7 +142,9 @@ fn describe(
             held: progress.held,
             delayed: progress.delayed,
             failed: progress.failed,
+            is_estimate: progress.is_estimate,
         },
+        is_paused: progress.is_paused,
         oldest_timestamp_ms: progress.oldest_timestamp_ms,
         problems: problems(group, partition, progress, &status),
     })
@@ -211,7 +202,9 @@ async fn lease_partition(
         holder,
         hold: Hold::Lease(Duration::from_millis(wanted.lease_ms).min(LEASE_MAX)),
         amount: amount(wanted.jobs_max, used_bytes),
-        mode: AcquireMode::RecordLimit,
+        mode: wanted.from.map_or(AcquireMode::RecordLimit, |first| {
+            AcquireMode::From(log_offset(first))
+        }),
         waiter: None,
     });
     let Answer::Jobs(acquired) = group.ask(partition, request).await? else {
@@ -219,10 +212,12 @@ async fn lease_partition(
     };
     let runs = acquired.runs.clone();
     let extracted = read(group, partition, acquired, used_bytes).await;
-    let give_back = |offsets, outcome| queues::Acknowledgement {
+    let give_back = |offsets, outcome| Acknowledgement {
         holder,
         offsets,
         outcome,
+        reason: matches!(outcome, Outcome::Release { .. })
+            .then(|| "it is too large for the HTTP API and the command line".into()),
     };
     let unsent: Vec<_> = match &extracted {
         Ok(extracted) => extracted
@@ -232,7 +227,7 @@ async fn lease_partition(
             .collect(),
         Err(_) => runs
             .into_iter()
-            .map(|run| give_back(run.offsets, queues::Outcome::Undelivered))
+            .map(|run| give_back(run.offsets, Outcome::Undelivered))
             .collect(),
     };
     if !unsent.is_empty() {
@@ -254,11 +249,11 @@ async fn lease_partition(
     }
 }
 
-fn outcome_of(omission: Omission) -> queues::Outcome {
+fn outcome_of(omission: Omission) -> Outcome {
     match omission {
-        Omission::Missing => queues::Outcome::Gap,
-        Omission::ResponseFull => queues::Outcome::Undelivered,
+        Omission::Missing => Outcome::Gap,
+        Omission::ResponseFull => Outcome::Undelivered,
         // The delivery counts, so the job blocks no other, and becomes a dead letter unless a Kafka client takes it.
-        Omission::TooLarge => queues::Outcome::Release(None),
+        Omission::TooLarge => Outcome::Release { delay_ms: None },
     }
 }

@@ -14,7 +14,6 @@ use std::sync::Arc;
 
 pub(super) struct LocalGroup<'a> {
     pub(super) node: &'a NodeContext,
-    pub(super) image: &'a Image,
     pub(super) topic: &'a TopicImage,
     pub(super) name: Arc<str>,
     pub(super) service: PartitionService<'a>,
@@ -32,7 +31,6 @@ impl<'a> LocalGroup<'a> {
         let topic = &**image.topic_by_id(topic).ok_or(LeaderError::NoPartition)?;
         Ok(Self {
             node,
-            image,
             topic,
             name: name.into(),
             service: PartitionService::new(context, image),

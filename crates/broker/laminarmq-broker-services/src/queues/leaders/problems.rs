@@ -19,6 +19,7 @@ pub(super) fn problems(
         open_transaction(group, progress, status),
         dead_letters(group, partition, progress),
         rejection(group, progress),
+        lack_of_ids(progress),
         other_group(group, partition, progress),
     ];
     all.into_iter().flatten().collect()
@@ -54,17 +55,13 @@ fn rejection(group: &LocalGroup<'_>, progress: &Progress) -> Option<String> {
     if !settings.takes_dead_letters && group.node.is_disk_kept_for_jobs() {
         return Some(ShardError::NoRoomForJobs.to_string());
     }
-    let Progress {
-        kept_bytes,
-        start_offset,
-        ..
-    } = *progress;
-    (kept_bytes >= group.topic.settings.retention.bytes?).then(|| {
-        format!(
-            "new jobs are rejected, because the unfinished job at offset {start_offset} keeps {kept_bytes} bytes; \
-             let workers finish it, or raise the limit with `laminarmq queue alter --max-bytes`"
-        )
-    })
+    let text = "new jobs are rejected, because the unfinished ones fill the queue; let workers finish them, or raise the limit with `laminarmq queue alter --max-bytes`";
+    progress.is_full.then(|| text.to_owned())
+}
+
+fn lack_of_ids(progress: &Progress) -> Option<String> {
+    let text = "jobs with new ids are rejected, because it can remember no more; shorten the window with `laminarmq queue alter --id-window`";
+    progress.is_out_of_ids.then(|| text.to_owned())
 }
 
 /// Notices workers with a wrong `group.id`. It does not name their group, which the caller may not be allowed to describe.

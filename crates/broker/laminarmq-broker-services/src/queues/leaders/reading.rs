@@ -4,10 +4,11 @@ use super::local::{LocalGroup, leader_error, log_offset};
 use crate::queues::limits::{JOB_BYTES_MAX, JOBS_BYTES_MAX};
 use bytes::Bytes;
 use laminarmq::FileEnv;
-use laminarmq_control::queues::{Job, JobState};
+use laminarmq_control::queues::{Job, JobReport};
 use laminarmq_control::shares::LeaderError;
+use laminarmq_core::queues::dead_letter::origin;
 use laminarmq_core::queues::records::each_job;
-use laminarmq_core::queues::{self, Jobs, Run};
+use laminarmq_core::queues::{Jobs, Run, shorten};
 use laminarmq_kafka::batch::{BatchHeader, Compression, Header, Record};
 use laminarmq_replica::Offset;
 
@@ -97,18 +98,40 @@ fn extract(
 }
 
 fn job(partition: i32, run: &Run, record: Record) -> Job {
-    let state = match run.state {
-        queues::JobState::Ready => JobState::Ready,
-        queues::JobState::Held => JobState::Held,
-        queues::JobState::Delayed => JobState::Delayed,
-        queues::JobState::Failed(_) => JobState::Failed,
-    };
+    let cause = || origin(&record, "reason").or_else(|| origin(&record, "message"));
     Job {
         partition,
         deliveries: run.deliveries,
-        state,
+        state: run.state,
+        due_ms: run.due_ms,
+        last_error: run
+            .reason
+            .as_deref()
+            .or_else(cause)
+            .map(|reason| shorten(reason).to_owned()),
         record,
     }
+}
+
+/// Describes a single job, also if its record is not available.
+pub(super) async fn report(
+    group: &LocalGroup<'_>,
+    partition: i32,
+    single: Jobs<FileEnv>,
+) -> Result<JobReport, LeaderError> {
+    let run = single.runs[0].clone();
+    let whole = read(group, partition, single, 0).await?.jobs.pop();
+    let bare = Record {
+        offset: run.offsets.start.get().cast_signed(),
+        timestamp: 0,
+        key: None,
+        value: None,
+        headers: Vec::new(),
+    };
+    Ok(JobReport {
+        has_record: whole.is_some(),
+        job: whole.unwrap_or_else(|| job(partition, &run, bare)),
+    })
 }
 
 /// Returns a record that does not keep its batch in memory.

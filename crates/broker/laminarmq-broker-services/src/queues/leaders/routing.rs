@@ -8,10 +8,12 @@ use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::cluster::RelayError;
 use laminarmq_broker_node::cluster::control::{ControlError, Request};
 use laminarmq_broker_node::limits::api::{NODE_WAIT_MAX, RETRY_PAUSE};
-use laminarmq_control::queues::{Job, PartitionProgress};
+use laminarmq_control::queues::{
+    Job, JobAction, JobRefusal, JobReport, PartitionProgress, QueueError,
+};
 use laminarmq_control::shares::{
-    Acknowledgement, Change, LeaderError, PartitionAction, ShareAction, ShareAnswer, ShareRequest,
-    Stale,
+    Change, LeaderError, LeaseOutcome, PartitionAction, RefusedOutcome, ShareAction, ShareAnswer,
+    ShareRequest,
 };
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::topics::is_internal;
@@ -54,17 +56,45 @@ impl SharePartition<'_> {
         }
     }
 
+    pub(crate) async fn act_on_job(
+        self,
+        group: &str,
+        offset: i64,
+        action: JobAction,
+    ) -> Result<JobReport, QueueError> {
+        match self
+            .ask(group, PartitionAction::Job(offset, action))
+            .await?
+        {
+            ShareAnswer::Job(result) => Ok(result?),
+            _ => Err(LeaderError::Unconfirmed.into()),
+        }
+    }
+
+    /// The offset of the job to which its sender has given this id.
+    pub(crate) async fn find_id(self, group: &str, id: &str) -> Result<Option<i64>, LeaderError> {
+        match self
+            .ask(group, PartitionAction::FindId(id.to_owned()))
+            .await?
+        {
+            ShareAnswer::Found(offset) => Ok(offset),
+            _ => Err(LeaderError::Unconfirmed),
+        }
+    }
+
     /// Returns a result for each acknowledgement.
     pub(crate) async fn acknowledge(
         self,
         group: &str,
-        acknowledgements: Vec<Acknowledgement>,
-    ) -> Result<Vec<Result<(), Stale>>, LeaderError> {
+        acknowledgements: Vec<LeaseOutcome>,
+        reasons: Vec<Option<String>>,
+    ) -> Result<Vec<Result<(), RefusedOutcome>>, LeaderError> {
         let count = acknowledgements.len();
-        match self
-            .ask(group, PartitionAction::Acknowledge(acknowledgements))
-            .await?
-        {
+        let action = match reasons.iter().any(Option::is_some) {
+            true => PartitionAction::Report(acknowledgements, reasons),
+            false => PartitionAction::Acknowledge(acknowledgements),
+        };
+        match self.ask(group, action).await? {
             ShareAnswer::Acknowledged(results) if results.len() == count => Ok(results),
             _ => Err(LeaderError::Unconfirmed),
         }
@@ -133,6 +163,9 @@ impl Attempts {
                     }
                 }
                 Some(Ok(ShareAnswer::Acknowledged(results)))
+            }
+            Ok(ShareAnswer::Job(Err(JobRefusal::Finished))) if self.may_have_had_effect => {
+                Some(Err(LeaderError::Unconfirmed))
             }
             Ok(answer) => Some(Ok(answer)),
         }
@@ -247,7 +280,7 @@ mod tests {
             assert!(attempts.record(Err(error.clone())).is_none());
         }
         let stale = |may_be_duplicate| {
-            Err(Stale {
+            Err(RefusedOutcome {
                 reason: String::new(),
                 may_be_duplicate,
             })

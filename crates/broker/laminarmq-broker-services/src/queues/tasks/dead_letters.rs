@@ -3,10 +3,9 @@
 //! The failure is committed, then the letter, and then the job is finished. So a crash can duplicate a letter, and cannot lose it.
 //! After an error, the next [check](super::check) starts another attempt, without a deadline.
 
-use super::letter_batches;
 use super::local::LocalPartition;
 use crate::client::produce::{Append, AppendError};
-use crate::queues::limits::{DEAD_LETTER_MOVES_MAX, DEAD_LETTER_WAIT_MAX, DEAD_LETTERS_PER_MOVE};
+use crate::queues::limits::{DEAD_LETTER_MOVES_MAX, DEAD_LETTER_WAIT_MAX};
 use crate::queues::signals::SharedPartition;
 use crate::{Caller, NodeContext, RequestContext, metadata};
 use bytes::Bytes;
@@ -17,6 +16,7 @@ use laminarmq_broker_node::cluster::RelayError;
 use laminarmq_core::ids::METADATA_GROUP;
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::queues::dead_letter::Source;
+use laminarmq_core::queues::letter_batches::{self, DEAD_LETTERS_PER_MOVE};
 use laminarmq_core::queues::{Answer, Jobs, Kind, Listing, Request};
 use laminarmq_core::shard::ShardError;
 use laminarmq_core::topics::DeadLetterRoute;
@@ -145,8 +145,11 @@ async fn move_some(
         letter_batches::build(&source, &stored, &runs, batch_bytes_max, now_ms)
     });
     let mut result = Ok(());
-    for letters in building.await?.map_err(ShardError::Unreadable)? {
-        if letters.batch.len() > batch_bytes_max {
+    for letters in building
+        .await?
+        .map_err(|error| ShardError::Unreadable(error.to_string()))?
+    {
+        if letters.batch.len() > batch_bytes_max && !to.settings.queue.is_declared {
             result = Err(MoveError::TooLarge(
                 route.topic.clone(),
                 letters.batch.len(),
@@ -191,9 +194,9 @@ fn explain(error: AppendError, leader: i32) -> String {
     match error {
         AppendError::Rejected(rejection) => rejection.to_string(),
         AppendError::NoResponse(RelayError::Invalid(why)) => why,
-        AppendError::NoResponse(RelayError::TooLarge) => format!(
-            "a letter is too large for a request to node {leader}; give both partitions the same leader"
-        ),
+        AppendError::NoResponse(RelayError::TooLarge) => {
+            format!("a letter is too large for a request to node {leader}; upgrade that node")
+        }
         AppendError::NoResponse(_) => format!("its leader, node {leader}, does not respond"),
     }
 }

@@ -2,7 +2,6 @@
 
 mod checks;
 mod dead_letters;
-mod letter_batches;
 mod local;
 mod timers;
 

@@ -3,6 +3,7 @@
 use super::target::Target;
 use crate::topic_restore::{Archive, RestoreError};
 use laminarmq_backup::Entry;
+use laminarmq_core::features::Feature;
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::shard::ShardError;
 use laminarmq_replica::import::ImportStep;
@@ -21,6 +22,11 @@ pub(super) async fn restore(
     topic: &TopicImage,
     target: &Target<'_>,
 ) -> Result<(), RestoreError> {
+    if ledgers.values().any(needs_job_control)
+        && !target.node.image().level().has(Feature::JobControl)
+    {
+        return Err(RestoreError::Level);
+    }
     if topic.settings.queue.is_declared {
         let name = topic.topic.name.as_str();
         let own = ledgers.remove(archive.topic.as_str());
@@ -35,12 +41,25 @@ pub(super) async fn restore(
                 .iter()
                 .map(|(offset, job)| (*offset, Some(released(*job))))
                 .collect(),
+            notes: ledger
+                .notes
+                .iter()
+                .map(|(offset, note)| (*offset, Some(note.clone())))
+                .collect(),
             ..Amendment::default()
         };
         update(target, group, Change::Start(ledger.cursor)).await?;
         update(target, group, Change::Amend(amendment)).await?;
     }
     copy_timetables(archive, old_log, &ledgers, target).await
+}
+
+fn needs_job_control(ledger: &Ledger) -> bool {
+    !ledger.notes.is_empty()
+        || ledger
+            .timetables
+            .values()
+            .any(|timetable| timetable.key().is_some())
 }
 
 /// A lease is for the old topic.

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 pub(super) struct Target<'a> {
-    node: &'a NodeContext,
+    pub(super) node: &'a NodeContext,
     group: GroupId,
     at: ImportPosition,
     /// The start of the old log, until the new one is trimmed to it.

@@ -220,7 +220,7 @@ fn an_ordered_queue_has_no_delays_and_does_not_grow() {
     assert_eq!(
         node.policy("q", "q"),
         Policy {
-            order: Order::PerKey,
+            order: Order::Key,
             has_delays: false,
             ..Policy::QUEUE
         }

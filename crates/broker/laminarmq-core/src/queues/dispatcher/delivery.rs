@@ -34,8 +34,13 @@ impl Dispatcher {
             waiter,
         } = acquire;
         self.waiters.arrived(amount.records_max);
-        let mut selection = select(self.candidates(), amount, replica)?;
-        if mode == AcquireMode::BatchOptimized {
+        let mut selection = match mode {
+            AcquireMode::From(first) => select(self.candidates_from(first), amount, replica)?,
+            AcquireMode::BatchOptimized | AcquireMode::RecordLimit => {
+                select(self.candidates(), amount, replica)?
+            }
+        };
+        if mode == AcquireMode::BatchOptimized && self.policy.kind == Kind::Plain {
             selection.offsets = self
                 .candidates()
                 .take_while(|offset| *offset < selection.end)
@@ -70,7 +75,7 @@ impl Dispatcher {
         let recorded = match (hold, self.policy.order, self.policy.kind) {
             (Hold::Lease(duration), ..) => return (duration, Recorded::Lease),
             // The worker may go on after its session or its leader has ended, and the key must stay blocked meanwhile.
-            (Hold::Lock, Order::PerKey, _) => Recorded::Lease,
+            (Hold::Lock, Order::Key, _) => Recorded::Lease,
             (Hold::Lock, Order::None, Kind::Queue) => Recorded::Delivery,
             (Hold::Lock, Order::None, Kind::Plain) => Recorded::Nothing,
         };
@@ -104,6 +109,13 @@ impl Dispatcher {
             .chain(available.take_while(move |offset| alone.is_none() && !goes_alone(offset)))
     }
 
+    fn candidates_from(&self, first: Offset) -> impl Iterator<Item = Offset> {
+        self.jobs.offsets(first..).filter(|offset| {
+            self.jobs.deliverable().contains(offset)
+                || matches!(self.job(*offset).stage, Stage::Retry(_))
+        })
+    }
+
     pub(super) fn list_unfinished<E: LogEnv>(
         &self,
         amount: Amount,
@@ -129,23 +141,30 @@ impl Dispatcher {
         Ok(self.describe(selection))
     }
 
+    /// Describes a job that is in memory.
+    pub(super) fn run_of(&self, offset: Offset) -> Run {
+        let tracked = &self.jobs.all()[&offset];
+        let mut run = Run {
+            deliveries: tracked.job.deliveries,
+            reason: self.notes.reason(offset).cloned(),
+            ..Run::of(offset, tracked.state())
+        };
+        match tracked.job.stage {
+            Stage::Delayed(due_ms) => run.due_ms = Some(due_ms),
+            Stage::Retry(deadline) => run.due_ms = Some(deadline.at_ms),
+            Stage::Failed(failure) => run.failure = Some(failure),
+            Stage::Ready | Stage::Held(..) => {}
+        }
+        run
+    }
+
     fn describe<E: LogEnv>(&self, selection: Selection<E>) -> Jobs<E> {
         let mut runs: Vec<Run> = Vec::new();
         for offset in selection.offsets {
-            let tracked = &self.jobs.all()[&offset];
-            let (deliveries, state) = (tracked.job.deliveries, tracked.state());
+            let next = self.run_of(offset);
             match runs.last_mut() {
-                Some(run)
-                    if (run.offsets.end, run.deliveries, run.state)
-                        == (offset, deliveries, state) =>
-                {
-                    run.offsets.end = offset.next();
-                }
-                _ => runs.push(Run {
-                    offsets: offset..offset.next(),
-                    deliveries,
-                    state,
-                }),
+                Some(run) if run.is_continued_by(&next) => run.offsets.end = next.offsets.end,
+                _ => runs.push(next),
             }
         }
         Jobs {

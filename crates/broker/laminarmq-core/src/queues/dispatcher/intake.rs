@@ -1,70 +1,31 @@
-//! Brings jobs into memory, from new records and from timetables that are due, and moves delayed ones out of it.
+//! Loads jobs into memory, with one read at a time. The sources are, by priority:
+//!
+//! 1. parked jobs whose key has become free;
+//! 2. timetables whose first job is due;
+//! 3. the records from the cursor on.
+//!
+//! [`demand`](super::demand) says how many jobs are wanted, and [`Room`] how many fit.
 
 use super::Dispatcher;
 use crate::queues::budget::Room;
 use crate::queues::job_table::{Recorded, Tracked};
-use crate::queues::limits::{
-    IDLE_TIMEOUT, READ_AHEAD_BYTES_MAX, READ_RETRY, SCAN_BYTES_MAX, SCAN_BYTES_PER_JOB,
-    TIMETABLE_HORIZON_MS,
-};
-use crate::queues::policy::Kind;
+use crate::queues::limits::{READ_RETRY, SCAN_BYTES_MAX, SCAN_BYTES_PER_JOB};
 use crate::queues::read::{
-    Found, NewJob, ReadDone, ReadJob, Scan, ScanError, ScanRules, Scanned, Source,
+    Found, NewJob, Purpose, ReadJob, Scan, ScanError, ScanRules, Scanned, Source,
 };
-use crate::queues::request::{Listing, Request, Stall};
+use crate::queues::request::Stall;
 use laminarmq::LogEnv;
-use laminarmq_replica::outcomes::{DueJob, Job, Stage, Timetable};
-use laminarmq_replica::{
-    Corruption, FetchError, FetchQuery, LogIndex, Offset, ProposeError, Replica,
-};
-use std::sync::Arc;
-use std::time::Duration;
-
-#[derive(Debug, Default)]
-pub(super) struct Intake {
-    is_reading: bool,
-    /// The most jobs that a request has wanted since the group was last idle, and the steady time of the last request.
-    demand: Option<(usize, Duration)>,
-    bytes_per_job: u64,
-    /// Set after a failed read, until the next attempt.
-    pub(super) retry_at: Option<Duration>,
-    pub(super) stall: Option<Stall>,
-    has_lost_timetable: bool,
-}
-
-fn jobs_wanted(request: &Request) -> Option<usize> {
-    match request {
-        Request::Acquire(acquire) => Some(acquire.amount.records_max),
-        Request::List(Listing::Unfinished, amount) => Some(amount.records_max),
-        Request::Wait(_) => Some(0),
-        _ => None,
-    }
-}
+use laminarmq_replica::outcomes::{Job, Note, Stage};
+use laminarmq_replica::{Corruption, FetchError, LogIndex, Offset, ProposeError, Replica};
+use std::ops::Range;
 
 impl Dispatcher {
-    /// Lets the dispatcher read far enough ahead for such requests.
-    pub(crate) fn expect(&mut self, request: &Request) {
-        if let Some(wanted) = jobs_wanted(request) {
-            let before = self.intake.demand.map_or(0, |(jobs, _)| jobs);
-            self.intake.demand = Some((wanted.max(before), self.now.steady));
-        }
-    }
-
-    /// Whether the read in progress may change the answer.
-    pub(crate) fn is_reading_for(&self, request: &Request) -> bool {
-        let lacks = |wanted: usize| {
-            self.jobs.deliverable().len() < wanted.min(self.ready_wanted().div_ceil(2))
-        };
-        self.intake.is_reading
-            && (matches!(request, Request::Describe) || jobs_wanted(request).is_some_and(lacks))
-    }
-
     /// Set if the entry of a timetable is gone. The group must start again at this offset, to find those jobs in their records.
     pub(crate) fn must_restart_at(&self) -> Option<Offset> {
         self.intake.has_lost_timetable.then(|| self.start_offset())
     }
 
-    /// Takes up what is at hand, and returns the read for more. After an error, drop the dispatcher.
+    /// Loads jobs from cached batches, and returns a disk read if more are needed. After an error, drop the dispatcher.
     pub(crate) fn take_up<E: LogEnv>(
         &mut self,
         room: Room,
@@ -73,65 +34,33 @@ impl Dispatcher {
         self.forget_trimmed(replica.start_offset());
         self.intake.retry_at.take_if(|at| *at <= self.now.steady);
         while !self.intake.is_reading && self.intake.retry_at.is_none() {
-            self.schedule(room, replica)?;
+            self.move_to_disk(room, replica)?;
             match self.plan_read(room, replica) {
-                Ok(None) => break,
-                Ok(Some(source)) if source.is_quick() => {
-                    self.take_found(source.read(), room, replica);
-                }
+                Ok(None) => return Ok(self.plan_census(replica)),
+                Ok(Some(source)) if source.is_quick() => self.load(source.read(), room, replica),
                 Ok(Some(source)) => {
                     self.intake.is_reading = true;
-                    return Ok(Some(ReadJob {
-                        group: Arc::clone(&self.group),
-                        source,
-                    }));
+                    return Ok(Some(self.read_job(Purpose::Intake, source)));
                 }
-                Err(error) => self.take_found(Err(error.into()), room, replica),
+                Err(error) => self.load(Err(error.into()), room, replica),
             }
         }
         Ok(None)
     }
 
-    pub(crate) fn read_done<E: LogEnv>(
-        &mut self,
-        done: ReadDone,
-        room: Room,
-        replica: &mut Replica<E>,
-    ) {
-        self.intake.is_reading = false;
-        self.take_found(done.found, room, replica);
+    /// The number of further jobs that fit. Each list of parked jobs keeps a place, so its first job can always return.
+    pub(super) fn free_places(&self, room: Room) -> usize {
+        room.jobs
+            .saturating_sub(self.jobs.all().len() + self.timetables.parked().len())
     }
 
-    /// It reads while fewer jobs are deliverable. A queue does so without workers too, so that it knows what is delayed.
-    fn ready_wanted(&self) -> usize {
-        let least = self.limits.jobs_guaranteed / 2;
-        let wanted = match self.intake.demand {
-            Some((jobs, _)) => jobs.saturating_mul(2).max(2 * least),
-            None if self.policy.kind == Kind::Queue => least,
-            None => 0,
-        };
-        let cached = READ_AHEAD_BYTES_MAX.div_ceil(self.intake.bytes_per_job.max(1));
-        wanted
-            .min(self.limits.ready_max)
-            .min(usize::try_from(cached).unwrap_or(usize::MAX))
+    /// Whether too few further jobs fit to be worth a read.
+    pub(super) fn is_nearly_full(&self, room: Room) -> bool {
+        self.free_places(room) < self.limits.jobs_guaranteed / 4
     }
 
-    /// Of what it has read, it keeps up to so many deliverable jobs.
-    fn ready_kept(&self) -> usize {
-        match self.intake.demand {
-            Some(_) => self.limits.ready_max,
-            None => self.ready_wanted(),
-        }
-    }
-
-    /// The number of further jobs that fit. It is zero unless they are worth a read.
-    fn free(&self, room: Room) -> usize {
-        let free = room.jobs.saturating_sub(self.jobs.all().len());
-        if free < self.limits.jobs_guaranteed / 4 {
-            0
-        } else {
-            free
-        }
+    pub(super) fn has_room_for_job(&self, room: Room) -> bool {
+        self.free_places(room) > 0 && self.jobs.deliverable().len() < self.deliverable_max()
     }
 
     fn plan_read<E: LogEnv>(
@@ -139,65 +68,85 @@ impl Dispatcher {
         room: Room,
         replica: &Replica<E>,
     ) -> Result<Option<Source<E>>, FetchError> {
-        let (ready, end) = (
-            self.jobs.deliverable().len(),
-            replica.visible_end(self.policy.isolation),
-        );
-        let due = self
-            .timetables
-            .first()
-            .filter(|(due_ms, index)| *due_ms <= self.now.wall_ms && replica.is_visible(*index));
-        let due = due.filter(|_| ready < self.ready_kept());
-        let wants_records = self.cursor < end && ready < self.ready_wanted();
         self.intake.stall = None;
-        if due.is_none() && !wants_records {
-            return Ok(None);
+        let unblocked = self
+            .jobs
+            .next_unblocked()
+            .map(|first| self.timetables.parked()[&first]);
+        if let Some(index) = unblocked.filter(|index| replica.is_visible(*index)) {
+            return self.plan_timetable(index, replica);
         }
-        if self.free(room) == 0 {
-            self.intake.stall = Some(room.cause);
-            return Ok(None);
+        let deliverable = self.jobs.deliverable().len();
+        let due_timetable = self.timetables.first().filter(|(due_ms, index)| {
+            *due_ms <= self.now.wall_ms
+                && replica.is_visible(*index)
+                && deliverable < self.deliverable_max()
+        });
+        let wants_records = self.cursor < replica.visible_end(self.policy.isolation)
+            && deliverable < self.refill_level();
+        match due_timetable {
+            None if !wants_records => Ok(None),
+            _ if self.is_nearly_full(room) => {
+                self.intake.stall = Some(room.cause);
+                Ok(None)
+            }
+            Some((_, index)) => self.plan_timetable(index, replica),
+            None => self.plan_records(room, replica),
         }
-        if let Some((_, index)) = due {
-            let plan = replica.plan_outcomes(index)?;
-            self.intake.has_lost_timetable |= plan.is_none();
-            return Ok(plan.map(|plan| Source::Timetable(index, plan)));
-        }
-        // Timetables that become due need the other half.
+    }
+
+    pub(super) fn plan_timetable<E: LogEnv>(
+        &mut self,
+        index: LogIndex,
+        replica: &Replica<E>,
+    ) -> Result<Option<Source<E>>, FetchError> {
+        let plan = replica.plan_outcomes(index)?;
+        self.intake.has_lost_timetable |= plan.is_none();
+        Ok(plan.map(|plan| Source::Timetable(index, plan)))
+    }
+
+    fn plan_records<E: LogEnv>(
+        &mut self,
+        room: Room,
+        replica: &Replica<E>,
+    ) -> Result<Option<Source<E>>, FetchError> {
+        // Without a further timetable, delayed jobs stay in memory. They must leave half of it for timetables that become due.
         if self.timetables.all().len() >= room.timetables
             && self.jobs.delayed().len() >= room.jobs / 2
         {
             self.intake.stall = Some(Stall::TooManyDelayed);
             return Ok(None);
         }
-        let jobs_max = self.free(room).div_ceil(2).min(self.limits.ready_max);
-        let plan = replica.fetch(FetchQuery {
-            offset: self.cursor,
-            max_bytes: SCAN_BYTES_MAX.min(jobs_max as u64 * SCAN_BYTES_PER_JOB),
-            at_least_one: true,
-            isolation: self.policy.isolation,
-        })?;
-        if plan.pieces.is_empty() && !replica.is_damaged() {
-            // Compaction or an operator has removed the last batches.
-            self.cursor = end;
-            return Ok(None);
-        }
+        let jobs_max = self
+            .free_places(room)
+            .div_ceil(2)
+            .min(self.limits.ready_max);
         let scan = Scan {
             from: self.cursor,
             rules: ScanRules::of(&self.policy),
             jobs_max,
         };
-        Ok(Some(Source::Records(scan, plan)))
+        let source = scan.plan(
+            SCAN_BYTES_MAX.min(jobs_max as u64 * SCAN_BYTES_PER_JOB),
+            replica,
+        )?;
+        if source.is_none() {
+            self.skip_to(replica.visible_end(self.policy.isolation));
+        }
+        Ok(source)
     }
 
-    fn take_found<E: LogEnv>(
+    /// Takes the result of a read.
+    pub(super) fn load<E: LogEnv>(
         &mut self,
         found: Result<Found, ScanError>,
         room: Room,
         replica: &mut Replica<E>,
     ) {
+        self.intake.is_reading = false;
         match found {
-            Ok(Found::Records(scanned)) => self.take_records(&scanned, room),
-            Ok(Found::Timetable(index, jobs)) => self.take_due(index, &jobs, room),
+            Ok(Found::Records(scanned)) => self.load_records(&scanned, room),
+            Ok(Found::Timetable(index, jobs)) => self.load_timetable(index, &jobs, room),
             Err(error) => {
                 tracing::debug!(group = ?self.group, %error, "cannot read the jobs of a share group, retrying");
                 if let ScanError::Fetch(FetchError::Read(error)) = &error
@@ -211,26 +160,56 @@ impl Dispatcher {
         }
     }
 
-    fn has_room_for_job(&self, room: Room) -> bool {
-        self.jobs.all().len() < room.jobs && self.jobs.deliverable().len() < self.ready_kept()
-    }
-
-    fn take_records(&mut self, scanned: &Scanned, room: Room) {
+    fn load_records(&mut self, scanned: &Scanned, room: Room) {
+        // The cursor or the policy may have changed during the read.
         if (scanned.scan.from, scanned.scan.rules) != (self.cursor, ScanRules::of(&self.policy)) {
             return;
         }
-        self.intake.bytes_per_job = scanned.bytes_per_job;
+        self.demand.bytes_per_job = scanned.bytes_per_job;
         self.cursor = scanned.end;
-        for job in &scanned.jobs {
+        for &job in &scanned.jobs {
             if !self.has_room_for_job(room) {
                 self.cursor = job.offset;
                 break;
             }
-            self.add(job);
+            self.census.leave(job.offset);
+            if let Some(job) = self.as_noted(job) {
+                self.add(job);
+            }
+        }
+        self.drop_notes(scanned.scan.from..self.cursor);
+    }
+
+    /// Applies the decision of an operator to an unread job. `None`: the job is cancelled.
+    pub(super) fn as_noted(&self, job: NewJob) -> Option<NewJob> {
+        match self.notes.all().get(&job.offset) {
+            Some(Note::Cancelled) => None,
+            Some(Note::Expedited) => Some(NewJob {
+                due_ms: None,
+                ..job
+            }),
+            Some(Note::Reason(_)) | None => Some(job),
         }
     }
 
-    fn add(&mut self, new: &NewJob) {
+    /// Drops the notes of records that the cursor has just passed. The same update stores a cursor beyond them.
+    fn drop_notes(&mut self, passed: Range<Offset>) {
+        while let Some((&offset, _)) = self.notes.all().range(passed.clone()).next() {
+            self.notes.remove(offset);
+            self.touch(offset);
+        }
+    }
+
+    /// Moves the cursor forward without loading jobs.
+    pub(super) fn skip_to(&mut self, offset: Offset) {
+        if self.cursor < offset {
+            self.drop_notes(self.cursor..offset);
+            self.cursor = offset;
+            self.census.restart();
+        }
+    }
+
+    pub(super) fn add(&mut self, new: NewJob) {
         let job = Job {
             stage: new.due_ms.map_or(Stage::Ready, Stage::Delayed),
             deliveries: 0,
@@ -240,117 +219,12 @@ impl Dispatcher {
             .set(new.offset, Tracked::new(job, Recorded::Nothing, self.now));
     }
 
-    /// Takes the due jobs of a timetable. It also takes a few that are due soon, or its last few, which can then join another one.
-    fn take_due(&mut self, index: LogIndex, listed: &[DueJob], room: Room) {
-        let Some(timetable) = self.timetables.all().get(&index) else {
-            return;
-        };
-        let Some(taken) = listed.len().checked_sub(timetable.remaining as usize) else {
-            self.intake.has_lost_timetable = true;
-            return;
-        };
-        let (mut rest, few) = (&listed[taken..], self.limits.jobs_guaranteed / 2);
-        let horizon_ms = self.now.wall_ms.saturating_add(TIMETABLE_HORIZON_MS);
-        let near = self
-            .jobs
-            .delayed()
-            .iter()
-            .take_while(|job| job.due_ms <= horizon_ms)
-            .count();
-        let early = (self.limits.timetable_jobs.min(room.jobs / 2) / 2)
-            .saturating_sub(near)
-            .min(few);
-        let delayed_max = self.jobs.delayed().len() + early;
-        while let Some((&DueJob { due_ms, offset }, after)) = rest.split_first() {
-            let is_near = due_ms <= horizon_ms || rest.len() <= few;
-            let is_wanted =
-                due_ms <= self.now.wall_ms || is_near && self.jobs.delayed().len() < delayed_max;
-            if offset < self.log_start {
-                self.totals.dropped += 1;
-            } else if is_wanted && self.has_room_for_job(room) {
-                self.add(&NewJob {
-                    offset,
-                    due_ms: Some(due_ms),
-                    key: None,
-                });
-                self.record(offset);
-            } else {
-                break;
-            }
-            rest = after;
-        }
-        self.timetables.shorten(index, Timetable::of(rest));
-    }
-
-    /// Moves the delayed jobs to a new timetable if they are many, or fill the room. The next few stay, so that they can be listed.
-    fn schedule<E: LogEnv>(
-        &mut self,
-        room: Room,
-        replica: &mut Replica<E>,
-    ) -> Result<(), ProposeError> {
-        let least = match self.free(room) {
-            0 => self.limits.timetable_jobs.min(room.jobs / 2),
-            _ => self.limits.timetable_jobs,
-        };
-        if self.jobs.delayed().len() < least || self.timetables.all().len() >= room.timetables {
-            return Ok(());
-        }
-        let kept = least.min(self.limits.jobs_guaranteed) / 4;
-        let scheduled: Vec<_> = self.jobs.delayed().iter().skip(kept).copied().collect();
-        for job in &scheduled {
-            self.remove(job.offset);
-        }
-        self.propose(scheduled, replica)
-    }
-
-    /// Retention has removed jobs of a plain group, or an operator has trimmed the log.
-    fn forget_trimmed(&mut self, start: Offset) {
-        if std::mem::replace(&mut self.log_start, start) == start {
-            return;
-        }
-        if self.cursor < start {
-            self.totals.dropped += start.get() - self.cursor.get();
-            self.cursor = start;
-        }
-        self.touched_end = self.touched_end.max(start);
-        self.needs_update |= self.stored_cursor < start;
-        for offset in self.jobs.offsets(..start).collect::<Vec<_>>() {
-            self.totals.dropped += 1;
-            self.remove(offset);
-        }
-        let trimmed = self
-            .timetables
-            .all()
-            .iter()
-            .filter(|(_, it)| it.offsets.end <= start);
-        for (index, jobs) in trimmed
-            .map(|(index, it)| (*index, it.remaining))
-            .collect::<Vec<_>>()
-        {
-            self.totals.dropped += u64::from(jobs);
-            self.timetables.shorten(index, None);
-        }
-    }
-
+    /// Drops the jobs that a later read finds again as they are now.
     pub(super) fn forget_read_ahead(&mut self) {
         self.cursor = self.touched_end;
+        self.census.restart();
         for offset in self.jobs.offsets(self.cursor..).collect::<Vec<_>>() {
             self.jobs.remove(offset);
-        }
-    }
-
-    /// What can wait for the periodic description of the group.
-    pub(super) fn tidy(&mut self) {
-        self.waiters.prune();
-        // Markers and aborted records get no outcome, and would hold back trims.
-        self.needs_update |= self.next_job_from(self.stored_cursor) > self.stored_cursor;
-        let is_idle = |(_, at): &mut (usize, Duration)| {
-            self.waiters.is_empty() && self.now.steady >= *at + IDLE_TIMEOUT
-        };
-        if self.intake.demand.take_if(is_idle).is_some()
-            && self.jobs.deliverable().len() > self.ready_kept()
-        {
-            self.forget_read_ahead();
         }
     }
 }

@@ -5,25 +5,35 @@
 //!                                  stored_cursor     touched_end    cursor
 //! ```
 
+mod census;
 mod delivery;
+mod demand;
 mod intake;
+mod lookup;
 mod outcomes;
+mod overflow;
 mod progress;
+mod read_state;
+mod removal;
+mod single_jobs;
 
-use super::budget::Usage;
+use super::budget::{Room, Usage};
+use super::ids;
 use super::job_table::{JobTable, Recorded, Tracked};
-use super::limits::QueueLimits;
+use super::limits::{ID_SWEEP_MS, QueueLimits};
+use super::notes::Notes;
 use super::policy::{Kind, Policy};
-use super::read::ScanRules;
+use super::read::{Purpose, ReadDone, ReadJob, ScanRules, Source};
 use super::request::{Answer, Hold, Listing, QueueTime, Request, Totals};
 use super::timetables::Timetables;
 use super::waiters::Waiters;
-use intake::Intake;
 use laminarmq::LogEnv;
 use laminarmq_replica::outcomes::{
     Amendment, Change, DueJob, Job, Ledger, Stage, Timetable, Update,
 };
 use laminarmq_replica::{FetchError, LogIndex, Offset, ProposeError, Replica};
+pub(crate) use lookup::Step;
+use read_state::{Census, Demand, Intake, Lookup};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,7 +44,8 @@ pub(crate) struct Dispatcher {
     now: QueueTime,
     jobs: JobTable,
     timetables: Timetables,
-    /// The start of the log when it last looked.
+    notes: Notes,
+    /// The start of the log at the last intake.
     log_start: Offset,
     stored_cursor: Offset,
     touched_end: Offset,
@@ -46,6 +57,9 @@ pub(crate) struct Dispatcher {
     /// The entry of the last update.
     updated: LogIndex,
     intake: Intake,
+    demand: Demand,
+    census: Census,
+    lookup: Lookup,
     waiters: Waiters,
     /// No jobs are delivered, because the leadership is about to end.
     pub(crate) is_draining: bool,
@@ -87,6 +101,10 @@ impl Dispatcher {
             needs_update: false,
             updated: ledger.updated,
             intake: Intake::default(),
+            demand: Demand::default(),
+            census: Census::default(),
+            lookup: Lookup::default(),
+            notes: Notes::new(&ledger.notes),
             waiters: Waiters::default(),
             is_draining: false,
             has_new_failures: false,
@@ -100,7 +118,9 @@ impl Dispatcher {
                 .set(*offset, Tracked::new(*job, Recorded::Lease, now));
         }
         for (index, timetable) in &ledger.timetables {
-            dispatcher.timetables.add(*index, timetable.clone());
+            dispatcher
+                .timetables
+                .add(*index, timetable.clone(), &mut dispatcher.jobs);
         }
         dispatcher.review_failures();
         dispatcher
@@ -108,6 +128,7 @@ impl Dispatcher {
 
     pub(crate) fn usage(&self) -> Usage {
         Usage::of_dispatcher(self.jobs.all().len(), self.timetables.all().len())
+            .with_notes(self.notes.all().len())
     }
 
     /// Whether workers hold jobs that the next leader would deliver again.
@@ -165,7 +186,7 @@ impl Dispatcher {
     pub(crate) fn serve<E: LogEnv>(
         &mut self,
         request: Request,
-        replica: &Replica<E>,
+        replica: &mut Replica<E>,
     ) -> Result<Served<E>, FetchError> {
         use Served::{AfterCommit, Now};
         Ok(match request {
@@ -191,8 +212,17 @@ impl Dispatcher {
                 self.disconnect(holder);
                 AfterCommit(Answer::Done)
             }
+            Request::Close(holder) => {
+                self.close(holder);
+                AfterCommit(Answer::Done)
+            }
+            Request::FindId(id) => Now(Answer::Found(
+                replica.job_ids().find(id, self.id_horizon_ms()),
+            )),
+            Request::Purge(_) | Request::Job(..) => unreachable!("these are served in steps"),
             Request::Describe => {
                 self.tidy();
+                self.sweep_ids(replica);
                 Now(Answer::Progress(Some(self.progress(replica))))
             }
             Request::List(Listing::Unfinished, amount) => {
@@ -209,6 +239,58 @@ impl Dispatcher {
             Request::Start(_) => AfterCommit(Answer::Done),
             Request::Reset(_) | Request::Delete => unreachable!("these replace the dispatcher"),
         })
+    }
+
+    pub(crate) fn read_done<E: LogEnv>(
+        &mut self,
+        done: ReadDone,
+        room: Room,
+        replica: &mut Replica<E>,
+    ) {
+        match done.purpose {
+            Purpose::Intake => self.load(done.found, room, replica),
+            Purpose::Census => self.count(done.found.ok()),
+            Purpose::Lookup => self.lookup.read_done(done.found),
+        }
+    }
+
+    fn read_job<E: LogEnv>(&self, purpose: Purpose, source: Source<E>) -> ReadJob<E> {
+        ReadJob {
+            group: Arc::clone(&self.group),
+            purpose,
+            source,
+        }
+    }
+
+    /// Does the work that can wait for the periodic description of the group.
+    fn tidy(&mut self) {
+        self.waiters.prune();
+        // Markers and aborted records get no outcome, and would hold back trims.
+        self.needs_update |= self.next_job_from(self.stored_cursor) > self.stored_cursor;
+        self.end_demand_if_idle();
+    }
+
+    fn id_horizon_ms(&self) -> i64 {
+        ids::horizon_ms(self.now.wall_ms, self.policy.id_window)
+    }
+
+    /// Frees the memory of expired ids, which otherwise only the next job with an id would do.
+    fn sweep_ids<E: LogEnv>(&self, replica: &mut Replica<E>) {
+        let overdue_ms = self.id_horizon_ms().saturating_sub(ID_SWEEP_MS);
+        if replica.job_ids().expired(overdue_ms).next().is_some() {
+            // After an error, the next description tries again.
+            let _ = replica.forget_job_ids(self.id_horizon_ms());
+        }
+    }
+
+    fn assert_invariants(&self) {
+        assert!(self.stored_cursor <= self.touched_end && self.touched_end <= self.cursor);
+        assert_eq!(
+            self.jobs.offsets(self.cursor..).next(),
+            None,
+            "no unread job is in memory"
+        );
+        self.jobs.assert_invariants(self.timetables.parked().len());
     }
 
     /// Wakes workers for the jobs that are available. Returns the steady time at which [`Self::set_time`] has an effect.
@@ -238,7 +320,12 @@ impl Dispatcher {
         &mut self,
         replica: &mut Replica<E>,
     ) -> Result<LogIndex, ProposeError> {
-        if self.needs_update || !self.changed.is_empty() || self.timetables.has_changes() {
+        self.assert_invariants();
+        if self.needs_update
+            || !self.changed.is_empty()
+            || self.timetables.has_changes()
+            || self.notes.has_changes()
+        {
             self.propose(Vec::new(), replica)?;
         }
         Ok(self.updated)
@@ -262,6 +349,7 @@ impl Dispatcher {
             cursor: self.touched_end,
             jobs: changed.into_iter().map(stored).collect(),
             timetables: self.timetables.take_changes(),
+            notes: self.notes.take_changes(),
             scheduled,
         };
         self.updated = replica.propose_outcomes(&Update {
@@ -271,7 +359,7 @@ impl Dispatcher {
         self.stored_cursor = self.touched_end;
         self.needs_update = false;
         if let Some(timetable) = new_timetable {
-            self.timetables.add(self.updated, timetable);
+            self.timetables.add(self.updated, timetable, &mut self.jobs);
         }
         Ok(())
     }
@@ -283,7 +371,7 @@ impl Dispatcher {
 
     /// The number of jobs that workers can take now.
     fn available(&self) -> usize {
-        if self.is_draining {
+        if self.is_draining || self.policy.is_paused {
             return 0;
         }
         let may_hold = self.policy.held_max.saturating_sub(self.jobs.held().len());
@@ -315,6 +403,7 @@ impl Dispatcher {
 
     fn remove(&mut self, offset: Offset) {
         self.jobs.remove(offset);
+        self.notes.remove(offset);
         self.record(offset);
     }
 }

@@ -3,11 +3,15 @@
 use super::Dispatcher;
 use crate::queues::job_table::{Recorded, Tracked, deadline};
 use crate::queues::limits::LEASE_MAX;
+use crate::queues::notes::RETRY_REASONS_MAX;
 use crate::queues::policy::OnFailure;
 use crate::queues::request::{Acknowledgement, Atomicity, Outcome, Stale};
 use laminarmq_replica::Offset;
-use laminarmq_replica::outcomes::{Failure, Holder, Job, Stage};
+use laminarmq_replica::outcomes::{Failure, Holder, Job, REASONS_MAX, Stage};
 use std::time::Duration;
+
+/// The reason of a delivery without an outcome.
+const NO_OUTCOME: &str = "its lock or lease has ended without an outcome";
 
 impl Dispatcher {
     pub(super) fn acknowledge(
@@ -37,6 +41,7 @@ impl Dispatcher {
             holder,
             offsets,
             outcome,
+            ..
         } = acknowledgement;
         if matches!(outcome, Outcome::Gap | Outcome::Undelivered) {
             return Ok(());
@@ -60,6 +65,7 @@ impl Dispatcher {
             holder,
             offsets,
             outcome,
+            reason,
         } = acknowledgement;
         let jobs = self
             .jobs
@@ -76,19 +82,44 @@ impl Dispatcher {
                     self.totals.accepted += 1;
                     self.remove(offset);
                 }
-                Outcome::Release(wait) => {
+                Outcome::Release { delay_ms } => {
                     self.totals.released += 1;
-                    self.release(offset, wait);
+                    self.release(offset, delay_ms.map(Duration::from_millis));
+                    self.note_reason(offset, reason.as_deref());
+                }
+                Outcome::Postpone { delay_ms } => {
+                    self.take_back(offset);
+                    self.retry(offset, delay_ms.map(Duration::from_millis));
                 }
                 Outcome::Reject => {
                     self.totals.rejected += 1;
                     self.fail(offset, Failure::Rejected);
+                    self.note_reason(offset, reason.as_deref());
                 }
-                Outcome::Extend(duration) => self.extend(offset, *holder, duration),
+                Outcome::Extend { lease_ms } => self.extend(
+                    offset,
+                    *holder,
+                    lease_ms.map_or(self.policy.lock_duration, Duration::from_millis),
+                ),
                 Outcome::Gap => self.remove(offset),
                 Outcome::Undelivered => self.take_back(offset),
             }
         }
+    }
+
+    /// Keeps the reason for the failure that a job has just had, unless the job was dropped.
+    fn note_reason(&mut self, offset: Offset, reason: Option<&str>) {
+        let reasons_max = match self
+            .jobs
+            .all()
+            .get(&offset)
+            .map(|tracked| tracked.job.stage)
+        {
+            Some(Stage::Failed(_)) if self.policy.has_job_control => REASONS_MAX,
+            Some(_) if self.policy.has_job_control => RETRY_REASONS_MAX,
+            _ => 0,
+        };
+        self.notes.set_reason(offset, reason, reasons_max);
     }
 
     fn extend(&mut self, offset: Offset, holder: Holder, duration: Duration) {
@@ -116,11 +147,18 @@ impl Dispatcher {
     }
 
     pub(super) fn disconnect(&mut self, holder: Holder) {
-        let is_its_lock = |it: &Tracked| it.is_held_by(holder) && it.recorded != Recorded::Lease;
+        self.end_holds(|tracked| tracked.is_held_by(holder) && tracked.recorded != Recorded::Lease);
+    }
+
+    pub(super) fn close(&mut self, holder: Holder) {
+        self.end_holds(|tracked| tracked.is_held_by(holder));
+    }
+
+    fn end_holds(&mut self, is_ended: impl Fn(&Tracked) -> bool) {
         let locked: Vec<_> = self
             .jobs
             .held()
-            .filter(|offset| is_its_lock(&self.jobs.all()[offset]))
+            .filter(|offset| is_ended(&self.jobs.all()[offset]))
             .collect();
         for offset in locked {
             self.expire(offset, None);
@@ -131,6 +169,7 @@ impl Dispatcher {
     pub(super) fn expire(&mut self, offset: Offset, wait: Option<Duration>) {
         self.totals.expired += 1;
         self.release(offset, wait);
+        self.note_reason(offset, Some(NO_OUTCOME));
     }
 
     fn release(&mut self, offset: Offset, wait: Option<Duration>) {

@@ -1,6 +1,8 @@
 //! Describes how far a group has got.
 
 use super::Dispatcher;
+use crate::queues::backlog;
+use crate::queues::limits::ID_REJECTION_REPORT_MS;
 use crate::queues::policy::Kind;
 use crate::queues::request::Progress;
 use laminarmq::LogEnv;
@@ -21,7 +23,7 @@ impl Dispatcher {
         let start_offset = self.start_offset();
         let (held, failed) = (jobs.held().len(), jobs.failed().len());
         let waiting = jobs.delayed().len() + jobs.retry_count();
-        let unread = end.get().saturating_sub(self.cursor.get());
+        let unread = self.unread_jobs(end);
         // A queue is not empty while an open transaction holds jobs back. Kafka's lag leaves them out.
         let unstable = match self.policy.kind {
             Kind::Queue => replica
@@ -42,7 +44,21 @@ impl Dispatcher {
             held: held as u64,
             delayed: waiting as u64 + self.timetables.job_count() - overdue + unstable,
             failed: failed as u64,
-            kept_bytes: replica.record_bytes_from(start_offset.min(replica.high_watermark())),
+            is_estimate: unstable > 0
+                || !self.is_census_exact(end)
+                || !self
+                    .timetables
+                    .are_counts_exact(self.now.wall_ms, self.log_start),
+            is_paused: self.policy.is_paused,
+            can_deliver: !has_nothing_to_deliver && !self.policy.is_paused
+                || self.intake.is_reading,
+            is_full: self.policy.bytes_max.is_some_and(|max| {
+                backlog::bytes(replica.ledgers().get(&self.group), replica, max) >= max.max(1)
+            }),
+            is_out_of_ids: self.policy.kind == Kind::Queue
+                && replica.ids_rejected_ms().is_some_and(|rejected_ms| {
+                    rejected_ms.abs_diff(self.now.wall_ms) < ID_REJECTION_REPORT_MS
+                }),
             oldest_timestamp_ms: (start_offset < replica.high_watermark())
                 .then(|| replica.timestamp_at(start_offset))
                 .flatten(),

@@ -67,7 +67,18 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
         let this = next(token);
         // The batch is reference-counted, so this clone is cheap.
-        match self.replica.propose_batch(append.batch.clone(), this) {
+        let batch = append.batch.clone();
+        let proposed = match &append.ids {
+            None => self.replica.propose_batch(batch, this),
+            Some(ids) => {
+                let ids_max = self
+                    .queue_resources
+                    .budget
+                    .ids_max(self.replica.job_ids().count());
+                self.replica.propose_jobs(batch, ids, ids_max, this)
+            }
+        };
+        match proposed {
             Ok(Proposed::Queued) => {
                 let Append { ack, reply, .. } = append;
                 if let Some(stamp) = stamp.filter(|_| !self.sequence_gaps.is_empty()) {

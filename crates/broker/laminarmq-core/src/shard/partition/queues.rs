@@ -1,7 +1,9 @@
 //! Takes the requests of share groups: starts and deletes their ledgers, and passes the rest to their dispatchers.
 
 use super::{Outputs, Partition};
-use crate::queues::{Answer, Jobs, Kind, Position, QueueRequest, Request, Stale};
+use crate::queues::{
+    Answer, JobAction, JobRefusal, Jobs, Kind, Position, QueueRequest, Request, Stale,
+};
 use crate::shard::share_groups::{Outbox, ShareGroups};
 use crate::shard::{QueueInput, ShardError, ShardTypeConfig};
 use laminarmq::LogEnv;
@@ -160,7 +162,10 @@ impl<O: ShardTypeConfig> Partition<O> {
     /// Refuses a request whose changes could not be stored, before it has made any.
     fn check_writable(&self, request: &Request) -> Result<(), ShardError> {
         match request {
-            Request::Describe | Request::List(..) => return Ok(()),
+            Request::Describe
+            | Request::List(..)
+            | Request::Job(_, JobAction::Show)
+            | Request::FindId(_) => return Ok(()),
             // The last of the reserve is for what finishes jobs, and for the trims after that.
             Request::Acquire(_) | Request::Wait(_) => self.check_room_for_command()?,
             _ => {}
@@ -172,7 +177,9 @@ impl<O: ShardTypeConfig> Partition<O> {
         let offset = match position {
             Position::Oldest => Offset(0),
             Position::End => self.replica.visible_end(isolation),
-            Position::At(offset) => offset.min(self.replica.high_watermark()),
+            Position::At(offset) => {
+                Offset(offset.max(0).cast_unsigned()).min(self.replica.high_watermark())
+            }
         };
         offset.max(self.replica.start_offset())
     }
@@ -192,6 +199,8 @@ fn answer_without_ledger<E: LogEnv>(request: &Request) -> Answer<E> {
             Answer::Acknowledged(vec![Err(Stale::NotHeld); list.len()])
         }
         Request::Describe => Answer::Progress(None),
+        Request::Job(..) => Answer::Job(Err(JobRefusal::Unknown)),
+        Request::FindId(_) => Answer::Found(None),
         Request::List(..) | Request::Acquire(_) => Answer::Jobs(Jobs {
             runs: Vec::new(),
             reads: Vec::new(),
@@ -201,6 +210,8 @@ fn answer_without_ledger<E: LogEnv>(request: &Request) -> Answer<E> {
         | Request::Delete
         | Request::Wait(_)
         | Request::Disconnect(_)
+        | Request::Close(_)
+        | Request::Purge(_)
         | Request::Archive(_) => Answer::Done,
     }
 }

@@ -4,10 +4,13 @@
 //! never change.
 
 use super::SettingError;
-use super::queue::{DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_ORDER};
+use super::queue::{
+    DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_FORMER_NAMES, QUEUE_HELD_MAX,
+    QUEUE_ID_WINDOW, QUEUE_ORDER, QUEUE_PARTITIONER, QUEUE_PARTITIONER_LEARNED, QUEUE_PAUSED,
+};
 use super::table::{BACKUP_ENABLE, EXPIRY_SUSPENDED, SCHEMA_VALIDATION};
 use super::values::NO_LIMIT;
-use crate::features::Feature::{AllTopicConfigs, Backups, Compaction, Queues, Schemas};
+use crate::features::Feature::{AllTopicConfigs, Backups, Compaction, JobControl, Queues, Schemas};
 use crate::features::{Feature, FeatureLevel};
 use std::collections::BTreeMap;
 
@@ -46,7 +49,7 @@ const UNKNOWN_DEFAULTS: [(&str, &str); 13] = [
 ];
 
 /// Configs that later features have added, with their defaults. Without the feature, those are accepted, but not stored.
-pub(super) const ADDED: [(&str, &str, Feature); 7] = [
+pub(super) const ADDED: [(&str, &str, Feature); 13] = [
     (SCHEMA_VALIDATION, "none", Schemas),
     (DEAD_LETTERS_ENABLE, "false", Queues),
     (QUEUE_DELAY_MAX, "0", Queues),
@@ -54,6 +57,12 @@ pub(super) const ADDED: [(&str, &str, Feature); 7] = [
     (QUEUE_ORDER, "none", Queues),
     (BACKUP_ENABLE, "true", Backups),
     (EXPIRY_SUSPENDED, "false", Backups),
+    (QUEUE_FORMER_NAMES, "", JobControl),
+    (QUEUE_HELD_MAX, "0", JobControl),
+    (QUEUE_ID_WINDOW, "300000", JobControl),
+    (QUEUE_PARTITIONER, "auto", JobControl),
+    (QUEUE_PARTITIONER_LEARNED, "", JobControl),
+    (QUEUE_PAUSED, "false", JobControl),
 ];
 
 /// Removes the defaults that may not be stored at this level, and rejects other such values.

@@ -12,6 +12,7 @@ mod levels;
 mod offset_reset;
 pub mod queue;
 mod queue_rules;
+pub(crate) mod replace;
 mod resources;
 mod restore;
 mod setting;

@@ -3,11 +3,19 @@
 use super::values::{boolean_value, number};
 use crate::limits::{DELAY_MAX_DEFAULT_MS, DELAY_MAX_MS};
 use crate::queues::Order;
+use crate::queues::ids;
+use crate::queues::limits::HELD_MAX;
+use crate::queues::partitioning::Partitioning;
+pub use crate::queues::partitioning::{QUEUE_PARTITIONER, QUEUE_PARTITIONER_LEARNED};
 use std::time::Duration;
 
 pub const QUEUE_ENABLE: &str = "queue.enable";
 pub const QUEUE_ORDER: &str = "queue.order";
 pub const QUEUE_DELAY_MAX: &str = "queue.delay.max.ms";
+pub const QUEUE_FORMER_NAMES: &str = "queue.former.names";
+pub const QUEUE_HELD_MAX: &str = "queue.held.max";
+pub const QUEUE_ID_WINDOW: &str = "queue.id.window.ms";
+pub const QUEUE_PAUSED: &str = "queue.paused";
 pub const DEAD_LETTERS_ENABLE: &str = "errors.deadletterqueue.group.enable";
 
 /// What a topic is to share groups.
@@ -20,6 +28,12 @@ pub struct QueueSettings {
     pub takes_dead_letters: bool,
     /// See [`Self::delay_max`].
     pub delay_max_ms: u64,
+    pub is_paused: bool,
+    /// Maximum number of jobs that workers hold in all partitions together; 0 for no limit.
+    pub held_max: usize,
+    /// See [`Self::id_window`].
+    pub id_window_ms: Option<u64>,
+    pub partitioning: Partitioning,
 }
 
 impl QueueSettings {
@@ -32,6 +46,12 @@ impl QueueSettings {
     /// How far ahead a record may be due. `None`: its due time has no effect.
     pub fn delay_max(&self) -> Option<Duration> {
         (self.delay_max_ms > 0).then(|| Duration::from_millis(self.delay_max_ms))
+    }
+
+    /// For how long the id of a job keeps out its duplicates.
+    pub fn id_window(&self) -> Duration {
+        self.id_window_ms
+            .map_or(ids::WINDOW_DEFAULT, Duration::from_millis)
     }
 
     /// Whether failed jobs move to another topic. Those of a destination never do, so that there are no cycles.
@@ -54,23 +74,46 @@ impl QueueSettings {
     pub(super) fn default_delay_max_ms(&self) -> u64 {
         match self.order {
             Order::None if self.is_declared => DELAY_MAX_DEFAULT_MS,
-            Order::None | Order::PerKey => 0,
+            Order::None | Order::Key => 0,
         }
     }
 
     pub(super) fn order_name(&self) -> &'static str {
         match self.order {
             Order::None => "none",
-            Order::PerKey => "key",
+            Order::Key => "key",
         }
     }
 
     pub(super) fn set_order(&mut self, value: &str) -> Result<(), String> {
         self.order = match value.to_ascii_lowercase().as_str() {
             "none" => Order::None,
-            "key" => Order::PerKey,
+            "key" => Order::Key,
             _ => return Err("\"none\" or \"key\"".to_owned()),
         };
+        Ok(())
+    }
+
+    pub(super) fn set_paused(&mut self, value: &str) -> Result<(), String> {
+        self.is_paused = boolean_value(value)?;
+        Ok(())
+    }
+
+    pub(super) fn set_held_max(&mut self, value: &str) -> Result<(), String> {
+        self.held_max =
+            usize::try_from(number(value, 0, HELD_MAX as u64)?).expect("at most HELD_MAX");
+        Ok(())
+    }
+
+    pub(super) fn set_id_window(&mut self, value: &str) -> Result<(), String> {
+        self.id_window_ms = Some(number(value, ids::WINDOW_MIN_MS, DELAY_MAX_MS)?)
+            .filter(|window_ms| Duration::from_millis(*window_ms) != ids::WINDOW_DEFAULT);
+        Ok(())
+    }
+
+    pub(super) fn set_partitioning(&mut self, value: &str) -> Result<(), String> {
+        self.partitioning =
+            Partitioning::parse(value).ok_or("one of auto, murmur2, crc32, fnv1a, any")?;
         Ok(())
     }
 

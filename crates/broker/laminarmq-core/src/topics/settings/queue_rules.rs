@@ -20,11 +20,11 @@ impl TopicSettings {
 
     pub(super) fn check_queue(&self) -> Result<(), SettingError> {
         let queue = &self.queue;
-        if queue.order == Order::PerKey && !queue.is_declared {
+        if queue.order == Order::Key && !queue.is_declared {
             let want = format!("\"none\" without {QUEUE_ENABLE}=true");
             return Err(invalid(QUEUE_ORDER, queue.order_name(), want));
         }
-        if queue.order == Order::PerKey && queue.delay_max().is_some() {
+        if queue.order == Order::Key && queue.delay_max().is_some() {
             let want = format!("0 with {QUEUE_ORDER}=key, because a delay would change the order");
             return Err(invalid(
                 QUEUE_DELAY_MAX,

@@ -62,6 +62,8 @@ impl ShareConfigs<'_> {
             Kind::Plain => Policy::PLAIN,
             Kind::Queue => Policy {
                 order: self.topic.order,
+                is_paused: self.topic.is_paused,
+
                 ..Policy::QUEUE
             },
         };
@@ -73,6 +75,7 @@ impl ShareConfigs<'_> {
                 .clamped(DELIVERY_LIMIT)
                 .unwrap_or(default.deliveries_max),
             on_failure: self.on_failure(),
+            id_window: self.topic.id_window(),
             backoff: Backoff {
                 first: self.duration(BACKOFF).unwrap_or(default.backoff.first),
                 max: self.duration(BACKOFF_MAX).unwrap_or(default.backoff.max),

@@ -2,7 +2,10 @@
 //!
 //! A new config, or a new value of one, also needs a row in [`super::levels`]. A test compares the table with `docs/settings.md`.
 
-use super::queue::{DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_ORDER};
+use super::queue::{
+    DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_FORMER_NAMES, QUEUE_HELD_MAX,
+    QUEUE_ID_WINDOW, QUEUE_ORDER, QUEUE_PARTITIONER, QUEUE_PARTITIONER_LEARNED, QUEUE_PAUSED,
+};
 use super::setting::{Rule, Setting, ValueType, stored};
 use super::values::{
     NO_LIMIT, boolean, boolean_value, bound, bound_text, int, long, number, replicas, time_limit,
@@ -376,6 +379,36 @@ pub(super) static TOPIC_CONFIGS: &[Setting] = &[
             set: |s, value| s.queue.set_declared(value),
         },
     },
+    stored(
+        QUEUE_FORMER_NAMES,
+        "",
+        ValueType::List,
+        "",
+        |_| Ok(()),
+        "Names from which a queue was restored. A redrive also takes the dead letters of these names.",
+    ),
+    Setting {
+        name: QUEUE_HELD_MAX,
+        node_name: "",
+        value_type: ValueType::Int,
+        documentation: "Maximum number of jobs of a queue that workers hold at once, up to 8192. Each partition gets an \
+                        equal share, of at least one job. 0: no limit.",
+        rule: Rule::Field {
+            get: |settings| settings.queue.held_max.to_string(),
+            set: |settings, value| settings.queue.set_held_max(value),
+        },
+    },
+    Setting {
+        name: QUEUE_ID_WINDOW,
+        node_name: "",
+        value_type: ValueType::Long,
+        documentation: "Time for which a queue stores no further job with the same header \"laminarmq-id\", in milliseconds: \
+                        from one second to 366 days.",
+        rule: Rule::Field {
+            get: |settings| settings.queue.id_window().as_millis().to_string(),
+            set: |settings, value| settings.queue.set_id_window(value),
+        },
+    },
     Setting {
         name: QUEUE_ORDER,
         node_name: "",
@@ -386,6 +419,37 @@ pub(super) static TOPIC_CONFIGS: &[Setting] = &[
         rule: Rule::Field {
             get: |s| s.queue.order_name().to_owned(),
             set: |s, value| s.queue.set_order(value),
+        },
+    },
+    Setting {
+        name: QUEUE_PARTITIONER,
+        node_name: "",
+        value_type: ValueType::String,
+        documentation: "The hash by which senders must select the partition of an ordered job, or of a job with an id: \
+                        \"murmur2\", \"crc32\" or \"fnv1a\". With \"auto\" the queue learns it, and with \"any\" it checks \
+                        nothing.",
+        rule: Rule::Field {
+            get: |settings| settings.queue.partitioning.name().to_owned(),
+            set: |settings, value| settings.queue.set_partitioning(value),
+        },
+    },
+    stored(
+        QUEUE_PARTITIONER_LEARNED,
+        "",
+        ValueType::String,
+        "",
+        |_| Ok(()),
+        "What a queue has learned about the partitioner of its senders. The broker sets it. After a reset, \
+         the queue learns again.",
+    ),
+    Setting {
+        name: QUEUE_PAUSED,
+        node_name: "",
+        value_type: ValueType::Boolean,
+        documentation: "Whether a queue delivers no jobs. It still takes new jobs and outcomes.",
+        rule: Rule::Field {
+            get: |settings| settings.queue.is_paused.to_string(),
+            set: |settings, value| settings.queue.set_paused(value),
         },
     },
     stored(

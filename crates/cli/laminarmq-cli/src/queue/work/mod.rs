@@ -3,11 +3,15 @@
 //! Invariants:
 //! - A job is accepted only after its command has exited with 0.
 //! - The worker takes only as many jobs as it can start at once. One that it does not start returns without using a delivery.
+//! - No command outlives the worker, and none starts while another one runs for its job, or for its key in an ordered queue.
 //! - A request for jobs is never abandoned at a signal, because its jobs would stay held until their leases end.
 
 mod delivery;
+pub mod guard;
 mod outage;
+mod process_tree;
 mod program;
+mod running;
 mod worker;
 
 use std::ffi::OsString;
@@ -15,7 +19,7 @@ use std::time::Duration;
 
 use clap::Args;
 use laminarmq_control::limits::LEASE_MIN;
-use laminarmq_control::queues::LEASE_MAX;
+use laminarmq_control::queues::{LEASE_MAX, RETRY_DELAY_MAX};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out, human};
 use serde_json::json;
@@ -39,7 +43,8 @@ The command has the variables LAMINARMQ_QUEUE, LAMINARMQ_JOB_ID and LAMINARMQ_JO
 
 The lease of a job is extended while its command runs; `timeout 10m COMMAND` limits that.
 The worker waits for brokers that are down. A job may arrive twice.
-At Ctrl-C or SIGTERM, running commands finish. A second signal kills them.";
+At Ctrl-C, SIGTERM or SIGHUP, running commands finish. A second signal kills them, as does the
+end of the worker.";
 
 #[derive(Debug, Args)]
 pub(crate) struct WorkArgs {
@@ -62,6 +67,9 @@ pub(crate) struct WorkArgs {
     /// Time after which a job returns if this worker is lost [default: the queue's]
     #[arg(long, value_name = "TIME", value_parser = parse_lease)]
     lease: Option<Duration>,
+    /// Let exit code 75 postpone a job by this time, without using up a delivery
+    #[arg(long, value_name = "TIME", value_parser = parse_postponement)]
+    postpone: Option<Duration>,
     /// What the command reads: the `value` of the job, or a line of `json` with its key and headers too
     #[arg(
         long,
@@ -89,14 +97,33 @@ pub(super) fn parse_lease(text: &str) -> Result<Duration, String> {
     Ok(lease)
 }
 
+fn parse_postponement(text: &str) -> Result<Duration, String> {
+    let delay = Some(quantity::parse_duration(text)?).filter(|delay| *delay <= RETRY_DELAY_MAX);
+    delay.ok_or_else(|| {
+        format!(
+            "a job can be postponed by at most {}",
+            quantity::exact_duration(RETRY_DELAY_MAX)
+        )
+    })
+}
+
 pub(super) async fn run(args: &WorkArgs) -> Result<(), Failure> {
     let program = Program::find(&args.command, args.input)?;
     let queue = args.target.connect().await?;
     // The worker is patient with errors; a wrong name must fail at once.
-    queue.describe().await?;
-    let mut worker = Worker::new(args, queue, program)?;
+    let policy = queue.describe().await?.policy;
+    if args.postpone.is_some() {
+        queue.client.check_job_control()?;
+    }
+    if policy.is_paused {
+        output::note(format_args!(
+            "queue `{}` is paused; waiting for `laminarmq queue resume`",
+            queue.name
+        ));
+    }
+    let mut worker = Worker::new(args, queue, policy.order, program)?;
     let ended = worker.run().await;
-    ended.and(report(args, &worker.finish().await))
+    ended.and(report(args, &worker.finish().await?))
 }
 
 fn report(args: &WorkArgs, tally: &Tally) -> Result<(), Failure> {
@@ -104,6 +131,7 @@ fn report(args: &WorkArgs, tally: &Tally) -> Result<(), Failure> {
         accepted,
         released,
         rejected,
+        postponed,
         unconfirmed,
     } = *tally;
     let mut out = Out::stdout();
@@ -113,6 +141,7 @@ fn report(args: &WorkArgs, tally: &Tally) -> Result<(), Failure> {
             "accepted": accepted,
             "released": released,
             "rejected": rejected,
+            "postponed": postponed,
             "unconfirmed": unconfirmed,
         }))?;
     } else if !args.quiet {
@@ -121,9 +150,12 @@ fn report(args: &WorkArgs, tally: &Tally) -> Result<(), Failure> {
             0 => String::new(),
             count => format!("; {} not confirmed", human::plural(count, "outcome")),
         };
+        let postponed = args
+            .postpone
+            .map_or(String::new(), |_| format!(", postponed {postponed}"));
         // Standard output belongs to the commands.
         output::note(format_args!(
-            "accepted {accepted}, released {released}, rejected {rejected}{doubt}"
+            "accepted {accepted}, released {released}, rejected {rejected}{postponed}{doubt}"
         ));
     }
     out.flush()

@@ -15,10 +15,12 @@ use clap::ValueEnum;
 use laminarmq_control::queues::Job;
 use laminarmq_text::failure::Failure;
 use rustix::fs::{Access, access};
-use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use tokio::process::{Child, Command};
 
-use crate::queue::peek::{job_id, job_json};
+use super::guard::{self, Guard};
+use super::process_tree;
+use crate::queue::peek::job_json;
 
 /// The form in which a command reads its job.
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -35,8 +37,13 @@ pub(super) struct Program {
 }
 
 /// Those of the running commands. Each has its own, since a terminal sends Ctrl-C to the whole group of the worker.
-#[derive(Clone, Default)]
-pub(super) struct ProcessGroups(Arc<Mutex<HashSet<Pid>>>);
+#[derive(Clone)]
+pub(super) struct ProcessGroups(Arc<Mutex<Groups>>);
+
+struct Groups {
+    running: HashSet<Pid>,
+    guard: Guard,
+}
 
 pub(super) struct Process {
     child: Child,
@@ -62,7 +69,8 @@ impl Program {
             name: name.clone(),
             arguments: arguments.to_vec(),
             input,
-            groups: ProcessGroups::default(),
+            groups: ProcessGroups::new()
+                .map_err(|error| cannot_start(guard::NAME.as_ref(), error))?,
         })
     }
 
@@ -74,7 +82,7 @@ impl Program {
         })?;
         let id = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
         let id = id.expect("a child has an id until it is waited for");
-        self.groups.lock().insert(id);
+        self.groups.add(id);
         Ok(Process {
             child,
             id,
@@ -93,7 +101,7 @@ impl Program {
         Command::new(&self.name)
             .args(&self.arguments)
             .env("LAMINARMQ_QUEUE", queue)
-            .env("LAMINARMQ_JOB_ID", job_id(job))
+            .env("LAMINARMQ_JOB_ID", job.id().to_string())
             .env("LAMINARMQ_JOB_DELIVERIES", job.deliveries.to_string())
             .stdin(stdin)
             .process_group(0)
@@ -111,20 +119,42 @@ impl Process {
     pub(super) async fn wait(&mut self) -> io::Result<ExitStatus> {
         let status = self.child.wait().await;
         // In the same step of the runtime, since another process may get the id from now on.
-        self.groups.lock().remove(&self.id);
+        self.groups.remove(self.id);
         status
     }
 }
 
 impl ProcessGroups {
-    pub(super) fn kill(&self) {
-        for group in self.lock().drain() {
-            // It may have ended just now.
-            let _ = kill_process_group(group, Signal::KILL);
-        }
+    fn new() -> io::Result<Self> {
+        Ok(Self(Arc::new(Mutex::new(Groups {
+            running: HashSet::new(),
+            guard: Guard::start()?,
+        }))))
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashSet<Pid>> {
+    fn add(&self, id: Pid) {
+        let mut groups = self.lock();
+        groups.running.insert(id);
+        groups.guard.watch(id);
+    }
+
+    fn remove(&self, id: Pid) {
+        let mut groups = self.lock();
+        groups.running.remove(&id);
+        groups.guard.forget(id);
+    }
+
+    pub(super) fn kill(&self) {
+        process_tree::kill(
+            self.lock()
+                .running
+                .drain()
+                .map(|id| id.as_raw_nonzero().get())
+                .collect(),
+        );
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Groups> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 
 use laminarmq_client::clock;
 use laminarmq_control::queues::{
-    LeasedJob, Outcome, QueueAction, QueueDescription, QueueError, Received,
+    LeasedJob, Order, Outcome, QueueAction, QueueDescription, QueueError, Received,
 };
 use laminarmq_text::failure::Failure;
+use laminarmq_text::output::closed_pipe::is_output_closed;
 use laminarmq_text::output::{self, human};
 use tokio::task::{JoinError, JoinSet};
 
@@ -16,10 +17,10 @@ use super::WorkArgs;
 use super::delivery::{Delivery, Tally};
 use super::outage::Outage;
 use super::program::Program;
+use super::running::RunningJobs;
 use crate::interrupt::Interrupt;
 use crate::queue::client::millis;
 use crate::queue::limits::{JOB_WAIT, RESPONSE_WAIT_MAX};
-use crate::queue::peek::job_id;
 use crate::queue::target::Queue;
 
 /// With `--until-empty`, an idle worker counts the unfinished jobs this often.
@@ -27,12 +28,15 @@ const EMPTY_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Limits the requests of a worker that is woken for jobs which it does not get.
 const IDLE_TIME_MIN: Duration = Duration::from_millis(5);
 const NODE_REFRESH_INTERVAL: Duration = Duration::from_secs(10);
+/// After the second signal, the worker has this long to release the jobs of the killed commands.
+const RELEASE_WAIT_MAX: Duration = Duration::from_secs(3);
 
 pub(super) struct Worker<'a> {
     args: &'a WorkArgs,
     queue: Arc<Queue>,
     program: Program,
     interrupt: Interrupt,
+    running: RunningJobs,
     /// A task for each job that the worker holds.
     deliveries: JoinSet<Option<Outcome>>,
     /// What is left of `--max-jobs`.
@@ -43,13 +47,24 @@ pub(super) struct Worker<'a> {
 }
 
 impl<'a> Worker<'a> {
-    pub(super) fn new(args: &'a WorkArgs, queue: Queue, program: Program) -> Result<Self, Failure> {
+    pub(super) fn new(
+        args: &'a WorkArgs,
+        queue: Queue,
+        order: Order,
+        program: Program,
+    ) -> Result<Self, Failure> {
         let groups = program.groups.clone();
+        let interrupt = Interrupt::listen_with(async move {
+            groups.kill();
+            clock::pause(RELEASE_WAIT_MAX).await;
+        })?;
+        interrupt.include_hangup()?;
         Ok(Self {
             args,
             queue: Arc::new(queue),
             program,
-            interrupt: Interrupt::listen_with(move || groups.kill())?,
+            interrupt,
+            running: RunningJobs::new(order),
             deliveries: JoinSet::new(),
             jobs_left: args.max_jobs.unwrap_or(u64::MAX),
             tally: Tally::default(),
@@ -67,7 +82,7 @@ impl<'a> Worker<'a> {
     }
 
     /// Waits for the running commands, and for their acknowledgements.
-    pub(super) async fn finish(mut self) -> Tally {
+    pub(super) async fn finish(mut self) -> Result<Tally, Failure> {
         self.collect_ended();
         if self.interrupt.has_arrived() && !self.deliveries.is_empty() {
             let jobs = human::plural(self.deliveries.len() as u64, "job");
@@ -78,7 +93,12 @@ impl<'a> Worker<'a> {
         while let Some(ended) = self.deliveries.join_next().await {
             self.count(ended);
         }
-        self.tally
+        match self.interrupt.has_arrived_twice() {
+            true => Err(Failure::failed(
+                "killed the running commands; their jobs are retried",
+            )),
+            false => Ok(self.tally),
+        }
     }
 
     async fn take_jobs(&mut self) -> Result<(), Failure> {
@@ -131,22 +151,29 @@ impl<'a> Worker<'a> {
         let LeasedJob { receipt, job } = leased;
         let delivery = Delivery {
             queue: Arc::clone(&self.queue),
-            label: format!("job {}, delivery {}", job_id(&job), job.deliveries),
+            label: format!("job {}, delivery {}", job.id(), job.deliveries),
             receipt,
             lease,
+            postponement: self.args.postpone,
             requested_at,
         };
+        if let Some(conflict) = self.running.wait_for_conflict(&job) {
+            self.deliveries.spawn(delivery.follow(conflict));
+            return;
+        }
         if self.takes_jobs() {
             match self.program.start(&self.queue.name, &job) {
                 Ok(process) => {
                     self.jobs_left -= 1;
-                    self.deliveries.spawn(delivery.supervise(process));
+                    self.deliveries
+                        .spawn(delivery.supervise(process, self.running.add(&job)));
                     return;
                 }
                 Err(failure) => self.end = Some(Err(failure)),
             }
         }
-        self.deliveries.spawn(delivery.finish(Outcome::Undelivered));
+        self.deliveries
+            .spawn(delivery.finish((Outcome::Undelivered, None)));
     }
 
     async fn idle(&mut self) -> Result<(), QueueError> {
@@ -186,7 +213,8 @@ impl<'a> Worker<'a> {
 
     fn count(&mut self, ended: Result<Option<Outcome>, JoinError>) {
         let outcome = ended.expect("a delivery neither panics nor is it aborted");
-        if matches!(outcome, Some(Outcome::Undelivered)) && self.takes_jobs() {
+        if matches!(outcome, Some(Outcome::Undelivered)) && self.takes_jobs() && is_output_closed()
+        {
             let failure = Failure::failed("a command has failed after its output was closed");
             self.end = Some(Err(failure.hint("the job stays in the queue")));
         }

@@ -5,7 +5,9 @@ use crate::common::Client;
 use laminarmq_broker::control::authorities::AuthorityRequest;
 use laminarmq_broker::control::backups::{BackupRequest, PointTicket};
 use laminarmq_broker::control::explain::{ExplainRequest, Explanation, Question, Reason, Rule};
-use laminarmq_broker::control::queues::{DeadLetters, NewQueue, QueueAction, QueueRequest};
+use laminarmq_broker::control::queues::{
+    DeadLetters, JobAction, JobSelector, NewQueue, QueueAction, QueueRequest,
+};
 use laminarmq_broker::control::restores::RestoreRequest;
 use laminarmq_broker::control::shares::{ShareAction, ShareRequest};
 use laminarmq_broker::control::tokens::{PublicKey, TokenRequest, TokenVerifier};
@@ -56,14 +58,20 @@ fn needs(request: &Request) -> Needs {
         // What each needs before it looks at the queue. `ci/http` tests the further rights.
         Request::Queue(QueueRequest::On(_, action)) => match action {
             QueueAction::Create(_) => (Operation::Create, Topic),
-            QueueAction::Find | QueueAction::Alter(_) => (Describe, Topic),
+            QueueAction::Find | QueueAction::Partitioner | QueueAction::Alter(_) => {
+                (Describe, Topic)
+            }
             QueueAction::Delete(_) => (Delete, Topic),
-            QueueAction::Redrive { .. } => (Write, Topic),
+            QueueAction::Redrive { .. }
+            | QueueAction::RedriveLetter(_)
+            | QueueAction::FindJob(_) => (Write, Topic),
             QueueAction::Describe => return Needs::TopicAndGroup(Describe),
             QueueAction::Wait { .. }
             | QueueAction::Receive { .. }
             | QueueAction::Acknowledge(_)
             | QueueAction::Peek { .. }
+            | QueueAction::Report(_)
+            | QueueAction::Job(..)
             | QueueAction::Purge => return Needs::TopicAndGroup(Read),
         },
         Request::Discard { .. } => (Delete, Topic),
@@ -201,6 +209,11 @@ fn queue_requests() -> Vec<Request> {
         QueueAction::Peek { jobs_max: 1 },
         QueueAction::Alter(Default::default()),
         QueueAction::Purge,
+        QueueAction::Partitioner,
+        QueueAction::Report(Vec::new()),
+        QueueAction::FindJob("id".into()),
+        QueueAction::RedriveLetter("0-0".parse().expect("a job")),
+        QueueAction::Job(JobSelector::SentAs("id".into()), JobAction::Cancel),
         QueueAction::Redrive { cursor: None },
         QueueAction::Delete(DeadLetters::Keep),
     ];

@@ -1,31 +1,45 @@
 //! Turns failed jobs into batches of dead letters that fit their destination.
 
-use crate::queues::limits::DEAD_LETTERS_PER_MOVE;
+use super::Amount;
+use super::Run;
+use super::dead_letter::{HEADER_BYTES_MAX, Source, letter};
+use super::records::each_job;
 use bytes::Bytes;
-use laminarmq_core::queues::Run;
-use laminarmq_core::queues::dead_letter::{HEADER_BYTES_MAX, Source, letter};
-use laminarmq_core::queues::records::each_job;
-use laminarmq_kafka::batch::{BatchBuilder, Compression, Record};
+use laminarmq_kafka::batch::{BatchBuilder, BatchError, Compression, PushError, Record};
 use laminarmq_replica::Offset;
+
+/// The failed jobs of one move.
+pub const DEAD_LETTERS_PER_MOVE: Amount = Amount {
+    records_max: 1000,
+    bytes_max: 512 << 10,
+};
 
 /// Upper bound of the size of the two lengths in a header, in bytes.
 const HEADER_FRAME_BYTES: usize = 10;
 
+#[derive(Debug, thiserror::Error)]
+pub enum LetterError {
+    #[error(transparent)]
+    Read(#[from] BatchError),
+    #[error(transparent)]
+    Write(#[from] PushError),
+}
+
 /// A batch, and the jobs that it stands for.
-pub(super) struct Letters {
-    pub(super) batch: Bytes,
-    pub(super) jobs: Vec<Offset>,
+pub struct Letters {
+    pub batch: Bytes,
+    pub jobs: Vec<Offset>,
 }
 
 /// A letter that may exceed `batch_bytes_max` has a batch of its own, so that its rejection concerns no other. Jobs that were
 /// compressed may be left for the next move.
-pub(super) fn build(
+pub fn build(
     source: &Source<'_>,
     stored: &[Bytes],
     runs: &[Run],
     batch_bytes_max: usize,
     now_ms: i64,
-) -> Result<Vec<Letters>, String> {
+) -> Result<Vec<Letters>, LetterError> {
     let (mut jobs, mut built) = (
         failed_jobs(stored, runs)?.into_iter().peekable(),
         Vec::new(),
@@ -35,7 +49,7 @@ pub(super) fn build(
         while let Some((run, job)) = jobs.next_if(|(_, job)| {
             batch.is_empty() || batch.estimated_size() + letter_bytes_max(job) <= batch_bytes_max
         }) {
-            letter(&mut batch, source, &run, &job, now_ms).map_err(|error| error.to_string())?;
+            letter(&mut batch, source, &run, &job, now_ms)?;
             offsets.push(Offset(job.offset.unsigned_abs()));
         }
         if batch.estimated_size() > batch_bytes_max {
@@ -51,7 +65,7 @@ pub(super) fn build(
 }
 
 /// A job whose record is gone has an empty one, so that its letter still says where it was.
-fn failed_jobs(stored: &[Bytes], runs: &[Run]) -> Result<Vec<(Run, Record)>, String> {
+fn failed_jobs(stored: &[Bytes], runs: &[Run]) -> Result<Vec<(Run, Record)>, LetterError> {
     let (mut jobs, mut bytes) = (Vec::new(), 0);
     let missing = each_job(stored, runs, |run, record| {
         if bytes < 2 * DEAD_LETTERS_PER_MOVE.bytes_max {
@@ -59,7 +73,7 @@ fn failed_jobs(stored: &[Bytes], runs: &[Run]) -> Result<Vec<(Run, Record)>, Str
             jobs.push((run.clone(), record));
         }
     });
-    for offset in missing.map_err(|error| error.to_string())? {
+    for offset in missing? {
         let run = &runs[runs.partition_point(|run| run.offsets.end <= offset)];
         let empty = Record {
             offset: offset.get().cast_signed(),

@@ -1,0 +1,114 @@
+//! The ids that senders have given to the recent jobs of a partition.
+//!
+//! The leader writes a [`Claim`] directly before each batch with ids, so no replica parses records. A claim takes effect with
+//! its batch. If the log continues with another entry, as after a change of leader, the ids stay free.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use siphasher::sip128::SipHasher24;
+
+use crate::Offset;
+
+/// Stands for an id of any length. Logs store it, so the function never changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct IdHash(pub(super) [u8; 16]);
+
+impl IdHash {
+    /// Hashes an id.
+    #[must_use]
+    pub fn of(id: &[u8]) -> Self {
+        Self(SipHasher24::new().hash(id).as_bytes())
+    }
+}
+
+/// The ids of the records of one batch. Times are milliseconds since the Unix epoch.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Claim {
+    /// The time at which the batch has arrived.
+    pub now_ms: i64,
+    /// Ids that were stored before this time are forgotten.
+    pub horizon_ms: i64,
+    /// Each id with the index of its record, in the order of the records.
+    pub ids: Vec<(u32, IdHash)>,
+}
+
+/// What the leader does with the ids of a batch.
+#[derive(Clone, Debug)]
+pub enum BatchIds {
+    /// It removes the records whose ids are known.
+    New(Claim),
+    /// The jobs return from the dead letters. All are stored, and their ids that are still known name them from now on.
+    Returning(Claim),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct StoredId {
+    pub(super) offset: Offset,
+    /// Milliseconds since the Unix epoch.
+    pub(super) stored_ms: i64,
+}
+
+/// Ids with the values that they had before a change.
+pub(super) type FormerIds = Vec<(IdHash, Option<StoredId>)>;
+
+/// See the module documentation.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct JobIds {
+    pub(super) all: BTreeMap<IdHash, StoredId>,
+    by_age: BTreeSet<(i64, IdHash)>,
+}
+
+impl JobIds {
+    /// The number of ids, including expired ones that are not forgotten yet.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.all.len()
+    }
+
+    /// The job with this id, unless it was stored before `horizon_ms`.
+    #[must_use]
+    pub fn find(&self, id: IdHash, horizon_ms: i64) -> Option<Offset> {
+        let stored = self.all.get(&id)?;
+        (stored.stored_ms >= horizon_ms).then_some(stored.offset)
+    }
+
+    /// The ids that were stored before `horizon_ms`, oldest first.
+    pub fn expired(&self, horizon_ms: i64) -> impl Iterator<Item = IdHash> {
+        self.by_age
+            .iter()
+            .map_while(move |(stored_ms, id)| (*stored_ms < horizon_ms).then_some(*id))
+    }
+
+    /// Sets or removes an id, and returns its former value.
+    pub(super) fn replace(&mut self, id: IdHash, new: Option<StoredId>) -> Option<StoredId> {
+        let former = self.all.remove(&id);
+        if let Some(former) = former {
+            self.by_age.remove(&(former.stored_ms, id));
+        }
+        if let Some(new) = new {
+            self.all.insert(id, new);
+            self.by_age.insert((new.stored_ms, id));
+        }
+        former
+    }
+
+    pub(super) fn forget_before(&mut self, horizon_ms: i64) -> FormerIds {
+        let expired = Vec::from_iter(self.expired(horizon_ms));
+        expired
+            .into_iter()
+            .map(|id| (id, self.replace(id, None)))
+            .collect()
+    }
+
+    /// Adds the ids of a claim whose batch begins at `base_offset`.
+    pub(super) fn add(&mut self, claim: &Claim, base_offset: Offset) -> FormerIds {
+        let add = |&(index, id): &(u32, IdHash)| {
+            let stored = StoredId {
+                offset: Offset(base_offset.get() + u64::from(index)),
+                stored_ms: claim.now_ms,
+            };
+            (id, self.replace(id, Some(stored)))
+        };
+        claim.ids.iter().map(add).collect()
+    }
+}
