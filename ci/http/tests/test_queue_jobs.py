@@ -56,6 +56,15 @@ def test_a_dead_letter_keeps_its_reason_and_returns_alone(node):
     assert node.get(f"{queue.path}/jobs/id:one")["state"] == "ready"
 
 
+def test_a_letter_that_a_client_sends_back_is_no_duplicate(node):
+    queue = Queue.create([node], "repaired")
+    queue.send("job", id="one")
+    queue.finish(queue.take(1)[0], "reject")
+    [letter] = queue.dead_letters.take(1)
+    assert produce(queue, [{"headers": {header["key"]: header["value"] for header in letter["headers"]}}]) == [None]
+    queue.reaches(ready=1)
+
+
 def test_a_paused_queue_delivers_nothing_and_a_limited_one_no_more(node):
     queue = Queue.create([node], "gentle", max_held=2)
     command(queue, "pause")
@@ -95,7 +104,7 @@ def test_a_queue_with_older_jobs_learns_from_those(node):
     queue = Queue.create([node], "older", order="key", partitions=4, configs={"queue.partitioner": "any"})
     assert not any(produce(queue, [{"key": str(number)} for number in range(20)]))
     node.call("PATCH", "topics/older/configs", {"queue.partitioner": None})
-    command(queue, "send", "-k", "account-1", "--value", "job", status=None)
+    command(queue, "send", "-k", "account-1", "--value", "job")
     assert queue.describe()["partitioner"] == "crc32"
 
 
@@ -115,7 +124,7 @@ def test_duplicates_cost_no_new_backup_and_a_copy_drops_no_job(tmp_path):
         eventually("the end of the window", lambda: queue.post("jobs", b"next", id="report").get("duplicate") is False)
         node.call("PATCH", queue.path, {"id_window": 3600})
         node.run("topic", "copy", "daily", "copy")
-        assert values(node.read("topics/copy/records", offset="start")) == values(queue.peek())
+        assert values(node.read("topics/copy/records", offset="start")) == values(queue.take(2))
 
 
 def test_a_sole_client_keeps_its_own_partitioner(node):
@@ -154,6 +163,13 @@ def test_only_unfinished_jobs_fill_a_queue_and_health_names_one_that_stays_full(
             queue.finish_all(queue.take(1), "accept")
         queue.send("x" * 200_000, delay=3600)
         eventually("the report", lambda: "small/0 rejects new jobs" in str(node.get("cluster")["problems"]))
+
+
+def test_the_children_of_a_failed_command_end_with_it(node):
+    queue = Queue.create([node], "leftovers")
+    queue.send("job")
+    # A remaining child would keep the output open.
+    assert "released 1" in command(queue, "work", "-n", "1", "--", "sh", "-c", "sleep 300 & exit 1").stderr
 
 
 def test_the_children_of_a_command_end_with_a_killed_worker(node):

@@ -10,7 +10,7 @@ use laminarmq_broker_node::limits::RECORD_ERRORS_MAX;
 use laminarmq_core::features::Feature;
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::queues::ids::{self, ID_BATCH_BYTES_MAX, InvalidId};
-use laminarmq_core::queues::{Order, delay};
+use laminarmq_core::queues::{Order, dead_letter, delay};
 use laminarmq_core::topics::TopicSettings;
 use laminarmq_core::topics::settings::QueueSettings;
 use laminarmq_kafka::batch::{BatchHeader, BatchLimits, Compression, Record, records};
@@ -153,7 +153,8 @@ impl Scan {
             .chain(&record.value)
             .map(|field| field.len() + 1)
             .sum::<usize>();
-        let id = ids::id_of(record)?;
+        // A dead letter that a client sends back has the id of its failed job, and is no duplicate.
+        let id = ids::id_of(record)?.filter(|_| dead_letter::origin(record, "offset").is_none());
         // librdkafka gives an empty key no partition of its own.
         let key = record.key.as_deref().filter(|key| !key.is_empty());
         if let Some(id) = id {

@@ -8,6 +8,7 @@ use crate::queues::seen_keys::Placement;
 use crate::{NodeContext, Origin};
 use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_node::limits::PROPOSE_WAIT_MAX;
+use laminarmq_core::features::Feature;
 use laminarmq_core::metadata::{Command, TopicImage};
 use laminarmq_core::queues::Order;
 use laminarmq_core::queues::partitioning::{Knowledge, Partitioning};
@@ -42,7 +43,7 @@ impl<'a> PartitionService<'a> {
                 return Ok(());
             }
             let seen = &node.queues.seen_keys;
-            let next = match self.learn_from_stored_jobs(topic).await {
+            let next = match learn_from_stored_jobs(node, topic, self.sender()).await {
                 Some(knowledge) => knowledge,
                 None => seen
                     .judge(topic, self.sender(), placement)
@@ -62,27 +63,6 @@ impl<'a> PartitionService<'a> {
         Err(ShardError::NotLeader.into())
     }
 
-    /// An ordered queue may have jobs from before an upgrade or a restore, whose partitioner its next sender must not change.
-    async fn learn_from_stored_jobs(self, topic: &TopicImage) -> Option<Knowledge> {
-        if topic.settings.queue.order != Order::Key
-            || Knowledge::of(&topic.topic.settings).is_some()
-        {
-            return None;
-        }
-        let (keys, partitions) = (
-            recent_keys(self.context, &topic.topic.name).await,
-            topic.topic.partitions.len(),
-        );
-        let mut matching = Knowledge::initial(self.sender()).candidates;
-        matching.retain(|partitioner| {
-            keys.iter()
-                .all(|(partition, key)| partitioner.partition(key, partitions) == *partition)
-        });
-        let is_certain = keys.len() * partitions.ilog2() as usize >= SAMPLE_CERTAINTY_BITS;
-        let sole_sender = Some(self.sender()).filter(|sender| !is_certain && *sender != OWN_SENDER);
-        (!keys.is_empty()).then(|| Knowledge::of_stored_jobs(matching, sole_sender))
-    }
-
     /// The name of the client's software. The HTTP API has that of the command line, because both follow the queue.
     fn sender(self) -> &'a str {
         match (
@@ -94,6 +74,41 @@ impl<'a> PartitionService<'a> {
             (None, _) => OWN_SENDER,
         }
     }
+}
+
+/// Lets a queue learn from its stored jobs before our own senders select partitions. After a failure, their first batch does that.
+pub async fn learn_partitioner(node: &NodeContext, queue: &TopicImage) {
+    let may_learn = queue.topic.partitions.len() > 1
+        && queue.settings.queue.partitioning == Partitioning::Auto
+        && node.image().level().has(Feature::JobControl);
+    if may_learn
+        && let Some(knowledge) = Box::pin(learn_from_stored_jobs(node, queue, OWN_SENDER)).await
+    {
+        store(node, queue, &knowledge).await;
+    }
+}
+
+/// An ordered queue may have jobs from before an upgrade or a restore, whose partitioner its next sender must not change.
+async fn learn_from_stored_jobs(
+    node: &NodeContext,
+    topic: &TopicImage,
+    sender: &str,
+) -> Option<Knowledge> {
+    if topic.settings.queue.order != Order::Key || Knowledge::of(&topic.topic.settings).is_some() {
+        return None;
+    }
+    let (keys, partitions) = (
+        recent_keys(node, &topic.topic.name).await,
+        topic.topic.partitions.len(),
+    );
+    let mut matching = Knowledge::initial(sender).candidates;
+    matching.retain(|partitioner| {
+        keys.iter()
+            .all(|(partition, key)| partitioner.partition(key, partitions) == *partition)
+    });
+    let is_certain = keys.len() * partitions.ilog2() as usize >= SAMPLE_CERTAINTY_BITS;
+    let sole_sender = Some(sender).filter(|sender| !is_certain && *sender != OWN_SENDER);
+    (!keys.is_empty()).then(|| Knowledge::of_stored_jobs(matching, sole_sender))
 }
 
 /// Returns whether the metadata of this node now has this knowledge, or what another leader has stored first.

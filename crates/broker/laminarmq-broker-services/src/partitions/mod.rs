@@ -23,6 +23,7 @@ mod trim;
 pub use error::{ProduceError, TrimError};
 pub use fetch::Fetch;
 pub use fetch_set::FetchSet;
+pub use key_placement::learn_partitioner;
 pub use plan::Target;
 pub use produce::{Appending, Wait, check_batch};
 pub use read::Batches;

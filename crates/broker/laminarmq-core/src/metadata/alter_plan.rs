@@ -335,14 +335,14 @@ mod tests {
     }
 
     #[test]
-    fn replacing_configs_resets_missing_ones() {
+    fn replacing_configs_resets_only_those_of_kafka() {
         let bytes = pair("segment.bytes", "5000");
         let replace = SettingsChange::Replace(vec![(bytes.0.clone(), Some(bytes.1.clone()))]);
         // The default retention that was stored with the topic is stored again.
         let retention = pair("retention.ms", "604800000");
         assert_eq!(
             alter("t", replace),
-            Ok(vec![retention.clone(), bytes.clone()])
+            Ok(vec![pair("flush", "os"), retention.clone(), bytes.clone()])
         );
         let edit = SettingsChange::Edit(vec![Edit {
             name: bytes.0.clone(),

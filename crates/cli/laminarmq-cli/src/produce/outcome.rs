@@ -50,14 +50,15 @@ impl Outcome {
         self.failure(args, is_file).map_or(Ok(()), Err)
     }
 
-    /// The offset of the record, if the input had exactly one and that was written.
-    pub(crate) fn only_offset(&self) -> Option<i64> {
+    /// The partition and the offset of the record, if the input had exactly one and that was written.
+    pub(crate) fn only_place(&self) -> Option<(i32, i64)> {
         let summary = &self.summary;
         let is_complete = matches!(self.end, End::Input)
             && summary.refused_count == 0
             && summary.failures.is_empty();
-        let (first, _) = summary.partitions.first()?.offsets?;
-        (is_complete && summary.records() == 1).then_some(first)
+        let written = summary.partitions.first()?;
+        let (first, _) = written.offsets?;
+        (is_complete && summary.records() == 1).then_some((written.partition, first))
     }
 
     /// The first line that may not have been written, except rejected lines.

@@ -101,10 +101,13 @@ pub(super) async fn run(mut args: SendArgs) -> Result<(), Failure> {
 /// The offset that a producer gets for a duplicate has no job, so this reports the job that has the id.
 async fn send_one(queue: &Queue, id: String, mut args: ProduceArgs) -> Result<(), Failure> {
     let (outcome, is_file) = produce::write(&mut args).await?;
-    let Some(offset) = outcome.only_offset() else {
+    let Some((partition, offset)) = outcome.only_place() else {
         return outcome.report(&args, is_file);
     };
-    let Ok(job) = queue.ask::<JobId>(QueueAction::FindJob(id)).await else {
+    let Ok(job) = queue
+        .ask::<JobId>(QueueAction::FindJob(partition, id))
+        .await
+    else {
         return outcome.report(&args, is_file);
     };
     let (mut out, name, is_duplicate) = (Out::stdout(), &queue.name, job.offset < offset);

@@ -3,7 +3,7 @@
 use clap::Args;
 use laminarmq_client::Client;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{Out, human};
+use laminarmq_text::output::{self, Out, human};
 use serde_json::json;
 
 use super::{PARTITIONS_MAX, existing};
@@ -79,5 +79,23 @@ async fn add(client: &Client, name: &str, args: &AddArgs) -> Result<(usize, i32)
         return Err(Failure::failed(what).hint("-p is the total number of partitions"));
     }
     client.add_partitions(name, total, args.dry_run).await?;
+    warn_if_queue(client, name).await;
     Ok((before, total))
+}
+
+async fn warn_if_queue(client: &Client, name: &str) {
+    let settings = client
+        .topic_settings(name)
+        .await
+        .ok()
+        .flatten()
+        .unwrap_or_default();
+    if settings
+        .iter()
+        .any(|setting| setting.name == "queue.enable" && setting.value.as_deref() == Some("true"))
+    {
+        output::warn(format_args!(
+            "`{name}` is a queue: duplicates of its earlier jobs can be stored again, jobs with ids need keys, and each partition gets a share of --max-held"
+        ));
+    }
 }

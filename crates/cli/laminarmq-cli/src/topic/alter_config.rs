@@ -180,6 +180,9 @@ impl Row<'_> {
             ("queue.enable", "true") if !becomes("true") => Some(
                 "without queue.enable, retention also deletes unfinished jobs, and failed ones are dropped",
             ),
+            ("queue.partitioner", before) if !becomes(before) => Some(
+                "if senders now hash keys differently, new jobs can run before unfinished ones with their key; change the partitioner while the queue is empty",
+            ),
             ("queue.order", "none") if becomes("key") => Some(
                 "jobs that are unfinished now may be delivered out of order, and without their delays",
             ),

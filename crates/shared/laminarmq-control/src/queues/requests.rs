@@ -54,8 +54,8 @@ pub enum QueueAction {
     Report(Vec<Verdict>),
     /// Returns a [`JobReport`](super::JobReport).
     Job(JobSelector, JobAction),
-    /// Returns the [`JobId`] of the job with this id of its sender. It needs the right to send.
-    FindJob(String),
+    /// Returns the [`JobId`] of the job in this partition that has this id of its sender. It needs the right to send.
+    FindJob(i32, String),
     /// Moves one dead letter back into the queue. Returns a [`RedriveStep`].
     RedriveLetter(JobId),
     /// Returns the name of the partitioner that senders must use, if the queue has one.

@@ -8,6 +8,7 @@ use crate::api::call::Call;
 use crate::api::operation::Json;
 use crate::api::problem::Problem;
 use crate::api::seconds::Seconds;
+use laminarmq_broker_services::partitions::learn_partitioner;
 use laminarmq_broker_services::queues::declared;
 use laminarmq_broker_services::security::access::{Topic, op};
 use laminarmq_control::queues::{JobRefusal, QueueError};
@@ -43,13 +44,32 @@ pub(in crate::api) struct Sending {
     schema_message: Option<String>,
 }
 
+impl Sending {
+    fn names_keys(&self) -> bool {
+        [
+            &self.key,
+            &self.key_base64,
+            &self.key_field,
+            &self.id,
+            &self.id_field,
+        ]
+        .into_iter()
+        .any(Option::is_some)
+    }
+}
+
 pub(in crate::api) async fn send(
     call: Call,
     sending: Sending,
     records: Records,
 ) -> Result<Json<Appended>, Problem> {
     call.context().permit(op::Write, Topic(&sending.queue))?;
-    let queue = declared::find(&call.node().image(), &sending.queue)?;
+    let find = || declared::find(&call.node().image(), &sending.queue);
+    let mut queue = find()?;
+    if sending.names_keys() {
+        learn_partitioner(call.node(), &queue).await;
+        queue = find()?;
+    }
     let due_ms = match (sending.delay.map(Seconds::millis), sending.due) {
         (Some(_), Some(_)) => return Err(Problem::invalid("send delay or due, not both")),
         (None | Some(0), due_ms) => due_ms,
@@ -106,7 +126,7 @@ async fn name_original(
         Appended::Lines { records } => records,
     };
     for place in places {
-        match declared::find_sent(call.context(), queue, Some(place.partition), id).await {
+        match declared::find_sent(call.context(), queue, place.partition, id).await {
             Ok(job) => {
                 place.duplicate = Some(job.offset < place.offset);
                 place.offset = place.offset.min(job.offset);

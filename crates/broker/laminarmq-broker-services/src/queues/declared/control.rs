@@ -5,6 +5,7 @@ use super::{
     purge, receive, redrive, redrive_letter, wait,
 };
 use crate::RequestContext;
+use crate::partitions::learn_partitioner;
 use crate::queues::limits::JOB_WAIT_MAX;
 use crate::security::access::{Topic, op};
 use crate::security::throttles::{Exceeded, Quota};
@@ -32,7 +33,7 @@ pub(crate) fn name(request: &QueueRequest) -> &'static str {
         QueueAction::Job(_, JobAction::Show) => "DescribeJob",
         QueueAction::Job(_, JobAction::Cancel) => "CancelJob",
         QueueAction::Job(_, JobAction::RunNow) => "RunJob",
-        QueueAction::FindJob(_) => "FindJob",
+        QueueAction::FindJob(..) => "FindJob",
         QueueAction::Acknowledge(_) | QueueAction::Report(_) => "AcknowledgeJobs",
         QueueAction::Peek { .. } => "PeekJobs",
         QueueAction::Purge => "PurgeQueue",
@@ -106,10 +107,14 @@ async fn act(
             quota.charge(report.job.json_bytes());
             json!(report)
         }
-        QueueAction::FindJob(id) => json!(find_sent(context, name, None, &id).await?),
+        QueueAction::FindJob(partition, id) => {
+            json!(find_sent(context, name, partition, &id).await?)
+        }
         QueueAction::RedriveLetter(letter) => json!(redrive_letter(context, name, letter).await?),
         QueueAction::Partitioner => {
             context.permit(op::Describe, Topic(name))?;
+            let queue = find(&context.node.image(), name)?;
+            learn_partitioner(context.node, &queue).await;
             let queue = find(&context.node.image(), name)?;
             json!(partitioner_in(&queue.topic.settings).map(Partitioner::name))
         }

@@ -83,13 +83,31 @@ pub async fn redrive(
     Ok(redrive.step)
 }
 
-/// Moves one letter, however many are before it. The letter is cancelled once its job is committed.
+/// Moves one letter. A letter with too many before it to be leased is read in place, and cancelled once its job is committed.
 pub async fn redrive_letter(
     context: RequestContext<'_>,
     name: &str,
     letter: JobId,
 ) -> Result<RedriveStep, QueueError> {
     let mut redrive = Redrive::open(context, name)?;
+    redrive.source.check_job_control()?;
+    if redrive
+        .source
+        .topic
+        .topic
+        .partition(letter.partition)
+        .is_some()
+    {
+        let mut rest = Rest {
+            partition: letter.partition,
+            next_offset: letter.offset,
+            end_offset: letter.offset.saturating_add(1),
+            letters: 1,
+        };
+        if redrive.move_leased(&mut rest, 1).await? {
+            return Ok(redrive.step);
+        }
+    }
     let selector = JobSelector::At(letter);
     let report = act(&redrive.source, &selector, JobAction::Show).await?;
     match report.job.state {
@@ -195,15 +213,27 @@ impl<'a> Redrive<'a> {
     }
 
     async fn move_some(&mut self, rest: &mut Rest) -> Result<(), QueueError> {
+        if !self.move_leased(rest, JOBS_MAX).await? {
+            self.count_unavailable(rest).await?;
+            rest.letters = 0;
+        }
+        Ok(())
+    }
+
+    /// Returns whether it could lease one of the remaining letters.
+    async fn move_leased(&mut self, rest: &mut Rest, jobs_max: usize) -> Result<bool, QueueError> {
         let has_job_control = self.source.policy.has_job_control;
-        let mut wanted = new_lease(&self.source, JOBS_MAX, FIRST_LEASE_MAX);
+        let mut wanted = new_lease(&self.source, jobs_max, FIRST_LEASE_MAX);
         wanted.from = has_job_control.then_some(rest.next_offset);
         let letters = match lease(&self.source, &[rest.partition], wanted).await {
+            Err(LeaderError::JobTooLarge { offset, .. }) if offset >= rest.end_offset => {
+                return Ok(false);
+            }
             Err(error @ LeaderError::JobTooLarge { offset, .. }) => {
                 rest.next_offset = if has_job_control { offset + 1 } else { 0 };
                 self.count_skipped(error.to_string());
                 rest.letters -= 1;
-                return Ok(());
+                return Ok(true);
             }
             other => other?,
         };
@@ -224,14 +254,10 @@ impl<'a> Redrive<'a> {
         }));
         let acknowledged = acknowledge(&self.source, &verdicts).await?;
         sent?;
-        if letters
+        acknowledged.into_iter().collect::<Result<(), _>>()?;
+        Ok(letters
             .iter()
-            .all(|letter| letter.job.record.offset >= rest.end_offset)
-        {
-            self.count_unavailable(rest).await?;
-            rest.letters = 0;
-        }
-        acknowledged.into_iter().collect()
+            .any(|letter| letter.job.record.offset < rest.end_offset))
     }
 
     /// Letters from before the redrive that cannot be leased now must not go unmentioned.

@@ -43,22 +43,17 @@ pub(super) async fn act(
         .await
 }
 
-/// Tells a sender which job has its id. Without a partition, all are asked.
+/// Tells a sender which job has its id.
 pub async fn find_sent(
     context: RequestContext<'_>,
     name: &str,
-    partition: Option<i32>,
+    partition: i32,
     id: &str,
 ) -> Result<JobId, QueueError> {
     context.permit(op::Write, Topic(name))?;
     let queue = Queue::<op::Write>::authorized(context.node, &context.node.image(), name)?;
     queue.check_job_control()?;
-    find_in(
-        &queue,
-        partition.map_or_else(|| queue.partitions(), |partition| vec![partition]),
-        id,
-    )
-    .await
+    find_in(&queue, vec![partition], id).await
 }
 
 async fn find_in(

@@ -130,6 +130,10 @@ fn new_ids_are_rejected_at_the_limit_and_known_ones_are_not() {
         Err(ShardError::TooManyIds { max: IDS_MAX })
     );
     queue.send_ids([7]).unwrap();
+    assert!(
+        queue.progress().is_estimate,
+        "one description counts only a part"
+    );
     let progress = queue.progress();
     assert_eq!(
         (progress.ready, progress.is_estimate, progress.is_out_of_ids),

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use rustix::process::Pid;
+use tokio::signal::unix::{SignalKind, signal};
 
 use super::process_tree;
 
@@ -18,6 +19,8 @@ pub const NAME: &str = "queue-guard";
 
 /// The main function of the guard.
 pub fn run() {
+    // A signal to all processes of a service must not end the guard before its worker.
+    let _ = ignore_signals();
     let mut groups = HashSet::new();
     for line in io::stdin().lines().map_while(Result::ok) {
         match line.parse::<i32>() {
@@ -27,6 +30,21 @@ pub fn run() {
         };
     }
     process_tree::kill(groups);
+}
+
+/// The handlers of the runtime stay installed when it is dropped.
+fn ignore_signals() -> io::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_io()
+        .build()?;
+    let _entered = runtime.enter();
+    [
+        SignalKind::terminate(),
+        SignalKind::interrupt(),
+        SignalKind::hangup(),
+    ]
+    .into_iter()
+    .try_for_each(|kind| signal(kind).map(drop))
 }
 
 /// The worker's end of a guard.

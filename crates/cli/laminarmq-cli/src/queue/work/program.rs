@@ -15,7 +15,7 @@ use clap::ValueEnum;
 use laminarmq_control::queues::Job;
 use laminarmq_text::failure::Failure;
 use rustix::fs::{Access, access};
-use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+use rustix::process::{Pid, WaitId, WaitIdOptions, test_kill_process_group, waitid};
 use tokio::process::{Child, Command};
 
 use super::guard::{self, Guard};
@@ -118,6 +118,13 @@ impl Process {
 
     pub(super) async fn wait(&mut self) -> io::Result<ExitStatus> {
         let status = self.child.wait().await;
+        // The children of a failed command would run beside the retry of its job.
+        if !status.as_ref().is_ok_and(ExitStatus::success)
+            && test_kill_process_group(self.id).is_ok()
+        {
+            process_tree::kill([self.id.as_raw_nonzero().get()].into());
+        }
+
         // In the same step of the runtime, since another process may get the id from now on.
         self.groups.remove(self.id);
         status

@@ -87,7 +87,7 @@ impl<'a> Worker<'a> {
         if self.interrupt.has_arrived() && !self.deliveries.is_empty() {
             let jobs = human::plural(self.deliveries.len() as u64, "job");
             output::note(format_args!(
-                "finishing {jobs}; a second signal kills the commands"
+                "finishing {jobs}; Ctrl-C or SIGTERM kills the commands"
             ));
         }
         while let Some(ended) = self.deliveries.join_next().await {

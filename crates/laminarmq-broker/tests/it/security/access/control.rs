@@ -64,7 +64,7 @@ fn needs(request: &Request) -> Needs {
             QueueAction::Delete(_) => (Delete, Topic),
             QueueAction::Redrive { .. }
             | QueueAction::RedriveLetter(_)
-            | QueueAction::FindJob(_) => (Write, Topic),
+            | QueueAction::FindJob(..) => (Write, Topic),
             QueueAction::Describe => return Needs::TopicAndGroup(Describe),
             QueueAction::Wait { .. }
             | QueueAction::Receive { .. }
@@ -211,7 +211,7 @@ fn queue_requests() -> Vec<Request> {
         QueueAction::Purge,
         QueueAction::Partitioner,
         QueueAction::Report(Vec::new()),
-        QueueAction::FindJob("id".into()),
+        QueueAction::FindJob(0, "id".into()),
         QueueAction::RedriveLetter("0-0".parse().expect("a job")),
         QueueAction::Job(JobSelector::SentAs("id".into()), JobAction::Cancel),
         QueueAction::Redrive { cursor: None },
