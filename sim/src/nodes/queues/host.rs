@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::queues::{
-    Answer, Holder, Jobs, Policy, Progress, QueueRequest, QueueTime, Request, Run, ids,
+    Answer, Holder, Jobs, Kind, Policy, Progress, QueueRequest, QueueTime, Request, Run, ids,
 };
 use laminarmq_core::shard::{Ack, Append, Appended, Input, QueueInput, QueueOutput, ShardError};
 use laminarmq_core::time::millis;
@@ -218,9 +218,11 @@ impl World {
             }
             (Caller::Purger(end), Some(_)) => {
                 self.counts.purges += 1;
-                self.queues.shares[target.share]
-                    .checker
-                    .purged(end, exchange);
+                let share = &mut self.queues.shares[target.share];
+                // The broker purges only queues. A plain group that has not started yet ignores the request.
+                if share.policy.kind == Kind::Queue {
+                    share.checker.purged(end, exchange);
+                }
             }
             (Caller::Canceller(offset), Some(Answer::Job(result))) => {
                 self.counts.cancelled_jobs += u64::from(result.is_ok());
