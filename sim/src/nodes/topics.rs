@@ -365,7 +365,14 @@ impl World {
         call: Call,
         plan: FetchPlan<Disk>,
     ) -> Result<(), Broken> {
+        // A leader whose batches wait for disk space applies trims before their commit.
+        let may_be_early = self
+            .replica(id, plan.group)
+            .is_some_and(|replica| replica.has_unwritten_data());
         let history = &mut self.topics.partitions[call.partition].history;
+        history
+            .early_starts
+            .extend(may_be_early.then_some(plan.start_offset.get()));
         history.seen.push(Seen {
             at: self.clock.now(),
             by: call.to,

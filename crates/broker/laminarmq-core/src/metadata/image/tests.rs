@@ -101,6 +101,7 @@ impl Node {
                 .unwrap();
             image.insert(Arc::new(TopicImage { topic, settings }));
         }
+        image.set_level(self.state.level());
         image.set_dynamic_configs(dynamic, Arc::clone(self.state.configs()));
         image
     }
