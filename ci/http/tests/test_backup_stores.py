@@ -5,6 +5,7 @@ import os
 import shutil
 import subprocess
 import threading
+import time
 from pathlib import Path
 
 import pytest
@@ -516,7 +517,8 @@ def test_a_damaged_point_that_a_restore_finds_is_reported(tmp_path, store, backu
     with cluster(tmp_path, flags=backup.flags()) as [node]:
         node.append(node.create("t"), [{"value": "v"}])
         numbers = [new_point(node) for _ in range(4)]
-        eventually("the first check", lambda: "stored" in node.run("backup", "status").stdout)
+        # The checks after a start must have ended, or they would find the damage without the restore.
+        time.sleep(6)
         [key] = [key for key in store.objects.copy() if key.endswith(f"points/{numbers[1]:012}")]
         intact = store.objects.pop(key)
         if harm == "altered":
