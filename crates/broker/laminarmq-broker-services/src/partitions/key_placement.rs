@@ -116,7 +116,8 @@ async fn store(node: &NodeContext, topic: &TopicImage, knowledge: &Knowledge) ->
     if knowledge.candidates.is_empty() {
         tracing::warn!(
             queue = topic.topic.name,
-            "no known partitioner explains the jobs of a queue, so its senders must keep each key in one partition themselves; set its config queue.partitioner if they should use a known one"
+            "no known partitioner explains the jobs of a queue, so its senders must keep each key in one partition \
+             themselves; set its config queue.partitioner if they should use a known one"
         );
     }
     let pair = |value: String| (QUEUE_PARTITIONER_LEARNED.to_owned(), value);

@@ -109,7 +109,8 @@ pub enum GrowError {
     )]
     Ordered,
     #[error(
-        "the queue checks the partitions of jobs with ids, and further partitions would change those; set queue.partitioner=any first. Jobs from before the change can then be stored a second time"
+        "the queue checks the partitions of jobs with ids, and further partitions would change those; set \
+         queue.partitioner=any first. Jobs from before the change can then be stored a second time"
     )]
     Partitioned,
     #[error("the node would have {wanted} partitions, at most {max} are allowed")]

@@ -52,10 +52,13 @@ pub struct Knowledge {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Misplaced {
-    #[error("the key of the job belongs to another partition, because the queue has the partitioner {}; {}, or change the config {QUEUE_PARTITIONER} while the queue is empty", .0.name(), advice(*.0))]
+    #[error("the key of the job belongs to another partition, because the queue has the partitioner {}; {}, or change the \
+     config {QUEUE_PARTITIONER} while the queue is empty", .0.name(), advice(*.0))]
     Mismatch(Partitioner),
     #[error(
-        "the queue has jobs from {0:?} with an unknown partitioner, so it cannot keep the keys of other clients in their partitions; give all senders the same partitioner, and set the config {QUEUE_PARTITIONER} to its name or to `any`"
+        "the queue has jobs from {0:?} with an unknown partitioner, so it cannot keep the keys of other clients in \
+         their partitions; give all senders the same partitioner, and set the config {QUEUE_PARTITIONER} to its name or \
+         to `any`"
     )]
     OtherSender(String),
 }
@@ -66,7 +69,8 @@ fn advice(partitioner: Partitioner) -> &'static str {
             "name no partition, and set partitioner=murmur2_random in librdkafka"
         }
         Partitioner::Crc32 => {
-            "name no partition, and set partitioner=consistent_random in librdkafka, or a partitioner.class that takes the CRC-32 of the key modulo the partitions in Java"
+            "name no partition, and set partitioner=consistent_random in librdkafka, or a partitioner.class that takes the \
+             CRC-32 of the key modulo the partitions in Java"
         }
         _ => "name no partition, and set partitioner=fnv1a_random in librdkafka",
     }

@@ -114,12 +114,14 @@ pub enum ShardError {
     NoRoom,
     /// The unfinished jobs of a declared queue have reached its `retention.bytes`.
     #[error(
-        "the queue is full: the partition has {bytes} bytes of unfinished jobs, and retention.bytes is {max}; finish or cancel jobs, or raise that limit with `laminarmq queue alter --max-bytes`"
+        "the queue is full: the partition has {bytes} bytes of unfinished jobs, and retention.bytes is {max}; finish or \
+         cancel jobs, or raise that limit with `laminarmq queue alter --max-bytes`"
     )]
     QueueFull { bytes: u64, max: u64 },
     /// A declared queue cannot remember the new ids of a batch.
     #[error(
-        "the queue is full: the partition can remember only {max} ids of jobs now; try again when some have expired, shorten the window with `laminarmq queue alter --id-window`, or raise --memory"
+        "the queue is full: the partition can remember only {max} ids of jobs now; try again when some have expired, \
+         shorten the window with `laminarmq queue alter --id-window`, or raise --memory"
     )]
     TooManyIds { max: usize },
     /// The free disk space is reserved for the outcomes and the dead letters of the jobs that are stored.

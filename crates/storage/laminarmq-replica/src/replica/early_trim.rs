@@ -37,7 +37,7 @@ impl<E: LogEnv> Replica<E> {
     }
 
     /// As leader, while a replica is out of sync: keeps a checkpoint near the end of the log. If that replica returns with a full
-    /// disk, an early trim can then delete what it lacks. Returns whether [`Replica::advance`] must be called.
+    /// disk, an early trim can then delete its missing entries. Returns whether [`Replica::advance`] must be called.
     pub fn prepare_early_trim(&mut self) -> bool {
         !self.config.state_machine
             && self.derived.checkpoint.is_due_while_degraded()

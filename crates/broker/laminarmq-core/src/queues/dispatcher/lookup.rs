@@ -1,6 +1,6 @@
 //! Serves the requests that may have to read the log first: purges, and actions on single jobs. A group serves one at a time.
 //!
-//! A request starts again after each of its reads, because workers and the intake go on meanwhile. What it has read stays valid:
+//! A request starts again after each of its reads, because workers and the intake continue meanwhile. What it has read stays valid:
 //! committed entries never change, and a timetable only loses jobs.
 
 use super::read_state::Lookup;
