@@ -249,3 +249,34 @@ def test_trim_of_a_small_partition_frees_a_follower_that_is_full_and_behind(tmp_
             leader.start()
         eventually("the trim", lambda: leader.run("topic", "trim", "t", "--to", "end", status=None).returncode == 0, seconds=120)
         assert leader.read(RECORDS, offset="start") == []
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("full", [[1, 2], [0, 1], [0, 1, 2]], ids=["followers", "leader-and-follower", "all"])
+def test_trim_frees_a_majority_that_another_program_has_filled_under_a_batch(tmp_path, full):
+    def move_all(nodes):
+        for node, disk in zip(nodes, disks, strict=True):
+            node.directory = disk
+
+    with contextlib.ExitStack() as stack:
+        for name in "abc":
+            (tmp_path / name).mkdir()
+        disks = [stack.enter_context(small_disk(tmp_path / name, "size=24m")) for name in "abc"]
+        nodes = stack.enter_context(cluster(tmp_path, 3, prepare=move_all))
+        nodes[0].create("t", configs={"segment.bytes": str(1 << 30)})
+        healthy(nodes)
+        for _ in range(12):
+            eventually("a write", lambda: nodes[0].try_append(RECORDS, {"value": "v" * 900_000}))
+        first = nodes[0].get("topics/t")["partitions"][0]["leader"] - 1
+        nodes = nodes[first:] + nodes[:first]
+        producer = Producer({**kafka_settings(nodes[0]), "retries": 0, "linger.ms": 0})
+        producer.produce("t", b"connected")
+        assert producer.flush(60) == 0
+        for number in full:
+            fill_disk(nodes[number].directory)
+        for _ in range(4):
+            producer.produce("t", bytes(900_000))
+        producer.flush(3)
+        trim = ["topic", "trim", "t", "--to", "end"]
+        eventually("the trim", lambda: nodes[0].run(*trim, status=None).returncode == 0, seconds=120)
+        eventually("a write", lambda: write(nodes[0], 0))

@@ -273,6 +273,9 @@ pub const ELECTION_TICKS: u32 = laminarmq_replica::ELECTION_TICKS;
 /// when it got the request has stepped down by then.
 pub const BLOCKED_TRIM_TICKS: u32 = 4 * ELECTION_TICKS;
 
+/// Ticks after which that leader steps down, if the early trim has not freed enough space for the batches that wait.
+pub const STALLED_TRIM_TICKS: u32 = 3 * BLOCKED_TRIM_TICKS;
+
 /// Ticks after which a leader repeats the start of its log to followers that are full and behind.
 pub const START_ANNOUNCEMENT_TICKS: u32 = 10;
 

@@ -96,6 +96,8 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     announcement_ticks: u32,
     /// The in-sync replicas have changed since the last tick, so some may have an earlier start.
     must_align_starts: bool,
+    /// The replica has stepped down for a blocked trim, and no leader is known since.
+    stands_aside: bool,
     target: Option<Box<Target>>,
     /// Ticks until a report about its move may be repeated.
     report_in: u32,
@@ -165,6 +167,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             watched_trims: None,
             announcement_ticks: 0,
             must_align_starts: false,
+            stands_aside: false,
             target: None,
             report_in: 0,
             must_reopen: false,

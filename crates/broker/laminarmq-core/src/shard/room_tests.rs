@@ -4,7 +4,7 @@ use super::test_cluster::{LONG, TestCluster};
 use super::tests::{Bench, ONE, QUORUM, Seen, config, produce, read};
 use super::*;
 use crate::ids::NodeId;
-use crate::limits::{BLOCKED_TRIM_TICKS, START_ANNOUNCEMENT_TICKS};
+use crate::limits::{BLOCKED_TRIM_TICKS, STALLED_TRIM_TICKS, START_ANNOUNCEMENT_TICKS};
 use crate::moves::Goal;
 use crate::space::{FixedSpace, Level};
 use laminarmq::MemEnv;
@@ -139,5 +139,31 @@ fn blocked_trim_is_applied_early_only_if_a_majority_is_full() {
         cluster.ticks(2 + START_ANNOUNCEMENT_TICKS);
         let starts = [1, 2, 3].map(|node| cluster.replica(node).start_offset());
         assert_eq!(starts, [Offset(start); 3], "{full:?}");
+    }
+}
+
+#[test]
+fn leader_stands_aside_if_an_early_trim_cannot_free_a_full_majority() {
+    let trim = || Input::Trim {
+        group: ONE,
+        to: TrimTo::Offset(Offset(5)),
+        reply: 100,
+    };
+    for (full, start, end) in [(&[2][..], 0, 9), (&[2, 3], 5, 8)] {
+        let mut cluster = TestCluster::new();
+        (0..8).for_each(|number| cluster.append(1, number, QUORUM, 1));
+        cluster.space(2).set_level(Level::Exhausted);
+        cluster.space(3).set_level(Level::Exhausted);
+        cluster.append(1, 8, QUORUM, 2);
+        cluster.space(1).set_full_nodes(nodes(full));
+        cluster.input(1, trim());
+        cluster.ticks(2 * STALLED_TRIM_TICKS);
+        for node in [1, 2, 3] {
+            cluster.input(node, trim());
+        }
+        cluster.ticks(START_ANNOUNCEMENT_TICKS);
+        let starts = [1, 2, 3].map(|node| cluster.replica(node).start_offset());
+        assert_eq!(starts, [Offset(start); 3], "{full:?}");
+        assert_eq!(cluster.replica(1).end_offset(), Offset(end), "{full:?}");
     }
 }

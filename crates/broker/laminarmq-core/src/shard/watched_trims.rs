@@ -1,10 +1,10 @@
 //! The trims that a leader applies early if full disks keep them from being committed.
 
-use crate::limits::BLOCKED_TRIM_TICKS;
-use laminarmq_replica::{EarlyTrim, Term};
+use crate::limits::{BLOCKED_TRIM_TICKS, STALLED_TRIM_TICKS};
+use laminarmq_replica::{EarlyTrim, Offset, Term};
 
 /// Who has asked for a trim.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum TrimCause {
     Request,
     Retention,
@@ -16,6 +16,48 @@ pub(super) struct WatchedTrims {
     pub(super) term: Term,
     pub(super) requested: Countdown,
     pub(super) expired: Countdown,
+    pub(super) stall: Option<Stall>,
+}
+
+impl WatchedTrims {
+    pub(super) fn is_idle(&self) -> bool {
+        self.requested.is_idle() && self.expired.is_idle() && self.stall.is_none()
+    }
+}
+
+/// Measures how long a trim has waited behind batches of which none was committed.
+#[derive(Debug)]
+pub(super) struct Stall {
+    /// A request takes precedence.
+    pub(super) cause: TrimCause,
+    /// The end of the batches before the trim.
+    end: Offset,
+    high_watermark: Offset,
+    ticks: u32,
+}
+
+impl Stall {
+    pub(super) fn new(cause: TrimCause, end: Offset) -> Self {
+        Self {
+            cause,
+            end,
+            high_watermark: Offset(0),
+            ticks: 0,
+        }
+    }
+
+    /// Returns whether the wait is over: the batches are committed, or none was for [`STALLED_TRIM_TICKS`].
+    pub(super) fn tick(&mut self, high_watermark: Offset) -> bool {
+        if high_watermark > self.high_watermark {
+            (self.high_watermark, self.ticks) = (high_watermark, 0);
+        }
+        self.ticks += 1;
+        !self.is_blocked() || self.ticks >= STALLED_TRIM_TICKS
+    }
+
+    pub(super) fn is_blocked(&self) -> bool {
+        self.high_watermark < self.end
+    }
 }
 
 /// Holds each trim back for at least [`BLOCKED_TRIM_TICKS`].
@@ -28,7 +70,7 @@ pub(super) struct Countdown {
 }
 
 impl Countdown {
-    pub(super) fn is_idle(&self) -> bool {
+    fn is_idle(&self) -> bool {
         self.running.is_none() && self.next.is_none()
     }
 

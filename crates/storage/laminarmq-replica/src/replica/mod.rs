@@ -318,6 +318,9 @@ impl<E: LogEnv> Replica<E> {
         if !self.takes_part() {
             return false;
         }
+        if self.abandon_orphaned_data() {
+            return true;
+        }
         let tends = self.tick_damage();
         if let Some(is_due) = self.tick_doubt() {
             return is_due || tends;

@@ -111,6 +111,18 @@ impl<E: LogEnv> Replica<E> {
         is_possible
     }
 
+    /// As follower, at each tick: drops the batches that wait for disk space once their leader is silent. They would count in the
+    /// election, and hold up the entries of the next leader. Returns whether the replica halts for that.
+    pub(super) fn abandon_orphaned_data(&mut self) -> bool {
+        let is_orphaned = !self.is_leader()
+            && self.has_unwritten_data()
+            && self.consensus.ticks_without_leader() + 1 >= self.config.election_ticks as usize;
+        if is_orphaned {
+            self.halt(Change::None);
+        }
+        is_orphaned
+    }
+
     /// Halts after an error that corruption has caused. Returns any other one.
     pub(super) fn halt_for_error(&mut self, error: Fatal) -> Result<(), Fatal> {
         let Some(found) = error.corruption() else {

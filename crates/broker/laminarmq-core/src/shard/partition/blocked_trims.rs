@@ -1,19 +1,22 @@
 //! Frees full disks although the entry of a trim waits behind batches that they cannot store (`docs/adr/0016-full-disks.md`).
 
-use super::Partition;
 use super::room::has_room;
+use super::{Partition, Waiting};
 use crate::limits::START_ANNOUNCEMENT_TICKS;
 use crate::shard::ShardTypeConfig;
-use crate::shard::watched_trims::TrimCause;
+use crate::shard::watched_trims::{Stall, TrimCause};
 use crate::space::Level;
 use laminarmq_replica::{EarlyTrim, TrimTo};
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// Remembers a trim, in case it cannot be committed.
     pub(super) fn watch_trim(&mut self, to: TrimTo, cause: TrimCause) {
-        let Some(trim) = self.replica.plan_early_trim(to) else {
+        if !self.replica.is_leader()
+            || self.replica.is_only_member()
+            || self.replica.has_state_machine()
+        {
             return;
-        };
+        }
         self.forget_outdated_trims();
         let watched = self.watched_trims.get_or_insert_default();
         watched.term = self.replica.leader_epoch();
@@ -21,13 +24,18 @@ impl<O: ShardTypeConfig> Partition<O> {
             TrimCause::Request => &mut watched.requested,
             TrimCause::Retention => &mut watched.expired,
         };
-        countdown.next = countdown.next.max(Some(trim));
+        countdown.next = countdown.next.max(self.replica.plan_early_trim(to));
+        let stall = (watched.stall).get_or_insert(Stall::new(cause, self.replica.end_offset()));
+        if cause == TrimCause::Request {
+            stall.cause = cause;
+        }
     }
 
     fn forget_outdated_trims(&mut self) {
         self.watched_trims.take_if(|watched| {
-            let is_idle = watched.requested.is_idle() && watched.expired.is_idle();
-            is_idle || !self.replica.is_leader() || self.replica.leader_epoch() != watched.term
+            watched.is_idle()
+                || !self.replica.is_leader()
+                || self.replica.leader_epoch() != watched.term
         });
     }
 
@@ -37,7 +45,47 @@ impl<O: ShardTypeConfig> Partition<O> {
         let is_degraded =
             self.replica.is_leader() && self.in_sync.len() < self.replica.members().voters.len();
         let prepares = is_degraded && self.replica.prepare_early_trim();
-        aligns | prepares | self.apply_blocked_trim() | self.tend_full_nodes()
+        aligns | prepares | self.apply_blocked_trim() | self.end_stall() | self.tend_full_nodes()
+    }
+
+    /// Leaves the next election to the other replicas if a trim is still blocked after its early part. The log of the winner ends
+    /// with a batch that it could store, so it replaces the uncommitted batches.
+    fn end_stall(&mut self) -> bool {
+        if self.stands_aside && self.replica.leader().is_some() {
+            self.set_standing_aside(false);
+        }
+        let high_watermark = self.replica.high_watermark();
+        let stall = (self.watched_trims.as_mut())
+            .and_then(|watched| watched.stall.take_if(|stall| stall.tick(high_watermark)));
+        if !stall.is_some_and(|stall| stall.is_blocked() && self.may_stand_aside(stall.cause)) {
+            return false;
+        }
+        tracing::warn!(
+            group = self.group.get(),
+            high_watermark = high_watermark.get(),
+            end_offset = self.replica.end_offset().get(),
+            "stepping down, because a trim waits behind batches that full disks cannot store; the next leader discards them"
+        );
+        self.set_standing_aside(true);
+        self.replica.step_down();
+        true
+    }
+
+    fn may_stand_aside(&self, cause: TrimCause) -> bool {
+        let can_vote = |id| {
+            id != self.replica.id() && self.replica.progress(id).is_some_and(|peer| peer.responds)
+        };
+        // With `acks=1`, producers do not send such batches again. Only an operator may cause their loss.
+        let has_acknowledged =
+            (self.waiting.values()).any(|waiting| matches!(waiting, Waiting::Answered));
+        self.lacks_room_to_commit()
+            && self.replica.members().has_quorum(can_vote)
+            && (cause == TrimCause::Request || !has_acknowledged)
+    }
+
+    fn set_standing_aside(&mut self, stands_aside: bool) {
+        self.stands_aside = stands_aside;
+        self.update_reluctance();
     }
 
     fn tend_full_nodes(&mut self) -> bool {

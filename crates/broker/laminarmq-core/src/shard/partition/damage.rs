@@ -72,7 +72,12 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     pub(in crate::shard) fn set_slow_nodes(&mut self, nodes: &Arc<[NodeId]>) {
         self.slow_nodes = Arc::clone(nodes);
-        self.replica.set_reluctant(self.is_slow(self.replica.id()));
+        self.update_reluctance();
+    }
+
+    pub(super) fn update_reluctance(&mut self) {
+        self.replica
+            .set_reluctant(self.stands_aside || self.is_slow(self.replica.id()));
     }
 
     fn is_slow(&self, id: ReplicaId) -> bool {
