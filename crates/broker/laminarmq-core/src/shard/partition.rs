@@ -42,8 +42,8 @@ use crate::moves::Target;
 use crate::space::DiskSpace;
 use bytes::Bytes;
 use laminarmq_replica::{
-    ConfigError, DoubtOutcome, Fatal, FetchPlan, GroupId, OffsetAnswer, PersistDone, Replica,
-    ReplicaDescription, Term, Token, TrimProposed, TrimTo, Tuning,
+    ConfigError, DoubtOutcome, Fatal, FetchPlan, GroupId, Offset, OffsetAnswer, PersistDone,
+    Replica, ReplicaDescription, Term, Token, TrimProposed, TrimTo, Tuning,
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -98,6 +98,8 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     must_align_starts: bool,
     /// The replica has stepped down for a blocked trim, and no leader is known since.
     stands_aside: bool,
+    /// The term and the base offset of the last batch that was acknowledged before its commit.
+    acknowledged_early: Option<(Term, Offset)>,
     target: Option<Box<Target>>,
     /// Ticks until a report about its move may be repeated.
     report_in: u32,
@@ -168,6 +170,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             announcement_ticks: 0,
             must_align_starts: false,
             stands_aside: false,
+            acknowledged_early: None,
             target: None,
             report_in: 0,
             must_reopen: false,

@@ -144,22 +144,27 @@ fn blocked_trim_is_applied_early_only_if_a_majority_is_full() {
 
 #[test]
 fn leader_stands_aside_if_an_early_trim_cannot_free_a_full_majority() {
-    let trim = || Input::Trim {
+    let trim = |offset| Input::Trim {
         group: ONE,
-        to: TrimTo::Offset(Offset(5)),
+        to: TrimTo::Offset(Offset(offset)),
         reply: 100,
     };
-    for (full, start, end) in [(&[2][..], 0, 9), (&[2, 3], 5, 8)] {
+    for (full, to, start, end) in [
+        (&[2][..], 5, 0, 9),
+        (&[2, 3], 0, 0, 9),
+        (&[2, 3], 50, 0, 9),
+        (&[2, 3], 5, 5, 8),
+    ] {
         let mut cluster = TestCluster::new();
         (0..8).for_each(|number| cluster.append(1, number, QUORUM, 1));
         cluster.space(2).set_level(Level::Exhausted);
         cluster.space(3).set_level(Level::Exhausted);
         cluster.append(1, 8, QUORUM, 2);
         cluster.space(1).set_full_nodes(nodes(full));
-        cluster.input(1, trim());
+        cluster.input(1, trim(to));
         cluster.ticks(2 * STALLED_TRIM_TICKS);
         for node in [1, 2, 3] {
-            cluster.input(node, trim());
+            cluster.input(node, trim(to));
         }
         cluster.ticks(START_ANNOUNCEMENT_TICKS);
         let starts = [1, 2, 3].map(|node| cluster.replica(node).start_offset());

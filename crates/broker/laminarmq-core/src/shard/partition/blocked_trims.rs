@@ -1,12 +1,12 @@
 //! Frees full disks although the entry of a trim waits behind batches that they cannot store (`docs/adr/0016-full-disks.md`).
 
+use super::Partition;
 use super::room::has_room;
-use super::{Partition, Waiting};
 use crate::limits::START_ANNOUNCEMENT_TICKS;
 use crate::shard::ShardTypeConfig;
 use crate::shard::watched_trims::{Stall, TrimCause};
 use crate::space::Level;
-use laminarmq_replica::{EarlyTrim, TrimTo};
+use laminarmq_replica::{EarlyTrim, TrimError, TrimTo};
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// Remembers a trim, in case it cannot be committed.
@@ -25,6 +25,17 @@ impl<O: ShardTypeConfig> Partition<O> {
             TrimCause::Retention => &mut watched.expired,
         };
         countdown.next = countdown.next.max(self.replica.plan_early_trim(to));
+        // A new leader cannot resolve the trim yet. One that is invalid, or deletes nothing, is no reason for an election.
+        let deletes_records = match self.replica.start_after(to) {
+            Ok((_, start)) => start > self.replica.start_offset(),
+            Err(error) => {
+                matches!(error, TrimError::NotAvailable)
+                    && !matches!(to, TrimTo::Offset(offset) if offset <= self.replica.start_offset() || offset > self.replica.end_offset())
+            }
+        };
+        if !deletes_records {
+            return;
+        }
         let stall = (watched.stall).get_or_insert(Stall::new(cause, self.replica.end_offset()));
         if cause == TrimCause::Request {
             stall.cause = cause;
@@ -75,9 +86,10 @@ impl<O: ShardTypeConfig> Partition<O> {
         let can_vote = |id| {
             id != self.replica.id() && self.replica.progress(id).is_some_and(|peer| peer.responds)
         };
-        // With `acks=1`, producers do not send such batches again. Only an operator may cause their loss.
-        let has_acknowledged =
-            (self.waiting.values()).any(|waiting| matches!(waiting, Waiting::Answered));
+        // With `acks=1`, producers do not send such batches again. Retention alone must not cause their loss.
+        let has_acknowledged = self.acknowledged_early.is_some_and(|(term, offset)| {
+            term == self.replica.leader_epoch() && offset >= self.replica.high_watermark()
+        });
         self.lacks_room_to_commit()
             && self.replica.members().has_quorum(can_vote)
             && (cause == TrimCause::Request || !has_acknowledged)

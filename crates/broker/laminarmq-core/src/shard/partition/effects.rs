@@ -144,6 +144,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         ) = self.waiting.get_mut(&token)
             && let Waiting::Append { reply, .. } = std::mem::replace(waiting, Waiting::Answered)
         {
+            self.acknowledged_early = Some((self.replica.leader_epoch(), base_offset));
             self.answer_as_written(self.placed(base_offset, None), reply, out)?;
         }
         Ok(())
