@@ -1,7 +1,7 @@
-//! Compares `SegmentedLog` with the crate laminarmq 0.0.5, whose interface it continues: both append and read
-//! back the same records in alternating runs, in memory and on files. Each run counts the records that it has
-//! read.
+//! Compares the library with other crates in alternating runs: `Log` and `Stream` with other embedded logs, and `SegmentedLog` with the
+//! crate laminarmq 0.0.5, whose interface it continues. Each run reads its records back.
 
+mod logs;
 mod measure;
 mod ours;
 mod table;
@@ -14,9 +14,15 @@ use clap::Parser;
 use measure::{Clock, Run, minimum};
 use table::Table;
 
-/// Compares the library with laminarmq 0.0.5 in alternating runs.
+/// Compares the library with other crates in alternating runs.
 #[derive(Debug, Parser)]
 struct Args {
+    /// Runs only the comparisons whose name contains this text, such as `durable` or `0.0.5`.
+    #[arg(default_value = "")]
+    filter: String,
+    /// Seconds for which each run with other logs appends, unless it reaches 256 MiB first.
+    #[arg(long, default_value_t = 1.0)]
+    seconds: f64,
     /// Pairs of runs for each comparison.
     #[arg(long, default_value_t = 7)]
     pairs: usize,
@@ -40,6 +46,20 @@ struct Args {
 
 fn main() -> std::io::Result<()> {
     let args = Args::parse();
+    logs::compare(&args)?;
+    if "0.0.5".contains(&args.filter) {
+        compare_with_0_0_5(&args)?;
+    }
+    Ok(())
+}
+
+impl Args {
+    fn new_dir(&self) -> std::io::Result<tempfile::TempDir> {
+        tempfile::tempdir_in(self.dir.clone().unwrap_or_else(std::env::temp_dir))
+    }
+}
+
+fn compare_with_0_0_5(args: &Args) -> std::io::Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().build()?;
     let clock = if args.processor_time {
         Clock::Processor
@@ -47,7 +67,7 @@ fn main() -> std::io::Result<()> {
         Clock::Wall
     };
     let mut table = Table::default();
-    for value_bytes in args.values {
+    for &value_bytes in &args.values {
         let value = vec![7; value_bytes];
         let records = (args.bytes / value_bytes).clamp(2000, 300_000);
         let run = Run {
@@ -74,12 +94,8 @@ fn main() -> std::io::Result<()> {
             clock,
         };
         for _ in 0..args.pairs {
-            let dir = || match &args.dir {
-                Some(dir) => tempfile::tempdir_in(dir),
-                None => tempfile::tempdir(),
-            };
-            let theirs = runtime.block_on(theirs::on_files(&run, dir()?.path()));
-            let ours = ours::on_files(&run, dir()?.path());
+            let theirs = runtime.block_on(theirs::on_files(&run, args.new_dir()?.path()));
+            let ours = ours::on_files(&run, args.new_dir()?.path());
             table.add("on files", &run, theirs, ours, None);
         }
         eprintln!("{value_bytes} bytes: done");

@@ -31,7 +31,7 @@ type InMem = SegmentedLog<
     NoCache,
 >;
 type Provider = DiskBackedSegmentStorageProvider<FileStorage, FileStorageProvider, u32>;
-type Files = SegmentedLog<FileStorage, (), Crc32cHasher, u32, u64, BinCode, Provider, NoCache>;
+pub type Files = SegmentedLog<FileStorage, (), Crc32cHasher, u32, u64, BinCode, Provider, NoCache>;
 
 fn config<Size: From<u32>>() -> Config<u32, Size>
 where
@@ -65,10 +65,14 @@ pub fn in_memory(run: &Run<'_>) -> Times {
     })
 }
 
+pub async fn open_files(dir: &Path) -> Files {
+    let provider = Provider::new(dir).expect("a directory");
+    Files::new(config(), provider).await.expect("an empty log")
+}
+
 pub fn on_files(run: &Run<'_>, dir: &Path) -> Times {
     block_on(async {
-        let provider = Provider::new(dir).expect("a directory");
-        let mut log = Files::new(config(), provider).await.expect("an empty log");
+        let mut log = open_files(dir).await;
         let times = run!(log, run);
         log.close().await.expect("a successful close");
         times

@@ -22,7 +22,7 @@ struct Row {
 #[derive(Debug, Default)]
 pub struct Table(Vec<Row>);
 
-fn median(values: impl Iterator<Item = f64>) -> f64 {
+pub fn median(values: impl Iterator<Item = f64>) -> f64 {
     let mut values: Vec<f64> = values.collect();
     values.sort_by(f64::total_cmp);
     values[values.len() / 2]

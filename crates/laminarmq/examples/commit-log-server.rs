@@ -5,40 +5,23 @@
 //! curl localhost:8080/records -T large -X POST            a body of any length, written as it arrives
 //! curl localhost:8080/records/0                           read
 //! curl localhost:8080/records                             bounds: [lowest, highest)
-//! curl localhost:8080/truncate/1 -X POST                  remove the records from 1 on
+//! curl localhost:8080/trim/1 -X POST                      delete the records before 1
 //! ```
 //!
-//! The response to an append is sent once the record is on disk. One client appends at a time, so a slow client
-//! blocks the others; a production server must not allow that.
+//! The response to an append is sent once the record is on disk. Concurrent clients share their syncs.
 
-use std::error::Error;
-use std::sync::Arc;
+use std::io::{self, ErrorKind};
 
 use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use bytes::Bytes;
-use laminarmq::Crc32cHasher;
-use laminarmq::common::cache::AllocLRUCache;
-use laminarmq::common::serde_compat::bincode::BinCode;
-use laminarmq::storage::commit_log::CommitLog;
-use laminarmq::storage::commit_log::segmented_log::{
-    Config, MetaWithIdx, Record, SegmentedLog, SegmentedLogError, segment,
-};
-use laminarmq::storage::impls::common::DiskBackedSegmentStorageProvider;
-use laminarmq::storage::impls::file::{FileStorage, FileStorageProvider};
-use laminarmq::storage::{AsyncConsume, AsyncIndexedRead, AsyncTruncate};
+use futures_lite::{StreamExt, stream};
+use laminarmq::Stream;
 use serde::Serialize;
 use tokio::net::TcpListener;
-use tokio::sync::RwLock;
-
-type Files = DiskBackedSegmentStorageProvider<FileStorage, FileStorageProvider, u64>;
-type Cache = AllocLRUCache<usize, ()>;
-type Log = SegmentedLog<FileStorage, (), Crc32cHasher, u64, u64, BinCode, Files, Cache>;
-type Shared = Arc<RwLock<Log>>;
-type Refusal = (StatusCode, String);
 
 #[derive(Serialize)]
 struct Bounds {
@@ -46,69 +29,65 @@ struct Bounds {
     highest: u64,
 }
 
-fn refusal<SE, SDE, CE>(error: SegmentedLogError<SE, SDE, CE>) -> Refusal
-where
-    SegmentedLogError<SE, SDE, CE>: Error,
-{
-    let status = match error {
-        SegmentedLogError::IndexOutOfBounds => StatusCode::NOT_FOUND,
-        _ => StatusCode::INTERNAL_SERVER_ERROR,
-    };
-    (status, format!("{error}\n"))
+struct Failure(io::Error);
+
+impl<E: Into<io::Error>> From<E> for Failure {
+    fn from(error: E) -> Self {
+        Self(error.into())
+    }
 }
 
-async fn append(State(log): State<Shared>, body: Body) -> Result<String, Refusal> {
-    let metadata = MetaWithIdx {
-        metadata: (),
-        index: None,
-    };
-    let value = body.into_data_stream();
-    let mut log = log.write().await;
-    let index = log.append(Record { metadata, value }).await;
-    let index = index.map_err(refusal)?;
-    log.flush().await.map_err(refusal)?;
+impl IntoResponse for Failure {
+    fn into_response(self) -> Response {
+        let status = match self.0.kind() {
+            ErrorKind::NotFound => StatusCode::NOT_FOUND,
+            ErrorKind::StorageFull => StatusCode::INSUFFICIENT_STORAGE,
+            _ => StatusCode::INTERNAL_SERVER_ERROR,
+        };
+        (status, format!("{}\n", self.0)).into_response()
+    }
+}
+
+async fn append(State(log): State<Stream>, body: Body) -> Result<String, Failure> {
+    let mut value = log.value_writer();
+    let mut chunks = body.into_data_stream();
+    while let Some(chunk) = chunks.next().await {
+        value.write_chunk(chunk.map_err(io::Error::other)?).await?;
+    }
+    let index = value.finish()?.await?;
     Ok(format!("{index}\n"))
 }
 
-async fn read(State(log): State<Shared>, Path(index): Path<u64>) -> Result<Bytes, Refusal> {
-    let record = log.read().await.read(&index).await;
-    Ok(record.map_err(refusal)?.value)
+async fn read(State(log): State<Stream>, Path(index): Path<u64>) -> Result<Body, Failure> {
+    let mut value = log.value_reader(index);
+    // The first chunk decides the status.
+    let first = value.next_chunk().await?;
+    Ok(Body::from_stream(stream::iter(first.map(Ok)).chain(value)))
 }
 
-async fn bounds(State(log): State<Shared>) -> Json<Bounds> {
-    let log = log.read().await;
+async fn bounds(State(log): State<Stream>) -> Json<Bounds> {
     Json(Bounds {
-        lowest: log.lowest_index(),
-        highest: log.highest_index(),
+        lowest: log.start_index(),
+        highest: log.end_index(),
     })
 }
 
-async fn truncate(State(log): State<Shared>, Path(index): Path<u64>) -> Result<(), Refusal> {
-    log.write().await.truncate(&index).await.map_err(refusal)
+async fn trim(State(log): State<Stream>, Path(index): Path<u64>) -> Result<(), Failure> {
+    Ok(log.trim(index).await?)
 }
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn Error>> {
+async fn main() -> io::Result<()> {
     let mut arguments = std::env::args().skip(1);
     let address = arguments.next().unwrap_or_else(|| "127.0.0.1:8080".into());
     let directory = arguments.next().unwrap_or_else(|| "example-server".into());
-    let config = Config {
-        segment_config: segment::Config {
-            max_store_size: 256 << 20,
-            max_store_overflow: 1 << 40,
-            max_index_size: 16 << 20,
-        },
-        num_index_cached_read_segments: Some(4),
-        initial_index: 0,
-    };
-    let log = Log::new(config, Files::new(&directory)?).await?;
-    let log = Arc::new(RwLock::new(log));
+    let log = Stream::open(&directory)?;
     let routes = Router::new()
         .route("/records", post(append).get(bounds))
         .route("/records/{index}", get(read))
-        .route("/truncate/{index}", post(truncate))
+        .route("/trim/{index}", post(trim))
         .layer(axum::extract::DefaultBodyLimit::disable())
-        .with_state(Arc::clone(&log));
+        .with_state(log.clone());
     let listener = TcpListener::bind(&address).await?;
     println!(
         "a commit log in {directory}, on http://{}/records",
@@ -118,8 +97,5 @@ async fn main() -> Result<(), Box<dyn Error>> {
     axum::serve(listener, routes)
         .with_graceful_shutdown(stop)
         .await?;
-    if let Some(log) = Arc::into_inner(log) {
-        log.into_inner().close().await?;
-    }
-    Ok(())
+    Ok(log.close().await?)
 }

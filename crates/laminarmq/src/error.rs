@@ -127,8 +127,8 @@ pub enum OpenError {
         /// The error of the storage.
         source: io::Error,
     },
-    /// Another process, or another `Log` in this process, has locked the directory.
-    #[error("{} is in use by another log; close that one first", dir.display())]
+    /// Another process, or another `Log` in this process, has locked the directory, or it is a partition of a running broker.
+    #[error("{} is in use by another log or by a broker; close or stop that one first", dir.display())]
     InUse {
         /// The directory.
         dir: PathBuf,
@@ -155,7 +155,9 @@ pub enum OpenError {
         next: u64,
     },
     /// Durable records are corrupt or missing.
-    #[error("{0}")]
+    #[error(
+        "{0}, or open the log with `Log::open_damaged` and delete the record with `truncate_prefix` or `truncate_suffix`"
+    )]
     Damaged(#[from] Damage),
     /// The start file is corrupt.
     #[error(

@@ -1,55 +1,8 @@
-//! An embeddable segmented log. Records are appended at the end, get dense 64-bit indices, and are read by index,
-//! by key or by time.
-//!
-//! ```
-//! # fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! # let dir = tempfile::tempdir()?;
-//! # let dir = dir.path();
-//! use laminarmq::{Append, Log, poll_ready};
-//!
-//! let mut log = Log::open(dir)?;
-//! let index = poll_ready(log.append(Append { value: &[b"hello"], ..Append::default() }))?;
-//! poll_ready(log.sync())?; // from here on the record survives a power loss
-//! assert_eq!(poll_ready(log.read(index))?.value, "hello");
-//! poll_ready(log.close())?;
-//! # Ok(())
-//! # }
-//! ```
-//!
-//! To use your own storage, hasher, metadata or cache, see
-//! [`SegmentedLog`](storage::commit_log::segmented_log::SegmentedLog), a generic interface to the same engine.
-//!
-//! # Invariants
-//!
-//! ```text
-//! start_index <= durable_index <= end_index                 (both ends exclusive)
-//! segments[i].end_index == segments[i + 1].base_index
-//! a store file is never changed below its end, except by truncation; that of a sealed segment never
-//! an index file is derived from its store and never trusted above it
-//! ```
-//!
-//! # Durability
-//!
-//! [`Log::append`] writes the bytes to the page cache: killing the process loses nothing, but a power loss may.
-//! Records are durable after one of these:
-//!
-//! - [`Log::sync`] has returned.
-//! - A [`SyncTicket`] that was taken after the append has run, and was passed to [`Log::complete`].
-//! - [`Commit::wait`] of a [`SharedLog`] has returned.
-//! - An append that reached a limit of the [`FlushPolicy`] has returned.
-//!
-//! [`Log::truncate_prefix`] and [`Log::reset`] are durable when they return. So is [`Log::truncate_suffix`], as far
-//! as it removes durable records. A ticket runs on any thread, so one writer can continue to append while another
-//! thread waits for the disk. A failed sync stops the log permanently.
-//!
-//! # Memory
-//!
-//! The log keeps the index entries of the newest few thousand records in memory (48 bytes each; [`IndexCache`] can
-//! select more), and the buffers of current appends and reads. Neither grows with the log. During the recovery of a
-//! segment that was not closed cleanly, it needs 48 bytes per record of that segment.
+#![doc = include_str!("../README.md")]
 
 mod checksum;
 pub mod common;
+pub mod engine;
 mod env;
 mod error;
 mod format;
@@ -60,32 +13,20 @@ pub mod retention;
 mod segment;
 pub mod storage;
 mod stored;
+pub mod stream;
 #[cfg(feature = "test-util")]
 pub mod test_util;
 
-pub use checksum::{ChecksumKind, Crc32cHasher, ValueChecksum};
-pub use env::{
-    BufferWriter, Calls, CrashPoint, DirEnv, Direct, FileEnv, FileSlice, InstallError, LocalFile,
-    LocalReader, LocalSync, LogEnv, LogFile, LostFile, MemEnv, MemFile, MemReader, MemSync,
-    NewFile, OpenFiles, Part, ReadAt, Remover, SegmentEnv, SegmentFiles, StoreLoss, SyncNow,
-    WriteBehind, poll_ready, sync_directory,
-};
-#[cfg(all(feature = "io_uring", target_os = "linux"))]
-pub use env::{Uring, UringEnv};
-pub use error::{
-    AppendError, Damage, OpenError, OptionsError, OutOfBounds, Poisoned, ReadError, SyncError,
-    TruncateError, is_out_of_room,
-};
-pub use format::FormatError;
-pub use log::{
-    Commit, CommitError, DeferredSync, FlushPolicy, IndexCache, Installed, Log, LogOptions,
-    LogReader, PrefixRemoval, ReadPlan, ReaderStream, ReclaimError, RecordReader, RecordRef,
-    RecordStream, RecordWriter, RepairWriter, Rewrite, RewriteError, RewrittenSegment, ScrubStep,
-    SegmentRecords, SegmentRepair, SegmentRewrite, SegmentScrub, SegmentSurvey, SharedLog,
-    SurveyedSegment, SyncDone, SyncTicket, TailPosition,
-};
-pub use record::{Append, EntryInfo, LostRecords, PartialRecord, Record, Recovery, SegmentInfo};
-pub use stored::{
-    Finding, FooterState, Inspection, Progress, Report, Severity, StoredLog, StoredRecords,
-    StoredSegment,
-};
+// Programs that were written before `engine` existed name its items at the root.
+#[doc(hidden)]
+pub use engine::*;
+pub use log::Log;
+pub use record::Record;
+pub use storage::commit_log::segmented_log::SegmentedLog;
+pub use stream::builder::StreamBuilder;
+pub use stream::consumer::Consumer;
+pub use stream::error::Error;
+pub use stream::follower::Follower;
+pub use stream::handle::Stream;
+pub use stream::pending::Pending;
+pub use stream::reader::Reader;

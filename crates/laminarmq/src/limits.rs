@@ -179,3 +179,19 @@ const _: () = assert!(WRITE_AHEAD_STEP_MAX >= 4 * WRITE_AHEAD_BELOW_BYTES);
 
 /// Maximum number of retries of a concurrent reader, if truncations change the log during its lookup.
 pub(crate) const READ_RETRIES_MAX: u32 = 64;
+
+/// How often, and at what interval, an open tries to lock a directory whose lock a reader of the files is testing.
+pub(crate) const LOCK_ATTEMPTS_MAX: u32 = 1000;
+pub(crate) const LOCK_RETRY_WAIT: Duration = Duration::from_millis(1);
+
+/// Maximum number of index entries that recovery keeps in memory for a segment. With more records, it reads their headers twice.
+pub(crate) const RECOVERY_ENTRIES_MAX: usize = 1 << 17;
+
+/// Minimum size in bytes of deleted records for which a segment is rolled or copied.
+pub(crate) const RECLAIMED_BYTES_MIN: u64 = 1 << 20;
+
+/// Retention deletes whole segments, so a segment covers about one in this number of parts of the retained time or size.
+pub(crate) const RETENTION_PARTS: u64 = 8;
+
+/// Minimum size in bytes of a write segment whose blocks suffice for the files of a reset.
+pub(crate) const RESET_BYTES_MIN: u64 = 64 << 10;

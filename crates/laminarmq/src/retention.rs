@@ -1,33 +1,37 @@
-//! Retention: selects the segments to delete by age and size. [`Log::retain`] then deletes them.
-//!
-//! ```text
-//! whole segments are deleted, oldest first, up to the first one that is retained; never the write segment
-//! a segment is not deleted before its newest record is older than max_age_ms
-//! the retained segments have at least max_bytes bytes, if the log had as many
-//! ```
+//! Retention deletes the oldest records of a [`Log`] by age and size. A [`Stream`](crate::Stream) does that by itself.
 //!
 //! ```
-//! use laminarmq::retention::{self, Policy};
-//! use laminarmq::{Log, LogOptions, MemEnv, SegmentEnv, poll_ready};
+//! use laminarmq::retention::Policy;
+//! use laminarmq::{Log, LogOptions, MemEnv, poll_ready};
 //!
 //! let mut log = poll_ready(Log::open_with(MemEnv::new(), LogOptions::default()))?;
 //! let week = Policy { max_age_ms: Some(7 * 24 * 3600 * 1000), ..Policy::default() };
-//! let segments: Vec<_> = log.segments().collect();
-//! let plan = retention::plan(&segments, log.env().now_ms(), &week);
-//! poll_ready(log.retain(&plan))?;
+//! log.apply_retention(&week)?; // call it regularly
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
+//!
+//! A caller that must decide first, and delete later, uses [`plan`] and [`Log::retain`]:
+//!
+//! ```text
+//! whole segments are deleted, oldest first, up to the first one that is retained
+//! the write segment is not deleted, but rolled for a later plan
+//! a segment is not deleted before its newest record is older than max_age_ms
+//! the retained segments have at least max_bytes bytes, if the log had as many
+//! ```
+
+mod apply;
 
 use crate::env::SegmentEnv;
-use crate::error::TruncateError;
+use crate::error::{AppendError, TruncateError};
+use crate::limits::{RECLAIMED_BYTES_MIN, RETENTION_PARTS};
 use crate::log::Log;
 use crate::record::SegmentInfo;
 
 /// A retention policy. By default everything is retained.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Policy {
-    /// A segment is deleted when its newest record is older than this, in milliseconds. Compares the
-    /// timestamps of records with the clock, so it is useless for records without timestamps.
+    /// A segment is deleted when its newest record is older than this, in milliseconds. Records with the
+    /// timestamp 0, the default of an append, count as being as old as the next segment.
     pub max_age_ms: Option<u64>,
     /// A segment is deleted when the segments after it have at least this many bytes.
     pub max_bytes: Option<u64>,
@@ -54,11 +58,11 @@ pub fn plan(segments: &[SegmentInfo], now_ms: i64, policy: &Policy) -> Plan {
         start_index: segments.first().map_or(0, |first| first.base_index),
         bytes: 0,
     };
-    for segment in segments {
+    for (number, segment) in segments.iter().enumerate() {
         let behind = total - plan.bytes - segment.store_bytes;
         let too_old = policy
             .max_age_ms
-            .is_some_and(|max| is_older(segment, now_ms, max));
+            .is_some_and(|max| is_older(segment, segments.get(number + 1), now_ms, max));
         let too_many = policy.max_bytes.is_some_and(|max| behind >= max);
         if segment.is_write || !(too_old || too_many) {
             break;
@@ -71,23 +75,47 @@ pub fn plan(segments: &[SegmentInfo], now_ms: i64, policy: &Policy) -> Plan {
 }
 
 /// Whether the newest record is more than `max_age_ms` before `now_ms`. True for a segment without records.
-fn is_older(segment: &SegmentInfo, now_ms: i64, max_age_ms: u64) -> bool {
-    let age = |newest| i128::from(now_ms) - i128::from(newest);
-    segment
-        .max_timestamp
-        .is_none_or(|newest| age(newest) > i128::from(max_age_ms))
+fn is_older(
+    segment: &SegmentInfo,
+    next: Option<&SegmentInfo>,
+    now_ms: i64,
+    max_age_ms: u64,
+) -> bool {
+    let newest = match segment.max_timestamp {
+        None => return true,
+        Some(0) => next.map_or(now_ms, |next| next.created_ms),
+        Some(newest) => newest,
+    };
+    i128::from(now_ms) - i128::from(newest) > i128::from(max_age_ms)
 }
 
 impl<E: SegmentEnv> Log<E> {
-    /// Deletes the segments of a plan with [`Log::truncate_prefix`]. Does nothing if the log already starts
-    /// there.
+    /// Deletes the segments of a plan with [`Log::truncate_prefix`]. With `auto_roll`, it then rolls a write segment
+    /// that has more than an eighth of the log and 1 MiB, so that regular calls keep the log near its limits.
     ///
     /// # Errors
     ///
     /// As [`Log::truncate_prefix`]; [`TruncateError::OutOfBounds`] if the end of the log was truncated after
     /// the plan was made.
     pub async fn retain(&mut self, plan: &Plan) -> Result<(), TruncateError> {
-        self.truncate_prefix(plan.start_index).await
+        self.truncate_prefix(plan.start_index).await?;
+        let total: u64 = self.segments().map(|segment| segment.store_bytes).sum();
+        if self.options().auto_roll
+            && self.write_segment_bytes() > RECLAIMED_BYTES_MIN.max(total / RETENTION_PARTS)
+        {
+            self.roll_if_possible().await?;
+        }
+        Ok(())
+    }
+
+    /// A failed roll must not keep retention from freeing a full disk. The next call tries again.
+    async fn roll_if_possible(&mut self) -> Result<(), TruncateError> {
+        match self.roll().await {
+            Err(AppendError::Poisoned(poisoned)) => return Err(poisoned.into()),
+            Err(error) => tracing::debug!(%error, "cannot roll a segment for retention"),
+            Ok(()) => {}
+        }
+        Ok(())
     }
 }
 
@@ -104,7 +132,7 @@ mod tests {
                 base_index,
                 end_index: base_index + 10,
                 store_bytes: *store_bytes,
-                created_ms: 1 << 50, // not used by the plan
+                created_ms: 1 << 50, // only for records without timestamps
                 max_timestamp: *max_timestamp,
                 is_write: number + 1 == of.len(),
                 is_compacted: false,

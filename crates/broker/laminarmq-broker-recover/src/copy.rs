@@ -3,7 +3,8 @@
 
 use super::candidate::Candidate;
 use super::{Meter, RecoverError};
-use laminarmq::{Append, Log, LogOptions, poll_ready};
+use laminarmq::limits::OPEN_FILES_DEFAULT;
+use laminarmq::{Append, FileEnv, Log, LogOptions, OpenError, OpenFiles, poll_ready};
 use laminarmq_broker_node::limits::BATCH_BYTES_MAX;
 use laminarmq_replica::FLAG_ROLL;
 use std::fs::{self, File};
@@ -108,9 +109,20 @@ pub(super) fn log_options(initial_index: u64) -> LogOptions {
     }
 }
 
+/// Opens a log in a data directory that this process has locked, which [`Log::open_dir`] would reject as in use.
+pub(super) fn open_log(dir: &Path, options: LogOptions) -> Result<Log, OpenError> {
+    let env = FileEnv::sharing(dir, &OpenFiles::within(OPEN_FILES_DEFAULT)).map_err(|source| {
+        OpenError::Io {
+            what: format!("open the directory {}", dir.display()),
+            source,
+        }
+    })?;
+    poll_ready(Log::open_with(env, options))
+}
+
 /// A directory without a segment would count as one that has lost its records.
 pub(super) fn create_empty_log(to: &Path) -> Result<(), RecoverError> {
-    let created = Log::open_dir(to, log_options(1)).map(drop);
+    let created = open_log(to, log_options(1)).map(drop);
     created.map_err(|error| RecoverError::io("create a log in", to, io::Error::other(error)))
 }
 
@@ -148,7 +160,7 @@ pub(super) fn copy_log(
         path: to.to_owned(),
         reason: error.to_string(),
     };
-    let mut log = Log::open_dir(to, options).map_err(|error| wrong(&error))?;
+    let mut log = open_log(to, options).map_err(|error| wrong(&error))?;
     let (mut next, mut unsynced) = (log.end_index(), 0);
     let records = from.log.records(next).map_err(|error| RecoverError::Read {
         path: from.path.clone(),

@@ -1,10 +1,10 @@
 //! Writes the data directories of the recovered cluster.
 
 use super::candidate::Candidate;
-use super::copy::{can_link, copy_log, create_empty_log, segment_file};
+use super::copy::{can_link, copy_log, create_empty_log, open_log, segment_file};
 use super::paths::free_bytes;
 use super::{Meter, OnProgress, RecoverError, RecoveryPlan};
-use laminarmq::{Append, Log, LogOptions, poll_ready};
+use laminarmq::{Append, LogOptions, poll_ready};
 use laminarmq_broker_node::base::parallel::in_parallel;
 use laminarmq_broker_node::disk::authority_files::AuthorityFiles;
 use laminarmq_broker_node::disk::data_dir::{
@@ -269,7 +269,7 @@ impl RecoveryPlan {
             initial_index: 1,
             ..LogOptions::default()
         };
-        let mut log = Log::open_dir(path, options).map_err(|error| error.to_string())?;
+        let mut log = open_log(path, options).map_err(|error| error.to_string())?;
         for command in &self.metadata.commands {
             poll_ready(log.append(self.entry(EntryKind::Command, Offset(0), &[command])))
                 .map_err(|error| error.to_string())?;

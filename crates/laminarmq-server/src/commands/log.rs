@@ -215,7 +215,9 @@ fn verify(args: &DirArgs, out: &mut Out) -> Result<(), Failure> {
     match report.first_damage() {
         None if report.is_sound() => Ok(()),
         None => Err(Failure::failed("an index does not match its store")
-            .hint("stop the broker, remove that .index file, and start again: it is rebuilt")),
+            .hint("stop the program that writes the log, remove that .index file, and start again: it is rebuilt")),
+        Some(damage) if args.dir.join("stream.end").exists() => Err(Failure::failed(describe(damage))
+            .hint("nothing was changed; restore the segment from a copy, or open the stream with `allow_corruption` to read its other records")),
         Some(damage) => Err(Failure::failed(describe(damage))
             .hint("nothing was changed; if other nodes have replicas, start this node with an empty data directory to copy the data from them (partitions without another replica are then lost)")),
     }

@@ -9,6 +9,7 @@ pub(crate) mod footer;
 pub(crate) mod index_entry;
 pub(crate) mod index_header;
 pub(crate) mod start_file;
+pub(crate) mod stream_state;
 
 pub(crate) use chunk::{CHUNK_HEADER_LENGTH, ChunkHeader};
 pub(crate) use file_header::{FILE_HEADER_LENGTH, FileHeader};

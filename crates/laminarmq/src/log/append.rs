@@ -116,8 +116,10 @@ impl<E: SegmentEnv> Log<E> {
         }
     }
 
-    /// Appends consecutive records and returns their indices. Appends all of them or none, with one write unless
-    /// the batch fills a segment.
+    /// Appends consecutive records and returns their indices. It takes one write, unless the batch fills a segment.
+    ///
+    /// An error leaves none of the records, but a crash before the next sync can leave the first ones.
+    /// [`Stream::append_batch`](crate::Stream::append_batch) is atomic across a crash.
     ///
     /// # Errors
     ///

@@ -9,6 +9,7 @@
 //! ```
 
 use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 
 use super::{Log, LogReader};
@@ -49,6 +50,38 @@ struct Group<E: LogEnv> {
 struct State<E: LogEnv> {
     log: Log<E>,
     is_syncing: bool,
+    /// The epochs that still have commits. New commits belong to the last one.
+    epochs: Vec<Arc<Epoch>>,
+}
+
+/// The time between two truncations. Indexes are used again after a truncation, so they do not identify the records of a commit.
+struct Epoch {
+    /// The records of this epoch from this index on were truncated.
+    truncated_from: AtomicU64,
+}
+
+impl Epoch {
+    fn new() -> Arc<Self> {
+        Arc::new(Self {
+            truncated_from: AtomicU64::new(u64::MAX),
+        })
+    }
+}
+
+impl<E: LogEnv> State<E> {
+    fn epoch(&self) -> Arc<Epoch> {
+        Arc::clone(self.epochs.last().expect("there is a current epoch"))
+    }
+
+    fn end_epoch(&mut self, truncated_from: u64) {
+        self.epochs.retain(|epoch| Arc::strong_count(epoch) > 1);
+        for epoch in &self.epochs {
+            epoch
+                .truncated_from
+                .fetch_min(truncated_from, Ordering::Relaxed);
+        }
+        self.epochs.push(Epoch::new());
+    }
 }
 
 impl<E: LogEnv> Clone for SharedLog<E> {
@@ -69,6 +102,7 @@ impl<E: LogEnv> fmt::Debug for SharedLog<E> {
 #[must_use = "the records are durable only after `wait` has returned"]
 pub struct Commit<E: LogEnv = FileEnv> {
     group: Arc<Group<E>>,
+    epoch: Arc<Epoch>,
     first: u64,
     end: u64,
 }
@@ -88,12 +122,12 @@ pub enum CommitError {
     /// This sync or an earlier one failed.
     #[error(transparent)]
     Poisoned(#[from] Poisoned),
-    /// The records were truncated before they became durable.
+    /// The records were truncated before the wait ended.
     #[error("the log was truncated to {end} before record {index} was durable")]
     Truncated {
         /// Index of the first record of the commit.
         index: u64,
-        /// End of the log after the truncation.
+        /// End of the log after the truncation; 0 after a reset.
         end: u64,
     },
 }
@@ -105,7 +139,11 @@ impl<E: LogEnv> SharedLog<E> {
         let is_syncing = false;
         Self {
             group: Arc::new(Group {
-                state: Mutex::new(State { log, is_syncing }),
+                state: Mutex::new(State {
+                    log,
+                    is_syncing,
+                    epochs: vec![Epoch::new()],
+                }),
                 synced: Condvar::new(),
             }),
         }
@@ -130,8 +168,10 @@ impl<E: LogEnv> SharedLog<E> {
     ///
     /// As [`Log::append_many`].
     pub fn append_many(&self, records: &[Append<'_>]) -> Result<Commit<E>, AppendError> {
-        let range = poll_ready(self.lock().log.append_many(records))?;
+        let mut state = self.lock();
+        let range = poll_ready(state.log.append_many(records))?;
         Ok(Commit {
+            epoch: state.epoch(),
             group: Arc::clone(&self.group),
             first: range.start,
             end: range.end,
@@ -144,7 +184,14 @@ impl<E: LogEnv> SharedLog<E> {
     ///
     /// If an earlier `work` panicked in another thread.
     pub fn with<T>(&self, work: impl FnOnce(&mut Log<E>) -> T) -> T {
-        work(&mut self.lock().log)
+        let mut state = self.lock();
+        // A failed append may have truncated its own records, which have no commit.
+        state.log.truncated_from = None;
+        let result = work(&mut state.log);
+        if let Some(from) = state.log.truncated_from {
+            state.end_epoch(from);
+        }
+        result
     }
 
     /// Returns a reader that does not need the lock.
@@ -165,11 +212,15 @@ impl<E: LogEnv> SharedLog<E> {
     ///
     /// If a sync failed.
     pub fn sync(&self) -> Result<(), CommitError> {
-        let (first, end) = {
+        let (epoch, first, end) = {
             let state = self.lock();
-            (state.log.durable_index(), state.log.end_index())
+            (
+                state.epoch(),
+                state.log.durable_index(),
+                state.log.end_index(),
+            )
         };
-        self.group.wait_for(first, end).map(|_| ())
+        self.group.wait_for(&epoch, first, end).map(|_| ())
     }
 
     /// Closes the log as [`Log::close`] does. If other handles or commits exist, only syncs it; the
@@ -206,7 +257,7 @@ impl<E: LogEnv> Commit<E> {
     ///
     /// If a sync failed, or the records were truncated in the meantime.
     pub fn wait(self) -> Result<u64, CommitError> {
-        self.group.wait_for(self.first, self.end)
+        self.group.wait_for(&self.epoch, self.first, self.end)
     }
 }
 
@@ -217,9 +268,16 @@ impl<E: LogEnv> Group<E> {
             .expect("no code panics while it holds this lock")
     }
 
-    fn wait_for(&self, first: u64, end: u64) -> Result<u64, CommitError> {
+    fn wait_for(&self, epoch: &Epoch, first: u64, end: u64) -> Result<u64, CommitError> {
         let mut state = self.lock();
         loop {
+            let truncated_from = epoch.truncated_from.load(Ordering::Relaxed);
+            if truncated_from < end {
+                return Err(CommitError::Truncated {
+                    index: first,
+                    end: truncated_from,
+                });
+            }
             if state.log.durable_index() >= end {
                 return Ok(first);
             }

@@ -17,6 +17,7 @@
 //! read, but rejects every change and every sync permanently.
 
 mod append;
+mod clear;
 mod damage;
 mod flush_scheduler;
 mod group_commit;
@@ -116,6 +117,8 @@ pub struct Log<E: SegmentEnv = FileEnv> {
     /// Numbers of the last changes of each kind.
     names_changed_at: u64,
     truncated_at: u64,
+    /// The lowest index from which records were truncated since a [`SharedLog`] has taken this value.
+    truncated_from: Option<u64>,
     /// Number of the last change that put the files of a rewritten segment in place.
     installed_at: u64,
     /// Whether segments may still need a footer.
@@ -247,6 +250,9 @@ impl<E: SegmentEnv> Log<E> {
 
     /// Stops the log permanently.
     fn poison(&mut self, during: &'static str, kind: io::ErrorKind) -> Poisoned {
+        if std::mem::take(&mut self.is_reset_due) {
+            self.poisoned = None;
+        }
         let poisoned = *self.poisoned.get_or_insert(Poisoned { during, kind });
         tracing::error!(
             end_index = self.end_index(),

@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicU64;
 
 use super::flush_scheduler::FlushScheduler;
 use super::reader::Shared;
-use super::recover::recover;
+use super::recover::{Known, recover};
 use super::roll::{Failed, create};
 use super::truncate_prefix::Begin;
 use super::{Log, LogOptions};
@@ -34,16 +34,7 @@ impl Log<FileEnv> {
     ///
     /// See [`OpenError`].
     pub fn open_dir(dir: impl AsRef<Path>, options: LogOptions) -> Result<Self, OpenError> {
-        let dir = dir.as_ref();
-        let env = FileEnv::new(dir).map_err(|source| match source.kind() {
-            std::io::ErrorKind::WouldBlock => OpenError::InUse {
-                dir: dir.to_path_buf(),
-            },
-            _ => OpenError::Io {
-                what: format!("open the directory {}", dir.display()),
-                source,
-            },
-        })?;
+        let env = lock_dir(dir.as_ref())?;
         poll_ready(Self::open_with(env, options))
     }
 }
@@ -55,7 +46,16 @@ impl<E: SegmentEnv> Log<E> {
     /// # Errors
     ///
     /// See [`OpenError`].
-    pub async fn open_with(mut env: E, options: LogOptions) -> Result<Self, OpenError> {
+    pub async fn open_with(env: E, options: LogOptions) -> Result<Self, OpenError> {
+        Self::open_durable(env, options, 0).await
+    }
+
+    /// As [`Log::open_with`], if the caller knows that the records below `durable` had been synced.
+    pub(crate) async fn open_durable(
+        mut env: E,
+        options: LogOptions,
+        durable: u64,
+    ) -> Result<Self, OpenError> {
         options.validate()?;
         let begin = Begin::find(&mut env).await?;
         let (floor, initial) = (begin.floor, options.initial_index);
@@ -69,7 +69,13 @@ impl<E: SegmentEnv> Log<E> {
             Some(base) if base < initial => {
                 return Err(OpenError::BelowInitialIndex { base, initial });
             }
-            Some(_) => recover(&mut env, &begin.bases, floor, &mut recovery).await?,
+            Some(_) => {
+                let known = Known {
+                    start: floor,
+                    durable,
+                };
+                recover(&mut env, &begin.bases, known, &mut recovery).await?
+            }
         };
         Self::of_segments(env, options, segments, floor, recovery).await
     }
@@ -106,6 +112,7 @@ impl<E: SegmentEnv> Log<E> {
             names_changed_at: 0,
             installed_at: 0,
             truncated_at: 0,
+            truncated_from: None,
             unsealed,
             sealed_for: 0,
             shared: Arc::new(Shared::new(&truncations, &installs, start, durable)),
@@ -129,6 +136,19 @@ impl<E: SegmentEnv> Log<E> {
     }
 }
 
+/// Opens and locks a directory, and creates it if it is missing.
+pub(crate) fn lock_dir(dir: &Path) -> Result<FileEnv, OpenError> {
+    FileEnv::new(dir).map_err(|source| match source.kind() {
+        std::io::ErrorKind::WouldBlock => OpenError::InUse {
+            dir: dir.to_path_buf(),
+        },
+        _ => OpenError::Io {
+            what: format!("open the directory {}", dir.display()),
+            source,
+        },
+    })
+}
+
 pub(crate) fn io(what: &str) -> impl FnOnce(std::io::Error) -> OpenError + use<> {
     let what = what.to_owned();
     move |source| OpenError::Io { what, source }
@@ -147,7 +167,7 @@ pub(crate) async fn open_segment<E: SegmentEnv>(
     if !stored.contains(&base) {
         return first_segment(env, base).await;
     }
-    let mut segments = recover(env, &[base], 0, &mut Recovery::default()).await?;
+    let mut segments = recover(env, &[base], Known::default(), &mut Recovery::default()).await?;
     Ok(segments
         .pop_back()
         .expect("recovery leaves at least one segment"))

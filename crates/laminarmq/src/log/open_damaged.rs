@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::open::{io, io_in};
-use super::recover::{probe, recover_probed};
+use super::recover::{Known, probe, recover_probed};
 use super::segment_probe::{OnDamage, SegmentProbe, find};
 use super::truncate_prefix::Begin;
 use super::{Log, LogOptions};
@@ -23,9 +23,19 @@ impl<E: SegmentEnv> Log<E> {
     ///
     /// See [`OpenError`].
     pub async fn open_damaged(
+        env: E,
+        options: LogOptions,
+        start: Option<u64>,
+    ) -> Result<Self, OpenError> {
+        Self::open_damaged_durable(env, options, start, 0).await
+    }
+
+    /// As [`Log::open_damaged`], if the caller knows that the records below `durable` had been synced.
+    pub(crate) async fn open_damaged_durable(
         mut env: E,
         options: LogOptions,
         start: Option<u64>,
+        durable: u64,
     ) -> Result<Self, OpenError> {
         options.validate()?;
         let begin = find_begin(&mut env, start).await?;
@@ -44,8 +54,11 @@ impl<E: SegmentEnv> Log<E> {
             lacks_last_segment: footer.map_or(is_emptied, |footer| footer.is_sealed),
             ..Recovery::default()
         };
-        let segments =
-            recover_probed(&mut env, all, begin.floor, OnDamage::Keep, &mut recovery).await?;
+        let known = Known {
+            start: begin.floor,
+            durable,
+        };
+        let segments = recover_probed(&mut env, all, known, OnDamage::Keep, &mut recovery).await?;
         Self::of_segments(env, options, segments, begin.floor, recovery).await
     }
 }

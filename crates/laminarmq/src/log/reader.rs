@@ -311,6 +311,14 @@ impl<E: LogEnv> LogReader<E> {
         self.look(What::One, |log| poll_ready(log.entry_info(index)))
     }
 
+    /// The base index of the segment that has a record, and the position of the record in its store.
+    pub(crate) fn locate(&self, index: u64) -> Result<(u64, u64), ReadError> {
+        self.look(What::One, |log| {
+            let position = poll_ready(log.entry_info(index))?.position;
+            Ok((log.view(log.segment_of(index)).base, position))
+        })
+    }
+
     /// See [`Log::last_with_key_at_most`].
     ///
     /// # Errors

@@ -66,7 +66,7 @@ impl<E: SegmentEnv> Log<E> {
         if self.options.auto_roll && self.write_segment_bytes() >= self.options.segment_bytes {
             Box::pin(self.roll()).await?;
         }
-        let buffer = std::mem::take(&mut self.buffer);
+        let buffer = self.take_buffer();
         let mut writer = RecordWriter {
             log: self,
             head: Append { value: &[], ..head },
@@ -82,8 +82,13 @@ impl<E: SegmentEnv> Log<E> {
 }
 
 impl<E: SegmentEnv> Log<E> {
+    /// An empty buffer for a streamed record.
+    pub(crate) fn take_buffer(&mut self) -> Vec<u8> {
+        std::mem::take(&mut self.buffer)
+    }
+
     /// Keeps the buffer for the next streamed record, unless it is large.
-    fn give_back_buffer(&mut self, mut buffer: Vec<u8>) {
+    pub(crate) fn give_back_buffer(&mut self, mut buffer: Vec<u8>) {
         if buffer.capacity() <= STREAM_BUFFER_KEEP_BYTES {
             buffer.clear();
             self.buffer = buffer;

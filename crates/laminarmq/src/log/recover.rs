@@ -7,7 +7,7 @@
 //! index when they were appended). If the first record that cannot be read is
 //!
 //! - below the mark, opening the log fails with an error that names segment, index and position, and nothing is
-//!   changed;
+//!   changed. If only deleted records are corrupt, their segment is kept as a damaged one instead;
 //! - at or above the mark, the log ends there. Everything after it is truncated, and counted in [`Recovery`].
 //!
 //! A segment is missing, and not just never written, if the header of the next one names a different predecessor.
@@ -26,16 +26,25 @@ use crate::error::{Damage, OpenError, ReadError, is_out_of_room};
 use crate::record::Recovery;
 use crate::segment::{Segment, SegmentEnd};
 
-/// Returns all stored segments, repaired and durable. Records below `floor` had been durable.
+/// What is known about a log apart from its segments.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Known {
+    /// Records below this index are deleted, and had been durable.
+    pub(super) start: u64,
+    /// Records below this index had been durable.
+    pub(super) durable: u64,
+}
+
+/// Returns all stored segments, repaired and durable.
 pub(super) async fn recover<E: SegmentEnv>(
     env: &mut E,
     bases: &[u64],
-    floor: u64,
+    known: Known,
     recovery: &mut Recovery,
 ) -> Result<VecDeque<Segment<E::File>>, OpenError> {
     let all = probe(env, bases, OnDamage::Fail).await?;
     check_order(&all)?;
-    recover_probed(env, all, floor, OnDamage::Fail, recovery).await
+    recover_probed(env, all, known, OnDamage::Fail, recovery).await
 }
 
 /// Reads the headers and footers of the segments, and completes interrupted merges.
@@ -73,11 +82,14 @@ async fn remove_absorbed<E: SegmentEnv>(env: &mut E, bases: &[u64]) -> Result<()
 pub(super) async fn recover_probed<E: SegmentEnv>(
     env: &mut E,
     mut all: VecDeque<SegmentProbe<E::File>>,
-    floor: u64,
+    known: Known,
     on_damage: OnDamage,
     recovery: &mut Recovery,
 ) -> Result<VecDeque<Segment<E::File>>, OpenError> {
-    let mark = all.iter().map(SegmentProbe::mark).fold(floor, u64::max);
+    let mark = all
+        .iter()
+        .map(SegmentProbe::mark)
+        .fold(known.start.max(known.durable), u64::max);
 
     let mut kept: VecDeque<SegmentProbe<E::File>> = VecDeque::with_capacity(all.len());
     while let Some(mut found) = all.pop_front() {
@@ -117,9 +129,14 @@ pub(super) async fn recover_probed<E: SegmentEnv>(
             }
             proven = proven.max(later.scan(on_damage, recovery).await?.proven);
         }
-        if on_damage == OnDamage::Keep && (end < proven || found.has_corrupt_header) {
+        let is_kept = on_damage == OnDamage::Keep && (end < proven || found.has_corrupt_header);
+        let damage = damage_at_end(&found, stop);
+        if is_kept || (end < known.start && found.has_header) {
             let key = kept.back().map_or(0, |it| it.segment.summary.last_key);
             if keep_damaged(&mut found, key, proven, next).await? {
+                if !is_kept {
+                    check_only_deleted_are_lost(&found.segment, known.start, damage)?;
+                }
                 if found.segment.end() < next {
                     drop_later(env, std::mem::take(&mut all), recovery).await?;
                 }
@@ -127,21 +144,41 @@ pub(super) async fn recover_probed<E: SegmentEnv>(
                 continue;
             }
         } else if end < proven {
-            let what = stop.unwrap_or("the store ends before the last durable record");
-            let (segment, position) = (found.segment.base(), found.segment.store_length);
-            return Err(Damage {
-                segment,
-                index: end,
-                position,
-                what,
-            }
-            .into());
+            return Err(damage.into());
         }
         drop_later(env, all, recovery).await?;
         cut_found(env, found, stop, &mut kept, recovery).await?;
         break;
     }
     finish(env, kept, recovery).await
+}
+
+fn damage_at_end<F>(found: &SegmentProbe<F>, stop: Option<&'static str>) -> Damage {
+    Damage {
+        segment: found.segment.base(),
+        index: found.segment.end(),
+        position: found.segment.store_length,
+        what: stop.unwrap_or("the store ends before the last durable record"),
+    }
+}
+
+/// Checks a surveyed segment whose `first` corruption is below the start of the log. If its last record is lost, later
+/// ones may be lost too.
+fn check_only_deleted_are_lost<F: LogFile>(
+    segment: &Segment<F>,
+    start: u64,
+    first: Damage,
+) -> Result<(), Damage> {
+    let mut lost = segment.damage.iter().flat_map(|damage| &damage.lost);
+    match lost.find(|lost| lost.records.end > start || lost.records.end == segment.end()) {
+        Some(lost) if lost.records.start > first.index => Err(Damage {
+            index: lost.records.start.max(start),
+            what: "the record is corrupt, and so is a deleted one at this position",
+            ..first
+        }),
+        Some(_) => Err(first),
+        None => Ok(()),
+    }
 }
 
 /// Checks that every segment follows the previous one.
@@ -277,6 +314,12 @@ async fn trim<F: LogFile>(segment: &mut Segment<F>, end: u64) -> Result<(), Open
         return Ok(());
     }
     let (base, kept) = (segment.base(), end - segment.base());
+    if segment.lacks_entries() {
+        segment
+            .rebuild_entries()
+            .await
+            .map_err(io_in("scan", base))?;
+    }
     let cut = segment.cut_at(end).await;
     let (position, summary) = cut.map_err(|error| match error {
         ReadError::Damaged(damage) => damage.into(),
@@ -336,7 +379,11 @@ async fn rebuild<E: SegmentEnv>(
 ) -> io::Result<()> {
     env.sync(segment.base(), &mut segment.files, Part::Store)
         .await?;
-    segment.reset_index().await?;
+    if segment.lacks_entries() {
+        segment.reindex().await?;
+    } else {
+        segment.reset_index().await?;
+    }
     if is_last && !segment.framing.is_sparse {
         if segment.flush_index().await.is_ok() {
             segment.forget_written();

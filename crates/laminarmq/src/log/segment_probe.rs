@@ -17,6 +17,7 @@ use crate::format::{
     CHUNK_HEADER_LENGTH, ChunkHeader, FILE_HEADER_LENGTH, FileHeader, Footer, chunk,
     file_header::FoundHeader,
 };
+use crate::limits::RECOVERY_ENTRIES_MAX;
 use crate::record::Recovery;
 use crate::segment::{Lenient, Scan, Segment, scan};
 
@@ -72,8 +73,26 @@ impl<F: LogFile> SegmentProbe<F> {
         recovery.bytes_scanned += self.stored;
         let header_crc = self.has_header.then_some(self.segment.header_crc);
         let scanned = match on_damage {
-            OnDamage::Fail => scan(&self.segment.files.store, base, framing, header_crc).await,
-            OnDamage::Keep => scan(&self.lenient(), base, framing, header_crc).await,
+            OnDamage::Fail => {
+                scan(
+                    &self.segment.files.store,
+                    base,
+                    framing,
+                    header_crc,
+                    RECOVERY_ENTRIES_MAX,
+                )
+                .await
+            }
+            OnDamage::Keep => {
+                scan(
+                    &self.lenient(),
+                    base,
+                    framing,
+                    header_crc,
+                    RECOVERY_ENTRIES_MAX,
+                )
+                .await
+            }
         };
         scanned.map_err(io_in("scan", base))
     }
@@ -87,7 +106,7 @@ impl<F: LogFile> SegmentProbe<F> {
         }
         // The header is no proof: a damaged segment keeps it when it is truncated.
         let scan = self.scan(OnDamage::Keep, &mut Recovery::default()).await?;
-        let records = scan.entries.len() as u64 + scan.summary.skipped;
+        let records = scan.count + scan.summary.skipped;
         Ok(if records == u64::from(header.sparse) {
             inside
         } else {

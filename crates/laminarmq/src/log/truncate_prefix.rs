@@ -29,21 +29,35 @@ use crate::error::{
     OpenError, OutOfBounds, Poisoned, SyncError, TruncateError, is_out_of_room, sync_failed,
 };
 use crate::format::{FileHeader, StartFile};
+use crate::limits::RECLAIMED_BYTES_MIN;
 use crate::segment::Fence;
 
 impl<E: SegmentEnv> Log<E> {
     /// Deletes all records before `index`, durably: no crash can restore them after this returns. Does nothing
     /// if the log already starts at or after `index`. The disk space of a segment is released once all of its
-    /// records are deleted and another segment follows it, or by [`Log::reclaim`].
+    /// records are deleted and another segment follows it, or by [`Log::reclaim`]. With `auto_roll`, deleting all records
+    /// also works on a full disk, and releases a write segment of at least 1 MiB.
     ///
     /// Records below `index` that are not durable yet are synced first. After a crash during the call, the log
     /// starts at its old start, at `index`, or at the base of a segment in between.
     ///
     /// # Errors
     ///
-    /// [`TruncateError::OutOfBounds`] past the end. After [`TruncateError::StartFile`] the log is unchanged;
-    /// after [`TruncateError::Io`] it is poisoned.
+    /// [`TruncateError::OutOfBounds`] past the end. After [`TruncateError::StartFile`] the log is unchanged,
+    /// unless all records were to be deleted: that can also fail like [`Log::reset`], after the sealed segments are gone.
+    /// After [`TruncateError::Io`] the log is poisoned.
     pub async fn truncate_prefix(&mut self, index: u64) -> Result<(), TruncateError> {
+        let deletes_all = index == self.end_index() && self.options.auto_roll;
+        if deletes_all && self.write_segment_bytes() >= RECLAIMED_BYTES_MIN {
+            return Box::pin(self.clear()).await;
+        }
+        match self.move_start(index).await {
+            Err(error) if deletes_all && error.is_out_of_room() => Box::pin(self.clear()).await,
+            moved => moved,
+        }
+    }
+
+    pub(super) async fn move_start(&mut self, index: u64) -> Result<(), TruncateError> {
         self.begin_change().await?;
         self.finish_removals()?;
         let (start, end) = (self.start_index(), self.end_index());
@@ -84,8 +98,13 @@ impl<E: SegmentEnv> Log<E> {
             return Err(error);
         }
         if !std::mem::replace(&mut self.is_reset_due, false) {
-            self.truncations.fetch_add(1, Ordering::SeqCst); // odd: it is in progress
+            self.begin_cut(0);
         }
+        self.complete_reset(index).await
+    }
+
+    /// Continues a reset whose start file is durable. The count of truncations is odd.
+    pub(super) async fn complete_reset(&mut self, index: u64) -> Result<(), TruncateError> {
         if let Err((segment, source)) = self.exchange_segments(index).await {
             let (during, kind) = ("resetting", source.kind());
             if is_out_of_room(&source) {
@@ -152,7 +171,11 @@ impl<E: SegmentEnv> Log<E> {
     }
 
     /// Writes and syncs a new start file.
-    async fn write_start(&mut self, start: u64, resetting: bool) -> Result<(), TruncateError> {
+    pub(super) async fn write_start(
+        &mut self,
+        start: u64,
+        resetting: bool,
+    ) -> Result<(), TruncateError> {
         let bytes = StartFile { start, resetting }.encode();
         let written = self.env.write_start(&bytes).await;
         written.map_err(|source| TruncateError::StartFile { source })?;

@@ -108,7 +108,7 @@ impl<E: SegmentEnv> Log<E> {
             segment.load_entries().await?;
             self.prepare_replace(target, position).await?;
         }
-        self.truncations.fetch_add(1, Ordering::SeqCst); // odd: a truncation is in progress
+        self.begin_cut(from);
         if let Err((segment, source)) = self.cut_files(target, from, (position, index)).await {
             self.poison("truncating", source.kind());
             return Err(TruncateError::Io { segment, source });
@@ -143,7 +143,7 @@ impl<E: SegmentEnv> Log<E> {
         }
         segment.fence = Fence::default();
         self.prepare_replace(target, position).await?;
-        self.truncations.fetch_add(1, Ordering::SeqCst); // odd: a truncation is in progress
+        self.begin_cut(from);
         let cut = self
             .cut_files(target, from, (position, IndexCut::default()))
             .await;
@@ -173,6 +173,11 @@ impl<E: SegmentEnv> Log<E> {
                 source,
             }
         })
+    }
+
+    pub(super) fn begin_cut(&mut self, from: u64) {
+        self.truncations.fetch_add(1, Ordering::SeqCst); // odd: a truncation is in progress
+        self.truncated_from = Some(self.truncated_from.map_or(from, |lowest| lowest.min(from)));
     }
 
     /// Publishes a truncation.

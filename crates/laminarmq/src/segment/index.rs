@@ -4,7 +4,7 @@
 use std::io::{self, IoSlice};
 
 use super::scratch::Scratch;
-use super::{Segment, SegmentEnd, scan};
+use super::{Scan, Segment, SegmentEnd, Step, Window, scan, step};
 use crate::checksum;
 use crate::env::LogFile;
 use crate::error::{ReadError, is_out_of_room};
@@ -227,6 +227,7 @@ impl<F: LogFile> Segment<F> {
             self.base(),
             self.framing,
             Some(self.header_crc),
+            usize::MAX,
         );
         let scanned = scanned.await?;
         let is_whole =
@@ -240,6 +241,43 @@ impl<F: LogFile> Segment<F> {
             self.reset_index().await?;
         }
         Ok(true)
+    }
+
+    /// Writes the index again from the headers in a valid store. It keeps few entries in memory, unless the disk is full.
+    pub(crate) async fn reindex(&mut self) -> io::Result<()> {
+        let (base, count) = (self.base(), self.count);
+        let mut scan = Scan::new(Some(self.header_crc));
+        let mut window = Window::default();
+        self.set_cut(0, scan.valid_length, scan.summary);
+        self.reset_index().await?;
+        while scan.count < count {
+            let next = step(
+                &mut window,
+                &self.files.store,
+                scan.next_place(base),
+                self.framing,
+                false,
+            );
+            let Step::Record(extent) = next.await? else {
+                return Err(io::Error::other(
+                    "the store has changed since it was verified",
+                ));
+            };
+            scan.push(&extent, base, self.framing);
+            if scan.entries.len() as u64 == BLOCK_ENTRIES || scan.count == count {
+                self.appended(&scan.entries, scan.valid_length, scan.summary);
+                scan.entries.clear();
+                if self.flush_index().await.is_ok() {
+                    self.forget_written();
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether some entries are neither in memory nor in the file, as after the scan of a long store.
+    pub(crate) fn lacks_entries(&self) -> bool {
+        self.entries.range().start > self.entries_written
     }
 
     /// Whether enough entries are pending for [`Segment::flush_index_block`]. Always false if the files are in

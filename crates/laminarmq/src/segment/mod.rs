@@ -41,7 +41,7 @@ pub(crate) use index::IndexCut;
 pub(crate) use lenient::Lenient;
 pub(crate) use read::{
     Extent, Parsed, Piece, parse_chunk, parse_record, parse_records, read_starts, read_whole,
-    record_of,
+    record_of, with_value,
 };
 pub(crate) use scan::{Scan, Step, Window, entry_of, scan, search, step};
 pub(crate) use search::{Block, Wanted};
@@ -90,7 +90,7 @@ impl Framing {
         }
     }
 
-    fn of(header: &FileHeader, values: ValueChecksum) -> Self {
+    pub(crate) fn of(header: &FileHeader, values: ValueChecksum) -> Self {
         Self {
             is_sparse: header.sparse > 0,
             ..Self::new(header.base_index, values)
@@ -246,13 +246,18 @@ impl<F> Segment<F> {
         self.damage = None;
     }
 
-    /// Sets the state from a scan of the store: all entries are in memory, none in the file.
+    /// Sets the state from a scan of the store: no entry is in the file. Unless the scan has kept all entries,
+    /// none is in memory either, and [`Segment::reindex`] must follow.
     pub(crate) fn set_scanned(&mut self, scan: Scan) {
-        self.count = scan.entries.len() as u64;
+        self.count = scan.count;
         self.store_length = scan.valid_length;
         self.verified_from.store(0, Ordering::Relaxed);
         self.summary = scan.summary;
-        self.entries.restart_with(scan.entries, self.bounds());
+        if scan.entries.len() as u64 == scan.count {
+            self.entries.restart_with(scan.entries, self.bounds());
+        } else {
+            self.entries.restart(self.bounds());
+        }
         (self.entries_written, self.entries_crc) = (0, 0);
         self.footer = SegmentEnd::Open;
     }

@@ -201,7 +201,8 @@ impl Parsed {
     }
 }
 
-fn with_value(head: &ChunkHeader, index: u64, value: Bytes) -> Record {
+#[inline]
+pub(crate) fn with_value(head: &ChunkHeader, index: u64, value: Bytes) -> Record {
     Record {
         index,
         term: head.term,

@@ -25,7 +25,9 @@ use crate::limits::SCAN_WINDOW_BYTES;
 /// Result of a scan.
 #[derive(Debug)]
 pub(crate) struct Scan {
-    /// One entry per valid record or gap.
+    /// Number of valid records and gaps.
+    pub(crate) count: u64,
+    /// The entries of the last ones: all, unless there are more than the scan was to keep.
     pub(crate) entries: Vec<IndexEntry>,
     pub(crate) summary: Summary,
     /// Length of the store in bytes up to the end of the last valid record.
@@ -36,6 +38,42 @@ pub(crate) struct Scan {
     pub(crate) proven: u64,
     /// Only zeros follow the last record: preallocated and never used.
     pub(crate) is_unused: bool,
+}
+
+impl Scan {
+    /// The state before the first record of a store whose file header has this checksum, if it has one.
+    pub(super) fn new(header_crc: Option<u32>) -> Self {
+        Self {
+            count: 0,
+            entries: Vec::new(),
+            summary: Summary::empty(header_crc.unwrap_or_default()),
+            valid_length: header_crc.map_or(0, |_| FILE_HEADER_LENGTH as u64),
+            stop: header_crc.is_none().then_some("no file header"),
+            proven: 0,
+            is_unused: false,
+        }
+    }
+
+    /// The position, the index and the link of the next record.
+    pub(super) fn next_place(&self, base: u64) -> (u64, u64, u32) {
+        let index = base + self.count + self.summary.skipped;
+        (self.valid_length, index, self.summary.last_chunk_crc)
+    }
+
+    #[inline]
+    pub(super) fn push(&mut self, extent: &Extent, base: u64, framing: Framing) {
+        let (position, index, _) = self.next_place(base);
+        let entry = entry_of(extent, position, self.summary.max_timestamp);
+        let last_chunk = (position + extent.last_at, extent.last_crc);
+        self.summary.push(self.count == 0, &entry, last_chunk);
+        self.summary.extra_chunks += extent.extra;
+        self.summary.skipped += extent.head.end() - index - 1;
+        self.count += 1;
+        self.entries
+            .push(stored_entry(entry, index - base, framing));
+        self.proven = self.proven.max(extent.head.durable_index());
+        self.valid_length = position + extent.stored;
+    }
 }
 
 /// A buffered part of a file that moves forward.
@@ -208,22 +246,13 @@ pub(crate) async fn scan<F: LogFile>(
     base: u64,
     framing: Framing,
     header_crc: Option<u32>,
+    entries_max: usize,
 ) -> io::Result<Scan> {
-    let mut found = Scan {
-        entries: Vec::new(),
-        summary: Summary::empty(header_crc.unwrap_or_default()),
-        valid_length: 0,
-        stop: None,
-        proven: 0,
-        is_unused: false,
-    };
+    let mut found = Scan::new(header_crc);
     let mut window = Window::default();
     let mut search_from = 0;
     if header_crc.is_some() {
-        found.valid_length = FILE_HEADER_LENGTH as u64;
-        search_from = walk(&mut window, store, &mut found, base, framing).await?;
-    } else {
-        found.stop = Some("no file header");
+        search_from = walk(&mut window, store, &mut found, base, framing, entries_max).await?;
     }
     if found.valid_length < store.len() {
         let behind = search(&mut window, store, search_from, base).await?;
@@ -240,31 +269,22 @@ async fn walk<F: LogFile>(
     found: &mut Scan,
     base: u64,
     framing: Framing,
+    entries_max: usize,
 ) -> io::Result<u64> {
     loop {
-        let position = found.valid_length;
-        let index = base + found.entries.len() as u64 + found.summary.skipped;
-        let place = (position, index, found.summary.last_chunk_crc);
+        let place = found.next_place(base);
         let extent = match step(window, store, place, framing, true).await? {
             Step::Record(extent) => extent,
-            Step::End => return Ok(position),
+            Step::End => return Ok(found.valid_length),
             Step::Stop { why, search_from } => {
                 found.stop = Some(why);
                 return Ok(search_from);
             }
         };
-        let entry = entry_of(&extent, position, found.summary.max_timestamp);
-        let last_chunk = (position + extent.last_at, extent.last_crc);
-        found
-            .summary
-            .push(found.entries.is_empty(), &entry, last_chunk);
-        found.summary.extra_chunks += extent.extra;
-        found.summary.skipped += extent.head.end() - index - 1;
-        found
-            .entries
-            .push(stored_entry(entry, index - base, framing));
-        found.proven = found.proven.max(extent.head.durable_index());
-        found.valid_length = position + extent.stored;
+        if found.entries.len() == entries_max {
+            found.entries.clear();
+        }
+        found.push(&extent, base, framing);
     }
 }
 

@@ -156,6 +156,7 @@ impl Survey {
             }
         }
         super::Scan {
+            count: self.entries.len() as u64,
             entries: self.entries,
             summary: self.summary,
             valid_length: self.store_length,

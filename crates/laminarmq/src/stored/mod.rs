@@ -1,28 +1,32 @@
 //! Read-only inspection of a stored log without opening it, for tools.
 //!
-//! Nothing here takes a lock, creates a file, or changes a byte. So a log that is in use can be inspected
-//! too; its last record may then be incomplete, which looks like a partial write.
+//! Nothing here holds a lock, creates a file, or changes a byte. So a log that is in use can be inspected
+//! too; a verification may then report its last record as a partial write.
 //!
 //! The rules are the same as for opening the log (see `log/recover.rs`). A record that cannot be read is
 //! *corrupt* if it was durable; otherwise it is a *partial write*, which the next open truncates.
 
+mod cursor;
 mod facts;
 mod lookup;
 mod neighbours;
 mod records;
 mod source;
+mod store;
 mod verify;
 
 use std::panic::RefUnwindSafe;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use crate::env::{MemEnv, ReadAt, SegmentEnv, poll_ready};
-use crate::error::{Damage, OpenError};
+use crate::env::{LogFile, MemEnv, Part, ReadAt, SegmentEnv, poll_ready};
+use crate::error::{Damage, OpenError, OutOfBounds, ReadError};
 use crate::format::StartFile;
+use crate::limits::READ_RETRIES_MAX;
 use crate::log::open::io;
 use crate::log::segment_probe::SegmentProbe;
 
+pub(crate) use cursor::{Chunks, Cursor};
 use neighbours::Listing;
 pub use records::StoredRecords;
 use source::{Overlay, Source, StoredFile};
@@ -188,6 +192,46 @@ impl StoredLog {
             resetting: start.is_some_and(|said| said.resetting),
             segments,
         })
+    }
+
+    /// Reads the start file and the headers of all segments. It begins again if the writer has deleted one of them meanwhile.
+    fn look_at_all(&self) -> Result<(Option<StartFile>, Vec<Look>), OpenError> {
+        let mut attempts = 0;
+        loop {
+            let (start, bases) = self.list()?;
+            let looks = (0..bases.len()).map(|number| self.look(&bases, number));
+            let looks = looks.collect::<Result<Vec<_>, _>>()?;
+            attempts += 1;
+            let empty = looks.iter().find(|look| look.info.store_bytes == 0);
+            match empty {
+                Some(look)
+                    if attempts < READ_RETRIES_MAX
+                        && !self.list()?.1.contains(&look.info.base_index) => {}
+                _ => return Ok((start, looks)),
+            }
+        }
+    }
+
+    /// Replaces the error of a read if the writer has deleted that record meanwhile.
+    fn unless_deleted(&self, index: u64, error: ReadError) -> ReadError {
+        self.deletion_of(index)
+            .ok()
+            .flatten()
+            .map_or(error, ReadError::from)
+    }
+
+    /// Returns the bounds of the log if a record is below its start. Their end is only that of the sealed segments.
+    fn deletion_of(&self, index: u64) -> Result<Option<OutOfBounds>, OpenError> {
+        let (start, bases) = self.list()?;
+        let first = bases.get(removed(start, &bases)).copied();
+        let start = start.map(|file| file.start).max(first).unwrap_or(0);
+        let end = bases.last().map_or(start, |last| start.max(*last));
+        Ok((index < start).then_some(OutOfBounds { index, start, end }))
+    }
+
+    /// Whether the store of a segment is certainly missing, or shorter than `length`.
+    pub(crate) fn lacks_store(&self, base_index: u64, length: u64) -> bool {
+        (self.source.file(base_index, Part::Store)).is_ok_and(|store| store.len() < length)
     }
 
     /// Reads the start file, and lists the base indices of all segments.

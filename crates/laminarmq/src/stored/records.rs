@@ -1,32 +1,36 @@
 //! Reads all records of a stored log in order.
 
 use std::collections::VecDeque;
-use std::io;
 
-use super::source::StoredFile;
+use super::source::Source;
+use super::store::{Store, is_written_now};
 use super::{StoredLog, removed};
-use crate::checksum::{ChecksumKind, ValueChecksum};
-use crate::env::{LogFile, SegmentEnv, poll_ready};
+use crate::env::{LogFile, Part, poll_ready};
 use crate::error::{Damage, OpenError, ReadError};
-use crate::format::{FILE_HEADER_LENGTH, FileHeader, file_header::FoundHeader};
+use crate::format::FILE_HEADER_LENGTH;
 use crate::limits::RECORD_BYTES_CEILING;
 use crate::record::Record;
-use crate::segment::{Segment, Step, Window, parse_record, search, step};
+use crate::segment::{Step, Window, parse_record, search, step};
 
 /// The records of a stored log in order of their indices, each verified. Ends with an error at the first
 /// record that cannot be read, whether it is corrupt or a partial write; it never skips a record. Keeps one
 /// value and one read window in memory.
+///
+/// While the log is being written, the records end without an error before one that is incomplete. If the writer deletes
+/// records that were not read yet, the error is [`ReadError::OutOfBounds`].
 #[derive(Debug)]
 pub struct StoredRecords {
     log: StoredLog,
     bases: VecDeque<u64>,
     from: u64,
+    /// The end of the acknowledged records of a stream; 0 for any other log.
+    durable: u64,
     current: Option<Current>,
 }
 
 #[derive(Debug)]
 struct Current {
-    segment: Segment<StoredFile>,
+    store: Store,
     /// Base index of the next segment, if there is one.
     next_base: Option<u64>,
     window: Window,
@@ -35,7 +39,7 @@ struct Current {
     /// First record of the chunk at `position`; below `index` inside a gap.
     chunk_index: u64,
     link: u32,
-    /// Only zeros follow.
+    /// Only zeros follow, or a record that is being written.
     has_ended: bool,
 }
 
@@ -46,6 +50,7 @@ impl StoredLog {
     ///
     /// As [`StoredLog::inspect`].
     pub fn records(&self, from: u64) -> Result<StoredRecords, OpenError> {
+        let durable = self.source.durable_end().unwrap_or(0);
         let (start, bases) = self.list()?;
         let floor = start.map_or(0, |said| said.start);
         let skipped = removed(start, &bases);
@@ -61,6 +66,7 @@ impl StoredLog {
             log,
             bases,
             from,
+            durable,
             current,
         })
     }
@@ -81,14 +87,21 @@ impl StoredRecords {
                 self.current = None;
                 continue;
             }
-            let length = current.segment.files.store.len();
+            let length = current.store.file.len();
             let is_end = current.position == length || current.has_ended;
             if is_end && current.next_base.is_none() {
+                if current.index < self.durable {
+                    return Err(current.store.damaged(
+                        current.index,
+                        current.position,
+                        "an acknowledged record is corrupt or missing",
+                    ));
+                }
                 self.current = None;
                 continue;
             }
             let wanted = current.index >= self.from;
-            if let Some(record) = current.read(wanted)? {
+            if let Some(record) = current.read(wanted, &self.log.source)? {
                 return Ok(Some(record));
             }
         }
@@ -97,64 +110,81 @@ impl StoredRecords {
     /// Opens the next segment.
     fn enter(&mut self) -> Result<(), ReadError> {
         let base = self.bases.pop_front().expect("callers look");
-        let position = 0;
-        let damaged = |what| {
-            let (segment, index) = (base, base);
-            Damage {
-                segment,
-                index,
-                position,
-                what,
+        let source = &self.log.source;
+        let store = match Store::open(source, base) {
+            Ok(Some(store)) => store,
+            opened => {
+                let is_unwritten = opened.is_ok();
+                let damage = Damage {
+                    segment: base,
+                    index: base,
+                    position: 0,
+                    what: "no file header",
+                };
+                let error = self
+                    .log
+                    .unless_deleted(base.max(self.from), opened.err().unwrap_or(damage.into()));
+                let is_new = is_unwritten
+                    && self.bases.is_empty()
+                    && matches!(error, ReadError::Damaged(_))
+                    && (source.has_writer() || Store::open(source, base)?.is_some());
+                return if is_new { Ok(()) } else { Err(error) };
             }
         };
-        let failed = |source| ReadError::Io {
-            segment: base,
-            position,
-            source,
-        };
-        let mut source = self.log.source.clone();
-        let files = poll_ready(source.open(base)).map_err(failed)?;
-        let mut window = Window::default();
-        let length =
-            FILE_HEADER_LENGTH.min(usize::try_from(files.store.len()).unwrap_or(usize::MAX));
-        let bytes = poll_ready(window.exactly(&files.store, 0, length)).map_err(failed)?;
-        let (header, crc) = match FileHeader::decode(&bytes, ChecksumKind::Crc32c) {
-            Ok(FoundHeader::Whole(header, crc)) if header.base_index == base => (header, crc),
-            Ok(FoundHeader::Whole(..)) => {
-                return Err(damaged("the file belongs to another segment").into());
-            }
-            Ok(FoundHeader::Damaged) => return Err(damaged("the file header is corrupt").into()),
-            Ok(FoundHeader::Unwritten) => return Err(damaged("no file header").into()),
-            Err(error) => return Err(failed(io::Error::other(error))),
-        };
-        let segment = Segment::found(files, header, crc, ValueChecksum::CRC32C);
-        self.current = Some(Current {
+        let mut current = Current {
             next_base: self.bases.front().copied(),
-            window,
+            window: Window::default(),
             position: FILE_HEADER_LENGTH as u64,
             index: base,
             chunk_index: base,
-            link: segment.header_crc,
+            link: store.header_crc,
             has_ended: false,
-            segment,
-        });
+            store,
+        };
+        if self.from > base
+            && let Some((position, head)) = current.store.find(source, self.from)?
+        {
+            (current.position, current.link) = (position, head.link);
+            (current.index, current.chunk_index) = (self.from, head.index);
+        }
+        self.current = Some(current);
         Ok(())
     }
 }
 
 impl Current {
+    /// Whether the record at the current position, which could not be read, had not been appended yet.
+    fn is_at_end(&mut self, source: &Source) -> std::io::Result<bool> {
+        let store = &self.store;
+        let behind = poll_ready(search(
+            &mut self.window,
+            &store.file,
+            self.position,
+            store.base,
+        ))?;
+        if behind.only_zeros || (behind.proven <= self.index && source.has_writer()) {
+            return Ok(true);
+        }
+        let place = (self.position, self.chunk_index, self.link);
+        is_written_now(&source.file(store.base, Part::Store)?, place, store.framing)
+    }
+
     /// Verifies the next record, and returns it if it is `wanted`.
-    fn read(&mut self, wanted: bool) -> Result<Option<Record>, ReadError> {
-        let segment = &self.segment;
-        let at = self.position;
+    fn read(&mut self, wanted: bool, source: &Source) -> Result<Option<Record>, ReadError> {
+        let (segment, at) = (self.store.base, self.position);
         let failed = |source| ReadError::Io {
-            segment: segment.base(),
+            segment,
             position: at,
             source,
         };
-        let (store, window) = (&segment.files.store, &mut self.window);
         let place = (at, self.chunk_index, self.link);
-        let found = step(window, store, place, segment.framing, true);
+        let found = step(
+            &mut self.window,
+            &self.store.file,
+            place,
+            self.store.framing,
+            true,
+        );
         let extent = match poll_ready(found).map_err(failed)? {
             Step::Record(extent) => extent,
             stop => {
@@ -162,20 +192,11 @@ impl Current {
                     Step::Stop { why, .. } => why,
                     _ => "the store ends before the start of the next segment",
                 };
-                let behind = poll_ready(search(window, store, at, segment.base()));
-                if self.next_base.is_none() && behind.map_err(failed)?.only_zeros {
-                    // Preallocated and never used.
+                if self.next_base.is_none() && self.is_at_end(source).map_err(failed)? {
                     self.has_ended = true;
                     return Ok(None);
                 }
-                let (segment, index) = (segment.base(), self.index);
-                return Err(Damage {
-                    segment,
-                    index,
-                    position: at,
-                    what,
-                }
-                .into());
+                return Err(self.store.damaged(self.index, at, what));
             }
         };
         let index = self.index;
@@ -192,16 +213,10 @@ impl Current {
             return Err(ReadError::TooLarge { index, bytes, max });
         }
         let length = usize::try_from(extent.stored).unwrap_or(usize::MAX);
-        let bytes = poll_ready(window.exactly(store, at, length)).map_err(failed)?;
-        let parsed = parse_record(&bytes, 0, index, None, segment.framing);
-        let parsed = parsed.map_err(|(within, what)| {
-            ReadError::from(Damage {
-                segment: segment.base(),
-                index,
-                position: at + within as u64,
-                what,
-            })
-        })?;
+        let bytes =
+            poll_ready(self.window.exactly(&self.store.file, at, length)).map_err(failed)?;
+        let parsed = parse_record(&bytes, 0, index, None, self.store.framing)
+            .map_err(|(within, what)| self.store.damaged(index, at + within as u64, what))?;
         Ok(Some(parsed.into_record(&bytes, index)))
     }
 }

@@ -10,8 +10,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::env::{
-    LogFile, MemEnv, Part, ReadAt, SegmentEnv, SegmentFiles, bases_in, file_name, names,
+    LogFile, MemEnv, Part, ReadAt, SegmentEnv, SegmentFiles, bases_in, file_name, is_in_use, names,
 };
+
+use crate::format::stream_state::{BLOCK_LENGTH, Bounds, END_FILE};
 
 /// Location of the log.
 #[derive(Debug, Clone)]
@@ -61,6 +63,29 @@ impl StoredFile {
     }
 }
 
+/// Reads a file that has become shorter since it was opened, as it does when its writer releases preallocated zeros.
+fn read_shortened(file: &File, position: u64, length: usize) -> io::Result<Bytes> {
+    let (mut bytes, mut filled) = (vec![0; length], 0);
+    loop {
+        match std::os::unix::fs::FileExt::read_at(
+            file,
+            &mut bytes[filled..],
+            position + filled as u64,
+        )? {
+            0 => return Ok(bytes.into()),
+            read => filled += read,
+        }
+    }
+}
+
+/// A listing can miss a segment that is created meanwhile, and yet have a later one. The next listing is complete up to that one.
+fn bases_without_gaps(dir: &Path) -> io::Result<Vec<u64>> {
+    let last = bases_in(dir)?.pop();
+    let mut bases = bases_in(dir)?;
+    bases.truncate(bases.partition_point(|base| Some(*base) <= last).max(1));
+    Ok(bases)
+}
+
 impl LogFile for StoredFile {
     type Reader = ();
 
@@ -82,7 +107,12 @@ impl LogFile for StoredFile {
         }
         match self {
             Self::Overlay(overlay) => overlay.content.read_at(position, length),
-            Self::Disk(file, _) => file.read_at(position, length),
+            Self::Disk(file, _) => match file.read_at(position, length) {
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                    read_shortened(file, position, length)
+                }
+                read => read,
+            },
             Self::Memory(bytes) => {
                 let start = usize::try_from(position).map_err(io::Error::other)?;
                 Ok(bytes.slice(start..start + length))
@@ -102,7 +132,25 @@ impl Source {
         matches!(self, Self::Overlaid(source, base, _) if *base == base_index || source.has_overlay(base_index))
     }
 
-    fn file(&self, base_index: u64, part: Part) -> io::Result<StoredFile> {
+    /// The end of the acknowledged records, if the log is that of a stream.
+    pub(super) fn durable_end(&self) -> Option<u64> {
+        let Self::Dir(dir) = self else { return None };
+        let block = Arc::new(File::open(dir.join(END_FILE)).ok()?)
+            .read_at(0, BLOCK_LENGTH)
+            .ok()?;
+        Some(Bounds::decode(&block).ok()??.end)
+    }
+
+    /// Whether a writer has the log open, so that an incomplete last record is no fault.
+    pub(super) fn has_writer(&self) -> bool {
+        match self {
+            Self::Dir(dir) => is_in_use(dir),
+            Self::Memory(_) => false,
+            Self::Overlaid(source, ..) => source.has_writer(),
+        }
+    }
+
+    pub(super) fn file(&self, base_index: u64, part: Part) -> io::Result<StoredFile> {
         match self {
             Self::Dir(dir) => StoredFile::open(&dir.join(file_name(base_index, part))),
             Self::Memory(disk) => {
@@ -122,7 +170,7 @@ impl SegmentEnv for Source {
 
     async fn list(&mut self) -> io::Result<Vec<u64>> {
         match self {
-            Self::Dir(dir) => bases_in(dir),
+            Self::Dir(dir) => bases_without_gaps(dir),
             Self::Memory(disk) => disk.list().await,
             Self::Overlaid(source, ..) => Box::pin(source.list()).await,
         }

@@ -7,6 +7,7 @@ use std::io;
 use std::ops::RangeInclusive;
 
 use super::source::StoredFile;
+use super::store::is_written_now;
 use super::{FooterState, StoredLog, StoredSegment, removed};
 use crate::checksum;
 use crate::env::{LogFile, Part, poll_ready};
@@ -116,6 +117,32 @@ struct Walked {
 }
 
 impl Walked {
+    /// Examines the rest of the store after the record at `place` could not be read.
+    fn stop_at(
+        &mut self,
+        segment: &Segment<StoredFile>,
+        place: (u64, u64, u32),
+        why: &'static str,
+        search_from: u64,
+    ) -> io::Result<()> {
+        let store = &segment.files.store;
+        let behind = poll_ready(search(
+            &mut Window::default(),
+            store,
+            search_from,
+            segment.base(),
+        ))?;
+        if is_written_now(store, place, segment.framing)? {
+            (self.is_unused, self.stop) = (true, None);
+            return Ok(());
+        }
+        self.proven = self.proven.max(behind.proven);
+        // Preallocated zeros that were never used are not a partial write.
+        self.is_unused = behind.only_zeros && search_from == self.position;
+        self.stop = (!self.is_unused).then_some(why);
+        Ok(())
+    }
+
     fn precedes(&self, next: &Self) -> bool {
         next.previous
             .is_none_or(|named| self.bases.contains(&named))
@@ -131,17 +158,18 @@ impl StoredLog {
     /// I/O errors, a corrupt start file, and formats of a newer version. Corruption of segments is not an error but
     /// a [`Finding`].
     pub fn verify(&self, progress: &mut dyn FnMut(Progress)) -> Result<Report, OpenError> {
-        let (start, bases) = self.list()?;
+        // First, because the writer of a stream raises it.
+        let durable = self.source.durable_end();
+        let (start, mut looks) = self.look_at_all()?;
+        let bases = Vec::from_iter(looks.iter().map(|look| look.info.base_index));
         let (skipped, floor) = (removed(start, &bases), start.map_or(0, |said| said.start));
-        let mut looks = Vec::with_capacity(bases.len());
-        for number in 0..bases.len() {
-            looks.push(self.look(&bases, number)?);
-            looks[number].info.is_removed = number < skipped;
+        for look in &mut looks[..skipped] {
+            look.info.is_removed = true;
         }
         let live = &looks[skipped..];
         let bytes_total = live.iter().map(|look| look.info.store_bytes).sum();
         let mut bytes_done = 0;
-        let mut mark = floor;
+        let mut mark = floor.max(durable.unwrap_or(0));
         let mut walks = Vec::with_capacity(live.len());
         for (number, look) in live.iter().enumerate() {
             let next = live.get(number + 1).map(|next| next.info.base_index);
@@ -226,11 +254,7 @@ fn walk(
                 break;
             }
             Step::Stop { why, search_from } => {
-                let behind = poll_ready(search(&mut window, store, search_from, segment.base()))?;
-                walked.proven = walked.proven.max(behind.proven);
-                // Preallocated zeros that were never used are not a partial write.
-                walked.is_unused = behind.only_zeros && search_from == walked.position;
-                walked.stop = (!walked.is_unused).then_some(why);
+                walked.stop_at(segment, place, why, search_from)?;
                 break;
             }
         };

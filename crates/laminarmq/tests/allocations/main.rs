@@ -166,3 +166,27 @@ fn a_read_of_one_record_allocates_its_buffer_alone() {
         });
     }
 }
+
+#[test]
+fn recovery_keeps_few_index_entries_in_memory() {
+    const COUNT: u64 = 270_000;
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = Log::open(&dir).unwrap();
+    for key in 0..COUNT / 1000 {
+        poll_ready(log.append_many(
+            &[Append {
+                key,
+                ..Append::default()
+            }; 1000],
+        ))
+        .unwrap();
+    }
+    drop(log);
+    let used = measure(|| {
+        let log = Log::open(&dir).unwrap();
+        for index in [0, 131_072, COUNT - 1] {
+            assert_eq!(poll_ready(log.read(index)).unwrap().key, index / 1000);
+        }
+    });
+    assert!(used.bytes_max < 12 << 20, "{used:?}");
+}

@@ -248,3 +248,30 @@ fn sync_that_reports_a_full_disk_poisons_the_log() {
             .is_out_of_room()
     );
 }
+
+#[test]
+fn only_segment_is_emptied_without_free_space_and_with_a_crash_at_every_sync() {
+    for sync in 0.. {
+        let disk = MemEnv::new();
+        let mut log = open(disk.clone(), small(1 << 30));
+        append(&mut log, &recs(0..COUNT, 100)).unwrap();
+        poll_ready(log.sync()).unwrap();
+        leave_room(&disk, 0);
+        disk.fail_sync(Some(sync));
+        let emptied = poll_ready(log.truncate_prefix(COUNT + 1));
+        common::every_crash_of(&disk, sync, "emptying", |left, _| {
+            let log = open(left.clone(), small(1 << 30));
+            if emptied.is_err() && log.start_index() == 1 {
+                check(&log, 1, &recs(0..COUNT, 100));
+            } else {
+                check(&log, COUNT + 1, &[]);
+            }
+        });
+        if emptied.is_ok() {
+            return append(&mut log, &recs(COUNT..COUNT + 20, 100))
+                .map(drop)
+                .unwrap();
+        }
+        assert!(sync < 20, "{emptied:?}");
+    }
+}

@@ -5,7 +5,9 @@ use std::thread;
 
 use crate::common::{Rec, as_appends, contents, open, recs, small};
 use crate::hooked::Hooked;
-use laminarmq::{AppendError, Commit, CommitError, Log, LogOptions, SharedLog, poll_ready};
+use laminarmq::{
+    Append, AppendError, Commit, CommitError, Log, LogOptions, MemEnv, SharedLog, poll_ready,
+};
 
 const ROUNDS: u64 = 30;
 
@@ -178,4 +180,17 @@ fn closing_needs_no_other_handle_and_syncs_in_any_case() {
     let log: Log<Hooked> = open(env, options());
     assert!(log.recovery().is_clean());
     assert_eq!(contents(&log), model);
+}
+
+#[test]
+fn commit_fails_if_another_record_has_taken_its_index() {
+    let log = SharedLog::new(open(MemEnv::new(), LogOptions::default()));
+    let [kept, truncated] = [(); 2].map(|()| log.append(Append::default()).unwrap());
+    log.with(|log| poll_ready(log.truncate_suffix(1))).unwrap();
+    assert_eq!(log.append(Append::default()).unwrap().wait(), Ok(1));
+    assert_eq!(kept.wait(), Ok(0));
+    assert_eq!(
+        truncated.wait(),
+        Err(CommitError::Truncated { index: 1, end: 1 })
+    );
 }

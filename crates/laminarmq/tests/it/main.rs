@@ -2,8 +2,7 @@
 //!
 //! The crash matrices are in the program `exhaustive`, which also runs the models with more cases.
 //!
-//! No test here may start a process: until it runs its program, a child holds the file locks of all threads, and a log
-//! that another test reopens would be locked. Such tests are in `mapped.rs`, and those with a counting allocator in `allocations/`.
+//! The tests with a counting allocator are in `allocations/`.
 
 #![allow(clippy::unwrap_used, reason = "this is test code")]
 
@@ -24,6 +23,7 @@ mod golden;
 mod group_commit;
 mod index_cache;
 mod index_files;
+mod live_files;
 mod lost_files;
 mod model;
 mod open_files;
@@ -34,12 +34,14 @@ mod reader_handles;
 mod reclaim;
 mod recovery;
 mod removal;
+mod retention;
 mod rewrite;
 mod sealed_segments;
 mod segmented_log;
 mod sparse;
 mod stored;
 mod stored_lookup;
+mod stream;
 mod sync_order;
 mod write_behind;
 

@@ -166,7 +166,9 @@ fn dated(segments: &[SegmentInfo], time: &RetentionTime) -> Vec<SegmentInfo> {
     let mut dated = segments.to_vec();
     for (segment, created) in dated.iter_mut().zip(created).rev() {
         let newest = segment.max_timestamp.filter(|ms| time.is_credible(*ms));
-        segment.max_timestamp = newest.or(next_created).or(Some(time.now_ms));
+        // The library takes 0 for a missing timestamp, whereas Kafka's is -1.
+        let newest = newest.or(next_created).unwrap_or(time.now_ms);
+        segment.max_timestamp = Some(newest.max(1));
         next_created = created.or(next_created);
     }
     dated

@@ -28,8 +28,8 @@ use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
 /// Alignment of a range in bytes. A multiple of the page size, if pages are not larger than this.
 const ALIGNMENT: u64 = 64 << 10;
 
-/// ext2, ext3, ext4; xfs; tmpfs.
-const IN_PLACE: [FsWord; 3] = [0xef53, 0x5846_5342, 0x0102_1994];
+/// ext2, ext3 and ext4, and tmpfs. XFS is not among them, because its files can share blocks with their copies.
+const IN_PLACE: [FsWord; 2] = [0xef53, 0x0102_1994];
 
 /// Whether the file system overwrites blocks in place, without allocating new ones.
 pub(super) fn is_safe_for(file: &File) -> bool {

@@ -12,6 +12,7 @@ mod calls;
 mod directory;
 mod last_stores;
 mod local;
+mod lock;
 mod lost_file;
 #[cfg(target_os = "linux")]
 mod map;
@@ -29,7 +30,7 @@ mod uring;
 mod write_back;
 mod written_part;
 
-use std::fs::{File, TryLockError};
+use std::fs::File;
 use std::io::{self, Read};
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
@@ -44,12 +45,13 @@ pub use calls::{Calls, Direct};
 pub use directory::sync_directory;
 pub use last_stores::StoreLoss;
 pub use local::{LocalFile, LocalReader, LocalSync};
+use lock::Lock;
+pub(crate) use lock::{is_in_use, is_partition};
 pub use lost_file::LostFile;
 #[cfg(target_os = "linux")]
 pub(crate) use mapped::Mapped;
 use new_file::NewLocalFile;
 pub use open_files::OpenFiles;
-use open_files::Owned;
 pub use slice::FileSlice;
 use slot::{Kind, Pin, Slot};
 #[cfg(all(feature = "io_uring", target_os = "linux"))]
@@ -67,33 +69,6 @@ pub struct DirEnv<C> {
     prepared: Option<(u64, u64)>,
     _lock: Lock,
     calls: PhantomData<fn() -> C>,
-}
-
-/// Ensures that a directory has one owner.
-#[derive(Debug)]
-enum Lock {
-    /// The locked directory. A separate handle, so that a sync in progress does not extend the lock.
-    Directory {
-        _locked: File,
-    },
-    Path {
-        _owned: Owned,
-    },
-}
-
-impl Lock {
-    fn take(dir: &Path, files: &OpenFiles) -> io::Result<Self> {
-        if files.counts_all() {
-            let _owned = files.own(dir)?;
-            return Ok(Self::Path { _owned });
-        }
-        let _locked = File::open(dir)?;
-        match _locked.try_lock() {
-            Ok(()) => Ok(Self::Directory { _locked }),
-            Err(TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
-            Err(TryLockError::Error(error)) => Err(error),
-        }
-    }
 }
 
 /// The segments in a directory, accessed with plain system calls.

@@ -12,10 +12,9 @@ use std::path::Path;
 
 #[derive(Debug)]
 pub(super) struct DirLock {
-    /// The locked file. Dropping it releases the lock.
-    _file: File,
+    file: File,
     /// Some file systems cannot lock a directory.
-    _directory: Option<File>,
+    directory: Option<File>,
 }
 
 impl DirLock {
@@ -47,10 +46,7 @@ impl DirLock {
             Err(error) if is_out_of_room(&error) => {}
             written => written.map_err(|error| DataDirError::io("write", &path, error))?,
         }
-        Ok(Self {
-            _file: file,
-            _directory: directory,
-        })
+        Ok(Self { file, directory })
     }
 
     /// Prevents that a broker uses the directory, without writing to it. `None`: there is no lock file, because this is a
@@ -64,10 +60,19 @@ impl DirLock {
         };
         match file.try_lock_shared() {
             Ok(()) => Ok(Some(Self {
-                _file: file,
-                _directory: None,
+                file,
+                directory: None,
             })),
             Err(error) => Err(not_locked(root, &mut file, error)),
+        }
+    }
+}
+
+impl Drop for DirLock {
+    /// Closing the files is not enough: a child process shares their locks until it has started its program.
+    fn drop(&mut self) {
+        for file in self.directory.iter().chain([&self.file]) {
+            let _ = file.unlock();
         }
     }
 }

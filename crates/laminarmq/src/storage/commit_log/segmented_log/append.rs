@@ -17,7 +17,7 @@ use crate::common::cache::Cache;
 use crate::common::serde_compat::SerializationProvider;
 use crate::common::split::SplitAt;
 use crate::env::system_about_now_ms;
-use crate::limits::RECORD_BYTES_CEILING;
+use crate::limits::{MAPPED_APPEND_BYTES_MAX, RECORD_BYTES_CEILING};
 use crate::log::RecordWriter;
 use crate::record::Append;
 use crate::storage::Storage;
@@ -179,10 +179,42 @@ where
         Ok(())
     }
 
-    /// Appends the items of a stream as they arrive.
+    /// Collects a short value, so that it is appended like a contiguous one, and streams any other.
+    async fn append_streamed<X, XBuf, XE>(
+        &mut self,
+        metadata: &Serialized<SERP::SerializedBytes>,
+        stream: &mut X,
+    ) -> Result<(), LogError<S, SERP, C>>
+    where
+        X: Stream<Item = Result<XBuf, XE>> + Unpin,
+        XBuf: Deref<Target = [u8]>,
+    {
+        let limit = self.write_segment().stored_bytes_max();
+        let mut value = self.log.take_buffer();
+        while let Some(item) = next(stream).await {
+            let fits =
+                |buf: &XBuf| metadata.stored_len() + (value.len() + buf.len()) as u64 <= limit;
+            let Some(buf) = item.ok().filter(fits) else {
+                return Err(SegmentError::unexpected_length().into());
+            };
+            if value.len() + buf.len() > MAPPED_APPEND_BYTES_MAX {
+                return Box::pin(self.append_pieces(metadata, &value, buf, stream)).await;
+            }
+            value.extend_from_slice(&buf);
+        }
+        if !self.append_whole_now(metadata, &value) {
+            self.append_whole(metadata, &value).await?;
+        }
+        self.log.give_back_buffer(value);
+        Ok(())
+    }
+
+    /// Appends the `collected` bytes, the `latest` item of a stream, and its further items as they arrive.
     async fn append_pieces<X, XBuf, XE>(
         &mut self,
         metadata: &Serialized<SERP::SerializedBytes>,
+        collected: &[u8],
+        latest: XBuf,
         stream: &mut X,
     ) -> Result<(), LogError<S, SERP, C>>
     where
@@ -197,9 +229,10 @@ where
         let value = &pieces[..];
         let writer = self.log.record_writer(Append { value, ..head }).await;
         let mut writer = writer.map_err(failed)?;
-        if writer.value_len() > limit {
-            return give_up(writer).await.map_err(failed)?;
-        }
+        writer.write(collected).await.map_err(failed)?;
+        writer.write(&latest).await.map_err(failed)?;
+        // The stream may need this buffer for its next item.
+        drop(latest);
         while let Some(item) = next(stream).await {
             let fits = |buf: &XBuf| {
                 let length = writer.value_len().checked_add(buf.len() as u64);
@@ -263,16 +296,18 @@ where
         let index = self.check_index(record.metadata.index)?;
         let metadata = Serialized::of::<M, SERP, _>(&record.metadata.metadata)?;
         let mut stream = record.value;
-        let rotated = self.make_room().await?;
+        let rotated = self.write_segment().is_maxed() && Box::pin(self.make_room()).await?;
         let appended = if S::Content::JOINS {
-            self.append_pieces(&metadata, &mut stream).await
+            self.append_streamed(&metadata, &mut stream).await
         } else {
             match collect(stream, self.write_segment().stored_bytes_max()).await {
                 Some(value) => self.append_whole(&metadata, &value).await,
                 None => Err(SegmentError::unexpected_length().into()),
             }
         };
-        self.undo_rotation(rotated, appended.is_err()).await?;
+        if rotated {
+            Box::pin(self.undo_rotation(rotated, appended.is_err())).await?;
+        }
         appended.map(|()| index)
     }
 

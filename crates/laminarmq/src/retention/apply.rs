@@ -1,0 +1,122 @@
+//! Keeps a log near the limits of a policy, whatever the size of its segments.
+
+use super::{Policy, is_older, plan};
+use crate::env::{LogEnv, poll_ready};
+use crate::error::TruncateError;
+use crate::format::INDEX_ENTRY_LENGTH;
+use crate::limits::{RECLAIMED_BYTES_MIN, RETENTION_PARTS};
+use crate::log::{Log, ReclaimError};
+use crate::record::SegmentInfo;
+
+impl<E: LogEnv> Log<E> {
+    /// Deletes the records that a policy does not retain, and frees their space. Blocks. Sizes include the index files.
+    ///
+    /// The write segment is rolled after an eighth of `max_age_ms`, so with regular calls a record is deleted at most that much too
+    /// late. If deleting whole segments leaves more than twice `max_bytes`, and at least 1 MiB too much, the rest of the first segment is
+    /// copied as by [`Log::reclaim`].
+    ///
+    /// # Errors
+    ///
+    /// See [`ReclaimError`]. Some of the records may be deleted nevertheless.
+    pub fn apply_retention(&mut self, policy: &Policy) -> Result<(), ReclaimError> {
+        self.apply_retention_below(policy, u64::MAX)
+    }
+
+    /// As [`Log::apply_retention`], but keeps all records from `needed` on.
+    pub(crate) fn apply_retention_below(
+        &mut self,
+        policy: &Policy,
+        needed: u64,
+    ) -> Result<(), ReclaimError> {
+        let segments = Vec::from_iter(self.sized_segments());
+        let start = plan(&segments, self.now_ms(), policy).start_index;
+        self.delete_segments_below(start.min(needed))?;
+        if let Some(max_age_ms) = policy.max_age_ms {
+            self.expire_write_segment(max_age_ms, needed)?;
+        }
+        let Some(max_bytes) = policy.max_bytes else {
+            return Ok(());
+        };
+        match self
+            .start_within(max_bytes)?
+            .filter(|start| *start <= needed)
+        {
+            Some(start) if start == self.end_index() => poll_ready(self.clear())?,
+            Some(start) => {
+                poll_ready(self.truncate_prefix(start))?;
+                self.reclaim()?;
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// Deletes the sealed segments that have only records below `index`, which needs no free space.
+    pub(crate) fn delete_segments_below(&mut self, index: u64) -> Result<(), TruncateError> {
+        let bases = self.segments().skip(1).map(|segment| segment.base_index);
+        let start = bases.take_while(|base| *base <= index).last();
+        start.map_or(Ok(()), |start| poll_ready(self.truncate_prefix(start)))
+    }
+
+    /// The segments, with the size of each index added to that of its store.
+    fn sized_segments(&self) -> impl Iterator<Item = SegmentInfo> {
+        self.segments()
+            .zip(self.all_segments())
+            .map(|(info, segment)| SegmentInfo {
+                store_bytes: info.store_bytes + segment.count * INDEX_ENTRY_LENGTH as u64,
+                ..info
+            })
+    }
+
+    fn expire_write_segment(&mut self, max_age_ms: u64, needed: u64) -> Result<(), TruncateError> {
+        let write = self.segments().last().expect("a log has a segment");
+        let now_ms = self.now_ms();
+        let has_expired = |segment: &SegmentInfo| is_older(segment, None, now_ms, max_age_ms);
+        let count = self.segments().len();
+        if count == 1 && has_expired(&write) && write.end_index <= needed {
+            return poll_ready(self.clear_for_retention());
+        }
+        // While needed records hold up the deletion, further rolls would only multiply the files.
+        let is_held_up = count > 1 && self.segments().take(1).any(|first| has_expired(&first));
+        if !is_held_up && now_ms.abs_diff(write.created_ms) > max_age_ms / RETENTION_PARTS {
+            poll_ready(self.roll_if_possible())?;
+        }
+        Ok(())
+    }
+
+    /// The last start in the first segment that leaves `max_bytes`, if it frees enough to be worth a copy.
+    fn start_within(&self, max_bytes: u64) -> Result<Option<u64>, TruncateError> {
+        let total: u64 = self
+            .sized_segments()
+            .map(|segment| segment.store_bytes)
+            .sum();
+        let (excess, least) = (
+            total.saturating_sub(max_bytes),
+            max_bytes.max(RECLAIMED_BYTES_MIN),
+        );
+        let first = self.sized_segments().next().expect("a log has a segment");
+        if excess < least {
+            return Ok(None);
+        }
+        if excess >= first.store_bytes {
+            return Ok(Some(first.end_index));
+        }
+        let (mut low, mut high, mut found) = (self.start_index(), first.end_index, None);
+        while low < high {
+            let middle = low.midpoint(high);
+            let position = poll_ready(self.entry(middle))?.position;
+            // The records that an earlier copy has left out have no entries.
+            let entries = self.all_segments()[0]
+                .count
+                .saturating_sub(first.end_index - middle);
+            let freed = position + entries * INDEX_ENTRY_LENGTH as u64;
+            if freed <= excess {
+                found = (freed >= least / 2).then_some(middle);
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        Ok(found)
+    }
+}

@@ -1,0 +1,109 @@
+//! The consumers of a stream in memory, so that opening one does not wait for the disk.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use super::error::Error;
+use super::limits::CONSUMERS_MAX;
+use super::pending::{Receiver, lock};
+use super::positions::Positions;
+use super::queue::Queue;
+use crate::format::stream_state::NAME_BYTES_MAX;
+
+/// Changes enter the queue under the lock of the registry, so both have them in the same order.
+pub(super) struct Registry {
+    consumers: Mutex<BTreeMap<String, Entry>>,
+    queue: Arc<Queue>,
+}
+
+struct Entry {
+    /// The position of the latest commit, which may not be durable yet.
+    position: u64,
+    is_open: bool,
+}
+
+impl Registry {
+    pub(super) fn new(stored: &Positions, queue: Arc<Queue>) -> Arc<Self> {
+        let entries = stored.iter().map(|stored| {
+            (
+                stored.name.clone(),
+                Entry {
+                    position: stored.next_index,
+                    is_open: false,
+                },
+            )
+        });
+        Arc::new(Self {
+            consumers: Mutex::new(entries.collect()),
+            queue,
+        })
+    }
+
+    /// Returns the position of a consumer, and creates it at `start` if it does not exist.
+    pub(super) fn open(&self, name: &str, start: u64) -> Result<u64, Error> {
+        if !(1..=NAME_BYTES_MAX).contains(&name.len()) {
+            return Err(Error::InvalidName);
+        }
+        self.queue.check_open()?;
+        let mut consumers = lock(&self.consumers);
+        if let Some(entry) = consumers.get_mut(name) {
+            if std::mem::replace(&mut entry.is_open, true) {
+                return Err(Error::ConsumerInUse {
+                    name: name.to_owned(),
+                });
+            }
+            return Ok(entry.position);
+        }
+        if consumers.len() >= CONSUMERS_MAX {
+            return Err(Error::TooManyConsumers);
+        }
+        self.queue.commit(name, Some(start))?;
+        consumers.insert(
+            name.to_owned(),
+            Entry {
+                position: start,
+                is_open: true,
+            },
+        );
+        Ok(start)
+    }
+
+    pub(super) fn commit(&self, name: &str, position: u64) -> Result<Receiver<()>, Error> {
+        let mut consumers = lock(&self.consumers);
+        let committed = self.queue.commit(name, Some(position))?;
+        consumers
+            .get_mut(name)
+            .expect("an open consumer is not removed")
+            .position = position;
+        Ok(committed)
+    }
+
+    pub(super) fn release(&self, name: &str) {
+        lock(&self.consumers)
+            .get_mut(name)
+            .expect("an open consumer is not removed")
+            .is_open = false;
+    }
+
+    pub(super) fn remove(&self, name: &str) -> Result<Receiver<()>, Error> {
+        if !(1..=NAME_BYTES_MAX).contains(&name.len()) {
+            return Err(Error::InvalidName);
+        }
+        let mut consumers = lock(&self.consumers);
+        if consumers.get(name).is_some_and(|entry| entry.is_open) {
+            return Err(Error::ConsumerInUse {
+                name: name.to_owned(),
+            });
+        }
+        let removed = self.queue.commit(name, None)?;
+        consumers.remove(name);
+        Ok(removed)
+    }
+
+    pub(super) fn positions(&self) -> BTreeMap<String, u64> {
+        lock(&self.consumers)
+            .iter()
+            .map(|(name, entry)| (name.clone(), entry.position))
+            .collect()
+    }
+}

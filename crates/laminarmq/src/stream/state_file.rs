@@ -1,0 +1,77 @@
+//! The small files of a stream. They are overwritten in place, which needs no free space unless the file system copies on write.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::error::Error;
+use super::limits::CONSUMERS_MAX;
+use crate::env::{LostFile, sync_directory};
+use crate::format::stream_state::BLOCK_LENGTH;
+
+pub(super) use crate::format::stream_state::{END_FILE, POSITIONS_FILE};
+
+/// Tests replace the file, to lose its unsynced writes.
+pub(super) trait StateFile: Send {
+    fn read(&self) -> io::Result<Vec<u8>>;
+    fn write(&mut self, position: usize, bytes: &[u8]) -> io::Result<()>;
+    fn sync(&mut self) -> io::Result<()>;
+    /// Whether another program has removed or replaced the file.
+    fn is_lost(&self) -> bool;
+}
+
+struct LocalStateFile {
+    path: PathBuf,
+    file: Arc<File>,
+}
+
+/// Opens a file, and creates it durably if it is missing.
+pub(super) fn open(dir: &Path, name: &str) -> Result<Box<dyn StateFile>, Error> {
+    let path = dir.join(name);
+    let opened = File::options()
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .open(&path)
+        .and_then(|file| {
+            if file.metadata()?.len() == 0 {
+                sync_directory(&File::open(dir)?)?;
+            }
+            Ok(Arc::new(file))
+        });
+    let file = opened.map_err(Error::cannot(format_args!("open {}", path.display())))?;
+    Ok(Box::new(LocalStateFile { path, file }))
+}
+
+pub(super) fn read(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::with_capacity(2 * BLOCK_LENGTH);
+    File::open(path)?
+        .take((CONSUMERS_MAX * 2 * BLOCK_LENGTH) as u64)
+        .read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// Whether no write has reached these bytes.
+pub(super) fn is_blank(bytes: &[u8]) -> bool {
+    bytes.iter().all(|byte| *byte == 0)
+}
+
+impl StateFile for LocalStateFile {
+    fn read(&self) -> io::Result<Vec<u8>> {
+        read(&self.path)
+    }
+
+    fn write(&mut self, position: usize, bytes: &[u8]) -> io::Result<()> {
+        self.file.write_all_at(bytes, position as u64)
+    }
+
+    fn sync(&mut self) -> io::Result<()> {
+        self.file.sync_data()
+    }
+
+    fn is_lost(&self) -> bool {
+        LostFile::check(&self.path, &self.file).is_some()
+    }
+}

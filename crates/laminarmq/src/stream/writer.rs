@@ -1,0 +1,220 @@
+//! The thread that owns the log. It works in rounds:
+//!
+//! 1. It writes all queued requests, and syncs once.
+//! 2. It publishes the new end to readers, and then acknowledges the requests.
+//! 3. It stores the positions of consumers, so a position is never durable before an earlier append has its result.
+//! 4. It applies retention, after a roll and once a second.
+
+use std::io::ErrorKind;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use super::error::Error;
+use super::files::Files;
+use super::limits::{
+    MAINTENANCE_INTERVAL, SEGMENT_BYTES_FIRST, SEGMENT_BYTES_LEAST, SEGMENT_BYTES_MAX,
+};
+use super::pending::{Sender, lock};
+use super::queue::{Phase, Queue, Round, Work};
+use super::reads::Reads;
+use super::registry::Registry;
+use crate::env::{LogEnv, poll_ready};
+use crate::error::{Poisoned, is_out_of_room};
+use crate::limits::RETENTION_PARTS;
+use crate::retention::Policy;
+
+/// When segments are rolled and deleted.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Retention {
+    pub(super) policy: Policy,
+    pub(super) keeps_unconsumed: bool,
+    pub(super) segment_bytes: Option<u64>,
+}
+
+pub(super) struct Writer<E: LogEnv> {
+    pub(super) files: Files<E>,
+    pub(super) retention: Retention,
+    pub(super) queue: Arc<Queue>,
+    pub(super) registry: Arc<Registry>,
+    pub(super) reads: Arc<Reads>,
+    /// The time of the last maintenance; `None` if it is due now.
+    pub(super) maintained_ms: Option<i64>,
+    /// The size at which the write segment is rolled. Maintenance adapts it.
+    pub(super) segment_bytes: u64,
+    /// A request has failed on a full disk.
+    pub(super) lacks_space: bool,
+}
+
+impl<E: LogEnv> Writer<E> {
+    /// Runs until the stream is closed or fails. The directory is unlocked before a caller learns of either.
+    pub(super) fn run(self, closed: Sender<()>) {
+        let (queue, reads) = (Arc::clone(&self.queue), Arc::clone(&self.reads));
+        let mut round = Round::default();
+        let panicked = Poisoned {
+            during: "its writer thread",
+            kind: ErrorKind::Other,
+        };
+        let result = catch_unwind(AssertUnwindSafe(|| self.serve(&mut round)))
+            .unwrap_or(Err(panicked.into()));
+        if let Err(error) = &result {
+            tracing::error!(%error, "a stream has stopped");
+        }
+        reads.finish(result.clone());
+        queue.stop(round, result.as_ref().err().unwrap_or(&Error::Closed));
+        closed.send(result);
+    }
+
+    /// After an error, `round` has the work that was not completed.
+    fn serve(mut self, round: &mut Round) -> Result<(), Error> {
+        while round.phase != Phase::Closing {
+            *round = self.queue.take_round();
+            self.write(round)?;
+            self.commit(round)?;
+            self.maintain()?;
+            if let Some(flushed) = round.flushed.take() {
+                flushed.send(Ok(()));
+            }
+            if round.phase == Phase::Draining {
+                self.reads.finish(Ok(()));
+            }
+        }
+        self.maintained_ms = None;
+        self.maintain()?;
+        self.files.close()
+    }
+
+    fn write(&mut self, round: &mut Round) -> Result<(), Error> {
+        if round.requests.is_empty() {
+            return Ok(());
+        }
+        let results = Vec::from_iter(
+            round
+                .requests
+                .iter()
+                .map(|request| self.perform(&request.work)),
+        );
+        self.lacks_space |= results
+            .iter()
+            .any(|result| matches!(result, Err(Error::Io(error)) if is_out_of_room(error)));
+        self.sync()?;
+        self.queue
+            .complete(std::mem::take(&mut round.requests), results.into_iter());
+        Ok(())
+    }
+
+    /// An incomplete reset has durably deleted all records, so it leaves nothing to sync.
+    fn sync(&mut self) -> Result<(), Error> {
+        if !self.files.log.is_reset_due() {
+            poll_ready(self.files.log.sync())?;
+        }
+        self.reads.publish(self.files.publish());
+        Ok(())
+    }
+
+    /// Returns the index of the first appended record, or 0 for other work.
+    fn perform(&mut self, work: &Work) -> Result<u64, Error> {
+        poll_ready(self.files.log.finish_clear())?;
+        match work {
+            Work::Append(group) => {
+                self.roll_if_full()?;
+                Ok(group.append_to(&mut self.files.log)?)
+            }
+            Work::AppendSpool(spool, rest) => {
+                self.roll_if_full()?;
+                lock(spool).append_to(&mut self.files.log, &self.files.dir, rest)
+            }
+            Work::Spool(spool, bytes) => lock(spool).write(&self.files.dir, bytes).map(|()| 0),
+            Work::Trim(index) => self.trim(*index).map(|()| 0),
+        }
+    }
+
+    /// Rolls only between groups, so that each batch is in one segment. A long round must not outrun retention.
+    fn roll_if_full(&mut self) -> Result<(), Error> {
+        if self.files.log.write_segment_bytes() >= self.segment_bytes {
+            self.files.check_names()?;
+            poll_ready(self.files.log.roll())?;
+            self.apply_retention();
+            self.maintained_ms = None;
+        }
+        Ok(())
+    }
+
+    fn trim(&mut self, index: u64) -> Result<(), Error> {
+        let log = &mut self.files.log;
+        let end = log.end_index();
+        if index > end {
+            return Err(Error::PastEnd { index, end });
+        }
+        if index == end {
+            return Ok(poll_ready(log.clear())?);
+        }
+        // On a full disk, this makes space for the start file.
+        log.delete_segments_below(index)?;
+        Ok(poll_ready(log.truncate_prefix(index))?)
+    }
+
+    fn commit(&mut self, round: &mut Round) -> Result<(), Error> {
+        let stored = self.files.positions.store(&round.commits);
+        if matches!(stored, Err(Error::Stopped(_))) {
+            return stored;
+        }
+        if let Some(committed) = round.committed.take() {
+            committed.send(stored);
+        }
+        Ok(())
+    }
+
+    pub(super) fn maintain(&mut self) -> Result<(), Error> {
+        let now_ms = self.files.log.now_ms();
+        let is_recent =
+            |last_ms| u128::from(now_ms.abs_diff(last_ms)) < MAINTENANCE_INTERVAL.as_millis();
+        if self.maintained_ms.is_some_and(is_recent) {
+            return Ok(());
+        }
+        self.maintained_ms = Some(now_ms);
+        self.files.check_names()?;
+        self.apply_retention();
+        self.sync()?;
+        Ok(())
+    }
+
+    /// A failure that stops the log is reported by its next sync.
+    fn apply_retention(&mut self) {
+        let needed = self.first_needed();
+        let log = &mut self.files.log;
+        let finished = poll_ready(log.finish_clear()).map_err(Into::into);
+        if let Err(error) =
+            finished.and_then(|()| log.apply_retention_below(&self.retention.policy, needed))
+        {
+            tracing::warn!(%error, dir = %self.files.dir.display(), "cannot apply the retention of a stream; retrying in a second");
+        }
+        // Retention leaves a short write segment, which can be all that fills a disk.
+        let is_consumed = self.retention.policy.max_bytes == Some(0) && needed >= log.end_index();
+        if self.lacks_space && is_consumed {
+            self.lacks_space = poll_ready(log.clear_for_retention()).is_err();
+        }
+        let total: u64 = log.segments().map(|segment| segment.store_bytes).sum();
+        let least = (self.retention.policy.max_bytes.unwrap_or(u64::MAX) / RETENTION_PARTS)
+            .clamp(SEGMENT_BYTES_LEAST, SEGMENT_BYTES_FIRST);
+        self.segment_bytes = self
+            .retention
+            .segment_bytes
+            .unwrap_or((total / RETENTION_PARTS).clamp(least, SEGMENT_BYTES_MAX));
+    }
+
+    /// The first record that retention must keep. A position that is not durable yet counts if it is lower, as that of a new consumer is.
+    fn first_needed(&self) -> u64 {
+        if !self.retention.keeps_unconsumed {
+            return u64::MAX;
+        }
+        let durable = self
+            .files
+            .positions
+            .iter()
+            .map(|position| position.next_index);
+        durable
+            .chain(self.registry.positions().into_values())
+            .min()
+            .unwrap_or(0)
+    }
+}
