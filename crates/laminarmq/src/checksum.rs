@@ -155,11 +155,12 @@ impl ValueChecksum {
     #[inline]
     pub(crate) fn of_pieces(self, pieces: &[&[u8]]) -> u64 {
         match (self.0, pieces) {
+            (_, [piece]) => self.of(piece),
             (Sum::Crc32c, _) => {
                 let append = |sum, piece: &&[u8]| crc32c_append(sum, piece);
                 u64::from(pieces.iter().fold(0, append))
             }
-            (Sum::Other { of, .. }, [piece]) => of(piece),
+
             // Hashers may return a different result if the same bytes arrive in other portions.
             (Sum::Other { of, .. }, _) => of(&pieces.concat()),
         }

@@ -13,7 +13,7 @@ use std::arch::x86_64::{_mm_crc32_u8, _mm_crc32_u16, _mm_crc32_u32, _mm_crc32_u6
 
 /// Maximum length in bytes for which this is the fastest implementation: the instruction processes eight bytes at a
 /// time, sequentially.
-pub(super) const SHORT_BYTES: usize = 64;
+pub(super) const SHORT_BYTES: usize = 256;
 
 /// The same for continuing a checksum, for which the library first builds a state of several hundred bytes.
 pub(super) const SHORT_APPEND_BYTES: usize = 512;

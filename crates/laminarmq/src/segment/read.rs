@@ -87,7 +87,7 @@ impl Piece {
 
 /// Checks that a chunk header belongs to record `index`, is the first or a later one as expected, and that
 /// the chunk fits into `bytes_left`.
-#[inline]
+#[inline(always)]
 pub(crate) fn check_chunk(
     header: Option<(ChunkHeader, u32)>,
     index: u64,
@@ -261,7 +261,8 @@ pub(crate) fn parse_record(
 }
 
 /// Verifies one chunk; returns the position of its payload.
-#[inline]
+// Always inlined, so that the header stays in registers.
+#[inline(always)]
 pub(crate) fn parse_chunk(
     bytes: &[u8],
     at: usize,

@@ -44,6 +44,7 @@ impl Scratch {
         let _ = SPARE.try_with(|spare| spare.set(Some(self)));
     }
 
+    #[inline]
     pub(super) fn copy(&mut self, bytes: &[u8]) {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(bytes);

@@ -39,8 +39,13 @@ impl<F: LogFile> Segment<F> {
                 checksum: self.framing.values.of_pieces(record.value),
                 ..record.chunk_header(index, durable, summary.last_chunk_crc)
             };
-            let (bytes, crc) = header.encode(self.framing.seed);
-            scratch.copy(&bytes);
+            // In place, because a copy of the header would wait for the stores that have just written it.
+            scratch.copy(&[0; CHUNK_HEADER_LENGTH]);
+            let place = scratch
+                .bytes
+                .last_chunk_mut()
+                .expect("the buffer ends with the header");
+            let crc = header.encode_into(self.framing.seed, place);
             for (piece_number, piece) in record.value.iter().enumerate() {
                 if piece.len() <= COPY_BYTES_MAX {
                     scratch.copy(piece);
