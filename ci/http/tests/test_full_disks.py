@@ -267,7 +267,7 @@ def test_trim_frees_a_majority_that_another_program_has_filled_under_a_batch(tmp
         healthy(nodes)
         for _ in range(12):
             eventually("a write", lambda: nodes[0].try_append(RECORDS, {"value": "v" * 900_000}))
-        first = nodes[0].get("topics/t")["partitions"][0]["leader"] - 1
+        first = nodes[0].get("topics/t")["partition_states"][0]["leader"] - 1
         nodes = nodes[first:] + nodes[:first]
         producer = Producer({**kafka_settings(nodes[0]), "retries": 0, "linger.ms": 0})
         producer.produce("t", b"connected")
