@@ -27,7 +27,7 @@ pub(super) use self::losses::Losses;
 use self::obstacles::{Obstacle, Obstacles};
 use self::overrides::Overrides;
 use self::positions::{Bounds, Positions};
-pub(super) use self::positions::{Reading, Source};
+pub(super) use self::positions::{Reading, Source, copied_ends, copy_group};
 use crate::topic_config::{Configs, TopicConfig, limit};
 
 /// Batch size in bytes.

@@ -254,3 +254,31 @@ fn offsets_of_groups_follow_their_records_to_another_cluster() {
         assert_eq!(committed, [offset; 3], "{group}");
     }
 }
+
+#[test]
+fn group_copy_skips_no_direct_write_and_rewinds_only_on_request() {
+    let ((_dir, source), (_other_dir, target)) = (broker(), broker());
+    let to = ["--to-brokers", &target.address];
+    let copy_topic = || {
+        source.produce(&["t", "-q"], b"a\nb\n");
+        source.ok(&[&["topic", "copy", "t", "t"], &to[..]].concat());
+        source.ok(&["group", "seek", "g", "--to", "end", "--topic", "t"]);
+    };
+    let copy_group = |flags: &[&str], offset: i64, is_exact: bool| {
+        let printed = source.ok(&[&["group", "copy", "g", "--json"], &to[..], flags].concat());
+        let printed: Value = serde_json::from_str(&printed).expect("JSON");
+        assert_eq!(printed["offsets"][0]["exact"], is_exact);
+        let described: Value =
+            serde_json::from_str(&target.ok(&["group", "describe", "g", "--json"])).expect("JSON");
+        assert_eq!(described["partitions"][0]["committed_offset"], offset);
+    };
+    copy_topic();
+    copy_topic();
+    copy_group(&[], 4, true);
+    target.produce(&["t", "-q"], b"direct\n");
+    copy_topic();
+    copy_group(&[], 4, false);
+    target.ok(&["group", "seek", "g", "--to", "6", "--topic", "t"]);
+    copy_group(&[], 6, false);
+    copy_group(&["--rewind"], 4, false);
+}

@@ -23,6 +23,7 @@ use super::to_group::{self, OffsetCopy};
 use crate::brokers::TargetArgs;
 use crate::confirm::ConfirmArgs;
 use crate::topic_config::TopicConfig;
+use crate::transfer::copied_ends;
 use crate::{BrokerArgs, JsonArgs};
 
 pub(super) const EXAMPLES: &str = "\
@@ -34,7 +35,8 @@ Examples:
 For another cluster, copy the topics first (`laminarmq topic copy`), and stop the consumers. The
 offsets are translated: the group continues with the same record, also where the copy has other
 offsets. If the position is not certain, the group gets an earlier one and a warning says so: it
-never skips an unread record. Both topics must have the same number of partitions.";
+never skips an unread record. A group that is further ahead in the other cluster stays there, with a
+warning. Both topics must have the same number of partitions.";
 
 #[derive(Debug, Args)]
 pub(crate) struct CopyArgs {
@@ -52,6 +54,9 @@ pub(crate) struct CopyArgs {
         value_delimiter = ','
     )]
     topic: Vec<String>,
+    /// Also move a group back that is further ahead in the other cluster
+    #[arg(long)]
+    rewind: bool,
     #[command(flatten)]
     confirm: ConfirmArgs,
     #[command(flatten)]
@@ -73,6 +78,8 @@ struct Moved {
 struct Translation {
     source: Client,
     target: Client,
+    /// The offsets of the current group in the target, behind which it is not moved.
+    floor: AnnotatedOffsets,
     moved: Vec<Moved>,
     /// The topics and partitions without a translation, with the reason.
     missing: Vec<String>,
@@ -106,6 +113,7 @@ async fn to_other_cluster(args: &CopyArgs, target: Client) -> Result<(), Failure
     let mut translation = Translation {
         source: args.brokers.connect_with(Isolation::ReadCommitted).await?,
         target,
+        floor: AnnotatedOffsets::new(),
         moved: Vec::new(),
         missing: Vec::new(),
     };
@@ -116,6 +124,11 @@ async fn to_other_cluster(args: &CopyArgs, target: Client) -> Result<(), Failure
         committed.retain(|topic, _| args.topic.is_empty() || args.topic.contains(topic));
         if committed.is_empty() {
             return Err(ClientError::NoSuchGroup(group.clone()).into());
+        }
+        if !args.rewind {
+            translation.floor = Coordinator::of(&translation.target, group)
+                .committed_with_metadata(None)
+                .await?;
         }
         let mut translated = AnnotatedOffsets::new();
         for (topic, offsets) in committed {
@@ -173,6 +186,10 @@ impl Translation {
             .await?
             .cleanup()
             .compacts;
+        let copied_ends = copied_ends(&self.target, &copy).await.unwrap_or_else(|error| {
+            output::warn(format_args!("cannot check whether other producers have written to the copy of `{topic}`: {error}"));
+            BTreeMap::new()
+        });
         for (partition, (from, metadata)) in offsets {
             let pair = Pair {
                 source: &self.source,
@@ -186,22 +203,56 @@ impl Translation {
                     .push(format!("partition {partition} of `{topic}`"));
                 continue;
             };
-            if !to.is_exact {
-                output::warn(format_args!(
-                    "`{group}` may read records of partition {partition} of `{topic}` again: its position there \
-                     is not certain, because records were deleted or compacted, so it gets the earliest one"
-                ));
-            }
-            translated.insert(partition, (to.offset, metadata));
-            self.moved.push(Moved {
+            let mut moved = Moved {
                 group: group.to_owned(),
                 topic: topic.to_owned(),
                 partition,
                 from,
                 to,
-            });
+            };
+            let present = self
+                .floor
+                .get(topic)
+                .and_then(|offsets| offsets.get(&partition));
+            if moved.limit(
+                copied_ends.get(&partition).copied(),
+                present.map(|(offset, _)| *offset),
+            ) {
+                translated.insert(partition, (moved.to.offset, metadata));
+            }
+            self.moved.push(moved);
         }
         Ok(translated)
+    }
+}
+
+impl Moved {
+    /// Keeps the group before the records of other producers, which may begin at `copied_end`, and from going back from its `present`
+    /// offset. It warns of an inexact position, and returns whether the position is to be committed.
+    fn limit(&mut self, copied_end: Option<i64>, present: Option<i64>) -> bool {
+        let (group, found) = (&self.group, self.to.offset);
+        let place = format!("partition {} of `{}`", self.partition, self.topic);
+        let earliest = copied_end.map_or(found, |end| end.min(found));
+        let kept = present.filter(|present| *present > earliest);
+        if let Some(kept) = kept {
+            output::warn(format_args!(
+                "`{group}` stays at offset {kept} of {place}, which it has committed in the other cluster; if it has not read \
+                 the records from {earliest} on, repeat the command with --rewind"
+            ));
+        } else if earliest < found {
+            output::warn(format_args!(
+                "`{group}` will read records of {place} again: other producers have written to the copy at or after offset \
+                 {earliest}, so it continues there; `laminarmq group seek` to {found} skips their records instead"
+            ));
+        } else if !self.to.is_exact {
+            output::warn(format_args!(
+                "`{group}` may read records of {place} again: its position there is not certain, because records were \
+                 deleted or compacted, so it gets the earliest one"
+            ));
+        }
+        self.to.offset = kept.unwrap_or(earliest);
+        self.to.is_exact &= kept.is_none() && earliest == found;
+        kept.is_none()
     }
 }
 

@@ -2,19 +2,21 @@
 
 use clap::Args;
 use laminarmq_client::{
-    Assignment, CheckedConsumer, Client, ClientError, Delivery, Isolation, Missing, Stopped,
+    Assignment, CheckedConsumer, Client, ClientError, Delivery, Isolation, Missing, Stopped, Topic,
     copied, record_digest,
 };
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::progress::{Progress, Unit};
-use laminarmq_text::output::{Out, human};
+use laminarmq_text::output::{self, Out, human};
 use serde_json::json;
 
 use crate::brokers::TargetArgs;
 use crate::interrupt::Interrupt;
 use crate::isolation::{IsolationArgs, warn_of_open_transactions};
 use crate::topic_config::TopicConfig;
-use crate::transfer::{Item, Losses, Now, Origin, Outcome, Reading, Route, Source, Transfer};
+use crate::transfer::{
+    Item, Losses, Now, Origin, Outcome, Reading, Route, Source, Transfer, copy_group,
+};
 use crate::{BrokerArgs, JsonArgs};
 
 pub(super) const EXAMPLES: &str = "\
@@ -99,7 +101,7 @@ pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
         client: &target,
         topic: &to,
         source: Source {
-            group: group(&from.name),
+            group: copy_group(&from.name),
             id: crc_fast::crc32_iscsi(&from.id.0),
             starts: bounds.iter().map(|(p, (start, _))| (*p, *start)).collect(),
             reading: reading(&source, &config),
@@ -125,6 +127,9 @@ pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
     let is_read = matches!(end, End::Source);
     let outcome = copier.transfer.finish(is_read).await;
     progress.finish();
+    if is_read && outcome.is_clean() && copier.records > 0 {
+        note_other_offsets(&target, &to, &assignments).await;
+    }
     let mut object = json!({
         "from": args.from,
         "to": args.to,
@@ -138,9 +143,19 @@ pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
     failure(args, outcome, end, is_resumable).map_or(Ok(()), Err)
 }
 
-/// The group that stores the positions of all copies of `topic`.
-fn group(topic: &str) -> String {
-    format!("laminarmq-copy-{topic}")
+/// Says so if the partitions of a complete copy do not end where those of the source did.
+async fn note_other_offsets(target: &Client, copy: &Topic, copied: &[Assignment]) {
+    let Ok(bounds) = target.bounds(&copy.name, &copy.numbers()).await else {
+        return;
+    };
+    let ends = bounds.values().map(|(_, end)| Some(*end));
+    if !ends.eq(copied.iter().map(|assignment| assignment.to)) {
+        output::note(format_args!(
+            "the offsets of the copy `{}` differ from those of the source: `laminarmq group copy` translates the offsets of \
+             groups, but not those that applications store themselves",
+            copy.name
+        ));
+    }
 }
 
 fn reading(source: &Client, config: &TopicConfig) -> Reading {
@@ -303,7 +318,7 @@ fn failure(args: &CopyArgs, outcome: Outcome, end: End, is_resumable: bool) -> O
                  again, run `laminarmq group delete {group} --topic {to}` at the destination, then this command \
                  with --append",
                 to = args.to,
-                group = group(&args.from),
+                group = copy_group(&args.from),
             )));
         }
         End::Unread(error) => format!("the copy is incomplete: {error}"),

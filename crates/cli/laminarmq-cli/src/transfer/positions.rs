@@ -69,7 +69,13 @@ struct Saved {
     /// The offset, digest and leader epoch of the last record of the source before the position.
     #[serde(skip_serializing_if = "Option::is_none")]
     landmark: Option<(i64, u64, Option<i32>)>,
+    /// Below this offset, the partition of the target has no records of other producers. It leaves out those of `producer`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    own_end: Option<i64>,
 }
+
+/// The stored position of each partition, with its metadata.
+type Stored = BTreeMap<i32, (i64, Saved)>;
 
 /// The progress of one partition.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -106,12 +112,15 @@ impl Part {
 /// The stored positions of a transfer, and its progress since then.
 #[derive(Debug)]
 pub(super) struct Positions {
+    client: Client,
     coordinator: Coordinator,
     topic: String,
     /// Without a producer.
     new: Saved,
     /// What earlier runs have stored.
-    known: BTreeMap<i32, (i64, Saved)>,
+    known: Stored,
+    /// What this run has stored at its start.
+    begun: Stored,
     pub(super) parts: BTreeMap<i32, Part>,
     /// The offsets that the source lost before they were read.
     pub(super) gaps: BTreeMap<i32, Range<i64>>,
@@ -137,16 +146,11 @@ impl Positions {
             reading: Some(source.reading),
             read_ms: clock::wall_ms(),
             landmark: None,
+            own_end: None,
         };
         let coordinator = Coordinator::of(client, &source.group);
-        let mut offsets = coordinator.committed_with_metadata(None).await?;
-        let offsets = offsets.remove(&topic.name).into_iter().flatten();
-        let known = offsets.filter_map(|(partition, (position, text))| {
-            let saved: Saved = serde_json::from_str(&text).ok()?;
-            let is_same = (&saved.topic, saved.source) == (&new.topic, new.source);
-            is_same.then_some((partition, (position, saved)))
-        });
-        let known: BTreeMap<_, _> = known.collect();
+        let mut known = read_stored(&coordinator, topic).await?;
+        known.retain(|_, (_, saved)| saved.source == new.source);
         let landmarks = known.iter().filter_map(|(partition, (_, saved))| {
             let (offset, digest, leader_epoch) = saved.landmark?;
             Some((
@@ -159,6 +163,8 @@ impl Positions {
             ))
         });
         Ok(Self {
+            client: client.clone(),
+            begun: Stored::new(),
             coordinator,
             topic: topic.name.clone(),
             landmarks: landmarks.collect(),
@@ -183,7 +189,8 @@ impl Positions {
         source: &Source,
         bounds: &Bounds,
     ) -> Result<(Identity, Sequences), Failure> {
-        let earlier = self.earlier_producer(client).await?;
+        let earlier = unfinished_producer(client, &self.topic, &self.known).await?;
+        let own_ends = own_ends(&self.known, bounds, earlier.as_ref());
         let mut counts = BTreeMap::new();
         let mut is_usable = true;
         for (&partition, &start) in &source.starts {
@@ -221,17 +228,24 @@ impl Positions {
             }
         };
         let saved = |partition, part: &Part| {
-            let end = bounds.get(&partition).map_or(0, |(_, end)| *end);
+            let (start, end) = bounds.get(&partition).copied().unwrap_or_default();
+            // Earlier versions have not looked for other producers.
+            let assumed = if self.known.contains_key(&partition) {
+                end
+            } else {
+                start
+            };
             let (since, count) = counts.get(&partition).copied().unwrap_or((end, 0));
             Saved {
                 producer: producer.id,
                 epoch: producer.epoch,
+                own_end: Some(own_ends.get(&partition).copied().unwrap_or(assumed)),
                 since,
                 ahead: part.written.cast_signed() - count.cast_signed(),
                 ..self.unfinished()
             }
         };
-        self.save(saved).await?;
+        self.begun = self.save(saved).await?;
         Ok((producer, sequences))
     }
 
@@ -240,28 +254,6 @@ impl Positions {
         if !gap.is_empty() {
             self.gaps.insert(partition, gap);
         }
-    }
-
-    /// The producer of a run that did not store its final positions, with what it has written.
-    async fn earlier_producer(
-        &self,
-        client: &Client,
-    ) -> Result<Option<(Identity, Trace)>, ClientError> {
-        let all = self.known.values().map(|(_, saved)| saved);
-        let newest = all
-            .filter(|saved| saved.producer >= 0)
-            .max_by_key(|saved| saved.producer);
-        let Some(saved) = newest else {
-            return Ok(None);
-        };
-        let producer = Identity {
-            id: saved.producer,
-            epoch: saved.epoch,
-        };
-        let since = self.known.iter();
-        let since = since.map(|(partition, (_, saved))| (*partition, saved.since));
-        let trace = written_by(client, &self.topic, producer, &since.collect()).await?;
-        Ok(Some((producer, trace)))
     }
 
     /// The metadata for a run that has not reached the end of the source.
@@ -279,29 +271,129 @@ impl Positions {
 
     /// Stores the positions after all processed records were acknowledged. A complete import needs none.
     pub(super) async fn close(&self, is_complete: bool) -> Result<(), ClientError> {
-        match (is_complete, self.new.reading) {
-            (true, Some(Reading::File)) => self.coordinator.delete().await,
-            (true, _) => self.save(|_, _| self.new.clone()).await,
-            (false, _) => self.save(|_, _| self.unfinished()).await,
-        }
+        let finished = match (is_complete, self.new.reading) {
+            (true, Some(Reading::File)) => return self.coordinator.delete().await,
+            (true, _) => self.new.clone(),
+            (false, _) => self.unfinished(),
+        };
+        let own_ends = find_own_ends(&self.client, &self.topic, &self.begun).await?;
+        let saved = |partition, _: &Part| Saved {
+            own_end: own_ends.get(&partition).copied(),
+            ..finished.clone()
+        };
+        self.save(saved).await.map(drop)
     }
 
-    async fn save(&self, saved: impl Fn(i32, &Part) -> Saved) -> Result<(), ClientError> {
-        let positions = self.parts.iter().map(|(&partition, part)| {
-            let landmark = self.landmarks.get(&partition);
-            let text = serde_json::to_string(&Saved {
-                landmark: landmark.map(|it| (it.offset, it.digest, it.leader_epoch)),
-                ..saved(partition, part)
-            });
+    async fn save(&self, saved: impl Fn(i32, &Part) -> Saved) -> Result<Stored, ClientError> {
+        let stored = Stored::from_iter(self.parts.iter().map(|(&partition, part)| {
+            let landmark = self
+                .landmarks
+                .get(&partition)
+                .map(|landmark| (landmark.offset, landmark.digest, landmark.leader_epoch));
             (
                 partition,
-                (part.position, text.expect("numbers and text become JSON")),
+                (
+                    part.position,
+                    Saved {
+                        landmark,
+                        ..saved(partition, part)
+                    },
+                ),
             )
+        }));
+        let positions = stored.iter().map(|(partition, (position, saved))| {
+            let text = serde_json::to_string(saved).expect("numbers and text become JSON");
+            (*partition, (*position, text))
         });
         let positions = AnnotatedOffsets::from([(self.topic.clone(), positions.collect())]);
         let by = Committer::Outsider;
-        self.coordinator.commit_with_metadata(&by, &positions).await
+        self.coordinator
+            .commit_with_metadata(&by, &positions)
+            .await?;
+        Ok(stored)
     }
+}
+
+/// The group that stores the positions of all copies of `topic`.
+pub(crate) fn copy_group(topic: &str) -> String {
+    format!("laminarmq-copy-{topic}")
+}
+
+/// For each partition of the copy of a topic with the same name: the offset from which it may have records of other producers. It is
+/// unknown if the position of the copy has expired, or is that of an earlier version.
+pub(crate) async fn copied_ends(
+    client: &Client,
+    copy: &Topic,
+) -> Result<BTreeMap<i32, i64>, ClientError> {
+    let stored = read_stored(&Coordinator::of(client, &copy_group(&copy.name)), copy).await?;
+    find_own_ends(client, &copy.name, &stored).await
+}
+
+async fn read_stored(coordinator: &Coordinator, topic: &Topic) -> Result<Stored, ClientError> {
+    let mut offsets = coordinator.committed_with_metadata(None).await?;
+    let offsets = offsets.remove(&topic.name).into_iter().flatten();
+    let stored = offsets.filter_map(|(partition, (position, text))| {
+        let saved: Saved = serde_json::from_str(&text).ok()?;
+        (saved.topic == topic.id.to_string()).then_some((partition, (position, saved)))
+    });
+    Ok(stored.collect())
+}
+
+async fn find_own_ends(
+    client: &Client,
+    topic: &str,
+    stored: &Stored,
+) -> Result<BTreeMap<i32, i64>, ClientError> {
+    if stored.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let bounds = client
+        .bounds(topic, &Vec::from_iter(stored.keys().copied()))
+        .await?;
+    let producer = unfinished_producer(client, topic, stored).await?;
+    Ok(own_ends(stored, &bounds, producer.as_ref()))
+}
+
+/// Extends each [`Saved::own_end`] to the end of its partition if the unfinished producer has written all records since.
+fn own_ends(
+    stored: &Stored,
+    bounds: &Bounds,
+    producer: Option<&(Identity, Trace)>,
+) -> BTreeMap<i32, i64> {
+    let ends = stored.iter().filter_map(|(partition, (_, saved))| {
+        let (start, end) = *bounds.get(partition)?;
+        let (own_end, appended) = (saved.own_end?.max(start), end - saved.since);
+        let sequence = producer.and_then(|(_, trace)| trace.sequences.get(partition));
+        let is_alone = own_end >= saved.since
+            && sequence.is_some_and(|sequence| {
+                records_before(*sequence, appended).cast_signed() >= appended
+            });
+        Some((*partition, if is_alone { end } else { own_end }))
+    });
+    ends.collect()
+}
+
+/// The producer of a run that did not store its final positions, with what it has written.
+async fn unfinished_producer(
+    client: &Client,
+    topic: &str,
+    stored: &Stored,
+) -> Result<Option<(Identity, Trace)>, ClientError> {
+    let all = stored.values().map(|(_, saved)| saved);
+    let newest = all
+        .filter(|saved| saved.producer >= 0)
+        .max_by_key(|saved| saved.producer);
+    let Some(saved) = newest else {
+        return Ok(None);
+    };
+    let producer = Identity {
+        id: saved.producer,
+        epoch: saved.epoch,
+    };
+    let since = stored.iter();
+    let since = since.map(|(partition, (_, saved))| (*partition, saved.since));
+    let trace = written_by(client, topic, producer, &since.collect()).await?;
+    Ok(Some((producer, trace)))
 }
 
 async fn new_producer(client: &Client) -> Result<Identity, Failure> {
