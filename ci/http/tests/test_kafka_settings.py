@@ -8,6 +8,7 @@ import subprocess
 import pytest
 from brokers import BINARY, Node, eventually, healthy, kafka_settings, known_to_all, values
 from confluent_kafka import Producer
+from confluent_kafka.admin import AclBinding, AdminClient
 
 SECRET = "hunter2"
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
@@ -53,6 +54,10 @@ def serving(node, text):
         ("LOG_RETENTION_HOURS=1 | LOG_RETENTION_MINUTES='2'", {"default-retention": 120_000}),
         ("LOG_RETENTION_HOURS=2147483647", {"default-retention": None}),
         ("NUM_PARTITIONS=2 | CFG_NUM_PARTITIONS=1e+02", {"default-partitions": 100}),
+        ("NUM_PARTITIONS=2 | CFG_NUM_PARTITIONS=3 | BROKER_RACK=a", {"default-partitions": 2}),
+        ("NUM_PARTITIONS=2 | CFG_NUM_PARTITIONS=3 | CFG_BROKER_RACK=a | HEAP_OPTS=b | ENABLE_KRAFT=c", {"default-partitions": 3}),
+        (f"{LISTENERS} | {AUTHORIZER} | SUPER_USERS=User:a; User:ANONYMOUS", {"security": None}),
+        (f"{ZOOKEEPER} | OFFSETS_TOPIC_REPLICATION_FACTOR=1 | ADVERTISED_LISTENERS=PLAINTEXT://localhost:1", {"cluster": None}),
         ("MESSAGE_MAX_BYTES=200000000 | LOG_ROLL_HOURS=1", {"topic-defaults": "log.roll.ms=3600000,message.max.bytes=67108864"}),
         ("LOG_CLEANUP_POLICY=compact, delete", {"topic-defaults": "log.cleanup.policy=compact,delete"}),
         ("LOG_CLEANUP_POLICY=", {"topic-defaults": "log.cleanup.policy="}),
@@ -95,7 +100,7 @@ def test_translations(given, expected):
         "SASL_JAAS_CONFIG=hunter2 | LISTENERS=SASL_PLAINTEXT://:1",
         "LISTENERS=OUTSIDE://:1",
         AUTHORIZER,
-        f"ALLOW_EVERYONE_IF_NO_ACL_FOUND=true | {AUTHORIZER} | LISTENERS=SASL_PLAINTEXT://127.0.0.1:0",
+        f"{AUTHORIZER} | SUPER_USERS=User:admin",
         "CONTROLLER_QUORUM_VOTERS=1@first:9093",
         "LOG_RETENTION_DAYS=30",
         "LOG_RETENTION_HOURS=week",
@@ -167,6 +172,18 @@ def test_passwords_follow_the_settings_and_an_authorizer_enforces_acls(tmp_path)
         assert "replacing the password" in (node.directory / "log").read_text()
 
 
+def test_a_resource_is_open_until_it_has_an_acl(tmp_path):
+    node = Node(tmp_path / "node", [])
+    node.login = ("shop", SECRET)
+    given = f"LISTENERS=SASL_PLAINTEXT://{node.kafka} | CLIENT_USERS=shop | CLIENT_PASSWORDS=hunter2 | CREATE_TOPICS=t,u"
+    with serving(node, f"{given} | {AUTHORIZER} | ALLOW_EVERYONE_IF_NO_ACL_FOUND=true"):
+        admin = AdminClient(kafka_settings(node.ready(), node.login))
+        acl = AclBinding("topic", "t", "literal", "User:other", "*", "read", "allow")
+        admin.create_acls([acl])[acl].result(60)
+        eventually("the ACL", lambda: [node.send("GET", f"/v1/topics/{name}").status for name in "tu"] == [403, 200])
+        assert "open to every client" in (node.directory / "log").read_text()
+
+
 def test_changed_defaults_delete_nothing_silently(tmp_path):
     node = Node(tmp_path / "node", [])
     (node.directory / "data").mkdir()
@@ -190,7 +207,18 @@ def test_topics_that_delete_what_the_settings_would_keep_are_named(tmp_path):
         eventually("the warning", lambda: 'topic="events" wanted="compact"' in log.read_text())
 
 
-@pytest.mark.parametrize("given", ["LOG_CLEANUP_POLICY=", "CLIENT_USERS=shop | CLIENT_PASSWORDS=hunter2"])
+@pytest.mark.parametrize(
+    "given",
+    [
+        "LOG_CLEANUP_POLICY=",
+        "CLIENT_USERS=shop | CLIENT_PASSWORDS=hunter2",
+        "LOG_RETENTION_MS=-1 | CFG_LOG_RETENTION_MS=60000",
+        "CFG_LOG_RETENTION_MS=60000 | LOG_RETENTION_MS=-1",
+        "NODE_ID=0",
+        "KRAFT_CLUSTER_ID=shop",
+        "INTER_BROKER_USER=boss | INTER_BROKER_PASSWORD=hunter2 | LISTENERS=SASL_PLAINTEXT://:1",
+    ],
+)
 def test_likely_mistakes_get_a_warning(given):
     assert next(iter(variables(given))) in run(given, "config", "show", "--kafka-env").stderr
 

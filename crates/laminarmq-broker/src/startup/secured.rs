@@ -276,8 +276,8 @@ fn login_flags(security: &SecurityConfig) -> Vec<String> {
             .collect();
         add("super-users", &list(&users, ";"));
     }
-    if security.acl_mode == AclMode::Log {
-        add("acl-mode", "log");
+    if security.acl_mode != AclMode::Enforce {
+        add("acl-mode", security.acl_mode.name());
     }
     if let Some(oauth) = &security.oauth {
         // The file is readable for all, and a URL may have a password or a key.

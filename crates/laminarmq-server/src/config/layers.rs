@@ -1,5 +1,7 @@
 //! Merges flags, environment, file, Kafka's settings and defaults, and records the source of each value.
 
+use std::io::ErrorKind;
+use std::net::{TcpListener, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 
 use laminarmq_broker::BrokerConfig;
@@ -70,6 +72,30 @@ impl Resolved {
         ));
         Err(failure
             .hint("correct or remove them; docs/kafka-settings.md says what becomes of each one"))
+    }
+
+    /// Kafka has no HTTP port, so its settings cannot keep several brokers of one machine from the same one.
+    pub(crate) fn avoid_busy_http_port(&mut self) {
+        let is_unasked = !self.kafka.rows.is_empty() && *self.source_of("http") == Source::Default;
+        let Some(http) = self
+            .settings
+            .broker
+            .http
+            .as_mut()
+            .filter(|http| is_unasked && http.port != 0)
+        else {
+            return;
+        };
+        let mut addresses = (http.host.as_str(), http.port)
+            .to_socket_addrs()
+            .into_iter()
+            .flatten();
+        if addresses.any(|address| {
+            TcpListener::bind(address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
+        }) {
+            self.warnings.push(format!("another program listens on {http}, so HTTP gets a free port; choose one with --http"));
+            http.port = 0;
+        }
     }
 
     /// Reads only the data directory, and whether the user has named it. The working directory may belong to another user, so

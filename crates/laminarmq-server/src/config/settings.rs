@@ -287,18 +287,16 @@ pub(crate) static SETTINGS: &[Setting] = &[
     Setting {
         name: "acl-mode",
         help: "What happens to a request that no ACL allows: `enforce` denies it, `log` serves it and writes it to the \
-               audit log",
+               audit log, `allow-if-none` serves it if its resource has no ACL at all",
         kind: Kind::Choice {
-            names: &["enforce", "log"],
-            shown: "enforce|log",
-            set: |s, at| s.broker.security.acl_mode = [AclMode::Enforce, AclMode::Log][at],
+            names: &["enforce", "log", "allow-if-none"],
+            shown: "enforce|log|allow-if-none",
+            set: |s, at| {
+                s.broker.security.acl_mode =
+                    [AclMode::Enforce, AclMode::Log, AclMode::AllowIfNone][at];
+            },
         },
-        get: |s| {
-            Some(String::from(match s.broker.security.acl_mode {
-                AclMode::Enforce => "enforce",
-                AclMode::Log => "log",
-            }))
-        },
+        get: |s| Some(s.broker.security.acl_mode.name().to_owned()),
     },
     Setting {
         name: "oauth-jwks",

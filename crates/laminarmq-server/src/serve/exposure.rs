@@ -30,6 +30,12 @@ pub(super) fn warn(settings: &ServeSettings, broker: &Running) {
             "ACLs are NOT ENFORCED: every request is served, and the audit log has those that they deny; --acl-mode enforce ends that"
         );
     }
+    if config.security.acl_mode == AclMode::AllowIfNone {
+        warn!(
+            "resources without an ACL are open to every client, and while the cluster has no ACL, every client is an \
+             administrator; --acl-mode enforce ends that"
+        );
+    }
     if config.security.open_http {
         warn!(
             "the HTTP port also serves clients without TLS or a login, as User:ANONYMOUS; remove --open-http once they have both"

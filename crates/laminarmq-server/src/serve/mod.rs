@@ -66,6 +66,7 @@ pub(crate) fn run(flags: &ServeFlags) -> Result<(), Failure> {
     let mut resolved = Resolved::load(flags)?;
     resolved.check_kafka_settings()?;
     resolved.check_secret_files()?;
+    resolved.avoid_busy_http_port();
     let format = resolved.settings.log_format;
     logging::start(&resolved.settings.log_filter, format);
     for warning in &resolved.warnings {

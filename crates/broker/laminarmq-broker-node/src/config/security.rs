@@ -61,6 +61,20 @@ pub enum AclMode {
     Enforce,
     /// It is written to the audit log, and served.
     Log,
+    /// It is served if no ACL of any user matches its resource, as with Kafka's `allow.everyone.if.no.acl.found`. Otherwise it is denied.
+    AllowIfNone,
+}
+
+impl AclMode {
+    /// The value of the setting `acl-mode`.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Enforce => "enforce",
+            Self::Log => "log",
+            Self::AllowIfNone => "allow-if-none",
+        }
+    }
 }
 
 /// The passwords of users. `Debug` does not show them.

@@ -1,7 +1,6 @@
 //! The settings that each node has for itself, although a difference loses records or opens them to other users.
 
 use crate::NodeContext;
-use laminarmq_broker_node::config::AclMode;
 use laminarmq_core::topics::TopicSettings;
 use std::collections::BTreeMap;
 
@@ -23,10 +22,7 @@ pub(crate) fn shared_settings(node: &NodeContext) -> BTreeMap<String, String> {
         .map(|it| (it.name.to_owned(), it.value))
         .collect();
     if node.config.has_logins() {
-        let mode = match node.config.security.acl_mode {
-            AclMode::Enforce => "enforce",
-            AclMode::Log => "log",
-        };
+        let mode = node.config.security.acl_mode.name();
         settings.insert("acl-mode".to_owned(), mode.to_owned());
     }
     settings

@@ -80,7 +80,7 @@ fn decision(context: RequestContext<'_>, question: &Question) -> Result<Explanat
             access::Reason::Off => Reason::AuthorizerOff,
             access::Reason::SuperUser => Reason::SuperUser,
             access::Reason::Rule(acl) => Reason::Rule(rule(acl)),
-            access::Reason::NoRule => Reason::NoRule,
+            access::Reason::NoRule | access::Reason::Unprotected => Reason::NoRule,
         },
     })
 }

@@ -36,12 +36,16 @@ impl Security {
         let enforcement = match (config.has_logins(), config.security.acl_mode) {
             (false, _) => Enforcement::Off,
             (true, AclMode::Log) => Enforcement::Log,
-            (true, AclMode::Enforce) => Enforcement::Enforce,
+            (true, AclMode::Enforce | AclMode::AllowIfNone) => Enforcement::Enforce,
         };
+        let mut authorizer = Authorizer::new(enforcement, config.security.super_users.clone());
+        if config.security.acl_mode == AclMode::AllowIfNone {
+            authorizer.allow_resources_without_acls();
+        }
         Ok(Self {
             tls,
             logins: logins::Logins::new(&config.security)?,
-            authorizer: Authorizer::new(enforcement, config.security.super_users.clone()),
+            authorizer,
             throttles: throttles::Throttles::new(&config.limits),
             audit: audit::Audit::new(config),
         })

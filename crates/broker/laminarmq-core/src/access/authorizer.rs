@@ -24,6 +24,8 @@ pub enum Enforcement {
 pub struct Authorizer {
     enforcement: Enforcement,
     super_users: BTreeSet<String>,
+    /// What every user may do with a resource that no ACL matches.
+    unprotected: Operations,
 }
 
 /// Who asks.
@@ -87,7 +89,38 @@ impl Authorizer {
         Self {
             enforcement,
             super_users,
+            unprotected: Operations::NONE,
         }
+    }
+
+    /// As Kafka's `allow.everyone.if.no.acl.found`.
+    pub fn allow_resources_without_acls(&mut self) {
+        self.unprotected = Operations::ALL;
+    }
+
+    /// Whether every user may do everything with the resource itself.
+    fn is_open(&self, acls: &AclIndex, resource: (ResourceType, &str)) -> bool {
+        self.unprotected == Operations::ALL && !acls.protects(resource)
+    }
+
+    /// As [`Self::is_open`], also for the other resources that [`allows`] accepts.
+    pub(super) fn is_open_for(
+        &self,
+        acls: &AclIndex,
+        operation: Operation,
+        resource: (ResourceType, &str),
+    ) -> bool {
+        self.is_open(acls, resource)
+            || match (resource.0, operation) {
+                (ResourceType::Topic, Operation::Create | Operation::Delete) => {
+                    self.is_open(acls, CLUSTER)
+                }
+                // Only a pattern for all topics matches the empty name.
+                (ResourceType::Cluster, Operation::IdempotentWrite) => {
+                    self.is_open(acls, (ResourceType::Topic, ""))
+                }
+                _ => false,
+            }
     }
 
     pub fn enforcement(&self) -> Enforcement {
@@ -133,9 +166,12 @@ impl Authorizer {
             Standing::Candidate => may_candidate(O::OPERATION, R::TYPE),
             Standing::User(user) if O::IS_DIRECT => {
                 let rights = acls.rights(user, subject.address, target);
-                rights.granted().contains(O::OPERATION)
+                rights.granted().contains(O::OPERATION) || self.is_open(acls, target)
             }
-            Standing::User(user) => allows(acls, (user, subject.address), O::OPERATION, target),
+            Standing::User(user) => {
+                allows(acls, (user, subject.address), O::OPERATION, target)
+                    || self.is_open_for(acls, O::OPERATION, target)
+            }
         };
         if is_allowed {
             return Verdict::Allowed(Permit::new(resource));
@@ -156,10 +192,10 @@ impl Authorizer {
         subject: Subject<'_>,
         resource: &R,
     ) -> Operations {
+        let target = (R::TYPE, resource.name());
         let granted = match (self.standing(subject.principal), self.enforcement) {
             (Standing::Candidate, _) => Operations::NONE,
-            (Standing::User(user), Enforcement::Enforce) => {
-                let target = (R::TYPE, resource.name());
+            (Standing::User(user), Enforcement::Enforce) if !self.is_open(acls, target) => {
                 acls.rights(user, subject.address, target).granted()
             }
             _ => Operations::ALL,

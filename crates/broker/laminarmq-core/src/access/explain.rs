@@ -18,12 +18,14 @@ pub enum Reason {
     /// It may be for another operation or resource, which implies the one in question.
     Rule(Acl),
     NoRule,
+    /// The resource, or one that implies the operation, is open because it has no ACL.
+    Unprotected,
 }
 
 impl Reason {
     pub fn allows(&self) -> bool {
         match self {
-            Self::Off | Self::SuperUser => true,
+            Self::Off | Self::SuperUser | Self::Unprotected => true,
             Self::Rule(acl) => acl.entry.permission == Permission::Allow,
             Self::NoRule => false,
         }
@@ -44,6 +46,9 @@ impl Authorizer {
             _ if self.enforcement() == Enforcement::Off => return Reason::Off,
             _ => return Reason::SuperUser,
         };
+        if self.is_open_for(image.acl_index(), operation, resource) {
+            return Reason::Unprotected;
+        }
         let direct = deciding(image, asker, operation, |it| covers(it, resource));
         if direct.allows() {
             return direct;

@@ -1,7 +1,7 @@
 //! The ACLs, arranged for decisions: by user, type of resource, name and address. Each step is a binary search.
 
 use super::host::{Host, parse_host};
-use super::rights::Rights;
+use super::rights::{Operations, Rights};
 use crate::metadata::{AclEntry, Acls, Operation, PatternType, ResourcePattern, ResourceType};
 use core::net::IpAddr;
 use ipnet::IpNet;
@@ -17,7 +17,11 @@ pub(super) fn user_of(entry: &AclEntry) -> Option<&str> {
 
 /// It consists of sorted slices, because a map for each user and name would take ten times the memory.
 #[derive(Debug, Default)]
-pub struct AclIndex(Box<[(Box<str>, ResourceType, Names)]>);
+pub struct AclIndex {
+    by_user: Box<[(Box<str>, ResourceType, Names)]>,
+    /// The patterns of all ACLs, also of those that can match no client. Each allows all operations here.
+    protected: Box<[(ResourceType, Names)]>,
+}
 
 #[derive(Debug)]
 struct Names {
@@ -64,17 +68,30 @@ impl AclIndex {
         rules.sort_by_key(|it| (it.user, it.pattern));
         let key = |it: &Rule<'_>| it.pattern.resource_type;
         let runs = rules.chunk_by(|a, b| a.user == b.user && key(a) == key(b));
-        Self(
-            runs.map(|it| (it[0].user.into(), key(&it[0]), Names::new(it)))
+        Self {
+            by_user: runs
+                .map(|run| (run[0].user.into(), key(&run[0]), Names::new(run)))
                 .collect(),
-        )
+            protected: protected_names(acls),
+        }
+    }
+
+    /// Whether an ACL of any user matches the resource.
+    pub(super) fn protects(&self, (resource_type, name): (ResourceType, &str)) -> bool {
+        self.protected.iter().any(|(of_type, names)| {
+            *of_type == resource_type
+                && (names.literal(name).is_some()
+                    || names.rights_below(name, None).allowed == Operations::ALL)
+        })
     }
 
     fn names(&self, user: &str, resource_type: ResourceType) -> impl Iterator<Item = &Names> {
         [user, WILDCARD].into_iter().filter_map(move |user| {
             let wanted = (user, resource_type);
-            let found = self.0.binary_search_by(|it| (&*it.0, it.1).cmp(&wanted));
-            Some(&self.0[found.ok()?].2)
+            let found = self
+                .by_user
+                .binary_search_by(|it| (&*it.0, it.1).cmp(&wanted));
+            Some(&self.by_user[found.ok()?].2)
         })
     }
 
@@ -121,6 +138,23 @@ impl AclIndex {
             found.map(|(name, _)| (PatternType::Literal, &**name))
         })
     }
+}
+
+fn protected_names(acls: &Acls) -> Box<[(ResourceType, Names)]> {
+    let patterns = BTreeSet::from_iter(acls.iter().map(|(pattern, _)| pattern));
+    let rights = Rights {
+        allowed: Operations::ALL,
+        denied: Operations::NONE,
+    };
+    let rules = Vec::from_iter(patterns.into_iter().map(|pattern| Rule {
+        user: WILDCARD,
+        pattern,
+        host: Host::Any,
+        rights,
+    }));
+    let runs = rules.chunk_by(|a, b| a.pattern.resource_type == b.pattern.resource_type);
+    runs.map(|run| (run[0].pattern.resource_type, Names::new(run)))
+        .collect()
 }
 
 impl Names {

@@ -78,8 +78,8 @@ fn image_after(commands: impl IntoIterator<Item = AclCommand>) -> Image {
     image
 }
 
-/// The ACLs that apply to one user at one address.
-struct Model(Vec<Acl>);
+/// The ACLs that apply to one user at one address, and all ACLs if the resources without one are open.
+struct Model(Vec<Acl>, Option<Vec<Acl>>);
 
 impl Model {
     fn of(acls: &[Acl], principal: &Principal, address: usize) -> Self {
@@ -88,18 +88,24 @@ impl Model {
             matched.contains(&address)
                 && (entry.principal == "User:*" || entry.principal == principal.to_string())
         };
-        Self(acls.iter().filter(applies).cloned().collect())
+        Self(acls.iter().filter(applies).cloned().collect(), None)
     }
 
     fn grants(&self, wanted: Operation, kind: ResourceType, name: &str) -> bool {
         use Operation::{All, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
-        let mut is_allowed = false;
+        let matches = |pattern: &ResourcePattern| {
+            pattern.resource_type == kind
+                && match pattern.pattern_type {
+                    PatternType::Literal => pattern.name == name || pattern.name == "*",
+                    PatternType::Prefixed => name.starts_with(&pattern.name),
+                }
+        };
+        let mut is_allowed = self
+            .1
+            .as_ref()
+            .is_some_and(|all| !all.iter().any(|acl| matches(&acl.pattern)));
         for Acl { pattern, entry } in &self.0 {
-            let matches = match pattern.pattern_type {
-                PatternType::Literal => pattern.name == name || pattern.name == "*",
-                PatternType::Prefixed => name.starts_with(&pattern.name),
-            };
-            if !matches || pattern.resource_type != kind {
+            if !matches(pattern) {
                 continue;
             }
             let is_named = entry.operation == wanted || entry.operation == All;
@@ -134,7 +140,10 @@ impl Model {
 }
 
 fn compare<R: Resource + Copy>(image: &Image, subject: Subject<'_>, model: &Model, resource: R) {
-    let authorizer = Authorizer::new(Enforcement::Enforce, ["admin".to_owned()].into());
+    let mut authorizer = Authorizer::new(Enforcement::Enforce, ["admin".to_owned()].into());
+    if model.1.is_some() {
+        authorizer.allow_resources_without_acls();
+    }
     let (index, name) = (image.acl_index(), resource.name());
     macro_rules! verdicts {
         ($($op:ident),+) => {
@@ -170,7 +179,7 @@ fn permitted<P>(verdict: &Verdict<P>) -> bool {
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        cases: 150,
+        cases: 300,
         rng_seed: RngSeed::Fixed(36),
         failure_persistence: None,
         ..ProptestConfig::default()
@@ -181,12 +190,14 @@ proptest! {
         mut acls in prop::collection::vec(any_acl(), 0..60),
         deleted in 0..4_usize,
         address in 0..ADDRESSES.len(),
+        is_open in any::<bool>(),
     ) {
         let deleted = acls[..deleted.min(acls.len())].to_vec();
         let image = image_after([AclCommand::Create(acls.clone()), AclCommand::Delete(deleted.clone())]);
         acls.retain(|it| !deleted.contains(it));
         for principal in &[Principal::User("u".into()), Principal::Anonymous] {
-            let model = Model::of(&acls, principal, address);
+            let mut model = Model::of(&acls, principal, address);
+            model.1 = is_open.then(|| acls.clone());
             let subject = Subject { principal, address: ADDRESSES[address].parse().ok() };
             compare(&image, subject, &model, Cluster);
             for name in NAMES.into_iter().chain(["", "abc", "ac", "c"]) {

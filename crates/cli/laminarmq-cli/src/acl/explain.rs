@@ -134,7 +134,9 @@ impl Decision {
     /// The command that would allow it, if only an ACL is missing.
     fn remedy(&self) -> Option<String> {
         let user = self.explanation.principal.strip_prefix("User:");
-        let user = user.filter(|_| self.explanation.reason == Reason::NoRule)?;
+        let user = user.filter(|_| {
+            self.explanation.reason == Reason::NoRule && !self.explanation.is_allowed
+        })?;
         let (principal, name) = (rule::principal_argument(user), &self.resource.name);
         let flag = format!("--{}", self.resource.type_word());
         let resource = match self.resource.resource_type {
@@ -177,7 +179,8 @@ impl Decision {
             Reason::SuperUser => "this is a super user, to whom ACLs do not apply",
             Reason::Rule(_) if *is_allowed => "this ACL allows it:",
             Reason::Rule(_) => "this ACL denies it, whatever others allow:",
-            Reason::NoRule => "no ACL allows it",
+            Reason::NoRule if *is_allowed => "a resource that decides it has no ACL, and the node runs with --acl-mode allow-if-none",
+Reason::NoRule => "no ACL allows it",
         });
         if let Some(acl) = self.acl() {
             page.table(rule::table([&acl]));

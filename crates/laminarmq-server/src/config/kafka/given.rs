@@ -6,7 +6,22 @@ use std::path::Path;
 use laminarmq_cli::Properties;
 use laminarmq_cli::values::typed;
 
+use super::table::{Treatment, row_of};
 use crate::config::variables::Variables;
+
+/// The variables of Bitnami's image that are no properties of Kafka, apart from those of Java.
+const WITHOUT_PREFIX: [&str; 10] = [
+    "client.listener.name",
+    "client.passwords",
+    "client.users",
+    "controller.password",
+    "controller.user",
+    "enable.kraft",
+    "inter.broker.password",
+    "inter.broker.user",
+    "kraft.cluster.id",
+    "opts",
+];
 
 /// It has no `Debug`, because some values are secrets.
 pub(super) struct Value {
@@ -17,7 +32,11 @@ pub(super) struct Value {
 
 /// Values by Kafka's names. A later source replaces an earlier one.
 #[derive(Default)]
-pub(in crate::config) struct Given(BTreeMap<String, Value>);
+pub(in crate::config) struct Given {
+    values: BTreeMap<String, Value>,
+    /// A warning for each setting whose two variables disagree.
+    pub(super) conflicts: Vec<String>,
+}
 
 impl Given {
     pub(in crate::config) fn add_file(&mut self, path: &Path) -> Result<(), String> {
@@ -34,17 +53,39 @@ impl Given {
         if let Some(id) = variables.get("CLUSTER_ID") {
             self.add("cluster.id", id, String::from("CLUSTER_ID"));
         }
-        let mut all = Vec::from_iter(variables.with_prefix("KAFKA_"));
-        // As in Bitnami's image, its own prefix wins.
-        all.sort_by_key(|(name, _)| name.starts_with("CFG_"));
-        for (name, text) in all {
+        let (mut plain, mut of_bitnami) = (Self::default(), Self::default());
+        for (name, text) in variables.with_prefix("KAFKA_") {
             let origin = format!("KAFKA_{}", name.escape_debug());
-            self.add(
-                &property_name(name.strip_prefix("CFG_").unwrap_or(name)),
-                text,
-                origin,
-            );
+            match name.strip_prefix("CFG_") {
+                Some(name) => of_bitnami.add(&property_name(name), text, origin),
+                None => plain.add(&property_name(name), text, origin),
+            }
         }
+        // Each image ignores the other spelling, so the more frequent one shows which image the variables were written for.
+        let (unused, used) = if plain.count_of_properties() > of_bitnami.count_of_properties() {
+            (of_bitnami, plain)
+        } else {
+            (plain, of_bitnami)
+        };
+        for (name, value) in unused.iter() {
+            if let Some(winner) = used.get(name).filter(|winner| winner.text != value.text) {
+                self.conflicts.push(value.problem(format_args!(
+                    "ignored, because {} has another value; remove one of them",
+                    winner.origin
+                )));
+            }
+        }
+        self.values
+            .extend(unused.values.into_iter().chain(used.values));
+    }
+
+    /// The number of settings that Bitnami's image spells with its prefix.
+    fn count_of_properties(&self) -> usize {
+        let is_property = |name: &&String| {
+            !WITHOUT_PREFIX.contains(&name.as_str())
+                && !matches!(row_of(name).treatment, Treatment::OfJava)
+        };
+        self.values.keys().filter(is_property).count()
     }
 
     fn add(&mut self, name: &str, text: &str, origin: String) {
@@ -52,16 +93,16 @@ impl Given {
         let text = typed::clean(text).to_owned();
         // In Kafka, an empty policy keeps all records, so it must not become the default.
         if !text.is_empty() || name == "log.cleanup.policy" {
-            self.0.insert(name, Value { text, origin });
+            self.values.insert(name, Value { text, origin });
         }
     }
 
     pub(in crate::config) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.values.is_empty()
     }
 
     pub(super) fn get(&self, name: &str) -> Option<&Value> {
-        self.0.get(name)
+        self.values.get(name)
     }
 
     pub(super) fn first_of(&self, names: &[&str]) -> Option<&Value> {
@@ -70,7 +111,9 @@ impl Given {
 
     /// Sorted by name.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &Value)> {
-        self.0.iter().map(|(name, value)| (name.as_str(), value))
+        self.values
+            .iter()
+            .map(|(name, value)| (name.as_str(), value))
     }
 }
 

@@ -20,6 +20,7 @@ pub(crate) use translation::Translation;
 /// `is_own` says whether one of laminarmq's own sources has a setting.
 pub(super) fn translate(given: &Given, is_own: &dyn Fn(&str) -> bool) -> Translation {
     let mut out = Translation::default();
+    out.warnings.clone_from(&given.conflicts);
     // Where two names give one setting, Kafka prefers the one that sorts later: `ms` to `minutes` and `hours`, `dirs` to `dir`.
     for (name, value) in given.iter() {
         let row = row_of(name).for_value(&value.text);

@@ -13,6 +13,7 @@ use super::listeners::{Listeners, Size};
 use super::translation::Translation;
 
 const IDS: [&str; 2] = ["node.id", "broker.id"];
+const CLUSTER_IDS: [&str; 2] = ["cluster.id", "kraft.cluster.id"];
 const OFFSETS_REPLICATION: &str = "offsets.topic.replication.factor";
 const DEFAULT_REPLICATION: &str = "default.replication.factor";
 /// The first ids that people choose, and the first that Kafka generates.
@@ -45,14 +46,39 @@ pub(super) fn translate(
     if size == Size::Cluster {
         check_protection(listeners, is_own)?;
         out.copy("default-replication", replication);
-        if let Some(id) = given.first_of(&["cluster.id", "kraft.cluster.id"]) {
+        if let Some(id) = given.first_of(&CLUSTER_IDS) {
             out.set("cluster-id", id.text.trim_end_matches('='), id);
         }
-    } else if let Some(value) = replication.filter(|it| it.number() != Ok(1)) {
-        out.warnings
-            .push(value.problem("ignored, because this is a single node"));
+    } else {
+        warn_of_single_node(given, out);
     }
     Ok(size)
+}
+
+/// Names the settings whose values clients will not see.
+fn warn_of_single_node(given: &Given, out: &mut Translation) {
+    let replaced = [
+        (
+            given
+                .get(DEFAULT_REPLICATION)
+                .filter(|factor| factor.number() != Ok(1)),
+            "ignored, because this is a single node",
+        ),
+        (
+            given
+                .first_of(&IDS)
+                .filter(|id| !matches!(id.number(), Ok(1 | -1))),
+            "ignored, because a single node has the id 1; use that id in scripts",
+        ),
+        (
+            given.first_of(&CLUSTER_IDS),
+            "ignored, because a single node chooses its cluster id; `laminarmq cluster info` prints it",
+        ),
+    ];
+    for (value, reason) in replaced {
+        out.warnings
+            .extend(value.map(|value| value.problem(reason)));
+    }
 }
 
 fn translate_quorum(
@@ -201,6 +227,15 @@ fn sign_of_other_brokers(
     if listeners
         .addresses_for_others()
         .any(|it| it.is_loopback() && it.port == address::KAFKA_PORT)
+    {
+        return Ok(None);
+    }
+    // Brokers in containers could not reach each other at such addresses, and only a single broker needs to lower this factor.
+    if given.get(OFFSETS_REPLICATION).is_some()
+        && !listeners.for_clients.is_empty()
+        && listeners
+            .addresses_for_others()
+            .all(|address| address.is_loopback())
     {
         return Ok(None);
     }

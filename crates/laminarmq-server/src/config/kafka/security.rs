@@ -1,6 +1,6 @@
 //! Translates TLS, logins and authorization. As in Kafka, a setting has no effect unless a listener has its protocol.
 
-use laminarmq_broker::SecurityProtocol;
+use laminarmq_broker::{AclMode, SecurityProtocol};
 
 use super::given::{Given, Value};
 use super::listeners::Listeners;
@@ -52,20 +52,24 @@ pub(super) fn translate(
     let allows_all = given
         .get("allow.everyone.if.no.acl.found")
         .filter(|it| it.text.eq_ignore_ascii_case("true"));
-    match (allows_all, has_logins) {
-        (None, true) => enforce_acls(authorizer, given, out),
-        // Such a broker rejects each new ACL, so it allows nothing that Kafka would deny.
-        (Some(_), false) => out
-            .warnings
-            .push(authorizer.problem("ACLs cannot be created, because no listener has logins")),
-        (None, false) => return Err(authorizer.problem(
-            "ACLs apply only if a listener has logins; add one with SASL, or remove this setting",
-        )),
-        (Some(value), true) => {
-            return Err(value.problem(
-                "what no ACL allows is denied; remove it and add ACLs, or remove the authorizer",
-            ));
+    let trusts_anonymous = given.get("super.users").is_some_and(|users| {
+        users
+            .text
+            .split(';')
+            .any(|user| user.trim() == "User:ANONYMOUS")
+    });
+    if has_logins {
+        enforce_acls(authorizer, given, out);
+        if let Some(value) = allows_all {
+            out.set("acl-mode", AclMode::AllowIfNone.name(), value);
         }
+    } else if allows_all.is_some() || trusts_anonymous {
+        // Such a broker rejects each new ACL, so it allows nothing that Kafka would deny.
+        out.warnings.push(authorizer.problem("every client may do everything, and ACLs cannot be created, because no listener has logins"));
+    } else {
+        return Err(authorizer.problem(
+            "ACLs apply only if a listener has logins; add one with SASL, or remove this setting",
+        ));
     }
     Ok(())
 }

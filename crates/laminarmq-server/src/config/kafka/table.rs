@@ -249,9 +249,14 @@ pub(crate) static TABLE: &[Row] = &[
         "allow.everyone.if.no.acl.found",
         "acl-mode",
         Combined,
-        "with `true`, an authorizer needs no logins, and stops the start if there are some",
+        "`true` becomes `allow-if-none`, and lets an authorizer start without logins",
     ),
-    translated("super.users", "super-users", Combined, "with an authorizer"),
+    translated(
+        "super.users",
+        "super-users",
+        Combined,
+        "with an authorizer, which starts without logins if User:ANONYMOUS is among them",
+    ),
     needless(
         "zookeeper.* enable.kraft",
         "there is no ZooKeeper; signs of further brokers stop the start",

@@ -55,6 +55,13 @@ pub(super) fn translate(
         ));
     }
     add_of_bitnami(given, &mut out.users)?;
+    // The user could log in on every listener, so it is not created unasked.
+    if let Some(user) = given
+        .get("inter.broker.user")
+        .filter(|user| !out.users.0.contains_key(&user.text))
+    {
+        out.warnings.push(user.problem("this user is not created, because nodes have their own keys; if clients log in as it, add it to KAFKA_CLIENT_USERS"));
+    }
     if out.users == Passwords::default() {
         out.warnings.push(String::from(
             "Kafka's settings define no user for SASL; `laminarmq user create` adds one",

@@ -114,6 +114,11 @@ impl SecurityConfig {
             (self.session_max.is_some(), "--session-max", Need::Sasl),
             (has_failures, "--failed-logins", Need::Logins),
             (is_logging, "--acl-mode log", Need::Logins),
+            (
+                self.acl_mode == AclMode::AllowIfNone,
+                "--acl-mode allow-if-none",
+                Need::Logins,
+            ),
             (has_super_users, "--super-users", Need::Logins),
             (self.open_metrics, "--open-metrics", Need::Security),
             (self.open_http, "--open-http", Need::Security),
