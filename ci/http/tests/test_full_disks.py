@@ -263,7 +263,7 @@ def test_trim_frees_a_majority_that_another_program_has_filled_under_a_batch(tmp
             (tmp_path / name).mkdir()
         disks = [stack.enter_context(small_disk(tmp_path / name, "size=24m")) for name in "abc"]
         nodes = stack.enter_context(cluster(tmp_path, 3, prepare=move_all))
-        nodes[0].create("t", configs={"segment.bytes": str(1 << 30)})
+        nodes[0].create("t", configs={"segment.bytes": str(100 << 20)})
         healthy(nodes)
         for _ in range(12):
             eventually("a write", lambda: nodes[0].try_append(RECORDS, {"value": "v" * 900_000}))
@@ -274,7 +274,7 @@ def test_trim_frees_a_majority_that_another_program_has_filled_under_a_batch(tmp
         assert producer.flush(60) == 0
         for number in full:
             fill_disk(nodes[number].directory)
-        for _ in range(4):
+        for _ in range(8):
             producer.produce("t", bytes(900_000))
         producer.flush(3)
         trim = ["topic", "trim", "t", "--to", "end"]

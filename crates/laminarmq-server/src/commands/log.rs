@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use laminarmq::{
-    Finding, FooterState, Inspection, Record, Report, Severity, StoredLog, StoredSegment,
+    Finding, FooterState, Inspection, ReadError, Record, Report, Severity, StoredLog, StoredSegment,
 };
 use laminarmq_broker::InspectedLog;
 use laminarmq_cli::JsonArgs;
@@ -274,8 +274,13 @@ fn dump(args: &DumpArgs, out: &mut Out) -> Result<(), Failure> {
         .map_or(usize::MAX, |n| usize::try_from(n).unwrap_or(usize::MAX));
     for record in records.take(most) {
         let record = record.map_err(|error| {
-            Failure::failed(error)
-                .hint("`laminarmq log verify` shows whether it is corruption or a partial write")
+            let hint = match error {
+                ReadError::OutOfBounds(_) => {
+                    "its writer has deleted the next records meanwhile; run the command again"
+                }
+                _ => "`laminarmq log verify` shows whether it is corruption or a partial write",
+            };
+            Failure::failed(error).hint(hint)
         })?;
         if args.of.json.json {
             out.json(&record_json(&record))?;

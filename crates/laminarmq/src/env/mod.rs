@@ -39,7 +39,7 @@ pub use file::{
 };
 #[cfg(all(feature = "io_uring", target_os = "linux"))]
 pub use file::{Uring, UringEnv};
-pub(crate) use file::{is_in_use, is_partition, system_about_now_ms, system_now_ms};
+pub(crate) use file::{forget_pages, is_in_use, is_partition, system_about_now_ms, system_now_ms};
 pub use mem::{CrashPoint, MemEnv, MemFile, MemReader, MemSync};
 pub use write_buffer::{BufferWriter, WriteBehind};
 

@@ -15,6 +15,7 @@ pub(crate) const END_FILE: &str = "stream.end";
 pub(crate) const POSITIONS_FILE: &str = "stream.positions";
 
 pub(crate) const BLOCK_LENGTH: usize = 512;
+pub(crate) const PAIR_LENGTH: usize = 2 * BLOCK_LENGTH;
 /// Maximum length of a consumer's name in bytes.
 pub(crate) const NAME_BYTES_MAX: usize = 255;
 
@@ -59,6 +60,15 @@ pub(crate) struct Position {
 }
 
 impl Position {
+    /// The current copy of a pair of blocks. Returns `Ok(None)` if both were written, and neither is valid.
+    pub(crate) fn current_of(pair: &[u8]) -> Result<Option<Self>, FormatError> {
+        let mut copies = Vec::new();
+        for block in pair.chunks(BLOCK_LENGTH) {
+            copies.extend(Self::decode(block)?.or_else(|| is_blank(block).then(Self::default)));
+        }
+        Ok(copies.into_iter().max_by_key(|copy| copy.sequence))
+    }
+
     pub(crate) fn encode(&self) -> [u8; BLOCK_LENGTH] {
         encode(
             POSITION_MAGIC,
@@ -77,6 +87,11 @@ impl Position {
             }),
         )
     }
+}
+
+/// Whether no write has reached these bytes.
+pub(crate) fn is_blank(bytes: &[u8]) -> bool {
+    bytes.iter().all(|byte| *byte == 0)
 }
 
 fn encode(magic: [u8; 8], numbers: [u64; 3], name: &str) -> [u8; BLOCK_LENGTH] {

@@ -30,11 +30,18 @@ impl<E: SegmentEnv> Log<E> {
     }
 
     /// As [`Log::clear`], but keeps a write segment that would not free enough of a full disk for its own successor.
-    pub(crate) async fn clear_for_retention(&mut self) -> Result<(), TruncateError> {
-        if self.write_segment_bytes() < RESET_BYTES_MIN && self.roll().await.is_err() {
-            return Ok(self.check_poisoned()?);
+    /// `make_room` is called if there is no space for a new segment.
+    pub(crate) async fn clear_safely(&mut self, make_room: &dyn Fn()) -> Result<(), TruncateError> {
+        self.move_start(self.write_segment().base()).await?;
+        if self.roll().await.is_err_and(|error| error.is_out_of_room()) {
+            make_room();
         }
-        self.clear().await
+        match self.roll().await {
+            Err(AppendError::Io { source, .. }) if self.write_segment_bytes() < RESET_BYTES_MIN => {
+                Err(TruncateError::StartFile { source })
+            }
+            Ok(()) | Err(_) => self.clear().await,
+        }
     }
 
     /// Whether a reset has run out of space. The log rejects changes and syncs until [`Log::finish_clear`] succeeds.
@@ -54,7 +61,8 @@ impl<E: SegmentEnv> Log<E> {
         if matches!(&reset, Err(TruncateError::StartFile { source }) if is_out_of_room(source)) {
             reset = self.reset_without_index(end).await;
         }
-        if !matches!(reset, Err(TruncateError::NoRoom { .. })) {
+        if !matches!(reset, Err(TruncateError::NoRoom { .. })) || self.write_segment().base() == end
+        {
             return reset;
         }
         let emptied = self.write_segment_mut().files.store.truncate(0).await;

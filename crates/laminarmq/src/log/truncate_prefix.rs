@@ -247,6 +247,8 @@ impl<E: SegmentEnv> Log<E> {
             let removed = self.env.remove(base, old.into_files()).await;
             removed.map_err(at_last)?;
         }
+        // Readers keep the old files open, whose space the start file may need.
+        self.segments_changed();
         // The index too: the footer of an older segment with this base index may be on disk.
         let files = &mut self.segments[0].files;
         let synced = self.env.sync(start, files, Part::Index).await;
@@ -255,7 +257,6 @@ impl<E: SegmentEnv> Log<E> {
         synced.map_err(at_last)?;
         end_reset(&mut self.env, start).await.map_err(at)?;
         self.names_changed_at = 0;
-        self.segments_changed();
         Ok(())
     }
 }

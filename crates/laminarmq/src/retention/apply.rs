@@ -19,20 +19,21 @@ impl<E: LogEnv> Log<E> {
     ///
     /// See [`ReclaimError`]. Some of the records may be deleted nevertheless.
     pub fn apply_retention(&mut self, policy: &Policy) -> Result<(), ReclaimError> {
-        self.apply_retention_below(policy, u64::MAX)
+        self.apply_retention_below(policy, u64::MAX, &|| {})
     }
 
-    /// As [`Log::apply_retention`], but keeps all records from `needed` on.
+    /// As [`Log::apply_retention`], but keeps all records from `needed` on. It calls `make_room` if a deletion needs free space.
     pub(crate) fn apply_retention_below(
         &mut self,
         policy: &Policy,
         needed: u64,
+        make_room: &dyn Fn(),
     ) -> Result<(), ReclaimError> {
         let segments = Vec::from_iter(self.sized_segments());
         let start = plan(&segments, self.now_ms(), policy).start_index;
         self.delete_segments_below(start.min(needed))?;
         if let Some(max_age_ms) = policy.max_age_ms {
-            self.expire_write_segment(max_age_ms, needed)?;
+            self.expire_write_segment(max_age_ms, needed, make_room)?;
         }
         let Some(max_bytes) = policy.max_bytes else {
             return Ok(());
@@ -41,7 +42,7 @@ impl<E: LogEnv> Log<E> {
             .start_within(max_bytes)?
             .filter(|start| *start <= needed)
         {
-            Some(start) if start == self.end_index() => poll_ready(self.clear())?,
+            Some(start) if start == self.end_index() => poll_ready(self.clear_safely(make_room))?,
             Some(start) => {
                 poll_ready(self.truncate_prefix(start))?;
                 self.reclaim()?;
@@ -59,7 +60,7 @@ impl<E: LogEnv> Log<E> {
     }
 
     /// The segments, with the size of each index added to that of its store.
-    fn sized_segments(&self) -> impl Iterator<Item = SegmentInfo> {
+    pub(crate) fn sized_segments(&self) -> impl Iterator<Item = SegmentInfo> {
         self.segments()
             .zip(self.all_segments())
             .map(|(info, segment)| SegmentInfo {
@@ -68,13 +69,18 @@ impl<E: LogEnv> Log<E> {
             })
     }
 
-    fn expire_write_segment(&mut self, max_age_ms: u64, needed: u64) -> Result<(), TruncateError> {
+    fn expire_write_segment(
+        &mut self,
+        max_age_ms: u64,
+        needed: u64,
+        make_room: &dyn Fn(),
+    ) -> Result<(), TruncateError> {
         let write = self.segments().last().expect("a log has a segment");
         let now_ms = self.now_ms();
         let has_expired = |segment: &SegmentInfo| is_older(segment, None, now_ms, max_age_ms);
         let count = self.segments().len();
         if count == 1 && has_expired(&write) && write.end_index <= needed {
-            return poll_ready(self.clear_for_retention());
+            return poll_ready(self.clear_safely(make_room));
         }
         // While needed records hold up the deletion, further rolls would only multiply the files.
         let is_held_up = count > 1 && self.segments().take(1).any(|first| has_expired(&first));

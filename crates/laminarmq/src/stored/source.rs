@@ -13,7 +13,9 @@ use crate::env::{
     LogFile, MemEnv, Part, ReadAt, SegmentEnv, SegmentFiles, bases_in, file_name, is_in_use, names,
 };
 
-use crate::format::stream_state::{BLOCK_LENGTH, Bounds, END_FILE};
+use crate::format::stream_state::{
+    BLOCK_LENGTH, Bounds, END_FILE, PAIR_LENGTH, POSITIONS_FILE, Position,
+};
 
 /// Location of the log.
 #[derive(Debug, Clone)]
@@ -139,6 +141,25 @@ impl Source {
             .read_at(0, BLOCK_LENGTH)
             .ok()?;
         Some(Bounds::decode(&block).ok()??.end)
+    }
+
+    /// Verifies the positions of consumers, if the log is that of a stream.
+    pub(super) fn verify_positions(&self) -> io::Result<()> {
+        let Self::Dir(dir) = self else { return Ok(()) };
+        let StoredFile::Disk(file, length) = StoredFile::open(&dir.join(POSITIONS_FILE))? else {
+            return Ok(());
+        };
+        for position in (0..length).step_by(PAIR_LENGTH) {
+            let pair = read_shortened(&file, position, PAIR_LENGTH)?;
+            if Position::current_of(&pair)
+                .map_err(io::Error::other)?
+                .is_none()
+            {
+                let what = "a position is corrupt; restore the file, or open the stream with `allow_corruption`";
+                return Err(io::Error::new(io::ErrorKind::InvalidData, what));
+            }
+        }
+        Ok(())
     }
 
     /// Whether a writer has the log open, so that an incomplete last record is no fault.

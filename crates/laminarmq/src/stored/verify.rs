@@ -7,13 +7,13 @@ use std::io;
 use std::ops::RangeInclusive;
 
 use super::source::StoredFile;
-use super::store::is_written_now;
+use super::store::{Store, is_written_now};
 use super::{FooterState, StoredLog, StoredSegment, removed};
 use crate::checksum;
 use crate::env::{LogFile, Part, poll_ready};
 use crate::error::{Damage, OpenError};
 use crate::format::{
-    FILE_HEADER_LENGTH, Footer, INDEX_ENTRY_LENGTH, INDEX_HEADER_LENGTH, IndexEntry,
+    ChunkHeader, FILE_HEADER_LENGTH, Footer, INDEX_ENTRY_LENGTH, INDEX_HEADER_LENGTH, IndexEntry,
 };
 use crate::limits::SCAN_WINDOW_BYTES;
 use crate::log::open::io_in;
@@ -155,9 +155,13 @@ impl StoredLog {
     ///
     /// # Errors
     ///
-    /// I/O errors, a corrupt start file, and formats of a newer version. Corruption of segments is not an error but
+    /// I/O errors, a corrupt start file or position of a consumer, and formats of a newer version.
+    /// Corruption of segments is not an error but
     /// a [`Finding`].
     pub fn verify(&self, progress: &mut dyn FnMut(Progress)) -> Result<Report, OpenError> {
+        self.source
+            .verify_positions()
+            .map_err(crate::log::open::io("verify stream.positions"))?;
         // First, because the writer of a stream raises it.
         let durable = self.source.durable_end();
         let (start, mut looks) = self.look_at_all()?;
@@ -185,7 +189,14 @@ impl StoredLog {
                 });
             };
             let base = look.info.base_index;
-            let walked = walk(found, next, &mut tell).map_err(io_in("read", base))?;
+            let mut walked = walk(found, None, next, &mut tell).map_err(io_in("read", base))?;
+            // As in an open, corruption of deleted records does not count.
+            if walked.end < floor
+                && let Ok(Some(store)) = Store::open(&self.source, base)
+                && let Ok(start @ Some(_)) = store.find(&self.source, floor)
+            {
+                walked = walk(found, start, next, &mut |_| {}).map_err(io_in("read", base))?;
+            }
             bytes_done += look.info.store_bytes;
             mark = mark.max(found.mark());
             walks.push(Some(walked));
@@ -208,9 +219,10 @@ impl StoredLog {
     }
 }
 
-/// Scans a segment's store together with its index.
+/// Scans a segment's store together with its index, or without it from the record at `start`.
 fn walk(
     found: &SegmentProbe<StoredFile>,
+    start: Option<(u64, ChunkHeader)>,
     next: Option<u64>,
     tell: &mut dyn FnMut(u64),
 ) -> io::Result<Walked> {
@@ -236,6 +248,9 @@ fn walk(
     walked.position = FILE_HEADER_LENGTH as u64;
     let mut summary = Summary::empty(segment.header_crc);
     let mut index = IndexWalk::new(found)?;
+    if let Some((position, head)) = start {
+        (walked.position, walked.end, summary.last_chunk_crc) = (position, head.index, head.link);
+    }
     let mut told = 0;
     loop {
         if next == Some(walked.end) {
@@ -269,7 +284,7 @@ fn walk(
         walked.end = extent.head.end();
     }
     index.finish(found, walked.end, walked.position, &summary);
-    walked.index = index.wrong;
+    walked.index = index.wrong.filter(|_| start.is_none());
     tell(store.len());
     Ok(walked)
 }

@@ -11,6 +11,7 @@ use super::limits::{BUFFER_BYTES_DEFAULT, SEGMENT_BYTES_MAX};
 use super::owner::{Owner, Producer};
 use super::state_file::{self, END_FILE, POSITIONS_FILE};
 use super::writer::Retention;
+use crate::env::names::create_dir_durably;
 use crate::env::{LogEnv, is_partition};
 use crate::limits::{RECORD_BYTES_CEILING, RECORD_BYTES_DEFAULT};
 use crate::log::LogOptions;
@@ -40,14 +41,16 @@ impl StreamBuilder {
         }
     }
 
-    /// Deletes records that are older than this by the system's clock. A record can stay an eighth longer, and a few seconds.
+    /// Deletes records that are older than this by the system's clock. A record can stay an eighth longer, and a few seconds. Records
+    /// from before this setting stay as long as the newest one of their segment.
     pub fn max_age(mut self, age: Duration) -> Self {
         self.retention.policy.max_age_ms = Some(u64::try_from(age.as_millis()).unwrap_or(u64::MAX));
         self
     }
 
     /// Deletes the oldest records beyond this size of the files, in which a record takes its value and 104 bytes. Whole segments are
-    /// deleted, so leave a third more space on the disk, and 2 MiB.
+    /// deleted, so leave more space on the disk: a third of this size and 2 MiB, and twice the largest append and `segment_bytes`.
+    /// On a full disk, the segment that exceeds this size is deleted too, if half of this size remains.
     pub fn max_bytes(mut self, bytes: u64) -> Self {
         self.retention.policy.max_bytes = Some(bytes);
         self
@@ -81,7 +84,8 @@ impl StreamBuilder {
     }
 
     /// Opens the stream even if durable records are corrupt or missing. They keep their indexes, and reading one returns
-    /// [`Error::Corrupt`]. Once they are [trimmed](Stream::trim), this setting is not needed.
+    /// [`Error::Corrupt`]. Once they are [trimmed](Stream::trim), this setting is not needed. Missing segments at the start count as deleted.
+    /// Restore what you have a copy of first, because this open continues the stream in a new segment.
     pub fn allow_corruption(mut self) -> Self {
         self.on_damage = OnDamage::Keep;
         self
@@ -94,13 +98,20 @@ impl StreamBuilder {
     ///
     /// [`Error::InUse`], [`Error::BrokerPartition`], [`Error::Corrupt`], or [`Error::Io`].
     pub fn open(self) -> Result<Stream, Error> {
-        // The program may change its working directory.
-        let dir = std::path::absolute(&self.dir)?;
-        if is_partition(&dir) {
-            return Err(Error::BrokerPartition { dir });
+        if is_partition(&self.dir) {
+            return Err(Error::BrokerPartition { dir: self.dir });
         }
+        // The working directory and symbolic links can change while the stream is open.
+        let dir = std::path::absolute(&self.dir)
+            .and_then(|dir| create_dir_durably(&dir).and_then(|()| dir.canonicalize()));
+        let dir = dir.map_err(Error::cannot(format_args!(
+            "open the directory {}",
+            self.dir.display()
+        )))?;
+        let env = lock_dir(&dir)?;
         self.open_on(Disk {
-            env: lock_dir(&dir)?,
+            open_files: env.open_files().clone(),
+            env,
             stored: StoredLog::in_dir(&dir)?,
             end_file: state_file::open(&dir, END_FILE)?,
             positions_file: state_file::open(&dir, POSITIONS_FILE)?,

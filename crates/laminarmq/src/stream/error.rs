@@ -42,7 +42,7 @@ pub enum Error {
     TooManyConsumers,
     /// The caller drops the futures of appends faster than the disk takes their records. This append was not accepted.
     #[error(
-        "the buffer is full of appends that are not awaited; await them, or await `Stream::ready` before each"
+        "the buffer is full of appends that are not awaited; await `Stream::ready` and try again"
     )]
     BufferFull,
     /// A value or a batch exceeds [`max_record_bytes`](crate::StreamBuilder::max_record_bytes). Nothing was appended.

@@ -7,17 +7,24 @@ use std::path::PathBuf;
 use super::error::Error;
 use super::group::BATCH_CONTINUES;
 use super::positions::Positions;
-use super::state_file::{END_FILE, StateFile, is_blank};
-use crate::env::{LogEnv, poll_ready};
+use super::state_file::{END_FILE, POSITIONS_FILE, StateFile};
+use crate::env::{LogEnv, OpenFiles, poll_ready};
 use crate::error::{Damage, Poisoned};
-use crate::format::stream_state::Bounds;
+use crate::format::StartFile;
+use crate::format::stream_state::{Bounds, is_blank};
 use crate::log::segment_probe::OnDamage;
 use crate::log::{Log, LogOptions};
 use crate::stored::StoredLog;
 
+const LOST: Poisoned = Poisoned {
+    during: "finding its files",
+    kind: ErrorKind::NotFound,
+};
+
 /// Where a stream is stored.
 pub(super) struct Disk<E> {
     pub(super) env: E,
+    pub(super) open_files: OpenFiles,
     /// The same segments, for readers.
     pub(super) stored: StoredLog,
     pub(super) end_file: Box<dyn StateFile>,
@@ -31,6 +38,7 @@ pub(super) struct Files<E: LogEnv> {
     pub(super) stored: StoredLog,
     pub(super) dir: PathBuf,
     end_file: Box<dyn StateFile>,
+    open_files: OpenFiles,
     /// The content of the end file.
     published: Bounds,
 }
@@ -43,6 +51,7 @@ impl<E: LogEnv> Files<E> {
     ) -> Result<Self, Error> {
         let Disk {
             env,
+            open_files,
             stored,
             mut end_file,
             positions_file,
@@ -51,6 +60,13 @@ impl<E: LogEnv> Files<E> {
         let failed = || Error::cannot(format!("open {END_FILE}"));
         let block = end_file.read().map_err(failed())?;
         let known = decode_bounds(&block)?;
+        if known.is_some() && on_damage == OnDamage::Fail && positions_file.read()?.is_empty() {
+            let advice = "restore it, or open the stream with `allow_corruption`: all consumers then start again";
+            return Err(Error::of_kind(
+                ErrorKind::InvalidData,
+                format!("{POSITIONS_FILE} is missing or empty; {advice}"),
+            ));
+        }
         let positions = Positions::open(positions_file, on_damage)?;
         // Both files have only indexes up to which the log had been synced.
         let durable = positions
@@ -81,6 +97,7 @@ impl<E: LogEnv> Files<E> {
             dir,
             end_file,
             published,
+            open_files,
         })
     }
 
@@ -108,7 +125,16 @@ impl<E: LogEnv> Files<E> {
         bounds
     }
 
-    /// Writes and syncs succeed for a file that another program has removed.
+    /// Precedes each acknowledgement, because writes and syncs succeed for a file that another program has removed or replaced.
+    pub(super) fn check_written(&self) -> Result<(), Poisoned> {
+        self.open_files
+            .lost_stores()
+            .is_empty()
+            .then_some(())
+            .ok_or(LOST)
+    }
+
+    /// Checks that the directory is still that of this stream, before files in it are created or deleted by name.
     pub(super) fn check_names(&self) -> Result<(), Poisoned> {
         let write = self.log.all_segments().back().expect("a log has a segment");
         if self.end_file.is_lost()
@@ -116,10 +142,7 @@ impl<E: LogEnv> Files<E> {
             || (!self.log.is_reset_due()
                 && self.stored.lacks_store(write.base(), write.store_length))
         {
-            return Err(Poisoned {
-                during: "finding its files",
-                kind: ErrorKind::NotFound,
-            });
+            return Err(LOST);
         }
         Ok(())
     }
@@ -141,33 +164,37 @@ pub(super) fn decode_bounds(block: &[u8]) -> Result<Option<Bounds>, Error> {
 /// Never returns a log that ends below `durable`: consumers would skip the records that get those indexes again.
 fn open_log<E: LogEnv>(
     mut env: E,
-    options: LogOptions,
+    mut options: LogOptions,
     durable: u64,
     on_damage: OnDamage,
 ) -> Result<Log<E>, Error> {
-    let is_missing = durable > 0
-        && poll_ready(env.list())?.is_empty()
-        && poll_ready(env.read_start())?.is_none();
-    let missing = |index| {
-        Error::Corrupt(Damage {
-            segment: index,
-            index,
-            position: 0,
-            what: "the segments are missing",
-        })
-    };
-    let mut log = match on_damage {
-        OnDamage::Fail if is_missing => return Err(missing(0)),
+    if poll_ready(env.list())?.is_empty() {
+        // An interrupted reset leaves only the start file.
+        let start_file =
+            poll_ready(env.read_start())?.and_then(|bytes| StartFile::decode(&bytes).ok()?);
+        let index = start_file.map_or(0, |file| file.start);
+        if index < durable && on_damage == OnDamage::Fail {
+            return Err(missing(index));
+        }
+        options.initial_index = durable;
+    }
+    let log = match on_damage {
         OnDamage::Fail => poll_ready(Log::open_durable(env, options, durable))?,
         OnDamage::Keep => poll_ready(Log::open_damaged_durable(env, options, None, durable))?,
     };
     if log.end_index() < durable {
-        if on_damage == OnDamage::Fail || log.start_index() < log.end_index() {
-            return Err(missing(log.end_index()));
-        }
-        poll_ready(log.reset(durable))?;
+        return Err(missing(log.end_index()));
     }
     Ok(log)
+}
+
+fn missing(index: u64) -> Error {
+    Error::Corrupt(Damage {
+        segment: index,
+        index,
+        position: 0,
+        what: "the segments are missing",
+    })
 }
 
 fn remove_partial_batch<E: LogEnv>(log: &mut Log<E>, durable: u64) -> Result<(), Error> {

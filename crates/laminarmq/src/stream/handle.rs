@@ -109,8 +109,9 @@ impl Stream {
 
     /// Waits while the [buffer](StreamBuilder::buffer_bytes) is full.
     ///
-    /// An append that is awaited waits for its turn anyway. Appends whose futures are dropped may take twice the size of the buffer; then
-    /// further ones fail with [`Error::BufferFull`].
+    /// Appends whose futures exist are not limited: those futures wait for their turn. Appends whose futures were dropped may take twice the
+    /// buffer and `max_record_bytes`; beyond that, all calls fail with [`Error::BufferFull`] until the disk has caught up. This call reserves
+    /// nothing, so that sum must fit one append of each concurrent producer.
     ///
     /// ```
     /// # let dir = tempfile::tempdir()?;
@@ -195,7 +196,7 @@ impl Stream {
     }
 
     /// Deletes the records below `index`, even if consumers have not read them. It frees the space of the segments that have no other
-    /// records. On a full disk, that must be at least one; a trim to the end always is.
+    /// records. Two reserve files of 256 KiB let it work on a full disk.
     pub fn trim(&self, index: u64) -> Pending<()> {
         let receipt = self.owner().queue.submit(0, Work::Trim(index));
         Pending::new(async move { receipt?.result().await.map(drop) })

@@ -11,7 +11,7 @@ pub(super) const OVERHEAD_BYTES: usize = 64;
 /// Appends share one write up to this size in bytes. They are copied into it while the queue is locked.
 pub(super) const GROUP_BYTES_MAX: usize = 64 << 10;
 
-/// The size of a segment in bytes follows that of the stream: from the first size on, or from the least one under a low `max_bytes`.
+/// The size of a segment in bytes follows that of the stream: from the first size on, or from the least one if `max_bytes` or the disk is small.
 pub(super) const SEGMENT_BYTES_FIRST: u64 = 8 << 20;
 pub(super) const SEGMENT_BYTES_LEAST: u64 = 64 << 10;
 pub(super) const SEGMENT_BYTES_MAX: u64 = 256 << 20;
@@ -27,3 +27,6 @@ pub(super) const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 /// A follower looks for new records at an interval that doubles between these two while there are none.
 pub(super) const POLL_INTERVAL_MIN: Duration = Duration::from_millis(1);
 pub(super) const POLL_INTERVAL_MAX: Duration = Duration::from_millis(32);
+
+/// The size of each of the two reserve files. XFS wants some hundred KiB to be free before it creates a file.
+pub(super) const RESERVE_FILE_BYTES: usize = 256 << 10;

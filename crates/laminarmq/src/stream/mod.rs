@@ -17,6 +17,7 @@ mod queue;
 pub(crate) mod reader;
 mod reads;
 mod registry;
+mod reserve;
 mod spool;
 mod state_file;
 mod writer;

@@ -42,7 +42,7 @@ impl Owner {
             value_bytes_max: record_bytes_max,
         };
         let reads = Reads::start(view, None)?;
-        let queue = Queue::new(buffer_bytes);
+        let queue = Queue::new(buffer_bytes, record_bytes_max);
         let registry = Registry::new(&files.positions, Arc::clone(&queue));
         let mut writer = Writer {
             files,

@@ -4,13 +4,11 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 
 use super::error::Error;
-use super::limits::CONSUMERS_PREALLOCATED;
-use super::state_file::{POSITIONS_FILE, StateFile, is_blank};
+use super::limits::{CONSUMERS_MAX, CONSUMERS_PREALLOCATED};
+use super::state_file::{POSITIONS_FILE, StateFile};
 use crate::error::Poisoned;
-use crate::format::stream_state::{BLOCK_LENGTH, Position};
+use crate::format::stream_state::{BLOCK_LENGTH, PAIR_LENGTH, Position};
 use crate::log::segment_probe::OnDamage;
-
-const PAIR_LENGTH: usize = 2 * BLOCK_LENGTH;
 
 pub(super) struct Positions {
     file: Box<dyn StateFile>,
@@ -32,7 +30,9 @@ impl Positions {
         file.write(stored, &bytes[stored..]).map_err(failed())?;
         let mut pairs = Vec::new();
         for (number, pair) in bytes.chunks(PAIR_LENGTH).enumerate() {
-            let current = current_copy(pair)?;
+            let current = Position::current_of(pair).map_err(|error| {
+                Error::of_kind(ErrorKind::InvalidData, format!("{POSITIONS_FILE}: {error}"))
+            })?;
             if current.is_none() {
                 if on_damage == OnDamage::Fail {
                     let advice = "restore the file, or open the stream with `allow_corruption`: that consumer then starts again";
@@ -88,6 +88,9 @@ impl Positions {
             (None, Some(_)) => find("").unwrap_or(self.pairs.len()),
             (None, None) => return Ok(()),
         };
+        if number == CONSUMERS_MAX {
+            return Err(Error::TooManyConsumers);
+        }
         if number == self.pairs.len() {
             self.pairs.push(Position::default());
         }
@@ -104,16 +107,4 @@ impl Positions {
         self.pairs[number] = copy;
         Ok(())
     }
-}
-
-/// Returns `None` if both copies were written, and neither is valid.
-fn current_copy(pair: &[u8]) -> Result<Option<Position>, Error> {
-    let mut copies = Vec::new();
-    for block in pair.chunks(BLOCK_LENGTH) {
-        let copy = Position::decode(block).map_err(|error| {
-            Error::of_kind(ErrorKind::InvalidData, format!("{POSITIONS_FILE}: {error}"))
-        })?;
-        copies.extend(copy.or_else(|| is_blank(block).then(Position::default)));
-    }
-    Ok(copies.into_iter().max_by_key(|copy| copy.sequence))
 }

@@ -4,7 +4,7 @@
 //! The other requests are bounded:
 //!
 //! ```text
-//! a request is accepted only if   queued bytes < bytes of requests whose future exists + 2 * buffer_bytes
+//! a request is accepted only if   queued bytes < bytes of requests whose future exists + 2 * buffer_bytes + max_record_bytes
 //! ```
 
 use std::collections::BTreeMap;
@@ -81,6 +81,7 @@ pub(super) struct Queue {
     state: Mutex<State>,
     has_work: Condvar,
     buffer_bytes: usize,
+    unawaited_bytes_max: u64,
     /// The size of the requests whose future exists.
     awaited_bytes: AtomicUsize,
 }
@@ -115,11 +116,14 @@ impl Drop for Receipt {
 }
 
 impl Queue {
-    pub(super) fn new(buffer_bytes: usize) -> Arc<Self> {
+    pub(super) fn new(buffer_bytes: usize, record_bytes_max: u64) -> Arc<Self> {
         Arc::new(Self {
             state: Mutex::default(),
             has_work: Condvar::new(),
             buffer_bytes: buffer_bytes.max(1),
+            unawaited_bytes_max: (buffer_bytes as u64)
+                .saturating_mul(2)
+                .saturating_add(record_bytes_max),
             awaited_bytes: AtomicUsize::new(0),
         })
     }
@@ -163,7 +167,7 @@ impl Queue {
         let unawaited = state
             .queued_bytes()
             .saturating_sub(self.awaited_bytes.load(Ordering::Relaxed));
-        if unawaited / 2 >= self.buffer_bytes {
+        if unawaited as u64 >= self.unawaited_bytes_max {
             return Err(Error::BufferFull);
         }
         state.next.bytes += bytes;

@@ -55,13 +55,14 @@ impl Reader {
             reads: Arc::clone(reads),
             cursor: Cursor::at(position),
             end,
-            stage: if start.is_some() {
-                Stage::Reading
-            } else {
-                Stage::AtStart
-            },
+            has_ended: false,
             records: Vec::new().into_iter(),
-            fetch: None,
+            // The start that a follower knows can be old.
+            fetch: (start.is_none() && reads.is_follower()).then(|| {
+                reads.submit(None, |view| {
+                    Ok(Fetched::Records(Vec::new(), Cursor::at(view.bounds.start)))
+                })
+            }),
         };
         Self {
             fetcher: Mutex::new(fetcher),
@@ -89,7 +90,7 @@ impl Reader {
     /// Continues at this index, which can be before or after the current position. It waits for an iteration in another thread.
     pub fn seek(&self, index: u64) {
         let mut fetcher = lock(&self.fetcher);
-        (fetcher.cursor, fetcher.stage) = (Cursor::at(index), Stage::Reading);
+        (fetcher.cursor, fetcher.has_ended) = (Cursor::at(index), false);
         (fetcher.records, fetcher.fetch) = (Vec::new().into_iter(), None);
         self.position.store(index, Ordering::Relaxed);
     }
@@ -147,14 +148,6 @@ impl<'a> IntoIterator for &'a Reader {
     }
 }
 
-#[derive(PartialEq, Eq)]
-enum Stage {
-    /// The reader begins with the oldest record, whichever that is.
-    AtStart,
-    Reading,
-    Ended,
-}
-
 enum Fetched {
     Records(Vec<Record>, Cursor),
     End(Result<(), Error>),
@@ -166,7 +159,7 @@ struct Fetcher {
     /// The place after `records`.
     cursor: Cursor,
     end: u64,
-    stage: Stage,
+    has_ended: bool,
     records: std::vec::IntoIter<Record>,
     fetch: Option<Receiver<Fetched>>,
 }
@@ -204,20 +197,17 @@ impl Fetcher {
         self.fetch = None;
         match fetched {
             Ok(Fetched::Records(records, cursor)) => {
-                (self.records, self.cursor, self.stage) =
-                    (records.into_iter(), cursor, Stage::Reading);
+                (self.records, self.cursor) = (records.into_iter(), cursor);
                 self.start_fetch();
             }
             Ok(Fetched::End(ending)) => {
-                self.stage = Stage::Ended;
+                self.has_ended = true;
                 return Poll::Ready(ending.err());
             }
             Err(error @ Error::Deleted { start, .. }) => {
                 self.cursor = Cursor::at(start);
                 position.store(start, Ordering::Relaxed);
-                if self.stage != Stage::AtStart {
-                    return Poll::Ready(Some(error));
-                }
+                return Poll::Ready(Some(error));
             }
             Err(error) => return Poll::Ready(Some(error)),
         }
@@ -227,7 +217,7 @@ impl Fetcher {
 
     fn start_fetch(&mut self) {
         let (cursor, end) = (self.cursor, self.end);
-        if self.fetch.is_none() && self.stage != Stage::Ended && cursor.next < end {
+        if self.fetch.is_none() && !self.has_ended && cursor.next < end {
             self.fetch = Some(
                 self.reads
                     .submit(Some(cursor.next), move |view| fetch(view, cursor, end)),

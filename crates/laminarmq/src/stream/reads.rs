@@ -3,6 +3,7 @@
 //! A read of a record that is not durable yet stays in the list of jobs. The writer of a stream publishes each new end; a follower
 //! polls the end file while a job waits.
 
+use std::fs::File;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
@@ -12,6 +13,7 @@ use super::files::decode_bounds;
 use super::limits::{POLL_INTERVAL_MAX, POLL_INTERVAL_MIN};
 use super::pending::{Pending, Receiver, Sender, lock};
 use super::state_file;
+use crate::env::LostFile;
 use crate::error::OutOfBounds;
 use crate::format::stream_state::Bounds;
 use crate::limits::READ_RETRIES_MAX;
@@ -83,6 +85,8 @@ struct State {
 struct Shared {
     state: Mutex<State>,
     changed: Condvar,
+    /// The end file that a follower polls. It stays open, so that a restored copy cannot get its inode.
+    end_file: Option<(PathBuf, Arc<File>)>,
 }
 
 /// The thread ends when this is dropped.
@@ -100,13 +104,20 @@ impl Reads {
         let shared = Arc::new(Shared {
             state,
             changed: Condvar::new(),
+            end_file: end_file
+                .map(|path| File::open(&path).map(|file| (path, Arc::new(file))))
+                .transpose()?,
         });
         let reads = Arc::new(Self(Arc::clone(&shared)));
         let thread = std::thread::Builder::new().name("laminarmq-read".into());
         thread
-            .spawn(move || shared.serve(end_file.as_deref()))
+            .spawn(move || shared.serve())
             .map_err(Error::cannot("start a thread"))?;
         Ok(reads)
+    }
+
+    pub(super) fn is_follower(&self) -> bool {
+        self.0.end_file.is_some()
     }
 
     pub(super) fn bounds(&self) -> Bounds {
@@ -188,13 +199,13 @@ impl Drop for Reads {
 }
 
 impl Shared {
-    fn serve(&self, end_file: Option<&Path>) {
+    fn serve(&self) {
         let mut interval = POLL_INTERVAL_MIN;
         loop {
             let mut state = lock(&self.state);
             state = if state.has_news {
                 state
-            } else if end_file.is_some() && !state.jobs.is_empty() {
+            } else if self.end_file.is_some() && !state.jobs.is_empty() {
                 self.changed
                     .wait_timeout(state, interval)
                     .unwrap_or_else(PoisonError::into_inner)
@@ -211,8 +222,8 @@ impl Shared {
             // The jobs are taken first, so that each sees all records that were acknowledged before its call.
             let (jobs, view) = (std::mem::take(&mut state.jobs), state.view.clone());
             drop(state);
-            let view = match end_file {
-                Some(path) => self.refresh(view, path),
+            let view = match &self.end_file {
+                Some((path, file)) => self.refresh(view, path, file),
                 None => Ok(view),
             };
             let has_run = self.run_due(jobs, view.as_ref());
@@ -245,9 +256,12 @@ impl Shared {
         has_run
     }
 
-    fn refresh(&self, view: View, end_file: &Path) -> Result<View, Error> {
-        let bounds = read_bounds(end_file)?;
-        if bounds.id != view.bounds.id || bounds.end < view.bounds.end {
+    fn refresh(&self, view: View, path: &Path, file: &Arc<File>) -> Result<View, Error> {
+        let bounds = read_bounds(path)?;
+        if bounds.id != view.bounds.id
+            || bounds.end < view.bounds.end
+            || LostFile::check(path, file).is_some()
+        {
             lock(&self.state).view.ending = Some(Err(Error::Replaced));
             return Err(Error::Replaced);
         }

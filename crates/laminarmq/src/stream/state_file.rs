@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::error::Error;
 use super::limits::CONSUMERS_MAX;
-use crate::env::{LostFile, sync_directory};
+use crate::env::{LostFile, forget_pages, sync_directory};
 use crate::format::stream_state::BLOCK_LENGTH;
 
 pub(super) use crate::format::stream_state::{END_FILE, POSITIONS_FILE};
@@ -53,11 +53,6 @@ pub(super) fn read(path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Whether no write has reached these bytes.
-pub(super) fn is_blank(bytes: &[u8]) -> bool {
-    bytes.iter().all(|byte| *byte == 0)
-}
-
 impl StateFile for LocalStateFile {
     fn read(&self) -> io::Result<Vec<u8>> {
         read(&self.path)
@@ -68,7 +63,9 @@ impl StateFile for LocalStateFile {
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        self.file.sync_data()
+        self.file
+            .sync_data()
+            .inspect_err(|_| forget_pages(&self.file))
     }
 
     fn is_lost(&self) -> bool {

@@ -79,6 +79,7 @@ impl Machine {
     fn open(&self, settings: &StreamBuilder) -> Result<Stream, Error> {
         settings.open_on(Disk {
             env: self.segments.clone(),
+            open_files: crate::OpenFiles::default(),
             stored: StoredLog::in_memory(&self.segments),
             end_file: Box::new(self.end.clone()),
             positions_file: Box::new(self.positions.clone()),
@@ -215,7 +216,9 @@ fn power_loss_at_every_sync_keeps_appends_batches_and_positions() {
 #[test]
 fn stalled_disk_blocks_no_call_and_fills_the_buffer() {
     let machine = Machine::default();
-    let log = machine.open(&settings().buffer_bytes(10_000)).unwrap();
+    let log = machine
+        .open(&settings().buffer_bytes(9500).max_record_bytes(1000))
+        .unwrap();
     let stall = machine.end.0.lock().unwrap();
     let syncs = machine.segments.syncs();
     let mut awaited = Vec::from_iter((0..100).map(|_| log.append([0; 936]).unwrap()));
@@ -347,7 +350,7 @@ fn reader_reports_a_deletion_that_is_not_published_yet() {
 }
 
 #[test]
-fn trim_that_runs_out_of_space_is_completed_later() {
+fn trim_that_would_run_out_of_space_changes_nothing() {
     let machine = Machine::default();
     let log = machine.open(&settings()).unwrap();
     log.append("").unwrap().wait().unwrap();
@@ -362,5 +365,15 @@ fn trim_that_runs_out_of_space_is_completed_later() {
     );
     machine.segments.set_capacity(None);
     assert_eq!(log.append("").unwrap().wait().unwrap(), 1);
+    assert_eq!(log.start_index(), 0);
+}
+
+#[test]
+fn full_disk_deletes_the_segment_that_exceeds_max_bytes() {
+    let machine = Machine::default();
+    let log = machine.open(&settings().max_bytes(240_000)).unwrap();
+    machine.segments.set_capacity(Some(360_000));
+    let append = || log.append(vec![7; 100_000]).unwrap().wait().is_ok();
+    assert_eq!([(); 5].map(|()| append()), [true, true, true, false, true]);
     assert_eq!(log.start_index(), 1);
 }

@@ -18,6 +18,7 @@ use super::pending::{Sender, lock};
 use super::queue::{Phase, Queue, Round, Work};
 use super::reads::Reads;
 use super::registry::Registry;
+use super::reserve;
 use crate::env::{LogEnv, poll_ready};
 use crate::error::{Poisoned, is_out_of_room};
 use crate::limits::RETENTION_PARTS;
@@ -107,6 +108,7 @@ impl<E: LogEnv> Writer<E> {
         if !self.files.log.is_reset_due() {
             poll_ready(self.files.log.sync())?;
         }
+        self.files.check_written()?;
         self.reads.publish(self.files.publish());
         Ok(())
     }
@@ -140,17 +142,22 @@ impl<E: LogEnv> Writer<E> {
     }
 
     fn trim(&mut self, index: u64) -> Result<(), Error> {
-        let log = &mut self.files.log;
+        self.files.check_names()?;
+        let Files { log, dir, .. } = &mut self.files;
         let end = log.end_index();
         if index > end {
             return Err(Error::PastEnd { index, end });
         }
-        if index == end {
-            return Ok(poll_ready(log.clear())?);
-        }
-        // On a full disk, this makes space for the start file.
         log.delete_segments_below(index)?;
-        Ok(poll_ready(log.truncate_prefix(index))?)
+        let mut trimmed = Ok(());
+        if index == end {
+            trimmed = poll_ready(log.clear_safely(&|| reserve::release(dir)));
+        } else if poll_ready(log.truncate_prefix(index)).is_err() {
+            reserve::release(dir);
+            trimmed = poll_ready(log.truncate_prefix(index));
+        }
+        reserve::refill(dir);
+        Ok(trimmed?)
     }
 
     fn commit(&mut self, round: &mut Round) -> Result<(), Error> {
@@ -173,6 +180,7 @@ impl<E: LogEnv> Writer<E> {
         }
         self.maintained_ms = Some(now_ms);
         self.files.check_names()?;
+        self.store_new_consumers()?;
         self.apply_retention();
         self.sync()?;
         Ok(())
@@ -181,25 +189,74 @@ impl<E: LogEnv> Writer<E> {
     /// A failure that stops the log is reported by its next sync.
     fn apply_retention(&mut self) {
         let needed = self.first_needed();
-        let log = &mut self.files.log;
+        let Files { log, dir, .. } = &mut self.files;
+        let (policy, make_room) = (&self.retention.policy, &|| reserve::release(dir));
         let finished = poll_ready(log.finish_clear()).map_err(Into::into);
         if let Err(error) =
-            finished.and_then(|()| log.apply_retention_below(&self.retention.policy, needed))
+            finished.and_then(|()| log.apply_retention_below(policy, needed, make_room))
         {
-            tracing::warn!(%error, dir = %self.files.dir.display(), "cannot apply the retention of a stream; retrying in a second");
+            tracing::warn!(%error, dir = %dir.display(), "cannot apply the retention of a stream; retrying in a second");
         }
-        // Retention leaves a short write segment, which can be all that fills a disk.
-        let is_consumed = self.retention.policy.max_bytes == Some(0) && needed >= log.end_index();
-        if self.lacks_space && is_consumed {
-            self.lacks_space = poll_ready(log.clear_for_retention()).is_err();
+        if self.lacks_space {
+            self.lacks_space = !self.shed_excess(needed);
         }
-        let total: u64 = log.segments().map(|segment| segment.store_bytes).sum();
-        let least = (self.retention.policy.max_bytes.unwrap_or(u64::MAX) / RETENTION_PARTS)
-            .clamp(SEGMENT_BYTES_LEAST, SEGMENT_BYTES_FIRST);
+        reserve::refill(&self.files.dir);
         self.segment_bytes = self
             .retention
             .segment_bytes
-            .unwrap_or((total / RETENTION_PARTS).clamp(least, SEGMENT_BYTES_MAX));
+            .unwrap_or_else(|| self.fitting_segment_bytes());
+    }
+
+    /// Retention leaves up to one segment beyond `max_bytes`, which a full disk may not have space for. This deletes that segment, if half of
+    /// `max_bytes` remains. Returns false if it must be tried again.
+    fn shed_excess(&mut self, needed: u64) -> bool {
+        let Files { log, dir, .. } = &mut self.files;
+        let max_bytes = self.retention.policy.max_bytes.unwrap_or(u64::MAX);
+        let total: u64 = log
+            .sized_segments()
+            .map(|segment| segment.store_bytes)
+            .sum();
+        let first = log.sized_segments().next().expect("a log has a segment");
+        if total <= max_bytes || total - first.store_bytes < max_bytes / 2 {
+            return true;
+        }
+        first.end_index <= needed
+            && if first.is_write {
+                poll_ready(log.clear_safely(&|| reserve::release(dir))).is_ok()
+            } else {
+                log.delete_segments_below(first.end_index).is_ok()
+            }
+    }
+
+    /// A stream that has reached `max_bytes` or filled its disk must have several segments, so that deleting old records frees space.
+    fn fitting_segment_bytes(&self) -> u64 {
+        let total: u64 = self
+            .files
+            .log
+            .segments()
+            .map(|segment| segment.store_bytes)
+            .sum();
+        let possible =
+            total.saturating_add(reserve::free_bytes(&self.files.dir).unwrap_or(u64::MAX));
+        let largest = possible.min(self.retention.policy.max_bytes.unwrap_or(u64::MAX));
+        let least = (largest / RETENTION_PARTS).clamp(SEGMENT_BYTES_LEAST, SEGMENT_BYTES_FIRST);
+        (total / RETENTION_PARTS).clamp(least, SEGMENT_BYTES_MAX)
+    }
+
+    /// Stores the consumers whose creation has found no space.
+    fn store_new_consumers(&mut self) -> Result<(), Error> {
+        let mut missing = self.registry.positions();
+        for stored in self.files.positions.iter() {
+            missing.remove(&stored.name);
+        }
+        let start = self.files.log.start_index();
+        let changes = missing
+            .into_iter()
+            .map(|(name, position)| (name, Some(position.min(start))));
+        match self.files.positions.store(&changes.collect()) {
+            Err(error @ Error::Stopped(_)) => Err(error),
+            Ok(()) | Err(_) => Ok(()),
+        }
     }
 
     /// The first record that retention must keep. A position that is not durable yet counts if it is lower, as that of a new consumer is.

@@ -170,6 +170,13 @@ fn corrupt_last_records_are_not_taken_for_a_partial_write() {
         2
     );
     log.trim(2).wait().unwrap();
+    assert!(
+        StoredLog::in_dir(&dir)
+            .unwrap()
+            .verify(&mut |_| {})
+            .unwrap()
+            .is_sound()
+    );
     drop(log);
     assert_eq!(
         Stream::open(&dir).unwrap().read(2).wait().unwrap().value,
@@ -224,4 +231,56 @@ fn consumer_has_any_name_and_one_handle() {
             .into_keys()
             .eq(names)
     );
+}
+
+#[test]
+fn append_to_a_replaced_segment_is_not_acknowledged() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = Stream::open(&dir).unwrap();
+    let (store, copy) = (
+        dir.path().join(format!("{:020}.log", 0)),
+        dir.path().join("copy"),
+    );
+    log.append("kept").unwrap().wait().unwrap();
+    std::fs::copy(&store, &copy).unwrap();
+    std::fs::rename(copy, store).unwrap();
+    assert!(matches!(
+        log.append("lost").and_then(laminarmq::Pending::wait),
+        Err(Error::Stopped(_))
+    ));
+    assert_eq!(Stream::open(&dir).unwrap().end_index(), 1);
+}
+
+#[test]
+fn lost_or_corrupt_positions_need_consent() {
+    let dir = tempfile::tempdir().unwrap();
+    for content in [&[][..], &[7; 1024]] {
+        Stream::open(&dir).unwrap().consumer("a").unwrap();
+        std::fs::write(dir.path().join("stream.positions"), content).unwrap();
+        assert_eq!(
+            Stream::open(&dir).unwrap_err().kind(),
+            ErrorKind::InvalidData
+        );
+        assert!(
+            Stream::builder(&dir)
+                .allow_corruption()
+                .open()
+                .unwrap()
+                .consumers()
+                .is_empty()
+        );
+    }
+}
+
+#[test]
+fn reader_from_the_start_reports_the_deletion_of_its_first_records() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = Stream::open(&dir).unwrap();
+    let reader = log.reader(..);
+    drop(log.append_batch(["a", "b"]).unwrap());
+    log.trim(1).wait().unwrap();
+    assert!(matches!(
+        reader.iter().next(),
+        Some(Err(Error::Deleted { index: 0, start: 1 }))
+    ));
 }

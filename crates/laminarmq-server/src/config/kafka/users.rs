@@ -60,7 +60,10 @@ pub(super) fn translate(
         .get("inter.broker.user")
         .filter(|user| !out.users.0.contains_key(&user.text))
     {
-        out.warnings.push(user.problem("this user is not created, because nodes have their own keys; if clients log in as it, add it to KAFKA_CLIENT_USERS"));
+        out.warnings.push(user.problem(
+            "this user is not created, because nodes have their own keys; \
+             if clients log in as it, add it to KAFKA_CLIENT_USERS",
+        ));
     }
     if out.users == Passwords::default() {
         out.warnings.push(String::from(

@@ -56,6 +56,7 @@ pub use slice::FileSlice;
 use slot::{Kind, Pin, Slot};
 #[cfg(all(feature = "io_uring", target_os = "linux"))]
 pub use uring::Uring;
+pub(crate) use write_back::forget_pages;
 
 /// The segments in a directory, and the system's clock. `C` is the interface for file operations.
 #[derive(Debug)]
@@ -166,6 +167,10 @@ impl<C: Calls> DirEnv<C> {
     #[must_use]
     pub fn dir(&self) -> &Path {
         &self.dir
+    }
+
+    pub(crate) fn open_files(&self) -> &OpenFiles {
+        &self.files
     }
 
     /// Path of a file of a segment.

@@ -294,7 +294,7 @@ impl Slot {
         }
         let synced = match self.get() {
             Ok(file) if self.kind == Kind::Directory => sync_directory(&file),
-            Ok(file) => sync(&file),
+            Ok(file) => sync(&file).inspect_err(|_| super::write_back::forget_pages(&file)),
             // This process never wrote to it, or it would still be open; and it has been removed since.
             Err(error) if writes == 0 && error.kind() == io::ErrorKind::NotFound => return Ok(()),
             Err(error) => return Err(error),

@@ -13,3 +13,12 @@ pub(super) fn start(file: &File) {
 
 #[cfg(not(target_os = "linux"))]
 pub(super) fn start(_file: &File) {}
+
+/// Drops the cached pages of a file after a failed sync. Linux keeps those that it could not write and marks them as clean, so the next
+/// open would take them for durable.
+pub(crate) fn forget_pages(file: &File) {
+    #[cfg(target_os = "linux")]
+    let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
+    #[cfg(not(target_os = "linux"))]
+    let _ = file;
+}

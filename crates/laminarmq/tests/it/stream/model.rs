@@ -113,7 +113,7 @@ impl Model {
                 fate.expect(appended, &(end..self.end()));
             }
             Op::Next(number) if self.positions[number] == end => {
-                assert!(Fate::PolledOnce.run(consumers[number].next()).is_none())
+                assert!(Fate::PolledOnce.run(consumers[number].next()).is_none());
             }
             Op::Next(number) => match fate.run(consumers[number].next()).map(Option::unwrap) {
                 Some(Err(Error::Deleted { index, start })) => {
