@@ -13,7 +13,7 @@ impl<E: LogEnv> Log<E> {
     ///
     /// The write segment is rolled after an eighth of `max_age_ms`, so with regular calls a record is deleted at most that much too
     /// late. If deleting whole segments leaves more than twice `max_bytes`, and at least 1 MiB too much, the rest of the first segment is
-    /// copied as by [`Log::reclaim`].
+    /// copied as by [`Log::reclaim`]. A segment with a timestamp in the future counts as being as old as the next one.
     ///
     /// # Errors
     ///
@@ -29,7 +29,8 @@ impl<E: LogEnv> Log<E> {
         needed: u64,
         make_room: &dyn Fn(),
     ) -> Result<(), ReclaimError> {
-        let segments = Vec::from_iter(self.sized_segments());
+        let mut segments = Vec::from_iter(self.sized_segments());
+        redate_future_segments(&mut segments, self.now_ms());
         let start = plan(&segments, self.now_ms(), policy).start_index;
         self.delete_segments_below(start.min(needed))?;
         if let Some(max_age_ms) = policy.max_age_ms {
@@ -124,5 +125,18 @@ impl<E: LogEnv> Log<E> {
             }
         }
         Ok(found)
+    }
+}
+
+/// Otherwise one record from a time when the clock was ahead would keep all later ones.
+fn redate_future_segments(segments: &mut [SegmentInfo], now_ms: i64) {
+    let mut next_created_ms = now_ms;
+    for segment in segments.iter_mut().rev() {
+        if segment.max_timestamp > Some(now_ms) {
+            segment.max_timestamp = Some(next_created_ms);
+        }
+        if segment.created_ms <= now_ms {
+            next_created_ms = segment.created_ms;
+        }
     }
 }

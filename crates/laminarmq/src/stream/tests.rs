@@ -377,3 +377,18 @@ fn full_disk_deletes_the_segment_that_exceeds_max_bytes() {
     assert_eq!([(); 5].map(|()| append()), [true, true, true, false, true]);
     assert_eq!(log.start_index(), 1);
 }
+
+#[test]
+fn record_from_a_wrong_clock_expires() {
+    let machine = Machine::default();
+    machine.segments.set_now_ms(1 << 40);
+    let log = machine
+        .open(&settings().max_age(Duration::from_secs(80)))
+        .unwrap();
+    log.append("a").unwrap().wait().unwrap();
+    for (now_ms, start) in [(10_000, 0), (90_000, 0), (91_000, 1)] {
+        machine.segments.set_now_ms(now_ms);
+        log.flush().wait().unwrap();
+        assert_eq!(log.start_index(), start, "{now_ms}");
+    }
+}
