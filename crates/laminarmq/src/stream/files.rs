@@ -2,13 +2,14 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::io::ErrorKind;
-use std::path::PathBuf;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 
 use super::error::Error;
 use super::group::BATCH_CONTINUES;
 use super::positions::Positions;
 use super::state_file::{END_FILE, POSITIONS_FILE, StateFile};
-use crate::env::{LogEnv, OpenFiles, poll_ready};
+use crate::env::{LogEnv, OpenFiles, Part, file_name, poll_ready};
 use crate::error::{Damage, Poisoned};
 use crate::format::StartFile;
 use crate::format::stream_state::{Bounds, is_blank};
@@ -39,6 +40,8 @@ pub(super) struct Files<E: LogEnv> {
     pub(super) dir: PathBuf,
     end_file: Box<dyn StateFile>,
     open_files: OpenFiles,
+    /// The base index and the inode of the write segment at the last check.
+    written_store: Option<(u64, u64)>,
     /// The content of the end file.
     published: Bounds,
 }
@@ -98,6 +101,7 @@ impl<E: LogEnv> Files<E> {
             end_file,
             published,
             open_files,
+            written_store: None,
         })
     }
 
@@ -126,18 +130,27 @@ impl<E: LogEnv> Files<E> {
     }
 
     /// Precedes each acknowledgement, because writes and syncs succeed for a file that another program has removed or replaced.
-    pub(super) fn check_written(&self) -> Result<(), Poisoned> {
-        self.open_files
-            .lost_stores()
-            .is_empty()
-            .then_some(())
-            .ok_or(LOST)
+    pub(super) fn check_written(&mut self) -> Result<(), Poisoned> {
+        let write = self.log.all_segments().back().expect("a log has a segment");
+        let named = inode_of(&self.dir.join(file_name(write.base(), Part::Store)))
+            .map(|inode| (write.base(), inode));
+        match (self.written_store, named) {
+            (Some((base, known)), Some((_, inode))) if base == write.base() => {
+                (inode == known).then_some(()).ok_or(LOST)
+            }
+            _ => {
+                // A reset replaces the file of an empty segment.
+                self.written_store = named.filter(|_| write.count > 0);
+                self.check_names()
+            }
+        }
     }
 
     /// Checks that the directory is still that of this stream, before files in it are created or deleted by name.
     pub(super) fn check_names(&self) -> Result<(), Poisoned> {
         let write = self.log.all_segments().back().expect("a log has a segment");
-        if self.end_file.is_lost()
+        if !self.open_files.lost_stores().is_empty()
+            || self.end_file.is_lost()
             || self.positions.is_lost()
             || (!self.log.is_reset_due()
                 && self.stored.lacks_store(write.base(), write.store_length))
@@ -154,6 +167,18 @@ impl<E: LogEnv> Files<E> {
             .map_err(Error::cannot(format!("sync {END_FILE}")))?;
         Ok(poll_ready(self.log.close())?)
     }
+}
+
+/// Asks for no times if it can: Linux would then update them with the next write, which makes its sync slower.
+fn inode_of(path: &Path) -> Option<u64> {
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+        if let Ok(file) = statx(CWD, path, AtFlags::empty(), StatxFlags::INO) {
+            return Some(file.stx_ino);
+        }
+    }
+    path.metadata().ok().map(|file| file.ino())
 }
 
 pub(super) fn decode_bounds(block: &[u8]) -> Result<Option<Bounds>, Error> {

@@ -52,7 +52,7 @@ impl Owner {
             reads: Arc::clone(&reads),
             maintained_ms: None,
             segment_bytes: 0,
-            lacks_space: false,
+            shortage: None,
         };
         writer.maintain()?;
         let sender = Sender::default();

@@ -21,7 +21,7 @@ use super::registry::Registry;
 use super::reserve;
 use crate::env::{LogEnv, poll_ready};
 use crate::error::{Poisoned, is_out_of_room};
-use crate::limits::RETENTION_PARTS;
+use crate::limits::{RECLAIMED_BYTES_MIN, RETENTION_PARTS};
 use crate::retention::Policy;
 
 /// When segments are rolled and deleted.
@@ -42,8 +42,8 @@ pub(super) struct Writer<E: LogEnv> {
     pub(super) maintained_ms: Option<i64>,
     /// The size at which the write segment is rolled. Maintenance adapts it.
     pub(super) segment_bytes: u64,
-    /// A request has failed on a full disk.
-    pub(super) lacks_space: bool,
+    /// The free bytes of the disk when a request has found no space, until retention has responded.
+    pub(super) shortage: Option<u64>,
 }
 
 impl<E: LogEnv> Writer<E> {
@@ -94,9 +94,12 @@ impl<E: LogEnv> Writer<E> {
                 .iter()
                 .map(|request| self.perform(&request.work)),
         );
-        self.lacks_space |= results
+        if results
             .iter()
-            .any(|result| matches!(result, Err(Error::Io(error)) if is_out_of_room(error)));
+            .any(|result| matches!(result, Err(Error::Io(error)) if is_out_of_room(error)))
+        {
+            self.shortage = Some(reserve::free_bytes(&self.files.dir).unwrap_or(0));
+        }
         self.sync()?;
         self.queue
             .complete(std::mem::take(&mut round.requests), results.into_iter());
@@ -156,8 +159,15 @@ impl<E: LogEnv> Writer<E> {
             reserve::release(dir);
             trimmed = poll_ready(log.truncate_prefix(index));
         }
-        reserve::refill(dir);
+        self.refill_reserve();
         Ok(trimmed?)
+    }
+
+    /// An incomplete reset needs the space first.
+    fn refill_reserve(&self) {
+        if !self.files.log.is_reset_due() {
+            reserve::refill(&self.files.dir);
+        }
     }
 
     fn commit(&mut self, round: &mut Round) -> Result<(), Error> {
@@ -197,10 +207,14 @@ impl<E: LogEnv> Writer<E> {
         {
             tracing::warn!(%error, dir = %dir.display(), "cannot apply the retention of a stream; retrying in a second");
         }
-        if self.lacks_space {
-            self.lacks_space = !self.shed_excess(needed);
+        if let Some(free_bytes) = self.shortage {
+            let has_ended = reserve::free_bytes(&self.files.dir)
+                > Some(free_bytes.saturating_add(RECLAIMED_BYTES_MIN));
+            if has_ended || self.shed_excess(needed) {
+                self.shortage = None;
+            }
         }
-        reserve::refill(&self.files.dir);
+        self.refill_reserve();
         self.segment_bytes = self
             .retention
             .segment_bytes
