@@ -5,6 +5,7 @@
 //! - A config that would reject, change or delete a record is overridden before that record is sent, and restored at
 //!   the end.
 
+mod authors;
 pub(super) mod codec_field;
 mod losses;
 mod obstacles;

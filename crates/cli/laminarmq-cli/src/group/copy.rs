@@ -72,6 +72,8 @@ struct Moved {
     partition: i32,
     from: i64,
     to: Position,
+    /// The group was further ahead in the target, and has stayed there.
+    is_kept: bool,
 }
 
 /// The offsets that were translated so far, and those that could not be.
@@ -209,15 +211,17 @@ impl Translation {
                 partition,
                 from,
                 to,
+                is_kept: false,
             };
             let present = self
                 .floor
                 .get(topic)
                 .and_then(|offsets| offsets.get(&partition));
-            if moved.limit(
+            moved.limit(
                 copied_ends.get(&partition).copied(),
                 present.map(|(offset, _)| *offset),
-            ) {
+            );
+            if !moved.is_kept {
                 translated.insert(partition, (moved.to.offset, metadata));
             }
             self.moved.push(moved);
@@ -228,8 +232,8 @@ impl Translation {
 
 impl Moved {
     /// Keeps the group before the records of other producers, which may begin at `copied_end`, and from going back from its `present`
-    /// offset. It warns of an inexact position, and returns whether the position is to be committed.
-    fn limit(&mut self, copied_end: Option<i64>, present: Option<i64>) -> bool {
+    /// offset. It warns of an inexact position.
+    fn limit(&mut self, copied_end: Option<i64>, present: Option<i64>) {
         let (group, found) = (&self.group, self.to.offset);
         let place = format!("partition {} of `{}`", self.partition, self.topic);
         let earliest = copied_end.map_or(found, |end| end.min(found));
@@ -252,7 +256,7 @@ impl Moved {
         }
         self.to.offset = kept.unwrap_or(earliest);
         self.to.is_exact &= kept.is_none() && earliest == found;
-        kept.is_none()
+        self.is_kept = kept.is_some();
     }
 }
 
@@ -266,7 +270,8 @@ fn report(args: &CopyArgs, moved: &[Moved]) -> Result<(), Failure> {
                 "partition": moved.partition,
                 "source_offset": moved.from,
                 "target_offset": moved.to.offset,
-            "exact": moved.to.is_exact,
+                "exact": moved.to.is_exact,
+                "kept": moved.is_kept,
             })
         });
         out.json(&json!({

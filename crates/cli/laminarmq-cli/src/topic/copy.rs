@@ -151,8 +151,8 @@ async fn note_other_offsets(target: &Client, copy: &Topic, copied: &[Assignment]
     let ends = bounds.values().map(|(_, end)| Some(*end));
     if !ends.eq(copied.iter().map(|assignment| assignment.to)) {
         output::note(format_args!(
-            "the offsets of the copy `{}` differ from those of the source: `laminarmq group copy` translates the offsets of \
-             groups, but not those that applications store themselves",
+            "the offsets of the copy `{}` differ from those of the source, so stored offsets do not apply to it; \
+             for the same name and partitions in another cluster, `laminarmq group copy` translates those of groups",
             copy.name
         ));
     }

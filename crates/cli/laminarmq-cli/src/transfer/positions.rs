@@ -19,6 +19,8 @@ use laminarmq_client::{
 use laminarmq_text::failure::Failure;
 use serde::{Deserialize, Serialize};
 
+use super::authors::Authors;
+
 /// The start and end offsets of the partitions of a topic.
 pub(super) type Bounds = BTreeMap<i32, (i64, i64)>;
 
@@ -69,9 +71,8 @@ struct Saved {
     /// The offset, digest and leader epoch of the last record of the source before the position.
     #[serde(skip_serializing_if = "Option::is_none")]
     landmark: Option<(i64, u64, Option<i32>)>,
-    /// Below this offset, the partition of the target has no records of other producers. It leaves out those of `producer`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    own_end: Option<i64>,
+    authors: Option<Authors>,
 }
 
 /// The stored position of each partition, with its metadata.
@@ -146,7 +147,7 @@ impl Positions {
             reading: Some(source.reading),
             read_ms: clock::wall_ms(),
             landmark: None,
-            own_end: None,
+            authors: None,
         };
         let coordinator = Coordinator::of(client, &source.group);
         let mut known = read_stored(&coordinator, topic).await?;
@@ -190,7 +191,7 @@ impl Positions {
         bounds: &Bounds,
     ) -> Result<(Identity, Sequences), Failure> {
         let earlier = unfinished_producer(client, &self.topic, &self.known).await?;
-        let own_ends = own_ends(&self.known, bounds, earlier.as_ref());
+        let authors = update_authors(&self.known, bounds, earlier.as_ref());
         let mut counts = BTreeMap::new();
         let mut is_usable = true;
         for (&partition, &start) in &source.starts {
@@ -230,16 +231,17 @@ impl Positions {
         let saved = |partition, part: &Part| {
             let (start, end) = bounds.get(&partition).copied().unwrap_or_default();
             // Earlier versions have not looked for other producers.
-            let assumed = if self.known.contains_key(&partition) {
+            let assumed = Authors::none_before(if self.known.contains_key(&partition) {
                 end
             } else {
                 start
-            };
+            })
+            .extended(start..end, None);
             let (since, count) = counts.get(&partition).copied().unwrap_or((end, 0));
             Saved {
                 producer: producer.id,
                 epoch: producer.epoch,
-                own_end: Some(own_ends.get(&partition).copied().unwrap_or(assumed)),
+                authors: Some(authors.get(&partition).copied().unwrap_or(assumed)),
                 since,
                 ahead: part.written.cast_signed() - count.cast_signed(),
                 ..self.unfinished()
@@ -276,9 +278,9 @@ impl Positions {
             (true, _) => self.new.clone(),
             (false, _) => self.unfinished(),
         };
-        let own_ends = find_own_ends(&self.client, &self.topic, &self.begun).await?;
+        let authors = find_authors(&self.client, &self.topic, &self.begun).await?;
         let saved = |partition, _: &Part| Saved {
-            own_end: own_ends.get(&partition).copied(),
+            authors: authors.get(&partition).copied(),
             ..finished.clone()
         };
         self.save(saved).await.map(drop)
@@ -319,14 +321,18 @@ pub(crate) fn copy_group(topic: &str) -> String {
     format!("laminarmq-copy-{topic}")
 }
 
-/// For each partition of the copy of a topic with the same name: the offset from which it may have records of other producers. It is
-/// unknown if the position of the copy has expired, or is that of an earlier version.
+/// For each partition of the copy of a topic with the same name: the offset from which it may have records of other producers. There is
+/// none if it has no such records, or if the position of the copy has expired, or is that of an earlier version.
 pub(crate) async fn copied_ends(
     client: &Client,
     copy: &Topic,
 ) -> Result<BTreeMap<i32, i64>, ClientError> {
     let stored = read_stored(&Coordinator::of(client, &copy_group(&copy.name)), copy).await?;
-    find_own_ends(client, &copy.name, &stored).await
+    let authors = find_authors(client, &copy.name, &stored).await?;
+    Ok(authors
+        .into_iter()
+        .filter_map(|(partition, authors)| Some((partition, authors.first_of_others()?)))
+        .collect())
 }
 
 async fn read_stored(coordinator: &Coordinator, topic: &Topic) -> Result<Stored, ClientError> {
@@ -339,11 +345,11 @@ async fn read_stored(coordinator: &Coordinator, topic: &Topic) -> Result<Stored,
     Ok(stored.collect())
 }
 
-async fn find_own_ends(
+async fn find_authors(
     client: &Client,
     topic: &str,
     stored: &Stored,
-) -> Result<BTreeMap<i32, i64>, ClientError> {
+) -> Result<BTreeMap<i32, Authors>, ClientError> {
     if stored.is_empty() {
         return Ok(BTreeMap::new());
     }
@@ -351,26 +357,29 @@ async fn find_own_ends(
         .bounds(topic, &Vec::from_iter(stored.keys().copied()))
         .await?;
     let producer = unfinished_producer(client, topic, stored).await?;
-    Ok(own_ends(stored, &bounds, producer.as_ref()))
+    Ok(update_authors(stored, &bounds, producer.as_ref()))
 }
 
-/// Extends each [`Saved::own_end`] to the end of its partition if the unfinished producer has written all records since.
-fn own_ends(
+/// Extends the stored authors to the end of each partition.
+fn update_authors(
     stored: &Stored,
     bounds: &Bounds,
     producer: Option<&(Identity, Trace)>,
-) -> BTreeMap<i32, i64> {
-    let ends = stored.iter().filter_map(|(partition, (_, saved))| {
+) -> BTreeMap<i32, Authors> {
+    let updated = stored.iter().filter_map(|(partition, (_, saved))| {
         let (start, end) = *bounds.get(partition)?;
-        let (own_end, appended) = (saved.own_end?.max(start), end - saved.since);
-        let sequence = producer.and_then(|(_, trace)| trace.sequences.get(partition));
-        let is_alone = own_end >= saved.since
-            && sequence.is_some_and(|sequence| {
-                records_before(*sequence, appended).cast_signed() >= appended
-            });
-        Some((*partition, if is_alone { end } else { own_end }))
+        // The producer was alone up to its last record if its sequence numbers account for all offsets.
+        let own_end = producer.and_then(|(_, trace)| {
+            let (own_end, sequence) = (
+                *trace.ends.get(partition)?,
+                *trace.sequences.get(partition)?,
+            );
+            let appended = own_end - saved.since;
+            (records_before(sequence, appended).cast_signed() == appended).then_some(own_end)
+        });
+        Some((*partition, saved.authors?.extended(start..end, own_end)))
     });
-    ends.collect()
+    updated.collect()
 }
 
 /// The producer of a run that did not store its final positions, with what it has written.

@@ -16,6 +16,8 @@ use crate::{Assignment, Client, ClientError, Consumer, Landmark};
 pub struct Trace {
     /// The sequence number after its last record.
     pub sequences: Sequences,
+    /// The offset after that record.
+    pub ends: BTreeMap<i32, i64>,
     /// The digest of that record, if the partition still has it as it was sent.
     pub digests: BTreeMap<i32, u64>,
 }
@@ -82,6 +84,7 @@ async fn read(
             }
         }
         if let Some(batch) = last {
+            found.ends.insert(partition, batch.header().next_offset());
             match last_digest(&batch) {
                 Some(digest) => found.digests.insert(partition, digest),
                 None => found.digests.remove(&partition),

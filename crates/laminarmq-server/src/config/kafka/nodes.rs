@@ -231,7 +231,10 @@ fn sign_of_other_brokers(
         return Ok(None);
     }
     // Brokers in containers could not reach each other at such addresses, and only a single broker needs to lower this factor.
-    if given.get(OFFSETS_REPLICATION).is_some()
+    // It counts only as a variable, because Kafka's sample file has it for all brokers.
+    if given
+        .get(OFFSETS_REPLICATION)
+        .is_some_and(|factor| factor.origin.starts_with("KAFKA_"))
         && !listeners.for_clients.is_empty()
         && listeners
             .addresses_for_others()

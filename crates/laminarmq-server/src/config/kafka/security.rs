@@ -58,11 +58,22 @@ pub(super) fn translate(
             .split(';')
             .any(|user| user.trim() == "User:ANONYMOUS")
     });
+    if let Some(value) =
+        allows_all.filter(|_| has_logins && is_own("secure") && !is_own("acl-mode"))
+    {
+        return Err(value.problem(
+            "it would open a broker with `secure` to all users; remove it, or set `acl-mode`",
+        ));
+    }
     if has_logins {
         enforce_acls(authorizer, given, out);
         if let Some(value) = allows_all {
             out.set("acl-mode", AclMode::AllowIfNone.name(), value);
         }
+    } else if is_own("secure") && (allows_all.is_some() || trusts_anonymous) {
+        out.warnings.push(
+            authorizer.problem("ignored, because `secure` enforces the ACLs for all clients"),
+        );
     } else if allows_all.is_some() || trusts_anonymous {
         // Such a broker rejects each new ACL, so it allows nothing that Kafka would deny.
         out.warnings.push(authorizer.problem("every client may do everything, and ACLs cannot be created, because no listener has logins"));
