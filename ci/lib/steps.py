@@ -18,6 +18,7 @@ ci/ecosystem/run --classpath
 STRUCTURE = """
 cargo fmt --all --check
 cargo fmt --manifest-path fuzz/Cargo.toml --check
+cargo fmt --manifest-path bench/rivals/Cargo.toml --check
 ci/words --self-test
 ci/words
 ci/check-deps-direction --self-test
@@ -225,6 +226,7 @@ _LONG = [
     # Their tests have deadlines, and must run with the binaries of the mutants.
     Step("mutants", "env -u LAMINARMQ_BIN ci/mutants/run", Lane.WAITS, weight=2, needs=("tools", "test-programs")),
     computes("fuzz", FUZZ),
+    computes("clippy-rivals", f"{LINT_TARGET}; cargo clippy --manifest-path bench/rivals/Cargo.toml --locked -- -D warnings"),
     computes("log-models", f"{EXHAUSTIVE_LOG_TESTS} model::", "simulator-program"),
     computes("backup-year", "LAMINARMQ_LONG=1 cargo test --locked --profile sim --package laminarmq-backup --test year"),
     computes("simulator-syncs", f"{SIMULATOR} --scenario journal-syncs --seed 2000 --seeds 3", "simulator-program"),
