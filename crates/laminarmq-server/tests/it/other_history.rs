@@ -206,7 +206,11 @@ fn a_shorter_and_a_longer_history_are_rejected_and_the_hint_works() {
     }
     assert_eq!(fs::read(&scene.file).expect("still complete"), exported);
     scene.target.ok(&reset);
-    scene.source.ok(&[scene.copy(), vec!["--append"]].concat());
+    crate::transfer::succeeds(
+        scene
+            .source
+            .command(&[scene.copy(), vec!["--append"]].concat()),
+    );
     assert_eq!(scene.target.all("t", "%k ").matches("new").count(), 7);
 }
 

@@ -241,7 +241,7 @@ fn offsets_of_groups_follow_their_records_to_another_cluster() {
     let to = ["--to-brokers", &target.address];
     let early = source.fails(&[&["group", "copy", "reads"], &to[..]].concat());
     assert!(early.contains("`t` (not copied yet)"), "{early}");
-    source.ok(&[&["topic", "copy", "t", "t"], &to[..]].concat());
+    succeeds(source.command(&[&["topic", "copy", "t", "t"], &to[..]].concat()));
     source.ok(&[&["group", "copy", "begins", "reads", "ends"], &to[..]].concat());
     for (group, _, offset) in groups {
         let described = target.ok(&["group", "describe", group, "--json"]);
@@ -261,11 +261,12 @@ fn group_copy_skips_no_direct_write_and_rewinds_only_on_request() {
     let to = ["--to-brokers", &target.address];
     let copy_topic = || {
         source.produce(&["t", "-q"], b"a\nb\n");
-        source.ok(&[&["topic", "copy", "t", "t"], &to[..]].concat());
+        succeeds(source.command(&[&["topic", "copy", "t", "t"], &to[..]].concat()));
         source.ok(&["group", "seek", "g", "--to", "end", "--topic", "t"]);
     };
     let copy_group = |flags: &[&str], offset: i64, is_exact: bool| {
-        let printed = source.ok(&[&["group", "copy", "g", "--json"], &to[..], flags].concat());
+        let printed =
+            succeeds(source.command(&[&["group", "copy", "g", "--json"], &to[..], flags].concat()));
         let printed: Value = serde_json::from_str(&printed).expect("JSON");
         assert_eq!(printed["offsets"][0]["exact"], is_exact);
         let described: Value =
@@ -281,4 +282,11 @@ fn group_copy_skips_no_direct_write_and_rewinds_only_on_request() {
     target.ok(&["group", "seek", "g", "--to", "6", "--topic", "t"]);
     copy_group(&[], 6, false);
     copy_group(&["--rewind"], 4, false);
+}
+
+/// Runs a command that may print a note or a warning, and returns its output.
+pub(crate) fn succeeds(mut command: std::process::Command) -> String {
+    let output = command.output().expect("the command starts");
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).expect("text")
 }

@@ -171,11 +171,6 @@ fn check_only_deleted_are_lost<F: LogFile>(
 ) -> Result<(), Damage> {
     let mut lost = segment.damage.iter().flat_map(|damage| &damage.lost);
     match lost.find(|lost| lost.records.end > start || lost.records.end == segment.end()) {
-        Some(lost) if lost.records.start > first.index => Err(Damage {
-            index: lost.records.start.max(start),
-            what: "the record is corrupt, and so is a deleted one at this position",
-            ..first
-        }),
         Some(_) => Err(first),
         None => Ok(()),
     }
