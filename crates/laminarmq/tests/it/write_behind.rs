@@ -239,7 +239,8 @@ mod files {
             assert!(store(dir.path()).len() < log.write_segment_bytes());
             assert!(store(dir.path()).blocks() * 512 > log.write_segment_bytes());
             release(log);
-            assert_eq!(spare_bytes(dir.path()), 0, "release {number}");
+            // ext4 may keep a block for the extents of a fragmented file. Allocations have at least four blocks.
+            assert!(spare_bytes(dir.path()) <= 4096, "release {number}");
         }
     }
 
