@@ -252,8 +252,10 @@ def test_trim_of_a_small_partition_frees_a_follower_that_is_full_and_behind(tmp_
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("full", [[1, 2], [0, 1], [0, 1, 2]], ids=["followers", "leader-and-follower", "all"])
-def test_trim_frees_a_majority_that_another_program_has_filled_under_a_batch(tmp_path, full):
+@pytest.mark.parametrize(
+    ("full", "running"), [([1, 2], 3), ([0, 1], 3), ([0, 1, 2], 3), ([0], 2), ([1], 2), ([0, 1], 2)], ids=str
+)
+def test_trim_frees_a_majority_that_another_program_has_filled_under_a_batch(tmp_path, full, running):
     def move_all(nodes):
         for node, disk in zip(nodes, disks, strict=True):
             node.directory = disk
@@ -269,6 +271,8 @@ def test_trim_frees_a_majority_that_another_program_has_filled_under_a_batch(tmp
             eventually("a write", lambda: nodes[0].try_append(RECORDS, {"value": "v" * 900_000}))
         first = nodes[0].get("topics/t")["partition_states"][0]["leader"] - 1
         nodes = nodes[first:] + nodes[:first]
+        for node in nodes[running:]:
+            node.stop()
         producer = Producer({**kafka_settings(nodes[0]), "retries": 0, "linger.ms": 0})
         producer.produce("t", b"connected")
         assert producer.flush(60) == 0

@@ -172,3 +172,29 @@ fn leader_stands_aside_if_an_early_trim_cannot_free_a_full_majority() {
         assert_eq!(cluster.replica(1).end_offset(), Offset(end), "{full:?}");
     }
 }
+
+#[test]
+fn leader_withdraws_waiting_batches_if_the_third_node_is_down() {
+    let trim = || Input::Trim {
+        group: ONE,
+        to: TrimTo::Offset(Offset(5)),
+        reply: 100,
+    };
+    let mut cluster = TestCluster::new();
+    (0..8).for_each(|number| cluster.append(1, number, QUORUM, 1));
+    cluster.cut.insert(3);
+    cluster.space(2).set_level(Level::Exhausted);
+    cluster.append(1, 8, QUORUM, 2);
+    cluster.space(1).set_full_nodes(nodes(&[2, 3]));
+    cluster.input(1, trim());
+    cluster.ticks(2 * STALLED_TRIM_TICKS);
+    assert!(matches!(cluster.appended().last(), Some((2, Err(_)))));
+    cluster.input(1, trim());
+    cluster.ticks(START_ANNOUNCEMENT_TICKS);
+    for replica in [cluster.replica(1), cluster.replica(2)] {
+        assert_eq!(
+            replica.start_offset()..replica.end_offset(),
+            Offset(5)..Offset(8)
+        );
+    }
+}

@@ -24,6 +24,7 @@ mod outbox;
 mod read_ahead;
 mod ready;
 mod store;
+mod withdrawal;
 
 use bytes::Bytes;
 use laminarmq::{Log, LogEnv};
@@ -85,6 +86,8 @@ pub(crate) struct Consensus<E: LogEnv> {
     holds_back: bool,
     /// Peers to which the current `Ready` sends a snapshot.
     snapshots: Vec<u64>,
+    /// See [`withdrawal`].
+    withdrawn: Option<LogPoint>,
 }
 
 impl<E: LogEnv> Consensus<E> {
@@ -129,6 +132,7 @@ impl<E: LogEnv> Consensus<E> {
             sole_voter,
             holds_back,
             snapshots: Vec::new(),
+            withdrawn: None,
         };
         consensus.draw_timeout();
         consensus.campaign_if_sole_voter();
@@ -379,6 +383,9 @@ impl<E: LogEnv> Consensus<E> {
         message: &PeerMessage,
         numbers: impl FnMut(LogIndex) -> Option<u64>,
     ) -> Result<(), PeerError> {
+        if self.undoes_withdrawal(message) {
+            return Ok(());
+        }
         self.observe(from, message);
         let message = convert::incoming(from, self.id, message, numbers);
         let result = self.raw.step(message);

@@ -113,7 +113,8 @@ impl<E: LogEnv> Consensus<E> {
         for message in std::mem::take(&mut ready.messages) {
             let to = ReplicaId(message.to);
             let find = |point| entry(self, point);
-            if let Some(message) = convert::outgoing(&message, find, || snapshot(self))? {
+            if let Some(mut message) = convert::outgoing(&message, find, || snapshot(self))? {
+                self.claim_withdrawn(&mut message);
                 self.flow.sent(to, &message);
                 if matches!(message.body, PeerBody::Snapshot { .. }) {
                     self.snapshots.push(to.get());

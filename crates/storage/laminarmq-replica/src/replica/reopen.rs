@@ -18,8 +18,8 @@ use crate::membership::MembershipAt;
 use crate::replica::Replica;
 use crate::state::LogStart;
 use crate::{
-    DropReason, Effects, Fatal, GroupState, Leadership, LogIndex, Offset, OpenError, ReplicaId,
-    Term,
+    DropReason, Effects, Fatal, GroupState, Leadership, LogIndex, LogPoint, Offset, OpenError,
+    ReplicaId, Term,
 };
 
 pub(super) struct Halt {
@@ -36,6 +36,8 @@ pub(super) enum Change {
     None,
     /// The entries from this one on are dropped. The replica is then in doubt.
     Cut(LogIndex),
+    /// The leader drops the entries after the applied one, up to this last one.
+    Withdraw(LogPoint),
     /// The log starts here, after a committed trim that the replica could not apply.
     Start(LogStart, MembershipAt),
 }
@@ -70,6 +72,7 @@ pub(super) struct Resumed {
     told: Leadership,
     successor: Option<(Term, ReplicaId)>,
     is_reluctant: bool,
+    withdrawn: Option<LogPoint>,
 }
 
 impl Resumed {
@@ -85,11 +88,12 @@ impl<E: LogEnv> Replica<E> {
     /// Halts the replica, unless it has halted already.
     pub(super) fn halt(&mut self, change: Change) {
         if self.halt.is_none() {
+            let hands_over = !matches!(change, Change::Withdraw(_));
             self.halt = Some(Halt {
                 change,
                 step: Step::Unsaved,
                 cause: None,
-                successor: self.best_successor(),
+                successor: self.best_successor().filter(|_| hands_over),
             });
             self.consensus.become_follower();
             self.consensus.hold_back(true);
@@ -107,6 +111,24 @@ impl<E: LogEnv> Replica<E> {
                 "rejecting the batches that wait for disk space, because they hold up a trim; their producers retry"
             );
             self.halt(Change::None);
+        }
+        is_possible
+    }
+
+    /// As leader: drops the uncommitted entries, and campaigns for the next term. Returns whether the replica halts for that. It does
+    /// not if an earlier leader may have committed some of them, or if its own log lacks a committed entry.
+    pub fn withdraw_uncommitted(&mut self) -> bool {
+        let term = self.leader_epoch();
+        let is_possible = self.is_leader()
+            && self
+                .own_noop
+                .is_some_and(|noop| noop.term == term && noop.index <= self.applied)
+            && self.applied == self.consensus.commit()
+            && !self.consensus.has_pending_membership()
+            && !self.is_damaged();
+        if is_possible {
+            let index = self.last_index();
+            self.halt(Change::Withdraw(LogPoint { index, term }));
         }
         is_possible
     }
@@ -175,7 +197,7 @@ impl<E: LogEnv> Replica<E> {
     pub(super) fn closing_state(&self) -> GroupState {
         let mut state = self.group_state();
         match self.halt.as_ref().map(|it| &it.change) {
-            None | Some(Change::None) => {}
+            None | Some(Change::None | Change::Withdraw(_)) => {}
             Some(Change::Cut(_)) => state.in_doubt = true,
             Some(Change::Start(start, members)) => {
                 state.start = *start;
@@ -209,9 +231,14 @@ impl<E: LogEnv> Replica<E> {
                 .map(|it| (state.term, it))
                 .or(self.damage.successor),
             is_reluctant: self.is_reluctant,
+            withdrawn: match halt.change {
+                Change::Withdraw(last) => Some(last),
+                _ => None,
+            },
         };
         let cut = match halt.change {
             Change::Cut(from) => Some(from.get()),
+            Change::Withdraw(_) => Some(self.applied.get() + 1),
             _ => None,
         };
         let mut config = self.config;
@@ -233,6 +260,9 @@ impl<E: LogEnv> Replica<E> {
             .max(resumed.high_watermark.min(self.end_offset));
         self.told = resumed.told;
         self.is_reluctant = resumed.is_reluctant;
+        let is_whole = self.last_index() == resumed.applied && !self.is_in_doubt();
+        self.consensus
+            .set_withdrawn(resumed.withdrawn.filter(|_| is_whole));
         self.damage.successor = resumed.successor;
         self.damage.knows_end = resumed.end_offset_of(self.log()).is_some();
         // The log may also have been emptied, to be copied again.

@@ -59,8 +59,8 @@ impl<O: ShardTypeConfig> Partition<O> {
         aligns | prepares | self.apply_blocked_trim() | self.end_stall() | self.tend_full_nodes()
     }
 
-    /// Leaves the next election to the other replicas if a trim is still blocked after its early part. The log of the winner ends
-    /// with a batch that it could store, so it replaces the uncommitted batches.
+    /// Discards the uncommitted batches if a trim is still blocked after its early part. If the other replicas are a majority, they
+    /// elect one whose log ends with a batch that it could store. Otherwise this one withdraws the batches.
     fn end_stall(&mut self) -> bool {
         if self.stands_aside && self.replica.leader().is_some() {
             self.set_standing_aside(false);
@@ -68,7 +68,13 @@ impl<O: ShardTypeConfig> Partition<O> {
         let high_watermark = self.replica.high_watermark();
         let stall = (self.watched_trims.as_mut())
             .and_then(|watched| watched.stall.take_if(|stall| stall.tick(high_watermark)));
-        if !stall.is_some_and(|stall| stall.is_blocked() && self.may_stand_aside(stall.cause)) {
+        if !stall.is_some_and(|stall| stall.is_blocked() && self.may_discard_batches(stall.cause)) {
+            return false;
+        }
+        if self.has_quorum_of_others() {
+            self.set_standing_aside(true);
+            self.replica.step_down();
+        } else if !self.replica.withdraw_uncommitted() {
             return false;
         }
         tracing::warn!(
@@ -77,22 +83,22 @@ impl<O: ShardTypeConfig> Partition<O> {
             end_offset = self.replica.end_offset().get(),
             "stepping down, because a trim waits behind batches that full disks cannot store; the next leader discards them"
         );
-        self.set_standing_aside(true);
-        self.replica.step_down();
         true
     }
 
-    fn may_stand_aside(&self, cause: TrimCause) -> bool {
+    pub(super) fn has_quorum_of_others(&self) -> bool {
         let can_vote = |id| {
             id != self.replica.id() && self.replica.progress(id).is_some_and(|peer| peer.responds)
         };
+        self.replica.members().has_quorum(can_vote)
+    }
+
+    fn may_discard_batches(&self, cause: TrimCause) -> bool {
         // With `acks=1`, producers do not send such batches again. Retention alone must not cause their loss.
         let has_acknowledged = self.acknowledged_early.is_some_and(|(term, offset)| {
             term == self.replica.leader_epoch() && offset >= self.replica.high_watermark()
         });
-        self.lacks_room_to_commit()
-            && self.replica.members().has_quorum(can_vote)
-            && (cause == TrimCause::Request || !has_acknowledged)
+        self.lacks_room_to_commit() && (cause == TrimCause::Request || !has_acknowledged)
     }
 
     fn set_standing_aside(&mut self, stands_aside: bool) {

@@ -100,6 +100,12 @@ impl<O: ShardTypeConfig> Partition<O> {
         if !self.replica.is_leader() || self.space.level() == Level::Open {
             return false;
         }
+        // The next leader would need this disk for the waiting batches too, and could not withdraw them.
+        let has_waiting_batches = self.replica.high_watermark() < self.replica.end_offset()
+            || self.replica.has_unwritten_data();
+        if has_waiting_batches && !self.has_quorum_of_others() {
+            return false;
+        }
         let successor = self.successor_with_room();
         if let Some(successor) = successor {
             self.replica.transfer_leadership(successor);
