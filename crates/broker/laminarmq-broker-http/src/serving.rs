@@ -14,7 +14,7 @@ use laminarmq_broker_node::metrics::exposition::{Exposition, Kind, Labels};
 use laminarmq_broker_node::metrics::{Reporter, groups, partitions, peers};
 use laminarmq_broker_services::metadata;
 use laminarmq_broker_services::monitoring::Behind;
-use laminarmq_broker_services::{NodeContext, RequestContext};
+use laminarmq_broker_services::{mirrors, NodeContext, RequestContext};
 use laminarmq_broker_services::{backup, queues};
 use laminarmq_core::cluster::DiskState;
 use laminarmq_core::groups::GroupLag;
@@ -75,6 +75,7 @@ impl Serving {
             cluster.leaders.offline.own_count(),
         );
         groups::write(groups, out);
+        mirrors::metrics::write(&self.context, out);
         queues::metrics::write(
             &self.context.queues.reports.latest(),
             self.context.env.now_ms(),

@@ -1,6 +1,7 @@
 //! What a service knows about its node, and about the request that it serves.
 
 use super::backup::Backup;
+use super::mirrors::MirrorReports;
 use super::monitoring::Monitoring;
 use super::queues::Queues;
 use super::schemas::Schemas;
@@ -79,6 +80,7 @@ pub struct NodeContext {
     pub schemas: Schemas,
     pub security: Security,
     pub topic_restores: TopicRestores,
+    pub mirrors: MirrorReports,
 }
 
 /// Where clients connect, and their connections.

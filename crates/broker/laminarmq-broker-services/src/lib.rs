@@ -23,6 +23,7 @@ pub mod groups;
 pub mod leaders;
 pub mod membership;
 pub mod metadata;
+pub mod mirrors;
 pub mod monitoring;
 pub mod partitions;
 pub mod patterns;

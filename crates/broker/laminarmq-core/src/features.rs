@@ -88,6 +88,10 @@ pub enum Feature {
     /// Ids, notes and parked jobs of queues, their further configs and requests, the metadata command that swaps a config, and
     /// relayed requests in parts.
     JobControl,
+    /// Mirrors: their marks in partitions, and their config.
+    Mirrors,
+    /// The topic configs that Kafka 4.4 has added.
+    LaterTopicConfigs,
 }
 
 impl Feature {
@@ -124,6 +128,7 @@ impl Feature {
             Self::LostPartitions => FeatureLevel(19),
             Self::Detours => FeatureLevel(20),
             Self::JobControl => FeatureLevel(21),
+            Self::Mirrors | Self::LaterTopicConfigs => FeatureLevel(22),
         }
     }
 }
@@ -132,7 +137,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(21);
+    pub const SUPPORTED: Self = Self(22);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

@@ -16,6 +16,7 @@ pub mod host;
 pub mod ids;
 pub mod limits;
 pub mod metadata;
+pub mod mirrors;
 pub mod moves;
 pub mod participant;
 pub mod queues;

@@ -37,8 +37,13 @@ pub fn term_after(known: Term, wall_ms: i64) -> Term {
 
 /// The offset with which a partition continues after the restore of a point from `point_ms`. `known` is its highest end in any point.
 pub fn offset_after(known: Offset, point_ms: i64, wall_ms: i64) -> Offset {
-    let age_ms = elapsed_ms(wall_ms).saturating_sub(elapsed_ms(point_ms));
-    Offset(known.get() + RECOVERED_OFFSETS + age_ms * RECOVERED_OFFSETS_PER_MS)
+    Offset(known.get() + skipped_offsets(point_ms, wall_ms))
+}
+
+/// More offsets than a partition can have used since `known_ms`.
+pub fn skipped_offsets(known_ms: i64, wall_ms: i64) -> u64 {
+    let age_ms = elapsed_ms(wall_ms).saturating_sub(elapsed_ms(known_ms));
+    RECOVERED_OFFSETS + age_ms * RECOVERED_OFFSETS_PER_MS
 }
 
 /// The offset with which a partition continues after it has lost records of unknown offsets and times. `known` is the end of the rest.

@@ -26,6 +26,7 @@ use laminarmq_broker_node::net::listeners::Listeners;
 use laminarmq_broker_node::net::tls::ServerTls;
 use laminarmq_broker_node::net::{Admission, ListenError, LocalName, Port, Sockets};
 use laminarmq_broker_services::backup::Backup;
+use laminarmq_broker_services::mirrors::MirrorReports;
 use laminarmq_broker_services::schemas::Schemas;
 use laminarmq_broker_services::security::Security;
 use laminarmq_broker_services::topic_restore::TopicRestores;
@@ -407,6 +408,7 @@ impl Start {
             reconciliation: Arc::clone(dir.restore()),
             backup: self.backup.clone(),
             topic_restores: TopicRestores::default(),
+            mirrors: MirrorReports::new(self.env.monotonic()),
             internal_topics: InternalTopics::default(),
             cluster,
             clients: Clients {

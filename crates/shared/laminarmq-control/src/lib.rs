@@ -14,6 +14,7 @@ mod host_port;
 pub mod limits;
 mod local_brokers;
 pub mod messages;
+pub mod mirrors;
 pub mod queues;
 pub mod restores;
 mod security_protocol;

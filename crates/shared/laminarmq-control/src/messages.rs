@@ -2,13 +2,13 @@
 //! ports for clients and for nodes.
 //!
 //! ```text
-//! request   u32 length (big-endian), "LMQC", JSON
+//! request   u32 length (big-endian), "LMQC", JSON, and optionally a zero byte and an attachment
 //! response  u32 length, JSON: {"Ok": ...} or {"Err": ...}
 //! ```
 
 use crate::health::QueueTrouble;
 use crate::limits::CONTROL_REQUEST_BYTES_MAX;
-use crate::{authorities, backups, explain, queues, restores, shares, tokens, usage};
+use crate::{authorities, backups, explain, mirrors, queues, restores, shares, tokens, usage};
 use bytes::Bytes;
 use laminarmq_core::access::Denied;
 use laminarmq_core::features::Feature;
@@ -99,6 +99,7 @@ pub enum Request {
     Share(shares::ShareRequest),
     Backup(backups::BackupRequest),
     Restore(restores::RestoreRequest),
+    Mirror(mirrors::MirrorRequest),
 }
 
 /// Connections of clients, newest first. Later pages have only older ones, so the pages end however many clients connect.
@@ -168,6 +169,9 @@ pub struct DiskReport {
     pub hidden: Hidden,
     #[serde(default)]
     pub queues: Vec<QueueTrouble>,
+    /// The problems of mirrors.
+    #[serde(default)]
+    pub mirrors: BTreeSet<String>,
     #[serde(default)]
     pub backup: Option<backups::BackupReport>,
     /// The location of the cluster's backup, if this node lacks the setting.
@@ -380,11 +384,33 @@ impl Request {
         frame(MAGIC, self)
     }
 
+    /// The same, followed by bytes that the limit of requests does not count.
+    pub fn encode_with(&self, attachment: &[Bytes]) -> Bytes {
+        let request = self.encode();
+        let parts = [&request[..], &[0]]
+            .into_iter()
+            .chain(attachment.iter().map(|part| &part[..]));
+        let mut bytes = Vec::from_iter(parts).concat();
+        let length = u32::try_from(bytes.len() - 4).expect("attachments are limited");
+        bytes[..4].copy_from_slice(&length.to_be_bytes());
+        bytes.into()
+    }
+
     /// Decodes a request without its length. `None`: invalid input.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let json = bytes.strip_prefix(MAGIC)?;
-        let json = Some(json).filter(|it| it.len() <= CONTROL_REQUEST_BYTES_MAX as usize)?;
-        serde_json::from_slice(json).ok()
+        Self::decode_with(bytes).map(|(request, _)| request)
+    }
+
+    /// The same, with its attachment.
+    pub fn decode_with(bytes: &[u8]) -> Option<(Self, &[u8])> {
+        let mut parts = bytes.strip_prefix(MAGIC)?.splitn(2, |byte| *byte == 0);
+        let json = parts
+            .next()
+            .filter(|json| json.len() <= CONTROL_REQUEST_BYTES_MAX as usize)?;
+        Some((
+            serde_json::from_slice(json).ok()?,
+            parts.next().unwrap_or_default(),
+        ))
     }
 }
 

@@ -39,6 +39,7 @@ pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {
         ShardError::QueueFull { .. }
         | ShardError::TooManyIds { .. }
         | ShardError::TooManyShareGroups
+        | ShardError::Mirror
         | ShardError::RestoreInProgress => ErrorCode::POLICY_VIOLATION,
         ShardError::Discard(_) => ErrorCode::INVALID_REQUEST,
         ShardError::SequenceGap { .. } => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
@@ -102,7 +103,9 @@ pub(super) fn acknowledge_code(error: &PartitionError) -> ErrorCode {
             ErrorCode::INVALID_RECORD_STATE
         }
         // Workers wait for their jobs.
-        PartitionError::Shard(ShardError::RestoreInProgress) => ErrorCode::REPLICA_NOT_AVAILABLE,
+        PartitionError::Shard(ShardError::RestoreInProgress | ShardError::Mirror) => {
+            ErrorCode::REPLICA_NOT_AVAILABLE
+        }
         PartitionError::Shard(error) => shard_error_code(error),
     }
 }
@@ -327,7 +330,7 @@ pub(super) fn offset_code(error: &OffsetError) -> ErrorCode {
         }
         OffsetError::MetadataTooLarge => ErrorCode::OFFSET_METADATA_TOO_LARGE,
         OffsetError::Negative => ErrorCode::INVALID_REQUEST,
-        OffsetError::OfQueue => ErrorCode::POLICY_VIOLATION,
+        OffsetError::OfQueue | OffsetError::NotMirrored => ErrorCode::POLICY_VIOLATION,
         OffsetError::Leader(_) => ErrorCode::LEADER_NOT_AVAILABLE,
         OffsetError::Group(error) => group_code(error),
     }

@@ -102,7 +102,7 @@ impl InitialTopic {
         }
         let settings = TopicSettings::resolve(&self.configs, TopicDefaults::default())
             .map_err(|error| error.to_string())?;
-        if settings.queue.is_declared || settings.restore.is_some() {
+        if settings.queue.is_declared || settings.restore.is_some() || settings.mirror.is_some() {
             return Err("a queue or a restored topic cannot be created at the start".to_owned());
         }
         Ok(())

@@ -167,7 +167,11 @@ impl PointRecovery {
         } = &self.request;
         let settings = settings_of(topic, point)?;
         let has_jobs = settings.queue.has_jobs();
-        let has_gap = *gap == OffsetGap::Leave && !has_jobs && !is_internal(&topic.name);
+        // A mirror gets the same records at the lost offsets again.
+        let has_gap = *gap == OffsetGap::Leave
+            && !has_jobs
+            && !settings.is_mirror()
+            && !is_internal(&topic.name);
         let is_skipped = self.request.skipped_topics.contains(&topic.name);
         for (partition, group) in (0..).zip(topic.partitions.iter().map(|it| it.group)) {
             let log = point.catalog.logs.get(&group).filter(|_| !is_skipped);

@@ -10,7 +10,7 @@ use crate::security::access::{Cluster, Denied, Permit, Topic, op};
 use crate::security::audit::Outcome;
 use crate::security::logins::sessions;
 use crate::security::{authorities, explain, tokens};
-use crate::{Origin, Principal, RequestContext, disks, membership, topic_restore};
+use crate::{Origin, Principal, RequestContext, disks, membership, mirrors, topic_restore};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use laminarmq_broker_node::cluster::control::{self, ControlError, Request};
@@ -28,13 +28,13 @@ pub fn respond<'a>(context: RequestContext<'a>, request: &'a [u8]) -> BoxFuture<
 
 async fn decode_and_handle(context: RequestContext<'_>, request: &[u8]) -> Bytes {
     let response = async {
-        let request = Request::decode(request).ok_or_else(|| {
+        let (request, attachment) = Request::decode_with(request).ok_or_else(|| {
             ControlError::refused("the node does not understand the request; check the versions")
         })?;
         let context = context.with_request(name(&request));
         tracing::debug!(caller = %context.caller, request = context.request, "received a control request");
         admit(context, &request)?;
-        handle(context, request).await
+        handle(context, request, attachment).await
     };
     control::frame(&[], &response.await)
 }
@@ -62,6 +62,7 @@ fn name(request: &Request) -> &'static str {
         Request::Share(_) => "SharePartition",
         Request::Backup(request) => backup::name(request),
         Request::Restore(_) => "RestoreTopic",
+        Request::Mirror(_) => "Mirror",
     }
 }
 
@@ -104,7 +105,11 @@ fn permit_to_find_nodes(
     }
 }
 
-async fn handle(context: RequestContext<'_>, request: Request) -> Result<Value, ControlError> {
+async fn handle(
+    context: RequestContext<'_>,
+    request: Request,
+    attachment: &[u8],
+) -> Result<Value, ControlError> {
     let describe = || context.permit(op::Describe, Cluster);
     let alter = |detail: String| context.permit_for(op::Alter, Cluster, &detail);
     Ok(match request {
@@ -172,6 +177,7 @@ async fn handle(context: RequestContext<'_>, request: Request) -> Result<Value, 
         Request::Queue(request) => Box::pin(declared::handle(context, request)).await?,
         Request::Share(request) => Box::pin(serve_other_node(context, request)).await?,
         Request::Backup(request) => Box::pin(backup::handle(context, request)).await?,
+        Request::Mirror(request) => Box::pin(mirrors::handle(context, request, attachment)).await?,
         Request::Restore(request) => Box::pin(topic_restore::handle(context, request)).await?,
     })
 }

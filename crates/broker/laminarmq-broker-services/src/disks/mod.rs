@@ -14,7 +14,7 @@ use super::backup;
 use super::monitoring::health;
 use super::queues::troubles::queue_troubles;
 use super::security::access::{Cluster, Permit, Topic, op};
-use super::{NodeContext, RequestContext, configs};
+use super::{NodeContext, RequestContext, configs, mirrors};
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_broker_node::cluster::control::{ControlError, CorruptReplica, DiskReport, SlowDisk};
 use laminarmq_broker_node::limits::DISK_REPORT_WAIT_MAX;
@@ -98,6 +98,7 @@ pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster
         full_shares,
         hidden,
         queues: queue_troubles(context),
+        mirrors: mirrors::problems(context),
         backup: backup::report(context),
         abandoned_backup: backup::abandoned_location(node),
         restored: backup::restored_topics(context),

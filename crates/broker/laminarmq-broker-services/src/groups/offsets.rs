@@ -6,6 +6,7 @@ use super::routing::{mismatch, send};
 use crate::RequestContext;
 use crate::security::access::{Group, Permit, Topic, op};
 use laminarmq_broker_node::limits::OFFSET_METADATA_BYTES_MAX;
+use laminarmq_control::mirrors::{self, Phase};
 use laminarmq_control::shares::LeaderError;
 use laminarmq_core::groups::{
     Answer, Commit, CommittedOffset, GroupError, MemberRef, NewOffset, OffsetKey, Request,
@@ -40,6 +41,8 @@ pub enum OffsetError {
         "the offsets of a queue say which jobs are finished, and cannot be deleted; reset them, or use `laminarmq queue purge`"
     )]
     OfQueue,
+    #[error("the topic does not follow a source, so a mirror may not commit offsets in it")]
+    NotMirrored,
     #[error(transparent)]
     Leader(LeaderError),
     #[error(transparent)]
@@ -74,7 +77,8 @@ pub async fn commit_offsets(
 ) -> ByPartition {
     let (mut offsets, mut results) = (Vec::new(), ByPartition::new());
     for (topic, partitions) in commit.topics {
-        let permit = permit_to_read(context, &topic);
+        let permit = permit_to_read(context, &topic)
+            .and_then(|permit| fence_mirror(context, image, &topic).map(|()| permit));
         let accept = |it: PartitionCommit| {
             let number = it.partition;
             let checked = permit.clone().and_then(|permit| check(image, permit, it));
@@ -100,6 +104,19 @@ pub async fn commit_offsets(
         *result = result_of(key, &answer).map_err(OffsetError::Group);
     }
     results
+}
+
+/// A late commit of a mirror would move a group back after the promotion.
+fn fence_mirror(
+    context: RequestContext<'_>,
+    image: &Image,
+    topic: &str,
+) -> Result<(), OffsetError> {
+    let phase = || Some(image.topic(topic)?.settings.mirror.as_ref()?.phase);
+    match context.client_id == mirrors::CLIENT_ID && phase() != Some(Phase::Following) {
+        true => Err(OffsetError::NotMirrored),
+        false => Ok(()),
+    }
 }
 
 type MayRead<'a> = Permit<op::Read, Topic<&'a str>>;

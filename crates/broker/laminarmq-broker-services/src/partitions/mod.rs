@@ -25,6 +25,7 @@ pub use fetch::Fetch;
 pub use fetch_set::FetchSet;
 pub use key_placement::learn_partitioner;
 pub use plan::Target;
+pub(crate) use produce::limits_of_size;
 pub use produce::{Appending, Wait, check_batch};
 pub use read::Batches;
 pub(crate) use read::unreadable;

@@ -54,7 +54,7 @@ impl Wait<'_> {
     }
 }
 
-fn limits_of_size(max: u32) -> BatchLimits {
+pub(crate) fn limits_of_size(max: u32) -> BatchLimits {
     BatchLimits {
         batch_bytes_max: max as usize,
         decompressed_bytes_max: (u64::from(max) * BATCH_INFLATION_MAX)
@@ -174,6 +174,9 @@ impl<'a> PartitionService<'a> {
             .ok_or(ProduceError::UnknownPartition)?;
         if topic.settings.restore.is_some() {
             return Err(ShardError::RestoreInProgress.into());
+        }
+        if topic.settings.is_mirror() {
+            return Err(ShardError::Mirror.into());
         }
         Ok(topic)
     }

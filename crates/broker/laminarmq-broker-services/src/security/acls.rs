@@ -24,9 +24,10 @@ type Parsed<T> = Result<T, AdminError>;
 /// The ACLs that a filter has selected, each with the result of its deletion.
 pub type Deleted = Result<Vec<(Acl, Result<(), AdminError>)>, AdminError>;
 
-/// ACLs on a node that does not read them would only seem to protect.
+/// ACLs on a node that does not read them would only seem to protect. An operator who names the anonymous super user knows that.
 pub fn check_enabled(context: RequestContext<'_>) -> Result<(), AdminError> {
-    match context.node.config.has_logins() {
+    let config = &context.node.config;
+    match config.has_logins() || config.security.trusts_anonymous() {
         true => Ok(()),
         false => Err(AdminError::NoAuthorizer),
     }

@@ -13,6 +13,7 @@ use laminarmq_core::features::Feature;
 use laminarmq_core::metadata::{
     CreateError, Image, NewTopic, NodeState, Topic, TopicImage, spread,
 };
+use laminarmq_core::mirrors::MIRROR_SOURCE;
 use laminarmq_core::shard::ShardError;
 use laminarmq_core::space::DiskSpace;
 use laminarmq_core::topics::settings::share::DEAD_LETTER_TOPIC;
@@ -198,6 +199,7 @@ async fn read_metadata(
         .topic(&new.source)
         .ok_or_else(|| archive.inconsistent("its metadata lacks the topic"))?;
     let mut settings = old.settings.clone();
+    settings.remove(MIRROR_SOURCE);
     // Without it, the old topic had no limit, and the new one would get the default.
     settings
         .entry("retention.ms".to_owned())

@@ -16,6 +16,7 @@ use super::security::{SecurityCommand, SecurityRejection, SecurityState};
 use crate::features::{Feature, FeatureLevel};
 use crate::ids::{Incarnations, METADATA_GROUP, NodeId};
 use crate::limits::DELETED_PARTITIONS_MAX;
+use crate::mirrors::MIRROR_SOURCE;
 use crate::moves::PartitionRevision;
 use crate::topics::{DynamicConfigs, Resource};
 use laminarmq_kafka::Uuid;
@@ -416,10 +417,14 @@ impl MetadataState {
         self.topics.get_mut(self.names.get(&id)?)
     }
 
-    fn alter_topic(&mut self, id: Uuid, settings: BTreeMap<String, String>) -> Applied {
+    fn alter_topic(&mut self, id: Uuid, mut settings: BTreeMap<String, String>) -> Applied {
         let Some(topic) = self.topic_mut(id) else {
             return Applied::TopicUnknown;
         };
+        // The command has all configs from the time of its request, and must not undo a promotion since then.
+        if let Some(source) = topic.settings.get(MIRROR_SOURCE) {
+            settings.insert(MIRROR_SOURCE.to_owned(), source.clone());
+        }
         Arc::make_mut(topic).settings = settings;
         Applied::TopicAltered(Arc::clone(topic))
     }

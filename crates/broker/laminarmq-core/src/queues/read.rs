@@ -175,9 +175,10 @@ impl<E: LogEnv> Source<E> {
                     .and_then(|entry| Update::decode(&entry.value, index));
                 let jobs = match update.map(|it| it.change) {
                     Some(Change::Amend(amendment)) => amendment.scheduled,
-                    Some(Change::Start(_) | Change::Delete | Change::Claim(..)) | None => {
-                        Vec::new()
-                    }
+                    Some(
+                        Change::Start(_) | Change::Delete | Change::Claim(..) | Change::Mirror(_),
+                    )
+                    | None => Vec::new(),
                 };
                 Ok(Found::Timetable(index, jobs))
             }

@@ -135,6 +135,10 @@ pub enum ShardError {
         "the topic is being restored from a backup; try again when `laminarmq topic restore` has finished"
     )]
     RestoreInProgress,
+    #[error(
+        "the topic is a mirror; use its source, or end the mirroring with `laminarmq mirror promote`"
+    )]
+    Mirror,
     /// The data directory failed. It is unknown whether the data is on disk.
     #[error("the data directory failed")]
     Failed,

@@ -21,7 +21,10 @@ fn import(
     at: ImportPosition,
     step: ImportStep,
 ) -> Result<(), ShardError> {
-    cluster.input(node, Input::Import(ONE, Box::new(Import { at, step }), 1));
+    cluster.input(
+        node,
+        Input::Import(ONE, Box::new(Import { at, step }), QUORUM, 1),
+    );
     cluster.appended().pop().unwrap().1.map(drop)
 }
 

@@ -160,8 +160,8 @@ pub enum Input<O: ShardTypeConfig> {
     Several(Vec<Self>),
     /// Appends a batch.
     Append(Append<O>),
-    /// Appends to a partition that is being restored. The result is an [`Output::Appended`], after the commit.
-    Import(GroupId, Box<Import>, O::AppendReply),
+    /// Appends to a partition that is being restored or mirrored. The result is an [`Output::Appended`], after the commit.
+    Import(GroupId, Box<Import>, Ack, O::AppendReply),
     /// Takes part in a transaction.
     Transaction(GroupId, Box<TransactionInput<O>>),
     /// Serves share groups.

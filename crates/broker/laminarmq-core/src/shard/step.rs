@@ -9,13 +9,14 @@ use super::retention::RetentionTime;
 use super::share_groups::{Outbox, QueueResources};
 use super::watched_trims::TrimCause;
 use super::{
-    Append, AssignedPartition, Input, Output, QueueInput, Read, ShardError, ShardTypeConfig,
+    Ack, Append, AssignedPartition, Input, Output, QueueInput, Read, ShardError, ShardTypeConfig,
     TransactionInput,
 };
 use crate::ids::NodeId;
 use crate::queues::{QueueBudget, QueueLimits};
 use crate::space::{DiskSpace, FixedSpace};
 use laminarmq::poll_ready;
+use laminarmq_replica::import::Import;
 use laminarmq_replica::{Fatal, FetchPlan, GroupId, LogIndex, PersistDone, Replica, Token};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -187,13 +188,9 @@ impl<O: ShardTypeConfig> Shard<O> {
             Input::Remove { group, reply } => self.remove(group, reply, out),
             Input::Several(inputs) => inputs.into_iter().for_each(|it| self.take(it, out)),
             Input::Append(append) => self.append(append, out),
-            Input::Import(group, import, reply) => match self.settled_partition(group, out) {
-                Ok((partition, token)) => partition.import(*import, reply, token, out),
-                Err(error) => out.push(Output::Appended {
-                    reply,
-                    result: Err(error),
-                }),
-            },
+            Input::Import(group, import, ack, reply) => {
+                self.import(group, *import, ack, reply, out)
+            }
             Input::Transaction(group, input) => self.take_part(group, *input, out),
             Input::Queue(group, input) => self.take_queue_input(group, *input, out),
             Input::Read { reads, reply } => {
@@ -582,6 +579,25 @@ impl<O: ShardTypeConfig> Shard<O> {
         if self.dirty.remove(&group) {
             self.settle(group, out);
         }
+    }
+
+    fn import(
+        &mut self,
+        group: GroupId,
+        import: Import,
+        ack: Ack,
+        reply: O::AppendReply,
+        out: &mut Vec<Output<O>>,
+    ) {
+        match self.settled_partition(group, out) {
+            Ok((partition, token)) => partition.import(import, ack, reply, token, out),
+            Err(error) => out.push(Output::Appended {
+                reply,
+                result: Err(error),
+            }),
+        }
+        // The mark of a mirror rejects producers only once it is in the log.
+        self.settle_if_dirty(group, out);
     }
 
     fn settle(&mut self, group: GroupId, out: &mut Vec<Output<O>>) {

@@ -74,7 +74,10 @@ pub(super) fn translate(
         out.warnings.push(
             authorizer.problem("ignored, because `secure` enforces the ACLs for all clients"),
         );
-    } else if allows_all.is_some() || trusts_anonymous {
+    } else if trusts_anonymous {
+        enforce_acls(authorizer, given, out);
+        out.warnings.push(authorizer.problem("every client may do everything, because no listener has logins and User:ANONYMOUS is a super user"));
+    } else if allows_all.is_some() {
         // Such a broker rejects each new ACL, so it allows nothing that Kafka would deny.
         out.warnings.push(authorizer.problem("every client may do everything, and ACLs cannot be created, because no listener has logins"));
     } else {

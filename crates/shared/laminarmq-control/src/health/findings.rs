@@ -53,6 +53,7 @@ pub struct Findings {
     /// Transactional ids.
     pub overdue: Vec<String>,
     pub queues: Vec<QueueTrouble>,
+    pub mirrors: BTreeSet<String>,
     pub hidden: Hidden,
     pub backups: BackupReports,
     /// They get only a reminder.
@@ -154,6 +155,7 @@ impl Findings {
             full_shares,
             hidden,
             queues,
+            mirrors,
             backup,
             abandoned_backup,
             restored,
@@ -182,6 +184,7 @@ impl Findings {
         let matters =
             |it: &&QueueTrouble| has_full_disk || !matches!(it.cause, QueueCause::OldestJob { .. });
         self.queues.extend(queues.iter().filter(matters).cloned());
+        self.mirrors.extend(mirrors.iter().cloned());
         self.slow_disks
             .extend(slow.iter().map(|it| (*node, it.clone())));
         self.corrupt
@@ -233,6 +236,8 @@ impl Findings {
             "make room on the nodes that are named; each problem is listed with its next step"
         } else if self.nodes.is_empty() && !self.queues.is_empty() {
             "check the queues that are named; each problem is listed with its next step"
+        } else if self.nodes.is_empty() && !self.mirrors.is_empty() {
+            "check the mirrors with `laminarmq mirror status`"
         } else if self.nodes.is_empty() && !self.backups.troubles().is_empty() {
             "check the backup; each problem is listed with its next step"
         } else if self.nodes.is_empty() {

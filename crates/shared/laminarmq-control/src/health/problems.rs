@@ -28,6 +28,7 @@ pub enum Kind {
     UnknownDisk,
     UnderReplicated,
     Queue,
+    Mirror,
     Backup,
     LaggingVoter,
     SharedAddress,
@@ -100,6 +101,13 @@ impl Findings {
         for trouble in &self.queues {
             let (summary, step) = trouble.texts();
             all.add(Kind::Queue, summary, step);
+        }
+        for summary in &self.mirrors {
+            all.add(
+                Kind::Mirror,
+                summary.clone(),
+                "`laminarmq mirror status` shows the state of each topic",
+            );
         }
         for (summary, step) in self.backups.troubles() {
             all.add(Kind::Backup, summary, step);

@@ -24,7 +24,7 @@ impl ImportedBatch {
     pub(super) fn without_producer(mut header: BatchHeader, batch: &[u8]) -> Self {
         // A slice would keep a whole download in the cache of the partition.
         let body = Bytes::copy_from_slice(&batch[HEAD_BYTES..]);
-        if header.producer_id != NO_PRODUCER_ID {
+        if header.producer_id != NO_PRODUCER_ID || header.attributes.is_transactional() {
             header.producer_id = NO_PRODUCER_ID;
             header.producer_epoch = -1;
             header.base_sequence = NO_SEQUENCE;

@@ -7,11 +7,13 @@
 
 mod aborts;
 mod batch;
+mod mirror;
 mod source;
 #[cfg(test)]
 mod tests;
 
 pub use batch::ImportedBatch;
+pub use mirror::{BOOKMARK_BYTES_MAX, InvalidStep, MirrorMark, MirrorState, MirrorStep};
 pub use source::{InvalidSource, Pass, SourceLog};
 
 use crate::outcomes::Update;
@@ -44,6 +46,8 @@ pub enum ImportStep {
     Outcomes(Update),
     /// Removes the bookmark.
     Finish,
+    /// A step of a mirror, which has its mark in the place of the bookmark.
+    Mirror(MirrorStep),
 }
 
 /// How far an import has come.

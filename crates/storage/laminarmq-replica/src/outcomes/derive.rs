@@ -8,6 +8,7 @@ use super::ledger::{Amendment, Change, Ledger, Update};
 use super::overhead::Overhead;
 use crate::config::RECORD_OVERHEAD_BYTES;
 use crate::derived_state::{DerivedState, Entry, InvalidEntry};
+use crate::import::MirrorMark;
 use crate::{EntryKind, LogIndex, Offset};
 
 /// The part of a checkpoint.
@@ -17,6 +18,7 @@ pub(crate) struct Table {
     /// An estimate, which is not undone, and may differ between replicas.
     pub(crate) overhead: Overhead,
     pub(crate) ids: JobIds,
+    pub(crate) mirror: Option<Box<MirrorMark>>,
 }
 
 #[derive(Debug, Default)]
@@ -45,12 +47,16 @@ enum Before {
     Values(Arc<str>, Amendment),
     Ledger(Arc<str>, Option<Ledger>),
     Table(Table),
+    Mirror(Option<Box<MirrorMark>>),
     Ids(FormerIds, Option<OpenClaim>),
 }
 
 impl Table {
     pub(crate) fn is_used(&self) -> bool {
-        !self.ledgers.is_empty() || !self.overhead.0.is_empty() || self.ids.count() > 0
+        !self.ledgers.is_empty()
+            || !self.overhead.0.is_empty()
+            || self.ids.count() > 0
+            || self.mirror.is_some()
     }
 }
 
@@ -72,6 +78,9 @@ impl Outcomes {
                 .ledgers
                 .insert(Arc::clone(&group), Ledger::starting_at(cursor, index)),
             Change::Delete => self.table.ledgers.remove(&group),
+            Change::Mirror(mark) => {
+                return Some(Before::Mirror(self.table.mirror.replace(Box::new(mark))));
+            }
             Change::Claim(claim, batch_crc) => {
                 let forgotten = self.table.ids.forget_before(claim.horizon_ms);
 
@@ -99,6 +108,7 @@ impl Outcomes {
             Before::Ledger(group, Some(ledger)) => drop(self.table.ledgers.insert(group, ledger)),
             Before::Ledger(group, None) => drop(self.table.ledgers.remove(&group)),
             Before::Table(table) => self.table = table,
+            Before::Mirror(mark) => self.table.mirror = mark,
             Before::Ids(former, open_claim) => {
                 for (id, stored) in former.into_iter().rev() {
                     self.table.ids.replace(id, stored);

@@ -12,6 +12,7 @@ use super::ledger::{
 };
 use super::overhead::{Overhead, SPANS_MAX, Span};
 use super::{GROUP_NAME_BYTES_MAX, JOBS_MAX};
+use crate::import::{BOOKMARK_BYTES_MAX, MirrorMark};
 use crate::wire::{Cursor, Decode, Short};
 use crate::{LogIndex, Offset};
 
@@ -22,6 +23,7 @@ const AMEND: u8 = 2;
 const DELETE: u8 = 3;
 const AMEND_WITH_NOTES: u8 = 4;
 const CLAIM: u8 = 5;
+const MIRROR: u8 = 6;
 
 const REMOVED: u8 = 0;
 const READY: u8 = 1;
@@ -35,7 +37,8 @@ const CANCELLED: u8 = 1;
 const EXPEDITED: u8 = 2;
 const REASON: u8 = 3;
 
-pub(super) const TABLE_BYTES_MAX: usize = 3 * 4 + SPANS_MAX * (8 + 8);
+const MARK_BYTES_MAX: usize = 4 + 1 + 8 + 1 + BOOKMARK_BYTES_MAX;
+pub(super) const TABLE_BYTES_MAX: usize = 3 * 4 + SPANS_MAX * (8 + 8) + MARK_BYTES_MAX;
 pub(super) const LEDGER_BYTES_MAX: usize = 1 + GROUP_NAME_BYTES_MAX + 8 + 8 + 4 * 4;
 pub(super) const RUN_BYTES_MAX: usize = 8 + 4 + 1 + (8 + 8 + 4) + 2 + 4;
 pub(super) const TIMETABLE_BYTES: usize = 8 + 4 + 4 * 8;
@@ -67,6 +70,10 @@ impl Update {
                 });
             }
             Change::Delete => out.push(DELETE),
+            Change::Mirror(mark) => {
+                out.push(MIRROR);
+                write_mark(&mut out, mark);
+            }
             Change::Claim(claim, batch_crc) => {
                 out.push(CLAIM);
                 write_claim(&mut out, claim);
@@ -117,8 +124,14 @@ impl Table {
             out.extend(span.bytes.to_le_bytes());
         });
         // Versions before feature level 21 know no further bytes.
-        if self.ids.count() > 0 || self.ledgers.values().any(|ledger| !ledger.notes.is_empty()) {
+        if self.ids.count() > 0
+            || self.ledgers.values().any(|ledger| !ledger.notes.is_empty())
+            || self.mirror.is_some()
+        {
             self.encode_notes_and_ids(out);
+        }
+        if let Some(mark) = &self.mirror {
+            write_mark(out, mark);
         }
     }
 
@@ -142,6 +155,13 @@ impl Table {
         *cursor.rest() = reader.rest;
         Some(table)
     }
+}
+
+fn write_mark(out: &mut Vec<u8>, mark: &MirrorMark) {
+    out.extend(mark.generation.to_le_bytes());
+    out.push(mark.is_finished.into());
+    out.extend(mark.until.get().to_le_bytes());
+    write_text(out, &mark.bookmark);
 }
 
 fn write_text(out: &mut Vec<u8>, text: &str) {
@@ -296,6 +316,7 @@ impl<'a> Reader<'a> {
             START => Change::Start(self.offset()?),
             AMEND => Change::Amend(self.amendment()?),
             DELETE => Change::Delete,
+            MIRROR => Change::Mirror(self.mark()?),
             AMEND_WITH_NOTES => {
                 let amendment = self.amendment()?;
                 Change::Amend(Amendment {
@@ -328,9 +349,13 @@ impl<'a> Reader<'a> {
             ledgers,
             overhead: Overhead(spans),
             ids: JobIds::default(),
+            mirror: None,
         };
         if !self.rest.is_empty() {
             self.add_notes_and_ids(&mut table)?;
+        }
+        if !self.rest.is_empty() {
+            table.mirror = Some(Box::new(self.mark()?));
         }
         Ok(table)
     }
@@ -365,6 +390,17 @@ impl<'a> Reader<'a> {
             EXPEDITED => Some(Note::Expedited),
             REASON => Some(Note::Reason(self.text()?)),
             _ => return Err(Invalid),
+        })
+    }
+
+    fn mark(&mut self) -> Result<MirrorMark, Invalid> {
+        let (generation, finished) = (self.u32()?, self.u8()?);
+        require(finished <= 1)?;
+        Ok(MirrorMark {
+            generation,
+            is_finished: finished == 1,
+            until: self.offset()?,
+            bookmark: self.text()?,
         })
     }
 

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::Claim;
+use crate::import::MirrorMark;
 use crate::{LogIndex, Offset};
 
 /// A record before the cursor is finished, unless it is among the jobs or in a timetable. A later one is finished only if it was
@@ -134,6 +135,8 @@ pub enum Change {
     Delete,
     /// Leaves it as it is, and claims ids for the batch in the next entry. That batch has this CRC.
     Claim(Claim, u32),
+    /// Leaves it as it is, and replaces the mark of the mirror.
+    Mirror(MirrorMark),
 }
 
 /// New values of a ledger.

@@ -2,7 +2,7 @@
 
 use laminarmq::LogEnv;
 
-use crate::import::ImportState;
+use crate::import::{ImportState, MirrorState};
 use crate::replica::Replica;
 use crate::{Damage, LogIndex, Membership, OpenTransaction, ReplicaId, Term};
 
@@ -11,6 +11,8 @@ use crate::{Damage, LogIndex, Membership, OpenTransaction, ReplicaId, Term};
 pub struct ReplicaDescription {
     /// See [`Replica::import_state`].
     pub import: Option<ImportState>,
+    /// See [`Replica::mirror_state`].
+    pub mirror: Option<MirrorState>,
     /// The current term.
     pub term: Term,
     /// Whether this replica is the leader.
@@ -57,6 +59,7 @@ impl<E: LogEnv> Replica<E> {
         let voters = self.members().voters.iter();
         ReplicaDescription {
             import: self.import_state(),
+            mirror: self.mirror_state(),
             term: self.leader_epoch(),
             is_leader: self.is_leader(),
             leader: self.leader(),

@@ -73,7 +73,11 @@ impl<E: LogEnv> Replica<E> {
         )
     }
 
-    fn propose_claim(&mut self, claim: Claim, batch_crc: u32) -> Result<(), ProposeError> {
+    pub(super) fn propose_claim(
+        &mut self,
+        claim: Claim,
+        batch_crc: u32,
+    ) -> Result<(), ProposeError> {
         let update = Update {
             group: Arc::default(),
             change: Change::Claim(claim, batch_crc),

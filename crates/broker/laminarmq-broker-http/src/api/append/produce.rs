@@ -63,7 +63,12 @@ fn problem(rejection: Rejection) -> Problem {
             code,
             explained("this sequence is stored with other records; continue with a higher one"),
         ),
-        (code, Some(why)) if why == ShardError::RestoreInProgress.to_string() => (code, Some(why)),
+        (code, Some(why))
+            if why == ShardError::RestoreInProgress.to_string()
+                || why == ShardError::Mirror.to_string() =>
+        {
+            (code, Some(why))
+        }
         (ErrorCode::POLICY_VIOLATION, Some(why)) => return QueueError::Full(why).into(),
         other => other,
     };

@@ -87,6 +87,12 @@ impl Need {
 }
 
 impl SecurityConfig {
+    /// Whether clients without a login are super users. ACLs can then be stored before any listener has logins.
+    #[must_use]
+    pub fn trusts_anonymous(&self) -> bool {
+        self.super_users.contains("ANONYMOUS")
+    }
+
     /// The flags that differ from their defaults, with what they need.
     fn needs(&self) -> impl Iterator<Item = (&'static str, Need)> {
         let default = Self::default();
@@ -119,7 +125,11 @@ impl SecurityConfig {
                 "--acl-mode allow-if-none",
                 Need::Logins,
             ),
-            (has_super_users, "--super-users", Need::Logins),
+            (
+                has_super_users && !self.trusts_anonymous(),
+                "--super-users",
+                Need::Logins,
+            ),
             (self.open_metrics, "--open-metrics", Need::Security),
             (self.open_http, "--open-http", Need::Security),
             (self.open_http, "--open-http", Need::Http),

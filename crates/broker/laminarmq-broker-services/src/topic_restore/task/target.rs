@@ -6,7 +6,7 @@ use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::base::routing::ShardInput;
 use laminarmq_broker_node::disk::budget::Urgency;
 use laminarmq_broker_node::limits::api::RESPONSE_WAIT_MAX;
-use laminarmq_core::shard::{Input, ShardError};
+use laminarmq_core::shard::{Ack, Input, ShardError};
 use laminarmq_replica::import::{Import, ImportPosition, ImportStep, ImportedBatch};
 use laminarmq_replica::{GroupId, LogIndex, Offset, TrimTo};
 use tokio::sync::oneshot;
@@ -100,7 +100,8 @@ impl<'a> Target<'a> {
 
     pub(super) async fn commit(&self, step: ImportStep) -> Result<(), ShardError> {
         let import = Box::new(Import { at: self.at, step });
-        self.ask(|reply| Input::Import(self.group, import, reply))
+        let ack = Ack::Quorum { min_in_sync: 1 };
+        self.ask(|reply| Input::Import(self.group, import, ack, reply))
             .await
             .map(drop)
     }

@@ -41,7 +41,8 @@ impl<O: ShardTypeConfig> Partition<O> {
     ) -> Result<Option<Append<O>>, Fatal> {
         let stamp = append.batch.producer();
         let checked = self
-            .check_in_sync(append.ack)
+            .check_not_mirror()
+            .and_then(|()| self.check_in_sync(append.ack))
             .and_then(|()| self.check_producer_memory(stamp))
             .and_then(|()| self.check_room(&append.batch));
         let refused = match checked {
@@ -49,7 +50,7 @@ impl<O: ShardTypeConfig> Partition<O> {
                 Err(ShardError::NotLeader)
             }
             // Producers do not retry such a batch.
-            full @ Err(ShardError::QueueFull { .. }) => full,
+            lasting @ Err(ShardError::QueueFull { .. } | ShardError::Mirror) => lasting,
             may => may.inspect_err(|_| self.comes_again(stamp)),
         };
         if let Err(error) = refused {

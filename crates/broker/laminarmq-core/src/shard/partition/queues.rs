@@ -167,7 +167,11 @@ impl<O: ShardTypeConfig> Partition<O> {
             | Request::Job(_, JobAction::Show)
             | Request::FindId(_) => return Ok(()),
             // The last of the reserve is for what finishes jobs, and for the trims after that.
-            Request::Acquire(_) | Request::Wait(_) => self.check_room_for_command()?,
+            Request::Acquire(_) | Request::Wait(_) => {
+                self.check_room_for_command()?;
+                // The workers of the source still take these jobs.
+                self.check_not_mirror()?;
+            }
             _ => {}
         }
         Ok(self.replica.may_propose_outcomes()?)

@@ -85,6 +85,7 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     fn open_transaction(&mut self, transaction: Transaction) -> Result<(), ShardError> {
+        self.check_not_mirror()?;
         match self.replica.transaction_of(transaction.producer_id) {
             None => self.replica.propose_begin(transaction)?,
             Some(open) if open.number == transaction.number => {}
@@ -107,6 +108,8 @@ impl<O: ShardTypeConfig> Partition<O> {
         let open = self.replica.transaction_of(ending.producer_id);
         let result = match open.filter(|it| !it.is_orphan()) {
             _ if !self.replica.is_leader() => Err(ShardError::NotLeader),
+            // The transaction has no batch here, and its marker would take an offset of the source.
+            None if self.replica.is_mirror() => Ok(self.placed(Offset(0), None)),
             // The next transaction has begun, so this is a repetition.
             Some(open) if open.number > ending.number => Ok(self.placed(Offset(0), None)),
             Some(open) if open.number < ending.number => Err(TransactionError::Concurrent.into()),

@@ -43,10 +43,13 @@ pub struct Synonym {
 
 /// Topic configs whose synonyms do not contain the built-in default: they have no broker config, or their default
 /// results from several ones (`log.retention.ms`, `.minutes` and `.hours`).
-const WITHOUT_DEFAULT_SYNONYM: [&str; 9] = [
+const WITHOUT_DEFAULT_SYNONYM: [&str; 12] = [
     "flush.ms",
     "follower.replication.throttled.replicas",
     "leader.replication.throttled.replicas",
+    "max.decompressed.message.bytes",
+    "remote.copy.lag.bytes",
+    "remote.copy.lag.ms",
     "remote.log.copy.disable",
     "remote.log.delete.on.disable",
     "remote.storage.enable",

@@ -10,7 +10,9 @@ use super::queue::{
 };
 use super::table::{BACKUP_ENABLE, EXPIRY_SUSPENDED, SCHEMA_VALIDATION};
 use super::values::NO_LIMIT;
-use crate::features::Feature::{AllTopicConfigs, Backups, Compaction, JobControl, Queues, Schemas};
+use crate::features::Feature::{
+    AllTopicConfigs, Backups, Compaction, JobControl, LaterTopicConfigs, Queues, Schemas,
+};
 use crate::features::{Feature, FeatureLevel};
 use std::collections::BTreeMap;
 
@@ -49,7 +51,7 @@ const UNKNOWN_DEFAULTS: [(&str, &str); 13] = [
 ];
 
 /// Configs that later features have added, with their defaults. Without the feature, those are accepted, but not stored.
-pub(super) const ADDED: [(&str, &str, Feature); 13] = [
+pub(super) const ADDED: [(&str, &str, Feature); 16] = [
     (SCHEMA_VALIDATION, "none", Schemas),
     (DEAD_LETTERS_ENABLE, "false", Queues),
     (QUEUE_DELAY_MAX, "0", Queues),
@@ -63,6 +65,13 @@ pub(super) const ADDED: [(&str, &str, Feature); 13] = [
     (QUEUE_PARTITIONER, "auto", JobControl),
     (QUEUE_PARTITIONER_LEARNED, "", JobControl),
     (QUEUE_PAUSED, "false", JobControl),
+    (
+        "max.decompressed.message.bytes",
+        "2147483639",
+        LaterTopicConfigs,
+    ),
+    ("remote.copy.lag.bytes", "-1", LaterTopicConfigs),
+    ("remote.copy.lag.ms", "0", LaterTopicConfigs),
 ];
 
 /// Removes the defaults that may not be stored at this level, and rejects other such values.

@@ -44,10 +44,14 @@ use setting::Setting;
 use table::{FLUSH_LIMITS, RETENTION_MS, TOPIC_CONFIGS, find};
 
 use crate::limits;
+use crate::mirrors::{MIRROR_SOURCE, MirrorSource, Phase};
 use crate::shard::Retention;
 use crate::time::millis;
 use laminarmq_replica::Flush;
 use std::collections::BTreeMap;
+
+/// The configs that only the broker sets.
+const HIDDEN: [&str; 2] = [RESTORE_SOURCE, MIRROR_SOURCE];
 
 impl TopicDefaults {
     /// Adds the configs whose defaults are fixed when a topic is created.
@@ -107,6 +111,7 @@ impl TopicSettings {
             is_backed_up: true,
             is_expiry_suspended: false,
             restore: None,
+            mirror: None,
         }
     }
 
@@ -116,7 +121,10 @@ impl TopicSettings {
         defaults: TopicDefaults,
     ) -> Result<Self, SettingError> {
         let mut settings = Self::of_defaults(defaults);
-        for (name, value) in pairs.iter().filter(|(name, _)| *name != RESTORE_SOURCE) {
+        for (name, value) in pairs
+            .iter()
+            .filter(|(name, _)| !HIDDEN.contains(&name.as_str()))
+        {
             settings.set(name, value, pairs)?;
         }
         if let Some(source) = pairs.get(RESTORE_SOURCE) {
@@ -124,10 +132,22 @@ impl TopicSettings {
             settings.restore = Some(RestoreSource::parse(source).ok_or_else(unknown)?);
             settings.is_backed_up = false;
         }
+        if let Some(source) = pairs.get(MIRROR_SOURCE) {
+            let unknown = || SettingError::Unknown(MIRROR_SOURCE.to_owned());
+            settings.mirror = Some(MirrorSource::parse(source).ok_or_else(unknown)?);
+        }
         settings.check_compaction_lags()?;
         settings.add_queue_defaults(pairs);
         settings.check_queue()?;
         Ok(settings)
+    }
+
+    /// Whether the topic is a mirror that is not promoted yet.
+    #[inline]
+    pub fn is_mirror(&self) -> bool {
+        self.mirror
+            .as_ref()
+            .is_some_and(|source| source.phase != Phase::Promoted)
     }
 
     fn check_compaction_lags(&self) -> Result<(), SettingError> {
@@ -323,7 +343,7 @@ pub fn collect_pairs(
         let Some(value) = value else {
             return Err(SettingError::NoValue { name });
         };
-        if name == RESTORE_SOURCE {
+        if HIDDEN.contains(&name.as_str()) {
             return Err(SettingError::Unknown(name));
         }
         if map.contains_key(&name) {

@@ -234,6 +234,14 @@ pub(super) static TOPIC_CONFIGS: &[Setting] = &[
             },
         },
     },
+    stored(
+        "max.decompressed.message.bytes",
+        "",
+        ValueType::Int,
+        "2147483639",
+        |value| int(value, 1, i32::MAX).map(drop),
+        "Maximum size of a decompressed record, in bytes. Has no effect: a batch may expand to 8 times max.message.bytes, or to 32 MiB.",
+    ),
     Setting {
         name: "max.message.bytes",
         node_name: "message.max.bytes",
@@ -452,6 +460,22 @@ pub(super) static TOPIC_CONFIGS: &[Setting] = &[
             set: |settings, value| settings.queue.set_paused(value),
         },
     },
+    stored(
+        "remote.copy.lag.bytes",
+        "",
+        ValueType::Long,
+        "-1",
+        |value| long(value, -1).map(drop),
+        "Size of the newest records that are not copied to remote storage, in bytes. Has no effect: tiered storage is not supported.",
+    ),
+    stored(
+        "remote.copy.lag.ms",
+        "",
+        ValueType::Long,
+        "0",
+        |value| long(value, -1).map(drop),
+        "Age from which a segment is copied to remote storage, in milliseconds. Has no effect: tiered storage is not supported.",
+    ),
     stored(
         "remote.log.copy.disable",
         "",

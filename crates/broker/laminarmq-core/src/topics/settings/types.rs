@@ -6,6 +6,7 @@ use super::queue::QueueSettings;
 use super::restore::RestoreSource;
 use crate::features::FeatureLevel;
 use crate::limits;
+use crate::mirrors::MirrorSource;
 use crate::shard::Retention;
 use laminarmq_replica::Flush;
 
@@ -86,6 +87,8 @@ pub struct TopicSettings {
     pub is_expiry_suspended: bool,
     /// Set until its restore is complete. Meanwhile clients can only read or delete the topic, and it is not backed up.
     pub restore: Option<RestoreSource>,
+    /// It stays after the promotion.
+    pub mirror: Option<MirrorSource>,
 }
 
 /// Why a config is rejected.

@@ -1,0 +1,111 @@
+//! The target's side of `laminarmq mirror` (`docs/adr/0047-mirrors.md`).
+
+pub mod metrics;
+mod reports;
+mod steps;
+
+pub use reports::MirrorReports;
+pub(crate) use reports::problems;
+
+use crate::backup::commit;
+use crate::security::access::{Cluster, Permit, op};
+use crate::{NodeContext, RequestContext};
+use laminarmq_control::messages::ControlError;
+use laminarmq_control::mirrors::MirrorRequest;
+use laminarmq_core::features::Feature;
+use laminarmq_core::metadata::{Command, Image, TopicImage};
+use laminarmq_core::mirrors::{MIRROR_SOURCE, MirrorSource};
+use laminarmq_core::shard::ShardError;
+use laminarmq_core::topics::is_internal;
+use laminarmq_kafka::Uuid;
+use serde_json::{Value, json};
+
+const CLUSTER_ID_BYTES_MAX: usize = 255;
+
+pub(super) async fn handle(
+    context: RequestContext<'_>,
+    request: MirrorRequest,
+    attachment: &[u8],
+) -> Result<Value, ControlError> {
+    let image = context.node.image();
+    // Only denials and changes of the phase are worth a line of the audit log.
+    let alter = || {
+        context
+            .may(op::Alter, Cluster)
+            .map_or_else(|| context.permit(op::Alter, Cluster), Ok)
+    };
+    Ok(match request {
+        MirrorRequest::List => json!(reports::list(
+            context,
+            context.permit(op::Describe, Cluster)?
+        )),
+        MirrorRequest::SetSource { topic_id, source } => {
+            alter()?;
+            let topic = find(&image, topic_id)?;
+            let detail = format!("topic={} phase={}", topic.topic.name, source.phase.name());
+            let permit = context.permit_for(op::Alter, Cluster, &detail)?;
+            json!(set_source(context.node, permit, topic, &source).await?)
+        }
+        MirrorRequest::Describe(partitions) => {
+            json!(steps::describe(context, alter()?, &partitions).await?)
+        }
+        MirrorRequest::Append(steps) => {
+            json!(steps::append(context, alter()?, steps, attachment).await?)
+        }
+        MirrorRequest::Report => json!(reports::receive(context.node, alter()?, attachment)?),
+    })
+}
+
+fn find(image: &Image, id: [u8; 16]) -> Result<&TopicImage, ControlError> {
+    match image.topic_by_id(Uuid(id)) {
+        Some(topic) if is_internal(&topic.topic.name) => {
+            Err(ControlError::refused(ShardError::InternalTopic))
+        }
+        Some(topic) => Ok(topic),
+        None => Err(ControlError::unavailable(ShardError::NoPartition)),
+    }
+}
+
+async fn set_source(
+    node: &NodeContext,
+    _: Permit<op::Alter, Cluster>,
+    topic: &TopicImage,
+    source: &MirrorSource,
+) -> Result<(), ControlError> {
+    if !node.image().level().has(Feature::Mirrors) {
+        return Err(ControlError::refused(
+            "mirrors need a finalized upgrade; run `laminarmq cluster finalize-upgrade`",
+        ));
+    }
+    if topic.settings.restore.is_some() {
+        return Err(ControlError::refused(ShardError::RestoreInProgress));
+    }
+    if source.cluster_id.len() > CLUSTER_ID_BYTES_MAX {
+        return Err(ControlError::refused(format_args!(
+            "the id of the source cluster has more than {CLUSTER_ID_BYTES_MAX} bytes"
+        )));
+    }
+    let (before, topic_id) = (topic.settings.mirror.as_ref(), topic.topic.id);
+    if source.may_follow(before) {
+        let pair = |source: &MirrorSource| (MIRROR_SOURCE.to_owned(), source.to_string());
+        let command = Command::SwapTopicConfigs {
+            topic_id,
+            expected: before.map(pair).into_iter().collect(),
+            settings: [pair(source)].into(),
+        };
+        commit(node, command)
+            .await
+            .map_err(ControlError::unavailable)?;
+    }
+    if find(&node.image(), topic_id.0)?.settings.mirror.as_ref() != Some(source) {
+        return Err(ControlError::unavailable(
+            "another command has changed the mirror; try again",
+        ));
+    }
+    tracing::info!(
+        topic = topic.topic.name,
+        phase = source.phase.name(),
+        "a mirror has entered a phase"
+    );
+    Ok(())
+}

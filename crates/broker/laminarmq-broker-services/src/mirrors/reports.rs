@@ -1,0 +1,119 @@
+//! What `laminarmq mirror run` has last reported to this node.
+
+use crate::security::access::{Cluster, Permit, Topic, op};
+use crate::{NodeContext, RequestContext};
+use laminarmq_control::messages::ControlError;
+use laminarmq_control::mirrors::{
+    ITEMS_MAX, MirrorView, REMARKS_MAX, Remark, RunReport, TopicReport,
+};
+use laminarmq_core::time::millis;
+use laminarmq_kafka::Uuid;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+use std::time::Duration;
+
+/// Longer remarks are cut off.
+const REMARK_CHARS_MAX: usize = 600;
+const REPORT_BYTES_MAX: usize = (ITEMS_MAX + 1) * REMARKS_MAX * 4 * REMARK_CHARS_MAX;
+
+/// At most one report for each topic, with the monotonic time of its arrival.
+#[derive(Debug)]
+pub struct MirrorReports {
+    /// The monotonic time at which the node has started.
+    started: Duration,
+    by_topic: Mutex<BTreeMap<Uuid, (Duration, TopicReport)>>,
+}
+
+impl MirrorReports {
+    pub fn new(started: Duration) -> Self {
+        Self {
+            started,
+            by_topic: Mutex::default(),
+        }
+    }
+}
+
+pub(super) fn receive(
+    node: &NodeContext,
+    _: Permit<op::Alter, Cluster>,
+    json: &[u8],
+) -> Result<(), ControlError> {
+    if json.len() > REPORT_BYTES_MAX {
+        return Err(ControlError::refused(
+            "the report of the mirror is too large",
+        ));
+    }
+    let mut run: RunReport = serde_json::from_slice(json).map_err(ControlError::refused)?;
+    let (image, now) = (node.image(), node.env.monotonic());
+    let exists = |id: Uuid| image.topic_by_id(id).is_some();
+    let mut reports = node.mirrors.by_topic.lock().expect("no holder panics");
+    reports.retain(|id, _| exists(*id));
+    for (id, mut report) in run.topics.into_iter().filter(|(id, _)| exists(Uuid(*id))) {
+        let of_run = std::mem::take(&mut run.remarks);
+        report.remarks = bounded(report.remarks).chain(bounded(of_run)).collect();
+        reports.insert(Uuid(id), (now, report));
+    }
+    Ok(())
+}
+
+fn bounded(remarks: Vec<Remark>) -> impl Iterator<Item = Remark> {
+    remarks.into_iter().take(REMARKS_MAX).map(|remark| Remark {
+        text: remark.text.chars().take(REMARK_CHARS_MAX).collect(),
+        ..remark
+    })
+}
+
+pub(super) fn views(node: &NodeContext) -> Vec<MirrorView> {
+    let (image, now) = (node.image(), node.env.monotonic());
+    let reports = node.mirrors.by_topic.lock().expect("no holder panics");
+    let views = image.topics().filter_map(|topic| {
+        let source = topic.settings.mirror.clone()?;
+        let (arrived, report) = reports.get(&topic.topic.id).cloned().unzip();
+        Some(MirrorView {
+            topic: topic.topic.name.clone(),
+            topic_id: topic.topic.id.0,
+            source,
+            has_jobs: topic.settings.queue.has_jobs(),
+            report,
+            silence_ms: millis(now.saturating_sub(arrived.unwrap_or(node.mirrors.started))),
+        })
+    });
+    views.collect()
+}
+
+/// A remark may name any mirrored topic, so only a caller who may describe all of them gets its text.
+fn views_for(context: RequestContext<'_>) -> Vec<MirrorView> {
+    let mut views = views(context.node);
+    if !views.iter().all(|view| is_visible(context, view)) {
+        let reports = views.iter_mut().filter_map(|view| view.report.as_mut());
+        for remark in reports.flat_map(|report| &mut report.remarks) {
+            "a mirror is held up; a user who may describe all mirrored topics can see why"
+                .clone_into(&mut remark.text);
+        }
+    }
+    views
+}
+
+fn is_visible(context: RequestContext<'_>, view: &MirrorView) -> bool {
+    context.may(op::Describe, Topic(&view.topic)).is_some()
+}
+
+pub(super) fn list(
+    context: RequestContext<'_>,
+    _: Permit<op::Describe, Cluster>,
+) -> Vec<MirrorView> {
+    let mut views = views_for(context);
+    views.retain(|view| is_visible(context, view));
+    views
+}
+
+/// The first of the problems, for health.
+pub(crate) fn problems(context: RequestContext<'_>) -> BTreeSet<String> {
+    let views = views_for(context);
+    let problems = views
+        .iter()
+        .flat_map(MirrorView::remarks)
+        .filter(Remark::is_problem);
+    let distinct = BTreeSet::from_iter(problems.map(|remark| remark.text));
+    distinct.into_iter().take(REMARKS_MAX).collect()
+}

@@ -1,0 +1,197 @@
+//! Describes and appends to the mirrored partitions that this node leads.
+
+use super::find;
+use crate::RequestContext;
+use crate::partitions::{PartitionService, limits_of_size};
+use crate::security::access::{Cluster, Permit, op};
+use bytes::Bytes;
+use futures_util::future::join_all;
+use laminarmq_broker_node::base::supervisor::blocking;
+use laminarmq_control::messages::ControlError;
+use laminarmq_control::mirrors::{ITEMS_MAX, Mark, PartitionId, PartitionState, Step};
+use laminarmq_core::limits::BATCH_BYTES_MAX;
+use laminarmq_core::shard::{Ack, Input, ShardError};
+use laminarmq_replica::import::{
+    Import, ImportPosition, ImportStep, InvalidStep, MirrorMark, MirrorStep,
+};
+use laminarmq_replica::{Offset, Term, TrimTo};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// A partition without a quorum delays the others of its request by this much.
+const PARTITION_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// One result for each partition of a request.
+type Results<T> = Result<Vec<Result<T, ControlError>>, ControlError>;
+
+pub(super) async fn describe(
+    context: RequestContext<'_>,
+    _: Permit<op::Alter, Cluster>,
+    partitions: &[PartitionId],
+) -> Results<PartitionState> {
+    check_count(partitions.len())?;
+    let image = context.node.image();
+    let service = PartitionService::new(context, &image);
+    Ok(join_all(Vec::from_iter(
+        partitions.iter().map(|id| describe_one(service, *id)),
+    ))
+    .await)
+}
+
+async fn describe_one(
+    service: PartitionService<'_>,
+    id: PartitionId,
+) -> Result<PartitionState, ControlError> {
+    let topic = find(service.image, id.topic_id)?;
+    in_time(async {
+        let group = service.group(&topic.topic.name, id.number)?;
+        let described = service.context.describe_replica(group).await?;
+        let state = described.mirror.ok_or(ShardError::NotLeader)?;
+        Ok(PartitionState {
+            term: state.at.term.get(),
+            start: service
+                .route(group)?
+                .watch
+                .status()
+                .start_offset
+                .get()
+                .cast_signed(),
+            end: state.at.end.get().cast_signed(),
+            mark: state.mark.map(|mark| Mark {
+                generation: mark.generation,
+                is_finished: mark.is_finished,
+                until: mark.until.get().cast_signed(),
+                bookmark: mark.bookmark.to_string(),
+            }),
+            is_committed: state.is_committed,
+        })
+    })
+    .await
+}
+
+pub(super) async fn append(
+    context: RequestContext<'_>,
+    _: Permit<op::Alter, Cluster>,
+    steps: Vec<Step>,
+    attachment: &[u8],
+) -> Results<()> {
+    check_count(steps.len())?;
+    let bytes = steps
+        .iter()
+        .try_fold(0_usize, |sum, step| sum.checked_add(step.bytes));
+    if bytes != Some(attachment.len()) {
+        return Err(ControlError::refused(
+            "the sizes in the request are not those of its batches",
+        ));
+    }
+    let mut data = Bytes::copy_from_slice(attachment);
+    let validating = blocking(move || {
+        Vec::from_iter(
+            steps
+                .into_iter()
+                .map(|step| (validate(&step, &data.split_to(step.bytes)), step)),
+        )
+    });
+    let validated = validating
+        .await
+        .ok_or_else(|| ControlError::unavailable(ShardError::Closing))?;
+    let image = context.node.image();
+    let service = PartitionService::new(context, &image);
+    let appends = validated
+        .into_iter()
+        .map(|(import, step)| append_one(service, import, step));
+    Ok(join_all(Vec::from_iter(appends)).await)
+}
+
+/// The configs of the topic do not apply: the source has accepted these batches, possibly under earlier ones.
+fn validate(step: &Step, data: &Bytes) -> Result<Import, InvalidStep> {
+    let offset = |number: i64| {
+        u64::try_from(number)
+            .map(Offset)
+            .map_err(|_| InvalidStep::Offsets)
+    };
+    let at = ImportPosition {
+        term: Term(step.term),
+        end: offset(step.end)?,
+    };
+    let mark = MirrorMark {
+        generation: step.mark.generation,
+        is_finished: step.mark.is_finished,
+        until: offset(step.mark.until)?,
+        bookmark: step.mark.bookmark.as_str().into(),
+    };
+    if offset(step.start)? > mark.until {
+        return Err(InvalidStep::Offsets);
+    }
+    let step = MirrorStep::new(at.end, mark, data, &limits_of_size(BATCH_BYTES_MAX))?;
+    Ok(Import {
+        at,
+        step: ImportStep::Mirror(step),
+    })
+}
+
+async fn append_one(
+    service: PartitionService<'_>,
+    import: Result<Import, InvalidStep>,
+    step: Step,
+) -> Result<(), ControlError> {
+    let import = Box::new(import.map_err(ControlError::refused)?);
+    let topic = find(service.image, step.partition.topic_id)?;
+    let generation = topic
+        .settings
+        .mirror
+        .as_ref()
+        .map(|source| source.generation);
+    // A partition that was added during the promotion is finished after it.
+    if generation != Some(step.mark.generation)
+        || !(topic.settings.is_mirror() || step.mark.is_finished)
+    {
+        return Err(ControlError::unavailable("the topic is not a mirror"));
+    }
+    in_time(async {
+        let partition = topic
+            .topic
+            .partition(step.partition.number)
+            .ok_or(ShardError::NoPartition)?;
+        let ack = Ack::Quorum {
+            min_in_sync: topic.settings.min_in_sync(partition.replication()),
+        };
+        let append = |group, reply| Input::Import(group, import, ack, reply);
+        service
+            .send(Ok(partition.group), append)
+            .await
+            .result()
+            .await?;
+        let start = Offset(step.start.unsigned_abs());
+        if service.route(partition.group)?.watch.status().start_offset < start {
+            let trim = |group, reply| Input::Trim {
+                group,
+                to: TrimTo::Offset(start),
+                reply,
+            };
+            service
+                .send(Ok(partition.group), trim)
+                .await
+                .result()
+                .await?;
+        }
+        Ok(())
+    })
+    .await
+}
+
+async fn in_time<T>(work: impl Future<Output = Result<T, ShardError>>) -> Result<T, ControlError> {
+    let result = timeout(PARTITION_WAIT_MAX, work).await;
+    result
+        .unwrap_or(Err(ShardError::Unconfirmed))
+        .map_err(ControlError::unavailable)
+}
+
+fn check_count(partitions: usize) -> Result<(), ControlError> {
+    match partitions > ITEMS_MAX {
+        true => Err(ControlError::refused(format_args!(
+            "a request may have at most {ITEMS_MAX} partitions"
+        ))),
+        false => Ok(()),
+    }
+}

@@ -1,0 +1,180 @@
+//! The requests of `laminarmq mirror` to its target. [`MirrorRequest::List`] needs Describe on the cluster, and the others Alter.
+
+use laminarmq_core::features::Feature;
+pub use laminarmq_core::mirrors::{Direction, Freshness, MirrorSource, Phase};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The first feature level with mirrors.
+pub const LEVEL: i16 = Feature::Mirrors.level().0.cast_signed();
+
+/// Commits of offsets with this client id are accepted only in [`Phase::Following`].
+pub const CLIENT_ID: &str = "laminarmq-mirror";
+
+/// Maximum number of partitions or topics in a request.
+pub const ITEMS_MAX: usize = 100;
+
+/// Maximum number of [`Remark`]s on a topic, and on a whole run.
+pub const REMARKS_MAX: usize = 10;
+
+/// A mirror without a report for this long counts as not running.
+pub const SILENCE_MAX: Duration = Duration::from_secs(20);
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum MirrorRequest {
+    /// Returns a [`MirrorView`] of each topic that is or was a mirror, as the node knows it.
+    List,
+    /// Makes a topic a mirror, or moves it to its next phase.
+    SetSource {
+        topic_id: [u8; 16],
+        source: MirrorSource,
+    },
+    /// Returns a result with a [`PartitionState`] for each partition, which the node must lead.
+    Describe(Vec<PartitionId>),
+    /// Returns a result for each step, after its commit. The attachment of the request has their batches.
+    Append(Vec<Step>),
+    /// The attachment is a [`RunReport`] as JSON. The node keeps it in memory.
+    Report,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PartitionId {
+    pub topic_id: [u8; 16],
+    pub number: i32,
+}
+
+/// What the log of a partition stores about its mirror.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mark {
+    pub generation: u32,
+    pub is_finished: bool,
+    /// The end offset after the step.
+    pub until: i64,
+    pub bookmark: String,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct PartitionState {
+    pub term: u32,
+    pub start: i64,
+    pub end: i64,
+    pub mark: Option<Mark>,
+    /// Whether the end and the mark are committed.
+    pub is_committed: bool,
+}
+
+/// It has an effect only in this term and at this end.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Step {
+    pub partition: PartitionId,
+    pub term: u32,
+    pub end: i64,
+    pub mark: Mark,
+    /// The records before this offset are deleted afterwards.
+    pub start: i64,
+    /// The size of its batches in the attachment.
+    pub bytes: usize,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct RunReport {
+    /// With their ids in the target.
+    pub topics: Vec<([u8; 16], TopicReport)>,
+    /// About groups, schemas and other things that belong to no single mirror.
+    pub remarks: Vec<Remark>,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct TopicReport {
+    /// Counted in offsets.
+    pub lag_records: u64,
+    /// The mirror has everything that the source had this long before the report.
+    pub lag_ms: u64,
+    pub remarks: Vec<Remark>,
+}
+
+/// Says what holds a mirror up, or what it leaves out.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Remark {
+    pub severity: Severity,
+    pub text: String,
+}
+
+/// The most severe is the first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Severity {
+    /// It fails health.
+    Problem,
+    Note,
+}
+
+impl Remark {
+    pub fn problem(text: String) -> Self {
+        Self {
+            severity: Severity::Problem,
+            text,
+        }
+    }
+
+    pub fn note(text: String) -> Self {
+        Self {
+            severity: Severity::Note,
+            text,
+        }
+    }
+
+    pub fn is_problem(&self) -> bool {
+        self.severity == Severity::Problem
+    }
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct MirrorView {
+    pub topic: String,
+    pub topic_id: [u8; 16],
+    pub source: MirrorSource,
+    /// Whether it is a queue, or takes dead letters.
+    pub has_jobs: bool,
+    /// The last one. The remarks on a run are added to its first topic.
+    pub report: Option<TopicReport>,
+    /// The time since that report, or since the node has begun to expect one.
+    pub silence_ms: u64,
+}
+
+impl MirrorView {
+    pub fn is_silent(&self) -> bool {
+        Duration::from_millis(self.silence_ms) > SILENCE_MAX
+    }
+
+    /// It grows while no report arrives.
+    pub fn lag_ms(&self) -> Option<u64> {
+        Some(self.report.as_ref()?.lag_ms.saturating_add(self.silence_ms))
+    }
+
+    /// Those that still hold. Topics with the same trouble have the same text.
+    pub fn remarks(&self) -> Vec<Remark> {
+        let text = match self.source.phase {
+            _ if !self.is_silent() => {
+                return self
+                    .report
+                    .iter()
+                    .flat_map(|report| report.remarks.clone())
+                    .collect();
+            }
+            Phase::Following => {
+                "mirrored topics do not follow their source, because `laminarmq mirror run` does not report; start it"
+            }
+            Phase::Promoting => {
+                "the promotion of mirrored topics is incomplete; run `laminarmq mirror promote` again"
+            }
+            Phase::Promoted => return Vec::new(),
+        };
+        vec![Remark::problem(text.to_owned())]
+    }
+}
+
+/// The offset with which a partition continues after a forced promotion. Its source had `known_end` at `known_ms`.
+pub fn offset_after_lost_source(known_end: i64, known_ms: i64, now_ms: i64) -> i64 {
+    known_end.saturating_add_unsigned(laminarmq_core::restore::skipped_offsets(known_ms, now_ms))
+}

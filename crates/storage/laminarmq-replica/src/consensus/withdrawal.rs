@@ -1,0 +1,38 @@
+//! Lets a leader win the next term after it has removed its uncommitted entries, although its followers still have them.
+//!
+//! Only the leader of a term commits entries in it. So after it has stepped down, it has all entries that are committed before the
+//! next term, which is what the comparison of logs must ensure. That does not hold for any later term.
+
+use laminarmq::LogEnv;
+
+use super::Consensus;
+use crate::{LogPoint, PeerBody, PeerMessage, Term};
+
+impl<E: LogEnv> Consensus<E> {
+    /// `last` was the last entry of this replica as leader.
+    pub(crate) fn set_withdrawn(&mut self, last: Option<LogPoint>) {
+        self.withdrawn = last;
+    }
+
+    fn withdrawn_before(&self, election: Term) -> Option<LogPoint> {
+        self.withdrawn
+            .filter(|last| last.term.get() + 1 == election.get())
+    }
+
+    /// Names the former end of the log in a request for a vote.
+    pub(super) fn claim_withdrawn(&self, message: &mut PeerMessage) {
+        if let PeerBody::PreVote { last, .. } | PeerBody::Vote { last, .. } = &mut message.body
+            && let Some(withdrawn) = self.withdrawn_before(message.term)
+        {
+            *last = withdrawn;
+        }
+    }
+
+    /// Whether the message starts the election of a replica that would bring the entries back.
+    pub(super) fn undoes_withdrawal(&self, message: &PeerMessage) -> bool {
+        matches!(message.body, PeerBody::PreVote { .. })
+            && !self.holds_back
+            && message.term > self.term()
+            && self.withdrawn_before(message.term).is_some()
+    }
+}
