@@ -14,7 +14,7 @@ use laminarmq_broker_node::metrics::exposition::{Exposition, Kind, Labels};
 use laminarmq_broker_node::metrics::{Reporter, groups, partitions, peers};
 use laminarmq_broker_services::metadata;
 use laminarmq_broker_services::monitoring::Behind;
-use laminarmq_broker_services::{mirrors, NodeContext, RequestContext};
+use laminarmq_broker_services::{NodeContext, RequestContext, mirrors};
 use laminarmq_broker_services::{backup, queues};
 use laminarmq_core::cluster::DiskState;
 use laminarmq_core::groups::GroupLag;

@@ -380,6 +380,12 @@ impl<E: LogEnv> Replica<E> {
         unwritten.is_some_and(|it| it.iter().any(|entry| entry.cached.kind.has_offsets()))
     }
 
+    /// Whether batches may be among the entries that no quorum has stored yet.
+    pub fn has_uncommitted_data(&self) -> bool {
+        (self.high_watermark < self.end_offset || self.has_unwritten_data())
+            && self.consensus.commit() < self.last_index()
+    }
+
     /// Reports that there may be free disk space again: the next [`Replica::advance`] retries the pending writes.
     pub fn retry(&mut self) {
         self.retries = Some(Retry::All);

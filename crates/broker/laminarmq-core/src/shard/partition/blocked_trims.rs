@@ -59,8 +59,8 @@ impl<O: ShardTypeConfig> Partition<O> {
         aligns | prepares | self.apply_blocked_trim() | self.end_stall() | self.tend_full_nodes()
     }
 
-    /// Discards the uncommitted batches if a trim is still blocked after its early part. If the other replicas are a majority, they
-    /// elect one whose log ends with a batch that it could store. Otherwise this one withdraws the batches.
+    /// Discards the uncommitted batches if a trim is still blocked after its early part. If this leader cannot withdraw them, it
+    /// leaves the election to the others. The log of the winner ends with a batch that it could store.
     fn end_stall(&mut self) -> bool {
         if self.stands_aside && self.replica.leader().is_some() {
             self.set_standing_aside(false);
@@ -71,11 +71,12 @@ impl<O: ShardTypeConfig> Partition<O> {
         if !stall.is_some_and(|stall| stall.is_blocked() && self.may_discard_batches(stall.cause)) {
             return false;
         }
-        if self.has_quorum_of_others() {
+        if !self.replica.withdraw_uncommitted() {
+            if !self.has_quorum_of_others() {
+                return false;
+            }
             self.set_standing_aside(true);
             self.replica.step_down();
-        } else if !self.replica.withdraw_uncommitted() {
-            return false;
         }
         tracing::warn!(
             group = self.group.get(),
@@ -86,7 +87,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         true
     }
 
-    pub(super) fn has_quorum_of_others(&self) -> bool {
+    fn has_quorum_of_others(&self) -> bool {
         let can_vote = |id| {
             id != self.replica.id() && self.replica.progress(id).is_some_and(|peer| peer.responds)
         };

@@ -100,10 +100,8 @@ impl<O: ShardTypeConfig> Partition<O> {
         if !self.replica.is_leader() || self.space.level() == Level::Open {
             return false;
         }
-        // The next leader would need this disk for the waiting batches too, and could not withdraw them.
-        let has_waiting_batches = self.replica.high_watermark() < self.replica.end_offset()
-            || self.replica.has_unwritten_data();
-        if has_waiting_batches && !self.has_quorum_of_others() {
+        // The next leader could not withdraw them, and they may need this disk.
+        if self.replica.has_uncommitted_data() {
             return false;
         }
         let successor = self.successor_with_room();
