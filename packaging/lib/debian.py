@@ -54,6 +54,7 @@ def package(root, release, usr):
     files = [
         *[File(f"usr/{file.path}", file.content, file.mode) for file in usr],
         File("usr/lib/systemd/system/laminarmq.service", read(f"{source}/laminarmq.service")),
+        File("usr/lib/systemd/system/laminarmq-mirror.service", read(f"{source}/laminarmq-mirror.service")),
         File(settings, read(f"{source}/laminarmq.toml")),
         File(f"{documents}/copyright", read(f"{source}/copyright")),
         File(f"{documents}/changelog.gz", gzipped(changelog(release))),

@@ -171,3 +171,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reports that the backup or its expiry keeps failing"
           action: "`laminarmq backup status` has the cause and the next step."
+      - alert: LaminarmqMirrorFailing
+        expr: max by (topic) (laminarmq_mirror_failing) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror of {{ $labels.topic }} does not run, has stopped, or lags too far"
+          action: "`laminarmq mirror status` has the cause and the next step."

@@ -93,6 +93,18 @@ monitoring:
     labels:
       grafana_dashboard: "1"
 
+# Runs `laminarmq mirror run`, with this cluster as its target.
+mirror:
+  enabled: false
+  # The brokers of the source, such as kafka:9092.
+  source: ""
+  # A Secret with the logins for both clusters. Its files are in /etc/laminarmq/mirror.
+  secret: ""
+  # Further flags, such as --registry=http://registry:8081.
+  args: []
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+
 # The time for leaders and clients to return before the next node is restarted. Upgrades ignore it before Kubernetes 1.34.
 minReadySeconds: 30
 

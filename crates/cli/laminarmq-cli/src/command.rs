@@ -7,7 +7,7 @@ use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 
 use crate::{
-    acl, backup, cluster, consume, group, produce, profile, queue, quota, schema, topic,
+    acl, backup, cluster, consume, group, mirror, produce, profile, queue, quota, schema, topic,
     transaction, user,
 };
 
@@ -35,6 +35,9 @@ pub enum ClientCommand {
     /// Check the continuous backup, and manage its restore points
     #[command(subcommand, alias = "backups")]
     Backup(Box<backup::BackupCommand>),
+    /// Follow another cluster with the same offsets, and take over from it
+    #[command(subcommand, alias = "mirrors")]
+    Mirror(Box<mirror::MirrorCommand>),
     /// Write records: one per line of standard input or a file
     #[command(after_help = produce::EXAMPLES)]
     Produce(produce::ProduceArgs),
@@ -76,6 +79,7 @@ impl ClientCommand {
             Self::Transaction(command) => command.json(),
             Self::Cluster(command) => command.json(),
             Self::Backup(command) => command.json(),
+            Self::Mirror(command) => command.json(),
             Self::Produce(args) => args.json.json,
             Self::Consume(args) => args.json.json,
             Self::Schema(command) => command.json(),
@@ -94,6 +98,7 @@ impl ClientCommand {
             Self::Transaction(command) => on_client_runtime(transaction::run(command)),
             Self::Cluster(command) => on_client_runtime(cluster::run(command)),
             Self::Backup(command) => on_client_runtime(backup::run(*command)),
+            Self::Mirror(command) => on_client_runtime(mirror::run(*command)),
             Self::Produce(args) => on_client_runtime(produce::run(args)),
             Self::Consume(args) => on_client_runtime(consume::run(args)),
             Self::Schema(command) => on_client_runtime(schema::run(*command)),

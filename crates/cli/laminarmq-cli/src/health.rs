@@ -175,6 +175,7 @@ fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<()
                 | Kind::LostRecords
                 | Kind::FullShare
                 | Kind::Queue
+                | Kind::Mirror
                 | Kind::Backup
                 | Kind::Hidden
         ) {

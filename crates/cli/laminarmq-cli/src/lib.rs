@@ -32,6 +32,7 @@ pub mod local_login;
 mod login;
 mod membership;
 pub mod memory;
+mod mirror;
 mod moves;
 mod names;
 mod offset_position;

@@ -1,7 +1,7 @@
 //! `laminarmq quota`: limits of bytes and requests, for users and client ids.
 
-mod entity;
-mod requests;
+pub(super) mod entity;
+pub(super) mod requests;
 
 use clap::{Args, Subcommand};
 use laminarmq_client::Client;

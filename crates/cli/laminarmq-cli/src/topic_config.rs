@@ -15,7 +15,7 @@ pub(super) const BATCH_BYTES_MAX: usize = 64 << 20;
 
 /// The configs that decide which records a topic retains. They are copied even if they are defaults, because the other
 /// cluster may have other defaults. A topic is not created without them.
-const RETAINING: [&str; 6] = [
+pub(super) const RETAINING: [&str; 6] = [
     "cleanup.policy",
     "delete.retention.ms",
     "max.compaction.lag.ms",
@@ -46,6 +46,10 @@ const OF_CLUSTER: [&str; 5] = [
     "local.retention.",
 ];
 
+pub(super) fn is_of_cluster(name: &str) -> bool {
+    OF_CLUSTER.iter().any(|part| name.contains(part))
+}
+
 /// Values of configs by name.
 pub(super) type Configs = BTreeMap<String, String>;
 
@@ -75,6 +79,12 @@ pub(super) struct Cleanup {
 }
 
 impl Cleanup {
+    pub(super) fn removes_more_than(&self, other: &Self) -> bool {
+        (self.compacts && !other.compacts)
+            || self.retention_ms < other.retention_ms
+            || self.retention_bytes < other.retention_bytes
+    }
+
     pub(super) fn of(configs: &Configs) -> Self {
         let policy = configs.get("cleanup.policy");
         let policy = policy.map_or("delete", String::as_str).to_ascii_lowercase();
@@ -160,7 +170,6 @@ impl TopicConfig {
 
     /// Creates the topic `name`.
     pub(super) async fn create(&self, client: &Client, name: &str) -> Result<Topic, Failure> {
-        let is_of_cluster = |name: &str| OF_CLUSTER.iter().any(|part| name.contains(part));
         let configs = self.configs.clone().into_iter();
         let (omitted, configs): (Vec<_>, _) = configs.partition(|(name, _)| is_of_cluster(name));
         let mut topic = NewTopic {

@@ -1,6 +1,6 @@
 //! `laminarmq user`: the users who log in with passwords.
 
-mod credentials;
+pub(super) mod credentials;
 mod delete;
 mod list;
 mod password;

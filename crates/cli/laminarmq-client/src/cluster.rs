@@ -73,6 +73,7 @@ pub struct Partition {
 pub(super) enum Purpose {
     Queries,
     Records,
+    Groups,
 }
 
 /// State of one connection to a broker. Locked during connection attempts, so that concurrent callers share one.
@@ -424,6 +425,16 @@ impl Client {
                 })
             }
         }
+    }
+
+    /// The nodes in the latest metadata.
+    pub fn known_nodes(&self) -> BTreeMap<i32, BrokerAddress> {
+        self.with_routes(|routes| routes.brokers.clone().into_iter().collect())
+    }
+
+    /// Opens a connection that no other caller uses.
+    pub async fn open_connection(&self, broker: &BrokerAddress) -> Result<Connection, ClientError> {
+        Connection::open(broker, self.options()).await
     }
 
     /// Invalidates the cached metadata of a topic.

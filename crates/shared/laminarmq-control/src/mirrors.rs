@@ -2,6 +2,7 @@
 
 use laminarmq_core::features::Feature;
 pub use laminarmq_core::mirrors::{Direction, Freshness, MirrorSource, Phase};
+pub use laminarmq_core::topics::SCHEMAS_TOPIC;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ pub const SILENCE_MAX: Duration = Duration::from_secs(20);
 pub enum MirrorRequest {
     /// Returns a [`MirrorView`] of each topic that is or was a mirror, as the node knows it.
     List,
-    /// Makes a topic a mirror, or moves it to its next phase.
+    /// Makes a topic a mirror, or moves it to its next phase. Returns its [`MirrorView`].
     SetSource {
         topic_id: [u8; 16],
         source: MirrorSource,
@@ -86,8 +87,8 @@ pub struct RunReport {
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct TopicReport {
-    /// Counted in offsets.
-    pub lag_records: u64,
+    /// Counted in offsets. `None` until the ends of both clusters are known.
+    pub lag_records: Option<u64>,
     /// The mirror has everything that the source had this long before the report.
     pub lag_ms: u64,
     pub remarks: Vec<Remark>,
@@ -134,9 +135,12 @@ pub struct MirrorView {
     pub topic: String,
     pub topic_id: [u8; 16],
     pub source: MirrorSource,
+    pub is_queue: bool,
     /// Whether it is a queue, or takes dead letters.
     pub has_jobs: bool,
-    /// The last one. The remarks on a run are added to its first topic.
+    /// Those of the last report.
+    pub remarks_on_run: Vec<Remark>,
+    /// The last one.
     pub report: Option<TopicReport>,
     /// The time since that report, or since the node has begun to expect one.
     pub silence_ms: u64,
@@ -156,11 +160,8 @@ impl MirrorView {
     pub fn remarks(&self) -> Vec<Remark> {
         let text = match self.source.phase {
             _ if !self.is_silent() => {
-                return self
-                    .report
-                    .iter()
-                    .flat_map(|report| report.remarks.clone())
-                    .collect();
+                let own = self.report.iter().flat_map(|report| &report.remarks);
+                return own.chain(&self.remarks_on_run).cloned().collect();
             }
             Phase::Following => {
                 "mirrored topics do not follow their source, because `laminarmq mirror run` does not report; start it"

@@ -1,4 +1,4 @@
-{{/* The parts that the pods of the brokers and of a restore share. They meet the restricted Pod Security Standard. */}}
+{{/* The parts that the pods of the brokers, of a restore and of a mirror share. They meet the restricted Pod Security Standard. */}}
 
 {{- define "laminarmq.pod" -}}
 # A Service named laminarmq would set variables that look like settings.
@@ -12,16 +12,20 @@ securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
 {{- end }}
 {{- end }}
 
-{{- define "laminarmq.container" -}}
-{{- $usesBackup := or .Values.backup.enabled .Values.restore.enabled -}}
+{{- define "laminarmq.program" -}}
 image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
-resources: {{- toYaml .Values.resources | nindent 2 }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
+{{- end }}
+
+{{- define "laminarmq.container" -}}
+{{- $usesBackup := or .Values.backup.enabled .Values.restore.enabled -}}
+{{ include "laminarmq.program" . }}
+resources: {{- toYaml .Values.resources | nindent 2 }}
 {{- if and $usesBackup .Values.backup.credentialsSecret }}
 envFrom:
   - secretRef: {name: {{ quote .Values.backup.credentialsSecret }}}

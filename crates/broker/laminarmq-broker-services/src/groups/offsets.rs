@@ -174,7 +174,8 @@ pub async fn delete_offsets(
 ) -> Result<ByPartition, GroupError> {
     let image = context.node.image();
     let look_up = |(topic, partitions): (String, Vec<i32>)| {
-        let permit = permit_to_read(context, &topic);
+        let permit = permit_to_read(context, &topic)
+            .and_then(|permit| fence_mirror(context, &image, &topic).map(|()| permit));
         let key = |it| {
             (
                 it,

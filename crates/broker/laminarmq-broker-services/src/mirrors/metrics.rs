@@ -19,7 +19,7 @@ pub fn write(node: &NodeContext, out: &mut Exposition) {
     gauge(
         "laminarmq_mirror_lag_records",
         "Offsets of the source that the mirror lacked at its last report.",
-        |view| Some(view.report.as_ref()?.lag_records),
+        |view| view.report.as_ref()?.lag_records,
     );
     gauge(
         "laminarmq_mirror_lag_seconds",

@@ -11,7 +11,7 @@ use crate::backup::commit;
 use crate::security::access::{Cluster, Permit, op};
 use crate::{NodeContext, RequestContext};
 use laminarmq_control::messages::ControlError;
-use laminarmq_control::mirrors::MirrorRequest;
+use laminarmq_control::mirrors::{MirrorRequest, MirrorView};
 use laminarmq_core::features::Feature;
 use laminarmq_core::metadata::{Command, Image, TopicImage};
 use laminarmq_core::mirrors::{MIRROR_SOURCE, MirrorSource};
@@ -71,7 +71,7 @@ async fn set_source(
     _: Permit<op::Alter, Cluster>,
     topic: &TopicImage,
     source: &MirrorSource,
-) -> Result<(), ControlError> {
+) -> Result<MirrorView, ControlError> {
     if !node.image().level().has(Feature::Mirrors) {
         return Err(ControlError::refused(
             "mirrors need a finalized upgrade; run `laminarmq cluster finalize-upgrade`",
@@ -97,15 +97,15 @@ async fn set_source(
             .await
             .map_err(ControlError::unavailable)?;
     }
-    if find(&node.image(), topic_id.0)?.settings.mirror.as_ref() != Some(source) {
-        return Err(ControlError::unavailable(
-            "another command has changed the mirror; try again",
-        ));
-    }
+    let view =
+        reports::view(node, find(&node.image(), topic_id.0)?).filter(|view| view.source == *source);
+    let view = view.ok_or_else(|| {
+        ControlError::unavailable("another command has changed the mirror; try again")
+    })?;
     tracing::info!(
         topic = topic.topic.name,
         phase = source.phase.name(),
         "a mirror has entered a phase"
     );
-    Ok(())
+    Ok(view)
 }

@@ -6,22 +6,31 @@ use laminarmq_control::messages::ControlError;
 use laminarmq_control::mirrors::{
     ITEMS_MAX, MirrorView, REMARKS_MAX, Remark, RunReport, TopicReport,
 };
+use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::time::millis;
 use laminarmq_kafka::Uuid;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// Longer remarks are cut off.
 const REMARK_CHARS_MAX: usize = 600;
 const REPORT_BYTES_MAX: usize = (ITEMS_MAX + 1) * REMARKS_MAX * 4 * REMARK_CHARS_MAX;
 
-/// At most one report for each topic, with the monotonic time of its arrival.
+#[derive(Debug)]
+struct Received {
+    /// On the monotonic clock.
+    at: Duration,
+    report: TopicReport,
+    remarks_on_run: Arc<[Remark]>,
+}
+
+/// At most one report for each topic.
 #[derive(Debug)]
 pub struct MirrorReports {
     /// The monotonic time at which the node has started.
     started: Duration,
-    by_topic: Mutex<BTreeMap<Uuid, (Duration, TopicReport)>>,
+    by_topic: Mutex<BTreeMap<Uuid, Received>>,
 }
 
 impl MirrorReports {
@@ -43,15 +52,22 @@ pub(super) fn receive(
             "the report of the mirror is too large",
         ));
     }
-    let mut run: RunReport = serde_json::from_slice(json).map_err(ControlError::refused)?;
+    let run: RunReport = serde_json::from_slice(json).map_err(ControlError::refused)?;
     let (image, now) = (node.image(), node.env.monotonic());
     let exists = |id: Uuid| image.topic_by_id(id).is_some();
     let mut reports = node.mirrors.by_topic.lock().expect("no holder panics");
     reports.retain(|id, _| exists(*id));
+    let remarks_on_run = Arc::from_iter(bounded(run.remarks));
     for (id, mut report) in run.topics.into_iter().filter(|(id, _)| exists(Uuid(*id))) {
-        let of_run = std::mem::take(&mut run.remarks);
-        report.remarks = bounded(report.remarks).chain(bounded(of_run)).collect();
-        reports.insert(Uuid(id), (now, report));
+        report.remarks = bounded(report.remarks).collect();
+        reports.insert(
+            Uuid(id),
+            Received {
+                at: now,
+                report,
+                remarks_on_run: Arc::clone(&remarks_on_run),
+            },
+        );
     }
     Ok(())
 }
@@ -64,29 +80,41 @@ fn bounded(remarks: Vec<Remark>) -> impl Iterator<Item = Remark> {
 }
 
 pub(super) fn views(node: &NodeContext) -> Vec<MirrorView> {
-    let (image, now) = (node.image(), node.env.monotonic());
+    node.image()
+        .topics()
+        .filter_map(|topic| view(node, topic))
+        .collect()
+}
+
+pub(super) fn view(node: &NodeContext, topic: &TopicImage) -> Option<MirrorView> {
+    let source = topic.settings.mirror.clone()?;
     let reports = node.mirrors.by_topic.lock().expect("no holder panics");
-    let views = image.topics().filter_map(|topic| {
-        let source = topic.settings.mirror.clone()?;
-        let (arrived, report) = reports.get(&topic.topic.id).cloned().unzip();
-        Some(MirrorView {
-            topic: topic.topic.name.clone(),
-            topic_id: topic.topic.id.0,
-            source,
-            has_jobs: topic.settings.queue.has_jobs(),
-            report,
-            silence_ms: millis(now.saturating_sub(arrived.unwrap_or(node.mirrors.started))),
-        })
-    });
-    views.collect()
+    let received = reports.get(&topic.topic.id);
+    let silent_since = received.map_or(node.mirrors.started, |received| received.at);
+    Some(MirrorView {
+        topic: topic.topic.name.clone(),
+        topic_id: topic.topic.id.0,
+        source,
+        is_queue: topic.settings.queue.is_declared,
+        has_jobs: topic.settings.queue.has_jobs(),
+        remarks_on_run: received.map_or_else(Vec::new, |received| received.remarks_on_run.to_vec()),
+        report: received.map(|received| received.report.clone()),
+        silence_ms: millis(node.env.monotonic().saturating_sub(silent_since)),
+    })
 }
 
 /// A remark may name any mirrored topic, so only a caller who may describe all of them gets its text.
 fn views_for(context: RequestContext<'_>) -> Vec<MirrorView> {
     let mut views = views(context.node);
     if !views.iter().all(|view| is_visible(context, view)) {
-        let reports = views.iter_mut().filter_map(|view| view.report.as_mut());
-        for remark in reports.flat_map(|report| &mut report.remarks) {
+        let remarks = views.iter_mut().flat_map(|view| {
+            let own = view
+                .report
+                .iter_mut()
+                .flat_map(|report| &mut report.remarks);
+            own.chain(&mut view.remarks_on_run)
+        });
+        for remark in remarks {
             "a mirror is held up; a user who may describe all mirrored topics can see why"
                 .clone_into(&mut remark.text);
         }

@@ -10,7 +10,7 @@ pub const MIRROR_SOURCE: &str = "mirror.source";
 pub struct MirrorSource {
     pub phase: Phase,
     pub direction: Direction,
-    /// How often the topic has become a mirror.
+    /// It grows each time the topic becomes a mirror. That of a reverse mirror also exceeds that of its source.
     pub generation: u32,
     /// Zero if the source has no ids of topics.
     pub topic_id: [u8; 16],
@@ -84,11 +84,10 @@ impl MirrorSource {
     /// Whether a topic with the config `before` may get this one.
     pub fn may_follow(&self, before: Option<&Self>) -> bool {
         match (before, self.phase) {
-            (None, Phase::Following) => self.generation == 1,
+            (None, Phase::Following) => true,
             (None, _) => false,
             (Some(before), Phase::Following) => {
-                before.phase == Phase::Promoted
-                    && before.generation.checked_add(1) == Some(self.generation)
+                before.phase == Phase::Promoted && before.generation < self.generation
             }
             (Some(before), Phase::Promoting) => *before == self.in_phase(Phase::Following),
             (Some(before), Phase::Promoted) => *before == self.in_phase(Phase::Promoting),
@@ -128,7 +127,7 @@ mod tests {
             again,
         ];
         for (to, next) in all.iter().enumerate() {
-            assert_eq!(next.may_follow(None), to == 0);
+            assert_eq!(next.may_follow(None), next.phase == Phase::Following);
             for (from, before) in all.iter().enumerate() {
                 assert_eq!(next.may_follow(Some(before)), to == from + 1);
             }

@@ -49,7 +49,7 @@ pub(crate) async fn list(client: &Client) -> Result<Vec<Acl>, ClientError> {
     Ok(acls)
 }
 
-pub(super) async fn create(client: &Client, acls: &[Acl]) -> Result<(), ClientError> {
+pub(crate) async fn create(client: &Client, acls: &[Acl]) -> Result<(), ClientError> {
     let creation = |it: &Acl| AclCreation {
         resource_type: it.pattern.resource_type,
         resource_name: it.pattern.name.clone(),
@@ -77,7 +77,7 @@ pub(super) async fn create(client: &Client, acls: &[Acl]) -> Result<(), ClientEr
 }
 
 /// Deletes exactly these ACLs, and no others that were created since they were listed. Denials go last.
-pub(super) async fn delete(client: &Client, acls: &[Acl]) -> Result<(), ClientError> {
+pub(crate) async fn delete(client: &Client, acls: &[Acl]) -> Result<(), ClientError> {
     let filter = |it: &&Acl| DeleteAclsFilter {
         resource_type_filter: it.pattern.resource_type,
         resource_name_filter: Some(it.pattern.name.clone()),

@@ -129,6 +129,24 @@ impl Acl {
         self.principal.strip_prefix(USER_PREFIX)
     }
 
+    /// Its fields as in the protocol. Mirrors store this, so it never changes.
+    pub(crate) fn identity(&self) -> Value {
+        let Pattern {
+            resource_type,
+            name,
+            pattern_type,
+        } = &self.pattern;
+        json!([
+            resource_type,
+            name,
+            pattern_type,
+            self.principal,
+            self.host,
+            self.operation,
+            self.permission
+        ])
+    }
+
     pub(crate) fn denies(&self) -> bool {
         self.permission == DENY
     }

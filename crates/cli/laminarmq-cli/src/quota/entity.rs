@@ -29,7 +29,7 @@ pub(super) enum Name {
 }
 
 #[derive(Debug, Default, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Entity {
+pub(crate) struct Entity {
     pub(super) user: Option<Name>,
     pub(super) client_id: Option<Name>,
 }
@@ -56,6 +56,15 @@ impl EntityArgs {
 }
 
 impl Entity {
+    /// The user and the client id: each is a name, `true` for the default, or null. Mirrors store this, so it never changes.
+    pub(crate) fn identity(&self) -> [Value; 2] {
+        [&self.user, &self.client_id].map(|part| match part {
+            Some(Name::Exact(name)) => name.as_str().into(),
+            Some(Name::Default) => true.into(),
+            None => Value::Null,
+        })
+    }
+
     /// The user and the client id, for a table.
     pub(super) fn cells(&self) -> [String; 2] {
         [&self.user, &self.client_id].map(|name| match name {

@@ -22,9 +22,9 @@ const MATCH_EXACT: i8 = 0;
 const MATCH_DEFAULT: i8 = 1;
 
 #[derive(Debug)]
-pub(super) struct Quota {
-    pub(super) entity: Entity,
-    pub(super) values: BTreeMap<String, f64>,
+pub(crate) struct Quota {
+    pub(crate) entity: Entity,
+    pub(crate) values: BTreeMap<String, f64>,
 }
 
 impl Quota {
@@ -75,7 +75,7 @@ fn parts(entity: &Entity) -> impl Iterator<Item = EntityData> {
 }
 
 /// Returns the quotas whose entities have at least the parts of `filter`, sorted.
-pub(super) async fn describe(client: &Client, filter: &Entity) -> Result<Vec<Quota>, ClientError> {
+pub(crate) async fn describe(client: &Client, filter: &Entity) -> Result<Vec<Quota>, ClientError> {
     let components = parts(filter).map(|part| ComponentData {
         entity_type: part.entity_type,
         match_type: (part.entity_name.as_ref()).map_or(MATCH_DEFAULT, |_| MATCH_EXACT),
@@ -97,7 +97,7 @@ pub(super) async fn describe(client: &Client, filter: &Entity) -> Result<Vec<Quo
 }
 
 /// Sets limits, and deletes those without a value. Returns the limits that it has set.
-pub(super) async fn alter(
+pub(crate) async fn alter(
     client: &Client,
     entity: Entity,
     changes: &[(&str, Option<f64>)],

@@ -33,7 +33,7 @@ const LISTED_MAX: usize = 5_000_000;
 pub(super) type FindAgain = Box<dyn Fn() -> Option<Registry> + Send>;
 
 pub(crate) struct Registry {
-    pub(super) client: Client,
+    pub(super) client: Arc<Client>,
     /// Without a slash at its end.
     pub(super) url: String,
     pub(super) login: Option<Credentials>,
@@ -126,6 +126,17 @@ pub(crate) fn segment(text: &str) -> impl std::fmt::Display {
 }
 
 impl Registry {
+    /// Another handle for the same node.
+    pub(crate) fn pinned(&self) -> Self {
+        Self {
+            client: Arc::clone(&self.client),
+            url: self.url.clone(),
+            login: self.login.clone(),
+            flag: self.flag,
+            find_again: None,
+        }
+    }
+
     pub(crate) fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, RegistryError> {
         self.send("GET", path, None)
     }

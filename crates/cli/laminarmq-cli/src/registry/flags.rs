@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use laminarmq_client::{BrokerAddress, ClientOptions, SecretSource, Security, Tls};
+use laminarmq_client::{BrokerAddress, Client, ClientOptions, SecretSource, Security, Tls};
 use laminarmq_security::http;
 use laminarmq_security::tls::{ClientSettings, Pem};
 use laminarmq_text::failure::Failure;
@@ -74,7 +74,54 @@ pub(crate) struct SourceArgs {
     from_key: Option<PathBuf>,
 }
 
+/// The registry of the cluster that a mirror fills.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Schema registry")]
+pub(crate) struct TargetRegistryArgs {
+    /// User for the registry of the destination [default: with TLS, that of its brokers]
+    #[arg(long, value_name = "NAME")]
+    to_registry_user: Option<String>,
+    /// File with the password of that user [default: ask]
+    #[arg(long, value_name = "FILE", value_parser = parse_path, requires = "to_registry_user")]
+    to_registry_password_file: Option<PathBuf>,
+    /// The registry of the destination [default: the address that its brokers name]
+    #[arg(long, value_name = "URL")]
+    to_registry: Option<String>,
+}
+
+impl TargetRegistryArgs {
+    pub(crate) async fn connect(&self, client: &Client) -> Result<Registry, Failure> {
+        let login = credentials(
+            self.to_registry_user.as_deref(),
+            self.to_registry_password_file.as_deref(),
+            None,
+        )?;
+        let mut tls = tls_settings("--to-registry", [&None; 3]);
+        let security = client.options().security.clone();
+        if let Some(url) = &self.to_registry {
+            if let Some(shared) = security.tls.as_ref().map(Tls::settings) {
+                tls = ClientSettings {
+                    verify_host: true,
+                    flag_prefix: tls.flag_prefix,
+                    ..shared.clone()
+                };
+            }
+            return connect(url, login, &tls);
+        }
+        let open =
+            move |address: &_| connect_to_broker(&security, address, login.clone(), tls.clone());
+        discovery::find(client, Arc::new(open)).await
+    }
+}
+
 impl RegistryArgs {
+    /// The URL that a flag or the variable names.
+    pub(crate) fn url(&self) -> Option<String> {
+        self.registry
+            .clone()
+            .or_else(|| crate::brokers::variable(VARIABLE))
+    }
+
     pub(crate) async fn connect(&self, brokers: &BrokerArgs) -> Result<Registry, Failure> {
         let login = credentials(
             self.registry_user.as_deref(),
@@ -85,12 +132,7 @@ impl RegistryArgs {
             "--registry",
             [&self.registry_ca, &self.registry_cert, &self.registry_key],
         );
-        let of_variable = || {
-            std::env::var(VARIABLE)
-                .ok()
-                .filter(|it| !typed::clean(it).is_empty())
-        };
-        let Some(url) = self.registry.clone().or_else(of_variable) else {
+        let Some(url) = self.url() else {
             let bootstrap = brokers.bootstrap()?;
             let security = bootstrap.security.clone();
             let open = move |address: &_| {
@@ -215,7 +257,7 @@ fn connect(
     })?;
     let client = http::Client::new(&uri, tls, WAIT_MAX).map_err(Failure::usage)?;
     Ok(Registry {
-        client,
+        client: Arc::new(client),
         url,
         login,
         flag,

@@ -5,4 +5,4 @@ mod discovery;
 mod flags;
 
 pub(super) use client::{Registered, Registry, RegistryError, or_empty, segment, sleep};
-pub(super) use flags::{RegistryArgs, SourceArgs};
+pub(super) use flags::{RegistryArgs, SourceArgs, TargetRegistryArgs};

@@ -34,7 +34,36 @@ pub(super) struct Summary {
     pub(super) failures: u64,
 }
 
+/// What a mirror has copied, and what its last pass could not.
+#[derive(Debug, Default, Clone)]
+pub(crate) struct Mirrored {
+    /// They are not read again.
+    pub(crate) versions: HashSet<(String, i32)>,
+    pub(crate) highest_id: u32,
+    /// The first failure that leaves records without their schema.
+    pub(crate) missing_version: Option<String>,
+    /// The first failure of a setting or a deletion.
+    pub(crate) omission: Option<String>,
+}
+
+/// What a pass of a mirror copies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    Versions,
+    /// Also settings and deletions.
+    All,
+}
+
+/// What a request copies.
+#[derive(Clone, Copy)]
+enum Part<'a> {
+    Version(&'a str),
+    Other(&'a str),
+}
+
 struct Copy<'a> {
+    /// A mirror collects the failures, which are printed otherwise.
+    mirrored: Option<Mirrored>,
     source: &'a Registry,
     target: &'a Registry,
     tried: HashSet<(String, i32)>,
@@ -62,38 +91,94 @@ pub(super) fn run(source: &Registry, target: &Registry) -> Result<Summary, Failu
     if subjects.is_empty() {
         output::warn("the source lists no subjects; check that its login may read them");
     }
-    let mode = target.get::<Value>("mode")?["mode"].clone();
-    let set_mode = |mode: Value| {
-        target.send::<Value>("PUT", "mode?force=true", Some(&json!({ "mode": mode })))
-    };
-    set_mode(json!("IMPORT"))?;
-    let mut copy = Copy {
-        source,
-        target,
-        tried: HashSet::new(),
-        copied: Vec::new(),
-        deleted: HashSet::new(),
-        ids: Ids::default(),
-        outages: 0,
-        summary: Summary::default(),
-    };
+    let mode = mode(target)?;
+    set_mode(target, "IMPORT")?;
+    let mut copy = Copy::new(source, target, None);
     let interrupted = |error: RegistryError| Failure::from(error).hint(STAYS_IN_IMPORT);
     copy.all(&subjects).map_err(interrupted)?;
     if copy.reserve_ids().map_err(interrupted)? {
-        set_mode(if mode == "IMPORT" {
-            json!("READWRITE")
-        } else {
-            mode
-        })
-        .map_err(interrupted)?;
+        set_mode(target, if mode == "IMPORT" { "READWRITE" } else { &mode })
+            .map_err(interrupted)?;
     } else {
         output::warn(STAYS_IN_IMPORT);
     }
     Ok(copy.summary)
 }
 
+/// One pass of a mirror, into a registry in the mode IMPORT.
+pub(crate) fn mirror(
+    source: &Registry,
+    target: &Registry,
+    before: Mirrored,
+    scope: Scope,
+) -> Result<Mirrored, RegistryError> {
+    let highest_id = before.highest_id;
+    let mut copy = Copy::new(
+        source,
+        target,
+        Some(Mirrored {
+            versions: before.versions,
+            ..Mirrored::default()
+        }),
+    );
+    (copy.ids.highest_seen, copy.ids.highest_copied) = (highest_id, highest_id);
+    for subject in source.list::<String>("subjects?deleted=true")? {
+        match scope {
+            Scope::Versions => copy.versions(&subject)?,
+            Scope::All => copy.subject(&subject)?,
+        }
+    }
+    let versions = copy.copied.iter().cloned().collect();
+    if scope == Scope::All {
+        copy.deletions()?;
+        copy.config(None)?;
+        copy.reserve_ids()?;
+    }
+    Ok(Mirrored {
+        versions,
+        highest_id: copy.ids.highest_copied,
+        ..copy.mirrored.unwrap_or_default()
+    })
+}
+
+pub(crate) fn mode(registry: &Registry) -> Result<String, RegistryError> {
+    let response: Value = registry.get("mode")?;
+    Ok(response["mode"].as_str().unwrap_or("READWRITE").to_owned())
+}
+
+pub(crate) fn set_mode(registry: &Registry, mode: &str) -> Result<(), RegistryError> {
+    registry
+        .send::<Value>("PUT", "mode?force=true", Some(&json!({ "mode": mode })))
+        .map(drop)
+}
+
+/// The highest id that a registry has given to a schema, if it says so. It must have the schema `known_id`.
+pub(crate) fn max_id(registry: &Registry, known_id: u32) -> Result<Option<u64>, RegistryError> {
+    let response: Value =
+        or_empty(registry.get(&format!("schemas/ids/{known_id}?fetchMaxId=true")))?;
+    Ok(response["maxId"].as_u64())
+}
+
+pub(crate) fn reserve_up_to(registry: &Registry, id: u64) -> Result<Value, RegistryError> {
+    registry.send("PUT", "schemas/reserved-ids", Some(&json!({ "maxId": id })))
+}
+
 /// An error of these functions ends the copy. Other failures are reported and counted.
-impl Copy<'_> {
+impl<'a> Copy<'a> {
+    fn new(source: &'a Registry, target: &'a Registry, mirrored: Option<Mirrored>) -> Self {
+        Self {
+            mirrored,
+            source,
+            target,
+            tried: HashSet::new(),
+            copied: Vec::new(),
+            deleted: HashSet::new(),
+            ids: Ids::default(),
+            outages: 0,
+            summary: Summary::default(),
+        }
+    }
+
     fn all(&mut self, subjects: &BTreeSet<String>) -> Result<(), RegistryError> {
         let progress = Progress::new("copying", Unit::Records, subjects.len() as u64);
         for subject in subjects {
@@ -113,13 +198,18 @@ impl Copy<'_> {
         if alias.is_some_and(|alias| !alias.is_empty()) {
             self.ids.has_unknown = true;
             self.report(
-                &what,
+                Part::Version(&what),
                 "its alias hides them; remove it from both registries during the copy",
             );
             return Ok(());
         }
+        self.versions(subject)
+    }
+
+    fn versions(&mut self, subject: &str) -> Result<(), RegistryError> {
+        let what = format!("the versions of `{subject}`");
         let Some(Versions { all, present }) =
-            self.read(&what, |source| Versions::of(source, subject))?
+            self.read(Part::Version(&what), |source| Versions::of(source, subject))?
         else {
             self.ids.has_unknown = true;
             return Ok(());
@@ -136,8 +226,20 @@ impl Copy<'_> {
         if depth > DEPTH_MAX || !self.tried.insert((subject.to_owned(), number)) {
             return Ok(());
         }
+        let version = (subject.to_owned(), number);
+        if self
+            .mirrored
+            .as_ref()
+            .is_some_and(|mirrored| mirrored.versions.contains(&version))
+        {
+            self.copied.push(version);
+            return Ok(());
+        }
         let what = format!("version {number} of `{subject}`");
-        let Some(found) = self.read(&what, |source| source.version(subject, Some(number)))? else {
+        let Some(found) = self.read(Part::Version(&what), |source| {
+            source.version(subject, Some(number))
+        })?
+        else {
             self.ids.has_unknown = true;
             return Ok(());
         };
@@ -152,10 +254,13 @@ impl Copy<'_> {
             body["guid"] = json!(guid);
         }
         let path = format!("subjects/{}/versions", segment(subject));
-        if self.is_accepted(&what, self.target.send("POST", &path, Some(&body)))? {
+        if self.is_accepted(
+            Part::Version(&what),
+            self.target.send("POST", &path, Some(&body)),
+        )? {
             self.summary.versions += 1;
             self.ids.highest_copied = self.ids.highest_copied.max(found.id);
-            self.copied.push((subject.to_owned(), number));
+            self.copied.push(version);
         }
         Ok(())
     }
@@ -168,7 +273,7 @@ impl Copy<'_> {
             let path = format!("subjects/{}/versions/{number}", segment(&subject));
             let result = or_empty(self.target.send("DELETE", &path, None));
             self.is_accepted(
-                &format!("the deletion of version {number} of `{subject}`"),
+                Part::Other(&format!("the deletion of version {number} of `{subject}`")),
                 result,
             )?;
         }
@@ -179,7 +284,7 @@ impl Copy<'_> {
     fn config(&mut self, subject: Option<&str>) -> Result<Map<String, Value>, RegistryError> {
         let path = path_of("config", subject);
         let owner = subject.map_or("the registry".to_owned(), |name| format!("`{name}`"));
-        let config = self.read(&format!("the settings of {owner}"), |source| {
+        let config = self.read(Part::Other(&format!("the settings of {owner}")), |source| {
             or_empty(source.get(&path))
         })?;
         let config: Map<String, Value> = config.unwrap_or_default();
@@ -192,7 +297,13 @@ impl Copy<'_> {
             let result = self
                 .target
                 .send("PUT", &path, Some(&json!({ name: value })));
-            self.is_accepted(&format!("the setting {name} of {owner}"), result)?;
+            self.is_accepted(
+                Part::Other(&format!("the setting {name} of {owner}")),
+                result,
+            )?;
+        }
+        if self.mirrored.is_some() {
+            return Ok(config);
         }
         // A mode is not copied, because it would stop the next copy. Not all registries have modes.
         let mode: Value = self
@@ -210,22 +321,20 @@ impl Copy<'_> {
     /// Returns whether new schemas now get ids above all of the source.
     fn reserve_ids(&mut self) -> Result<bool, RegistryError> {
         // This also covers schemas that are deleted permanently, or hidden from the login.
-        let path = format!("schemas/ids/{}?fetchMaxId=true", self.ids.highest_seen);
-        let response: Value = with_retries(|| self.source.get(&path)).unwrap_or_default();
-        let reported = response["maxId"].as_u64();
+        let reported =
+            with_retries(|| max_id(self.source, self.ids.highest_seen)).unwrap_or_default();
         let last = reported.unwrap_or(0).max(self.ids.highest_seen.into());
         let is_known = reported.is_some() || !self.ids.has_unknown;
         if last <= self.ids.highest_copied.into() {
             return Ok(is_known);
         }
-        let body = json!({ "maxId": last });
-        let result = self.target.send("PUT", "schemas/reserved-ids", Some(&body));
-        Ok(self.is_accepted(&format!("the highest id, {last}"), result)? && is_known)
+        let result = reserve_up_to(self.target, last);
+        Ok(self.is_accepted(Part::Other(&format!("the highest id, {last}")), result)? && is_known)
     }
 
     fn read<T>(
         &mut self,
-        what: &str,
+        what: Part<'_>,
         request: impl Fn(&Registry) -> Result<T, RegistryError>,
     ) -> Result<Option<T>, RegistryError> {
         let result = with_retries(|| request(self.source));
@@ -251,7 +360,7 @@ impl Copy<'_> {
     /// Takes a response of the target.
     fn is_accepted(
         &mut self,
-        what: &str,
+        what: Part<'_>,
         result: Result<Value, RegistryError>,
     ) -> Result<bool, RegistryError> {
         match result {
@@ -264,8 +373,18 @@ impl Copy<'_> {
         }
     }
 
-    fn report(&mut self, what: &str, why: impl Display) {
-        output::warn(format_args!("cannot copy {what}: {why}"));
+    fn report(&mut self, what: Part<'_>, why: impl Display) {
+        let (Part::Version(name) | Part::Other(name)) = what;
+        let text = format!("cannot copy {name}: {why}");
+        match (&mut self.mirrored, what) {
+            (Some(mirrored), Part::Version(_)) => {
+                mirrored.missing_version.get_or_insert(text);
+            }
+            (Some(mirrored), Part::Other(_)) => {
+                mirrored.omission.get_or_insert(text);
+            }
+            (None, _) => output::warn(text),
+        }
         self.summary.failures += 1;
     }
 }

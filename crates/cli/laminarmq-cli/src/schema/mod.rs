@@ -1,7 +1,7 @@
 //! `laminarmq schema`: the subjects and versions of a schema registry.
 
 mod config;
-mod copy;
+pub(super) mod copy;
 mod file;
 
 use clap::{Args, Subcommand};

@@ -152,7 +152,8 @@ async fn note_other_offsets(target: &Client, copy: &Topic, copied: &[Assignment]
     if !ends.eq(copied.iter().map(|assignment| assignment.to)) {
         output::note(format_args!(
             "the offsets of the copy `{}` differ from those of the source, so stored offsets do not apply to it; \
-             for the same name and partitions in another cluster, `laminarmq group copy` translates those of groups",
+             for the same name and partitions in another cluster, `laminarmq group copy` translates those of groups, \
+             and `laminarmq mirror run` keeps all offsets",
             copy.name
         ));
     }

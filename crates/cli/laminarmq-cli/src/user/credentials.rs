@@ -38,7 +38,7 @@ pub(super) fn no_such_user(name: &str) -> Failure {
 }
 
 /// Returns those of the distinct `names` that exist, or all users if there are none.
-pub(super) async fn describe(client: &Client, names: &[&str]) -> Result<Users, ClientError> {
+pub(crate) async fn describe(client: &Client, names: &[&str]) -> Result<Users, ClientError> {
     let names = names.iter().map(|it| UserName {
         name: (*it).to_owned(),
     });

@@ -39,7 +39,7 @@ impl Delivery {
 
     /// Iterates over the records, without control records and aborted transactions. The CRC of each
     /// batch is verified first. The iterator ends after an error.
-    pub fn records(&self) -> impl Iterator<Item = Result<Record, ClientError>> {
+    pub fn records(&self) -> impl Iterator<Item = Result<Record, ClientError>> + use<> {
         let records = self.records_with_codec();
         records.map(|record| record.map(|(record, _)| record))
     }
@@ -47,7 +47,7 @@ impl Delivery {
     /// The same, with the codec of the batch of each record.
     pub fn records_with_codec(
         &self,
-    ) -> impl Iterator<Item = Result<(Record, Compression), ClientError>> {
+    ) -> impl Iterator<Item = Result<(Record, Compression), ClientError>> + use<> {
         let partition = self.partition;
         Wanted {
             batches: batches(self.data.clone()),

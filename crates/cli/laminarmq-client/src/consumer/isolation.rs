@@ -13,7 +13,7 @@ pub enum Isolation {
 
 impl Isolation {
     /// The value in the protocol.
-    pub(crate) const fn number(self) -> i8 {
+    pub const fn number(self) -> i8 {
         match self {
             Self::ReadUncommitted => 0,
             Self::ReadCommitted => 1,

@@ -45,7 +45,7 @@ pub fn record_digest(record: &Record) -> u64 {
 
 impl Landmark {
     /// The last record before `end`, from the last of the batches that begins before it and has records.
-    pub(crate) fn before(end: i64, batches: Batches) -> Result<Option<Self>, BatchError> {
+    pub fn before(end: i64, batches: Batches) -> Result<Option<Self>, BatchError> {
         let mut last = None;
         for batch in batches {
             let batch = batch?;
@@ -71,6 +71,32 @@ impl Landmark {
             digest: record_digest(&record),
             leader_epoch: Some(batch.header().partition_leader_epoch).filter(|epoch| *epoch >= 0),
         }))
+    }
+}
+
+/// What has become of the record of a landmark.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Evidence {
+    Present,
+    /// Retention or compaction has removed it, if the partition does not end before it.
+    Removed,
+    Replaced,
+}
+
+impl Client {
+    /// Makes one attempt.
+    pub async fn compare_landmark(
+        &self,
+        topic: &str,
+        partition: i32,
+        known: Landmark,
+    ) -> Result<Evidence, ClientError> {
+        let probe = Probe {
+            client: self.clone(),
+            topic: topic.to_owned(),
+            partition,
+        };
+        probe.compare(known).await
     }
 }
 
@@ -119,13 +145,7 @@ impl Probe {
                 Found::Hole | Found::OutOfRange => None,
             });
         };
-        let is_replaced = match self.find(known.offset).await? {
-            Found::Record(found) => found.digest != known.digest,
-            Found::Hole => self.has_epoch_ended_before(known).await?,
-            // No record before it is left to be skipped. The caller has checked the end.
-            Found::OutOfRange => false,
-        };
-        if is_replaced {
+        if self.compare(known).await? == Evidence::Replaced {
             return Err(ClientError::OtherHistory {
                 topic: self.topic.clone(),
                 partition: self.partition,
@@ -133,6 +153,15 @@ impl Probe {
             });
         }
         Ok(Some(known))
+    }
+
+    async fn compare(&self, known: Landmark) -> Result<Evidence, ClientError> {
+        Ok(match self.find(known.offset).await? {
+            Found::Record(found) if found.digest == known.digest => Evidence::Present,
+            Found::Record(_) => Evidence::Replaced,
+            Found::Hole if self.has_epoch_ended_before(known).await? => Evidence::Replaced,
+            Found::Hole | Found::OutOfRange => Evidence::Removed,
+        })
     }
 
     async fn find(&self, offset: i64) -> Result<Found, ClientError> {

@@ -14,7 +14,7 @@ pub use self::checked::CheckedConsumer;
 pub use self::delivery::Delivery;
 use self::fetcher::Fetcher;
 pub use self::isolation::Isolation;
-pub use self::landmark::{Landmark, record_digest};
+pub use self::landmark::{Evidence, Landmark, record_digest};
 use super::{Client, ClientError};
 
 /// Number of prefetched responses.

@@ -13,6 +13,7 @@ use laminarmq_kafka::messages::find_coordinator::{
 use laminarmq_kafka::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use laminarmq_kafka::{ApiKey, ErrorCode, Request};
 
+use crate::cluster::Purpose;
 use crate::connection::Connection;
 use crate::retry::Attempts;
 use crate::{Client, ClientError, ClientOptions, Node};
@@ -25,6 +26,8 @@ pub struct Coordinator {
     key: String,
     key_type: i8,
     options: ClientOptions,
+    /// If set, requests have this client id, and use the connections of the client.
+    shared_as: Option<&'static str>,
     /// Not shared, because a fetch that waits for records would delay heartbeats. Locked while
     /// connecting, so that concurrent callers share one connection.
     connection: tokio::sync::Mutex<Option<Arc<Connection>>>,
@@ -38,6 +41,7 @@ impl Coordinator {
             key: group.to_owned(),
             key_type: KEY_TYPE_GROUP,
             options,
+            shared_as: None,
             connection: tokio::sync::Mutex::default(),
         }
     }
@@ -45,6 +49,14 @@ impl Coordinator {
     /// Uses the timeouts of the client.
     pub fn of(client: &Client, group: &str) -> Self {
         Self::new(client, group, client.options().clone())
+    }
+
+    /// For a command that asks about many groups again and again: it opens no connection of its own, and waits only for an election.
+    pub fn shared(client: &Client, group: &str, client_id: &'static str) -> Self {
+        let mut coordinator = Self::of(client, group);
+        coordinator.options.delivery_timeout = coordinator.options.election_timeout;
+        coordinator.shared_as = Some(client_id);
+        coordinator
     }
 
     pub(crate) fn of_transactional_id(client: &Client, id: &str) -> Self {
@@ -127,7 +139,8 @@ impl Coordinator {
     ) -> Result<R::Response, ClientError> {
         let connection = self.connection().await?;
         let version = connection.versions().pick::<R>(connection.broker())?;
-        connection.call(&request(version)).await
+        let client_id = self.shared_as.unwrap_or(crate::CLIENT_ID);
+        connection.call_as(client_id, &request(version)).await
     }
 
     /// Invalidates the cached address.
@@ -141,7 +154,10 @@ impl Coordinator {
             return Ok(Arc::clone(connection));
         }
         let node = self.find().await?;
-        let connection = Arc::new(Connection::open(&node.address, &self.options).await?);
+        let connection = match self.shared_as {
+            Some(_) => self.client.to(&node.address, Purpose::Groups).await?,
+            None => Arc::new(Connection::open(&node.address, &self.options).await?),
+        };
         *known = Some(Arc::clone(&connection));
         Ok(connection)
     }

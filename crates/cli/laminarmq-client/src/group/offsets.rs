@@ -65,6 +65,15 @@ impl Coordinator {
         .await
     }
 
+    /// All offsets, once no open transaction is about to change them. Kafka before 2.5 cannot wait for that.
+    pub async fn stable_offsets(&self) -> Result<AnnotatedOffsets, ClientError> {
+        let request = |version| OffsetFetchRequest {
+            require_stable: version >= 7,
+            ..fetch_request(self.group(), None, version)
+        };
+        self.ask(request, |response| self.fetched(&response)).await
+    }
+
     fn fetched(&self, response: &OffsetFetchResponse) -> Result<AnnotatedOffsets, ClientError> {
         let what = || format!("cannot read the offsets of group `{}`", self.group());
         let mut code = response.error_code;

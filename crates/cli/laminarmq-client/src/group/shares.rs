@@ -3,13 +3,17 @@
 use std::collections::BTreeMap;
 
 use laminarmq_kafka::ErrorCode;
+use laminarmq_kafka::messages::alter_share_group_offsets::{
+    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
 use laminarmq_kafka::messages::delete_share_group_offsets::DeleteShareGroupOffsetsRequestTopic;
 use laminarmq_kafka::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsResponseTopic,
 };
 use laminarmq_kafka::messages::share_group_describe::Member;
 use laminarmq_kafka::messages::{
-    DeleteShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest, ShareGroupDescribeRequest,
+    AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest,
+    DescribeShareGroupOffsetsRequest, ShareGroupDescribeRequest,
 };
 
 use super::admin::{DescribedGroup, DescribedMember, GroupState, SHARE};
@@ -72,6 +76,43 @@ impl Coordinator {
                 .for_each(|topic| offsets.add(topic));
             Ok(offsets)
         })
+        .await
+    }
+
+    /// Sets the start offsets of a share group without members.
+    pub async fn set_share_offsets(&self, offsets: &TopicOffsets) -> Result<(), ClientError> {
+        let topics = offsets
+            .iter()
+            .map(|(topic, starts)| AlterShareGroupOffsetsRequestTopic {
+                topic_name: topic.clone(),
+                partitions: starts
+                    .iter()
+                    .map(|(&partition_index, &start_offset)| {
+                        AlterShareGroupOffsetsRequestPartition {
+                            partition_index,
+                            start_offset,
+                        }
+                    })
+                    .collect(),
+            });
+        let request = AlterShareGroupOffsetsRequest {
+            group_id: self.group().to_owned(),
+            topics: topics.collect(),
+        };
+        let action = "set the offsets of";
+        self.ask(
+            |_| request.clone(),
+            |response| {
+                self.check(action, response.error_code, response.error_message)?;
+                let mut partitions = response
+                    .responses
+                    .into_iter()
+                    .flat_map(|topic| topic.partitions);
+                partitions.try_for_each(|partition| {
+                    self.check(action, partition.error_code, partition.error_message)
+                })
+            },
+        )
         .await
     }
 

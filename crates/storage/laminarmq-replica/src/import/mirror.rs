@@ -19,7 +19,7 @@ const STEP_BATCHES_MAX: usize = 1 << 17;
 /// What a log knows about the mirror that fills it, or has filled it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MirrorMark {
-    /// How often the topic has become a mirror. Steps of an earlier generation have no effect.
+    /// It grows each time the topic becomes a mirror. Steps of an earlier generation have no effect.
     pub generation: u32,
     /// Until then the log rejects producers, and from then on further steps.
     pub is_finished: bool,

@@ -1,0 +1,238 @@
+//! What the loops of a mirror share. No borrow of a cell lasts across an await.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use laminarmq_client::{BrokerAddress, clock};
+use laminarmq_control::mirrors::{Direction, MirrorView, Remark};
+use laminarmq_text::failure::Failure;
+use tokio::sync::Notify;
+
+use super::ClusterArgs;
+use super::grants::GrantArgs;
+use super::hold::{Hold, Trouble};
+use super::nodes::Nodes;
+use super::partition::{MirroredTopic, Partition};
+use super::schemas::{SchemaArgs, Schemas};
+use super::selection::{GroupArgs, Selection, TopicArgs, topic_patterns};
+use crate::pattern::Patterns;
+use crate::values::quantity::parse_bytes;
+
+/// The flags that `run` and `promote` have in common.
+#[derive(Debug, Args)]
+pub(super) struct MirrorArgs {
+    #[command(flatten)]
+    pub(super) topics: TopicArgs,
+    #[command(flatten)]
+    groups: GroupArgs,
+    /// In these topics, also delete what the source deletes, and follow a shorter retention
+    #[arg(long, value_name = "REGEX")]
+    follow_deletions: Vec<String>,
+    /// In these topics, continue although the source has deleted records or tombstones before they were copied
+    #[arg(long, value_name = "REGEX")]
+    accept_gaps: Vec<String>,
+    /// Fetch at most this many bytes a second, such as 20MiB [default: no limit]
+    #[arg(long, value_name = "SIZE", value_parser = parse_rate)]
+    rate: Option<u64>,
+    #[command(flatten)]
+    grants: GrantArgs,
+    #[command(flatten)]
+    pub(super) clusters: ClusterArgs,
+    #[command(flatten)]
+    pub(super) schemas: SchemaArgs,
+}
+
+fn parse_rate(text: &str) -> Result<u64, String> {
+    match parse_bytes(text.trim().trim_end_matches("/s"))? {
+        rate @ 1024.. => Ok(rate),
+        _ => Err("the rate must be at least 1KiB".to_owned()),
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    /// Creates mirrors, and follows them until their promotion begins.
+    Runner(Direction),
+    /// Copies the rest of the existing ones.
+    Promoter,
+}
+
+/// A loop other than the lanes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Duty {
+    Topics,
+    Configs,
+    Groups,
+    Schemas,
+    Grants,
+    Promoted,
+}
+
+impl Duty {
+    const fn subject(self) -> &'static str {
+        match self {
+            Self::Topics => "the search for topics to mirror",
+            Self::Configs => "the mirror of topic configs",
+            Self::Groups => "the mirror of group offsets",
+            Self::Schemas => "the mirror of schemas",
+            Self::Grants => "the mirror of ACLs and quotas",
+            Self::Promoted => "the check of promoted topics",
+        }
+    }
+}
+
+/// A topic whose records are copied.
+#[derive(Clone)]
+pub(super) struct Followed {
+    pub(super) topic: Rc<MirroredTopic>,
+    pub(super) partitions: Vec<Rc<Partition>>,
+}
+
+pub(super) struct Mirror {
+    /// Only a reverse mirror sends laminarmq's own requests to it.
+    pub(super) source: Nodes,
+    pub(super) target: Nodes,
+    pub(super) role: Role,
+    pub(super) topics: Selection,
+    pub(super) groups: Selection,
+    pub(super) follow_deletions: Patterns,
+    pub(super) accept_gaps: Patterns,
+    /// In bytes per second.
+    pub(super) rate: Option<u64>,
+    grants: GrantArgs,
+    pub(super) schemas: Option<Schemas>,
+    pub(super) followed: RefCell<BTreeMap<String, Followed>>,
+    /// The former mirrors of topics that the source still has.
+    pub(super) promoted: RefCell<Vec<MirrorView>>,
+    /// All partitions that the source had at this time are followed, unless their topics cannot be mirrored.
+    pub(super) scanned_ms: Cell<i64>,
+    pub(super) stale_routes: Notify,
+    /// The time until which the fetched bytes use up the rate.
+    pub(super) throttled_until: Cell<Instant>,
+    /// Of the last pass of each duty.
+    results: RefCell<BTreeMap<Duty, Result<Vec<Remark>, Trouble>>>,
+    /// The same moment on both clocks.
+    started: (Instant, i64),
+}
+
+impl Mirror {
+    pub(super) async fn connect(args: &MirrorArgs, role: Role) -> Result<Self, Failure> {
+        let (topics, groups) = (args.topics.parse()?, args.groups.parse()?);
+        let follow_deletions = topic_patterns(&args.follow_deletions)?;
+        let accept_gaps = topic_patterns(&args.accept_gaps)?;
+        let target = args.clusters.connect_to_target().await?;
+        let source = args.clusters.source.connect().await?;
+        let (of_source, of_target) = (source.cluster().await?, target.client.cluster().await?);
+        let is_shared =
+            |address: &BrokerAddress| of_target.nodes.iter().any(|node| node.address == *address);
+        if let Some(node) = of_source.nodes.iter().find(|node| is_shared(&node.address)) {
+            return Err(Failure::usage(format_args!(
+                "the source and the target both have the broker {}",
+                node.address
+            ))
+            .hint("name the source with -b, and another cluster with --to-brokers"));
+        }
+        Ok(Self {
+            schemas: args
+                .schemas
+                .connect(&args.clusters.source, &source, &target.client)
+                .await?,
+            source: Nodes::new(source),
+            target,
+            role,
+            topics,
+            groups,
+            follow_deletions,
+            accept_gaps,
+            rate: args.rate,
+            grants: args.grants,
+            followed: RefCell::default(),
+            promoted: RefCell::default(),
+            scanned_ms: Cell::new(0),
+            stale_routes: Notify::new(),
+            throttled_until: Cell::new(clock::now()),
+            results: RefCell::default(),
+            started: (clock::now(), clock::wall_ms()),
+        })
+    }
+
+    /// Milliseconds since the Unix epoch. A later change of the system's clock has no effect.
+    pub(super) fn now_ms(&self) -> i64 {
+        let elapsed = clock::now().saturating_duration_since(self.started.0);
+        self.started.1 + i64::try_from(elapsed.as_millis()).expect("less than a million years")
+    }
+
+    /// Those that the source still has.
+    pub(super) fn live_topics(&self) -> Vec<Rc<MirroredTopic>> {
+        let followed = self.followed.borrow();
+        let topics = followed.values().map(|followed| Rc::clone(&followed.topic));
+        topics.filter(|topic| topic.is_live()).collect()
+    }
+
+    pub(super) fn live_partitions(&self) -> Vec<Rc<Partition>> {
+        let followed = self.followed.borrow();
+        let live = followed
+            .values()
+            .filter(|followed| followed.topic.is_live());
+        live.flat_map(|followed| followed.partitions.iter().cloned())
+            .collect()
+    }
+
+    /// Schemas, ACLs and quotas follow the source as long as one of its topics does.
+    pub(super) async fn follow_schemas(&self) -> Result<Vec<Remark>, Hold> {
+        match &self.schemas {
+            Some(schemas) if !self.live_topics().is_empty() => schemas.follow().await,
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    pub(super) async fn follow_grants(&self) -> Result<Vec<Remark>, Hold> {
+        match self.live_topics().first() {
+            Some(topic) => {
+                self.grants
+                    .follow(
+                        &self.source.client,
+                        &self.target.client,
+                        &topic.source.cluster_id,
+                    )
+                    .await
+            }
+            None => Ok(Vec::new()),
+        }
+    }
+
+    /// Never returns.
+    pub(super) async fn repeat(
+        &self,
+        duty: Duty,
+        pause: Duration,
+        mut pass: impl AsyncFnMut() -> Result<Vec<Remark>, Hold>,
+    ) {
+        loop {
+            self.record(duty, pass().await);
+            clock::pause(pause).await;
+        }
+    }
+
+    pub(super) fn record(&self, duty: Duty, result: Result<Vec<Remark>, Hold>) {
+        let mut results = self.results.borrow_mut();
+        let before = results.remove(&duty).and_then(Result::err);
+        results.insert(
+            duty,
+            result.map_err(|hold| Trouble::after(before, hold, self.now_ms())),
+        );
+    }
+
+    /// Those of the duties.
+    pub(super) fn remarks(&self) -> Vec<Remark> {
+        let results = self.results.borrow();
+        let remarks = results.iter().flat_map(|(duty, result)| match result {
+            Ok(remarks) => remarks.clone(),
+            Err(trouble) => Vec::from_iter(trouble.remark(duty.subject(), self.now_ms())),
+        });
+        remarks.collect()
+    }
+}

@@ -1,0 +1,296 @@
+//! Follows ACLs and quotas. A topic of the target lists those that the mirror has created, and it changes no others.
+//!
+//! An entry is listed before it is created, and until after it is deleted. So a kill leaves none without its owner.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use clap::Args;
+use laminarmq_client::{
+    Acks, Assignment, Client, ClientError, Consumer, Missing, NewTopic, Producer, ProducerOptions,
+    clock,
+};
+use laminarmq_control::mirrors::Remark;
+use laminarmq_kafka::ErrorCode;
+use laminarmq_kafka::batch::{Compression, NewRecord};
+use serde_json::{Value, json};
+
+use super::hold::Hold;
+use crate::acl::requests as acls;
+use crate::acl::rule::Acl;
+use crate::quota::entity::Entity;
+use crate::quota::requests as quotas;
+use crate::user::credentials;
+
+/// A key is an ACL or a limit as JSON, and its value the id of the cluster that it is copied from.
+pub(super) const OWNED_TOPIC: &str = "_laminarmq_mirrored_grants";
+const NAMED_USERS_MAX: usize = 10;
+
+#[derive(Debug, Clone, Copy, Args)]
+pub(super) struct GrantArgs {
+    /// Also mirror all ACLs, including denials and removals
+    #[arg(long)]
+    acls: bool,
+    /// Also mirror all quotas of users and clients
+    #[arg(long)]
+    quotas: bool,
+}
+
+impl GrantArgs {
+    pub(super) async fn follow(
+        self,
+        source: &Client,
+        target: &Client,
+        cluster_id: &str,
+    ) -> Result<Vec<Remark>, Hold> {
+        let mut remarks = Vec::new();
+        if !self.acls && !self.quotas {
+            return Ok(remarks);
+        }
+        if source.cluster().await?.id.unwrap_or_default() != cluster_id {
+            return Err(Hold::OtherCluster);
+        }
+        let owned = Owned::read(target, cluster_id).await?;
+        if self.acls {
+            remarks.extend(follow_acls(source, &owned).await?);
+            remarks.extend(missing_users(source, target).await.map(Remark::note));
+        }
+        if self.quotas {
+            remarks.extend(follow_quotas(source, &owned).await?);
+        }
+        Ok(remarks)
+    }
+}
+
+/// Names the users with passwords that only the source has, if both clusters list theirs.
+pub(super) async fn missing_users(source: &Client, target: &Client) -> Option<String> {
+    let present = credentials::describe(target, &[]).await.ok()?;
+    let wanted = credentials::describe(source, &[]).await.ok()?.into_keys();
+    let missing = Vec::from_iter(wanted.filter(|user| !present.contains_key(user)));
+    let more = if missing.len() > NAMED_USERS_MAX {
+        ", and others"
+    } else {
+        ""
+    };
+    let names = missing.chunks(NAMED_USERS_MAX).next()?.join(", ");
+    Some(format!(
+        "passwords cannot be copied, so create these users in the target with `laminarmq user create`: {names}{more}"
+    ))
+}
+
+async fn follow_acls(source: &Client, owned: &Owned<'_>) -> Result<Vec<Remark>, Hold> {
+    let by_key = |list: Vec<Acl>| {
+        BTreeMap::from_iter(
+            list.into_iter()
+                .map(|acl| (key_of("acl", &acl.identity()), acl)),
+        )
+    };
+    let (wanted, present) = (
+        by_key(acls::list(source).await?),
+        by_key(acls::list(owned.target).await?),
+    );
+    let missing = wanted.iter().filter(|(key, _)| !present.contains_key(*key));
+    let removed = Vec::from_iter(
+        owned
+            .of_kind("acl")
+            .filter(|key| !wanted.contains_key(*key)),
+    );
+    let (old_denials, old_rights): (Vec<_>, Vec<_>) = removed
+        .iter()
+        .filter_map(|key| present.get(*key).cloned())
+        .partition(Acl::denies);
+    let (denials, rights): (Vec<_>, Vec<_>) = missing
+        .clone()
+        .map(|(_, acl)| acl.clone())
+        .partition(Acl::denies);
+    owned.add(missing.map(|(key, _)| key).collect()).await?;
+    // In this order, no user ever has a right that neither the old nor the new ACLs give.
+    acls::delete(owned.target, &old_rights).await?;
+    acls::create(owned.target, &denials).await?;
+    let created = acls::create(owned.target, &rights).await;
+    acls::delete(owned.target, &old_denials).await?;
+    owned.remove(&removed).await?;
+    omission("an ACL", created)
+}
+
+async fn follow_quotas(source: &Client, owned: &Owned<'_>) -> Result<Vec<Remark>, Hold> {
+    let (wanted, present) = (limits_of(source).await?, limits_of(owned.target).await?);
+    let mut remarks = Vec::new();
+    for (
+        key,
+        Limit {
+            entity,
+            name,
+            value,
+        },
+    ) in &wanted
+    {
+        match present.get(key) {
+            Some(old) if old.value.total_cmp(value).is_eq() => {}
+            Some(_) if !owned.keys.contains(key) => remarks.push(Remark::note(format!(
+                "the target keeps its own {name} of {entity}"
+            ))),
+            _ => {
+                owned.add(vec![key]).await?;
+                let altered =
+                    quotas::alter(owned.target, entity.clone(), &[(name, Some(*value))]).await;
+                remarks.extend(omission("a quota", altered.map(drop))?);
+            }
+        }
+    }
+    let removed = Vec::from_iter(
+        owned
+            .of_kind("quota")
+            .filter(|key| !wanted.contains_key(*key)),
+    );
+    for Limit { entity, name, .. } in removed.iter().filter_map(|key| present.get(*key)) {
+        quotas::alter(owned.target, entity.clone(), &[(name, None)]).await?;
+    }
+    owned.remove(&removed).await?;
+    Ok(remarks)
+}
+
+/// The target has no use for some entries of Kafka, such as those about delegation tokens.
+fn omission(what: &str, result: Result<(), ClientError>) -> Result<Vec<Remark>, Hold> {
+    match result {
+        Ok(()) => Ok(Vec::new()),
+        Err(error) if error.code() == Some(ErrorCode::INVALID_REQUEST) => Ok(vec![Remark::note(
+            format!("{what} is not mirrored: {error}"),
+        )]),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// One value of a quota.
+struct Limit {
+    entity: Entity,
+    name: String,
+    value: f64,
+}
+
+async fn limits_of(client: &Client) -> Result<BTreeMap<String, Limit>, ClientError> {
+    let mut limits = BTreeMap::new();
+    for quota in quotas::describe(client, &Entity::default()).await? {
+        for (name, value) in quota.values {
+            let key = key_of("quota", &json!([quota.entity.identity(), name]));
+            limits.insert(
+                key,
+                Limit {
+                    entity: quota.entity.clone(),
+                    name,
+                    value,
+                },
+            );
+        }
+    }
+    Ok(limits)
+}
+
+fn key_of(kind: &str, identity: &Value) -> String {
+    format!("{kind} {identity}")
+}
+
+/// The entries that the mirror of one cluster had created when a pass began.
+struct Owned<'a> {
+    target: &'a Client,
+    cluster_id: &'a str,
+    keys: BTreeSet<String>,
+}
+
+impl<'a> Owned<'a> {
+    async fn read(target: &'a Client, cluster_id: &'a str) -> Result<Self, ClientError> {
+        if let Err(ClientError::NoSuchTopic(name)) =
+            target.topic(OWNED_TOPIC, Missing::Refuse).await
+        {
+            let configs = vec![("cleanup.policy".to_owned(), "compact".to_owned())];
+            target
+                .create_topic(
+                    &NewTopic {
+                        name,
+                        partitions: Some(1),
+                        replicas: None,
+                        configs,
+                    },
+                    false,
+                )
+                .await?;
+        }
+        let (from, end) = target.bounds(OWNED_TOPIC, &[0]).await?[&0];
+        let mut consumer = Consumer::open(
+            target,
+            OWNED_TOPIC,
+            &[Assignment {
+                partition: 0,
+                from,
+                to: Some(end),
+            }],
+        );
+        let mut keys = BTreeSet::new();
+        while let Some(delivery) = consumer.next().await {
+            for record in delivery?.records() {
+                let record = record?;
+                let key = String::from_utf8_lossy(&record.key.unwrap_or_default()).into_owned();
+                match record.value.is_some_and(|owner| owner == cluster_id) {
+                    true => keys.insert(key),
+                    false => keys.remove(&key),
+                };
+            }
+        }
+        Ok(Self {
+            target,
+            cluster_id,
+            keys,
+        })
+    }
+
+    fn of_kind(&self, kind: &str) -> impl Iterator<Item = &String> {
+        self.keys.iter().filter(move |key| key.starts_with(kind))
+    }
+
+    async fn add(&self, mut keys: Vec<&String>) -> Result<(), Hold> {
+        keys.retain(|key| !self.keys.contains(*key));
+        self.write(&keys, Some(self.cluster_id.as_bytes())).await
+    }
+
+    async fn remove(&self, keys: &[&String]) -> Result<(), Hold> {
+        self.write(keys, None).await
+    }
+
+    async fn write(&self, keys: &[&String], value: Option<&[u8]>) -> Result<(), Hold> {
+        if keys.is_empty() {
+            return Ok(());
+        }
+        let topic = self.target.topic(OWNED_TOPIC, Missing::Refuse).await?;
+        let options = ProducerOptions {
+            acks: Acks::All,
+            codec: Compression::None,
+            linger: Duration::from_secs(1),
+            batch_bytes: 64 << 10,
+            first_partition: 0,
+        };
+        let mut producer = Producer::open(self.target, &topic, options).await?;
+        for key in keys {
+            let record = NewRecord {
+                timestamp: clock::wall_ms(),
+                key: Some(key.as_bytes()),
+                value,
+                headers: &[],
+            };
+            if producer
+                .push(&record, Some(0), 0, clock::now())
+                .await
+                .is_err()
+            {
+                break;
+            }
+        }
+        let mut summary = producer.finish().await;
+        match summary.failures.pop() {
+            Some(unwritten) => Err(unwritten.error.into()),
+            None if summary.refused_count > 0 => Err(Hold::Refused(format!(
+                "`{OWNED_TOPIC}` rejects records; check its configs"
+            ))),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! Sends the lag and the remarks of a run to the nodes of the target, and prints new remarks.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use laminarmq_client::clock;
+use laminarmq_control::mirrors::{
+    ITEMS_MAX, MirrorRequest, REMARKS_MAX, Remark, RunReport, SILENCE_MAX, TopicReport,
+};
+use laminarmq_text::output;
+use tokio::time::timeout;
+
+use super::context::{Followed, Mirror};
+use super::limits::{DELAY_NOTED_MS, REPORT_INTERVAL, RETRY_PAUSE};
+use super::partition::Partition;
+use crate::values::quantity::exact_duration;
+
+/// Partitions of a topic mostly fail for the same reason.
+const NAMED_PARTITIONS_MAX: usize = 3;
+
+/// Never returns.
+pub(super) async fn run(mirror: &Mirror, lag_max: Duration) {
+    let mut printed = BTreeSet::new();
+    loop {
+        let report = of_run(mirror, lag_max);
+        let remarks: BTreeSet<_> = all_remarks(&report).cloned().collect();
+        for remark in remarks.difference(&printed) {
+            match remark.is_problem() {
+                true => output::warn(&remark.text),
+                false => output::note(&remark.text),
+            }
+        }
+        if printed.iter().any(Remark::is_problem) && !remarks.iter().any(Remark::is_problem) {
+            output::note("the problems of the mirror have ended");
+        }
+        printed = remarks;
+        send(mirror, report, SILENCE_MAX / 4).await;
+        clock::pause(REPORT_INTERVAL).await;
+    }
+}
+
+/// Keeps a new mirror from counting as silent before its first report.
+pub(super) async fn announce(mirror: &Mirror, topic_id: [u8; 16]) {
+    let report = RunReport {
+        topics: vec![(topic_id, TopicReport::default())],
+        remarks: Vec::new(),
+    };
+    send(mirror, report, RETRY_PAUSE).await;
+}
+
+/// A node that gets no reports says so in its health.
+async fn send(mirror: &Mirror, mut report: RunReport, wait: Duration) {
+    report.remarks.sort();
+    report.remarks.truncate(REMARKS_MAX);
+    let parts = Vec::from_iter(report.topics.chunks(ITEMS_MAX).map(|topics| {
+        let part = RunReport {
+            topics: topics.to_vec(),
+            remarks: report.remarks.clone(),
+        };
+        [Bytes::from(
+            serde_json::to_vec(&part).expect("plain fields always serialise"),
+        )]
+    }));
+    let nodes = mirror.target.client.known_nodes();
+    let sends = nodes.values().map(|node| async {
+        for part in &parts {
+            mirror
+                .target
+                .call::<()>(node, MirrorRequest::Report, part)
+                .await
+                .ok()?;
+        }
+        Some(())
+    });
+    drop(timeout(wait, join_all(sends)).await);
+}
+
+pub(super) fn all_remarks(report: &RunReport) -> impl Iterator<Item = &Remark> {
+    report
+        .topics
+        .iter()
+        .flat_map(|(_, topic)| &topic.remarks)
+        .chain(&report.remarks)
+}
+
+pub(super) fn of_run(mirror: &Mirror, lag_max: Duration) -> RunReport {
+    let (followed, promoted) = (mirror.followed.borrow(), mirror.promoted.borrow());
+    let active = followed.values().map(|followed| {
+        (
+            followed.topic.target_id,
+            of_topic(followed, lag_max, mirror.now_ms()),
+        )
+    });
+    let watched = promoted.iter().map(|view| {
+        (
+            view.topic_id,
+            TopicReport {
+                lag_records: Some(0),
+                ..TopicReport::default()
+            },
+        )
+    });
+    RunReport {
+        topics: active.chain(watched).collect(),
+        remarks: mirror.remarks(),
+    }
+}
+
+fn of_topic(
+    Followed { topic, partitions }: &Followed,
+    lag_max: Duration,
+    now_ms: i64,
+) -> TopicReport {
+    let complete_ms = partitions
+        .iter()
+        .map(|partition| partition.complete_ms())
+        .min();
+    let lag_ms = (now_ms - complete_ms.unwrap_or(now_ms))
+        .max(0)
+        .unsigned_abs();
+    let mut remarks = match &*topic.loss.borrow() {
+        Some(loss) => vec![Remark::problem(format!(
+            "the mirror of `{}` has stopped: {loss}",
+            topic.name
+        ))],
+        None => Vec::from_iter(
+            partitions
+                .iter()
+                .filter_map(|partition| of_partition(partition, now_ms)),
+        ),
+    };
+    remarks.sort();
+    remarks.truncate(NAMED_PARTITIONS_MAX);
+    let lag_records: Option<u64> = partitions
+        .iter()
+        .map(|partition| partition.lag_records())
+        .sum();
+    // The time in the bookmark of an idle partition is old until the first fetch.
+    let is_measured = partitions
+        .iter()
+        .any(|partition| now_ms - partition.added_ms > DELAY_NOTED_MS);
+    if Duration::from_millis(lag_ms) > lag_max
+        && is_measured
+        && !remarks.iter().any(Remark::is_problem)
+    {
+        remarks.push(Remark::problem(format!(
+            "the mirror of `{}` is more than {} behind its source",
+            topic.name,
+            exact_duration(lag_max)
+        )));
+    }
+    TopicReport {
+        lag_records: lag_records.filter(|_| topic.is_live()),
+        lag_ms,
+        remarks,
+    }
+}
+
+fn of_partition(partition: &Partition, now_ms: i64) -> Option<Remark> {
+    let progress = partition.progress.borrow();
+    if let Some(trouble) = progress
+        .trouble
+        .as_ref()
+        .filter(|_| !partition.is_finished())
+    {
+        return trouble.remark(&format!("the mirror of {partition}"), now_ms);
+    }
+    let offset = progress.position?.end;
+    (progress.awaits_transaction && now_ms - partition.complete_ms() > DELAY_NOTED_MS).then(|| {
+        Remark::note(format!("the mirror of {partition} waits for a transaction that is open at offset {offset} of the source; \
+             `laminarmq transaction list` shows it there"))
+    })
+}

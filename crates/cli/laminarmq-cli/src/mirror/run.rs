@@ -1,0 +1,112 @@
+//! `laminarmq mirror run`.
+
+use std::time::Duration;
+
+use clap::Args;
+use laminarmq_client::clock;
+use laminarmq_control::mirrors::{Direction, Remark};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::{self, human};
+
+use super::context::{Duty, Mirror, MirrorArgs, Role};
+use super::groups::Committed;
+use super::hold::Hold;
+use super::limits::{SCAN_INTERVAL, SETTINGS_INTERVAL};
+use super::nodes::Nodes;
+use super::promote::late_records;
+use super::{configs, groups, lanes, report, topics};
+use crate::interrupt::Interrupt;
+use crate::values::quantity::parse_duration;
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  laminarmq mirror run -b kafka:9092 --to-brokers laminarmq:9092
+  laminarmq mirror run -b kafka:9092 --to-brokers laminarmq:9092 --registry http://registry:8081
+  laminarmq mirror run --profile main --to-profile standby --topics 'orders.*' --rate 20MiB
+
+Every committed record keeps its partition, offset, timestamp and content. Mirrors can be read, and
+reject producers until `laminarmq mirror promote`. All progress is stored in the destination, so the
+command can be stopped and started at any time.";
+
+#[derive(Debug, Args)]
+pub(crate) struct RunArgs {
+    /// The health of the destination fails while a topic is further behind
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_duration)]
+    max_lag: Duration,
+    /// After a planned promotion: turn the former source topics into mirrors, and keep their records
+    #[arg(long)]
+    reverse: bool,
+    #[command(flatten)]
+    mirror: MirrorArgs,
+}
+
+pub(super) async fn run(args: &RunArgs) -> Result<(), Failure> {
+    let direction = if args.reverse {
+        Direction::Reverse
+    } else {
+        Direction::Forward
+    };
+    let mirror = Mirror::connect(&args.mirror, Role::Runner(direction)).await?;
+    if args.reverse {
+        Nodes::with_mirrors(mirror.source.client.clone()).await?;
+    }
+    let mut interrupt = Interrupt::listen()?;
+    tokio::select! {
+        () = interrupt.wait() => Ok(()),
+        () = Box::pin(lanes::run(&mirror)) => Ok(()),
+        () = report::run(&mirror, args.max_lag) => Ok(()),
+        result = Box::pin(run_duties(&mirror)) => result,
+    }
+}
+
+/// Returns only if the mirror can do nothing at its start. No topic of the target could show that.
+async fn run_duties(mirror: &Mirror) -> Result<(), Failure> {
+    let first = topics::follow(mirror).await;
+    let count = mirror.followed.borrow().len();
+    match &first {
+        Ok(remarks) if count == 0 && !remarks.is_empty() => {
+            return Err(Failure::failed(&remarks[0].text));
+        }
+        Err(hold) if !hold.is_transient() => return Err(hold.clone().into()),
+        _ => output::note(format_args!(
+            "following {}, and waiting for new ones; `laminarmq mirror status` shows the lag",
+            human::plural(count as u64, "topic")
+        )),
+    }
+    mirror.record(Duty::Topics, first);
+    let mut committed = Committed::default();
+    let scans = async {
+        clock::pause(SCAN_INTERVAL).await;
+        mirror
+            .repeat(Duty::Topics, SCAN_INTERVAL, async || {
+                topics::follow(mirror).await
+            })
+            .await;
+    };
+    let configs = mirror.repeat(Duty::Configs, SETTINGS_INTERVAL, async || {
+        configs::follow(mirror).await
+    });
+    let groups = mirror.repeat(Duty::Groups, SCAN_INTERVAL / 2, async || {
+        groups::follow(mirror, &mut committed).await
+    });
+    let schemas = mirror.repeat(Duty::Schemas, SETTINGS_INTERVAL, async || {
+        mirror.follow_schemas().await
+    });
+    let grants = mirror.repeat(Duty::Grants, SETTINGS_INTERVAL, async || {
+        mirror.follow_grants().await
+    });
+    let promoted = mirror.repeat(Duty::Promoted, SETTINGS_INTERVAL, async || {
+        watch_promoted(mirror).await
+    });
+    tokio::join!(scans, configs, groups, schemas, grants, promoted);
+    Ok(())
+}
+
+async fn watch_promoted(mirror: &Mirror) -> Result<Vec<Remark>, Hold> {
+    let promoted = mirror.promoted.borrow().clone();
+    Ok(late_records(mirror, &promoted)
+        .await?
+        .into_iter()
+        .map(Remark::problem)
+        .collect())
+}

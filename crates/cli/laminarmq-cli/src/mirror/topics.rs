@@ -1,0 +1,333 @@
+//! Creates the mirrors of new topics, and follows their partitions.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use laminarmq_client::Topic;
+use laminarmq_control::messages::is_internal;
+use laminarmq_control::mirrors::{Direction, MirrorSource, MirrorView, Phase, Remark};
+use laminarmq_text::output;
+use tokio::sync::OnceCell;
+
+use super::bookmark::Bookmark;
+use super::context::{Followed, Mirror, Role};
+use super::grants::OWNED_TOPIC;
+use super::hold::Hold;
+use super::lanes::topics_by_name;
+use super::partition::{MirroredTopic, Partition};
+use super::{configs, report};
+use crate::topic_config::TopicConfig;
+
+/// The topics of both clusters.
+pub(super) struct Scan<'a> {
+    mirror: &'a Mirror,
+    began_ms: i64,
+    pub(super) cluster_id: String,
+    /// The selected ones.
+    pub(super) sources: BTreeMap<String, Topic>,
+    targets: BTreeMap<String, Topic>,
+    pub(super) views: BTreeMap<String, MirrorView>,
+    /// Only for a reverse mirror.
+    views_of_source: OnceCell<Vec<MirrorView>>,
+}
+
+pub(super) async fn follow(mirror: &Mirror) -> Result<Vec<Remark>, Hold> {
+    Scan::read(mirror).await?.apply().await
+}
+
+/// The logs of groups, transactions and tiered storage describe the cluster that has them.
+fn belongs_to_cluster(topic: &Topic) -> bool {
+    topic.internal
+        || is_internal(&topic.name)
+        || [OWNED_TOPIC, "__remote_log_metadata"].contains(&topic.name.as_str())
+}
+
+impl<'a> Scan<'a> {
+    pub(super) async fn read(mirror: &'a Mirror) -> Result<Self, Hold> {
+        let began_ms = mirror.now_ms();
+        let views = mirror
+            .target
+            .mirrors()
+            .await?
+            .into_iter()
+            .filter(|view| mirror.topics.has(&view.topic));
+        let views = BTreeMap::from_iter(views.map(|view| (view.topic.clone(), view)));
+        // This comes first, because a forced promotion has no source.
+        mirror
+            .followed
+            .borrow_mut()
+            .retain(|name, Followed { topic, .. }| {
+                views.get(name).is_some_and(|view| {
+                    is_followed(mirror, view)
+                        && (view.topic_id, view.source.generation)
+                            == (topic.target_id, topic.source.generation)
+                })
+            });
+        let cluster_id = mirror.source.client.cluster().await?.id.unwrap_or_default();
+        let mut sources = topics_by_name(&mirror.source.client).await?;
+        sources.retain(|name, topic| mirror.topics.has(name) && !belongs_to_cluster(topic));
+        let targets = topics_by_name(&mirror.target.client).await?;
+        Ok(Self {
+            mirror,
+            began_ms,
+            cluster_id,
+            sources,
+            targets,
+            views,
+            views_of_source: OnceCell::new(),
+        })
+    }
+
+    pub(super) fn loss_of(&self, view: &MirrorView) -> Option<Hold> {
+        Hold::of_identity(
+            &view.source,
+            &self.cluster_id,
+            self.sources.get(&view.topic).map(|topic| topic.id.0),
+        )
+    }
+
+    /// A restored cluster has a new id, and keeps those of its topics.
+    pub(super) fn is_of_source(&self, view: &MirrorView) -> bool {
+        view.source.cluster_id == self.cluster_id
+            || self
+                .sources
+                .get(&view.topic)
+                .is_some_and(|topic| topic.id.0 == view.source.topic_id)
+            || self.mirror.followed.borrow().contains_key(&view.topic)
+    }
+
+    async fn apply(&self) -> Result<Vec<Remark>, Hold> {
+        let mirror = self.mirror;
+        let own = self.views.values().filter(|view| self.is_of_source(view));
+        let promoted = own
+            .clone()
+            .filter(|view| view.source.phase == Phase::Promoted && self.loss_of(view).is_none());
+        mirror.promoted.replace(promoted.cloned().collect());
+        let mut results = Vec::new();
+        for view in own.filter(|view| is_followed(mirror, view)) {
+            results.push((&view.topic, self.follow(view).await));
+        }
+        // The offsets of groups must wait for a mirror that is not followed.
+        let mut is_complete = results.iter().all(|(_, result)| result.is_ok());
+        if let Role::Runner(direction) = mirror.role {
+            for (name, topic) in &self.sources {
+                results.push((name, self.begin(topic, direction).await));
+            }
+        }
+        let (mut remarks, mut delay) = (Vec::new(), None);
+        for (name, hold) in results
+            .into_iter()
+            .filter_map(|(name, result)| Some((name, result.err()?)))
+        {
+            let text = format!("cannot mirror `{name}`: {hold}");
+            match hold.is_transient() {
+                true => (is_complete, delay) = (false, Some(Hold::Unavailable(text))),
+                false => remarks.push(Remark::problem(text)),
+            }
+        }
+        if is_complete {
+            mirror.scanned_ms.set(self.began_ms);
+        }
+        delay
+            .filter(|_| remarks.is_empty())
+            .map_or(Ok(remarks), Err)
+    }
+
+    async fn follow(&self, view: &MirrorView) -> Result<(), Hold> {
+        let (mirror, name, loss) = (self.mirror, &view.topic, self.loss_of(view));
+        let known = mirror.followed.borrow().get(name).cloned();
+        let mut followed = known.unwrap_or_else(|| Followed {
+            topic: Rc::new(mirrored(mirror, view)),
+            partitions: Vec::new(),
+        });
+        let source = self.sources.get(name).filter(|_| loss.is_none());
+        followed.topic.loss.replace(loss);
+        if let Some(source) = source {
+            if followed.partitions.is_empty() {
+                configs::read_source(mirror, &followed.topic).await?;
+            }
+            for number in source.numbers().into_iter().skip(followed.partitions.len()) {
+                followed.partitions.push(Rc::new(Partition {
+                    topic: Rc::clone(&followed.topic),
+                    number,
+                    progress: RefCell::default(),
+                    is_busy: Cell::new(false),
+                    added_ms: mirror.now_ms(),
+                }));
+                mirror.stale_routes.notify_one();
+            }
+        }
+        mirror.followed.borrow_mut().insert(name.clone(), followed);
+        if let (Some(source), Some(target)) = (source, self.targets.get(name)) {
+            check_partitions(source, target)?;
+            if target.partitions.len() < source.partitions.len() {
+                let count = i32::try_from(source.partitions.len()).unwrap_or(i32::MAX);
+                mirror
+                    .target
+                    .client
+                    .add_partitions(name, count, false)
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes a topic of the target the mirror of `topic`, unless it is or was that.
+    async fn begin(&self, topic: &Topic, wanted: Direction) -> Result<(), Hold> {
+        let (mirror, name) = (self.mirror, &topic.name);
+        let before = self.views.get(name);
+        match before {
+            Some(view)
+                if self.is_of_source(view)
+                    && (view.source.phase != Phase::Promoted || wanted == Direction::Forward) =>
+            {
+                return Ok(());
+            }
+            Some(view) if view.source.phase != Phase::Promoted => {
+                return Err(Hold::Refused(format!(
+                    "it is a mirror of the cluster {}; leave it out with --exclude-topics",
+                    view.source.cluster_id
+                )));
+            }
+            _ => {}
+        }
+        let former = match wanted {
+            Direction::Reverse => self.former_mirror(name).await?,
+            Direction::Forward => None,
+        };
+        let (target_id, former) = match (self.targets.get(name), former) {
+            // This mirror has been promoted itself.
+            (_, former)
+                if before.is_some_and(|view| {
+                    self.is_of_source(view)
+                        && former
+                            .as_ref()
+                            .is_none_or(|former| former.source.generation < view.source.generation)
+                }) =>
+            {
+                return Ok(());
+            }
+            (Some(target), Some(former)) => {
+                self.check_reverse(target, &former).await?;
+                (target.id.0, Some(former))
+            }
+            (Some(target), None) => (self.adopt(topic, target).await?, None),
+            (None, _) => {
+                let config = TopicConfig::of(&mirror.source.client, topic).await?;
+                (config.create(&mirror.target.client, name).await?.id.0, None)
+            }
+        };
+        let last_generation = before
+            .into_iter()
+            .chain(&former)
+            .map(|view| view.source.generation)
+            .max();
+        let source = MirrorSource {
+            phase: Phase::Following,
+            direction: former.map_or(Direction::Forward, |_| Direction::Reverse),
+            generation: last_generation.unwrap_or(0).saturating_add(1),
+            topic_id: topic.id.0,
+            cluster_id: self.cluster_id.clone(),
+        };
+        report::announce(mirror, target_id).await;
+        let view = mirror.target.set_source(target_id, source).await?;
+        output::note(format_args!("`{name}` is now a mirror"));
+        self.follow(&view).await
+    }
+
+    /// The topic of the source, if that was a mirror of the one in the target.
+    async fn former_mirror(&self, name: &str) -> Result<Option<MirrorView>, Hold> {
+        let target_id = self.targets.get(name).map(|target| target.id.0);
+        let views = self
+            .views_of_source
+            .get_or_try_init(|| self.mirror.source.mirrors())
+            .await?;
+        Ok(views
+            .iter()
+            .find(|view| view.topic == name && Some(view.source.topic_id) == target_id)
+            .cloned())
+    }
+
+    async fn check_reverse(&self, target: &Topic, former: &MirrorView) -> Result<(), Hold> {
+        if former.source.phase != Phase::Promoted {
+            return Err(Hold::Refused(
+                "it is still a mirror in the source; promote it first".to_owned(),
+            ));
+        }
+        let promoted = self
+            .mirror
+            .source
+            .describe_topic(&former.topic, former.topic_id)
+            .await?;
+        let bounds = self
+            .mirror
+            .target
+            .client
+            .bounds(&target.name, &target.numbers())
+            .await?;
+        let is_unchanged = bounds.values().enumerate().all(|(number, (_, end))| {
+            let last = promoted
+                .get(number)
+                .and_then(|described| Bookmark::of_promotion(&described.state));
+            last.is_some_and(|last| last.allows_reverse_at(*end))
+        });
+        is_unchanged.then_some(()).ok_or_else(|| Hold::Refused("its promotion was forced, or the target has changed since; export the records that only the target \
+                 has, then delete the topic there".to_owned()))
+    }
+
+    /// Prepares a topic that exists already. Returns its id.
+    async fn adopt(&self, source: &Topic, target: &Topic) -> Result<[u8; 16], Hold> {
+        let bounds = self
+            .mirror
+            .target
+            .client
+            .bounds(&target.name, &target.numbers())
+            .await?;
+        if bounds.values().any(|(_, end)| *end > 0) {
+            return Err(Hold::Refused("the target has or had records in a topic of this name; delete that, or leave it out with \
+                 --exclude-topics; for the way back after a promotion, add --reverse".to_owned()));
+        }
+        check_partitions(source, target)?;
+        let wanted = TopicConfig::of(&self.mirror.source.client, source).await?;
+        let remarks = configs::apply(
+            self.mirror,
+            &target.name,
+            &wanted,
+            configs::Retention::Follow,
+        )
+        .await?;
+        remarks
+            .into_iter()
+            .find(Remark::is_problem)
+            .map_or(Ok(target.id.0), |remark| Err(Hold::Refused(remark.text)))
+    }
+}
+
+fn is_followed(mirror: &Mirror, view: &MirrorView) -> bool {
+    view.source.phase == Phase::Following
+        || (view.source.phase, mirror.role) == (Phase::Promoting, Role::Promoter)
+}
+
+fn check_partitions(source: &Topic, target: &Topic) -> Result<(), Hold> {
+    match target.partitions.len() > source.partitions.len() {
+        true => Err(Hold::Refused("it has more partitions in the target, so keys would move; delete it there, or add partitions in the source".to_owned())),
+        false => Ok(()),
+    }
+}
+
+fn mirrored(mirror: &Mirror, view: &MirrorView) -> MirroredTopic {
+    let name = &view.topic;
+    MirroredTopic {
+        name: name.clone(),
+        target_id: view.topic_id,
+        source: view.source.clone(),
+        // Queues and Kafka Streams delete what they have processed, and nothing else limits these topics.
+        follows_deletions: view.is_queue
+            || name.ends_with("-repartition")
+            || mirror.follow_deletions.matches(name),
+        accepts_gaps: mirror.accept_gaps.matches(name),
+        tombstone_ms: Cell::new(None),
+        loss: RefCell::new(None),
+    }
+}
