@@ -328,6 +328,12 @@ counts! {
     unknown: "produce requests without a response",
     /// Retries of idempotent producers.
     sent_again: "idempotent requests retried",
+    /// Acknowledged steps of mirrors.
+    mirror_steps: "steps of mirrors",
+    /// How often a runner has found only a part of a step committed.
+    torn_steps: "steps of mirrors found cut short",
+    /// Offsets of groups that were checked against the mirrored records.
+    mirrored_offsets: "mirrored offsets",
     /// Duplicates that were recognised.
     duplicates: "duplicates recognised",
     /// Of those, recognised by another leader than the first one, or after a restart.
@@ -375,6 +381,10 @@ impl Counts {
             Scenario::Transactions => self.missing_with_transactions(),
             Scenario::Groups => self.missing_with_groups(),
             Scenario::Queues => self.missing_with_queues(),
+            Scenario::Mirrors => absent(&[
+                (self.mirror_steps, "steps of mirrors"),
+                (self.mirrored_offsets, "mirrored offsets"),
+            ]),
             Scenario::Backups => self.missing_with_backups(),
             Scenario::Restores => absent(&[
                 (self.node_restores, "restores of one node"),

@@ -44,6 +44,8 @@ pub enum Scenario {
     /// Whole nodes with work queues, a plain share group, and their producers and workers. The faults are those of
     /// [`Self::Transactions`].
     Queues,
+    /// Whole nodes with a topic that is mirrored and promoted. The faults are those of [`Self::Transactions`].
+    Mirrors,
     /// One or three whole nodes with transactional producers, which are restored from logs of different ages or from a snapshot.
     Restores,
     /// One or three whole nodes with a continuous backup to a faulty store. Each point is restored.
@@ -73,6 +75,7 @@ const SCENARIOS: &[(Scenario, &str)] = &[
     (Scenario::Transactions, "transactions"),
     (Scenario::Groups, "groups"),
     (Scenario::Queues, "queues"),
+    (Scenario::Mirrors, "mirrors"),
     (Scenario::Restores, "restores"),
     (Scenario::Backups, "backups"),
     (Scenario::Pair, "pair"),
@@ -395,7 +398,7 @@ fn run_scenario(options: &Options) -> Ended {
         Scenario::Single => single(&plan),
         Scenario::Restores => nodes(with_faults_for(40_000)),
         Scenario::Backups => nodes(with_faults_for(22_000)),
-        Scenario::Transactions | Scenario::Queues => {
+        Scenario::Transactions | Scenario::Queues | Scenario::Mirrors => {
             nodes(with_some_bad_disks(with_faults_for(30_000)))
         }
         Scenario::Groups => nodes(with_some_bad_disks(with_faults_for(45_000))),

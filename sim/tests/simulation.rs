@@ -174,6 +174,11 @@ fn queues_keep_their_jobs_and_deliver_them_in_time_and_in_order() {
 }
 
 #[test]
+fn mirrors_keep_their_offsets_until_their_promotion() {
+    assert_passes(plain(Scenario::Mirrors), 16);
+}
+
+#[test]
 fn each_point_of_a_backup_is_consistent_until_it_expires() {
     assert_passes(plain(Scenario::Backups), 24);
 }

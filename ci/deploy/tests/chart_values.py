@@ -16,6 +16,7 @@ EVERYTHING = {
         "alerts": {"enabled": True},
         "dashboard": {"enabled": True},
     },
+    "mirror": {"enabled": True, "source": "kafka:9092", "secret": "8"},
     "storage": {"size": "1.5Ti", "className": "6"},
     "imagePullSecrets": [{"name": "registry"}],
     "podLabels": {"team": "7", "app.kubernetes.io/name": "other"},

@@ -20,6 +20,14 @@ def test_example_of_the_manual_renders():
     assert "--default-retention=30d" in container_of(render(yaml.safe_load(example)))["args"]
 
 
+def test_mirror_of_the_manual_is_no_broker_and_has_valid_flags():
+    [example] = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/mirrors.md").read_text(), re.DOTALL)
+    pod = only("Deployment", render(yaml.safe_load(example)))["spec"]["template"]
+    assert pod["metadata"]["labels"]["app.kubernetes.io/component"] == "mirror"
+    with pytest.raises(Failed, match=r"/etc/laminarmq/mirror/target\.properties"):
+        run(os.environ["LAMINARMQ_BIN"], *pod["spec"]["containers"][0]["args"])
+
+
 def test_versions_are_that_of_cargo():
     version = PACKAGE["version"]
     assert yaml.safe_load((CHART / "Chart.yaml").read_text())["version"] == version

@@ -112,3 +112,8 @@ def commit(node, group, topic, offset):
 def committed(node, group, topic):
     with consumer(node, group) as client:
         return client.committed([TopicPartition(topic, 0)], 60)[0]
+
+
+def register(node, subject, kind):
+    headers = {"Content-Type": "application/json"}
+    return node.send("POST", f"/subjects/{subject}/versions", {"schema": json.dumps(kind)}, headers).data["id"]

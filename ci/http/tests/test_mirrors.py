@@ -2,12 +2,14 @@
 
 import contextlib
 import json
+import os
 import shutil
 
 import pytest
+from backups import Backup
 from brokers import cluster, eventually, fill, healthy, kafka_settings, small_disk
 from confluent_kafka import KafkaError, KafkaException, Producer, TopicPartition
-from mirrors import Pair, commit, committed, consumer, ends, pair, records, write
+from mirrors import Pair, commit, committed, consumer, ends, pair, records, register, write
 
 
 @pytest.fixture
@@ -28,11 +30,6 @@ def begin(producer, value):
     producer.begin_transaction()
     producer.produce("t", value, partition=1)
     producer.flush(60)
-
-
-def register(node, subject, kind):
-    headers = {"Content-Type": "application/json"}
-    return node.send("POST", f"/subjects/{subject}/versions", {"schema": json.dumps(kind)}, headers).data["id"]
 
 
 def test_planned_promotion_keeps_records_offsets_and_schemas_and_has_a_way_back(both):
@@ -59,7 +56,7 @@ def test_planned_promotion_keeps_records_offsets_and_schemas_and_has_a_way_back(
         stray = transactional(target)
         begin(stray, b"its marker must take no offset")
         stray.abort_transaction(60)
-    source.run("topic", "add-partitions", "t", "--total", "3")
+    source.run("topic", "add-partitions", "t", "-p", "3")
     write(source, "t", 4, partition=2)
     commit(source, "g", "t", 4)
     last_id = register(source, "other", "int")
@@ -167,7 +164,7 @@ def test_health_shows_a_silent_mirror_and_a_forgotten_producer(both):
 @pytest.mark.long
 def test_deletions_and_shorter_retention_follow_only_on_request(both):
     def config(name):
-        return f"{name}" in both.target.run("topic", "describe", "t", "--json").stdout
+        return name in both.target.run("topic", "describe", "t", "--json").stdout
 
     with both.running():
         both.await_ends("t")
@@ -229,3 +226,32 @@ def test_mirror_waits_for_a_full_disk(tmp_path):
         filler.unlink()
         both.await_ends("t")
         assert records(both.target, "t") == records(both.source, "t")
+
+
+@pytest.mark.long
+def test_backup_does_not_take_the_gaps_of_a_mirror_for_compaction(tmp_path):
+    backup = Backup(tmp_path)
+    with cluster(tmp_path / "source") as [source], cluster(tmp_path / "target", flags=backup.flags()) as [target]:
+        source.create("t", 2)
+        both, producer, sizes = Pair(source, target), transactional(source), []
+        with both.running():
+            for value in [os.urandom(900_000)] * 6 + [b"small"] * 3:
+                begin(producer, value)
+                producer.commit_transaction(60)
+                both.await_ends("t")
+                target.run("backup", "now")
+                sizes.append(sum(path.stat().st_size for path in backup.objects("data")))
+        assert sizes[-1] - sizes[5] < 5_400_000 <= sizes[5]
+
+
+def test_partitions_that_wait_for_their_turn_may_start_inside_a_batch(both):
+    both.source.create("wide", 6)
+    for partition in range(6):
+        write(both.source, "wide", 50, partition)
+    both.source.run("topic", "trim", "wide", "--to", "20")
+    with both.running("--rate", "64KiB/s"):
+        both.await_ends("wide")
+        both.promote()
+        assert records(both.target, "wide") == records(both.source, "wide")
+        both.target.run("topic", "delete", "wide")
+        both.await_problem("`wide`: its applications seem to have moved")

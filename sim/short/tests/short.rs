@@ -49,6 +49,11 @@ fn queues() {
 }
 
 #[test]
+fn mirrors() {
+    assert_passes(Scenario::Mirrors);
+}
+
+#[test]
 fn backups() {
     assert_passes(Scenario::Backups);
 }

@@ -53,6 +53,7 @@ impl World {
                 .or_default()
                 .leads(number(id), status.epoch.get())?;
         }
+        self.observe_mirror(group, status.readable_end);
         self.record_log_start(group, status.start_offset.get());
         self.check_log_start(group, status.start_offset.get())?;
         let Some(partition) =
@@ -302,6 +303,7 @@ impl World {
         self.topics.producers.iter().all(|it| it.is_done)
             && self.groups.members.iter().all(|it| it.is_done)
             && self.transactions.are_done()
+            && self.mirrors.are_done()
     }
 
     /// Returns the reason unless the run may end: all clients have succeeded after the last fault, and all replicas have caught up.
@@ -336,6 +338,7 @@ impl World {
         self.check_transactions()?;
         self.check_reader()?;
         self.check_queues()?;
+        self.check_mirrors()?;
         let stale_ticks = u64::from(2 * ELECTION_TICKS + NODE_TIMEOUT_TICKS + 1);
         let stale_micros =
             stale_ticks * TICK_MICROS_MAX + self.network.network_faults.longest_delay();

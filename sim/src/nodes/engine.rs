@@ -20,6 +20,7 @@ use super::backups::{Compaction, Process};
 use super::consumers::ConsumerCall;
 use super::forwarding::Body;
 use super::groups::GroupCall;
+use super::mirrors::MirrorCall;
 use super::producer_ids::ProducerIds;
 use super::queues::{QueueAppend, QueueCall};
 use super::topics::Call;
@@ -57,6 +58,7 @@ pub(super) enum AppendCall {
         end: u64,
     },
     Queue(QueueAppend),
+    Mirror(MirrorCall),
     Transaction(Caller),
 }
 
@@ -373,6 +375,10 @@ impl World {
                 reply: Some(AppendCall::Keys { end }),
                 result: Ok(_),
             } => self.on_keys_stored(end)?,
+            Output::Appended {
+                reply: Some(AppendCall::Mirror(call)),
+                result: Ok(appended),
+            } => self.on_mirror_appended(call, appended)?,
             Output::Backup(output) => output.deliver(),
             Output::TrimPreview { reply, result } => reply(result),
             Output::Compactable { reply, result } => reply(result),

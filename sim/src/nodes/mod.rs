@@ -16,6 +16,7 @@ mod flusher;
 mod forwarding;
 mod groups;
 mod membership;
+mod mirrors;
 mod operator;
 mod producer_ids;
 mod promises;

@@ -13,6 +13,7 @@ use laminarmq_replica::{FetchPlan, FetchQuery, GroupId, Isolation, Offset, TrimT
 
 use super::backups::KEYS;
 use super::engine::AppendCall;
+use super::mirrors::{MIRRORED, MIRRORED_PARTITIONS};
 use super::transactions::{OUTPUT_PARTITIONS, OUTPUTS};
 use super::world::{Changes, DAY_MS, Event, START_MS, World, number};
 use crate::checkers::Broken;
@@ -126,6 +127,7 @@ impl World {
         match topic {
             TOPIC => self.topics.partitions.len(),
             OUTPUTS => OUTPUT_PARTITIONS,
+            MIRRORED => MIRRORED_PARTITIONS,
             _ => 1,
         }
     }
@@ -152,6 +154,16 @@ impl World {
         configs
     }
 
+    fn needed_topics(&self) -> impl Iterator<Item = &'static str> {
+        let count = if self.transactions.len() > 0 { 4 } else { 2 };
+        [TOPIC, GROUPS_TOPIC, TRANSACTIONS_TOPIC, OUTPUTS]
+            .into_iter()
+            .take(count)
+            .chain(self.backups.is_some().then_some(KEYS))
+            .chain(self.queues.topics())
+            .chain(self.mirrors.topic())
+    }
+
     fn next_command(&mut self, id: NodeId) -> Option<Command> {
         let (new_id, choice) = (Uuid(self.random_bytes()()), self.random.below(8));
         let other = Some(self.random.pick(&["a", "b"]))
@@ -162,14 +174,9 @@ impl World {
                 level: FeatureLevel::SUPPORTED.0,
             });
         }
-        let needed = [TOPIC, GROUPS_TOPIC, TRANSACTIONS_TOPIC, OUTPUTS];
-        let count = if self.transactions.len() > 0 { 4 } else { 2 };
-        let mut needed = needed
-            .into_iter()
-            .take(count)
-            .chain(self.backups.is_some().then_some(KEYS))
-            .chain(self.queues.topics());
-        let missing = needed.find(|name| state.topic(name).is_none());
+        let missing = self
+            .needed_topics()
+            .find(|name| state.topic(name).is_none());
         let name = missing.or(other)?;
         let mut policy = CreatePolicy {
             node: id,

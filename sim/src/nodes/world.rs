@@ -20,6 +20,7 @@ use super::disks::{Hang, LastHang};
 use super::engine::Engine;
 use super::forwarding::Forwarded;
 use super::groups::GroupClients;
+use super::mirrors::{MirrorEvent, Mirrors};
 use super::queues::{QueueClients, QueueEvent};
 use super::restores::Restores;
 use super::topics::TopicClients;
@@ -68,6 +69,7 @@ pub(super) enum Event {
     Late(Late),
     ConsumeCommitted,
     Queue(QueueEvent),
+    Mirror(MirrorEvent),
     Backup(Box<BackupEvent>),
     Restore,
     Fault,
@@ -149,6 +151,7 @@ pub(super) struct World {
     /// Without producers, unless the scenario has transactions.
     pub(super) transactions: TransactionClients,
     pub(super) queues: QueueClients,
+    pub(super) mirrors: Mirrors,
     /// Set in the scenario of restores.
     pub(super) restores: Option<Restores>,
     /// Set in the original cluster of the scenario of backups.
@@ -204,11 +207,15 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
             (Changes::Redundant, 4),
         ]),
         Scenario::Journal | Scenario::JournalSyncs => (Changes::Any, 3),
-        Scenario::Queues if plan.seed % 8 == 1 => (Changes::Any, 1),
-        Scenario::Transactions | Scenario::Groups | Scenario::Queues if plan.seed % 4 == 1 => {
+        Scenario::Queues | Scenario::Mirrors if plan.seed % 8 == 1 => (Changes::Any, 1),
+        Scenario::Transactions | Scenario::Groups | Scenario::Queues | Scenario::Mirrors
+            if plan.seed % 4 == 1 =>
+        {
             (Changes::Any, 3)
         }
-        Scenario::Transactions | Scenario::Groups | Scenario::Queues if plan.seed % 4 == 2 => {
+        Scenario::Transactions | Scenario::Groups | Scenario::Queues | Scenario::Mirrors
+            if plan.seed % 4 == 2 =>
+        {
             (Changes::Redundant, 3)
         }
         _ => (Changes::None, random.pick(&[3, 3, 3, 5])),
@@ -230,14 +237,12 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
         world.consumers = Consumers::new(has_classic_members);
         world.topics = TopicClients::new(consumers::PARTITIONS, &[2]);
     }
-    if options.scenario == Scenario::Restores {
-        world.prepare_restores();
-    }
-    if options.scenario == Scenario::Queues {
-        world.prepare_queues();
-    }
-    if options.scenario == Scenario::Backups {
-        world.prepare_backups(plan);
+    match options.scenario {
+        Scenario::Restores => world.prepare_restores(),
+        Scenario::Queues => world.prepare_queues(),
+        Scenario::Backups => world.prepare_backups(plan),
+        Scenario::Mirrors => world.prepare_mirrors(plan.faults_millis),
+        _ => {}
     }
     let first = world.nodes[&world.ids[0]].directory.root.clone();
     first.plan_cut(plan.cut_at);
@@ -288,6 +293,7 @@ impl World {
             consumers: Consumers::default(),
             transactions: TransactionClients::default(),
             queues: QueueClients::default(),
+            mirrors: Mirrors::default(),
             restores: None,
             backups: None,
             agents: None,
@@ -335,6 +341,7 @@ impl World {
             Event::ConsumeCommitted => self.consume_committed()?,
             Event::Queue(event) => self.on_queue_event(&event)?,
             Event::Backup(event) => self.on_backup_event(*event)?,
+            Event::Mirror(event) => self.on_mirror_event(event)?,
             Event::Fault => self.inject(),
             Event::CheckSettled => {
                 self.end_faults();

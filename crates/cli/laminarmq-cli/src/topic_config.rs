@@ -168,8 +168,25 @@ impl TopicConfig {
         line.extend_from_slice(format!(",\"topic_config\":{config}}}\n").as_bytes());
     }
 
-    /// Creates the topic `name`.
+    /// Creates the topic `name` for a copy of the records.
     pub(super) async fn create(&self, client: &Client, name: &str) -> Result<Topic, Failure> {
+        let topic = self.create_like(client, name).await?;
+        // Kafka has no queues, so the topic was created without that config.
+        if self
+            .configs
+            .get("queue.enable")
+            .is_some_and(|value| value == "true")
+            && client.feature_levels().await?.is_some()
+        {
+            output::warn(format_args!(
+                "`{name}` is a queue in which all copied records are new jobs, also the finished ones; the configs of its group and its queue of dead letters are not copied"
+            ));
+        }
+        Ok(topic)
+    }
+
+    /// Creates the topic `name` with these partitions and configs.
+    pub(super) async fn create_like(&self, client: &Client, name: &str) -> Result<Topic, Failure> {
         let configs = self.configs.clone().into_iter();
         let (omitted, configs): (Vec<_>, _) = configs.partition(|(name, _)| is_of_cluster(name));
         let mut topic = NewTopic {
@@ -186,15 +203,6 @@ impl TopicConfig {
             }
             created => created?,
         };
-        if topic
-            .configs
-            .iter()
-            .any(|(name, value)| name == "queue.enable" && value == "true")
-        {
-            output::warn(format_args!(
-                "`{name}` is a queue in which all copied records are new jobs, also the finished ones; the configs of its group and its queue of dead letters are not copied"
-            ));
-        }
         if !omitted.is_empty() {
             let pairs = omitted
                 .iter()

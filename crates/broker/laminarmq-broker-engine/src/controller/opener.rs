@@ -329,7 +329,7 @@ impl Opener {
         }
         if let Some(state) = only_copy.filter(|_| on_loss == OnLoss::Discard) {
             tracing::warn!(partition = %name, "discarding the lost records");
-            let next = |known| match settings.queue.has_jobs() {
+            let next = |known| match settings.queue.has_jobs() || settings.follows_source() {
                 true => known,
                 false => offset_after_loss(known, self.env.now_ms()),
             };

@@ -5,7 +5,7 @@ use crate::limits::{CONTROL_RESPONSE_BYTES_MAX, CONTROL_WAIT_MAX, PEER_CONNECT_W
 use crate::net::resolve;
 pub use laminarmq_control::messages::*;
 pub use laminarmq_control::{
-    authorities, backups, explain, health, queues, restores, shares, tokens, usage,
+    authorities, backups, explain, health, mirrors, queues, restores, shares, tokens, usage,
 };
 use serde::de::DeserializeOwned;
 use std::io;

@@ -56,6 +56,7 @@ fn image_and_router() -> (Image, Router) {
 fn status(start: u64, end: u64, leads: bool) -> PartitionStatus {
     PartitionStatus {
         has_share_groups: false,
+        is_mirror: false,
         readable_end: Offset(0),
         high_watermark: leads.then_some(Offset(end)),
         epoch: Term(1),

@@ -170,7 +170,7 @@ impl PointRecovery {
         // A mirror gets the same records at the lost offsets again.
         let has_gap = *gap == OffsetGap::Leave
             && !has_jobs
-            && !settings.is_mirror()
+            && !settings.follows_source()
             && !is_internal(&topic.name);
         let is_skipped = self.request.skipped_topics.contains(&topic.name);
         for (partition, group) in (0..).zip(topic.partitions.iter().map(|it| it.group)) {

@@ -111,14 +111,12 @@ async fn handle(
     attachment: &[u8],
 ) -> Result<Value, ControlError> {
     let describe = || context.permit(op::Describe, Cluster);
+    let find_nodes = || permit_to_find_nodes(context);
     let alter = |detail: String| context.permit_for(op::Alter, Cluster, &detail);
     Ok(match request {
-        Request::Describe => json!(membership::describe(
-            context,
-            permit_to_find_nodes(context)?
-        )?),
+        Request::Describe => json!(membership::describe(context, find_nodes()?)?),
         // A single node responds too, so that a node of a cluster notices that --join names it.
-        Request::Locate => json!(membership::locate(context, permit_to_find_nodes(context)?)),
+        Request::Locate => json!(membership::locate(context, find_nodes()?)),
         Request::Join {
             node,
             address,

@@ -143,5 +143,25 @@ pub(crate) fn problems(context: RequestContext<'_>) -> BTreeSet<String> {
         .flat_map(MirrorView::remarks)
         .filter(Remark::is_problem);
     let distinct = BTreeSet::from_iter(problems.map(|remark| remark.text));
-    distinct.into_iter().take(REMARKS_MAX).collect()
+    let unfinished = has_unfinished_promotion(context.node).then(|| "partitions of a promoted mirror still reject producers; run `laminarmq mirror promote --force --topics TOPIC` \
+         for the promoted topics".to_owned());
+    distinct
+        .into_iter()
+        .take(REMARKS_MAX)
+        .chain(unfinished)
+        .collect()
+}
+
+/// A restore or a discard may have removed the last mark of a partition.
+fn has_unfinished_promotion(node: &NodeContext) -> bool {
+    let image = node.image();
+    let promoted = image
+        .topics()
+        .filter(|topic| topic.settings.mirror.is_some() && !topic.settings.is_mirror());
+    let routes = promoted
+        .flat_map(|topic| &topic.topic.partitions)
+        .filter_map(|partition| node.router.route(partition.group));
+    routes
+        .map(|route| route.watch.status())
+        .any(|status| status.leads && status.is_mirror)
 }

@@ -496,6 +496,8 @@ pub struct PartitionStatus {
     /// Number of segments of this replica that are known to be corrupt.
     pub corrupt_segments: u32,
     pub has_share_groups: bool,
+    /// Whether its log has the unfinished mark of a mirror.
+    pub is_mirror: bool,
     /// Size of the local log in bytes. A change of this field alone is not published.
     pub log_bytes: u64,
 }

@@ -189,7 +189,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             Input::Several(inputs) => inputs.into_iter().for_each(|it| self.take(it, out)),
             Input::Append(append) => self.append(append, out),
             Input::Import(group, import, ack, reply) => {
-                self.import(group, *import, ack, reply, out)
+                self.import(group, *import, ack, reply, out);
             }
             Input::Transaction(group, input) => self.take_part(group, *input, out),
             Input::Queue(group, input) => self.take_queue_input(group, *input, out),

@@ -118,7 +118,7 @@ fn is_same(one: &str, other: &str) -> bool {
 
 /// Takes back the changes that would delete records, and returns their names.
 fn keep_records(present: &Configs, wanted: &mut Configs) -> Vec<&'static str> {
-    let before = Cleanup::of(present);
+    let (before, of_source) = (Cleanup::of(present), Cleanup::of(wanted));
     let (mut applied, mut kept) = (present.clone(), Vec::new());
     // The policy is the last, so that it is judged with the new limits.
     for name in ["retention.bytes", "retention.ms", "cleanup.policy"] {
@@ -131,6 +131,15 @@ fn keep_records(present: &Configs, wanted: &mut Configs) -> Vec<&'static str> {
             new.clone_from(old);
             kept.push(name);
         }
+    }
+    // With its old policy, the target would let records expire that the source keeps.
+    if kept.contains(&"cleanup.policy")
+        && !before.compacts
+        && Cleanup::of(wanted).removes_more_than(&of_source)
+    {
+        wanted.extend(
+            ["retention.bytes", "retention.ms"].map(|name| (name.to_owned(), "-1".to_owned())),
+        );
     }
     kept
 }
@@ -170,6 +179,19 @@ async fn alter(
 mod tests {
     use super::*;
     use crate::topic_config::configs;
+
+    #[test]
+    fn records_do_not_expire_once_the_source_only_compacts() {
+        let mut wanted = configs("cleanup.policy=compact retention.ms=5");
+        keep_records(
+            &configs("cleanup.policy=delete retention.ms=5"),
+            &mut wanted,
+        );
+        assert_eq!(
+            wanted,
+            configs("cleanup.policy=delete retention.bytes=-1 retention.ms=-1")
+        );
+    }
 
     #[test]
     fn only_changes_that_delete_records_are_taken_back() {

@@ -1,7 +1,7 @@
 //! What the loops of a mirror share. No borrow of a cell lasts across an await.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -66,6 +66,8 @@ pub(super) enum Duty {
     Topics,
     Configs,
     Groups,
+    /// The wait of the offsets for their records.
+    GroupWait,
     Schemas,
     Grants,
     Promoted,
@@ -76,7 +78,7 @@ impl Duty {
         match self {
             Self::Topics => "the search for topics to mirror",
             Self::Configs => "the mirror of topic configs",
-            Self::Groups => "the mirror of group offsets",
+            Self::Groups | Self::GroupWait => "the mirror of group offsets",
             Self::Schemas => "the mirror of schemas",
             Self::Grants => "the mirror of ACLs and quotas",
             Self::Promoted => "the check of promoted topics",
@@ -107,6 +109,8 @@ pub(super) struct Mirror {
     pub(super) followed: RefCell<BTreeMap<String, Followed>>,
     /// The former mirrors of topics that the source still has.
     pub(super) promoted: RefCell<Vec<MirrorView>>,
+    /// The names of all topics that this process has found promoted.
+    pub(super) ever_promoted: RefCell<BTreeSet<String>>,
     /// All partitions that the source had at this time are followed, unless their topics cannot be mirrored.
     pub(super) scanned_ms: Cell<i64>,
     pub(super) stale_routes: Notify,
@@ -151,6 +155,7 @@ impl Mirror {
             grants: args.grants,
             followed: RefCell::default(),
             promoted: RefCell::default(),
+            ever_promoted: RefCell::default(),
             scanned_ms: Cell::new(0),
             stale_routes: Notify::new(),
             throttled_until: Cell::new(clock::now()),

@@ -13,7 +13,7 @@ use laminarmq_kafka::messages::{FetchRequest, MetadataRequest};
 
 use super::hold::Hold;
 use super::limits::FETCH_WAIT_MS;
-use super::partition::{Partition, Position, Proof, Stage};
+use super::partition::{Partition, Position, Proof};
 
 /// Position of the version in a batch of any format.
 const MAGIC_AT: usize = 16;
@@ -38,6 +38,8 @@ pub(super) struct Fetched {
     pub(super) batches: Vec<Bytes>,
     /// That of the first of them.
     pub(super) first_offset: Option<i64>,
+    /// The offset of this fetch.
+    pub(super) from: i64,
     /// The offset of the next fetch.
     pub(super) next: i64,
     pub(super) landmark: Option<Landmark>,
@@ -108,11 +110,8 @@ fn request(wanted: &[Wanted], bytes_max: u64) -> FetchRequest {
         })),
         ..FetchTopic::default()
     });
-    let has_new = wanted
-        .iter()
-        .any(|wanted| wanted.position.stage == Stage::New);
     FetchRequest {
-        max_wait_ms: if has_new { 0 } else { FETCH_WAIT_MS },
+        max_wait_ms: FETCH_WAIT_MS,
         min_bytes: 1,
         max_bytes,
         isolation_level: Isolation::ReadCommitted.number(),
@@ -141,6 +140,7 @@ fn committed_part(data: PartitionData, from: i64) -> Result<Fetched, Hold> {
     }
     let mut aborts = AbortFilter::new(data.aborted_transactions.unwrap_or_default());
     let mut fetched = Fetched {
+        from,
         next: from,
         start: data.log_start_offset,
         stable_end: data.last_stable_offset,

@@ -118,14 +118,26 @@ pub(super) async fn follow(
 async fn await_records(mirror: &Mirror, read_ms: i64) {
     loop {
         let behind = mirror
-            .live_partitions()
-            .into_iter()
-            .find(|partition| !partition.has_passed(read_ms));
+            .followed
+            .borrow()
+            .iter()
+            .find_map(|(name, followed)| match *followed.topic.loss.borrow() {
+                // It gets no further records.
+                Some(Hold::Deleted) => None,
+                Some(_) => Some(format!("`{name}`")),
+                None => followed
+                    .partitions
+                    .iter()
+                    .find(|partition| !partition.has_passed(read_ms))
+                    .map(ToString::to_string),
+            });
         match behind {
-            None if mirror.scanned_ms.get() > read_ms => return,
+            None if mirror.scanned_ms.get() > read_ms => {
+                return mirror.record(Duty::GroupWait, Ok(Vec::new()));
+            }
             Some(partition) if mirror.now_ms() - read_ms > DELAY_NOTED_MS => {
                 let text = format!("the offsets of groups wait for the records of {partition}");
-                mirror.record(Duty::Groups, Ok(vec![Remark::note(text)]));
+                mirror.record(Duty::GroupWait, Ok(vec![Remark::note(text)]));
             }
             _ => {}
         }

@@ -59,7 +59,7 @@ impl Lane {
         let fail_all = |hold: Hold| {
             partitions
                 .iter()
-                .for_each(|partition| fail(mirror, partition, hold.clone()))
+                .for_each(|partition| fail(mirror, partition, hold.clone()));
         };
         round.await.map_err(fail_all).ok()
     }
@@ -120,7 +120,8 @@ impl Lane {
         state: &PartitionState,
     ) -> Result<(), Hold> {
         let position = position_of(mirror, partition, state).await?;
-        partition.progress.borrow_mut().position = Some(position);
+        let before = partition.progress.borrow_mut().position.replace(position);
+        let asked_ms = mirror.now_ms();
         let route = partition.progress.borrow().route;
         let Some(route) = route.filter(|_| position.stage != Stage::Finished) else {
             return Ok(());
@@ -147,11 +148,22 @@ impl Lane {
         }?;
         if partition.check_start(&position, source_start)? {
             output::warn(format_args!(
-                "{partition} continues at offset {source_start}; the records from {} up to there are lost",
+                "{partition} continues at offset {source_start}; the source has deleted the records from {} up to there",
                 position.end
             ));
         }
-        partition.progress.borrow_mut().proof = Some(Proof {
+        let mut progress = partition.progress.borrow_mut();
+        // Another runner may win every step. Its progress counts too.
+        if let Some(source_end) = progress
+            .source_end
+            .filter(|_| before.is_some_and(|before| before.end < position.end))
+        {
+            progress
+                .freshness
+                .observe(asked_ms, source_end, position.end);
+            progress.trouble = None;
+        }
+        progress.proof = Some(Proof {
             connection: link.id,
             epoch: route.source_epoch,
             source_start,
@@ -189,7 +201,7 @@ impl Lane {
                 Some(Ok((None, fetched))) => {
                     wanted
                         .partition
-                        .advance(wanted.position, &fetched, asked_ms)
+                        .advance(wanted.position, &fetched, asked_ms);
                 }
                 Some(Err(hold)) => fail(mirror, &wanted.partition, hold),
                 None => {}

@@ -217,7 +217,7 @@ pub(super) async fn patiently<T>(
     loop {
         match attempt().await {
             Err(hold) if hold.is_transient() && clock::now() < deadline => {
-                clock::pause(RETRY_PAUSE).await
+                clock::pause(RETRY_PAUSE).await;
             }
             result => return result,
         }

@@ -217,9 +217,8 @@ impl Partition {
     /// Fails if the source has deleted records that the mirror lacks. Returns whether it continues without such records.
     pub(super) fn check_start(&self, position: &Position, source_start: i64) -> Result<bool, Hold> {
         let wanted = position.end.max(position.bookmark.start);
-        let has_gap =
-            source_start > wanted && !position.is_untouched() && !self.topic.follows_deletions;
-        match has_gap && !self.topic.accepts_gaps {
+        let has_gap = source_start > wanted && !position.is_untouched();
+        match has_gap && !self.topic.accepts_gaps && !self.topic.follows_deletions {
             true => Err(Hold::Expired(wanted)),
             false => Ok(has_gap),
         }
@@ -237,6 +236,14 @@ impl Partition {
             .is_some_and(|first| first < position.end)
         {
             return Err(Hold::Diverged);
+        }
+        // Other partitions may have filled the response. The start of the source can be inside a batch, and can still move.
+        let awaits_first_batch = match fetched.from > position.end {
+            true => fetched.from < fetched.end,
+            false => position.is_untouched() && fetched.from < fetched.stable_end,
+        };
+        if fetched.next == fetched.from && awaits_first_batch {
+            return Ok(None);
         }
         let (before, topic) = (position.bookmark, &self.topic);
         let is_empty = position.start >= position.end;
@@ -305,7 +312,7 @@ impl Partition {
             .freshness
             .observe(asked_ms, fetched.end, position.end);
         progress.source_end = Some(fetched.end);
-        progress.awaits_transaction = (fetched.stable_end..fetched.end).contains(&position.end);
+        progress.awaits_transaction = (fetched.stable_end..fetched.end).contains(&fetched.next);
         progress.trouble = None;
     }
 }

@@ -64,7 +64,7 @@ async fn run_duties(mirror: &Mirror) -> Result<(), Failure> {
     let first = topics::follow(mirror).await;
     let count = mirror.followed.borrow().len();
     match &first {
-        Ok(remarks) if count == 0 && !remarks.is_empty() => {
+        Ok(remarks) if count == 0 && mirror.promoted.borrow().is_empty() && !remarks.is_empty() => {
             return Err(Failure::failed(&remarks[0].text));
         }
         Err(hold) if !hold.is_transient() => return Err(hold.clone().into()),

@@ -14,7 +14,9 @@ use laminarmq_text::output;
 
 use super::hold::Hold;
 use crate::BrokerArgs;
-use crate::registry::{Registry, RegistryArgs, RegistryError, TargetRegistryArgs, segment};
+use crate::registry::{
+    Registry, RegistryArgs, RegistryError, TargetRegistryArgs, or_empty, segment,
+};
 use crate::schema::copy::{self, Mirrored, Scope};
 
 const IMPORT: &str = "IMPORT";
@@ -147,6 +149,11 @@ impl Schemas {
             .collect())
     }
 
+    pub(super) async fn is_importing(&self) -> Result<bool, Hold> {
+        self.blocking(|registries| Ok(on_any_node(&registries.target, copy::mode)?.0 == IMPORT))
+            .await
+    }
+
     pub(super) async fn end_import(&self) -> Result<(), Hold> {
         self.blocking(
             |registries| match on_any_node(&registries.target, copy::mode)? {
@@ -183,14 +190,17 @@ impl Registries {
         before: Arc<Mirrored>,
         known_max_id: Option<u64>,
     ) -> Result<(Arc<Mirrored>, Option<u64>), RegistryError> {
-        let max_id = match before.versions.is_empty() {
+        let probe = |source: &Registry| or_empty(copy::max_id(source, before.highest_id).map(Some));
+        let probed = match before.versions.is_empty() {
             true => None,
-            false => {
-                on_any_node(&self.source, |source| {
-                    copy::max_id(source, before.highest_id)
-                })?
-                .0
-            }
+            false => on_any_node(&self.source, probe)?.0,
+        };
+        let Some(max_id) = probed else {
+            // Nothing is copied yet, or the newest schema was deleted permanently.
+            return Ok((
+                Arc::new(self.pass(Mirrored::default(), Scope::Versions)?),
+                None,
+            ));
         };
         if max_id.is_some() && max_id == known_max_id {
             return Ok((before, max_id));

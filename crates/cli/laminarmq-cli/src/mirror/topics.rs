@@ -102,8 +102,17 @@ impl<'a> Scan<'a> {
         let own = self.views.values().filter(|view| self.is_of_source(view));
         let promoted = own
             .clone()
-            .filter(|view| view.source.phase == Phase::Promoted && self.loss_of(view).is_none());
-        mirror.promoted.replace(promoted.cloned().collect());
+            .filter(|view| view.source.phase == Phase::Promoted);
+        mirror
+            .ever_promoted
+            .borrow_mut()
+            .extend(promoted.clone().map(|view| view.topic.clone()));
+        mirror.promoted.replace(
+            promoted
+                .filter(|view| self.sources.contains_key(&view.topic))
+                .cloned()
+                .collect(),
+        );
         let mut results = Vec::new();
         for view in own.filter(|view| is_followed(mirror, view)) {
             results.push((&view.topic, self.follow(view).await));
@@ -159,6 +168,7 @@ impl<'a> Scan<'a> {
             }
         }
         mirror.followed.borrow_mut().insert(name.clone(), followed);
+        mirror.ever_promoted.borrow_mut().remove(name);
         if let (Some(source), Some(target)) = (source, self.targets.get(name)) {
             check_partitions(source, target)?;
             if target.partitions.len() < source.partitions.len() {
@@ -177,47 +187,32 @@ impl<'a> Scan<'a> {
     async fn begin(&self, topic: &Topic, wanted: Direction) -> Result<(), Hold> {
         let (mirror, name) = (self.mirror, &topic.name);
         let before = self.views.get(name);
-        match before {
-            Some(view)
-                if self.is_of_source(view)
-                    && (view.source.phase != Phase::Promoted || wanted == Direction::Forward) =>
-            {
-                return Ok(());
-            }
-            Some(view) if view.source.phase != Phase::Promoted => {
-                return Err(Hold::Refused(format!(
-                    "it is a mirror of the cluster {}; leave it out with --exclude-topics",
-                    view.source.cluster_id
-                )));
-            }
-            _ => {}
+        if let Some(view) = before.filter(|view| view.source.phase != Phase::Promoted) {
+            let other = &view.source.cluster_id;
+            return self.is_of_source(view).then_some(()).ok_or_else(|| {
+                Hold::Refused(format!(
+                    "it is a mirror of the cluster {other}; leave it out with --exclude-topics"
+                ))
+            });
         }
         let former = match wanted {
             Direction::Reverse => self.former_mirror(name).await?,
             Direction::Forward => None,
         };
-        let (target_id, former) = match (self.targets.get(name), former) {
-            // This mirror has been promoted itself.
-            (_, former)
-                if before.is_some_and(|view| {
-                    self.is_of_source(view)
-                        && former
-                            .as_ref()
-                            .is_none_or(|former| former.source.generation < view.source.generation)
-                }) =>
-            {
-                return Ok(());
-            }
-            (Some(target), Some(former)) => {
-                self.check_reverse(target, &former).await?;
-                (target.id.0, Some(former))
-            }
-            (Some(target), None) => (self.adopt(topic, target).await?, None),
-            (None, _) => {
-                let config = TopicConfig::of(&mirror.source.client, topic).await?;
-                (config.create(&mirror.target.client, name).await?.id.0, None)
-            }
-        };
+        // Of two promoted mirrors of each other, the one with the higher generation has taken over.
+        let generation_of_source = former.as_ref().map_or(0, |former| former.source.generation);
+        if before.is_some_and(|view| {
+            self.is_of_source(view) && view.source.generation > generation_of_source
+        }) {
+            return Ok(());
+        }
+        let target_id = match (self.targets.get(name), &former) {
+(Some(target), Some(former)) => { self.check_reverse(target, former).await?; target.id.0 }
+_ if self.has_moved(name) => return Err(Hold::Refused("its applications seem to have moved, because the mirrors are promoted; stop this command, or select \
+                     only the topics that are still to be mirrored with --topics".to_owned())),
+(Some(target), None) => self.adopt(topic, target).await?,
+(None, _) => { let config = TopicConfig::of(&mirror.source.client, topic).await?; config.create_like(&mirror.target.client, name).await?.id.0 }
+};
         let last_generation = before
             .into_iter()
             .chain(&former)
@@ -234,6 +229,14 @@ impl<'a> Scan<'a> {
         let view = mirror.target.set_source(target_id, source).await?;
         output::note(format_args!("`{name}` is now a mirror"));
         self.follow(&view).await
+    }
+
+    /// After a promotion, a deleted topic must not return as a mirror, and the registry must not return to the mode IMPORT.
+    fn has_moved(&self, name: &str) -> bool {
+        let promoted = self.mirror.ever_promoted.borrow();
+        let is_active =
+            |view: &MirrorView| self.is_of_source(view) && view.source.phase == Phase::Following;
+        promoted.contains(name) || !(promoted.is_empty() || self.views.values().any(is_active))
     }
 
     /// The topic of the source, if that was a mirror of the one in the target.

@@ -154,8 +154,7 @@ pub(crate) fn set_mode(registry: &Registry, mode: &str) -> Result<(), RegistryEr
 
 /// The highest id that a registry has given to a schema, if it says so. It must have the schema `known_id`.
 pub(crate) fn max_id(registry: &Registry, known_id: u32) -> Result<Option<u64>, RegistryError> {
-    let response: Value =
-        or_empty(registry.get(&format!("schemas/ids/{known_id}?fetchMaxId=true")))?;
+    let response: Value = registry.get(&format!("schemas/ids/{known_id}?fetchMaxId=true"))?;
     Ok(response["maxId"].as_u64())
 }
 

@@ -85,6 +85,16 @@ pub struct ListedGroup {
 }
 
 impl ListedGroup {
+    /// One that no coordinator lists.
+    pub fn empty_share_group(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            state: GroupState::Empty,
+            protocol_type: SHARE.to_owned(),
+            coordinator: -1,
+        }
+    }
+
     /// `None` if the state does not show it.
     pub fn has_members(&self) -> Option<bool> {
         match self.state {

@@ -179,6 +179,9 @@ impl<'a> LogCopy<'a> {
             prev_term,
             offset: Offset(record.key),
         };
+        if position.index == self.copied.change.from && is_compacted(record, None) {
+            self.claimed_crc = self.claim_before(position.index).await;
+        }
         self.check(record, position)?;
         while !self.block.add(record) {
             if matches!(self.attempt, Attempt::AppendLittle(_)) {
@@ -206,6 +209,18 @@ impl<'a> LogCopy<'a> {
             }
         }
         Ok(ControlFlow::Continue(()))
+    }
+
+    /// The previous point may have ended between a claim and its batch.
+    async fn claim_before(&self, index: LogIndex) -> Option<u32> {
+        let previous =
+            (index > self.order.bounds.start.index).then(|| LogIndex(index.get() - 1))?;
+        let export = Export {
+            group: self.order.group,
+            entries: previous..index,
+            is_for_base: false,
+        };
+        crc_claimed_by(self.agent.host.export(export).await.ok()?.entries.first()?)
     }
 
     async fn store_last_block(&mut self, objects: &mut Objects<'_>) {

@@ -41,6 +41,7 @@ use crate::{
 use failover::Silences;
 use flow_control::FlowControl;
 use store::Store;
+use withdrawal::Withdrawal;
 
 pub(crate) use ready::{CommittedEntry, NewEntry, RaftReady};
 pub(crate) use store::Saved;
@@ -86,8 +87,7 @@ pub(crate) struct Consensus<E: LogEnv> {
     holds_back: bool,
     /// Peers to which the current `Ready` sends a snapshot.
     snapshots: Vec<u64>,
-    /// See [`withdrawal`].
-    withdrawn: Option<LogPoint>,
+    withdrawn: Option<Withdrawal>,
 }
 
 impl<E: LogEnv> Consensus<E> {
@@ -217,6 +217,7 @@ impl<E: LogEnv> Consensus<E> {
     ///
     /// Returns whether there is new output.
     pub(crate) fn tick(&mut self) -> bool {
+        self.withdrawn.iter_mut().for_each(Withdrawal::tick);
         if self.holds_back && self.role() != Role::Leader {
             self.pass_time();
             return self.has_ready();

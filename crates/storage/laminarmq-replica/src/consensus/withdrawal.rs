@@ -8,15 +8,34 @@ use laminarmq::LogEnv;
 use super::Consensus;
 use crate::{LogPoint, PeerBody, PeerMessage, Term};
 
+/// For so many election timeouts, the replica supports no other candidate. It may be unable to win itself.
+const PRECEDENCE_TIMEOUTS: u32 = 10;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Withdrawal {
+    last: LogPoint,
+    precedence_ticks: u32,
+}
+
+impl Withdrawal {
+    pub(super) fn tick(&mut self) {
+        self.precedence_ticks = self.precedence_ticks.saturating_sub(1);
+    }
+}
+
 impl<E: LogEnv> Consensus<E> {
     /// `last` was the last entry of this replica as leader.
     pub(crate) fn set_withdrawn(&mut self, last: Option<LogPoint>) {
-        self.withdrawn = last;
+        let precedence_ticks = PRECEDENCE_TIMEOUTS * self.election_ticks;
+        self.withdrawn = last.map(|last| Withdrawal {
+            last,
+            precedence_ticks,
+        });
     }
 
-    fn withdrawn_before(&self, election: Term) -> Option<LogPoint> {
+    fn withdrawn_before(&self, election: Term) -> Option<Withdrawal> {
         self.withdrawn
-            .filter(|last| last.term.get() + 1 == election.get())
+            .filter(|withdrawn| withdrawn.last.term.get() + 1 == election.get())
     }
 
     /// Names the former end of the log in a request for a vote.
@@ -24,15 +43,16 @@ impl<E: LogEnv> Consensus<E> {
         if let PeerBody::PreVote { last, .. } | PeerBody::Vote { last, .. } = &mut message.body
             && let Some(withdrawn) = self.withdrawn_before(message.term)
         {
-            *last = withdrawn;
+            *last = withdrawn.last;
         }
     }
 
     /// Whether the message starts the election of a replica that would bring the entries back.
     pub(super) fn undoes_withdrawal(&self, message: &PeerMessage) -> bool {
         matches!(message.body, PeerBody::PreVote { .. })
-            && !self.holds_back
             && message.term > self.term()
-            && self.withdrawn_before(message.term).is_some()
+            && self
+                .withdrawn_before(message.term)
+                .is_some_and(|withdrawn| withdrawn.precedence_ticks > 0)
     }
 }

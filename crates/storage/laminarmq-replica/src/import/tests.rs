@@ -1,6 +1,8 @@
 use bytes::Bytes;
 use laminarmq::Record;
-use laminarmq_kafka::batch::{self, BatchBuilder, Compression, NewRecord, Outcome, ProducerStamp};
+use laminarmq_kafka::batch::{
+    self, BatchBuilder, BatchLimits, Compression, NewRecord, Outcome, ProducerStamp,
+};
 
 use super::aborts::ABORTS_MAX;
 use super::*;
@@ -114,4 +116,47 @@ fn aborts_beyond_the_memory_take_another_pass() {
     log.end(1, long, Outcome::Abort);
     let committed = log.write(Some(DECIDED));
     assert_eq!(log.copy(SourceLog::default()).0, [committed]);
+}
+
+#[test]
+fn step_of_a_mirror_takes_only_whole_batches_with_ascending_offsets() {
+    let at = |base: i64| {
+        let mut builder = BatchBuilder::new(Compression::None);
+        (0..2).for_each(|_| builder.push(&NewRecord::default()).unwrap());
+        [&base.to_be_bytes(), &builder.build()[8..]].concat()
+    };
+    let ends = |data: Vec<u8>, until: u64, is_finished: bool| {
+        let mark = MirrorMark {
+            generation: 1,
+            is_finished,
+            until: Offset(until),
+            bookmark: "".into(),
+        };
+        let step = MirrorStep::new(Offset(5), mark, &data.into(), &BatchLimits::default()).ok()?;
+        Some(Vec::from_iter(
+            step.batches.iter().map(|batch| batch.offsets().end.get()),
+        ))
+    };
+    assert_eq!(
+        ends([at(6), at(8)].concat(), 12, false),
+        Some(vec![6, 8, 10, 12])
+    );
+    assert_eq!(ends(Vec::new(), 5, true), Some(Vec::new()));
+    assert_eq!(ends(at(5), 7, true), None);
+    let mut corrupt = at(5);
+    corrupt[65] ^= 1;
+    for data in [
+        at(4),
+        at(-5),
+        at(11),
+        at(i64::MAX),
+        [at(5), at(6)].concat(),
+        at(5)[..65].to_vec(),
+        corrupt,
+    ] {
+        assert_eq!(ends(data, 12, false), None);
+    }
+    for until in [4, 1 << 60, u64::MAX] {
+        assert_eq!(ends(Vec::new(), until, false), None);
+    }
 }

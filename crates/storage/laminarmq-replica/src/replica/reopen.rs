@@ -249,7 +249,11 @@ impl<E: LogEnv> Replica<E> {
         ) = (false, false, false);
         let (mut log, random) = self.consensus.into_parts();
         if let Some(from) = cut {
-            poll_ready(log.truncate_suffix(from.clamp(log.start_index(), log.end_index())))?;
+            match poll_ready(log.truncate_suffix(from.clamp(log.start_index(), log.end_index()))) {
+                // A cut in a sealed segment needs room for a copy. The entries stay, as after a restart.
+                Err(error) if error.is_out_of_room() && resumed.withdrawn.is_some() => {}
+                result => result?,
+            }
         }
         Self::open_or_resume(config, log, Some(state), random, Some(&resumed))
     }

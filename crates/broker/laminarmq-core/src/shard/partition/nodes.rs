@@ -41,7 +41,10 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     fn ready_voter_on(&self, to: NodeId) -> Option<ReplicaId> {
-        if self.replica.members().is_joint() || self.space.full_nodes().contains(&to) {
+        // The next leader could not withdraw batches that wait for full disks.
+        let is_blocked = !self.quorum_has_room() && self.replica.has_uncommitted_data();
+        if is_blocked || self.replica.members().is_joint() || self.space.full_nodes().contains(&to)
+        {
             return None;
         }
         let is_ready = |id: &ReplicaId| {

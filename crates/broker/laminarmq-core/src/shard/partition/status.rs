@@ -28,6 +28,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             in_sync: self.in_sync_with_non_voting(),
             in_doubt: self.replica.is_in_doubt(),
             corrupt_segments: self.replica.corrupt_segments(),
+            is_mirror: self.replica.is_mirror(),
             has_share_groups: !self.replica.ledgers().is_empty(),
             log_bytes: self.reported.map_or(0, |reported| reported.log_bytes),
         };

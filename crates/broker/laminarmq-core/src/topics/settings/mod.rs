@@ -150,6 +150,13 @@ impl TopicSettings {
             .is_some_and(|source| source.phase != Phase::Promoted)
     }
 
+    /// Whether lost records are copied again, at the same offsets.
+    pub fn follows_source(&self) -> bool {
+        self.mirror
+            .as_ref()
+            .is_some_and(|source| source.phase == Phase::Following)
+    }
+
     fn check_compaction_lags(&self) -> Result<(), SettingError> {
         let CompactionSettings {
             min_lag_ms,

@@ -54,6 +54,7 @@ fn settings_override_the_defaults() {
         schema_validation: SchemaValidation::None,
         queue: QueueSettings::default(),
         restore: None,
+        mirror: None,
         is_backed_up: true,
         is_expiry_suspended: false,
     };

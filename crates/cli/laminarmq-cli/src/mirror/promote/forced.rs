@@ -12,12 +12,14 @@ use super::{PromoteArgs, confirm_and_run};
 use crate::mirror::bookmark::{Bookmark, History};
 use crate::mirror::hold::Hold;
 use crate::mirror::nodes::{Nodes, patiently};
-use crate::mirror::partition::Position;
+use crate::mirror::partition::{Position, Stage};
 use crate::mirror::selection::no_mirrors;
 use crate::mirror::{groups, schemas};
 
 const LOSS: &str = "the records in LAG are lost, and so is whatever else the source has received within the time in BEHIND; \
     transactions may be incomplete, and groups may read records again";
+const SKIP: &str = "share groups, and groups whose offsets were not mirrored yet, start as their auto.offset.reset says, which by \
+    default skips all mirrored records; set their offsets before they start";
 const GAP: &str = "new records get much higher offsets, so that none has the offset of a lost one";
 
 pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
@@ -34,13 +36,23 @@ pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
         return Err(no_mirrors());
     }
     let registry = args.mirror.schemas.importing_target(&target.client).await?;
-    for view in &mut views {
-        add_stored_lag(&target, view).await?;
-    }
-    let warnings = [LOSS]
+    let general = [LOSS, SKIP]
         .into_iter()
         .chain((!args.no_offset_gap).then_some(GAP));
-    let warnings = Vec::from_iter(warnings.filter(|_| !views.is_empty()).map(str::to_owned));
+    let mut warnings = Vec::from_iter(general.filter(|_| !views.is_empty()).map(str::to_owned));
+    for view in &mut views {
+        let described = patiently(async || steps::positions(&target, view).await).await?;
+        let positions = Vec::from_iter(described.into_iter().map(|(_, position)| position));
+        add_stored_lag(view, &positions);
+        if positions.iter().any(|position| {
+            position.stage == Stage::Finished && position.bookmark.history != History::Abandoned
+        }) {
+            warnings.push(format!("a planned promotion has finished partitions of `{}`, so these continue at their next offsets", view.topic));
+        }
+    }
+    if registry.is_some() {
+        warnings.extend(steps::warning_of_import(&target, &views).await?);
+    }
     let promotion = async {
         steps::enter(&target, &views, Phase::Promoting).await?;
         for view in &views {
@@ -66,20 +78,18 @@ pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
 }
 
 /// A node that has restarted has no report, but the bookmarks have an earlier lag.
-async fn add_stored_lag(target: &Nodes, view: &mut MirrorView) -> Result<(), Hold> {
-    let positions = patiently(async || steps::positions(target, view).await).await?;
+fn add_stored_lag(view: &mut MirrorView, positions: &[Position]) {
     if view
         .report
         .as_ref()
         .is_none_or(|report| report.lag_records.is_none())
     {
-        let positions = positions.iter().map(|(_, position)| position);
-        let lags = positions.clone().map(|position| {
+        let lags = positions.iter().map(|position| {
             (position.bookmark.source_end - position.end)
                 .max(0)
                 .unsigned_abs()
         });
-        let ages = positions.map(|position| {
+        let ages = positions.iter().map(|position| {
             (clock::wall_ms() - position.bookmark.complete_ms)
                 .max(0)
                 .unsigned_abs()
@@ -90,7 +100,6 @@ async fn add_stored_lag(target: &Nodes, view: &mut MirrorView) -> Result<(), Hol
             remarks: Vec::new(),
         });
     }
-    Ok(())
 }
 
 /// A change of leader may have cut the gap short, so a repetition adds another one.

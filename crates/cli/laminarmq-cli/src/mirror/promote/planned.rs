@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-use laminarmq_client::{CLIENT_ID, Committer, Coordinator, clock};
+use laminarmq_client::{CLIENT_ID, Committer, Coordinator, Missing, clock};
 use laminarmq_control::mirrors::{MirrorView, Phase, Remark};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, human};
@@ -81,6 +81,12 @@ pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
     }
     let mut warnings = plan_groups(&mirror, &state).await?.warnings;
     warnings.extend(omissions(&mirror, &scan, &views).await);
+    warnings.extend(stale_groups(&mirror, &state).await?);
+    if let Some(schemas) = &mirror.schemas
+        && schemas.is_importing().await?
+    {
+        warnings.extend(steps::warning_of_import(&mirror.target, &views).await?);
+    }
     confirm_and_run(
         args,
         &views,
@@ -95,11 +101,7 @@ async fn omissions(mirror: &Mirror, scan: &Scan<'_>, views: &[MirrorView]) -> BT
         .iter()
         .filter(|view| !view.is_silent())
         .flat_map(MirrorView::remarks);
-    let mut warnings = BTreeSet::from_iter(
-        reported
-            .filter(Remark::is_problem)
-            .map(|remark| remark.text),
-    );
+    let mut warnings = BTreeSet::from_iter(reported.map(|remark| remark.text));
     let unmirrored = Vec::from_iter(
         scan.sources
             .keys()
@@ -144,6 +146,27 @@ async fn observe(
     Err(Failure::failed(format_args!("the source is still in use: {}", named(&obstacles, "; ")))
         .hint("stop these applications, and wait until their members and transactions are gone; then run the command again")
         .detail("obstacles", json!(obstacles)))
+}
+
+/// Warns of offsets that the source may have deleted while no mirror ran. They may also be those of a consumer of the target.
+async fn stale_groups(mirror: &Mirror, state: &SourceState) -> Result<Vec<String>, Hold> {
+    let mut warnings = Vec::new();
+    for (name, group) in groups::list(&mirror.target.client).await? {
+        if Usage::of(Some(&group)) != Usage::None || !mirror.groups.has(&name) {
+            continue;
+        }
+        let present = Coordinator::shared(&mirror.target.client, &name, CLIENT_ID)
+            .committed(None)
+            .await?;
+        let is_in_source = |topic: &String| matches!(state.groups.get(&name), Some(Offsets::Consumer(offsets)) if offsets.contains_key(topic));
+        if let Some(topic) = present
+            .keys()
+            .find(|topic| state.ends.contains_key(*topic) && !is_in_source(topic))
+        {
+            warnings.push(format!("group `{name}` has offsets in `{topic}` only in the destination; if it should start anew, delete it there"));
+        }
+    }
+    Ok(warnings)
 }
 
 /// A group that has had members in the target only moves forward.
@@ -267,7 +290,7 @@ async fn commit_offsets(mirror: &Mirror, state: &SourceState) -> Result<(), Hold
             Offsets::Consumer(offsets) => {
                 coordinator
                     .commit_with_metadata(&Committer::Outsider, &offsets)
-                    .await?
+                    .await?;
             }
             Offsets::Share(starts) => coordinator.set_share_offsets(&starts).await?,
         }
@@ -282,9 +305,23 @@ pub(in crate::mirror) async fn late_records(
 ) -> Result<Vec<String>, Hold> {
     let mut late = Vec::new();
     for MirrorView {
-        topic, topic_id, ..
+        topic,
+        topic_id,
+        source,
+        ..
     } in promoted
     {
+        let present_id = mirror
+            .source
+            .client
+            .topic(topic, Missing::Refuse)
+            .await?
+            .id
+            .0;
+        if Hold::of_identity(source, &source.cluster_id, Some(present_id)).is_some() {
+            late.push(format!("the source has created the promoted topic `{topic}` again; move its producer, and delete it there"));
+            continue;
+        }
         let described = mirror.target.describe_topic(topic, *topic_id).await?;
         let copied = |number: usize| {
             described

@@ -49,6 +49,16 @@ impl SourceState {
         let topics = BTreeMap::from_iter(views.iter().map(|view| (&view.topic, view)));
         let mut listed = groups::list(client).await?;
         listed.retain(|name, _| mirror.groups.has(name));
+        // The group of a queue is listed only while it has members.
+        for name in views
+            .iter()
+            .filter(|view| view.is_queue)
+            .map(|view| &view.topic)
+        {
+            listed
+                .entry(name.clone())
+                .or_insert_with(|| ListedGroup::empty_share_group(name));
+        }
         let of_groups =
             stream::iter(listed.values()).map(|group| Self::of_group(client, group, &topics));
         let of_topics = stream::iter(views).map(|view| Self::of_topic(client, &view.topic));

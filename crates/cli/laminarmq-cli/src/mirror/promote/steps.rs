@@ -139,3 +139,15 @@ pub(super) async fn has_other_mirrors(target: &Nodes) -> Result<bool, Hold> {
         .iter()
         .any(|view| view.source.phase != Phase::Promoted))
 }
+
+/// For a registry in the mode IMPORT, if other mirrors remain after the promotion of `views`.
+pub(super) async fn warning_of_import(
+    target: &Nodes,
+    views: &[MirrorView],
+) -> Result<Option<String>, Hold> {
+    let ids = BTreeSet::from_iter(views.iter().map(|view| view.topic_id));
+    let remains =
+        |view: &MirrorView| view.source.phase != Phase::Promoted && !ids.contains(&view.topic_id);
+    Ok(target.mirrors().await?.into_iter().find(remains).map(|view| format!("the registry accepts no new schemas while mirrors such as `{}` remain; promote them, or delete them and run \
+             this command again", view.topic)))
+}

@@ -1,6 +1,6 @@
 //! Compares the records of two partitions, which may be compacted independently.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::hash::BuildHasher;
 
 use laminarmq_kafka::batch::Record;
@@ -29,6 +29,8 @@ pub(super) struct Comparison {
     pub(super) equal: u64,
     /// The records that one side lacks, by the hashes of their keys. A later record with the same key explains that.
     unexplained: HashMap<u64, Difference>,
+    /// The hashes of keys that have a value on both sides, up to the same limit.
+    shared: HashSet<u64>,
 }
 
 impl Comparison {
@@ -37,6 +39,7 @@ impl Comparison {
             is_compacted,
             equal: 0,
             unexplained: HashMap::new(),
+            shared: HashSet::new(),
         }
     }
 
@@ -50,6 +53,9 @@ impl Comparison {
             (Some(original), Some(copy)) if original == copy => {
                 self.equal += 1;
                 self.supersede(&original);
+                if self.is_compacted {
+                    self.note_shared(&original);
+                }
                 return Ok(());
             }
             (Some(original), Some(_)) => return Err(Difference::Content(original.offset)),
@@ -61,13 +67,24 @@ impl Comparison {
             return Err(difference);
         }
         self.supersede(&record);
-        // Compaction removes tombstones and records without a key although nothing follows them.
-        if record.key.is_some() && record.value.is_some() {
+        // Compaction removes records without a key, and a tombstone once no value precedes it.
+        if record.key.is_some()
+            && (record.value.is_some() || self.shared.contains(&self.hash(&record)))
+        {
             self.unexplained.insert(self.hash(&record), difference);
         }
         (self.unexplained.len() <= UNEXPLAINED_MAX)
             .then_some(())
             .ok_or(Difference::TooManyKeys)
+    }
+
+    fn note_shared(&mut self, record: &Record) {
+        let key = self.hash(record);
+        if record.value.is_none() {
+            self.shared.remove(&key);
+        } else if self.shared.len() < UNEXPLAINED_MAX {
+            self.shared.insert(key);
+        }
     }
 
     pub(super) fn supersede(&mut self, record: &Record) {
@@ -119,6 +136,7 @@ mod tests {
         assert_eq!(compare("aba", ".ba", false), Some(Difference::Missing(0)));
         assert_eq!(compare("aba", ".ba", true), None);
         assert_eq!(compare(".b.", "abA", true), None);
+        assert_eq!(compare("aA", "a.", true), Some(Difference::Missing(1)));
         assert_eq!(compare(".b.", "ab.", true), Some(Difference::Extra(0)));
         assert_eq!(compare("aba", "ab.", true), Some(Difference::Missing(2)));
         assert_eq!(compare("ab", "aB", true), Some(Difference::Content(1)));

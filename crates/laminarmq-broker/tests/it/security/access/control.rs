@@ -5,6 +5,7 @@ use crate::common::Client;
 use laminarmq_broker::control::authorities::AuthorityRequest;
 use laminarmq_broker::control::backups::{BackupRequest, PointTicket};
 use laminarmq_broker::control::explain::{ExplainRequest, Explanation, Question, Reason, Rule};
+use laminarmq_broker::control::mirrors::MirrorRequest;
 use laminarmq_broker::control::queues::{
     DeadLetters, JobAction, JobSelector, NewQueue, QueueAction, QueueRequest,
 };
@@ -34,6 +35,7 @@ fn needs(request: &Request) -> Needs {
         | Request::Locate
         | Request::Progress(_)
         | Request::Disk
+        | Request::Mirror(MirrorRequest::List)
         | Request::Backup(BackupRequest::AwaitPoint(_))
         | Request::Connections { .. }
         | Request::Explain(ExplainRequest::StoredFlaws | ExplainRequest::Flaw(_))
@@ -47,6 +49,7 @@ fn needs(request: &Request) -> Needs {
         | Request::Rebalance { .. }
         | Request::DiscardLost { .. }
         | Request::Restore(_)
+        | Request::Mirror(_)
         | Request::Backup(
             BackupRequest::Point | BackupRequest::Restart { .. } | BackupRequest::End,
         )
@@ -180,13 +183,17 @@ fn disk_requests() -> Vec<Request> {
     ]
 }
 
-fn backup_requests() -> Vec<Request> {
+fn backup_and_mirror_requests() -> Vec<Request> {
     let ticket = PointTicket {
         process: 1,
         number: 1,
     };
     vec![
         Request::Backup(BackupRequest::Point),
+        Request::Mirror(MirrorRequest::List),
+        Request::Mirror(MirrorRequest::Describe(Vec::new())),
+        Request::Mirror(MirrorRequest::Append(Vec::new())),
+        Request::Mirror(MirrorRequest::Report),
         Request::Backup(BackupRequest::End),
         Request::Backup(BackupRequest::SuspendedTopics),
         Request::Backup(BackupRequest::AwaitPoint(ticket)),
@@ -277,7 +284,7 @@ async fn each_control_request_needs_a_login_and_its_right() {
     for request in [
         requests(),
         disk_requests(),
-        backup_requests(),
+        backup_and_mirror_requests(),
         queue_requests(),
     ]
     .concat()
