@@ -208,6 +208,7 @@ _LONG = [
         "ci/deps wrk;"
         " bench/peers --trial --systems laminarmq --rounds 1 --seconds 0.1 1000-connections-os tail-sync replicated-small-sync"
         " defaults-java-consume-r1 'defaults-kafka-*-r1';"
+        " bench/mirror --rounds 1 --warm-up 0 --mib 16 --seconds 1;"
         " bench/http --rounds 1 --seconds 1 --readers 50; bench/schemas --rounds 1 --schemas 100;"
         " bench/start --rounds 1; bench/disk --seconds 1; $(ci/clients/run --python) bench/soak --minutes 1;"
         " bench/queues --trial --systems laminarmq --rounds 1 --seconds 0.5 '16-*';"

@@ -83,7 +83,7 @@ def read_slowly(source, stop):
 def offsets(node, group):
     admin = AdminClient(kafka_settings(node))
     found = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])[group].result(60)
-    return {(each.topic, each.partition): (each.offset, each.metadata) for each in found.topic_partitions}
+    return {(each.topic, each.partition): each.offset for each in found.topic_partitions}
 
 
 def latest(log):
@@ -205,7 +205,7 @@ def test_secured_standby_with_a_backup_is_promoted_by_force(tmp_path):
         return node.run(*words, *login(tmp_path / "source"), "--json").stdout
 
     with contextlib.ExitStack() as stack:
-        backup = Backup(tmp_path / "target")
+        backup = Backup(tmp_path / "target", encrypted=True)
         (tmp_path / "source").mkdir()
         sources = stack.enter_context(cluster(tmp_path / "source", 3, logins=True))
         targets = stack.enter_context(cluster(tmp_path / "target", 3, backup.flags("2s"), logins=True))
@@ -233,7 +233,7 @@ def test_secured_standby_with_a_backup_is_promoted_by_force(tmp_path):
             both.await_ends("transactions")
         copied = records(source, "transactions")
         write(source, "transactions", 3)
-        point = json.loads(ask(target, "backup", "now"))["number"]
+        point = json.loads(ask(target, "backup", "now"))["point"]
 
         # A restored mirror continues.
         restored = Node(tmp_path / "restored", ["--security", "sasl_plaintext"])

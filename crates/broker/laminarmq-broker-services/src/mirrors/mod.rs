@@ -2,10 +2,11 @@
 
 pub mod metrics;
 mod reports;
+mod state;
 mod steps;
 
-pub use reports::MirrorReports;
 pub(crate) use reports::problems;
+pub use state::MirrorReports;
 
 use crate::backup::commit;
 use crate::security::access::{Cluster, Permit, op};

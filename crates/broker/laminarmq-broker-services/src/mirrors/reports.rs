@@ -1,46 +1,19 @@
-//! What `laminarmq mirror run` has last reported to this node.
+//! Receives the reports of `laminarmq mirror run`, and describes the mirrors by them.
 
+use super::state::Received;
 use crate::security::access::{Cluster, Permit, Topic, op};
 use crate::{NodeContext, RequestContext};
 use laminarmq_control::messages::ControlError;
-use laminarmq_control::mirrors::{
-    ITEMS_MAX, MirrorView, REMARKS_MAX, Remark, RunReport, TopicReport,
-};
+use laminarmq_control::mirrors::{ITEMS_MAX, MirrorView, REMARKS_MAX, Remark, RunReport};
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::time::millis;
 use laminarmq_kafka::Uuid;
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// Longer remarks are cut off.
 const REMARK_CHARS_MAX: usize = 600;
 const REPORT_BYTES_MAX: usize = (ITEMS_MAX + 1) * REMARKS_MAX * 4 * REMARK_CHARS_MAX;
-
-#[derive(Debug)]
-struct Received {
-    /// On the monotonic clock.
-    at: Duration,
-    report: TopicReport,
-    remarks_on_run: Arc<[Remark]>,
-}
-
-/// At most one report for each topic.
-#[derive(Debug)]
-pub struct MirrorReports {
-    /// The monotonic time at which the node has started.
-    started: Duration,
-    by_topic: Mutex<BTreeMap<Uuid, Received>>,
-}
-
-impl MirrorReports {
-    pub fn new(started: Duration) -> Self {
-        Self {
-            started,
-            by_topic: Mutex::default(),
-        }
-    }
-}
 
 pub(super) fn receive(
     node: &NodeContext,

@@ -1,6 +1,7 @@
 //! Sends the lag and the remarks of a run to the nodes of the target, and prints new remarks.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,7 +18,7 @@ use super::limits::{DELAY_NOTED_MS, REPORT_INTERVAL, RETRY_PAUSE};
 use super::partition::Partition;
 use crate::values::quantity::exact_duration;
 
-/// Partitions of a topic mostly fail for the same reason.
+/// Maximum number of remarks on the partitions of a topic.
 const NAMED_PARTITIONS_MAX: usize = 3;
 
 /// Never returns.
@@ -125,14 +126,9 @@ fn of_topic(
             "the mirror of `{}` has stopped: {loss}",
             topic.name
         ))],
-        None => Vec::from_iter(
-            partitions
-                .iter()
-                .filter_map(|partition| of_partition(partition, now_ms)),
-        ),
+        None => of_partitions(partitions, now_ms),
     };
-    remarks.sort();
-    remarks.truncate(NAMED_PARTITIONS_MAX);
+
     let lag_records: Option<u64> = partitions
         .iter()
         .map(|partition| partition.lag_records())
@@ -156,6 +152,23 @@ fn of_topic(
         lag_ms,
         remarks,
     }
+}
+
+/// Of the partitions that have the same trouble, only the first is named.
+fn of_partitions(partitions: &[Rc<Partition>], now_ms: i64) -> Vec<Remark> {
+    let mut by_cause = BTreeMap::new();
+    for partition in partitions {
+        if let Some(remark) = of_partition(partition, now_ms) {
+            let cause = partition
+                .progress
+                .borrow()
+                .trouble
+                .as_ref()
+                .map(|trouble| trouble.hold.to_string());
+            by_cause.entry((remark.severity, cause)).or_insert(remark);
+        }
+    }
+    by_cause.into_values().take(NAMED_PARTITIONS_MAX).collect()
 }
 
 fn of_partition(partition: &Partition, now_ms: i64) -> Option<Remark> {

@@ -163,7 +163,7 @@ async fn stale_groups(mirror: &Mirror, state: &SourceState) -> Result<Vec<String
             .keys()
             .find(|topic| state.ends.contains_key(*topic) && !is_in_source(topic))
         {
-            warnings.push(format!("group `{name}` has offsets in `{topic}` only in the destination; if it should start anew, delete it there"));
+            warnings.push(format!("group `{name}` has offsets in `{topic}` only in the destination; if it should be reset, delete it there"));
         }
     }
     Ok(warnings)
