@@ -73,7 +73,7 @@ def write_transactions(source, stop):
 
 
 def read_slowly(source, stop):
-    settings = {"enable.auto.commit": True, "auto.commit.interval.ms": 500, "log_level": 0}
+    settings = {"enable.auto.commit": True, "auto.commit.interval.ms": 500, "group.protocol": "consumer", "log_level": 0}
     with consumer(source, "librdkafka", **settings) as reader:
         reader.subscribe(["plain", "transactions"])
         while not stop.wait(0.1):
@@ -168,7 +168,7 @@ def test_move_from_kafka_and_back(tmp_path):
             loads = [pool.submit(load, kafka, stop) for load in [write_plain, write_transactions, read_slowly]]
             with both.running():
                 eventually("the first results", lambda: time.sleep(2) or records(kafka, "counts"), seconds=180)
-                assert "still in use" in both.promote(status=1).stderr
+                assert "group `librdkafka` has members" in both.promote(status=1).stderr
             kill_in_turn(
                 both,
                 [*targets, kafka],

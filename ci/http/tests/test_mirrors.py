@@ -170,7 +170,7 @@ def test_deletions_and_shorter_retention_follow_only_on_request(both):
         both.await_ends("t")
         both.source.run("topic", "trim", "t", "--to", "4", "--partition", "0")
         both.source.run("topic", "alter-config", "t", "-c", "retention.ms=7654321", "-c", "max.message.bytes=123456")
-        both.await_remark("keeps its retention.ms")
+        both.await_remark("has another retention.ms")
         assert config("123456") and not config("7654321") and len(records(both.target, "t")) == 10
     with both.running("--follow-deletions", "t"):
         eventually("the deletions", lambda: config("7654321") and len(records(both.target, "t")) == 6)
@@ -255,3 +255,13 @@ def test_partitions_that_wait_for_their_turn_may_start_inside_a_batch(both):
         assert records(both.target, "wide") == records(both.source, "wide")
         both.target.run("topic", "delete", "wide")
         both.await_problem("`wide`: its applications seem to have moved")
+
+
+def test_promotion_refuses_to_move_a_group_past_unread_records(both):
+    commit(both.source, "g", "t", 2)
+    with both.running():
+        both.await_ends("t")
+    both.target.run("topic", "trim", "t", "--to", "6", "--partition", "0")
+    assert "group `g` has not read the records before offset 6" in both.promote("--dry-run", status=1).stderr
+    commit(both.source, "g", "t", 6)
+    both.promote()

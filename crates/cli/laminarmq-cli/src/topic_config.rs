@@ -73,7 +73,7 @@ pub(super) struct Cleanup {
     /// `i64::MAX`: no limit.
     pub(super) retention_ms: i64,
     /// `i64::MAX`: no limit.
-    retention_bytes: i64,
+    pub(super) retention_bytes: i64,
     /// Minimum time for which compaction retains a tombstone.
     pub(super) tombstone_ms: i64,
 }

@@ -15,7 +15,8 @@ use crate::topic_config::{
 };
 
 /// Each cluster has its own values of these.
-const OF_TARGET: [&str; 3] = ["backup.enable", "expiry.suspended", "flush"];
+pub(super) const OF_TARGET: [&str; 2] = ["backup.enable", "flush"];
+const EXPIRY_SUSPENDED: &str = "expiry.suspended";
 
 /// What happens to a change of the source with which the target would delete records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,7 +81,7 @@ pub(super) async fn apply(
     let mut remarks = Vec::new();
     if retention == Retention::Keep {
         for name in keep_records(&present, &mut wanted) {
-            remarks.push(Remark::note(format!("`{topic}` keeps its {name}, because that of the source would delete records; set it in the target, \
+            remarks.push(Remark::note(format!("`{topic}` has another {name} than its source, whose change would delete records; set it in the target, \
                  or add --follow-deletions TOPIC")));
         }
     }
@@ -116,32 +117,33 @@ fn is_same(one: &str, other: &str) -> bool {
     items(one) == items(other)
 }
 
-/// Takes back the changes that would delete records, and returns their names.
+/// Changes `wanted` so that the topic keeps every record that it keeps now, or that the source keeps. Returns the names of the
+/// configs that then differ from those of the source.
 fn keep_records(present: &Configs, wanted: &mut Configs) -> Vec<&'static str> {
     let (before, of_source) = (Cleanup::of(present), Cleanup::of(wanted));
-    let (mut applied, mut kept) = (present.clone(), Vec::new());
-    // The policy is the last, so that it is judged with the new limits.
-    for name in ["retention.bytes", "retention.ms", "cleanup.policy"] {
-        let (Some(old), Some(new)) = (present.get(name), wanted.get_mut(name)) else {
-            continue;
-        };
-        applied.insert(name.to_owned(), new.clone());
-        if Cleanup::of(&applied).removes_more_than(&before) {
-            applied.insert(name.to_owned(), old.clone());
-            new.clone_from(old);
-            kept.push(name);
-        }
+    let mut kept = Vec::new();
+    if of_source.removes_more_than(&before) {
+        let text = |limit: i64| if limit == i64::MAX { -1 } else { limit }.to_string();
+        kept.push((
+            "retention.bytes",
+            text(before.retention_bytes.max(of_source.retention_bytes)),
+        ));
+        kept.push((
+            "retention.ms",
+            text(before.retention_ms.max(of_source.retention_ms)),
+        ));
+        kept.extend((!before.compacts).then(|| ("cleanup.policy", "delete".to_owned())));
     }
-    // With its old policy, the target would let records expire that the source keeps.
-    if kept.contains(&"cleanup.policy")
-        && !before.compacts
-        && Cleanup::of(wanted).removes_more_than(&of_source)
+    if present
+        .get(EXPIRY_SUSPENDED)
+        .is_some_and(|value| value == "true")
     {
-        wanted.extend(
-            ["retention.bytes", "retention.ms"].map(|name| (name.to_owned(), "-1".to_owned())),
-        );
+        kept.push((EXPIRY_SUSPENDED, "true".to_owned()));
     }
-    kept
+    kept.retain(|(name, value)| {
+        wanted.insert((*name).to_owned(), value.clone()).as_ref() != Some(value)
+    });
+    kept.into_iter().map(|(name, _)| name).collect()
 }
 
 /// If the target rejects the changes, this makes those that it accepts. The configs of retention change only together.
@@ -181,46 +183,29 @@ mod tests {
     use crate::topic_config::configs;
 
     #[test]
-    fn records_do_not_expire_once_the_source_only_compacts() {
-        let mut wanted = configs("cleanup.policy=compact retention.ms=5");
-        keep_records(
-            &configs("cleanup.policy=delete retention.ms=5"),
-            &mut wanted,
-        );
-        assert_eq!(
-            wanted,
-            configs("cleanup.policy=delete retention.bytes=-1 retention.ms=-1")
-        );
-    }
-
-    #[test]
-    fn only_changes_that_delete_records_are_taken_back() {
-        for (present, wanted, kept) in [
+    fn mirror_keeps_what_it_has_kept_and_what_its_source_keeps() {
+        let of = |(policy, ms): (&str, i64)| {
+            configs(&format!(
+                "cleanup.policy={policy} retention.bytes=-1 retention.ms={ms}"
+            ))
+        };
+        for (present, source, expected) in [
+            (("delete", 5), ("delete", -1), ("delete", -1)),
+            (("delete", 5), ("delete", 4), ("delete", 5)),
+            (("delete", 5), ("compact", 5), ("delete", -1)),
+            (("compact", 5), ("delete", 5), ("delete", -1)),
+            (("compact", 5), ("compact", 4), ("compact", 4)),
             (
-                "cleanup.policy=delete retention.ms=5",
-                "cleanup.policy=delete retention.ms=-1",
-                &[][..],
-            ),
-            (
-                "cleanup.policy=delete retention.ms=5",
-                "cleanup.policy=compact retention.ms=4",
-                &["retention.ms", "cleanup.policy"],
-            ),
-            (
-                "cleanup.policy=compact retention.ms=-1",
-                "cleanup.policy=compact,delete retention.ms=4",
-                &["cleanup.policy"],
-            ),
-            (
-                "cleanup.policy=compact retention.ms=5",
-                "cleanup.policy=delete retention.ms=-1",
-                &[],
+                ("compact", 5),
+                ("compact,delete", 5),
+                ("compact,delete", -1),
             ),
         ] {
+            let mut wanted = of(source);
+            let kept = keep_records(&of(present), &mut wanted);
             assert_eq!(
-                keep_records(&configs(present), &mut configs(wanted)),
-                kept,
-                "{wanted}"
+                (wanted, kept.is_empty()),
+                (of(expected), source == expected)
             );
         }
     }

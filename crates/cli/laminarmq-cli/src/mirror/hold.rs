@@ -3,6 +3,7 @@
 use laminarmq_client::ClientError;
 use laminarmq_control::messages::ControlError;
 use laminarmq_control::mirrors::{MirrorSource, Remark};
+use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::BatchError;
 use laminarmq_text::failure::Failure;
 
@@ -83,8 +84,10 @@ impl Hold {
 impl From<Failure> for Hold {
     fn from(failure: Failure) -> Self {
         let is_transient = failure.cause().is_some_and(|cause| {
-            // The metadata of a node may lag.
+            // The metadata of a node may lag, and another runner may have been faster.
             cause.retriable()
+                || cause.is_already_there()
+                || cause.code() == Some(ErrorCode::INVALID_PARTITIONS)
                 || matches!(
                     cause,
                     ClientError::NoSuchTopic(_) | ClientError::NoSuchPartition { .. }

@@ -177,7 +177,8 @@ impl Schemas {
 fn check_complete(mirrored: &Mirrored) -> Result<(), Hold> {
     match &mirrored.missing_version {
         Some(reason) => Err(Hold::Refused(format!(
-            "records wait for their schemas: {reason}; {WITHOUT_SCHEMAS}"
+            "records wait for their schemas: {reason}; if the source has deleted the subject permanently, do that in the \
+             target too, with `laminarmq schema delete`; {WITHOUT_SCHEMAS}"
         ))),
         None => Ok(()),
     }

@@ -211,7 +211,8 @@ impl<'a> Scan<'a> {
 _ if self.has_moved(name) => return Err(Hold::Refused("its applications seem to have moved, because the mirrors are promoted; stop this command, or select \
                      only the topics that are still to be mirrored with --topics".to_owned())),
 (Some(target), None) => self.adopt(topic, target).await?,
-(None, _) => { let config = TopicConfig::of(&mirror.source.client, topic).await?; config.create_like(&mirror.target.client, name).await?.id.0 }
+(None, _) => { let mut config = TopicConfig::of(&mirror.source.client, topic).await?;
+config.configs.retain(|name, _| !configs::OF_TARGET.contains(&name.as_str())); config.create_like(&mirror.target.client, name).await?.id.0 }
 };
         let last_generation = before
             .into_iter()
@@ -288,6 +289,21 @@ _ if self.has_moved(name) => return Err(Hold::Refused("its applications seem to 
             .bounds(&target.name, &target.numbers())
             .await?;
         if bounds.values().any(|(_, end)| *end > 0) {
+            let is_mirror_now = |view: &MirrorView| {
+                view.topic == target.name && view.source.phase == Phase::Following
+            };
+            if self
+                .mirror
+                .target
+                .mirrors()
+                .await?
+                .iter()
+                .any(is_mirror_now)
+            {
+                return Err(Hold::Unavailable(
+                    "another command has just made it a mirror".to_owned(),
+                ));
+            }
             return Err(Hold::Refused("the target has or had records in a topic of this name; delete that, or leave it out with \
                  --exclude-topics; for the way back after a promotion, add --reverse".to_owned()));
         }
@@ -319,7 +335,7 @@ fn check_partitions(source: &Topic, target: &Topic) -> Result<(), Hold> {
     }
 }
 
-fn mirrored(mirror: &Mirror, view: &MirrorView) -> MirroredTopic {
+pub(super) fn mirrored(mirror: &Mirror, view: &MirrorView) -> MirroredTopic {
     let name = &view.topic;
     MirroredTopic {
         name: name.clone(),

@@ -286,6 +286,12 @@ impl<'a> Copy<'a> {
         let config = self.read(Part::Other(&format!("the settings of {owner}")), |source| {
             or_empty(source.get(&path))
         })?;
+        if self.mirrored.is_some()
+            && subject.is_some()
+            && config.as_ref().is_some_and(Map::is_empty)
+        {
+            self.remove_config(&path, &owner)?;
+        }
         let config: Map<String, Value> = config.unwrap_or_default();
         for (name, value) in config.iter().filter(|(_, value)| !value.is_null()) {
             let name = if name == "compatibilityLevel" {
@@ -315,6 +321,18 @@ impl<'a> Copy<'a> {
             ));
         }
         Ok(config)
+    }
+
+    fn remove_config(&mut self, path: &str, owner: &str) -> Result<(), RegistryError> {
+        let present: Map<String, Value> = or_empty(self.target.get(path))?;
+        if !present.is_empty() {
+            let result = or_empty(self.target.send("DELETE", path, None));
+            self.is_accepted(
+                Part::Other(&format!("the removal of the settings of {owner}")),
+                result,
+            )?;
+        }
+        Ok(())
     }
 
     /// Returns whether new schemas now get ids above all of the source.

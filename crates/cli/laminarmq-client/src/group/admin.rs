@@ -176,7 +176,13 @@ impl Coordinator {
     /// Fetches the group and its members.
     pub async fn describe(&self) -> Result<DescribedGroup, ClientError> {
         match self.describe_classic().await {
-            Err(ClientError::NoSuchGroup(_)) => self.describe_share_group().await,
+            Err(ClientError::NoSuchGroup(_)) => {}
+            described => return described,
+        }
+        match self.describe_consumer_group().await {
+            Err(ClientError::NoSuchGroup(_) | ClientError::Unsupported { .. }) => {
+                self.describe_share_group().await
+            }
             described => described,
         }
     }

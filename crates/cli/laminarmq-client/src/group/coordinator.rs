@@ -108,6 +108,7 @@ impl Coordinator {
                 "delete"
             }
             ApiKey::DescribeGroups
+            | ApiKey::ConsumerGroupDescribe
             | ApiKey::OffsetFetch
             | ApiKey::ShareGroupDescribe
             | ApiKey::DescribeShareGroupOffsets

@@ -11,6 +11,7 @@
 
 mod admin;
 mod assignor;
+mod consumer_protocol;
 mod coordinator;
 mod heartbeat;
 mod member;

@@ -133,14 +133,14 @@ impl Coordinator {
         .await
     }
 
-    fn present<T>(&self, result: Option<T>) -> Result<T, ClientError> {
+    pub(super) fn present<T>(&self, result: Option<T>) -> Result<T, ClientError> {
         result.ok_or_else(|| {
             let what = format!("the response has no result for group `{}`", self.group());
             ClientError::refused(what, ErrorCode::UNKNOWN_SERVER_ERROR, None)
         })
     }
 
-    fn check(
+    pub(super) fn check(
         &self,
         action: &str,
         code: ErrorCode,

@@ -1,6 +1,8 @@
 //! `laminarmq mirror promote`. Each step can be repeated, so the same command completes an interrupted promotion.
 
+mod bounds;
 mod forced;
+mod offsets;
 mod planned;
 mod source_state;
 mod steps;

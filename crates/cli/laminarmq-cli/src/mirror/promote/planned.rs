@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-use laminarmq_client::{CLIENT_ID, Committer, Coordinator, Missing, clock};
+use laminarmq_client::{Missing, clock};
 use laminarmq_control::mirrors::{MirrorView, Phase, Remark};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, human};
 use serde_json::json;
 
-use super::source_state::{Offsets, SourceState, ends_of};
+use super::offsets::{commit_offsets, plan_groups, stale_groups};
+use super::source_state::{SourceState, ends_of};
 use super::steps::{self, incomplete};
-use super::{PromoteArgs, confirm_and_run};
+use super::{PromoteArgs, bounds, confirm_and_run};
 use crate::mirror::bookmark::Bookmark;
 use crate::mirror::context::{Mirror, Role};
-use crate::mirror::groups::{self, Usage, ahead_of};
 use crate::mirror::hold::Hold;
 use crate::mirror::limits::RETRY_PAUSE;
 use crate::mirror::nodes::patiently;
@@ -28,13 +28,6 @@ use crate::values::quantity::exact_duration;
 /// Number of obstacles or topics that a message names.
 const NAMED_MAX: usize = 10;
 
-/// The offsets that the groups of the target get.
-#[derive(Default)]
-struct GroupPlan {
-    commits: Vec<(String, Offsets)>,
-    warnings: Vec<String>,
-}
-
 pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
     let mirror = Mirror::connect(&args.mirror, Role::Promoter).await?;
     let scan = Scan::read(&mirror).await?;
@@ -43,7 +36,7 @@ pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
         .values()
         .filter(|view| scan.is_of_source(view))
         .cloned();
-    let (earlier, views): (Vec<_>, Vec<_>) =
+    let (earlier, mut views): (Vec<_>, Vec<_>) =
         own.partition(|view| view.source.phase == Phase::Promoted);
     if earlier.is_empty() && views.is_empty() {
         return Err(no_mirrors());
@@ -79,6 +72,10 @@ pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
         clock::pause(args.quiet_time).await;
         state = observe(&mirror, &views, Some(&state)).await?;
     }
+    for view in &mut views {
+        let lag = patiently(async || bounds::check(&mirror, view, &state).await).await?;
+        view.report.get_or_insert_default().lag_records = Some(lag);
+    }
     let mut warnings = plan_groups(&mirror, &state).await?.warnings;
     warnings.extend(omissions(&mirror, &scan, &views).await);
     warnings.extend(stale_groups(&mirror, &state).await?);
@@ -102,6 +99,10 @@ async fn omissions(mirror: &Mirror, scan: &Scan<'_>, views: &[MirrorView]) -> BT
         .filter(|view| !view.is_silent())
         .flat_map(MirrorView::remarks);
     let mut warnings = BTreeSet::from_iter(reported.map(|remark| remark.text));
+    if views.iter().any(MirrorView::is_silent) {
+        warnings.insert("`laminarmq mirror run` does not report, so replaced records and missed tombstones are found only when the \
+             rest is copied".to_owned());
+    }
     let unmirrored = Vec::from_iter(
         scan.sources
             .keys()
@@ -148,62 +149,6 @@ async fn observe(
         .detail("obstacles", json!(obstacles)))
 }
 
-/// Warns of offsets that the source may have deleted while no mirror ran. They may also be those of a consumer of the target.
-async fn stale_groups(mirror: &Mirror, state: &SourceState) -> Result<Vec<String>, Hold> {
-    let mut warnings = Vec::new();
-    for (name, group) in groups::list(&mirror.target.client).await? {
-        if Usage::of(Some(&group)) != Usage::None || !mirror.groups.has(&name) {
-            continue;
-        }
-        let present = Coordinator::shared(&mirror.target.client, &name, CLIENT_ID)
-            .committed(None)
-            .await?;
-        let is_in_source = |topic: &String| matches!(state.groups.get(&name), Some(Offsets::Consumer(offsets)) if offsets.contains_key(topic));
-        if let Some(topic) = present
-            .keys()
-            .find(|topic| state.ends.contains_key(*topic) && !is_in_source(topic))
-        {
-            warnings.push(format!("group `{name}` has offsets in `{topic}` only in the destination; if it should be reset, delete it there"));
-        }
-    }
-    Ok(warnings)
-}
-
-/// A group that has had members in the target only moves forward.
-async fn plan_groups(mirror: &Mirror, state: &SourceState) -> Result<GroupPlan, Hold> {
-    let in_target = groups::list(&mirror.target.client).await?;
-    let mut plan = GroupPlan::default();
-    for (name, offsets) in &state.groups {
-        let usage = Usage::of(in_target.get(name));
-        let due = match offsets {
-            Offsets::Share(starts) => Offsets::Share(starts.clone()),
-            Offsets::Consumer(wanted) if usage == Usage::None => Offsets::Consumer(wanted.clone()),
-            Offsets::Consumer(wanted) => {
-                let mut present = Coordinator::shared(&mirror.target.client, name, CLIENT_ID)
-                    .committed_with_metadata(None)
-                    .await?;
-                present.retain(|topic, _| state.ends.contains_key(topic));
-                if !ahead_of(&present, wanted).is_empty() {
-                    plan.warnings.push(format!("group `{name}` has read further in the destination, and stays there; if that was a \
-                         trial, delete the group there first"));
-                }
-                match ahead_of(wanted, &present) {
-                    ahead if ahead.is_empty() => continue,
-                    ahead => Offsets::Consumer(ahead),
-                }
-            }
-        };
-        if usage == Usage::HasMembers {
-            return Err(Hold::Refused(format!(
-                "group `{name}` cannot get its offsets, because it has members in the destination; stop them, or \
-                 add --exclude-groups GROUP"
-            )));
-        }
-        plan.commits.push((name.clone(), due));
-    }
-    Ok(plan)
-}
-
 async fn promote(
     mirror: &Mirror,
     views: &[MirrorView],
@@ -213,6 +158,9 @@ async fn promote(
     let target = &mirror.target;
     catch_up(mirror, views).await?;
     let state = observe(mirror, views, Some(state)).await?;
+    for view in views {
+        patiently(async || bounds::check(mirror, view, &state).await).await?;
+    }
     for (topic, ends) in &state.ends {
         if ends_of(&target.client, topic).await? != *ends {
             return Err(Failure::failed(format_args!("`{topic}` has other end offsets in the source than in the destination"))
@@ -281,21 +229,6 @@ async fn catch_up(mirror: &Mirror, views: &[MirrorView]) -> Result<(), Hold> {
 fn check<'a>(remarks: impl IntoIterator<Item = &'a Remark>) -> Result<(), Hold> {
     let problem = remarks.into_iter().find(|remark| remark.is_problem());
     problem.map_or(Ok(()), |problem| Err(Hold::Refused(problem.text.clone())))
-}
-
-async fn commit_offsets(mirror: &Mirror, state: &SourceState) -> Result<(), Hold> {
-    for (group, offsets) in plan_groups(mirror, state).await?.commits {
-        let coordinator = Coordinator::shared(&mirror.target.client, &group, CLIENT_ID);
-        match offsets {
-            Offsets::Consumer(offsets) => {
-                coordinator
-                    .commit_with_metadata(&Committer::Outsider, &offsets)
-                    .await?;
-            }
-            Offsets::Share(starts) => coordinator.set_share_offsets(&starts).await?,
-        }
-    }
-    Ok(())
 }
 
 /// Describes the promoted topics whose source has records that were not copied.

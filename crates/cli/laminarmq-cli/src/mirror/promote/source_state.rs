@@ -32,6 +32,15 @@ pub(super) enum Offsets {
     Share(TopicOffsets),
 }
 
+impl Offsets {
+    pub(super) fn get(&self, topic: &str, partition: i32) -> Option<i64> {
+        match self {
+            Self::Consumer(offsets) => Some(offsets.get(topic)?.get(&partition)?.0),
+            Self::Share(starts) => starts.get(topic)?.get(&partition).copied(),
+        }
+    }
+}
+
 /// Includes open transactions.
 pub(super) async fn ends_of(client: &Client, topic: &str) -> Result<Vec<i64>, ClientError> {
     let numbers = client.topic(topic, Missing::Refuse).await?.numbers();
@@ -97,26 +106,24 @@ impl SourceState {
         let (name, mut state) = (&group.name, Self::default());
         let coordinator = Coordinator::shared(client, name, CLIENT_ID);
         let offsets = match group.protocol_type == SHARE {
-            true => state.share_offsets(&coordinator, topics).await?,
+            true => state.share_offsets(client, &coordinator, topics).await?,
             false => state.consumer_offsets(&coordinator, topics).await?,
         };
-        if group.has_members() != Some(false) {
-            // Not every kind of group can be described.
-            let members = match coordinator.describe().await {
-                Err(ClientError::NoSuchGroup(_)) => Vec::new(),
-                described => described?.members,
-            };
-            let assigned =
-                BTreeSet::from_iter(members.iter().flat_map(|member| member.assignment.keys()));
-            let has_members = !members.is_empty() || group.has_members() == Some(true);
-            // During a rebalance, only the offsets show what a group reads.
-            if assigned.iter().any(|topic| topics.contains_key(topic))
-                || (has_members && assigned.is_empty() && offsets.is_some())
-            {
-                state
-                    .obstacles
-                    .insert(format!("group `{name}` has members"));
-            }
+        // Kafka may list a group with members as empty, and not every kind of group can be described.
+        let (has_members, members) = match coordinator.describe().await {
+            Ok(described) => (!described.members.is_empty(), described.members),
+            Err(ClientError::NoSuchGroup(_)) => (group.has_members() != Some(false), Vec::new()),
+            Err(error) => return Err(error),
+        };
+        let assigned =
+            BTreeSet::from_iter(members.iter().flat_map(|member| member.assignment.keys()));
+        // During a rebalance, only the offsets show what a group reads.
+        if assigned.iter().any(|topic| topics.contains_key(topic))
+            || (has_members && assigned.is_empty() && offsets.is_some())
+        {
+            state
+                .obstacles
+                .insert(format!("group `{name}` has members"));
         }
         state
             .groups
@@ -148,6 +155,7 @@ impl SourceState {
 
     async fn share_offsets(
         &mut self,
+        client: &Client,
         coordinator: &Coordinator,
         topics: &BTreeMap<&String, &MirrorView>,
     ) -> Result<Option<Offsets>, ClientError> {
@@ -172,6 +180,19 @@ impl SourceState {
             }
         }
         offsets.start.retain(|topic, _| topics.contains_key(topic));
+        // The start that Kafka reports may be before finished records.
+        for (topic, starts) in &mut offsets.start {
+            for (partition, end) in (0..).zip(ends_of(client, topic).await?) {
+                if offsets
+                    .unfinished
+                    .get(topic)
+                    .and_then(|counts| counts.get(&partition))
+                    == Some(&0)
+                {
+                    starts.insert(partition, end);
+                }
+            }
+        }
         Ok((!offsets.start.is_empty()).then_some(Offsets::Share(offsets.start)))
     }
 
