@@ -265,3 +265,15 @@ def test_promotion_refuses_to_move_a_group_past_unread_records(both):
     assert "group `g` has not read the records before offset 6" in both.promote("--dry-run", status=1).stderr
     commit(both.source, "g", "t", 6)
     both.promote()
+
+
+@pytest.mark.long
+def test_rebuilt_target_gets_the_schemas_again(both):
+    schema_id = register(both.source, "s", "string")
+    with both.running():
+        both.await_ends("t")
+        both.target.kill()
+        shutil.rmtree(both.target.directory / "data")
+        both.target.start().ready()
+        both.await_ends("t")
+        assert both.target.send("GET", f"/schemas/ids/{schema_id}").status == 200

@@ -10,7 +10,7 @@ use laminarmq_text::failure::Failure;
 use super::limits::{BACKOFF_MAX_MS, BACKOFF_MIN_MS, DELAY_MAX_MS, DELAY_NOTED_MS};
 use crate::registry::RegistryError;
 
-const COPY_AGAIN: &str = "delete the topic in the target to copy it again, or keep it with `laminarmq mirror promote --force`";
+const COPY_AGAIN: &str = "delete the topic in the target to copy it again, or keep it with `laminarmq mirror promote --force --topics TOPIC`";
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Hold {
@@ -21,7 +21,7 @@ pub(super) enum Hold {
     Refused(String),
     #[error(
         "the source has deleted the topic, or hides it from this login; delete it in the target too, or keep it with \
-         `laminarmq mirror promote --force`"
+         `laminarmq mirror promote --force --topics TOPIC`"
     )]
     Deleted,
     #[error("the source has deleted the topic and created it again; {COPY_AGAIN}")]

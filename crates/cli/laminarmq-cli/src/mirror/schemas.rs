@@ -20,6 +20,8 @@ use crate::registry::{
 use crate::schema::copy::{self, Mirrored, Scope};
 
 const IMPORT: &str = "IMPORT";
+/// Of the ids that no subject has, this many are looked up. A restore skips far more.
+const PROBED_IDS_MAX: usize = 200;
 const WITHOUT_SCHEMAS: &str = "to mirror no schemas, add --no-schemas";
 
 #[derive(Debug, Args)]
@@ -135,17 +137,17 @@ impl Schemas {
     pub(super) async fn follow(&self) -> Result<Vec<Remark>, Hold> {
         self.catch_up().await?;
         let before = Mirrored::clone(&self.latest.lock().await.mirrored);
-        let after = Arc::new(
-            self.blocking(move |registries| registries.pass(before, Scope::All))
-                .await?,
-        );
+        let (after, hidden) = self
+            .blocking(move |registries| registries.copy_all(before))
+            .await?;
+        let after = Arc::new(after);
         check_complete(&after)?;
         self.latest.lock().await.mirrored = Arc::clone(&after);
-        Ok(after
-            .omission
-            .clone()
-            .map(Remark::note)
+        let hidden = hidden.map(|id| Remark::problem(format!("schema {id} is not mirrored, because the login for the registry of the source may not read its subject; \
+                 give it that right")));
+        Ok(hidden
             .into_iter()
+            .chain(after.omission.clone().map(Remark::note))
             .collect())
     }
 
@@ -185,19 +187,25 @@ fn check_complete(mirrored: &Mirrored) -> Result<(), Hold> {
 }
 
 impl Registries {
-    /// Returns what is copied, and the highest id of the source. If that is still `known_max_id`, it takes one request.
+    /// Returns what is copied, and the highest id of the source. If that is still `known_max_id`, it takes one request to each registry.
     fn copy_new(
         &self,
         before: Arc<Mirrored>,
         known_max_id: Option<u64>,
     ) -> Result<(Arc<Mirrored>, Option<u64>), RegistryError> {
-        let probe = |source: &Registry| or_empty(copy::max_id(source, before.highest_id).map(Some));
-        let probed = match before.versions.is_empty() {
-            true => None,
-            false => on_any_node(&self.source, probe)?.0,
+        let probe =
+            |registry: &Registry| or_empty(copy::max_id(registry, before.highest_id).map(Some));
+        let probed = if before.versions.is_empty() {
+            None
+        } else if on_any_node(&self.target, probe)?.0.is_none() {
+            // The target was rebuilt or restored.
+            self.has_begun.store(false, Ordering::Relaxed);
+            None
+        } else {
+            on_any_node(&self.source, probe)?.0
         };
         let Some(max_id) = probed else {
-            // Nothing is copied yet, or the newest schema was deleted permanently.
+            // One of the registries lacks the newest schema, so what is known of the others may be wrong too.
             return Ok((
                 Arc::new(self.pass(Mirrored::default(), Scope::Versions)?),
                 None,
@@ -216,6 +224,29 @@ impl Registries {
             after = self.pass(Mirrored::default(), Scope::Versions)?;
         }
         Ok((Arc::new(after), max_id))
+    }
+
+    /// Also returns the id of a schema that the source has, but lists under no subject.
+    fn copy_all(&self, before: Mirrored) -> Result<(Mirrored, Option<u32>), RegistryError> {
+        let (max_id, source) = on_any_node(&self.source, |source| {
+            or_empty(copy::max_id(source, before.highest_id))
+        })?;
+        let mut after = self.pass(before, Scope::All)?;
+        let last = max_id
+            .and_then(|id| u32::try_from(id).ok())
+            .unwrap_or(after.highest_id);
+        let unseen = (1..=last)
+            .rev()
+            .filter(|id| !after.ids.contains(id))
+            .take(PROBED_IDS_MAX);
+        for id in Vec::from_iter(unseen.filter(|id| !after.unused_ids.contains(id))) {
+            match copy::max_id(&source, id) {
+                Err(error) if error.is_not_found() => drop(after.unused_ids.insert(id)),
+                Err(error) if error.status != Some(403) => return Err(error),
+                _ => return Ok((after, Some(id))),
+            }
+        }
+        Ok((after, None))
     }
 
     fn pass(&self, before: Mirrored, scope: Scope) -> Result<Mirrored, RegistryError> {

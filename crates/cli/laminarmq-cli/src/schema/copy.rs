@@ -40,6 +40,10 @@ pub(crate) struct Mirrored {
     /// They are not read again.
     pub(crate) versions: HashSet<(String, i32)>,
     pub(crate) highest_id: u32,
+    /// Those of the versions that were read.
+    pub(crate) ids: HashSet<u32>,
+    /// Those for which the source has no schema.
+    pub(crate) unused_ids: HashSet<u32>,
     /// The first failure that leaves records without their schema.
     pub(crate) missing_version: Option<String>,
     /// The first failure of a setting or a deletion.
@@ -117,8 +121,9 @@ pub(crate) fn mirror(
         source,
         target,
         Some(Mirrored {
-            versions: before.versions,
-            ..Mirrored::default()
+            missing_version: None,
+            omission: None,
+            ..before
         }),
     );
     (copy.ids.highest_seen, copy.ids.highest_copied) = (highest_id, highest_id);
@@ -243,6 +248,9 @@ impl<'a> Copy<'a> {
             return Ok(());
         };
         self.ids.highest_seen = self.ids.highest_seen.max(found.id);
+        if let Some(mirrored) = &mut self.mirrored {
+            mirrored.ids.insert(found.id);
+        }
         for reference in &found.definition.references {
             self.version(&reference.subject, reference.version, depth + 1)?;
         }

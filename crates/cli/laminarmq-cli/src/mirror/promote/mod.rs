@@ -44,6 +44,11 @@ pub(crate) struct PromoteArgs {
     /// The source must get no record and no commit for this long
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration)]
     quiet_time: Duration,
+    /// The flags of `run` that have no effect here
+    #[arg(long = "reverse", hide = true)]
+    _reverse: bool,
+    #[arg(long = "max-lag", hide = true)]
+    _max_lag: Option<String>,
     #[command(flatten)]
     confirm: ConfirmArgs,
     #[command(flatten)]
@@ -93,6 +98,9 @@ async fn confirm_and_run(
         out.line(format_args!(
             "promoted {topics}; start the applications with the address of the destination"
         ))?;
+    }
+    if args.confirm.dry_run && !args.json.json {
+        out.line(format_args!("{topics} can be promoted"))?;
     }
     decision.finish("promote the listed topics", &mut out)
 }
