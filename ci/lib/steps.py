@@ -125,6 +125,7 @@ def simulator(first_seed: int, seeds: int, nodes: int) -> str:
 {run} --scenario restores --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scenario groups --seed {first_seed} --seeds {seeds // 4} --require-all
 {run} --scenario queues --seed {first_seed} --seeds {seeds} --require-all
+{run} --scenario withdrawals --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scenario mirrors --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scenario backups --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scale {nodes}

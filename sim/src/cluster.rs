@@ -404,7 +404,8 @@ impl Cluster {
             return self.ended(id, "the power has failed");
         }
         self.record_quiescence(id);
-        self.observe(id)
+        self.observe(id)?;
+        self.maybe_withdraw(id)
     }
 
     #[expect(clippy::too_many_lines, reason = "older than the limit")]

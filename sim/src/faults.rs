@@ -1,6 +1,7 @@
 //! Injects faults.
 
 use crate::checkers::Broken;
+use crate::clock::Time;
 use crate::cluster::{Cluster, Event};
 use crate::membership::successor;
 use laminarmq_replica::ReplicaId;
@@ -135,6 +136,23 @@ impl Cluster {
         up.replica.transfer_leadership(ReplicaId(to));
         self.note(format_args!("{id} transfers the leadership to {to}"));
         self.pump(id)
+    }
+
+    /// The followers may have the batches already, and their acknowledgements may be on the way.
+    pub(crate) fn maybe_withdraw(&mut self, id: u64) -> Result<(), Broken> {
+        let calm_at = Time::default().after_millis(self.plan.faults_millis);
+        if self.plan.withdraws
+            && self.clock.now() < calm_at
+            && self.faults.per_mille(20)
+            && let Some(up) = self.nodes.get_mut(&id).and_then(|node| node.up.as_mut())
+            && up.replica.has_uncommitted_data()
+            && up.replica.withdraw_uncommitted()
+        {
+            self.counts.withdrawals += 1;
+            self.note(format_args!("{id} withdraws its uncommitted entries"));
+            return self.pump(id);
+        }
+        Ok(())
     }
 
     pub(crate) fn isolate(&mut self, id: u64) {

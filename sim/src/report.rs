@@ -308,6 +308,8 @@ counts! {
     compacted_for_nothing: "compacted segments that were outdated",
     /// Segments that were not compacted because the disk was full.
     compactions_on_full_disk: "segments not compacted on a full disk",
+    /// How often a leader has withdrawn uncommitted batches.
+    withdrawals: "withdrawals",
     /// Requested leadership transfers.
     transfers: "leadership transfers",
     /// Elected leaders.
@@ -375,6 +377,7 @@ impl Counts {
                 (self.unacknowledged, "records without an acknowledgement"),
             ]),
             Scenario::Trio => self.missing(),
+            Scenario::Withdrawals => absent(&[(self.withdrawals, "withdrawals")]),
             Scenario::Nodes => self.missing_with_nodes(),
             Scenario::Membership => self.missing_with_membership(),
             Scenario::Corruption | Scenario::Disks => self.missing_with_damage(scenario),

@@ -29,6 +29,8 @@ pub enum Scenario {
     Nodes,
     /// Whole nodes that join, leave and are lost, and partitions that move.
     Membership,
+    /// As [`Self::Trio`], with leaders that withdraw their uncommitted batches, as they do for a trim on full disks.
+    Withdrawals,
     /// As [`Self::Trio`], with many corrupt files.
     Corruption,
     /// As [`Self::Nodes`], with corrupt files and disks that hang.
@@ -66,6 +68,7 @@ pub enum Scenario {
 const SCENARIOS: &[(Scenario, &str)] = &[
     (Scenario::Single, "single"),
     (Scenario::Trio, "trio"),
+    (Scenario::Withdrawals, "withdrawals"),
     (Scenario::Nodes, "nodes"),
     (Scenario::Membership, "membership"),
     (Scenario::Corruption, "corruption"),
@@ -226,6 +229,7 @@ pub(crate) struct Plan {
     pub(crate) wipes: bool,
     /// Half of the faults corrupt a log.
     pub(crate) corrupts: bool,
+    pub(crate) withdraws: bool,
     /// A node with an emptied disk votes as if it were new.
     pub(crate) wiped_votes: bool,
     /// Nodes do not recognise older copies of their data directories.
@@ -309,6 +313,7 @@ impl Plan {
                     options.canary,
                     Some(Canary::WipedVoter | Canary::TrustedCopy)
                 ),
+            withdraws: options.scenario == Scenario::Withdrawals,
             corrupts: matches!(options.scenario, Scenario::Corruption | Scenario::Disks),
             wiped_votes: options.canary == Some(Canary::WipedVoter),
             trusts_copies: options.canary == Some(Canary::TrustedCopy),
@@ -390,7 +395,7 @@ fn run_scenario(options: &Options) -> Ended {
     };
     let nodes = |plan: Plan| crate::nodes::run(&plan, options);
     match options.scenario {
-        Scenario::Trio | Scenario::Corruption => Cluster::new(plan).run(),
+        Scenario::Trio | Scenario::Corruption | Scenario::Withdrawals => Cluster::new(plan).run(),
         Scenario::Scripted(script) => Cluster::new(script.plan(plan)).run(),
         Scenario::Nodes | Scenario::Membership | Scenario::Disks | Scenario::Pair => nodes(plan),
         // Short, because suspensions that add up to a day confirm the new time.

@@ -179,6 +179,11 @@ fn mirrors_keep_their_offsets_until_their_promotion() {
 }
 
 #[test]
+fn withdrawals_lose_no_committed_entry() {
+    assert_passes(plain(Scenario::Withdrawals), 20);
+}
+
+#[test]
 fn each_point_of_a_backup_is_consistent_until_it_expires() {
     assert_passes(plain(Scenario::Backups), 24);
 }
