@@ -277,3 +277,20 @@ def test_rebuilt_target_gets_the_schemas_again(both):
         both.target.start().ready()
         both.await_ends("t")
         assert both.target.send("GET", f"/schemas/ids/{schema_id}").status == 200
+
+
+@pytest.mark.long
+def test_moved_application_keeps_its_rights(tmp_path):
+    with pair(tmp_path, flags=["--super-users", "ANONYMOUS"]) as both:
+        for name in ["moved", "staying"]:
+            both.source.create(name)
+            write(both.source, name, 1)
+            both.source.run("acl", "create", "--principal", name, "--produce", "--topic", name)
+        with both.running():
+            both.await_ends("moved", "staying")
+        both.promote("--acls", "--topics", "moved")
+        for name in ["moved", "staying"]:
+            both.source.run("acl", "delete", "--principal", name, "--yes")
+        assert "keep rights" in both.promote("--acls").stderr
+        listed = both.target.run("acl", "list").stdout
+        assert "moved" in listed and "staying" not in listed

@@ -147,6 +147,14 @@ impl Acl {
         ])
     }
 
+    pub(crate) fn applies_to_topic(&self, name: &str) -> bool {
+        self.pattern.covers(&Pattern {
+            resource_type: TOPIC,
+            name: name.to_owned(),
+            pattern_type: LITERAL,
+        })
+    }
+
     pub(crate) fn denies(&self) -> bool {
         self.permission == DENY
     }

@@ -198,11 +198,7 @@ impl Mirror {
         match self.live_topics().first() {
             Some(topic) => {
                 self.grants
-                    .follow(
-                        &self.source.client,
-                        &self.target.client,
-                        &topic.source.cluster_id,
-                    )
+                    .follow(&self.source.client, &self.target, &topic.source.cluster_id)
                     .await
             }
             None => Ok(Vec::new()),

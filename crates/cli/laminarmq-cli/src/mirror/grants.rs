@@ -10,12 +10,13 @@ use laminarmq_client::{
     Acks, Assignment, Client, ClientError, Consumer, Missing, NewTopic, Producer, ProducerOptions,
     clock,
 };
-use laminarmq_control::mirrors::Remark;
+use laminarmq_control::mirrors::{MirrorView, Phase, Remark};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::{Compression, NewRecord};
 use serde_json::{Value, json};
 
 use super::hold::Hold;
+use super::nodes::Nodes;
 use crate::acl::requests as acls;
 use crate::acl::rule::Acl;
 use crate::quota::entity::Entity;
@@ -40,9 +41,10 @@ impl GrantArgs {
     pub(super) async fn follow(
         self,
         source: &Client,
-        target: &Client,
+        nodes: &Nodes,
         cluster_id: &str,
     ) -> Result<Vec<Remark>, Hold> {
+        let target = &nodes.client;
         let mut remarks = Vec::new();
         if !self.acls && !self.quotas {
             return Ok(remarks);
@@ -52,7 +54,11 @@ impl GrantArgs {
         }
         let owned = Owned::read(target, cluster_id).await?;
         if self.acls {
-            remarks.extend(follow_acls(source, &owned).await?);
+            let mut promoted = nodes.mirrors().await?;
+            promoted.retain(|view| {
+                view.source.phase == Phase::Promoted && view.source.cluster_id == cluster_id
+            });
+            remarks.extend(follow_acls(source, &owned, &promoted).await?);
             remarks.extend(missing_users(source, target).await.map(Remark::note));
         }
         if self.quotas {
@@ -78,17 +84,50 @@ pub(super) async fn missing_users(source: &Client, target: &Client) -> Option<St
     ))
 }
 
-async fn follow_acls(source: &Client, owned: &Owned<'_>) -> Result<Vec<Remark>, Hold> {
+/// Operators lock an application out of the source once it has moved, which must not lock it out of the target. Returns whether
+/// `wanted` had such changes.
+fn keep_moved_users(
+    wanted: &mut BTreeMap<String, Acl>,
+    present: &BTreeMap<String, Acl>,
+    owned: &Owned<'_>,
+    promoted: &[MirrorView],
+) -> bool {
+    let is_about_promoted = |acl: &Acl| {
+        promoted
+            .iter()
+            .any(|view| acl.applies_to_topic(&view.topic))
+    };
+    let rights = present.iter().filter(|(_, acl)| !acl.denies());
+    let moved = BTreeSet::from_iter(
+        rights
+            .clone()
+            .filter(|(_, acl)| is_about_promoted(acl))
+            .map(|(_, acl)| acl.user()),
+    );
+    let has_moved = |acl: &Acl| moved.contains(&acl.user()) || is_about_promoted(acl);
+    let of_source = wanted.clone();
+    wanted.retain(|key, acl| !acl.denies() || present.contains_key(key) || !has_moved(acl));
+    let kept = rights.filter(|(key, acl)| owned.keys.contains(*key) && has_moved(acl));
+    wanted.extend(kept.map(|(key, acl)| (key.clone(), acl.clone())));
+    *wanted != of_source
+}
+
+async fn follow_acls(
+    source: &Client,
+    owned: &Owned<'_>,
+    promoted: &[MirrorView],
+) -> Result<Vec<Remark>, Hold> {
     let by_key = |list: Vec<Acl>| {
         BTreeMap::from_iter(
             list.into_iter()
                 .map(|acl| (key_of("acl", &acl.identity()), acl)),
         )
     };
-    let (wanted, present) = (
+    let (mut wanted, present) = (
         by_key(acls::list(source).await?),
         by_key(acls::list(owned.target).await?),
     );
+    let has_kept = keep_moved_users(&mut wanted, &present, owned, promoted);
     let missing = wanted.iter().filter(|(key, _)| !present.contains_key(*key));
     let removed = Vec::from_iter(
         owned
@@ -110,7 +149,9 @@ async fn follow_acls(source: &Client, owned: &Owned<'_>) -> Result<Vec<Remark>, 
     let created = acls::create(owned.target, &rights).await;
     acls::delete(owned.target, &old_denials).await?;
     owned.remove(&removed).await?;
-    omission("an ACL", created)
+    let mut remarks = omission("an ACL", created)?;
+    remarks.extend(has_kept.then(|| Remark::note("users of promoted topics keep rights that the source has revoked; change their ACLs in the target".to_owned())));
+    Ok(remarks)
 }
 
 async fn follow_quotas(source: &Client, owned: &Owned<'_>) -> Result<Vec<Remark>, Hold> {

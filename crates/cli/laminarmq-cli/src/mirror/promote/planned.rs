@@ -145,7 +145,8 @@ async fn observe(
     }
     let obstacles = Vec::from_iter(state.obstacles);
     Err(Failure::failed(format_args!("the source is still in use: {}", named(&obstacles, "; ")))
-        .hint("stop these applications, and wait until their members and transactions are gone; then run the command again")
+        .hint("stop these applications, and wait until their members and transactions are gone; --exclude-groups leaves \
+             out a group that does not move")
         .detail("obstacles", json!(obstacles)))
 }
 

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use laminarmq_client::{
-    AnnotatedOffsets, CLIENT_ID, Client, ClientError, Coordinator, ListedGroup, Missing, SHARE,
-    TopicOffsets,
+    AnnotatedOffsets, CLIENT_ID, Client, ClientError, Coordinator, DescribedGroup, ListedGroup,
+    Missing, SHARE, TopicOffsets,
 };
 use laminarmq_control::mirrors::MirrorView;
 use laminarmq_kafka::ErrorCode;
@@ -109,18 +109,20 @@ impl SourceState {
             true => state.share_offsets(client, &coordinator, topics).await?,
             false => state.consumer_offsets(&coordinator, topics).await?,
         };
-        // Kafka may list a group with members as empty, and not every kind of group can be described.
-        let (has_members, members) = match coordinator.describe().await {
-            Ok(described) => (!described.members.is_empty(), described.members),
-            Err(ClientError::NoSuchGroup(_)) => (group.has_members() != Some(false), Vec::new()),
+
+        let reads_topics = match coordinator.describe().await {
+            Ok(DescribedGroup { members, .. }) => {
+                let assigned =
+                    BTreeSet::from_iter(members.iter().flat_map(|member| member.assignment.keys()));
+                // During a rebalance, only the offsets show what a group reads.
+                assigned.iter().any(|topic| topics.contains_key(topic))
+                    || (!members.is_empty() && assigned.is_empty() && offsets.is_some())
+            }
+            // A kind of group that cannot be described may read any topic.
+            Err(ClientError::NoSuchGroup(_)) => group.has_members() == Some(true),
             Err(error) => return Err(error),
         };
-        let assigned =
-            BTreeSet::from_iter(members.iter().flat_map(|member| member.assignment.keys()));
-        // During a rebalance, only the offsets show what a group reads.
-        if assigned.iter().any(|topic| topics.contains_key(topic))
-            || (has_members && assigned.is_empty() && offsets.is_some())
-        {
+        if reads_topics {
             state
                 .obstacles
                 .insert(format!("group `{name}` has members"));
