@@ -9,6 +9,7 @@ import pytest
 from backups import Backup
 from brokers import cluster, eventually, fill, healthy, kafka_settings, small_disk
 from confluent_kafka import KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 from mirrors import Pair, commit, committed, consumer, ends, pair, records, register, write
 
 
@@ -294,3 +295,12 @@ def test_moved_application_keeps_its_rights(tmp_path):
         assert "keep rights" in both.promote("--acls").stderr
         listed = both.target.run("acl", "list").stdout
         assert "moved" in listed and "staying" not in listed
+
+
+def test_clients_cannot_remove_the_config_of_a_mirror(both):
+    with both.running():
+        both.await_ends("t")
+    removal = ConfigEntry("mirror.source", None, incremental_operation=AlterConfigOpType.DELETE)
+    admin, topic = AdminClient(kafka_settings(both.target)), ConfigResource("topic", "t", incremental_configs=[removal])
+    admin.incremental_alter_configs([topic])[topic].result(60)
+    assert [mirror["topic"] for mirror in both.status()["topics"]] == ["t"]

@@ -116,7 +116,8 @@ pub(crate) fn problems(context: RequestContext<'_>) -> BTreeSet<String> {
         .flat_map(MirrorView::remarks)
         .filter(Remark::is_problem);
     let distinct = BTreeSet::from_iter(problems.map(|remark| remark.text));
-    let unfinished = has_unfinished_promotion(context.node).then(|| "partitions of a promoted mirror still reject producers; run `laminarmq mirror promote --force --topics TOPIC` \
+    let unfinished = has_unfinished_promotion(context.node)
+        .then(|| "partitions of a promoted mirror still reject producers; run `laminarmq mirror promote --force --topics TOPIC` \
          for the promoted topics".to_owned());
     distinct
         .into_iter()

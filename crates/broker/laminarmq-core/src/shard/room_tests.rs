@@ -143,7 +143,7 @@ fn blocked_trim_is_applied_early_only_if_a_majority_is_full() {
 }
 
 #[test]
-fn leader_stands_aside_if_an_early_trim_cannot_free_a_full_majority() {
+fn waiting_batches_are_discarded_if_an_early_trim_cannot_free_a_full_majority() {
     let trim = |offset| Input::Trim {
         group: ONE,
         to: TrimTo::Offset(Offset(offset)),
@@ -197,4 +197,30 @@ fn leader_withdraws_waiting_batches_if_the_third_node_is_down() {
             Offset(5)..Offset(8)
         );
     }
+}
+
+#[test]
+fn leader_stands_aside_for_waiting_batches_of_an_earlier_term() {
+    let mut cluster = TestCluster::new();
+    (0..8).for_each(|number| cluster.append(1, number, QUORUM, 1));
+    cluster.space(2).set_level(Level::Exhausted);
+    cluster.space(3).set_level(Level::Exhausted);
+    cluster.append(1, 8, QUORUM, 2);
+    cluster.space(1).set_full_nodes(nodes(&[2, 3]));
+    let term = cluster.replica(1).leader_epoch();
+    for cut in [&[2, 3][..], &[3], &[]] {
+        cluster.cut = cut.iter().copied().collect();
+        cluster.ticks(LONG);
+    }
+    assert!(cluster.replica(1).is_leader() && cluster.replica(1).leader_epoch() > term);
+    cluster.input(
+        1,
+        Input::Trim {
+            group: ONE,
+            to: TrimTo::Offset(Offset(5)),
+            reply: 100,
+        },
+    );
+    cluster.ticks(2 * STALLED_TRIM_TICKS);
+    assert_eq!(cluster.replica(1).end_offset(), Offset(8));
 }

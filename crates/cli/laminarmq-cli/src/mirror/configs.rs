@@ -81,8 +81,10 @@ pub(super) async fn apply(
     let mut remarks = Vec::new();
     if retention == Retention::Keep {
         for name in keep_records(&present, &mut wanted) {
-            remarks.push(Remark::note(format!("`{topic}` has another {name} than its source, whose change would delete records; set it in the target, \
-                 or add --follow-deletions TOPIC")));
+            remarks.push(Remark::note(format!(
+                "`{topic}` has another {name} than its source, whose change would delete records; set it in the target, \
+                 or add --follow-deletions TOPIC"
+            )));
         }
     }
     // The creation has warned of the configs that the target does not know.
@@ -183,7 +185,7 @@ mod tests {
     use crate::topic_config::configs;
 
     #[test]
-    fn mirror_keeps_what_it_has_kept_and_what_its_source_keeps() {
+    fn changed_cleanup_of_the_source_deletes_no_record() {
         let of = |(policy, ms): (&str, i64)| {
             configs(&format!(
                 "cleanup.policy={policy} retention.bytes=-1 retention.ms={ms}"

@@ -150,7 +150,9 @@ async fn follow_acls(
     acls::delete(owned.target, &old_denials).await?;
     owned.remove(&removed).await?;
     let mut remarks = omission("an ACL", created)?;
-    remarks.extend(has_kept.then(|| Remark::note("users of promoted topics keep rights that the source has revoked; change their ACLs in the target".to_owned())));
+    remarks.extend(has_kept.then(|| {
+        Remark::note("users of promoted topics keep rights that the source has revoked; change their ACLs in the target".to_owned())
+    }));
     Ok(remarks)
 }
 

@@ -182,7 +182,9 @@ fn of_partition(partition: &Partition, now_ms: i64) -> Option<Remark> {
     }
     let offset = progress.position?.end;
     (progress.awaits_transaction && now_ms - partition.complete_ms() > DELAY_NOTED_MS).then(|| {
-        Remark::note(format!("the mirror of {partition} waits for a transaction that is open at offset {offset} of the source; \
-             `laminarmq transaction list` shows it there"))
+        Remark::note(format!(
+            "the mirror of {partition} waits for a transaction that is open at offset {offset} of the source; \
+             `laminarmq transaction list` shows it there"
+        ))
     })
 }

@@ -143,8 +143,12 @@ impl Schemas {
         let after = Arc::new(after);
         check_complete(&after)?;
         self.latest.lock().await.mirrored = Arc::clone(&after);
-        let hidden = hidden.map(|id| Remark::problem(format!("schema {id} is not mirrored, because the login for the registry of the source may not read its subject; \
-                 give it that right")));
+        let hidden = hidden.map(|id| {
+            Remark::problem(format!(
+                "schema {id} is not mirrored, because the login for the registry of the source may not read its subject; \
+                 give it that right"
+            ))
+        });
         Ok(hidden
             .into_iter()
             .chain(after.omission.clone().map(Remark::note))

@@ -64,7 +64,8 @@ impl Selection {
 }
 
 pub(super) fn no_mirrors() -> Failure {
-    Failure::failed("the destination has no such mirrors").hint("check the addresses and the selection; `laminarmq mirror status` lists the mirrors of a cluster")
+    Failure::failed("the destination has no such mirrors")
+        .hint("check the addresses and the selection; `laminarmq mirror status` lists the mirrors of a cluster")
 }
 
 /// No name of a topic has a comma, so commas separate patterns, except in a pattern with a repetition such as `{1,3}`.

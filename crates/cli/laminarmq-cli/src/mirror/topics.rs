@@ -207,13 +207,19 @@ impl<'a> Scan<'a> {
             return Ok(());
         }
         let target_id = match (self.targets.get(name), &former) {
-(Some(target), Some(former)) => { self.check_reverse(target, former).await?; target.id.0 }
-_ if self.has_moved(name) => return Err(Hold::Refused("its applications seem to have moved, because the mirrors are promoted; stop this command, or select \
-                     only the topics that are still to be mirrored with --topics".to_owned())),
-(Some(target), None) => self.adopt(topic, target).await?,
-(None, _) => { let mut config = TopicConfig::of(&mirror.source.client, topic).await?;
-config.configs.retain(|name, _| !configs::OF_TARGET.contains(&name.as_str())); config.create_like(&mirror.target.client, name).await?.id.0 }
-};
+            (Some(target), Some(former)) => {
+                self.check_reverse(target, former).await?;
+                target.id.0
+            }
+            _ if self.has_moved(name) => {
+                return Err(Hold::Refused(
+                    "its applications seem to have moved, because the mirrors are promoted; stop this command, or select \
+                     only the topics that are still to be mirrored with --topics".to_owned(),
+                ));
+            }
+            (Some(target), None) => self.adopt(topic, target).await?,
+            (None, _) => self.create(topic).await?,
+        };
         let last_generation = before
             .into_iter()
             .chain(&former)
@@ -276,8 +282,25 @@ config.configs.retain(|name, _| !configs::OF_TARGET.contains(&name.as_str())); c
                 .and_then(|described| Bookmark::of_promotion(&described.state));
             last.is_some_and(|last| last.allows_reverse_at(*end))
         });
-        is_unchanged.then_some(()).ok_or_else(|| Hold::Refused("its promotion was forced, or the target has changed since; export the records that only the target \
-                 has, then delete the topic there".to_owned()))
+        is_unchanged.then_some(()).ok_or_else(|| {
+            Hold::Refused(
+                "its promotion was forced, or the target has changed since; export the records that only the target \
+                 has, then delete the topic there".to_owned(),
+            )
+        })
+    }
+
+    /// Returns the id of the new topic.
+    async fn create(&self, source: &Topic) -> Result<[u8; 16], Hold> {
+        let mut config = TopicConfig::of(&self.mirror.source.client, source).await?;
+        config
+            .configs
+            .retain(|name, _| !configs::OF_TARGET.contains(&name.as_str()));
+        Ok(config
+            .create_like(&self.mirror.target.client, &source.name)
+            .await?
+            .id
+            .0)
     }
 
     /// Prepares a topic that exists already. Returns its id.
@@ -304,8 +327,10 @@ config.configs.retain(|name, _| !configs::OF_TARGET.contains(&name.as_str())); c
                     "another command has just made it a mirror".to_owned(),
                 ));
             }
-            return Err(Hold::Refused("the target has or had records in a topic of this name; delete that, or leave it out with \
-                 --exclude-topics; for the way back after a promotion, add --reverse".to_owned()));
+            return Err(Hold::Refused(
+                "the target has or had records in a topic of this name; delete that, or leave it out with \
+                 --exclude-topics; for the way back after a promotion, add --reverse".to_owned(),
+            ));
         }
         check_partitions(source, target)?;
         let wanted = TopicConfig::of(&self.mirror.source.client, source).await?;
@@ -330,7 +355,9 @@ fn is_followed(mirror: &Mirror, view: &MirrorView) -> bool {
 
 fn check_partitions(source: &Topic, target: &Topic) -> Result<(), Hold> {
     match target.partitions.len() > source.partitions.len() {
-        true => Err(Hold::Refused("it has more partitions in the target, so keys would move; delete it there, or add partitions in the source".to_owned())),
+        true => Err(Hold::Refused(
+            "it has more partitions in the target, so keys would move; delete it there, or add partitions in the source".to_owned(),
+        )),
         false => Ok(()),
     }
 }

@@ -47,7 +47,10 @@ pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
         if positions.iter().any(|position| {
             position.stage == Stage::Finished && position.bookmark.history != History::Abandoned
         }) {
-            warnings.push(format!("a planned promotion has finished partitions of `{}`, so these continue at their next offsets", view.topic));
+            warnings.push(format!(
+                "a planned promotion has finished partitions of `{}`, so these continue at their next offsets",
+                view.topic
+            ));
         }
     }
     if registry.is_some() {

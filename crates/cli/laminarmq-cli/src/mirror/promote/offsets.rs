@@ -32,7 +32,9 @@ pub(super) async fn stale_groups(
             .keys()
             .find(|topic| state.ends.contains_key(*topic) && !is_in_source(topic))
         {
-            warnings.push(format!("group `{name}` has offsets in `{topic}` only in the destination; if it should be reset, delete it there"));
+            warnings.push(format!(
+                "group `{name}` has offsets in `{topic}` only in the destination; if it should be reset, delete it there"
+            ));
         }
     }
     Ok(warnings)
@@ -53,8 +55,10 @@ pub(super) async fn plan_groups(mirror: &Mirror, state: &SourceState) -> Result<
                     .await?;
                 present.retain(|topic, _| state.ends.contains_key(topic));
                 if !ahead_of(&present, wanted).is_empty() {
-                    plan.warnings.push(format!("group `{name}` has read further in the destination, and stays there; if that was a \
-                         trial, delete the group there first"));
+                    plan.warnings.push(format!(
+                        "group `{name}` has read further in the destination, and stays there; if that was a \
+                         trial, delete the group there first"
+                    ));
                 }
                 match ahead_of(wanted, &present) {
                     ahead if ahead.is_empty() => continue,

@@ -100,7 +100,8 @@ async fn omissions(mirror: &Mirror, scan: &Scan<'_>, views: &[MirrorView]) -> BT
         .flat_map(MirrorView::remarks);
     let mut warnings = BTreeSet::from_iter(reported.map(|remark| remark.text));
     if views.iter().any(MirrorView::is_silent) {
-        warnings.insert("`laminarmq mirror run` does not report, so replaced records and missed tombstones are found only when the \
+        warnings
+            .insert("`laminarmq mirror run` does not report, so replaced records and missed tombstones are found only when the \
              rest is copied".to_owned());
     }
     let unmirrored = Vec::from_iter(
@@ -144,10 +145,13 @@ async fn observe(
         return Ok(state);
     }
     let obstacles = Vec::from_iter(state.obstacles);
-    Err(Failure::failed(format_args!("the source is still in use: {}", named(&obstacles, "; ")))
-        .hint("stop these applications, and wait until their members and transactions are gone; --exclude-groups leaves \
+    Err(Failure::failed(format_args!(
+        "the source is still in use: {}",
+        named(&obstacles, "; ")
+    ))
+    .hint("stop these applications, and wait until their members and transactions are gone; --exclude-groups leaves \
              out a group that does not move")
-        .detail("obstacles", json!(obstacles)))
+    .detail("obstacles", json!(obstacles)))
 }
 
 async fn promote(
@@ -164,8 +168,10 @@ async fn promote(
     }
     for (topic, ends) in &state.ends {
         if ends_of(&target.client, topic).await? != *ends {
-            return Err(Failure::failed(format_args!("`{topic}` has other end offsets in the source than in the destination"))
-                .hint("the source has changed since an interrupted promotion; copy its new records in another way, and add --force"));
+            return Err(Failure::failed(format_args!(
+                "`{topic}` has other end offsets in the source than in the destination"
+            ))
+            .hint("the source has changed since an interrupted promotion; copy its new records in another way, and add --force"));
         }
     }
     let promotion = async {
@@ -253,7 +259,9 @@ pub(in crate::mirror) async fn late_records(
             .id
             .0;
         if Hold::of_identity(source, &source.cluster_id, Some(present_id)).is_some() {
-            late.push(format!("the source has created the promoted topic `{topic}` again; move its producer, and delete it there"));
+            late.push(format!(
+                "the source has created the promoted topic `{topic}` again; move its producer, and delete it there"
+            ));
             continue;
         }
         let described = mirror.target.describe_topic(topic, *topic_id).await?;
@@ -272,8 +280,12 @@ pub(in crate::mirror) async fn late_records(
                 .map(|(number, _)| format!("{topic}/{number} from offset {}", copied(number))),
         );
         if !grown.is_empty() {
-            late.push(format!("the source has records that the promoted topic lacks, in {}: {}; move their producer, copy them, \
-                 and then stop mirroring the topic", human::plural(grown.len() as u64, "partition"), named(&grown, ", ")));
+            late.push(format!(
+                "the source has records that the promoted topic lacks, in {}: {}; move their producer, copy them, \
+                 and then stop mirroring the topic",
+                human::plural(grown.len() as u64, "partition"),
+                named(&grown, ", ")
+            ));
         }
     }
     Ok(late)

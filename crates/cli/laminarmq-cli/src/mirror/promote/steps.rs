@@ -148,6 +148,16 @@ pub(super) async fn warning_of_import(
     let ids = BTreeSet::from_iter(views.iter().map(|view| view.topic_id));
     let remains =
         |view: &MirrorView| view.source.phase != Phase::Promoted && !ids.contains(&view.topic_id);
-    Ok(target.mirrors().await?.into_iter().find(remains).map(|view| format!("the registry accepts no new schemas while mirrors such as `{}` remain; promote them, or delete them and run \
-             this command again", view.topic)))
+    Ok(target
+        .mirrors()
+        .await?
+        .into_iter()
+        .find(remains)
+        .map(|view| {
+            format!(
+                "the registry accepts no new schemas while mirrors such as `{}` remain; promote them, or delete them and run \
+             this command again",
+                view.topic
+            )
+        }))
 }

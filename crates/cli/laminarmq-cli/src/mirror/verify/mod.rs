@@ -93,10 +93,17 @@ pub(super) async fn run(args: &VerifyArgs) -> Result<(), Failure> {
         verdicts.push(verify_topic(&source, &target, view).await?);
     }
     print(&verdicts, args.json)?;
-    match verdicts.iter().filter(|verdict| !verdict.differences.is_empty()).count() {
+    match verdicts
+        .iter()
+        .filter(|verdict| !verdict.differences.is_empty())
+        .count()
+    {
         0 => Ok(()),
-        count => Err(Failure::failed(format_args!("found differences in {}", human::plural(count as u64, "topic")))
-            .hint("`laminarmq mirror status` may say why; to copy a topic again, delete it in the destination")),
+        count => Err(Failure::failed(format_args!(
+            "found differences in {}",
+            human::plural(count as u64, "topic")
+        ))
+        .hint("`laminarmq mirror status` may say why; to copy a topic again, delete it in the destination")),
     }
 }
 
