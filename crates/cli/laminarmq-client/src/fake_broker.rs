@@ -362,8 +362,12 @@ impl FakeBroker {
     fn versions(&self) -> Vec<ApiVersion> {
         let last_versions = self.with(|state| state.last_versions.clone());
         let spoken = ApiKey::ALL.iter().filter_map(|&api| {
-            // It has no share groups.
-            let ours = codec_versions(api).filter(|_| api != ApiKey::ShareGroupDescribe)?;
+            // It has only classic groups.
+            let is_spoken = !matches!(
+                api,
+                ApiKey::ShareGroupDescribe | ApiKey::ConsumerGroupDescribe
+            );
+            let ours = codec_versions(api).filter(|_| is_spoken)?;
             let last = last_versions.get(&api).copied().unwrap_or(ours.max);
             (last >= ours.min).then_some(ApiVersion {
                 api_key: api.number(),

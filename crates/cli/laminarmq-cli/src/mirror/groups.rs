@@ -102,10 +102,10 @@ pub(super) async fn follow(
         match result {
             Ok(Outcome::Unchanged) => {}
             Ok(Outcome::Committed(offsets)) if offsets.is_empty() => {
-                drop(committed.0.remove(&name))
+                committed.0.remove(&name);
             }
             Ok(Outcome::Committed(offsets)) => {
-                drop(committed.0.insert(name, (offsets, mirror.now_ms())))
+                committed.0.insert(name, (offsets, mirror.now_ms()));
             }
             Ok(Outcome::InUse) | Err(ClientError::GroupInUse(_)) => remarks.push(Remark::note(
                 format!("the offsets of group `{name}` are not mirrored, because it has had members in the target; if that was a \
@@ -113,7 +113,7 @@ pub(super) async fn follow(
             )),
             // A promotion has begun.
             Err(error) if error.code() == Some(ErrorCode::POLICY_VIOLATION) => {
-                failure = Some(Hold::Unavailable(error.to_string()))
+                failure = Some(Hold::Unavailable(error.to_string()));
             }
             Err(error) => failure = Some(error.into()),
         }
