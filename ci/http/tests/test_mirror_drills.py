@@ -47,6 +47,9 @@ def write_plain(source, stop):
         if stop.wait(0.02):
             assert [each.flush(180) for each in producers] == [0] * len(CODECS)
             return number
+        if number == 100:
+            # A batch that has old and young records would keep its segment.
+            assert [each.flush(180) for each in producers] == [0] * len(CODECS)
         each, value = producers[number % len(CODECS)], f"{number} " * 30
         for topic in ["plain"] * 5 + ["stamped"]:
             each.produce(topic, value, str(number), headers=[("h", b"1")])
