@@ -314,11 +314,8 @@ async fn check_history(
     partition: &Partition,
     position: &Position,
 ) -> Result<i64, Hold> {
-    let (client, topic, number) = (
-        &mirror.source.client,
-        &partition.topic.name,
-        partition.number,
-    );
+    let client = &mirror.source.client;
+    let (topic, number) = (&partition.topic.name, partition.number);
     let mut bounds = client.known_bounds(topic, &[number]).await;
     if let Some(error) = bounds.missing.remove(&number) {
         return Err(error.into());

@@ -119,7 +119,8 @@ impl Schemas {
         if let Some((_, result)) = latest.check.as_ref().filter(|(began, _)| *began > asked) {
             return result.clone();
         }
-        let (began, mirrored, max_id) = (clock::now(), Arc::clone(&latest.mirrored), latest.max_id);
+        let began = clock::now();
+        let (mirrored, max_id) = (Arc::clone(&latest.mirrored), latest.max_id);
         let result = self
             .blocking(move |registries| registries.copy_new(mirrored, max_id))
             .await

@@ -144,7 +144,8 @@ impl<'a> Scan<'a> {
     }
 
     async fn follow(&self, view: &MirrorView) -> Result<(), Hold> {
-        let (mirror, name, loss) = (self.mirror, &view.topic, self.loss_of(view));
+        let (mirror, name) = (self.mirror, &view.topic);
+        let loss = self.loss_of(view);
         let known = mirror.followed.borrow().get(name).cloned();
         let mut followed = known.unwrap_or_else(|| Followed {
             topic: Rc::new(mirrored(mirror, view)),

@@ -8,7 +8,7 @@ use laminarmq::LogEnv;
 use super::Consensus;
 use crate::{LogPoint, PeerBody, PeerMessage, Term};
 
-/// For so many election timeouts, the replica supports no other candidate. It may be unable to win itself.
+/// Number of election timeouts during which the replica ignores pre-votes. It is limited, because the replica may be unable to win.
 const PRECEDENCE_TIMEOUTS: u32 = 10;
 
 #[derive(Debug, Clone, Copy)]
