@@ -8,6 +8,8 @@ use crate::{NodeContext, RequestContext};
 use laminarmq_broker_node::limits::URGENT_RETENTION_CHECK;
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::shard::Scarcity;
+use laminarmq_core::shard::tier::LocalRetention;
+use laminarmq_core::time::millis;
 use laminarmq_replica::GroupId;
 use std::sync::Arc;
 use tokio::time::{Interval, MissedTickBehavior, interval};
@@ -75,6 +77,19 @@ fn is_too_large(context: &NodeContext, topic: &TopicImage, group: GroupId) -> bo
         })
 }
 
+/// Whether this node leads the partition, and its local limits may evict records before the next regular check.
+fn may_evict(context: &NodeContext, local: LocalRetention, group: GroupId) -> bool {
+    let Some(route) = context.router.route(group).filter(|_| local.has_limits()) else {
+        return false;
+    };
+    let status = route.watch.status();
+    let is_too_large = local.bytes.is_some_and(|limit| status.log_bytes > limit);
+    let is_short_lived = local
+        .age_ms
+        .is_some_and(|age_ms| age_ms < millis(context.config.retention_check));
+    status.leads && status.evictable_bytes > 0 && (is_too_large || is_short_lived)
+}
+
 async fn check_all(context: &NodeContext, check: Check) {
     let image = context.image();
     let service = PartitionService::new(RequestContext::internal(context), &image);
@@ -82,11 +97,14 @@ async fn check_all(context: &NodeContext, check: Check) {
         check == Check::Regular || Scarcity::of(&*context.disk.space) == Scarcity::Short;
     for topic in image.topics() {
         let (name, retention) = (&topic.topic.name, topic.settings.retention_in_effect());
-        if !is_for_all && retention.bytes.is_none() {
+        if !is_for_all && retention.bytes.is_none() && !retention.local.has_limits() {
             continue;
         }
         for (number, partition) in topic.topic.partitions.iter().enumerate() {
-            if !is_for_all && !is_too_large(context, topic, partition.group) {
+            if !is_for_all
+                && !is_too_large(context, topic, partition.group)
+                && !may_evict(context, retention.local, partition.group)
+            {
                 continue;
             }
             match service.retain(name, partition.group, retention).await {

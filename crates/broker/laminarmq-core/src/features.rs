@@ -92,6 +92,8 @@ pub enum Feature {
     Mirrors,
     /// The topic configs that Kafka 4.4 has added.
     LaterTopicConfigs,
+    /// Tiered storage: its config, tiers in checkpoints and in restore points, and their requests between nodes.
+    Tiering,
 }
 
 impl Feature {
@@ -129,6 +131,7 @@ impl Feature {
             Self::Detours => FeatureLevel(20),
             Self::JobControl => FeatureLevel(21),
             Self::Mirrors | Self::LaterTopicConfigs => FeatureLevel(22),
+            Self::Tiering => FeatureLevel(23),
         }
     }
 }
@@ -137,7 +140,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(22);
+    pub const SUPPORTED: Self = Self(23);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

@@ -189,6 +189,15 @@ const SEGMENTS_PER_DISK: u64 = 128;
 /// Neither of them makes segments smaller than this, in bytes.
 pub const FITTED_SEGMENT_BYTES_MIN: u64 = 1 << 20;
 
+/// Maximum size in bytes of a segment of a tiered topic that sets none, because space is evicted by whole segments.
+pub const TIERED_SEGMENT_BYTES: u64 = 64 << 20;
+
+/// For a node that is short of space, a partition evicts one in this many of its evictable segments at a time.
+pub(crate) const EVICTED_PART: usize = 4;
+
+/// For such a node, a tiered partition rolls its only segment once that has this size in bytes.
+pub(crate) const SHORTAGE_ROLL_BYTES_MIN: u64 = 256 << 10;
+
 /// The size of a segment on a disk of this size, unless a config lowers or sets it.
 pub fn segment_bytes_of_disk(disk_bytes: u64) -> u64 {
     match disk_bytes {

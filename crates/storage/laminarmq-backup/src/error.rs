@@ -1,6 +1,7 @@
 //! Why a backup cannot be read or written.
 
 use crate::store::StoreError;
+use laminarmq_replica::Offset;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BackupError {
@@ -34,6 +35,37 @@ pub enum BackupError {
     Inconsistent { point: u64, reason: String },
     #[error("the backup has no {0}; `laminarmq backup list` shows its points")]
     NoPoint(String),
+    #[error(
+        "the object {path} with tiered records {damage}; restore it from an earlier version of the bucket, or give up the records before offset {end} with `laminarmq topic trim`"
+    )]
+    TierDamaged {
+        path: String,
+        /// The offset after its records.
+        end: Offset,
+        damage: TierDamage,
+    },
+    #[error(
+        "the object {0} with tiered records is encrypted with another key; add that key as a further line of --backup-key-file"
+    )]
+    TierNeedsKey(String),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum TierDamage {
+    #[error("is missing")]
+    Missing,
+    #[error("was altered or truncated")]
+    Altered,
+}
+
+impl StoreError {
+    /// The error of an upload, as it travels between nodes.
+    pub(crate) fn of_upload(error: BackupError) -> Self {
+        match error {
+            BackupError::Store(error) => error,
+            other => Self::Permanent(other.to_string()),
+        }
+    }
 }
 
 impl BackupError {

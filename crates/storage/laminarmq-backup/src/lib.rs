@@ -18,6 +18,8 @@
 //! | tail | the newest entries of a log, which are in packs; its older ones are in runs |
 //! | base | the last full copy of a log |
 //! | label | an empty object by which nodes check that they have the same store and key |
+//! | tier | the oldest batches of a partition, in runs and pages of their own, which consumers read |
+//! | mark | an object that keeps the parts of tiers which a history has *borrowed* from another history or topic |
 //! | **In the cluster** | |
 //! | round | one attempt to write a point |
 //! | cut | the ends of all logs that a round uploads; they are consistent with each other |
@@ -38,21 +40,29 @@ mod history;
 pub mod limits;
 mod node;
 mod store;
+mod tier;
 
-pub use error::BackupError;
+pub use error::{BackupError, TierDamage};
 pub use format::block::{Cipher, KEY_ID_BYTES, SEAL_BYTES};
 pub use format::catalog::{Catalog, Log, LogHead, TopicLogs};
 pub use format::entries::Entry;
 pub use format::names::HistoryId;
 pub use format::point::{Period, Summary};
+pub use format::tier::TierObject;
+pub use history::borrowing::Borrowed;
 pub use history::check::{CheckError, Requirement};
 pub use history::damage::Damage;
 pub use history::download::Download;
 pub use history::expiry::{Expiry, ExpiryMode, expiry_horizon};
 pub use history::folder::{Bucket, History};
 pub use history::points::{Listing, Partial, Point, Selection};
+pub use history::removal::{Removal, TierUse};
 pub use node::agent::Agent;
-pub use node::host::{AttachedFiles, AttachmentError, Config, Host, Layout};
+pub use node::host::{
+    AttachedFiles, AttachmentError, Config, FreeSpace, Host, Layout, StableBatches,
+};
 pub use node::messages::{ErrorSubject, Progress, Status, Ticket};
-pub use node::{run_holds, run_leader, run_uploads};
+pub use node::{run_holds, run_leader, run_tiers, run_uploads};
 pub use store::{Creation, Listed, Store, StoreError};
+pub use tier::reader::{Extent, TierReader};
+pub use tier::time_search::TimeSearch;

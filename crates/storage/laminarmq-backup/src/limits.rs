@@ -96,3 +96,41 @@ pub(crate) const TRIM_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Number of consecutive rounds that may end with a change of the leader before that counts as a failure.
 pub(crate) const REPLACED_ROUNDS_MAX: u32 = 4;
+
+/// Size in bytes of the batches in a block of a tier. It is the least that a reader downloads.
+pub(crate) const TIER_BLOCK_BYTES: usize = 256 << 10;
+
+/// Maximum size in bytes of a run of a tier. Only one with a single large batch exceeds [`OBJECT_BYTES_MAX`].
+pub const TIER_OBJECT_BYTES_MAX: usize = 65 << 20;
+
+/// A leaf page is written once its runs have this number of blocks.
+pub(crate) const TIER_LEAF_BLOCKS_MAX: usize = 1024;
+
+/// Number of pages that a higher page lists.
+pub(crate) const TIER_FAN_OUT: usize = 32;
+
+/// Maximum number of pages that a node reads or writes at the same time, for a round.
+pub(crate) const TIER_PAGE_REQUESTS_MAX: usize = 12;
+
+/// Memory in bytes for the pages that the retention or the maintenance reads.
+pub(crate) const AGENT_PAGE_CACHE_BYTES: usize = 512 << 10;
+
+/// A node looks for the commit of a tier at this interval, so many times, and proposes it again after each so many.
+pub(crate) const TIER_COMMIT_POLL: Duration = Duration::from_millis(20);
+pub(crate) const TIER_COMMIT_POLLS_MAX: u32 = 250;
+pub(crate) const TIER_COMMIT_REPEAT_POLLS: u32 = 25;
+
+/// After a round without a complete point, a node that needs space waits this long before it asks for another.
+pub(crate) const TIER_DEMAND_PAUSE: Duration = Duration::from_secs(3);
+
+/// Without tiered topics, a node skips this number of checks before it looks again for tiers that are left.
+pub(crate) const TIER_IDLE_CHECKS: u32 = 30;
+
+/// Maximum number of overlapping objects of tiers that one run of the maintenance examines.
+pub(crate) const TIER_OVERLAPS_MAX: usize = 1000;
+
+/// Maximum number of borrowed parts in one mark. Each takes less than 300 bytes.
+pub(crate) const MARK_PARTS_MAX: usize = 32 << 10;
+
+/// Attempts to read all marks, which may expire meanwhile.
+pub(crate) const MARK_LIST_ATTEMPTS_MAX: u32 = 4;

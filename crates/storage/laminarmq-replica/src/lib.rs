@@ -51,6 +51,7 @@ mod replica;
 mod state;
 mod tail_cache;
 mod terms;
+mod tier;
 mod transactions;
 mod trim;
 mod types;
@@ -81,14 +82,18 @@ pub use message::{
 pub use persist_job::{PersistDone, PersistId, PersistJob, PersistStep};
 pub use producers::{PRODUCERS_BYTES_MAX, PRODUCERS_MAX};
 pub use replica::{
-    Damage, DoubtOutcome, EarlyTrim, FetchPlan, FetchQuery, FileRange, FoundOffset, Isolation,
-    OFFSETS_PER_COMMAND, OffsetAnswer, OffsetQuery, OffsetSearch, PeerProgress, Piece,
-    ProducerDescription, Proposed, Replica, ReplicaDescription, Sendable, TrimProposed,
+    CommittedTier, Damage, DoubtOutcome, EarlyTrim, FetchPlan, FetchQuery, FileRange, FoundOffset,
+    Isolation, OFFSETS_PER_COMMAND, OffsetAnswer, OffsetQuery, OffsetSearch, PeerProgress, Piece,
+    ProducerDescription, Proposed, Replica, ReplicaDescription, Sendable, TimeTarget, TrimProposed,
     command_offsets,
 };
 pub use state::{
     GroupState, LogStart, RaftStateFile, StateDir, StateError, StateFs, StateRecovery,
     StateWriteError,
+};
+pub use tier::{
+    BatchSummary, FirstBlock, PageRef, TIER_PARTS_MAX, Tier, TierBlock, TierChange, TierExtension,
+    TierOwner, TierQuery, TierRead, TierSource,
 };
 pub use transactions::{
     AbortSearch, Aborted, AbortedTransaction, Ending, OPEN_TRANSACTIONS_MAX, OpenTransaction,

@@ -1,8 +1,12 @@
 //! What a backup asks of a shard (`docs/adr/0042-backups.md`).
 
 use super::ShardError;
+use super::tier::{Eviction, TierReport};
+use crate::ids::NodeId;
 use laminarmq::{LogEnv, ReadPlan};
-use laminarmq_replica::{GroupId, LogIndex, LogStart, Membership, ReplicaId, Term};
+use laminarmq_replica::{
+    GroupId, LogIndex, LogStart, Membership, Offset, ReplicaId, Term, Tier, TierChange,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -53,12 +57,22 @@ pub enum ShardRequest {
     Hold(BTreeMap<GroupId, LogIndex>),
     /// Ends the holds.
     Release,
+    /// Returns the tiers of these groups, and all others that have records. This and the following requests need feature level 23.
+    Tiers(BTreeSet<GroupId>),
+    /// Has the leaders propose these changes, in their order.
+    ChangeTiers(Vec<(GroupId, TierChange)>),
+    /// A restore point has the tiers up to these offsets.
+    SecureTiers(BTreeMap<GroupId, Offset>),
+    /// Has the leaders evict records of the partitions that this node has.
+    Evict(NodeId, Eviction),
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct ShardAnswer {
     pub reports: Vec<(GroupId, LeaderReport)>,
     pub terms: Vec<(GroupId, ReplicaId, Term)>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tiers: Vec<(GroupId, TierReport)>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -70,6 +84,9 @@ pub struct LeaderReport {
     /// Whether the pause of the round has lasted until now, and began in this leadership.
     pub is_paused: bool,
     pub has_share_groups: bool,
+    /// Set if the partition has ever had a tier. The bounds then begin at its end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tier: Option<Arc<Tier>>,
 }
 
 /// The committed part of a log.
@@ -82,6 +99,9 @@ pub struct Bounds {
     pub compacted_end: LogIndex,
     /// The size of its segments.
     pub bytes: u64,
+    /// A checkpoint that has the tier, without which a copy is of no use; 0 if the partition has never had one.
+    #[serde(default)]
+    pub tier_checkpoint: LogIndex,
 }
 
 /// A read of committed entries. It returns at least the first.

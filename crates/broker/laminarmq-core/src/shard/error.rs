@@ -109,6 +109,9 @@ pub enum ShardError {
     /// The log cannot be read at this position.
     #[error("{0}")]
     Unreadable(String),
+    /// The records are only in the tier, and cannot be downloaded now. The replica itself is intact.
+    #[error("{0}")]
+    TierUnavailable(String),
     /// The disk of this node is full, or the disks of a majority are.
     #[error("the disk is full; delete records or topics, or make the disk larger")]
     NoRoom,

@@ -26,6 +26,7 @@ mod replica_replacement;
 mod retention;
 mod share_groups;
 mod step;
+pub mod tier;
 mod watched_trims;
 
 #[cfg(test)]
@@ -475,8 +476,16 @@ pub struct Lookup {
 /// Status of a partition, published to readers whenever a field other than `log_bytes` changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct PartitionStatus {
-    /// The log start offset.
+    /// The log start offset, which may be in the tier.
     pub start_offset: Offset,
+    /// The first offset that is read from the local log.
+    pub local_start_offset: Offset,
+    /// The offset after the records in the tier; 0 if there are none.
+    pub tier_end: Offset,
+    /// Their size in the bucket, in bytes.
+    pub tier_bytes: u64,
+    /// The part of `log_bytes` that may be evicted now.
+    pub evictable_bytes: u64,
     /// The high watermark: the first offset that is not committed. `None` while it is unknown.
     pub high_watermark: Option<Offset>,
     /// The end offset for consumers. Differs from the high watermark in a log of commands.

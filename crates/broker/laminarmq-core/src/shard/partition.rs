@@ -17,11 +17,13 @@ mod queues;
 mod room;
 mod sequence_gaps;
 mod status;
+mod tier;
 mod transactions;
 
 use self::participation::Participation;
 use self::producer_limit::ProducerAccount;
 use self::sequence_gaps::SequenceGaps;
+use self::tier::Tiering;
 use super::backup_hold::BackupHold;
 use super::caches::Caching;
 use super::delayed_appends::DelayedAppends;
@@ -42,8 +44,8 @@ use crate::moves::Target;
 use crate::space::DiskSpace;
 use bytes::Bytes;
 use laminarmq_replica::{
-    ConfigError, DoubtOutcome, Fatal, FetchPlan, GroupId, Offset, OffsetAnswer, PersistDone,
-    Replica, ReplicaDescription, Term, Token, TrimProposed, TrimTo, Tuning,
+    ConfigError, DoubtOutcome, Fatal, FetchPlan, GroupId, Offset, OffsetAnswer, OffsetQuery,
+    PersistDone, Replica, ReplicaDescription, Term, Token, TrimProposed, TrimTo, Tuning,
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -91,6 +93,8 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     space: Arc<dyn DiskSpace>,
     observed: Observed,
     hold: BackupHold,
+    /// Set once the topic is tiered.
+    tiering: Option<Box<Tiering>>,
     watched_trims: Option<Box<WatchedTrims>>,
     /// Ticks since full followers were sent the start of the log.
     announcement_ticks: u32,
@@ -166,6 +170,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             space,
             observed: Observed::default(),
             hold: BackupHold::default(),
+            tiering: None,
             watched_trims: None,
             announcement_ticks: 0,
             must_align_starts: false,
@@ -268,9 +273,11 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
         let segments: Vec<_> = self.replica.log().segments().collect();
         let since = self.observed.update(&segments, time.steady);
+        self.apply_local_retention(rules.local, &segments, time, since, token);
         // Outcomes must not push records out.
         let outcome_bytes = self.replica.outcome_bytes_from(self.replica.start_index());
         let rules = Retention {
+            age_ms: self.age_limit_after_tier(rules.age_ms, time),
             bytes: rules.bytes.map(|max| max.saturating_add(outcome_bytes)),
             ..*rules
         };
@@ -331,15 +338,23 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     pub(super) fn read(&self, read: &Read) -> Result<FetchPlan<O::Env>, ShardError> {
         let replica = &self.replica;
+        let is_local =
+            read.query.offset >= replica.local_start_offset() || replica.has_state_machine();
         let follows = || {
             replica.leader().is_some()
                 && replica.members().is_voter(replica.id())
                 && !replica.is_in_doubt()
         };
         match self.check_reader(read.epoch) {
-            // Only the leader can tell that an offset is out of range.
-            Err(ShardError::NotLeader) if read.from == ReadFrom::AnyVoter && follows() => {
+            // Only the leader can tell that an offset is out of range, and only it reads the tier.
+            Err(ShardError::NotLeader)
+                if read.from == ReadFrom::AnyVoter && is_local && follows() =>
+            {
                 replica.fetch(read.query).map_err(|_| ShardError::NotLeader)
+            }
+            Ok(()) if !is_local => {
+                self.check_tier_is_known()?;
+                Ok(replica.fetch(read.query)?)
             }
             checked => checked.and_then(|()| Ok(replica.fetch(read.query)?)),
         }
@@ -347,6 +362,12 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     pub(super) fn look_up(&self, lookup: &Lookup) -> Result<OffsetAnswer<O::Env>, ShardError> {
         self.check_reader(lookup.epoch)?;
+        if !matches!(
+            lookup.query,
+            OffsetQuery::Latest(_) | OffsetQuery::EndOfEpoch(_)
+        ) {
+            self.check_tier_is_known()?;
+        }
         Ok(self.replica.offset_for(lookup.query)?)
     }
 

@@ -50,7 +50,7 @@ fn entry<E: LogEnv>(log: &Log<E>, index: u64) -> Option<EntryInfo> {
 }
 
 /// The size of the entries before `index` in their segment.
-fn bytes_before<E: LogEnv>(log: &Log<E>, index: u64, segment: &SegmentInfo) -> u64 {
+pub(super) fn bytes_before<E: LogEnv>(log: &Log<E>, index: u64, segment: &SegmentInfo) -> u64 {
     match index < segment.end_index {
         true => entry(log, index).map_or(0, |entry| entry.position),
         false => segment.store_bytes,

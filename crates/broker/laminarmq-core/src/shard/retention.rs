@@ -4,6 +4,7 @@
 //! The write segment is deleted only by age, and only after all others, so that a topic without new records
 //! becomes empty too.
 
+use super::tier::LocalRetention;
 use crate::limits::TIMESTAMP_AFTER_MAX_MS;
 use crate::time::millis;
 use laminarmq::SegmentInfo;
@@ -25,6 +26,8 @@ pub struct Retention {
     pub is_suspended: bool,
     /// The size of a segment that suits `bytes`, unless the topic sets its own.
     pub fitted_segment_bytes: Option<u64>,
+    /// The limits for records that a tier has too.
+    pub local: LocalRetention,
 }
 
 impl Retention {

@@ -2,7 +2,7 @@
 
 use crate::error::BackupError;
 use bytes::{BufMut, Bytes, BytesMut};
-use crc_fast::crc32_iscsi;
+use crc_fast::{CrcAlgorithm, Digest, crc32_iscsi};
 
 pub const KEY_ID_BYTES: usize = 8;
 /// What a cipher adds to a block.
@@ -24,20 +24,37 @@ pub trait Cipher: Send + Sync {
 
     /// Returns whether the content and the associated data are authentic.
     fn open(&self, associated: &[u8], content: &mut [u8], seal: &[u8; SEAL_BYTES]) -> bool;
+
+    /// The key with this id, if it has encrypted an earlier history. Only the objects of tiers are opened with it.
+    fn earlier_key(&self, _key_id: [u8; KEY_ID_BYTES]) -> Option<&dyn Cipher> {
+        None
+    }
 }
 
 /// Makes a block of the bytes from `position` to the end of an object.
 pub(crate) fn seal(cipher: Option<&dyn Cipher>, path: &str, object: &mut Vec<u8>, position: usize) {
+    let trailer = seal_in_place(cipher, path, &mut object[position..], position);
+    object.put_slice(&trailer);
+}
+
+/// Returns the bytes that must follow the content of a block at this position.
+pub(crate) fn seal_in_place(
+    cipher: Option<&dyn Cipher>,
+    path: &str,
+    content: &mut [u8],
+    position: usize,
+) -> Vec<u8> {
     let place = place(path, position as u64);
+    let mut trailer = Vec::with_capacity(TRAILER_BYTES_MAX);
     if let Some(cipher) = cipher {
-        let seal = cipher.seal(&place, &mut object[position..]);
-        object.put_slice(&seal);
-        object.put_slice(&cipher.key_id());
+        trailer.put_slice(&cipher.seal(&place, content));
+        trailer.put_slice(&cipher.key_id());
     }
-    object.put_u8(cipher.map_or(PLAIN, |_| ENCRYPTED));
-    object.put_u8(VERSION);
-    object.put_slice(&MAGIC);
-    object.put_u32_le(checksum(&place, &object[position..]));
+    trailer.put_u8(cipher.map_or(PLAIN, |_| ENCRYPTED));
+    trailer.put_u8(VERSION);
+    trailer.put_slice(&MAGIC);
+    trailer.put_u32_le(checksum(&place, &[content, &trailer]));
+    trailer
 }
 
 /// Returns the content of a block. The checksum comes first, so that damage is not taken for a wrong key.
@@ -50,7 +67,7 @@ pub(crate) fn open(
     let altered = || BackupError::Altered(path.to_owned());
     let place = place(path, position);
     let stored = take_last(&mut block).map(u32::from_le_bytes);
-    if stored != Some(checksum(&place, &block)) || take_last(&mut block) != Some(MAGIC) {
+    if stored != Some(checksum(&place, &[&block])) || take_last(&mut block) != Some(MAGIC) {
         return Err(altered());
     }
     let cipher = match (take_last(&mut block).ok_or_else(altered)?, cipher) {
@@ -72,8 +89,10 @@ fn place(path: &str, position: u64) -> Vec<u8> {
     [path.as_bytes(), &position.to_le_bytes()].concat()
 }
 
-fn checksum(place: &[u8], bytes: &[u8]) -> u32 {
-    crc32_iscsi(place) ^ crc32_iscsi(bytes)
+fn checksum(place: &[u8], parts: &[&[u8]]) -> u32 {
+    let mut digest = Digest::new(CrcAlgorithm::Crc32Iscsi);
+    parts.iter().for_each(|part| digest.update(part));
+    crc32_iscsi(place) ^ u32::try_from(digest.finalize()).expect("it has 32 bits")
 }
 
 fn take_last<const N: usize>(bytes: &mut Bytes) -> Option<[u8; N]> {

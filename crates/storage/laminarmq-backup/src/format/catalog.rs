@@ -2,9 +2,11 @@
 
 use super::entries::Span;
 use super::names::ObjectId;
-use laminarmq_replica::{GroupId, LogIndex, LogStart};
+use laminarmq_kafka::Uuid;
+use laminarmq_replica::{GroupId, LogIndex, LogStart, Offset, Tier};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Catalog {
@@ -33,6 +35,9 @@ pub struct TopicLogs {
 pub struct Log {
     pub head: LogHead,
     pub(crate) runs: Vec<Run>,
+    /// Set if the partition has ever had a tier. Its batches precede the start in `head`, and a checkpoint among the entries has it too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tier: Option<Arc<Tier>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,9 +109,27 @@ pub(crate) struct LogChange {
     /// The new runs replace those that begin at this entry or later.
     pub(crate) from: LogIndex,
     pub(crate) runs: Vec<Run>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) tier: Option<Arc<Tier>>,
+}
+
+fn start_offset(head: &LogHead, tier: Option<&Tier>) -> Offset {
+    let tier = tier.filter(|tier| !tier.is_empty());
+    tier.map_or(head.start.offset, |tier| tier.start.min(head.start.offset))
+}
+
+impl LogChange {
+    pub(crate) fn start_offset(&self) -> Offset {
+        start_offset(&self.head, self.tier.as_deref())
+    }
 }
 
 impl Log {
+    /// The first readable offset, which may be in the tier.
+    pub fn start_offset(&self) -> Offset {
+        start_offset(&self.head, self.tier.as_deref())
+    }
+
     /// About the size of its download.
     pub fn bytes(&self) -> u64 {
         let runs: u64 = self.runs.iter().map(|run| u64::from(run.bytes)).sum();
@@ -143,15 +166,46 @@ impl Catalog {
             .fold(0, u64::saturating_add)
     }
 
+    /// Also the empty ones.
+    pub fn tiers(&self) -> impl Iterator<Item = &Tier> {
+        self.logs.values().filter_map(|log| log.tier.as_deref())
+    }
+
+    /// The topic id and the number of each partition, with its log unless that is missing.
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = (([u8; 16], u32), Option<&Log>)> {
+        self.topics.values().flat_map(move |topic| {
+            let id = topic.id.parse::<Uuid>().unwrap_or_default();
+            (0..)
+                .zip(&topic.groups)
+                .map(move |(number, group)| ((id.0, number), self.logs.get(group)))
+        })
+    }
+
     pub(crate) fn apply(&mut self, changes: Changes) {
         for (name, topic) in changes.topics {
             self.set_topic(name, topic);
         }
-        for (group, LogChange { head, from, runs }) in changes.logs {
+        for (
+            group,
+            LogChange {
+                head,
+                from,
+                runs,
+                tier,
+            },
+        ) in changes.logs
+        {
             let mut all = self.logs.remove(&group).map_or(Vec::new(), |log| log.runs);
             all.retain(|run| run.span.first < from && run.span.reaches(head.start.index));
             all.extend(runs);
-            self.logs.insert(group, Log { head, runs: all });
+            self.logs.insert(
+                group,
+                Log {
+                    head,
+                    runs: all,
+                    tier,
+                },
+            );
         }
         self.incomplete = changes.incomplete;
         if let Some(attachments) = changes.attachments {

@@ -6,3 +6,4 @@ pub(crate) mod document;
 pub(crate) mod entries;
 pub(crate) mod names;
 pub(crate) mod point;
+pub(crate) mod tier;

@@ -9,6 +9,8 @@ pub(crate) const DATA: &str = "data";
 pub(crate) const KEPT: &str = "kept";
 pub(crate) const PRUNED: &str = "pruned";
 pub(crate) const SUSPECTS: &str = "suspects";
+pub(crate) const TIER: &str = "tier";
+pub(crate) const BORROWED: &str = "borrowed";
 
 /// The points of one cluster, and the name of their folder. It is random.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -93,6 +95,10 @@ impl HistoryId {
 
     pub(crate) fn data(self, id: ObjectId) -> String {
         format!("{self}/{DATA}/{id}")
+    }
+
+    pub(crate) fn borrowed(self, id: ObjectId) -> String {
+        format!("{self}/{BORROWED}/{id}")
     }
 
     pub(crate) fn suspect(self, suspect: Suspect) -> String {

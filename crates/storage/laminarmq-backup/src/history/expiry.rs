@@ -7,6 +7,7 @@ use super::folder::{DataObject, History};
 use super::gaps::gaps;
 use super::inventory::{DamagedPoints, Inventory};
 use super::points::Listing;
+use super::tier_expiry::NeededTiers;
 use crate::error::BackupError;
 use crate::format::names::{Gap, KEPT, ObjectId, POINTS};
 use crate::format::point::Summary;
@@ -43,6 +44,7 @@ struct Needed {
     inherited: BTreeSet<ObjectId>,
     /// The last point whose catalog was needed and is damaged. It may name any older object.
     damaged: u64,
+    tiers: NeededTiers,
 }
 
 /// The time before which points expire. A restore of the oldest point of the retention has time to finish.
@@ -83,10 +85,25 @@ impl History {
             .rev()
             .filter(|number| !remaining.contains(number));
         let expired = Vec::from_iter(expired.map(|number| self.id.point(*number)));
+        let last_complete = listing.points.values().rfind(|point| point.is_complete());
+        let last_complete = last_complete.map_or(0, |point| point.number);
         let mut damaged = listing.unreadable;
         damaged.retain(|number, _| remaining.contains(number));
         let needed = self.needed_by(remaining, &mut damaged).await?;
-        let sweep = self.sweep(0, |object| !needed.contains(object), mode);
+        let sweep = async {
+            let objects = self
+                .sweep(0, |object| !needed.contains(object), mode)
+                .await?;
+            if mode == ExpiryMode::Delete {
+                self.expire_marks(&needed.points, last_complete).await?;
+            }
+            Ok::<_, BackupError>(
+                objects
+                    + self
+                        .expire_tiers(&needed.tiers, &needed.points, mode)
+                        .await?,
+            )
+        };
         let (objects, mark_error) = match mode {
             ExpiryMode::DryRun => (sweep.await?, None),
             ExpiryMode::Delete => {
@@ -160,9 +177,13 @@ impl History {
         let mut needed = Needed::default();
         for Gap { next: number, .. } in gaps(&points) {
             match self.load(number).await {
-                Ok(point) => needed.inherited.extend(point.catalog.objects()),
+                Ok(point) => {
+                    needed.inherited.extend(point.catalog.objects());
+                    needed.tiers.add_first(number, &point.catalog);
+                }
                 Err(error) if error.is_damage() => {
                     needed.damaged = number;
+                    needed.tiers.add_damaged(number);
                     damaged.insert(number, error);
                 }
                 Err(error) => return Err(error),

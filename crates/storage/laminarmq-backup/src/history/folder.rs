@@ -6,7 +6,7 @@ use crate::format::block::{self, Cipher};
 use crate::format::names::{self, DATA, HistoryId, ObjectId};
 use crate::limits::{
     DELETIONS_MAX, DOWNLOADS_MAX, LABEL_READS_PER_PROBE, OBJECT_BYTES_MAX, STORE_ATTEMPTS_MAX,
-    UNREADABLE_PROBES,
+    TIER_OBJECT_BYTES_MAX, UNREADABLE_PROBES,
 };
 use crate::store::{Creation, Listed, Store, StoreError};
 use bytes::Bytes;
@@ -52,6 +52,11 @@ impl DataObject {
 }
 
 impl Bucket {
+    /// That of new objects. `None`: they are not encrypted.
+    pub(crate) fn key_id(&self) -> Option<[u8; block::KEY_ID_BYTES]> {
+        self.cipher.as_ref().map(|cipher| cipher.key_id())
+    }
+
     pub fn history(&self, id: HistoryId) -> History {
         History {
             id,
@@ -89,6 +94,15 @@ fn without_cycles(
 }
 
 impl History {
+    pub fn bucket(&self) -> &Bucket {
+        &self.bucket
+    }
+
+    /// See [`block::seal_in_place`].
+    pub(crate) fn seal_in_place(&self, path: &str, content: &mut [u8], position: usize) -> Vec<u8> {
+        block::seal_in_place(self.bucket.cipher.as_deref(), path, content, position)
+    }
+
     /// See [`block::seal`].
     pub(crate) fn seal(&self, path: &str, object: &mut Vec<u8>, position: usize) {
         block::seal(self.bucket.cipher.as_deref(), path, object, position);
@@ -118,7 +132,7 @@ impl History {
         path: &str,
         object: Bytes,
     ) -> Result<Creation, BackupError> {
-        assert!(object.len() <= OBJECT_BYTES_MAX, "{path} is too large");
+        assert!(object.len() <= TIER_OBJECT_BYTES_MAX, "{path} is too large");
         Ok(with_retries(|| self.bucket.store.create(path, object.clone())).await?)
     }
 
@@ -262,7 +276,7 @@ impl History {
     }
 }
 
-pub(super) async fn with_retries<'a, T>(
+pub(crate) async fn with_retries<'a, T>(
     request: impl Fn() -> BoxFuture<'a, Result<T, StoreError>>,
 ) -> Result<T, StoreError> {
     for _ in 1..STORE_ATTEMPTS_MAX {

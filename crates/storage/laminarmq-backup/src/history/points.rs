@@ -240,6 +240,10 @@ impl History {
         Err(selection.not_found())
     }
 
+    pub async fn has_point(&self, number: u64) -> Result<bool, BackupError> {
+        Ok(self.exists(&self.id.point(number)).await?)
+    }
+
     pub async fn load(&self, number: u64) -> Result<Point, BackupError> {
         self.load_chain(number, |_, _| {}).await
     }

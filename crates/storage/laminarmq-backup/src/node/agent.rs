@@ -16,7 +16,7 @@ use laminarmq_core::metadata::BackupCommand;
 use laminarmq_core::shard::ShardError;
 use laminarmq_core::shard::backup::ShardRequest;
 use laminarmq_replica::{GroupId, LogIndex, Offset};
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,6 +40,7 @@ pub struct Agent {
 pub(super) struct Heard {
     status: Status,
     pub(super) ends: BTreeMap<GroupId, (LogIndex, Offset)>,
+    pub(super) tier_ends: BTreeMap<GroupId, Offset>,
     /// The time of the last complete point, in milliseconds since 1970. Without one, that at which this node began to wait for it.
     pub(super) hold_start_ms: i64,
     /// Whether a round has ended since the start of this process.
@@ -176,6 +177,14 @@ impl Agent {
                 self.begin_upload(upload);
                 document::encode(&())
             }
+            Request::UploadTiers(upload) => {
+                self.work.send_replace(Work {
+                    round: upload.round,
+                    upload: Some(Arc::new(upload)),
+                    result: None,
+                });
+                document::encode(&())
+            }
             Request::AwaitUpload { round } => document::encode(&self.await_upload(round).await),
             Request::Announce(announcement) => {
                 self.hear(*announcement);
@@ -242,6 +251,7 @@ impl Agent {
             heard.is_short_of_space = announcement.is_short_of_space;
             if let Some(ends) = announcement.ends {
                 heard.ends = ends;
+                heard.tier_ends = announcement.tier_ends;
             }
         });
     }
@@ -263,6 +273,12 @@ impl Agent {
         request: &Request,
     ) -> Option<T> {
         self.ask_all(&[node], request).await.remove(&node)
+    }
+
+    /// Passes a request to the shards of these nodes. It may be lost.
+    pub(super) async fn tell_shards(&self, nodes: &[NodeId], request: ShardRequest) {
+        self.ask_all::<IgnoredAny>(nodes, &Request::Shards(request))
+            .await;
     }
 
     /// Leaves out the nodes that do not respond in time.

@@ -3,6 +3,7 @@
 use super::host::{AttachmentError, LogName};
 use super::messages::ErrorSubject;
 use crate::error::BackupError;
+use crate::format::names::HistoryId;
 use crate::history::check::CheckError;
 use crate::store::StoreError;
 use laminarmq_core::ids::NodeId;
@@ -25,6 +26,10 @@ pub(super) enum RoundError {
         "the points after number {0} are missing in the store; check that all nodes have the same bucket or shared directory; {RESTART}"
     )]
     Vanished(u64),
+    #[error(
+        "the new location of the backup lacks history {0}, from which tiered topics read their old records; return to the previous location, or copy its whole prefix to the new one first"
+    )]
+    LacksTiers(HistoryId),
     #[error("{}", CheckError::Overwrites)]
     Overwrites,
     #[error(
@@ -52,6 +57,10 @@ pub(super) enum Shortfall {
     Unreadable { log: LogName, reason: String },
     #[error("{0} has no leader, or its nodes lack the setting `backup`")]
     NoLeader(LogName),
+    #[error(
+        "the tier of {0} has not taken its new records, because its leader has changed or cannot commit; see `laminarmq cluster health`"
+    )]
+    TierBehind(LogName),
     #[error("node {0} has stopped or was unreachable during its upload")]
     NodeLost(NodeId),
     #[error("node {node} cannot upload: {error}")]
@@ -78,6 +87,7 @@ impl Shortfall {
                 log: LogName::Partition { topic, .. },
                 ..
             }
+            | Self::TierBehind(LogName::Partition { topic, .. })
             | Self::NoLeader(LogName::Partition { topic, .. }) => {
                 ErrorSubject::Topic(topic.clone())
             }

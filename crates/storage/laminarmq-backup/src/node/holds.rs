@@ -52,6 +52,12 @@ impl Agent {
             ShardRequest::Release
         };
         self.host.ask_shards(Arc::new(request)).await;
+        let tier_ends = self.heard.borrow().tier_ends.clone();
+        if !tier_ends.is_empty() {
+            self.host
+                .ask_shards(Arc::new(ShardRequest::SecureTiers(tier_ends)))
+                .await;
+        }
     }
 
     /// Whether retention and compaction wait for the next point.

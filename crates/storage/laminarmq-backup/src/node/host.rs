@@ -3,13 +3,14 @@
 use crate::format::catalog::TopicLogs;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, Either, select};
-use laminarmq::Record;
+use laminarmq::{LogEnv, Record};
 use laminarmq_core::host::Now;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::{BackupClaims, BackupCommand, Topic};
-use laminarmq_core::shard::ShardError;
 use laminarmq_core::shard::backup::{Export, Exported, ShardAnswer, ShardRequest};
-use laminarmq_replica::GroupId;
+use laminarmq_core::shard::{Retention, ShardError};
+use laminarmq_core::topics::TopicSettings;
+use laminarmq_replica::{AbortedTransaction, FetchError, FetchPlan, GroupId, Offset, Payload};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::pin::pin;
@@ -46,6 +47,30 @@ pub enum AttachmentError {
 /// See [`Catalog::attachments`](crate::Catalog::attachments).
 pub type AttachedFiles = BTreeMap<String, String>;
 
+/// The data directory's file system, in bytes.
+#[derive(Debug, Clone, Copy)]
+pub struct FreeSpace {
+    pub free: u64,
+    pub total: u64,
+}
+
+/// What a `read_committed` consumer gets from the local log.
+#[derive(Debug, Default)]
+pub struct StableBatches {
+    pub batches: Vec<Payload>,
+    pub aborted: Vec<AbortedTransaction>,
+}
+
+impl StableBatches {
+    /// Runs a planned fetch on the current thread.
+    pub fn read<E: LogEnv>(plan: FetchPlan<E>) -> Result<Self, FetchError> {
+        Ok(Self {
+            aborted: plan.aborted.resolve()?,
+            batches: plan.read_whole()?,
+        })
+    }
+}
+
 /// Any future may be dropped.
 pub trait Host: Send + Sync {
     fn id(&self) -> NodeId;
@@ -69,6 +94,18 @@ pub trait Host: Send + Sync {
     fn ask_shards(&self, request: Arc<ShardRequest>) -> BoxFuture<'_, Vec<ShardAnswer>>;
     /// Has the read planned, and runs it within the budget of the disk. Only [`run_uploads`](crate::run_uploads) calls it.
     fn export(&self, export: Export) -> BoxFuture<'_, Result<Exported<Vec<Record>>, ShardError>>;
+    /// As leader: fetches with `read_committed` at least one batch, if there is one, within the budget of the disk.
+    fn read_stable(
+        &self,
+        group: GroupId,
+        offset: Offset,
+        max_bytes: u64,
+    ) -> BoxFuture<'_, Result<StableBatches, ShardError>>;
+    fn free_space(&self) -> FreeSpace;
+    /// It is asked each second.
+    fn has_tiered_topics(&self) -> bool {
+        !self.layout().tiers.is_empty()
+    }
     /// Whether retention and compaction must not wait for the backup any longer.
     fn is_short_of_space(&self) -> bool;
 
@@ -85,6 +122,17 @@ pub struct Layout {
     pub(crate) exempt: BTreeSet<GroupId>,
     /// The points of the current history from which topics are being restored.
     pub points_in_use: BTreeSet<u64>,
+    /// The partitions of tiered topics.
+    pub(crate) tiers: BTreeMap<GroupId, TierRules>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct TierRules {
+    pub(crate) topic: [u8; 16],
+    pub(crate) partition: u32,
+    /// Whether the tier gets further records.
+    pub(crate) is_copied: bool,
+    pub(crate) retention: Retention,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -115,6 +163,35 @@ impl Layout {
     pub fn exempt(&mut self, topic: &Topic) {
         self.exempt
             .extend(topic.partitions.iter().map(|it| it.group));
+    }
+
+    /// Call it for each topic, also for an exempt one: the tier of a partition that is not known as tiered is cleared.
+    pub fn tier(&mut self, topic: &Topic, settings: &TopicSettings) {
+        if !settings.tiering.is_enabled {
+            return;
+        }
+        let is_restored = settings.restore.is_none();
+        for (number, partition) in (0..).zip(&topic.partitions) {
+            let rules = TierRules {
+                topic: topic.id.0,
+                partition: number,
+                is_copied: is_restored && !settings.tiering.is_copy_disabled,
+                retention: if is_restored {
+                    settings.retention_in_effect()
+                } else {
+                    Retention::default()
+                },
+            };
+            self.tiers.insert(partition.group, rules);
+        }
+    }
+
+    pub(crate) fn has(&self, group: GroupId) -> bool {
+        self.exempt.contains(&group)
+            || self
+                .topics
+                .values()
+                .any(|topic| topic.groups.contains(&group))
     }
 
     pub(crate) fn groups_of(&self, is_wanted: impl Fn(&str) -> bool) -> BTreeSet<GroupId> {

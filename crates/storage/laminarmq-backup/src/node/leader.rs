@@ -7,6 +7,7 @@ use super::maintenance::{Findings, Maintenance, Report, own_history};
 use super::messages::{Announcement, ErrorSubject, Request, Status};
 use super::plan::Scope;
 use super::round::{self, Completeness};
+use super::tier_round::{self, TierUploads};
 use super::writer::{Draft, Writer};
 use super::{cut, trimmed_runs};
 use crate::format::names::{HistoryId, Suspect};
@@ -137,10 +138,15 @@ impl<'a> Leader<'a> {
         let mut writer = self.open_writer().await?;
         self.take_report();
         writer.check_chain().await?;
+        let tiers = match self.scope {
+            Scope::All => tier_round::upload(self.agent, &writer).await,
+            Scope::Metadata => TierUploads::default(),
+        };
         let cut = cut::find(self.agent, &self.offline).await?;
         self.offline.clone_from(&cut.offline);
+        let postponed = tiers.postpone(self.agent, &writer.catalog, &cut).await;
         self.repair_catalog(&mut writer).await;
-        let uploads = round::upload(self.agent, &writer, &cut, self.scope).await?;
+        let uploads = round::upload(self.agent, &writer, &cut, self.scope, postponed).await?;
         let completeness = uploads.completeness(self.agent, &cut)?;
         self.draft = Some(writer.prepare(uploads.changes, cut.time_ms));
         self.store_draft(&mut writer).await?;
@@ -305,7 +311,10 @@ impl<'a> Leader<'a> {
             logs.map(|(group, log)| (*group, (log.head.end.index, log.head.end.offset)))
                 .collect()
         });
+        let logs = self.writer.iter().flat_map(|writer| &writer.catalog.logs);
+        let tier_ends = logs.filter_map(|(group, log)| Some((*group, log.tier.as_ref()?.end)));
         let announcement = Announcement {
+            tier_ends: tier_ends.collect(),
             status: self.status.clone(),
             ends,
             is_short_of_space: self.is_short_of_space,

@@ -118,6 +118,7 @@ impl<'a> LogCopy<'a> {
                     head,
                     from,
                     runs: Vec::new(),
+                    tier: None,
                 },
                 possible_ends: Vec::new(),
                 is_interrupted: false,
@@ -312,6 +313,7 @@ impl<'a> LogCopy<'a> {
             && self.claimed_batch != Some(position.index)
             && !self.block.is_within_entry()
             && position.index >= self.order.bounds.compacted_end
+            && position.index > self.order.bounds.tier_checkpoint
     }
 }
 

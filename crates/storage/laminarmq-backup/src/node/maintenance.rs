@@ -7,14 +7,17 @@ use super::plan::BASE_AGE_FACTOR;
 use super::point_checks::PointChecks;
 use super::writer::newest_head;
 use crate::error::BackupError;
+use crate::format::catalog::Catalog;
 use crate::format::names::{HistoryId, ObjectId, POINTS, parse_point};
 use crate::history::expiry::{ExpiryMode, expiry_horizon};
 use crate::history::folder::History;
 use crate::history::inventory::Inventory;
 use crate::history::points::{Partial, Point, Selection};
+use crate::history::tier_inventory::TierInventory;
 use crate::limits::{MAINTENANCE_INTERVAL_MAX, RETRY_PAUSE};
 use futures_util::TryStreamExt;
 use laminarmq_core::metadata::BackupCommand;
+use laminarmq_core::shard::backup::ShardRequest;
 use laminarmq_core::time::millis;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -85,6 +88,9 @@ enum MaintenanceError {
         "deleted records do not leave the backup, because a partition cannot be uploaded again; check that the store has room for a second copy of it, and that it is not corrupt"
     )]
     OldPacks,
+    /// The object's name has the id of its topic. The name of the topic is not for everyone who may see this error.
+    #[error("{0}; if the disks still have its records, wait instead: they are uploaded again")]
+    Tier(BackupError),
 }
 
 impl Maintenance {
@@ -283,18 +289,20 @@ impl Check<'_> {
         inventory: &Inventory<'_>,
         findings: &mut Findings,
     ) -> Result<(), MaintenanceError> {
-        let (objects, trimmed_runs, has_old_packs) = match self.history.load(self.newest).await {
-            Ok(point) => (
-                point.catalog.sized_objects().collect(),
-                point.catalog.trimmed_runs(),
-                has_old_packs(self.agent, &point),
-            ),
-            Err(error) if error.is_damage() => {
-                findings.missing = Some(BTreeSet::new());
-                return Err(MaintenanceError::NewestDamaged(error));
-            }
-            Err(error) => return Err(error.into()),
-        };
+        let (objects, trimmed_runs, has_old_packs, tiers) =
+            match self.history.load(self.newest).await {
+                Ok(point) => (
+                    point.catalog.sized_objects().collect(),
+                    point.catalog.trimmed_runs(),
+                    has_old_packs(self.agent, &point),
+                    self.check_tiers(&point.catalog, findings).await,
+                ),
+                Err(error) if error.is_damage() => {
+                    findings.missing = Some(BTreeSet::new());
+                    return Err(MaintenanceError::NewestDamaged(error));
+                }
+                Err(error) => return Err(error.into()),
+            };
         let lost = inventory.lost(objects).await?;
         if let Some(error) = lost.values().next().cloned() {
             findings.missing = Some(lost.into_keys().collect());
@@ -306,6 +314,37 @@ impl Check<'_> {
         }
         if has_old_packs {
             return Err(MaintenanceError::OldPacks);
+        }
+        tiers
+    }
+
+    /// Checks that the tiers have their objects, has lost ones uploaded again where that is possible, and deletes those of failed uploads.
+    async fn check_tiers(
+        &self,
+        catalog: &Catalog,
+        findings: &mut Findings,
+    ) -> Result<(), MaintenanceError> {
+        let inventory = TierInventory::list(self.history, catalog).await?;
+        if let Some(size) = &mut findings.size {
+            size.bytes = size.bytes.saturating_add(inventory.bytes);
+        }
+        let (mut first_error, mut repairs) = (None, Vec::new());
+        for (group, log) in &catalog.logs {
+            if let Some(tier) = &log.tier
+                && let Some(loss) = inventory.check(tier).await?
+            {
+                first_error.get_or_insert(loss.error);
+                repairs.push((*group, loss.repair));
+            }
+        }
+        if let Some(error) = first_error {
+            let request = ShardRequest::ChangeTiers(repairs);
+            self.agent.tell_shards(&self.agent.nodes(), request).await;
+            return Err(MaintenanceError::Tier(error));
+        }
+        if self.agent.config.retention.is_some() {
+            let objects = inventory.remove_unnamed().await?;
+            tracing::debug!(objects, "deleted the objects of failed uploads of tiers");
         }
         Ok(())
     }

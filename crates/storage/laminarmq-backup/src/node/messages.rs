@@ -9,7 +9,7 @@ use crate::store::StoreError;
 use laminarmq_core::shard::backup::{Bounds, ShardRequest};
 use laminarmq_replica::{GroupId, LogIndex, Offset};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
@@ -17,6 +17,8 @@ pub(super) enum Request {
     Shards(ShardRequest),
     /// Replaces the upload in progress, if this process has taken part in the round. Returns nothing.
     Upload(Upload),
+    /// Replaces the upload in progress by that of the tiers. Returns nothing. It needs feature level 23.
+    UploadTiers(Upload),
     /// Returns the [`Progress`] of an upload, with what was [`Uploaded`].
     AwaitUpload { round: u64 },
     /// Returns whether the node is short of disk space.
@@ -51,6 +53,16 @@ pub(super) struct Upload {
     /// Whether a command waits for the point. Its operator may have added space, so no needed upload is postponed.
     #[serde(default)]
     pub(super) is_demanded: bool,
+    /// Set for the upload of the tiers, which has no other orders. A tier that the last point lacks has no order.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) tiers: Option<BTreeMap<GroupId, TierOrder>>,
+}
+
+/// A tier as of the last point.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct TierOrder {
+    pub(super) revision: u64,
+    pub(super) secured_end: Offset,
 }
 
 /// Brings the backup of one log up to its bounds.
@@ -87,6 +99,12 @@ pub(super) struct Uploaded {
     /// It has ended the upload. The other fields have what was stored before.
     #[serde(default)]
     pub(super) store_error: Option<StoreError>,
+    /// The tiers that have taken all records that they should.
+    #[serde(default)]
+    pub(super) current_tiers: BTreeSet<GroupId>,
+    /// Those that would have taken more if the upload had continued.
+    #[serde(default)]
+    pub(super) growing_tiers: BTreeSet<GroupId>,
 }
 
 /// The leader sends it to all nodes after each round.
@@ -95,6 +113,9 @@ pub(super) struct Announcement {
     pub(super) status: Status,
     /// The ends of all logs in the new point, if there is one.
     pub(super) ends: Option<BTreeMap<GroupId, (LogIndex, Offset)>>,
+    /// The ends of its tiers.
+    #[serde(default)]
+    pub(super) tier_ends: BTreeMap<GroupId, Offset>,
     /// Whether any node is. Only leaders trim, also for the disks of their followers.
     pub(super) is_short_of_space: bool,
 }

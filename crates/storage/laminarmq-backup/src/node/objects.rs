@@ -8,7 +8,7 @@ use crate::format::document;
 use crate::format::entries::Span;
 use crate::format::names::ObjectId;
 use crate::history::folder::History;
-use crate::limits::{PACK_BLOCKS_MAX, RETRY_PAUSE};
+use crate::limits::{OBJECT_BYTES_MAX, PACK_BLOCKS_MAX, RETRY_PAUSE};
 use crate::store::StoreError;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -98,9 +98,10 @@ impl<'a> Objects<'a> {
             self.close_pack().await;
         }
         let id = self.new_id();
-        self.history.seal(&self.history.id.data(id), &mut block, 0);
+        let path = self.history.id.data(id);
+        self.history.seal(&path, &mut block, 0);
         let bytes = length(&block);
-        self.write(id, block).await;
+        self.write(id, path, block).await;
         self.first_run_at.get_or_insert(self.agent.host.now().mono);
         Run { id, bytes, span }
     }
@@ -145,12 +146,18 @@ impl<'a> Objects<'a> {
         }
     }
 
-    /// Returns once all writes have ended.
-    pub(super) async fn finish(mut self) -> Stored {
-        self.close_pack().await;
+    /// Waits for the writes in progress, and returns the objects that have failed so far.
+    pub(super) async fn drain(&mut self) -> &BTreeSet<ObjectId> {
         while let Some(ended) = self.writes.next().await {
             self.record(ended);
         }
+        &self.stored.failed_objects
+    }
+
+    /// Returns once all writes have ended.
+    pub(super) async fn finish(mut self) -> Stored {
+        self.close_pack().await;
+        self.drain().await;
         let mut stored = self.stored;
         let failed = self
             .packs
@@ -187,10 +194,11 @@ impl<'a> Objects<'a> {
         };
         self.packs
             .push((pack, blocks.iter().map(|block| block.group).collect()));
-        self.write(id, content).await;
+        self.write(id, self.history.id.data(id), content).await;
     }
 
-    async fn write(&mut self, id: ObjectId, object: Vec<u8>) {
+    /// Begins to write a sealed object, once there is a place for it.
+    pub(super) async fn write(&mut self, id: ObjectId, path: String, object: Vec<u8>) {
         while self.writes.len() >= self.pace.writes()
             && let Some(ended) = self.writes.next().await
         {
@@ -203,7 +211,7 @@ impl<'a> Objects<'a> {
         }
         let object = Bytes::from(object);
         let patience = self.patience();
-        let writing = create(self.agent, self.history, id, object, patience);
+        let writing = create(self.agent, self.history, id, path, object, patience);
         self.writes.push(writing.boxed());
         // This also starts the new write.
         while let Some(Some(ended)) = self.writes.next().now_or_never() {
@@ -236,7 +244,9 @@ impl<'a> Objects<'a> {
         match result {
             Ok(object) => {
                 self.pace.succeeded(bytes, time);
-                if let Ok(mut buffer) = object.try_into_mut() {
+                if bytes <= OBJECT_BYTES_MAX
+                    && let Ok(mut buffer) = object.try_into_mut()
+                {
                     buffer.clear();
                     self.spare_buffers.push(buffer.into());
                 }
@@ -256,7 +266,11 @@ impl<'a> Objects<'a> {
         self.spare_buffers.pop().unwrap_or_default()
     }
 
-    fn new_id(&self) -> ObjectId {
+    pub(super) fn history(&self) -> &History {
+        self.history
+    }
+
+    pub(super) fn new_id(&self) -> ObjectId {
         ObjectId {
             point: self.point,
             random: self.agent.host.random(),
@@ -269,6 +283,7 @@ async fn create(
     agent: &Agent,
     history: &History,
     id: ObjectId,
+    path: String,
     object: Bytes,
     patience: Duration,
 ) -> EndedWrite {
@@ -277,9 +292,7 @@ async fn create(
     let mut pause = RETRY_PAUSE;
     loop {
         let began = host.now().mono;
-        let created = history
-            .create_sealed(&history.id.data(id), object.clone())
-            .await;
+        let created = history.create_sealed(&path, object.clone()).await;
         let now = host.now().mono;
         if created.as_ref().map_or_else(is_store_full, |_| true) || now + pause > deadline {
             return EndedWrite {

@@ -184,6 +184,7 @@ pub(super) mod tests {
             end: at(20),
             compacted_end: LogIndex(0),
             bytes: 100,
+            tier_checkpoint: LogIndex(0),
         }
     }
 
@@ -227,6 +228,7 @@ pub(super) mod tests {
         Log {
             head,
             runs: Vec::new(),
+            tier: None,
         }
     }
 

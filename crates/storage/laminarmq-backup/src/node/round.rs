@@ -5,6 +5,7 @@ use super::cut::Cut;
 use super::error::{RoundError, Shortfall};
 use super::messages::{Request, Upload, Uploaded};
 use super::plan::{self, Scope};
+use super::tier_round::Postponed;
 use super::writer::Writer;
 use crate::format::catalog::{Catalog, Changes, TopicLogs};
 use crate::store::StoreError;
@@ -61,6 +62,7 @@ pub(super) async fn upload(
     writer: &Writer<'_>,
     cut: &Cut,
     scope: Scope,
+    postponed: Postponed,
 ) -> Result<Uploads, RoundError> {
     let attachments = agent.host.attachments().await?;
     let mut changes = Changes {
@@ -71,7 +73,8 @@ pub(super) async fn upload(
     let point = writer.next_number();
     let is_demanded = agent.demands.borrow().is_pending();
     let (mut nodes, mut uploads) = (Vec::new(), Vec::new());
-    for (node, orders) in plan::orders(&writer.catalog, cut, point, scope, &agent.config) {
+    for (node, mut orders) in plan::orders(&writer.catalog, cut, point, scope, &agent.config) {
+        orders.retain(|order| !postponed.groups.contains(&order.group));
         let upload = Upload {
             round: cut.round,
             history: writer.history.id,
@@ -79,11 +82,14 @@ pub(super) async fn upload(
             time_ms: cut.time_ms,
             orders,
             is_demanded,
+            tiers: None,
         };
         nodes.push(node);
-        uploads.push(upload_on(agent, node, upload));
+        uploads.push(async move {
+            await_upload(agent, node, &Request::Upload(upload), cut.round).await
+        });
     }
-    let mut shortfalls = BTreeMap::new();
+    let mut shortfalls = postponed.shortfalls;
     for (node, result) in nodes.into_iter().zip(join_all(uploads).await) {
         let shortfall = result.map_or_else(Some, |uploaded| add(&mut changes, node, uploaded, cut));
         shortfalls.extend(shortfall.map(|shortfall| (node, shortfall)));
@@ -97,10 +103,15 @@ pub(super) async fn upload(
     })
 }
 
-async fn upload_on(agent: &Agent, node: NodeId, upload: Upload) -> Result<Uploaded, Shortfall> {
-    let round = upload.round;
+/// Sends the request that begins the upload of this round, and waits for its end.
+pub(super) async fn await_upload(
+    agent: &Agent,
+    node: NodeId,
+    request: &Request,
+    round: u64,
+) -> Result<Uploaded, Shortfall> {
     // The next response says whether it has arrived.
-    agent.ask::<()>(node, &Request::Upload(upload)).await;
+    agent.ask::<()>(node, request).await;
     let result = agent.poll(node, &Request::AwaitUpload { round }).await;
     result
         .ok_or(Shortfall::NodeLost(node))?
@@ -112,7 +123,13 @@ async fn upload_on(agent: &Agent, node: NodeId, upload: Upload) -> Result<Upload
 
 /// Adds the upload of a node to the changes, and returns why that is incomplete.
 fn add(changes: &mut Changes, node: NodeId, uploaded: Uploaded, cut: &Cut) -> Option<Shortfall> {
-    changes.logs.extend(uploaded.logs);
+    for (group, mut change) in uploaded.logs {
+        change.tier = cut
+            .reports
+            .get(&group)
+            .and_then(|(_, report)| report.tier.clone());
+        changes.logs.insert(group, change);
+    }
     changes.packs.extend(uploaded.packs);
     if let Some(error) = uploaded.store_error {
         return Some(Shortfall::Store { node, error });
@@ -138,7 +155,8 @@ fn missing_entries(catalog: &Catalog, changes: &Changes, cut: &Cut) -> BTreeMap<
     let behind = cut.reports.iter().filter_map(|(group, (_, report))| {
         let changed = changes.logs.get(group).map(|change| change.head.end);
         let end = changed.or_else(|| Some(catalog.logs.get(group)?.head.end));
-        let uploaded = end.unwrap_or(report.bounds.start).index;
+        let start = report.bounds.start.index;
+        let uploaded = end.map_or(start, |end| end.index.max(start));
         let missing = report.bounds.end.index.get().saturating_sub(uploaded.get());
         (end != Some(report.bounds.end)).then_some((*group, missing))
     });

@@ -8,6 +8,7 @@ use super::messages::{Method, Order, Upload, Uploaded};
 use super::objects::{Objects, is_store_full};
 use super::pace::Pace;
 use super::setbacks::{LogSetbacks, Setbacks};
+use super::tier_upload::{self, TierWriters};
 use crate::error::BackupError;
 use crate::limits::UPLOAD_OVERTIME_MAX;
 use crate::store::StoreError;
@@ -22,6 +23,7 @@ use std::time::Duration;
 pub async fn run_uploads(agent: &Agent) -> Infallible {
     let mut pace = Pace::new(&agent.config);
     let mut setbacks = Setbacks::new(agent);
+    let mut tiers = TierWriters::new();
     loop {
         wait_for(&agent.work, |work| {
             work.upload.is_some() && work.result.is_none()
@@ -31,7 +33,11 @@ pub async fn run_uploads(agent: &Agent) -> Infallible {
             continue;
         };
         let replaced = wait_for(&agent.work, |work| work.round != upload.round);
-        let result = until(replaced, run(agent, &upload, &mut pace, &mut setbacks)).await;
+        let result = until(
+            replaced,
+            run(agent, &upload, &mut pace, &mut setbacks, &mut tiers),
+        )
+        .await;
         agent.work.send_modify(|work| {
             if work.round == upload.round {
                 work.result = result.map(|result| result.map_err(explain));
@@ -53,9 +59,13 @@ async fn run(
     upload: &Upload,
     pace: &mut Pace,
     setbacks: &mut Setbacks<'_>,
+    tiers: &mut TierWriters,
 ) -> Result<Uploaded, BackupError> {
     let history = agent.bucket.history(upload.history);
     history.read(&history.id.label(), 0).await?;
+    if let Some(orders) = &upload.tiers {
+        return Ok(tier_upload::run(agent, &history, upload, orders, pace, tiers).await);
+    }
     setbacks.forget_deleted_logs();
     let uploader = Uploader {
         agent,
@@ -128,10 +138,7 @@ impl Uploader<'_, '_> {
         if let Some((error, last)) = stored.error.zip(self.upload.orders.last()) {
             // For a leader of version 0.2.0.
             uploaded.failure = Some((last.group, error.to_string()));
-            uploaded.store_error = Some(match error {
-                BackupError::Store(error) => error,
-                other => StoreError::Permanent(other.to_string()),
-            });
+            uploaded.store_error = Some(StoreError::of_upload(error));
         }
         uploaded
     }

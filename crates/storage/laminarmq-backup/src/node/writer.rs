@@ -7,6 +7,7 @@ use crate::format::catalog::{Catalog, Changes};
 use crate::format::document;
 use crate::format::names::{HistoryId, ObjectId, POINTS};
 use crate::format::point::{Head, Period, Summary};
+use crate::history::borrowing::BorrowedPart;
 use crate::history::expiry::ExpiryMode;
 use crate::history::folder::{DataObject, History};
 use crate::history::inventory::Inventory;
@@ -16,7 +17,7 @@ use laminarmq_core::metadata::{BackupClaims, BackupCommand};
 use laminarmq_core::time::millis;
 use laminarmq_core::topics::is_internal;
 use laminarmq_replica::GroupId;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A chain expires as a whole, so it spans at most this part of the retention.
 const CHAIN_TIME_DIVISOR: u32 = 8;
@@ -40,6 +41,8 @@ pub(super) struct Draft {
     pages: Vec<(ObjectId, Vec<u8>)>,
     /// The runs and packs that were uploaded for it, with their sizes.
     objects: Vec<(ObjectId, u32)>,
+    /// Set if it needs a mark: what its tiers have borrowed.
+    borrowed: Option<(ObjectId, Vec<BorrowedPart>)>,
     /// The size of all that it adds to the store.
     pub(super) bytes: u64,
 }
@@ -50,6 +53,7 @@ impl<'a> Writer<'a> {
         if agent.host.claims().location != agent.config.location {
             // A mistyped location must not end the history.
             agent.bucket.histories().await?;
+            check_new_location(agent).await?;
             agent.restart().await?;
         }
         let claims = agent.host.claims();
@@ -120,9 +124,13 @@ impl<'a> Writer<'a> {
     /// Call it once the store has all objects of the changes. The catalog is then that of the draft.
     pub(super) fn prepare(&mut self, changes: Changes, time_ms: i64) -> Draft {
         let mut head = self.next_head(&changes, time_ms);
-        let uploaded_bytes = changes.bytes();
+        let uploaded_bytes = changes.bytes() + self.added_tier_bytes(&changes);
         let difference = (!head.earlier.is_empty()).then(|| document::encode(&changes));
+        let borrowed_before = self.borrowed_parts();
         self.catalog.apply(changes);
+        let borrowed = self.borrowed_parts();
+        // A point remains as long as later ones of its chain do.
+        let needs_mark = head.earlier.is_empty() || !are_within(&borrowed, &borrowed_before);
         head.summary.bytes = self.catalog.bytes();
         let mut body = difference.unwrap_or_else(|| document::encode(&self.catalog));
         let bytes = uploaded_bytes + head.encode(&body).len() as u64;
@@ -147,8 +155,47 @@ impl<'a> Writer<'a> {
                 .sized_objects()
                 .filter(|(id, _)| id.point == self.next_number())
                 .collect(),
+            borrowed: (needs_mark && !borrowed.is_empty()).then(|| (self.new_id(), borrowed)),
             bytes,
         }
+    }
+
+    /// About the size of the pages by which the changes extend the tiers.
+    fn added_tier_bytes(&self, changes: &Changes) -> u64 {
+        let added = changes.logs.iter().filter_map(|(group, change)| {
+            let tier = change.tier.as_ref()?;
+            let known = self.catalog.logs.get(group)?.tier.as_ref();
+            let kept = known
+                .iter()
+                .flat_map(|known| &known.pages)
+                .map(|page| &page.summary);
+            let kept = kept.filter(|summary| {
+                summary.offsets.end
+                    > tier
+                        .pages
+                        .first()
+                        .map_or(tier.end, |first| first.summary.offsets.start)
+            });
+            let all: u64 = tier.pages.iter().map(|page| page.summary.bytes).sum();
+            Some(all.saturating_sub(kept.map(|summary| summary.bytes).sum()))
+        });
+        added.sum()
+    }
+
+    /// The parts of the catalog's tiers that another history or topic has written.
+    fn borrowed_parts(&self) -> Vec<BorrowedPart> {
+        let mut parts = Vec::new();
+        for (name, log) in self.catalog.partitions() {
+            let Some(tier) = log.and_then(|log| log.tier.as_ref()) else {
+                continue;
+            };
+            let borrowed = tier.sources.iter().filter(|source| {
+                let owner = source.owner;
+                owner.history != self.history.id.0 || (owner.topic, owner.partition) != name
+            });
+            parts.extend(borrowed.map(|source| BorrowedPart::of(tier, source)));
+        }
+        parts
     }
 
     /// For an object of the next point.
@@ -216,6 +263,9 @@ impl<'a> Writer<'a> {
             self.history
                 .create(&self.history.id.data(*id), page.clone())
                 .await?;
+        }
+        if let Some((id, parts)) = &draft.borrowed {
+            self.history.write_marks(*id, parts).await?;
         }
         let head = &draft.head;
         self.claim(head).await?;
@@ -299,7 +349,7 @@ impl<'a> Writer<'a> {
     fn report_skipped_records(&self, changes: &Changes) -> bool {
         let skips = |group: &GroupId| {
             let log = self.catalog.logs.get(group).zip(changes.logs.get(group));
-            log.is_some_and(|(old, new)| new.head.start.offset > old.head.end.offset)
+            log.is_some_and(|(old, new)| new.start_offset() > old.head.end.offset)
         };
         let topics = self.catalog.topics.iter();
         let skipping = Vec::from_iter(
@@ -346,6 +396,32 @@ impl<'a> Writer<'a> {
             .then_some(())
             .ok_or(RoundError::Replaced)
     }
+}
+
+/// Whether each of the parts is within an earlier one.
+fn are_within(parts: &[BorrowedPart], earlier: &[BorrowedPart]) -> bool {
+    let earlier = BTreeMap::from_iter(earlier.iter().map(|part| (part.owner, &part.offsets)));
+    parts.iter().all(|BorrowedPart { owner, offsets }| {
+        let known = earlier.get(owner);
+        known.is_some_and(|known| known.start <= offsets.start && offsets.end <= known.end)
+    })
+}
+
+/// Tiers are read from the location of the backup, so a new one must have a copy of the history.
+async fn check_new_location(agent: &Agent) -> Result<(), RoundError> {
+    let claims = agent.host.claims();
+    if claims.location.is_empty() || !agent.host.has_tiered_topics() {
+        return Ok(());
+    }
+    let history = agent.bucket.history(HistoryId(claims.history));
+    let newest = history.numbers_in(POINTS, 0).await?.pop_last().unwrap_or(0);
+    let is_copied = match newest {
+        0 => claims.number <= 1 && !history.marks().await?.is_empty(),
+        _ => newest + 1 >= claims.number,
+    };
+    is_copied
+        .then_some(())
+        .ok_or(RoundError::LacksTiers(history.id))
 }
 
 /// Returns the default for an empty history. If the newest point is damaged, the claims say what its successor needs to know of it.

@@ -8,7 +8,9 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use laminarmq::Record;
-use laminarmq_backup::{AttachedFiles, AttachmentError, Host, Layout, TopicLogs};
+use laminarmq_backup::{
+    AttachedFiles, AttachmentError, FreeSpace, Host, Layout, StableBatches, TopicLogs,
+};
 use laminarmq_core::host::Now;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::metadata::{BackupClaims, BackupCommand};
@@ -179,12 +181,14 @@ impl State {
                 end: position(log.end),
                 compacted_end: LogIndex(log.compacted_end),
                 bytes: (log.end - log.start) * VALUE_BYTES as u64,
+                tier_checkpoint: LogIndex(0),
             },
             leader: ReplicaId(1),
             term: Term(1),
             members: Membership::of_voters([ReplicaId(1)]),
             is_paused: true,
             has_share_groups: false,
+            tier: None,
         };
         Some((group, report))
     }
@@ -293,7 +297,12 @@ impl Host for Node {
                 .extend(groups.iter().filter_map(|group| state.report(*group))),
             ShardRequest::Hold(firsts) => state.holds = Some(firsts.clone()),
             ShardRequest::Release => state.holds = None,
-            ShardRequest::Resume { .. } | ShardRequest::Terms => {}
+            ShardRequest::Resume { .. }
+            | ShardRequest::Terms
+            | ShardRequest::Tiers(_)
+            | ShardRequest::ChangeTiers(_)
+            | ShardRequest::SecureTiers(_)
+            | ShardRequest::Evict(..) => {}
         }
         ready(vec![answer]).boxed()
     }
@@ -305,6 +314,22 @@ impl Host for Node {
             rewrites: Rewrites::default(),
         };
         ready(lock(&self.state).read(export).map(exported)).boxed()
+    }
+
+    fn read_stable(
+        &self,
+        _: GroupId,
+        _: Offset,
+        _: u64,
+    ) -> BoxFuture<'_, Result<StableBatches, ShardError>> {
+        unreachable!("no topic is tiered")
+    }
+
+    fn free_space(&self) -> FreeSpace {
+        FreeSpace {
+            free: u64::MAX,
+            total: u64::MAX,
+        }
     }
 
     fn is_short_of_space(&self) -> bool {

@@ -6,6 +6,7 @@ mod schedule;
 use crate::derived_state::{DerivedState, Entry, InvalidEntry};
 use crate::outcomes::Outcomes;
 use crate::producers::{Checkpoint, Producers};
+use crate::tier::Tiers;
 use crate::transactions::Transactions;
 use crate::{EntryKind, LogIndex};
 pub(crate) use rebuild::newest_checkpoint;
@@ -16,18 +17,20 @@ pub(crate) struct Derived {
     pub(crate) producers: Producers,
     pub(crate) transactions: Transactions,
     pub(crate) outcomes: Outcomes,
+    pub(crate) tiers: Tiers,
     pub(crate) checkpoint: SinceCheckpoint,
 }
 
 impl Derived {
-    fn states(&mut self) -> [&mut dyn DerivedState; 3] {
+    fn states(&mut self) -> [&mut dyn DerivedState; 4] {
         let Self {
             producers,
             transactions,
             outcomes,
+            tiers,
             checkpoint: _,
         } = self;
-        [producers, transactions, outcomes]
+        [producers, transactions, outcomes, tiers]
     }
 
     /// The first entry that a rebuild needs: the newest checkpoint, or 0. A trim beyond it must follow a new checkpoint.
@@ -55,6 +58,7 @@ impl Derived {
         if entry.kind == EntryKind::Producers
             && self.producers.table().is_whole_in(&entry.payload.body)
         {
+            self.tiers.wrote_checkpoint(entry.index);
             self.checkpoint.written(entry.index, entry.payload.len());
             return Ok(());
         }
@@ -85,7 +89,12 @@ impl Derived {
 
     /// The checkpoint for the next entry of the log.
     pub(crate) fn encode_checkpoint(&self) -> Vec<u8> {
-        Checkpoint::encode(&self.producers, &self.transactions, &self.outcomes)
+        Checkpoint::encode(
+            &self.producers,
+            &self.transactions,
+            &self.outcomes,
+            &self.tiers,
+        )
     }
 
     fn load_checkpoint(&mut self, index: LogIndex, bytes: &[u8]) -> Result<(), InvalidEntry> {
@@ -94,10 +103,12 @@ impl Derived {
             producers,
             transactions,
             outcomes,
+            tier,
         } = Checkpoint::decode(bytes, index).map_err(|_| InvalidEntry { index, what })?;
         self.producers.load_checkpoint(index, producers);
         self.transactions.load_checkpoint(index, transactions);
         self.outcomes.load_checkpoint(index, outcomes);
+        self.tiers.load_checkpoint(index, tier);
         self.checkpoint.written(index, bytes.len());
         Ok(())
     }

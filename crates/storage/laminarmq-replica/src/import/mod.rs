@@ -16,8 +16,10 @@ pub use batch::ImportedBatch;
 pub use mirror::{BOOKMARK_BYTES_MAX, InvalidStep, MirrorMark, MirrorState, MirrorStep};
 pub use source::{InvalidSource, Pass, SourceLog};
 
+use std::sync::Arc;
+
 use crate::outcomes::Update;
-use crate::{LogIndex, Offset, Term};
+use crate::{LogIndex, Offset, Term, Tier};
 
 /// A request to the leader of the new partition.
 #[derive(Debug)]
@@ -44,6 +46,8 @@ pub enum ImportStep {
     Batches(Vec<ImportedBatch>, LogIndex),
     /// The leader links an amendment to the previous update.
     Outcomes(Update),
+    /// Borrows the tier of the old log. The new one must have reached its end, and must not start after that.
+    Tier(Arc<Tier>),
     /// Removes the bookmark.
     Finish,
     /// A step of a mirror, which has its mark in the place of the bookmark.

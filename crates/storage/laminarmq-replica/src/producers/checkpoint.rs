@@ -8,15 +8,19 @@
 //! in versions 3 and 4: the ledgers of share groups
 //! ```
 //!
+//! Versions 5 to 8 are versions 1 to 4 with the tier after the producers, because the ledgers take all bytes that are left.
+//!
 //! Numbers are little-endian. The format is described in `docs/formats/log-entries.md`.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use thiserror::Error;
 
 use super::{BATCHES_KEPT, KnownBatch, PRODUCERS_MAX, Producer, Producers, Table};
 use crate::derived_state::DerivedState;
 use crate::outcomes::{self, Outcomes};
+use crate::tier::{Tier, Tiers};
 use crate::transactions::{self, Transactions};
 use crate::wire::{Cursor, Decode, Short};
 use crate::{LogIndex, Offset};
@@ -27,6 +31,8 @@ const VERSION_WITH_TRANSACTIONS: u8 = 2;
 /// Written while the log has outcomes, which need feature level 17.
 const VERSION_WITH_OUTCOMES: u8 = 3;
 const VERSION_WITH_BOTH: u8 = 4;
+/// Added to the version once the log has had a tier, which needs feature level 23.
+const WITH_TIER: u8 = 4;
 pub(super) const HEADER_BYTES: usize = 1 + 4;
 const BATCH_BYTES: usize = 8 + 8 + 4 + 4 + 8;
 pub(super) const PRODUCER_BYTES_MAX: usize = 8 + 2 + 1 + BATCHES_KEPT * BATCH_BYTES;
@@ -53,6 +59,7 @@ pub(crate) struct Checkpoint {
     pub(crate) producers: Table,
     pub(crate) transactions: transactions::Table,
     pub(crate) outcomes: outcomes::Table,
+    pub(crate) tier: Option<Arc<Tier>>,
 }
 
 impl Checkpoint {
@@ -60,9 +67,11 @@ impl Checkpoint {
         producers: &Producers,
         transactions: &Transactions,
         outcomes: &Outcomes,
+        tiers: &Tiers,
     ) -> Vec<u8> {
         let mut out = Vec::new();
         producers.write_checkpoint(&mut out);
+        tiers.write_checkpoint(&mut out);
         if transactions.table().is_used() {
             out[0] = VERSION_WITH_TRANSACTIONS;
             transactions.write_checkpoint(&mut out);
@@ -74,17 +83,25 @@ impl Checkpoint {
             };
             outcomes.write_checkpoint(&mut out);
         }
+        if tiers.latest().is_some() {
+            out[0] += WITH_TIER;
+        }
         out
     }
 
     /// Decodes and checks the checkpoint in the entry at `index`. All its batches must be before that entry.
     pub(crate) fn decode(bytes: &[u8], index: LogIndex) -> Result<Self, CheckpointError> {
         let mut cursor = Cursor::new(bytes);
-        let version = cursor.u8()?;
+        let stored = cursor.u8()?;
+        let has_tier = stored > VERSION_WITH_BOTH;
+        let version = if has_tier { stored - WITH_TIER } else { stored };
         if !matches!(version, VERSION..=VERSION_WITH_BOTH) {
             return Err(CheckpointError::Version);
         }
         let producers = Table::decode_from(&mut cursor, index)?;
+        let tier = has_tier
+            .then(|| Tier::decode(&mut cursor).ok_or(CheckpointError::Contents))
+            .transpose()?;
         let transactions = match version {
             VERSION | VERSION_WITH_OUTCOMES => Some(transactions::Table::default()),
             _ => transactions::Table::decode(&mut cursor),
@@ -98,6 +115,7 @@ impl Checkpoint {
             producers,
             transactions: transactions.ok_or(CheckpointError::Contents)?,
             outcomes: outcomes.ok_or(CheckpointError::Contents)?,
+            tier: tier.map(Arc::new),
         })
     }
 }

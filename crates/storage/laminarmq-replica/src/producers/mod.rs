@@ -46,6 +46,7 @@ const _: () = assert!(
         + PRODUCERS_MAX * checkpoint::PRODUCER_BYTES_MAX
         + 12
         + crate::outcomes::CHECKPOINT_PART_BYTES_MAX
+        + crate::tier::CHECKPOINT_PART_BYTES_MAX
         + OPEN_TRANSACTIONS_MAX * OPEN_BYTES) as u64
         <= PRODUCERS_BYTES_MAX
 );

@@ -281,7 +281,11 @@ impl<E: LogEnv> Replica<E> {
                 }
                 appended => appended?,
             };
-            self.persisting.marker |= run.iter().any(|record| record.flags & FLAG_MARKER != 0);
+            let has_tier = self.derived.tiers.latest().is_some();
+            self.persisting.needs_sync |= run.iter().any(|record| {
+                record.flags & FLAG_MARKER != 0
+                    || (has_tier && record.kind == EntryKind::Producers.as_u8())
+            });
             rest = after;
         }
         Ok((records.len() - rest.len(), no_room))

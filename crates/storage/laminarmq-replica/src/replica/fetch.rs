@@ -10,10 +10,13 @@ use bytes::Bytes;
 use laminarmq::{EntryInfo, FileSlice, LogEnv, PartialRecord, ReadError, ReadPlan, poll_ready};
 use laminarmq_kafka::batch::{BatchHeader, HEAD_BYTES};
 use std::ops::Range;
+use std::sync::Arc;
 
 use crate::config::SENT_FROM_FILE_MIN;
 use crate::replica::Replica;
-use crate::{Aborted, EntryKind, FetchError, GroupId, LogIndex, Offset, Payload};
+use crate::{
+    Aborted, EntryKind, FetchError, GroupId, LogIndex, Offset, Payload, TierBlock, TierRead,
+};
 
 /// The isolation level of a consumer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -67,6 +70,8 @@ pub enum Piece<E: LogEnv> {
     Memory(Bytes),
     /// Complete batches in segment files.
     File(FileRange<E>),
+    /// Batches in the bucket. It is the only piece of its plan, and a read of the plan skips it. See [`FetchPlan::fill_from_tier`].
+    Tier(Box<TierRead>),
 }
 
 /// A part of a fetch response that can be written to a socket.
@@ -182,6 +187,7 @@ impl<E: LogEnv> FetchPlan<E> {
                     let records = plan.read_cached_starts(HEAD_BYTES, SENT_FROM_FILE_MIN)?;
                     out.extend(sendable(records, self.high_watermark));
                 }
+                Piece::Tier(_) => {}
             }
         }
         Some(out)
@@ -194,6 +200,7 @@ impl<E: LogEnv> FetchPlan<E> {
             match piece {
                 Piece::Memory(bytes) => out.push(Sendable::Memory(bytes)),
                 Piece::File(range) => out.extend(range.read_for_sending(self.high_watermark)?),
+                Piece::Tier(_) => {}
             }
         }
         Ok(out)
@@ -213,7 +220,7 @@ impl<E: LogEnv> FetchPlan<E> {
     pub fn read_ahead(&self) -> Option<impl FnOnce() + Send + use<E>> {
         match self.pieces.last()? {
             Piece::File(range) => range.plan.read_ahead(SENT_FROM_FILE_MIN),
-            Piece::Memory(_) => None,
+            Piece::Memory(_) | Piece::Tier(_) => None,
         }
     }
 
@@ -257,9 +264,107 @@ impl<E: LogEnv> FetchPlan<E> {
             match piece {
                 Piece::Memory(bytes) => out.push(bytes),
                 Piece::File(range) => out.extend(range.read()?),
+                Piece::Tier(_) => {}
             }
         }
         Ok(out)
+    }
+
+    /// What must be downloaded before the plan can be read.
+    #[must_use]
+    pub fn tier_read(&self) -> Option<&TierRead> {
+        match self.pieces.first()? {
+            Piece::Tier(read) => Some(read),
+            Piece::Memory(_) | Piece::File(_) => None,
+        }
+    }
+
+    /// Replaces the [tier read](Self::tier_read) by batches of these consecutive blocks, the first of which has its first offset.
+    /// Returns the first offset that the plan then lacks.
+    ///
+    /// # Panics
+    /// If the plan has no such read.
+    pub fn fill_from_tier<'a>(
+        &mut self,
+        blocks: impl IntoIterator<Item = &'a TierBlock>,
+    ) -> Offset {
+        let Some(Piece::Tier(read)) = self.pieces.pop() else {
+            panic!("only a read of the tier is filled");
+        };
+        let mut filling = Filling::new(read.max_bytes, read.at_least_one);
+        let mut next = read.offsets.start;
+        let mut aborted = Vec::new();
+        'blocks: for block in blocks {
+            assert!(block.offsets.start <= next, "the blocks are consecutive");
+            aborted.extend_from_slice(&block.aborted);
+            for batch in &block.batches {
+                let header =
+                    BatchHeader::parse(batch).expect("it was checked when it was downloaded");
+                let end = Offset(header.next_offset().unsigned_abs());
+                if end <= next {
+                    continue;
+                }
+                // After a gap, the first batch may begin at any offset.
+                let is_wanted = self.bytes == 0 || next < read.offsets.end;
+                if !is_wanted || !filling.add(&Payload::whole(batch.clone()), self) {
+                    break 'blocks;
+                }
+                next = end;
+            }
+        }
+        filling.finish(self);
+        if read.isolation == Isolation::ReadCommitted && self.bytes > 0 {
+            aborted.retain(|abort| {
+                abort.marker_offset >= read.offsets.start && abort.first_offset < next
+            });
+            aborted.sort_by_key(|abort| abort.marker_offset);
+            aborted.dedup();
+            self.aborted = Aborted::Known(aborted);
+        }
+        next
+    }
+}
+
+/// Adds batches in memory to a plan, without needless empty ones.
+struct Filling {
+    max_bytes: u64,
+    at_least_one: bool,
+    /// The last batch if it has no records, with the offset after it.
+    last_empty: Option<(Offset, Payload)>,
+}
+
+impl Filling {
+    fn new(max_bytes: u64, at_least_one: bool) -> Self {
+        Self {
+            max_bytes,
+            at_least_one,
+            last_empty: None,
+        }
+    }
+
+    /// Returns false if the batch does not fit.
+    fn add<E: LogEnv>(&mut self, batch: &Payload, plan: &mut FetchPlan<E>) -> bool {
+        let bytes = batch.len() as u64;
+        let first = plan.bytes == 0;
+        if plan.bytes + bytes > self.max_bytes && !(first && self.at_least_one) {
+            return false;
+        }
+        plan.bytes += bytes;
+        self.last_empty = end_of_cached_empty(batch).map(|end| (end, batch.clone()));
+        match self.last_empty {
+            Some(_) => plan.starts_empty |= first,
+            None => plan.pieces.extend(pieces_of(batch)),
+        }
+        true
+    }
+
+    fn finish<E: LogEnv>(self, plan: &mut FetchPlan<E>) {
+        if let Some((end, batch)) = self.last_empty
+            && (plan.pieces.is_empty() || end >= plan.high_watermark)
+        {
+            let whole = batch.pieces().concat();
+            plan.pieces.push(Piece::Memory(whole.into()));
+        }
     }
 }
 
@@ -286,6 +391,7 @@ impl<E: LogEnv> Replica<E> {
         };
         let (plan, entries) = self.plan_before(query, offsets.end.min(self.high_watermark))?;
         let end = match entries.last() {
+            _ if let Some(read) = plan.tier_read() => read.offsets.end,
             // The offsets of a lost entry after the plan may be unknown.
             Some(last) => self.offset_after(LogIndex(last))?.max(offsets.start.next()),
             None => offsets.end,
@@ -320,11 +426,24 @@ impl<E: LogEnv> Replica<E> {
             }
             return Ok((plan, 0..0));
         }
+        if offset < self.start.offset && self.awaits_tier() {
+            return Err(FetchError::NotAvailable);
+        }
         if offset < self.start_offset() || offset > self.end_offset() {
             let (start, end) = (self.start_offset(), self.end_offset());
             return Err(FetchError::OutOfRange { offset, start, end });
         }
         if offset >= end {
+            return Ok((plan, 0..0));
+        }
+        if let Some(tier) = self.tier().filter(|_| offset < self.start.offset) {
+            plan.pieces.push(Piece::Tier(Box::new(TierRead {
+                tier: Arc::clone(tier),
+                offsets: offset..end.min(self.start.offset),
+                max_bytes: query.max_bytes,
+                at_least_one: query.at_least_one,
+                isolation: query.isolation,
+            })));
             return Ok((plan, 0..0));
         }
         let entries = match self.plan_from_memory(&query, end, &mut plan) {
@@ -357,29 +476,14 @@ impl<E: LogEnv> Replica<E> {
         let batches = entries
             .filter(|entry| entry.kind.has_offsets())
             .take_while(|entry| entry.base_offset < end);
-        let (mut last_empty, mut planned) = (None, None);
-        for batch in batches {
-            let bytes = batch.payload.len() as u64;
-            let first = plan.bytes == 0;
-            if plan.bytes + bytes > query.max_bytes && !(first && query.at_least_one) {
-                break;
-            }
-            plan.bytes += bytes;
+        let mut filling = Filling::new(query.max_bytes, query.at_least_one);
+        let mut planned = None;
+        // A follower that catches up gets compacted batches, which may be empty.
+        for batch in batches.take_while(|batch| filling.add(&batch.payload, plan)) {
             let index = batch.at.index.get();
             planned.get_or_insert(index..index).end = index + 1;
-            // A follower that catches up gets compacted batches.
-            last_empty = end_of_cached_empty(&batch.payload).map(|end| (end, &batch.payload));
-            match last_empty {
-                Some(_) => plan.starts_empty |= first,
-                None => plan.pieces.extend(pieces_of(&batch.payload)),
-            }
         }
-        if let Some((end, batch)) = last_empty
-            && (plan.pieces.is_empty() || end >= plan.high_watermark)
-        {
-            let whole = batch.pieces().concat();
-            plan.pieces.push(Piece::Memory(whole.into()));
-        }
+        filling.finish(plan);
         Some(planned.unwrap_or_default())
     }
 

@@ -80,6 +80,11 @@ impl<E: LogEnv> Replica<E> {
                 }
                 update
             }
+            ImportStep::Tier(tier) => {
+                self.borrow_tier(&tier)?;
+                let bookmark = self.ledgers().get(BOOKMARK).map(|ledger| ledger.cursor);
+                of_bookmark(Change::Start(bookmark.unwrap_or_default()))
+            }
             ImportStep::Finish => of_bookmark(Change::Delete),
         };
         if self.derived.checkpoint.is_due(self.config.segment_bytes) {

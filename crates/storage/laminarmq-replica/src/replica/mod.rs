@@ -1,7 +1,7 @@
 //! One replica of one group.
 //!
 //! ```text
-//! start_offset <= last_stable_offset <= high_watermark <= end_offset
+//! start_offset <= local_start_offset <= last_stable_offset <= high_watermark <= end_offset
 //! applied <= committed, applied <= last entry that is persisted here
 //! visible == committed on a leader, applied elsewhere; high_watermark follows from visible
 //! the tail cache, the tracked entries and the log end at the same index after every advance
@@ -46,6 +46,7 @@ mod reopen;
 mod repair;
 mod repair_source;
 mod snapshot;
+mod tier;
 mod transactions;
 mod trim;
 
@@ -72,9 +73,10 @@ pub use damage::Damage;
 pub use describe::{ProducerDescription, ReplicaDescription};
 pub use early_trim::EarlyTrim;
 pub use fetch::{FetchPlan, FetchQuery, FileRange, Isolation, Piece, Sendable};
-pub use offsets::{FoundOffset, OffsetAnswer, OffsetQuery, OffsetSearch};
+pub use offsets::{FoundOffset, OffsetAnswer, OffsetQuery, OffsetSearch, TimeTarget};
 pub use peers::PeerProgress;
 pub use producer_state::Proposed;
+pub use tier::CommittedTier;
 pub use trim::TrimProposed;
 
 pub(crate) use append::parse_head;
@@ -126,6 +128,8 @@ pub struct Replica<E: LogEnv> {
     start: LogStart,
     /// The highest offset of a trim entry that was applied since the replica was opened. `start` can be that of an early trim.
     committed_start: Offset,
+    /// The highest offset of a trim entry that this replica has proposed since it was opened.
+    proposed_start: Offset,
     /// Followers that are sent the start of the log with the next effects.
     start_recipients: Vec<ReplicaId>,
     queue: PayloadQueue,
@@ -473,8 +477,14 @@ impl<E: LogEnv> Replica<E> {
         self.consensus.term()
     }
 
-    /// The first readable offset.
+    /// The first readable offset, which may be in the tier.
     pub fn start_offset(&self) -> Offset {
+        let local = self.start.offset;
+        self.tier().map_or(local, |tier| tier.start.min(local))
+    }
+
+    /// The first offset that is read from the local log.
+    pub fn local_start_offset(&self) -> Offset {
         self.start.offset
     }
 

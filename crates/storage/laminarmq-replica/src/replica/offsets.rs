@@ -8,18 +8,25 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use laminarmq::{EntryInfo, LogEnv, LogReader, ReadError, Record};
 use laminarmq_kafka::batch::{self, BatchLimits, NO_TIMESTAMP};
 
 use crate::replica::{FetchPlan, Isolation, Replica};
-use crate::{EntryKind, FetchError, LogIndex, Offset, Term};
+use crate::{EntryKind, FetchError, LogIndex, Offset, Term, TierQuery};
 
 /// The requested offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetQuery {
     /// The first readable offset.
     Earliest,
+    /// The first offset that is read from the local log.
+    EarliestLocal,
+    /// The last offset in the tier. It is not found without one.
+    LatestTiered,
+    /// The offset after that.
+    EarliestPendingUpload,
     /// The end offset for consumers of this isolation level.
     Latest(Isolation),
     /// The first record with a timestamp at or after this one, in milliseconds.
@@ -51,15 +58,18 @@ pub enum OffsetAnswer<E: LogEnv> {
     NotFound,
     /// The log must be searched.
     Search(OffsetSearch<E>),
+    /// The tier must be searched too. Get the result for the local log first, because an eviction invalidates that search.
+    Tiered(TierQuery, Box<Self>),
 }
 
 impl<E: LogEnv> OffsetAnswer<E> {
-    /// Returns the result. Runs the search, if there is one, on the current thread.
+    /// Returns the result. Runs the search, if there is one, on the current thread. It cannot search a tier.
     pub fn resolve(self, limits: &BatchLimits) -> Result<Option<FoundOffset>, FetchError> {
         match self {
             Self::Found(found) => Ok(Some(found)),
             Self::NotFound => Ok(None),
             Self::Search(search) => search.run(limits),
+            Self::Tiered(..) => Err(FetchError::NotAvailable),
         }
     }
 }
@@ -72,13 +82,14 @@ pub struct OffsetSearch<E: LogEnv> {
     entries: Range<u64>,
     /// The first readable offset; the first entry may begin before it.
     start: Offset,
-    wanted: Wanted,
+    wanted: TimeTarget,
     is_of_commands: bool,
     last_stable_offset: Offset,
 }
 
-#[derive(Clone, Copy, Debug)]
-enum Wanted {
+/// The record that a search by time looks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TimeTarget {
     /// The first record with a timestamp at or after this one.
     AtOrAfter(i64),
     /// The first record with the maximum timestamp.
@@ -89,8 +100,8 @@ impl<E: LogEnv> OffsetSearch<E> {
     /// Runs the search. `None` if there is no such record.
     pub fn run(self, limits: &BatchLimits) -> Result<Option<FoundOffset>, FetchError> {
         let found = match self.wanted {
-            Wanted::AtOrAfter(time) => self.at_or_after(time, limits),
-            Wanted::Newest => self.newest(limits),
+            TimeTarget::AtOrAfter(time) => self.at_or_after(time, limits),
+            TimeTarget::Newest => self.newest(limits),
         };
         match found {
             // Records were deleted during the search. Later records may match, but were not searched.
@@ -137,8 +148,8 @@ impl<E: LogEnv> OffsetSearch<E> {
                     epoch: Term(entry.term),
                 };
                 match self.wanted {
-                    Wanted::AtOrAfter(wanted) if time >= wanted => return Ok(Some(found)),
-                    Wanted::Newest if newest.is_none_or(|it| it.timestamp < Some(time)) => {
+                    TimeTarget::AtOrAfter(wanted) if time >= wanted => return Ok(Some(found)),
+                    TimeTarget::Newest if newest.is_none_or(|it| it.timestamp < Some(time)) => {
                         newest = Some(found);
                     }
                     _ => {}
@@ -256,18 +267,28 @@ impl<E: LogEnv> Replica<E> {
             OffsetAnswer::Found(found)
         };
         match query {
-            OffsetQuery::Earliest => Ok(end(self.start_offset())),
+            OffsetQuery::Earliest => {
+                self.must_know_tier()?;
+                Ok(end(self.start_offset()))
+            }
+            OffsetQuery::EarliestLocal => Ok(end(self.start.offset)),
+            OffsetQuery::LatestTiered | OffsetQuery::EarliestPendingUpload => {
+                self.must_know_watermark()?;
+                let before_end = u64::from(query == OffsetQuery::LatestTiered);
+                let offset = self.tier().map(|tier| Offset(tier.end.get() - before_end));
+                Ok(offset.map_or(OffsetAnswer::NotFound, end))
+            }
             OffsetQuery::Latest(isolation) => {
                 self.must_know_watermark()?;
                 Ok(end(self.visible_end(isolation)))
             }
             OffsetQuery::AtOrAfter(time) => {
                 self.must_know_watermark()?;
-                Ok(self.search(Wanted::AtOrAfter(time)))
+                self.search(TimeTarget::AtOrAfter(time))
             }
             OffsetQuery::MaxTimestamp => {
                 self.must_know_watermark()?;
-                Ok(self.search(Wanted::Newest))
+                self.search(TimeTarget::Newest)
             }
             OffsetQuery::EndOfEpoch(epoch) => {
                 self.must_know_watermark()?;
@@ -282,7 +303,11 @@ impl<E: LogEnv> Replica<E> {
             return Ok(OffsetAnswer::NotFound);
         }
         let (epoch, next) = terms.up_to(asked);
-        let readable = self.readable_offsets();
+        let mut readable = self.readable_offsets();
+        if !self.config.state_machine {
+            // The tier has no terms. The local start is never before the position of its readers, so they do not go back.
+            readable.start = self.start.offset;
+        }
         let end = match (epoch, next) {
             // Unlike its first offset, the first entry of a log of commands moves.
             (None, _) if self.config.state_machine => {
@@ -303,7 +328,31 @@ impl<E: LogEnv> Replica<E> {
         }))
     }
 
-    fn search(&self, wanted: Wanted) -> OffsetAnswer<E> {
+    /// A new leader may have a tier that is not committed yet, and a damaged one may have lost it.
+    fn must_know_tier(&self) -> Result<(), FetchError> {
+        let is_uncommitted = self.derived.tiers.latest().is_some() && !self.is_watermark_known();
+        if is_uncommitted || self.awaits_tier() {
+            return Err(FetchError::NotAvailable);
+        }
+        Ok(())
+    }
+
+    fn search(&self, target: TimeTarget) -> Result<OffsetAnswer<E>, FetchError> {
+        self.must_know_tier()?;
+        let local = self.search_local(target);
+        let Some(tier) = self.tier().filter(|tier| tier.start < self.start.offset) else {
+            return Ok(local);
+        };
+        let query = TierQuery {
+            tier: Arc::clone(tier),
+            local_start: self.start.offset,
+            target,
+            last_stable_offset: self.last_stable_offset(),
+        };
+        Ok(OffsetAnswer::Tiered(query, Box::new(local)))
+    }
+
+    fn search_local(&self, wanted: TimeTarget) -> OffsetAnswer<E> {
         // The log may still contain entries before the start, which are deleted once the start is saved.
         let entries = self.start.index.get()..self.visible.get() + 1;
         if entries.is_empty() {
@@ -312,7 +361,7 @@ impl<E: LogEnv> Replica<E> {
         OffsetAnswer::Search(OffsetSearch {
             log: self.log().reader(),
             entries,
-            start: self.start_offset(),
+            start: self.start.offset,
             wanted,
             is_of_commands: self.config.state_machine,
             last_stable_offset: self.visible_end(Isolation::ReadCommitted),

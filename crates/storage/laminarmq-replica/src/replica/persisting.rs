@@ -30,8 +30,9 @@ pub(super) struct Persisting {
     out: Option<Out>,
     /// Whether a `Ready` in `(out or done, seen]` appended entries.
     pub(super) log: bool,
-    /// Whether a marker is among them. It is synced also with [`Flush::Os`]: once it is confirmed, its coordinator may forget the outcome.
-    pub(super) marker: bool,
+    /// Whether one of them is synced also with [`Flush::Os`]: a marker, whose coordinator may forget the outcome once it is confirmed, or
+    /// a checkpoint with a tier, whose records may then be evicted.
+    pub(super) needs_sync: bool,
     /// Whether the state must be saved: one of these changed it, or a save is useful for
     /// another reason.
     pub(super) state: bool,
@@ -273,7 +274,7 @@ impl<E: LogEnv> Replica<E> {
             return Ok(false);
         }
         let want_log = std::mem::take(&mut self.persisting.log) && self.config.flush == Flush::Sync;
-        let has_marker = std::mem::take(&mut self.persisting.marker);
+        let needs_sync = std::mem::take(&mut self.persisting.needs_sync);
         let want_state =
             std::mem::take(&mut self.persisting.state) || self.uninitialized || installs;
         // A saved state refers only to entries that the segments have, so that a copy of the running node can be opened. And
@@ -283,7 +284,7 @@ impl<E: LogEnv> Replica<E> {
         }
         // Only durable entries can be deleted without waiting for the disk.
         let trims_unsynced = want_state && self.start.index.get() > self.log().durable_index();
-        let ticket = if want_log || has_marker || trims_unsynced || revokes {
+        let ticket = if want_log || needs_sync || trims_unsynced || revokes {
             self.consensus.store_mut().log_mut().sync_ticket()
         } else {
             None

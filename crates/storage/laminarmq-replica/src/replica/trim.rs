@@ -11,7 +11,7 @@ use crate::payload_queue::Waiting;
 use crate::replica::Replica;
 use crate::state::LogStart;
 use crate::trim::Trim;
-use crate::{EntryKind, Fatal, LogIndex, Offset, Payload, Token, TrimError, TrimTo};
+use crate::{EntryKind, Fatal, LogIndex, Offset, Payload, ProposeError, Token, TrimError, TrimTo};
 
 /// If a trim covers all records, the write segment is rolled if it has at least this size in bytes, so that it can be
 /// deleted too. For less, a new segment is not worth it.
@@ -35,9 +35,26 @@ impl<E: LogEnv> Replica<E> {
         // After an early trim, other replicas may still have the records.
         let is_unconfirmed = !self.is_only_member()
             && matches!(to, TrimTo::Offset(offset) if offset > self.committed_start);
-        if trim.first <= self.start.index && trim.offset <= self.start.offset && !is_unconfirmed {
+        let deletes_local = trim.first > self.start.index || trim.offset > self.start.offset;
+        let deletes_tiered = match to {
+            TrimTo::Offset(offset) => self.trim_tier(offset)?,
+            TrimTo::Index(_) if !deletes_local => false,
+            TrimTo::Index(_) | TrimTo::HighWatermark => self.trim_tier(trim.offset)?,
+        };
+        if !deletes_local && !deletes_tiered && !is_unconfirmed {
             return Ok(TrimProposed::Already);
         }
+        self.propose_trim_entry(trim, token)?;
+        Ok(TrimProposed::Queued)
+    }
+
+    /// Moves the local start. The tier keeps its records.
+    pub(super) fn propose_trim_entry(
+        &mut self,
+        trim: Trim,
+        token: Token,
+    ) -> Result<(), ProposeError> {
+        self.proposed_start = self.proposed_start.max(trim.offset);
         let everything = trim.first > self.visible;
         if everything && self.log().write_segment_bytes() >= ROLL_BYTES {
             self.roll_next();
@@ -46,8 +63,7 @@ impl<E: LogEnv> Replica<E> {
             self.propose_checkpoint();
         }
         let waiting = Waiting::Own(EntryKind::Trim, Payload::whole(Bytes::from(trim.encode())));
-        self.propose(EntryKind::Trim, 0, token, waiting)?;
-        Ok(TrimProposed::Queued)
+        self.propose(EntryKind::Trim, 0, token, waiting)
     }
 
     /// As leader: rolls the write segment on all replicas now, so that they can free the space of its trimmed entries.
@@ -69,9 +85,15 @@ impl<E: LogEnv> Replica<E> {
         self.consensus.store_mut().removal.take()
     }
 
-    /// The first entry and the first offset that this trim would keep.
+    /// The first entry and the first offset that this trim would keep in the local log.
     pub fn start_after(&self, to: TrimTo) -> Result<(LogIndex, Offset), TrimError> {
         self.resolve(to).map(|trim| (trim.first, trim.offset))
+    }
+
+    /// As [`Self::start_after`], on any replica, by the entries that it knows to be committed.
+    pub fn visible_start_after(&self, to: TrimTo) -> Result<(LogIndex, Offset), TrimError> {
+        self.resolve_visible(to)
+            .map(|trim| (trim.first, trim.offset))
     }
 
     /// Computes the first entry to keep.
@@ -84,7 +106,7 @@ impl<E: LogEnv> Replica<E> {
 
     /// The same among the entries that this replica knows to be committed.
     pub(super) fn resolve_visible(&self, to: TrimTo) -> Result<Trim, TrimError> {
-        let (start, high_watermark) = (self.start_offset(), self.high_watermark());
+        let (start, high_watermark) = (self.start.offset, self.high_watermark());
         let offset = match to {
             TrimTo::Offset(offset) => offset,
             TrimTo::HighWatermark => high_watermark,

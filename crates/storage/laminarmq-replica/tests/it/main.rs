@@ -20,6 +20,7 @@ mod repair;
 mod rules;
 mod single;
 mod snapshot;
+mod tier;
 mod times;
 mod transactions;
 mod trim;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, join_all};
 use laminarmq::Record;
-use laminarmq_backup::{AttachedFiles, AttachmentError, Host, Layout};
+use laminarmq_backup::{AttachedFiles, AttachmentError, FreeSpace, Host, Layout, StableBatches};
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_broker_node::cluster::Rpc;
@@ -19,8 +19,9 @@ use laminarmq_core::host::Now;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::metadata::{BackupClaims, BackupCommand, Command};
 use laminarmq_core::shard::backup::{BackupInput, Export, Exported, ShardAnswer, ShardRequest};
-use laminarmq_core::shard::{Input, ShardError};
+use laminarmq_core::shard::{Input, Read, ReadFrom, ShardError};
 use laminarmq_core::topics::is_internal;
+use laminarmq_replica::{FetchError, FetchQuery, GroupId, Isolation, Offset};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -54,21 +55,69 @@ impl NodeHost {
         let planned = timeout(RPC_WAIT_MAX, planning)
             .await
             .map_err(|_| ShardError::NotAvailable)??;
-        let budget = &self.node.disk.budget;
-        let began = budget.now();
-        let entries = planned.entries.read().map_err(|error| {
-            self.node.router.report_unreadable(group, &error);
-            ShardError::Unreadable(error.to_string())
-        })?;
-        let due = budget.charge(began, Urgency::Normal);
-        if due >= PAUSE_MIN {
-            pause(due).await;
-        }
+        let reading = self.within_budget(group, Urgency::Normal, || Ok(planned.entries.read()?));
+        let entries = reading.await?;
         Ok(Exported {
             entries,
             prev_term: planned.prev_term,
             rewrites: planned.rewrites,
         })
+    }
+
+    async fn fetch(&self, read: Read) -> Result<StableBatches, ShardError> {
+        let router = &self.node.router;
+        let shard = router.shard_of(read.group).ok_or(ShardError::NoPartition)?;
+        let planning = async {
+            let (reply, plans) = oneshot::channel();
+            router
+                .send(
+                    shard,
+                    Input::Read {
+                        reads: vec![read],
+                        reply,
+                    },
+                )
+                .await?;
+            plans
+                .await
+                .unwrap_or_default()
+                .pop()
+                .ok_or(ShardError::Closing)?
+        };
+        let plan = timeout(RPC_WAIT_MAX, planning)
+            .await
+            .map_err(|_| ShardError::NotAvailable)??;
+        // Producers will wait for these records to leave the disk.
+        let urgency = if self.is_short_of_space() {
+            Urgency::Behind
+        } else {
+            Urgency::Normal
+        };
+        self.within_budget(read.group, urgency, || StableBatches::read(plan))
+            .await
+    }
+
+    /// Runs a planned read, and then pauses as long as the budget of the disk demands.
+    async fn within_budget<T>(
+        &self,
+        group: GroupId,
+        urgency: Urgency,
+        read: impl FnOnce() -> Result<T, FetchError>,
+    ) -> Result<T, ShardError> {
+        let budget = &self.node.disk.budget;
+        let began = budget.now();
+        let result = read().map_err(|error| match error {
+            FetchError::Read(error) => {
+                self.node.router.report_unreadable(group, &error);
+                ShardError::Unreadable(error.to_string())
+            }
+            other => other.into(),
+        })?;
+        let due = budget.charge(began, urgency);
+        if due >= PAUSE_MIN {
+            pause(due).await;
+        }
+        Ok(result)
     }
 }
 
@@ -132,6 +181,7 @@ impl Host for NodeHost {
             } else {
                 layout.exempt(&topic.topic);
             }
+            layout.tier(&topic.topic, &topic.settings);
         }
         layout
     }
@@ -169,6 +219,42 @@ impl Host for NodeHost {
 
     fn export(&self, export: Export) -> BoxFuture<'_, Result<Exported<Vec<Record>>, ShardError>> {
         self.read(export).boxed()
+    }
+
+    fn read_stable(
+        &self,
+        group: GroupId,
+        offset: Offset,
+        max_bytes: u64,
+    ) -> BoxFuture<'_, Result<StableBatches, ShardError>> {
+        let query = FetchQuery {
+            offset,
+            max_bytes,
+            at_least_one: true,
+            isolation: Isolation::ReadCommitted,
+        };
+        self.fetch(Read {
+            group,
+            query,
+            from: ReadFrom::Leader,
+            epoch: None,
+        })
+        .boxed()
+    }
+
+    fn free_space(&self) -> FreeSpace {
+        let disk = self.node.disk.space.numbers().measure;
+        FreeSpace {
+            free: disk.free,
+            total: disk.total,
+        }
+    }
+
+    fn has_tiered_topics(&self) -> bool {
+        self.node
+            .image()
+            .topics()
+            .any(|topic| topic.settings.tiering.is_enabled)
     }
 
     fn is_short_of_space(&self) -> bool {

@@ -6,18 +6,29 @@ use crate::shard::backup::{Bounds, Export, Exported};
 use crate::shard::{ShardError, ShardTypeConfig};
 use crate::space::Level;
 use laminarmq::{ReadPlan, SegmentInfo, SegmentRewrite};
-use laminarmq_replica::{LogIndex, Token, TrimProposed, TrimTo};
+use laminarmq_replica::{LogIndex, Tier, Token, TrimProposed, TrimTo};
+use std::sync::Arc;
 
 impl<O: ShardTypeConfig> Partition<O> {
-    pub(in crate::shard) fn bounds(&self) -> Option<Bounds> {
+    pub(in crate::shard) fn bounds(&self) -> Option<(Bounds, Option<Arc<Tier>>)> {
         let range = self.replica.committed_range()?;
+        let tier = self.replica.committed_tier().ok()?;
         let compacted = self.replica.log().segments().filter(|it| it.is_compacted);
-        Some(Bounds {
+        let mut bounds = Bounds {
             start: range.start,
             end: range.end,
             compacted_end: LogIndex(compacted.last().map_or(0, |it| it.end_index)),
             bytes: self.bytes(),
-        })
+            tier_checkpoint: LogIndex(0),
+        };
+        if let Some(tier) = &tier {
+            bounds.start = tier.rest;
+            bounds.bytes = bounds
+                .bytes
+                .saturating_sub(self.bytes_before(tier.rest.index));
+            bounds.tier_checkpoint = tier.checkpoint;
+        }
+        Some((bounds, tier.map(|committed| committed.tier)))
     }
 
     pub(in crate::shard) fn export(

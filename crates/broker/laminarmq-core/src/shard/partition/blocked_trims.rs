@@ -4,42 +4,59 @@ use super::Partition;
 use super::room::has_room;
 use crate::limits::START_ANNOUNCEMENT_TICKS;
 use crate::shard::ShardTypeConfig;
-use crate::shard::watched_trims::{Stall, TrimCause};
+use crate::shard::watched_trims::{Stall, TrimCause, WatchedTrims};
 use crate::space::Level;
 use laminarmq_replica::{EarlyTrim, TrimError, TrimTo};
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// Remembers a trim, in case it cannot be committed.
     pub(super) fn watch_trim(&mut self, to: TrimTo, cause: TrimCause) {
-        if !self.replica.is_leader()
-            || self.replica.is_only_member()
-            || self.replica.has_state_machine()
-        {
+        let early = self.replica.plan_early_trim(to);
+        let Some(watched) = self.watched_trims_of_term() else {
             return;
-        }
-        self.forget_outdated_trims();
-        let watched = self.watched_trims.get_or_insert_default();
-        watched.term = self.replica.leader_epoch();
+        };
         let countdown = match cause {
             TrimCause::Request => &mut watched.requested,
             TrimCause::Retention => &mut watched.expired,
         };
-        countdown.next = countdown.next.max(self.replica.plan_early_trim(to));
+        countdown.next = countdown.next.max(early);
         // A new leader cannot resolve the trim yet. One that is invalid, or deletes nothing, is no reason for an election.
         let deletes_records = match self.replica.start_after(to) {
-            Ok((_, start)) => start > self.replica.start_offset(),
+            Ok((_, start)) => start > self.replica.local_start_offset(),
             Err(error) => {
                 matches!(error, TrimError::NotAvailable)
-                    && !matches!(to, TrimTo::Offset(offset) if offset <= self.replica.start_offset() || offset > self.replica.end_offset())
+                    && !matches!(to, TrimTo::Offset(offset) if offset <= self.replica.local_start_offset() || offset > self.replica.end_offset())
             }
         };
-        if !deletes_records {
-            return;
+        if deletes_records {
+            self.watch_stall(cause);
         }
-        let stall = (watched.stall).get_or_insert(Stall::new(cause, self.replica.end_offset()));
+    }
+
+    /// Discards the uncommitted batches later, if full disks then still keep them in front of an entry that would free space.
+    pub(super) fn watch_stall(&mut self, cause: TrimCause) {
+        let end = self.replica.end_offset();
+        let Some(watched) = self.watched_trims_of_term() else {
+            return;
+        };
+        let stall = watched.stall.get_or_insert(Stall::new(cause, end));
         if cause == TrimCause::Request {
             stall.cause = cause;
         }
+    }
+
+    /// `None` unless this replica leads others, and its log may be trimmed early.
+    fn watched_trims_of_term(&mut self) -> Option<&mut WatchedTrims> {
+        if !self.replica.is_leader()
+            || self.replica.is_only_member()
+            || self.replica.has_state_machine()
+        {
+            return None;
+        }
+        self.forget_outdated_trims();
+        let watched = self.watched_trims.get_or_insert_default();
+        watched.term = self.replica.leader_epoch();
+        Some(watched)
     }
 
     fn forget_outdated_trims(&mut self) {
@@ -138,7 +155,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         if has_trimmed {
             tracing::warn!(
                 group = self.group.get(),
-                start_offset = self.replica.start_offset().get(),
+                start_offset = self.replica.local_start_offset().get(),
                 "deleting records before their trim is committed, because it waits behind batches that full disks cannot store"
             );
         }

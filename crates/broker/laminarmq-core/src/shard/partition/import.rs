@@ -29,9 +29,10 @@ impl<O: ShardTypeConfig> Partition<O> {
                 self.take_bytes(batches.iter().map(ImportedBatch::size).sum())
             }
             ImportStep::Mirror(step) if step.size() > 0 => self.take_bytes(step.size()),
-            ImportStep::Outcomes(_) | ImportStep::Finish | ImportStep::Mirror(_) => {
-                self.check_room_for_command()
-            }
+            ImportStep::Outcomes(_)
+            | ImportStep::Tier(_)
+            | ImportStep::Finish
+            | ImportStep::Mirror(_) => self.check_room_for_command(),
         });
         let this = next(token);
         match room.and_then(|()| Ok(self.replica.propose_import(import, this)?)) {

@@ -64,6 +64,10 @@ impl<O: ShardTypeConfig> Partition<O> {
             }
             Step::Change(change) => {
                 tracing::debug!(group = %self.group, ?change, "changing the members of a partition");
+                let members = self.replica.members();
+                if members.learners.is_empty() && !members.is_joint() {
+                    self.evict_for_new_replica(token);
+                }
                 // The next tick retries a rejected change.
                 self.replica
                     .propose_membership(&change, next(token))

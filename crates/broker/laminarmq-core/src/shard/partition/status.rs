@@ -17,8 +17,14 @@ impl<O: ShardTypeConfig> Partition<O> {
             self.sequence_gaps.begin_leadership();
         }
         let known = self.replica.is_watermark_known();
+        let evictable_bytes = self.evictable_bytes();
+        let tier = self.replica.tier();
         let mut status = PartitionStatus {
             start_offset: self.replica.start_offset(),
+            local_start_offset: self.replica.local_start_offset(),
+            tier_end: tier.map(|tier| tier.end).unwrap_or_default(),
+            tier_bytes: tier.map_or(0, |tier| tier.bytes()),
+            evictable_bytes,
             high_watermark: known.then(|| self.replica.high_watermark()),
             readable_end: self.replica.readable_offsets().end,
             oldest_transaction: self.replica.open_transactions().next().copied(),

@@ -3,6 +3,7 @@
 use super::Shard;
 use crate::limits::{BACKUP_PAUSE_INPUTS_MAX, BACKUP_PAUSE_TICKS_MAX};
 use crate::shard::backup::{BackupInput, BackupOutput, LeaderReport, ShardAnswer, ShardRequest};
+use crate::shard::tier::TierReport;
 use crate::shard::{Input, Output, QueueInput, ShardError, ShardTypeConfig};
 use laminarmq_replica::{GroupId, LogIndex, ReplicaId, Term};
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,6 +61,23 @@ impl<O: ShardTypeConfig> Shard<O> {
             ShardRequest::Terms => answer.terms = self.terms_of_followers(),
             ShardRequest::Hold(firsts) => self.set_holds(Some(firsts)),
             ShardRequest::Release => self.set_holds(None),
+            ShardRequest::Tiers(groups) => answer.tiers = self.report_tiers(groups),
+            ShardRequest::ChangeTiers(changes) => {
+                for (group, change) in changes {
+                    if let Ok((partition, token)) = self.partition(*group) {
+                        partition.change_tier(change, token);
+                    }
+                }
+            }
+            ShardRequest::SecureTiers(ends) => self.each_partition(|partition| {
+                let end = ends.get(&partition.replica().group());
+                end.is_some_and(|end| partition.set_secured_end(*end))
+            }),
+            ShardRequest::Evict(node, eviction) => {
+                let mut token = self.token;
+                self.each_partition(|partition| partition.evict_for(*node, *eviction, &mut token));
+                self.token = token;
+            }
         }
         answer
     }
@@ -67,8 +85,10 @@ impl<O: ShardTypeConfig> Shard<O> {
     fn report(&self, group: GroupId, round: u64) -> Option<LeaderReport> {
         let partition = self.reader(group).ok()?;
         let replica = partition.replica();
+        let (bounds, tier) = partition.bounds()?;
         Some(LeaderReport {
-            bounds: partition.bounds()?,
+            bounds,
+            tier,
             leader: replica.id(),
             term: replica.leader_epoch(),
             members: replica.members().clone(),
@@ -77,6 +97,16 @@ impl<O: ShardTypeConfig> Shard<O> {
                 .is_some_and(|it| self.has_led_during(it, group)),
             has_share_groups: !replica.ledgers().is_empty(),
         })
+    }
+
+    fn report_tiers(&mut self, groups: &BTreeSet<GroupId>) -> Vec<(GroupId, TierReport)> {
+        let mut reports = Vec::new();
+        for (group, partition) in &mut self.partitions {
+            if groups.contains(group) || partition.replica().tier().is_some() {
+                reports.extend(partition.report_tier().map(|report| (*group, report)));
+            }
+        }
+        reports
     }
 
     fn terms_of_followers(&self) -> Vec<(GroupId, ReplicaId, Term)> {

@@ -6,6 +6,7 @@
 use super::describe::{Source, Synonym};
 use super::setting::{Rule, Setting, stored};
 use super::table::{RETENTION_MS, TOPIC_CONFIGS};
+use super::tiering::TIERING_SYSTEM_ENABLE;
 use super::values::{NO_LIMIT, bound, int, long};
 use super::{CleanupPolicy, Described, SettingError, TopicDefaults, TopicSettings, ValueType};
 use crate::topics::is_internal;
@@ -61,8 +62,9 @@ pub fn find_dynamic(name: &str) -> Option<&'static Setting> {
         .chain(THREAD_CONFIGS)
         .chain(THROTTLE_CONFIGS);
     let setting = all.find(|setting| setting.node_name == name)?;
-    // Only the operator lowers the durability of all topics.
-    let is_fixed = name.is_empty() || name == "flush" || matches!(setting.rule, Rule::Only { .. });
+    // Only the operator lowers the durability of all topics, and each topic must ask for a tier itself.
+    let is_fixed = ["", "flush", TIERING_SYSTEM_ENABLE].contains(&name)
+        || matches!(setting.rule, Rule::Only { .. });
     (!is_fixed).then_some(setting)
 }
 
@@ -128,6 +130,14 @@ impl DynamicConfigs {
         }
     }
 
+    /// The cleanup policy of the topics that set none.
+    pub fn default_cleanup(&self) -> CleanupPolicy {
+        let value = super::find("cleanup.policy").and_then(|setting| self.get(setting));
+        value
+            .and_then(|value| CleanupPolicy::parse(value))
+            .unwrap_or_default()
+    }
+
     /// The configs in effect for a topic that stores `pairs`.
     pub fn resolve(
         &self,
@@ -146,6 +156,14 @@ impl DynamicConfigs {
         // A default of the node can change at any time, so it is overridden, not rejected.
         if settings.cleanup.compacts() && settings.queue.against_compaction().is_some() {
             settings.cleanup = CleanupPolicy::Delete;
+        }
+        // A tier cannot be compacted. A default that deletes nothing must not begin to delete here.
+        if settings.cleanup.compacts() && settings.tiering.is_enabled {
+            settings.cleanup = if settings.cleanup.deletes() {
+                CleanupPolicy::Delete
+            } else {
+                CleanupPolicy::None
+            };
         }
         // The two can come from different sources, each of which is valid. Compacting later loses nothing.
         let lags = &mut settings.compaction;

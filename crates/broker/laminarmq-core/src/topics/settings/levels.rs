@@ -9,15 +9,16 @@ use super::queue::{
     QUEUE_ID_WINDOW, QUEUE_ORDER, QUEUE_PARTITIONER, QUEUE_PARTITIONER_LEARNED, QUEUE_PAUSED,
 };
 use super::table::{BACKUP_ENABLE, EXPIRY_SUSPENDED, SCHEMA_VALIDATION};
+use super::tiering::REMOTE_STORAGE_ENABLE;
 use super::values::NO_LIMIT;
 use crate::features::Feature::{
-    AllTopicConfigs, Backups, Compaction, JobControl, LaterTopicConfigs, Queues, Schemas,
+    AllTopicConfigs, Backups, Compaction, JobControl, LaterTopicConfigs, Queues, Schemas, Tiering,
 };
 use crate::features::{Feature, FeatureLevel};
 use std::collections::BTreeMap;
 
 /// Configs of which versions without the feature accept one value.
-pub(super) const ONLY_VALUES: [(&str, &str, Feature); 13] = [
+pub(super) const ONLY_VALUES: [(&str, &str, Feature); 14] = [
     ("cleanup.policy", "delete", Compaction),
     ("delete.retention.ms", "86400000", Compaction),
     ("max.compaction.lag.ms", NO_LIMIT, Compaction),
@@ -31,6 +32,7 @@ pub(super) const ONLY_VALUES: [(&str, &str, Feature); 13] = [
     ("preallocate", "false", AllTopicConfigs),
     ("segment.jitter.ms", "0", AllTopicConfigs),
     ("unclean.leader.election.enable", "false", AllTopicConfigs),
+    (REMOTE_STORAGE_ENABLE, "false", Tiering),
 ];
 
 /// Defaults that the first version does not know. Without [`AllTopicConfigs`] they are accepted, but not stored.

@@ -20,6 +20,7 @@ pub mod share;
 mod table;
 #[cfg(test)]
 mod tests;
+mod tiering;
 mod types;
 mod values;
 
@@ -36,6 +37,9 @@ pub use restore::{RESTORE_SOURCE, RestoreSource};
 pub use setting::ValueType;
 pub use share::{DeadLetterRoute, ShareConfigs, ShareSettings, default_dead_letter_topic};
 pub use table::{BACKUP_ENABLE, EXPIRY_SUSPENDED};
+pub use tiering::{
+    DELETE_ON_DISABLE, REMOTE_STORAGE_ENABLE, TIERING_SYSTEM_ENABLE, TieringSettings,
+};
 pub use types::{SchemaValidation, SettingError, TimestampType, TopicDefaults, TopicSettings};
 
 use describe::{Source, Synonym};
@@ -46,6 +50,7 @@ use table::{FLUSH_LIMITS, RETENTION_MS, TOPIC_CONFIGS, find};
 use crate::limits;
 use crate::mirrors::{MIRROR_SOURCE, MirrorSource, Phase};
 use crate::shard::Retention;
+use crate::shard::tier::LocalRetention;
 use crate::time::millis;
 use laminarmq_replica::Flush;
 use std::collections::BTreeMap;
@@ -103,12 +108,14 @@ impl TopicSettings {
                 segment_age_ms: Some(limits::SEGMENT_AGE_DEFAULT_MS),
                 is_suspended: false,
                 fitted_segment_bytes: None,
+                local: LocalRetention::default(),
             },
             cleanup: CleanupPolicy::default(),
             compaction: CompactionSettings::default(),
             schema_validation: SchemaValidation::None,
             queue: QueueSettings::default(),
             is_backed_up: true,
+            tiering: TieringSettings::default(),
             is_expiry_suspended: false,
             restore: None,
             mirror: None,
@@ -139,6 +146,7 @@ impl TopicSettings {
         settings.check_compaction_lags()?;
         settings.add_queue_defaults(pairs);
         settings.check_queue()?;
+        settings.check_tiering()?;
         Ok(settings)
     }
 
@@ -198,8 +206,9 @@ impl TopicSettings {
         let fit = |bytes: u64| {
             (bytes / limits::SEGMENTS_PER_RETENTION).max(limits::FITTED_SEGMENT_BYTES_MIN)
         };
-        retention.fitted_segment_bytes = retention
-            .bytes
+        retention.local = self.tiering.local_retention();
+        let limits = [retention.bytes, retention.local.bytes];
+        retention.fitted_segment_bytes = (limits.into_iter().flatten().min())
             .filter(|_| !self.has_own_segment_bytes())
             .map(fit);
         retention
@@ -225,7 +234,11 @@ impl TopicSettings {
             .retention_in_effect()
             .fitted_segment_bytes
             .unwrap_or(u64::MAX);
-        (self.segment_bytes.min(of_retention)).min(limits::segment_bytes_of_disk(disk_bytes))
+        let largest = match self.tiering.is_enabled {
+            true => limits::TIERED_SEGMENT_BYTES,
+            false => self.segment_bytes,
+        };
+        (largest.min(of_retention)).min(limits::segment_bytes_of_disk(disk_bytes))
     }
 
     /// Returns how many replicas must have a batch before it is acknowledged with acks=all, for a partition with this

@@ -7,6 +7,7 @@ use super::queue::{
     QUEUE_ID_WINDOW, QUEUE_ORDER, QUEUE_PARTITIONER, QUEUE_PARTITIONER_LEARNED, QUEUE_PAUSED,
 };
 use super::setting::{Rule, Setting, ValueType, stored};
+use super::tiering::{DELETE_ON_DISABLE, REMOTE_STORAGE_ENABLE};
 use super::values::{
     NO_LIMIT, boolean, boolean_value, bound, bound_text, int, long, number, replicas, time_limit,
     time_limit_text,
@@ -205,22 +206,28 @@ pub(super) static TOPIC_CONFIGS: &[Setting] = &[
         replicas,
         "Replicas that are throttled as leaders. Has no effect: followers that catch up are throttled automatically.",
     ),
-    stored(
-        "local.retention.bytes",
-        "log.local.retention.bytes",
-        ValueType::Long,
-        "-2",
-        |value| long(value, -2).map(drop),
-        "Size of a partition that is kept on the broker, in bytes. Has no effect: tiered storage is not supported.",
-    ),
-    stored(
-        "local.retention.ms",
-        "log.local.retention.ms",
-        ValueType::Long,
-        "-2",
-        |value| long(value, -2).map(drop),
-        "Time for which records are kept on the broker, in milliseconds. Has no effect: tiered storage is not supported.",
-    ),
+    Setting {
+        name: "local.retention.bytes",
+        node_name: "log.local.retention.bytes",
+        value_type: ValueType::Long,
+        documentation: "Size of a tiered partition that is kept on the disks while they have space, in bytes. -2 or -1: as much as fits.",
+        rule: Rule::Field {
+            get: |settings| settings.tiering.local_bytes.to_string(),
+            set: |settings, value| {
+                long(value, -2).map(|value| settings.tiering.local_bytes = value)
+            },
+        },
+    },
+    Setting {
+        name: "local.retention.ms",
+        node_name: "log.local.retention.ms",
+        value_type: ValueType::Long,
+        documentation: "Time for which the records of a tiered topic are kept on the disks while they have space, in milliseconds. -2 or -1: as long as they fit.",
+        rule: Rule::Field {
+            get: |settings| settings.tiering.local_ms.to_string(),
+            set: |settings, value| long(value, -2).map(|value| settings.tiering.local_ms = value),
+        },
+    },
     Setting {
         name: "max.compaction.lag.ms",
         node_name: "log.cleaner.max.compaction.lag.ms",
@@ -466,7 +473,7 @@ pub(super) static TOPIC_CONFIGS: &[Setting] = &[
         ValueType::Long,
         "-1",
         |value| long(value, -1).map(drop),
-        "Size of the newest records that are not copied to remote storage, in bytes. Has no effect: tiered storage is not supported.",
+        "Size of the newest records that are not copied to remote storage, in bytes. Has no effect: records are copied for each restore point.",
     ),
     stored(
         "remote.copy.lag.ms",
@@ -474,34 +481,42 @@ pub(super) static TOPIC_CONFIGS: &[Setting] = &[
         ValueType::Long,
         "0",
         |value| long(value, -1).map(drop),
-        "Age from which a segment is copied to remote storage, in milliseconds. Has no effect: tiered storage is not supported.",
-    ),
-    stored(
-        "remote.log.copy.disable",
-        "",
-        ValueType::Boolean,
-        "false",
-        boolean,
-        "Whether no more segments are copied to remote storage. Has no effect: tiered storage is not supported.",
-    ),
-    stored(
-        "remote.log.delete.on.disable",
-        "",
-        ValueType::Boolean,
-        "false",
-        boolean,
-        "Whether remote segments are deleted when remote storage is disabled. Has no effect: tiered storage is not \
-         supported.",
+        "Age from which a segment is copied to remote storage, in milliseconds. Has no effect: records are copied for each restore point.",
     ),
     Setting {
-        name: "remote.storage.enable",
+        name: "remote.log.copy.disable",
+        node_name: "",
+        value_type: ValueType::Boolean,
+        documentation: "Whether the tier of a topic gets no further records. Those that it has stay readable.",
+        rule: Rule::Field {
+            get: |settings| settings.tiering.is_copy_disabled.to_string(),
+            set: |settings, value| {
+                boolean_value(value).map(|value| settings.tiering.is_copy_disabled = value)
+            },
+        },
+    },
+    Setting {
+        name: DELETE_ON_DISABLE,
+        node_name: "",
+        value_type: ValueType::Boolean,
+        documentation: "Whether tiered storage may be turned off for a topic, which deletes the records that are only in the bucket.",
+        rule: Rule::Field {
+            get: |settings| settings.tiering.deletes_on_disable.to_string(),
+            set: |settings, value| {
+                boolean_value(value).map(|value| settings.tiering.deletes_on_disable = value)
+            },
+        },
+    },
+    Setting {
+        name: REMOTE_STORAGE_ENABLE,
         node_name: "remote.log.storage.system.enable",
         value_type: ValueType::Boolean,
-        documentation: "Whether old segments are moved to remote storage. Only the default is accepted, as in Kafka \
-                        without tiered storage.",
-        rule: Rule::Only {
-            value: "false",
-            why: "tiered storage is not supported",
+        documentation: "Whether old records move to the bucket of the backup, where consumers still read them.",
+        rule: Rule::Field {
+            get: |settings| settings.tiering.is_enabled.to_string(),
+            set: |settings, value| {
+                boolean_value(value).map(|value| settings.tiering.is_enabled = value)
+            },
         },
     },
     Setting {

@@ -43,6 +43,7 @@ fn settings_override_the_defaults() {
             segment_age_ms: Some(7000),
             is_suspended: false,
             fitted_segment_bytes: None,
+            local: LocalRetention::default(),
         },
         cleanup: CleanupPolicy::DeleteCompact,
         compaction: CompactionSettings {
@@ -56,6 +57,7 @@ fn settings_override_the_defaults() {
         restore: None,
         mirror: None,
         is_backed_up: true,
+        tiering: TieringSettings::default(),
         is_expiry_suspended: false,
     };
     assert_eq!(settings, Ok(want));
@@ -112,7 +114,7 @@ fn unsupported_value_error_names_the_config() {
             "0:1,2",
             "PARTITION:NODE",
         ),
-        ("remote.storage.enable", "true", "not supported"),
+        ("local.retention.ms", "-3", "a number from -2"),
         ("message.timestamp.type", "now", "CreateTime"),
         ("unclean.thing", "1", "unknown topic config"),
     ] {

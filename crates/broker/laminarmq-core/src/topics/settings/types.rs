@@ -4,6 +4,7 @@ use super::cleanup::{CleanupPolicy, CompactionSettings};
 use super::compression::CompressionSettings;
 use super::queue::QueueSettings;
 use super::restore::RestoreSource;
+use super::tiering::TieringSettings;
 use crate::features::FeatureLevel;
 use crate::limits;
 use crate::mirrors::MirrorSource;
@@ -83,6 +84,7 @@ pub struct TopicSettings {
     pub queue: QueueSettings,
     /// Whether a backup has its records.
     pub is_backed_up: bool,
+    pub tiering: TieringSettings,
     /// Set by a restore, since old records would expire at once.
     pub is_expiry_suspended: bool,
     /// Set until its restore is complete. Meanwhile clients can only read or delete the topic, and it is not backed up.

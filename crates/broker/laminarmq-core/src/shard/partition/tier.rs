@@ -1,0 +1,227 @@
+//! Commits the tier of a partition, and decides which local records are evicted.
+
+use super::{Partition, Waiting, next};
+use crate::ids::NodeId;
+use crate::limits::{EVICTED_PART, SHORTAGE_ROLL_BYTES_MIN};
+use crate::shard::reclaim::bytes_before;
+use crate::shard::retention::{self, RetentionTime, Since};
+use crate::shard::tier::{Eviction, LocalRetention, TierReport};
+use crate::shard::watched_trims::TrimCause;
+use crate::shard::{Retention, ShardError, ShardTypeConfig};
+use laminarmq::SegmentInfo;
+use laminarmq_replica::{LogIndex, Offset, TierChange, Token, TrimProposed, TrimTo};
+
+/// What a tiered partition knows beside its log.
+#[derive(Debug, Default)]
+pub(super) struct Tiering {
+    /// As of the last check of the retention.
+    local: LocalRetention,
+    /// The end of the tier in the last restore point.
+    secured_end: Offset,
+    /// The evictable bytes, with the revision of the tier and the start of the log for which they were measured.
+    evictable: Option<((u64, u64), u64)>,
+}
+
+impl<O: ShardTypeConfig> Partition<O> {
+    pub(in crate::shard) fn set_secured_end(&mut self, end: Offset) -> bool {
+        let tiering = self.tiering.get_or_insert_default();
+        tiering.evictable = None;
+        std::mem::replace(&mut tiering.secured_end, end) != end
+    }
+
+    fn secured_end(&self) -> Offset {
+        self.tiering
+            .as_ref()
+            .map_or(Offset(0), |tiering| tiering.secured_end)
+    }
+
+    fn local_retention(&self) -> LocalRetention {
+        self.tiering
+            .as_ref()
+            .map(|tiering| tiering.local)
+            .unwrap_or_default()
+    }
+
+    /// Offsets below the local start must not count as deleted while a corrupt checkpoint may have them in its tier.
+    pub(super) fn check_tier_is_known(&self) -> Result<(), ShardError> {
+        if self.local_retention().is_tiered && self.replica.may_lack_tier() {
+            return Err(ShardError::NotAvailable);
+        }
+        Ok(())
+    }
+
+    /// The first entry that must stay on the disk. `None`: nothing may be evicted.
+    fn eviction_limit(&self) -> Option<LogIndex> {
+        self.replica.eviction_limit(self.secured_end()).ok()?
+    }
+
+    /// The size of the local entries before this one.
+    pub(super) fn bytes_before(&self, index: LogIndex) -> u64 {
+        let log = self.replica.log();
+        let segments = log
+            .segments()
+            .take_while(|segment| segment.base_index < index.get());
+        segments
+            .map(|segment| bytes_before(log, index.get(), &segment))
+            .sum()
+    }
+
+    pub(super) fn evictable_bytes(&mut self) -> u64 {
+        let Some(tier) = self.replica.tier() else {
+            return 0;
+        };
+        let state = (tier.revision, self.replica.log().start_index());
+        let known = self.tiering.as_ref().and_then(|tiering| tiering.evictable);
+        let bytes = match known {
+            Some((measured, bytes)) if measured == state => return bytes,
+            _ => self
+                .eviction_limit()
+                .map_or(0, |limit| self.bytes_before(limit)),
+        };
+        self.tiering.get_or_insert_default().evictable = Some((state, bytes));
+        bytes
+    }
+
+    /// `None`: its log cannot be read.
+    pub(in crate::shard) fn report_tier(&mut self) -> Option<TierReport> {
+        let evictable_bytes = self.evictable_bytes();
+        let replica = &self.replica;
+        let committed = replica.committed_tier().ok()?;
+        let next_offset = replica
+            .tier()
+            .map_or(replica.local_start_offset(), |tier| tier.end);
+        let (first_pending, _) = replica
+            .visible_start_after(TrimTo::Offset(next_offset))
+            .ok()?;
+        let write_segment = replica.log().segments().last()?;
+        let bytes = self.bytes();
+        Some(TierReport {
+            tier: committed
+                .map(|committed| committed.tier)
+                .unwrap_or_default(),
+            leads: replica.leads_in_full()
+                && replica.is_watermark_known()
+                && !replica.may_lack_tier(),
+            next_offset,
+            last_stable_offset: replica.last_stable_offset(),
+            pending_bytes: bytes.saturating_sub(self.bytes_before(first_pending)),
+            has_pending_segment: first_pending.get() < write_segment.base_index,
+            evictable_bytes,
+            pinned_bytes: bytes.saturating_sub(evictable_bytes),
+        })
+    }
+
+    /// The caller learns the outcome from the next reports.
+    pub(in crate::shard) fn change_tier(&mut self, change: &TierChange, token: &mut Token) {
+        // The checkpoint is the way to free a full disk, so it must not wait behind batches.
+        self.watch_stall(TrimCause::Retention);
+        if let Err(error) = self.replica.change_tier(change, next(token)) {
+            self.replica.abandon_unwritten_data();
+            tracing::debug!(group = %self.group, %error, "cannot change the tier of a partition, retrying in the next round");
+        }
+    }
+
+    /// Evicts the entries before `first`, as far as that is allowed.
+    fn evict_before(&mut self, first: LogIndex, token: &mut Token) {
+        let Some(first) = self.eviction_limit().map(|limit| limit.min(first)) else {
+            return;
+        };
+        self.watch_trim(TrimTo::Index(first), TrimCause::Retention);
+        let this = next(token);
+        match self
+            .replica
+            .propose_eviction(first, self.secured_end(), this)
+        {
+            Ok(TrimProposed::Queued) => drop(self.waiting.insert(this, Waiting::Answered)),
+            Ok(TrimProposed::Already) => {}
+            // The next check tries again.
+            Err(_) => drop(self.replica.abandon_unwritten_data()),
+        }
+    }
+
+    /// Frees space for a node, if this replica leads and that node has one. Returns whether the partition has work to do.
+    pub(in crate::shard) fn evict_for(
+        &mut self,
+        node: NodeId,
+        eviction: Eviction,
+        token: &mut Token,
+    ) -> bool {
+        let members = self.replica.members();
+        let mut replicas = members.voters.iter().chain(&members.learners);
+        if self.replica.tier().is_none()
+            || !self.replica.is_leader()
+            || !replicas.any(|replica| NodeId::of(*replica) == Some(node))
+        {
+            return false;
+        }
+        let limit = self.eviction_limit().unwrap_or_default();
+        let bases = self
+            .replica
+            .log()
+            .segments()
+            .skip(1)
+            .map(|segment| LogIndex(segment.base_index));
+        let starts = Vec::from_iter(bases.take_while(|base| *base <= limit));
+        let oldest = starts.get(starts.len().saturating_sub(1) / EVICTED_PART);
+        match (eviction, oldest) {
+            (Eviction::All, _) => self.evict_before(limit, token),
+            (Eviction::Oldest, Some(first)) => self.evict_before(*first, token),
+            (Eviction::Oldest, None) => {}
+        }
+        let log = self.replica.log();
+        if log.segments().len() == 1 && log.write_segment_bytes() >= SHORTAGE_ROLL_BYTES_MIN {
+            self.replica.roll_now();
+        }
+        true
+    }
+
+    /// Lets a new replica copy only what the tier lacks, unless the topic says what stays on the disks.
+    pub(super) fn evict_for_new_replica(&mut self, token: &mut Token) {
+        if !self.local_retention().has_limits() {
+            self.evict_before(LogIndex(u64::MAX), token);
+        }
+    }
+
+    /// Evicts the segments that exceed the local limits.
+    pub(super) fn apply_local_retention(
+        &mut self,
+        local: LocalRetention,
+        segments: &[SegmentInfo],
+        time: &RetentionTime,
+        since: Since,
+        token: &mut Token,
+    ) {
+        if local != self.local_retention() {
+            self.tiering.get_or_insert_default().local = local;
+        }
+        if !local.has_limits() || !self.replica.is_leader() {
+            return;
+        }
+        let rules = Retention {
+            age_ms: local.age_ms,
+            bytes: local.bytes,
+            ..Retention::default()
+        };
+        match retention::plan(segments, time, since, &rules).trim {
+            Some(TrimTo::Index(first)) => self.evict_before(first, token),
+            Some(TrimTo::HighWatermark) => self.evict_before(LogIndex(u64::MAX), token),
+            Some(TrimTo::Offset(_)) | None => {}
+        }
+    }
+
+    /// The age limit for local segments. Their deletion also deletes the records before them, so it waits until those have expired.
+    pub(super) fn age_limit_after_tier(
+        &self,
+        age_ms: Option<u64>,
+        time: &RetentionTime,
+    ) -> Option<u64> {
+        let local_start = self.replica.local_start_offset();
+        let Some(tier) = self.replica.tier().filter(|tier| tier.start < local_start) else {
+            return age_ms;
+        };
+        let oldest_ms = time.now_ms.saturating_sub_unsigned(age_ms?);
+        let summaries = tier.pages.iter().map(|page| &page.summary);
+        let mut remote = summaries.take_while(|summary| summary.offsets.start < local_start);
+        age_ms.filter(|_| remote.all(|summary| summary.dated_ms < oldest_ms))
+    }
+}

@@ -1,0 +1,50 @@
+//! What a shard reports about tiers, and the rules for the local records that they have (`docs/adr/0048-tiered-storage.md`).
+
+use laminarmq_replica::{Offset, Tier};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// The limits for the local records of a tiered partition. `None`: only the free space limits them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct LocalRetention {
+    /// Whether the topic is tiered. The limits apply only then.
+    pub is_tiered: bool,
+    /// See [`Retention::age_ms`](super::Retention::age_ms).
+    pub age_ms: Option<u64>,
+    /// See [`Retention::bytes`](super::Retention::bytes).
+    pub bytes: Option<u64>,
+}
+
+impl LocalRetention {
+    pub fn has_limits(&self) -> bool {
+        self.age_ms.is_some() || self.bytes.is_some()
+    }
+}
+
+/// How much a node needs the space of evictable records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Eviction {
+    /// Each partition evicts the oldest quarter of its evictable segments.
+    Oldest,
+    All,
+}
+
+/// The tier of one replica, and the records that follow it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct TierReport {
+    /// The committed tier. It is empty if there is none.
+    pub tier: Arc<Tier>,
+    /// Whether the replica leads, and knows what is committed.
+    pub leads: bool,
+    /// The first offset that the tier lacks.
+    pub next_offset: Offset,
+    pub last_stable_offset: Offset,
+    /// The size of the local entries from `next_offset` on.
+    pub pending_bytes: u64,
+    /// Whether a sealed segment has some of them.
+    pub has_pending_segment: bool,
+    /// The size of the local entries that may be evicted now.
+    pub evictable_bytes: u64,
+    /// The size of the others.
+    pub pinned_bytes: u64,
+}

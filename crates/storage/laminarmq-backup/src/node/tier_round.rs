@@ -1,0 +1,133 @@
+//! The part of a round that precedes its cut: all nodes bring their tiers up to date.
+
+use super::agent::Agent;
+use super::cut::Cut;
+use super::error::Shortfall;
+use super::messages::{Request, TierOrder, Upload};
+use super::round::await_upload;
+use super::writer::Writer;
+use crate::format::catalog::Catalog;
+use futures_util::future::join_all;
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::shard::backup::ShardRequest;
+use laminarmq_replica::{GroupId, TierChange};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The backup copies up to this number of runs of a log whose tier has failed to take them.
+const DUPLICATED_RUNS_MAX: u64 = 4;
+
+/// What the nodes have reported.
+#[derive(Default)]
+pub(super) struct TierUploads {
+    current: BTreeSet<GroupId>,
+    growing: BTreeSet<GroupId>,
+    shortfalls: BTreeMap<NodeId, Shortfall>,
+}
+
+/// The logs of a cut that keep their previous state in its point.
+#[derive(Default)]
+pub(super) struct Postponed {
+    pub(super) groups: BTreeSet<GroupId>,
+    /// The first reason of each node, unless that is only a lack of time.
+    pub(super) shortfalls: BTreeMap<NodeId, Shortfall>,
+}
+
+pub(super) async fn upload(agent: &Agent, writer: &Writer<'_>) -> TierUploads {
+    let mut uploads = TierUploads::default();
+    if agent.host.layout().tiers.is_empty() {
+        return uploads;
+    }
+    let orders = writer.catalog.logs.iter().filter_map(|(group, log)| {
+        let tier = log.tier.as_ref()?;
+        Some((
+            *group,
+            TierOrder {
+                revision: tier.revision,
+                secured_end: tier.end,
+            },
+        ))
+    });
+    let round = agent.host.random();
+    let request = &Request::UploadTiers(Upload {
+        round,
+        history: writer.history.id,
+        point: writer.next_number(),
+        time_ms: agent.host.now().wall_ms,
+        orders: Vec::new(),
+        is_demanded: agent.demands.borrow().is_pending(),
+        tiers: Some(orders.collect()),
+    });
+    let nodes = agent.nodes();
+    let results = join_all(Vec::from_iter(
+        nodes
+            .iter()
+            .map(|node| await_upload(agent, *node, request, round)),
+    ));
+    for (node, result) in nodes.iter().copied().zip(results.await) {
+        let shortfall = result.map_or_else(Some, |uploaded| {
+            uploads.current.extend(uploaded.current_tiers);
+            uploads.growing.extend(uploaded.growing_tiers);
+            uploaded
+                .store_error
+                .map(|error| Shortfall::Store { node, error })
+        });
+        uploads
+            .shortfalls
+            .extend(shortfall.map(|shortfall| (node, shortfall)));
+    }
+    uploads
+}
+
+impl TierUploads {
+    /// A log waits if its tier will take most of its new records. So does one that has lost its tier, which gets that of the catalog.
+    pub(super) async fn postpone(
+        mut self,
+        agent: &Agent,
+        catalog: &Catalog,
+        cut: &Cut,
+    ) -> Postponed {
+        let mut postponed = Postponed::default();
+        let mut recoveries = BTreeMap::<NodeId, Vec<_>>::new();
+        for (group, (node, report)) in &cut.reports {
+            let revision = report.tier.as_ref().map_or(0, |tier| tier.revision);
+            let known = catalog.logs.get(group).and_then(|log| log.tier.clone());
+            let is_copied = cut
+                .layout
+                .tiers
+                .get(group)
+                .is_some_and(|rules| rules.is_copied);
+            let is_large =
+                report.bounds.bytes > DUPLICATED_RUNS_MAX * agent.config.block_bytes as u64;
+            if let Some(known) = known.filter(|known| known.revision > revision) {
+                tracing::warn!(
+                    partition = %cut.layout.name_of(*group),
+                    "a partition has lost the list of its tiered records; taking it from the last restore point"
+                );
+                recoveries
+                    .entry(*node)
+                    .or_default()
+                    .push((*group, TierChange::Recover(known)));
+            } else if !is_copied || !is_large || self.current.contains(group) {
+                continue;
+            }
+            postponed.groups.insert(*group);
+            let behind = || {
+                (!self.growing.contains(group))
+                    .then(|| Shortfall::TierBehind(cut.layout.name_of(*group)))
+            };
+            if !postponed.shortfalls.contains_key(node) {
+                let shortfall = self.shortfalls.remove(node).or_else(behind);
+                postponed
+                    .shortfalls
+                    .extend(shortfall.map(|shortfall| (*node, shortfall)));
+            }
+        }
+        for (node, changes) in recoveries {
+            // The next round repeats it if that is needed.
+            agent
+                .tell_shards(&[node], ShardRequest::ChangeTiers(changes))
+                .await;
+        }
+        postponed
+    }
+}

@@ -1,0 +1,129 @@
+//! Uses the disk of this node as a cache for its tiers: evicts records when space is short, and asks for a point while that would let
+//! many more be evicted. Also clears the tiers of topics that are no longer tiered. Only the point needs the bucket.
+
+use super::agent::Agent;
+use super::host::{FreeSpace, Layout, until};
+use crate::limits::{CHECK_INTERVAL, TIER_DEMAND_PAUSE, TIER_IDLE_CHECKS};
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use laminarmq_core::metadata::BackupCommand;
+use laminarmq_core::shard::backup::ShardRequest;
+use laminarmq_core::shard::tier::{Eviction, TierReport};
+use laminarmq_replica::{GroupId, TierChange};
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+
+/// The oldest records are evicted while less than this part of the disk is free, and all below the next one.
+const FREE_PART_MIN: u64 = 3;
+const FREE_PART_URGENT: u64 = 8;
+/// A point is due once the records that it would make evictable have this part of the space that is free or evictable.
+const PINNED_PART_MAX: u64 = 3;
+
+type Reports = BTreeMap<GroupId, TierReport>;
+
+pub async fn run_tiers(agent: &Agent) -> Infallible {
+    let mut demand: Option<BoxFuture<'_, ()>> = None;
+    let mut idle_checks = 0;
+    loop {
+        let is_served = match &mut demand {
+            Some(point) => until(agent.host.sleep(CHECK_INTERVAL), point)
+                .await
+                .is_some(),
+            None => agent.host.sleep(CHECK_INTERVAL).map(|()| false).await,
+        };
+        demand.take_if(|_| is_served);
+        if idle_checks > 0 && !agent.host.has_tiered_topics() {
+            idle_checks -= 1;
+            continue;
+        }
+        let layout = agent.host.layout();
+        let reports = agent
+            .tier_reports(layout.tiers.keys().copied().collect())
+            .await;
+        if reports.is_empty() {
+            idle_checks = TIER_IDLE_CHECKS;
+            continue;
+        }
+        clear_disabled(agent, &layout, &reports).await;
+        let space = agent.host.free_space();
+        if let Some(eviction) = eviction(space) {
+            agent
+                .tell_shards(
+                    &agent.nodes(),
+                    ShardRequest::Evict(agent.host.id(), eviction),
+                )
+                .await;
+        }
+        if demand.is_none() && !is_served && needs_point(agent, &layout, &reports, space) {
+            demand = Some(await_point(agent).boxed());
+        }
+    }
+}
+
+fn eviction(FreeSpace { free, total }: FreeSpace) -> Option<Eviction> {
+    if free < total / FREE_PART_URGENT {
+        Some(Eviction::All)
+    } else {
+        (free < total / FREE_PART_MIN).then_some(Eviction::Oldest)
+    }
+}
+
+fn needs_point(agent: &Agent, layout: &Layout, reports: &Reports, space: FreeSpace) -> bool {
+    let heard = agent.heard.borrow();
+    let (mut pinned, mut available) = (0, space.free);
+    for (group, report) in reports {
+        let secured_end = heard.tier_ends.get(group).copied().unwrap_or_default();
+        let is_copied = layout.tiers.get(group).is_some_and(|rules| rules.is_copied);
+        let can_grow = is_copied
+            && report.last_stable_offset > report.next_offset
+            && (report.has_pending_segment
+                || report.pending_bytes >= agent.config.tier_demand_bytes_min());
+        if can_grow || report.tier.end > secured_end.max(report.tier.secured_end) {
+            pinned += report.pinned_bytes;
+        }
+        available = available.saturating_add(report.evictable_bytes);
+    }
+    pinned > available / PINNED_PART_MAX
+}
+
+/// Each demand ends the pause after a failed round, so the next one waits.
+async fn await_point(agent: &Agent) {
+    if !agent
+        .request_point()
+        .await
+        .is_ok_and(|point| point.is_complete())
+    {
+        agent.host.sleep(TIER_DEMAND_PAUSE).await;
+    }
+}
+
+async fn clear_disabled(agent: &Agent, layout: &Layout, reports: &Reports) {
+    let disabled = |layout: &Layout| {
+        let led = reports
+            .iter()
+            .filter(|(_, report)| report.leads && !report.tier.is_empty());
+        let disabled =
+            led.filter(|(group, _)| !layout.tiers.contains_key(group) && layout.has(**group));
+        Vec::from_iter(disabled.map(|(group, report)| {
+            (
+                *group,
+                TierChange::Clear {
+                    revision: report.tier.revision,
+                },
+            )
+        }))
+    };
+    // This node may have metadata from before the topic was tiered.
+    if disabled(layout).is_empty() || agent.host.commit(BackupCommand::Barrier).await.is_err() {
+        return;
+    }
+    let layout = agent.host.layout();
+    let changes = disabled(&layout);
+    for (group, _) in &changes {
+        tracing::info!(
+            partition = %layout.name_of(*group),
+            "deleting the records that are only in the bucket, because tiered storage was turned off"
+        );
+    }
+    agent.change_tiers(changes).await;
+}

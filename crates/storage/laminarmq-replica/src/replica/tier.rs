@@ -1,0 +1,238 @@
+//! Proposes the changes of the [tier](crate::tier), and evicts the local records that it has.
+
+use std::sync::Arc;
+
+use laminarmq::{LogEnv, ReadError, poll_ready};
+
+use crate::derived::newest_checkpoint;
+use crate::kind::Effect;
+use crate::replica::{Replica, TrimProposed};
+use crate::{
+    LogIndex, LogStart, Offset, ProposeError, Term, Tier, TierChange, Token, TrimError, TrimTo,
+};
+
+/// The committed tier of a partition, and how its log continues it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommittedTier {
+    /// It may be empty.
+    pub tier: Arc<Tier>,
+    /// The first entry that a copy of the partition needs beside the tier.
+    pub rest: LogStart,
+    /// A checkpoint from there on that has the tier.
+    pub checkpoint: LogIndex,
+}
+
+impl<E: LogEnv> Replica<E> {
+    /// The committed tier, if it has records.
+    #[inline]
+    pub fn tier(&self) -> Option<&Arc<Tier>> {
+        let committed = self.derived.tiers.committed();
+        committed.filter(|tier| tier.reaches(self.start.offset))
+    }
+
+    /// `None` unless the partition has ever had a tier.
+    pub fn committed_tier(&self) -> Result<Option<CommittedTier>, ReadError> {
+        let Some(tier) = self.derived.tiers.committed() else {
+            return Ok(None);
+        };
+        let mut checkpoint = self.derived.tiers.committed_checkpoint();
+        let rest = self.position_after_tier(tier.end)?;
+        if checkpoint < rest.index {
+            // A trim has deleted it after proposing another one.
+            let later = rest.index.get()..self.visible.get() + 1;
+            checkpoint = newest_checkpoint(self.log(), later)?.unwrap_or(self.visible);
+        }
+        Ok(Some(CommittedTier {
+            tier: self.without_gap(tier),
+            rest,
+            checkpoint,
+        }))
+    }
+
+    /// Whether a lost entry may be a checkpoint with a tier that has records before the local start.
+    pub fn may_lack_tier(&self) -> bool {
+        let losses = &self.consensus.store().losses;
+        self.start.offset > Offset(0)
+            && self.tier().is_none()
+            && (losses.first_with(self.derived.first_needed().get(), Effect::OnAppend)).is_some()
+    }
+
+    /// The same while another replica may still repair the entry.
+    pub(super) fn awaits_tier(&self) -> bool {
+        self.awaits_producers() && self.may_lack_tier()
+    }
+
+    /// A tier that the log does not continue counts as empty.
+    fn without_gap(&self, tier: &Arc<Tier>) -> Arc<Tier> {
+        if tier.is_empty() || tier.reaches(self.start.offset) {
+            return Arc::clone(tier);
+        }
+        Arc::new(tier.cleared())
+    }
+
+    fn latest_tier(&self) -> Arc<Tier> {
+        let latest = self.derived.tiers.latest();
+        latest.map_or_else(Arc::default, |tier| self.without_gap(tier))
+    }
+
+    /// The position after the last local batch that begins before `end`.
+    fn position_after_tier(&self, end: Offset) -> Result<LogStart, ReadError> {
+        if end <= self.start.offset {
+            return Ok(self.start);
+        }
+        let last = poll_ready(self.log().last_with_key_at_most(end.get() - 1))?;
+        let last = last.filter(|entry| entry.index >= self.start.index.get());
+        Ok(last.map_or(self.start, |entry| LogStart {
+            index: LogIndex(entry.index + 1),
+            prev_term: Term(entry.term),
+            offset: end,
+        }))
+    }
+
+    /// As leader: proposes a change, unless the tier is not in the state that it expects. Returns whether it did. `token` is returned in
+    /// the effects if the change also deletes local records.
+    pub fn change_tier(&mut self, change: &TierChange, token: Token) -> Result<bool, TrimError> {
+        self.may_propose(0)?;
+        if !self.leads_in_full() {
+            return Err(TrimError::NotAvailable);
+        }
+        let tier = self.latest_tier();
+        match change {
+            TierChange::Extend(extension) => {
+                let extended = tier.extended(extension, self.start.offset);
+                let Some(extended) = extended.filter(|next| next.end <= self.high_watermark) else {
+                    return Ok(false);
+                };
+                self.propose_tier(extended)?;
+            }
+            &TierChange::Expire {
+                generation,
+                start,
+                first_block,
+            } if generation == tier.generation && (tier.start..=tier.end).contains(&start) => {
+                let mut trimmed = tier.trimmed(start);
+                trimmed.first_block = first_block.filter(|_| !trimmed.is_empty());
+                self.propose_tier(trimmed)?;
+                self.trim_local_log(start, token)?;
+            }
+            TierChange::Clear { revision } if *revision == tier.revision => {
+                self.propose_tier(tier.cleared())?;
+            }
+            TierChange::Truncate { generation, pages } if *generation == tier.generation => {
+                // An eviction that is not committed yet would move the local start.
+                let truncated = tier.truncated(pages, self.start.offset.max(self.proposed_start));
+                let Some(truncated) = truncated else {
+                    return Ok(false);
+                };
+                self.propose_tier(truncated)?;
+            }
+            TierChange::Recover(known) if known.revision > tier.revision && known.is_valid() => {
+                let mut recovered = tier.replaced_by(known);
+                if !self.continues(known) {
+                    recovered = recovered.cleared();
+                }
+                let end = recovered.end;
+                self.propose_tier(recovered)?;
+                // A log that was lost as a whole has a gap in the place of these records.
+                self.trim_local_log(end, token)?;
+            }
+            TierChange::Expire { .. }
+            | TierChange::Clear { .. }
+            | TierChange::Truncate { .. }
+            | TierChange::Recover(_) => {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn continues(&self, tier: &Tier) -> bool {
+        tier.reaches(self.start.offset) && tier.end <= self.high_watermark
+    }
+
+    /// Proposes to use the tier of another topic, whose offsets this log continues.
+    pub(super) fn borrow_tier(&mut self, other: &Tier) -> Result<(), ProposeError> {
+        if !other.is_valid() || !self.continues(other) {
+            return Err(ProposeError::Unsettled);
+        }
+        self.propose_tier(Tier {
+            foreign_end: other.end,
+            ..self.latest_tier().replaced_by(other)
+        })
+    }
+
+    /// Proposes to delete the records of the tier before this offset. Returns whether that is not committed yet.
+    pub(super) fn trim_tier(&mut self, start: Offset) -> Result<bool, ProposeError> {
+        if self.derived.tiers.latest().is_none() {
+            return Ok(false);
+        }
+        let tier = self.latest_tier();
+        if !tier.is_empty() && start > tier.start {
+            self.propose_tier(tier.trimmed(start))?;
+            return Ok(true);
+        }
+        Ok(self.tier().is_some_and(|committed| start > committed.start))
+    }
+
+    fn propose_tier(&mut self, mut tier: Tier) -> Result<(), ProposeError> {
+        assert!(tier.is_valid(), "a change keeps the invariants: {tier:?}");
+        if !self.propose_checkpoint() {
+            return Err(ProposeError::HandingOver);
+        }
+        tier.revision += 1;
+        self.derived.tiers.propose(tier);
+        Ok(())
+    }
+
+    fn trim_local_log(&mut self, offset: Offset, token: Token) -> Result<(), TrimError> {
+        if offset > self.start.offset {
+            self.propose_trim_entry(self.resolve_visible(TrimTo::Offset(offset))?, token)?;
+        }
+        Ok(())
+    }
+
+    /// The first entry that must stay in the local log. A restore point has had the tier up to `secured_end`. `None`: the partition has
+    /// no tier, or that is being cleared.
+    pub fn eviction_limit(&self, secured_end: Offset) -> Result<Option<LogIndex>, TrimError> {
+        let Some(tier) = self.tier() else {
+            return Ok(None);
+        };
+        if self.latest_tier().generation != tier.generation {
+            return Ok(None);
+        }
+        let end = tier.secured_end.max(secured_end).min(tier.end);
+        let first = self.resolve_visible(TrimTo::Offset(end))?.first;
+        // A tier has only batches, and share groups read their timetables from the log.
+        let ledgers = self.ledgers().values();
+        let oldest =
+            ledgers.filter_map(|ledger| ledger.timetables.range(self.start.index..).next());
+        Ok(Some(
+            oldest.map(|(index, _)| *index).fold(first, LogIndex::min),
+        ))
+    }
+
+    /// As leader: proposes to delete the local entries before `first`, as far as [`Self::eviction_limit`] allows. Their records stay
+    /// readable. `token` is returned in the effects once that is committed.
+    pub fn propose_eviction(
+        &mut self,
+        first: LogIndex,
+        secured_end: Offset,
+        token: Token,
+    ) -> Result<TrimProposed, TrimError> {
+        let Some(limit) = self.eviction_limit(secured_end)? else {
+            return Ok(TrimProposed::Already);
+        };
+        let trim = self.resolve_visible(TrimTo::Index(first.min(limit)))?;
+        // Each eviction adds entries, which alone must not cause the next one.
+        if trim.offset <= self.start.offset {
+            return Ok(TrimProposed::Already);
+        }
+        self.may_propose(0)?;
+        assert!(
+            self.latest_tier().reaches(trim.offset),
+            "only records of the tier are evicted"
+        );
+        self.propose_trim_entry(trim, token)?;
+        Ok(TrimProposed::Queued)
+    }
+}

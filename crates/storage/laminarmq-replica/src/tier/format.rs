@@ -1,0 +1,150 @@
+//! The encoding of a tier in a checkpoint. It is described in `docs/formats/log-entries.md`.
+
+use bytes::BufMut;
+
+use super::{BatchSummary, FirstBlock, PageRef, TIER_PARTS_MAX, Tier, TierOwner, TierSource};
+use crate::Offset;
+use crate::wire::{Cursor, Decode};
+
+impl Tier {
+    /// The tier in the payload of the checkpoint at `index`. `None`: it has none, or is invalid.
+    #[must_use]
+    pub fn of_checkpoint(payload: &[u8], index: crate::LogIndex) -> Option<std::sync::Arc<Self>> {
+        crate::producers::Checkpoint::decode(payload, index)
+            .ok()?
+            .tier
+    }
+
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        out.put_u64_le(self.revision);
+        out.put_u64_le(self.generation);
+        for offset in [self.start, self.end, self.secured_end, self.foreign_end] {
+            out.put_u64_le(offset.get());
+        }
+        out.put_u8(self.first_block.is_some().into());
+        if let Some(first) = self.first_block {
+            out.put_u64_le(first.bytes_before);
+            out.put_u64_le(first.bytes);
+            out.put_i64_le(first.dated_ms);
+        }
+        encode_list(&self.pages, out, PageRef::encode);
+        encode_list(&self.sources, out, TierSource::encode);
+    }
+
+    /// `None`: invalid input.
+    pub(crate) fn decode(cursor: &mut Cursor<'_>) -> Option<Self> {
+        let tier = Self {
+            revision: counter(cursor)?,
+            generation: counter(cursor)?,
+            start: offset(cursor)?,
+            end: offset(cursor)?,
+            secured_end: offset(cursor)?,
+            foreign_end: offset(cursor)?,
+            first_block: optional(cursor, FirstBlock::decode)?,
+            pages: decode_list(cursor, PageRef::decode)?,
+            sources: decode_list(cursor, TierSource::decode)?,
+        };
+        tier.is_valid().then_some(tier)
+    }
+}
+
+impl FirstBlock {
+    fn decode(cursor: &mut Cursor<'_>) -> Option<Self> {
+        Some(Self {
+            bytes_before: cursor.u64().ok()?,
+            bytes: cursor.u64().ok()?,
+            dated_ms: cursor.i64().ok()?,
+        })
+    }
+}
+
+impl PageRef {
+    fn encode(&self, out: &mut Vec<u8>) {
+        out.put_u8(self.level);
+        out.put_u64_le(self.point);
+        out.put_u64_le(self.random);
+        out.put_u64_le(self.summary.offsets.start.get());
+        out.put_u64_le(self.summary.offsets.end.get());
+        out.put_u64_le(self.summary.bytes);
+        out.put_i64_le(self.summary.max_timestamp);
+        out.put_i64_le(self.summary.dated_ms);
+    }
+
+    fn decode(cursor: &mut Cursor<'_>) -> Option<Self> {
+        Some(Self {
+            level: cursor.u8().ok()?,
+            point: cursor.u64().ok()?,
+            random: cursor.u64().ok()?,
+            summary: BatchSummary {
+                offsets: offset(cursor)?..offset(cursor)?,
+                bytes: cursor.u64().ok()?,
+                max_timestamp: cursor.i64().ok()?,
+                dated_ms: cursor.i64().ok()?,
+            },
+        })
+    }
+}
+
+impl TierSource {
+    fn encode(&self, out: &mut Vec<u8>) {
+        out.put_u64_le(self.owner.history);
+        out.put_slice(&self.owner.topic);
+        out.put_u32_le(self.owner.partition);
+        out.put_u64_le(self.owner.generation);
+        out.put_u8(self.key_id.is_some().into());
+        if let Some(key_id) = self.key_id {
+            out.put_slice(&key_id);
+        }
+        out.put_u64_le(self.end.get());
+    }
+
+    fn decode(cursor: &mut Cursor<'_>) -> Option<Self> {
+        Some(Self {
+            owner: TierOwner {
+                history: cursor.u64().ok()?,
+                topic: cursor.array().ok()?,
+                partition: cursor.u32().ok()?,
+                generation: cursor.u64().ok()?,
+            },
+            key_id: optional(cursor, |cursor| cursor.array().ok())?,
+            end: offset(cursor)?,
+        })
+    }
+}
+
+/// A number that can still be incremented.
+fn counter(cursor: &mut Cursor<'_>) -> Option<u64> {
+    u64::try_from(cursor.i64().ok()?).ok()
+}
+
+fn offset(cursor: &mut Cursor<'_>) -> Option<Offset> {
+    counter(cursor).map(Offset)
+}
+
+/// The outer `None` stands for invalid input.
+fn optional<T>(
+    cursor: &mut Cursor<'_>,
+    decode: impl FnOnce(&mut Cursor<'_>) -> Option<T>,
+) -> Option<Option<T>> {
+    match cursor.u8().ok()? {
+        0 => Some(None),
+        1 => decode(cursor).map(Some),
+        _ => None,
+    }
+}
+
+fn encode_list<T>(items: &[T], out: &mut Vec<u8>, encode: fn(&T, &mut Vec<u8>)) {
+    out.put_u16_le(u16::try_from(items.len()).expect("bounded by TIER_PARTS_MAX"));
+    items.iter().for_each(|item| encode(item, out));
+}
+
+fn decode_list<T>(
+    cursor: &mut Cursor<'_>,
+    decode: fn(&mut Cursor<'_>) -> Option<T>,
+) -> Option<Vec<T>> {
+    let count = usize::from(cursor.u16().ok()?);
+    if count > TIER_PARTS_MAX {
+        return None;
+    }
+    (0..count).map(|_| decode(cursor)).collect()
+}

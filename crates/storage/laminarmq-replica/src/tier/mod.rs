@@ -1,0 +1,180 @@
+//! The tier of a partition: its oldest records, which are in a bucket (`docs/adr/0048-tiered-storage.md`).
+//!
+//! ```text
+//! start <= end, secured_end <= end
+//! the pages are consecutive; the first one has `start`, and the last one ends at `end`
+//! each page ends within one source
+//! ```
+//!
+//! The replica only stores where the records are. `laminarmq-backup` writes and reads them.
+
+mod change;
+mod derive;
+mod format;
+mod read;
+#[cfg(test)]
+mod tests;
+
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+use crate::Offset;
+
+pub use change::{TierChange, TierExtension};
+pub(crate) use derive::Tiers;
+pub use read::{TierBlock, TierQuery, TierRead};
+
+/// Maximum number of pages without a parent, and of sources. A petabyte has fewer than 200 such pages.
+pub const TIER_PARTS_MAX: usize = 2048;
+
+/// Maximum size in bytes of an encoded tier: its fields, and a page and a source for each part.
+pub(crate) const CHECKPOINT_PART_BYTES_MAX: usize = 77 + TIER_PARTS_MAX * (57 + 53);
+
+/// One state of a tier.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tier {
+    /// Counts its changes.
+    pub revision: u64,
+    /// Counts the times that it became empty or was truncated. An object belongs to one generation.
+    pub generation: u64,
+    /// The first readable offset.
+    pub start: Offset,
+    /// The offset after its last batch.
+    pub end: Offset,
+    /// A restore point has had the tier up to here, so the local records before it may be evicted.
+    pub secured_end: Offset,
+    /// The batches before this offset are from another topic, so their leader epochs mean nothing here.
+    pub foreign_end: Offset,
+    /// `None` if the start has moved since the block that has it was looked up.
+    pub first_block: Option<FirstBlock>,
+    /// The pages without a parent, the oldest first.
+    pub pages: Vec<PageRef>,
+    /// Who has written the pages, the oldest first.
+    pub sources: Vec<TierSource>,
+}
+
+/// What retention needs to know of the start of a tier, so that it reads no page while nothing is due.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FirstBlock {
+    /// The size of the blocks before it in the first page, which are deleted.
+    pub bytes_before: u64,
+    /// Its size in bytes.
+    pub bytes: u64,
+    /// See [`BatchSummary::dated_ms`].
+    pub dated_ms: i64,
+}
+
+/// Describes consecutive batches.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BatchSummary {
+    /// Their offsets, with any gap before the first batch.
+    pub offsets: Range<Offset>,
+    /// Their size in the bucket.
+    pub bytes: u64,
+    /// Their highest timestamp, or -1.
+    pub max_timestamp: i64,
+    /// The time from which retention counts their age, in milliseconds since 1970. The time of the upload replaces timestamps that are
+    /// missing or far in the future.
+    pub dated_ms: i64,
+}
+
+/// Names a page, and describes all batches below it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PageRef {
+    /// 1 for a page that lists blocks, and otherwise one more than that of the pages that it lists.
+    pub level: u8,
+    /// The number of the restore point for which it was written.
+    pub point: u64,
+    /// Makes its name unique.
+    pub random: u64,
+    /// Its batches.
+    pub summary: BatchSummary,
+}
+
+/// The cluster and the partition that have written a part of a tier. The names of its objects begin with them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct TierOwner {
+    /// The id of the history in the bucket.
+    pub history: u64,
+    /// The id of the topic.
+    pub topic: [u8; 16],
+    /// The number of the partition.
+    pub partition: u32,
+    /// See [`Tier::generation`].
+    pub generation: u64,
+}
+
+/// A part of a tier with one owner. It begins at the end of the previous one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TierSource {
+    /// Who has written it.
+    pub owner: TierOwner,
+    /// The id of the key of its objects. `None`: they are not encrypted.
+    pub key_id: Option<[u8; 8]>,
+    /// The offset after its last batch.
+    pub end: Offset,
+}
+
+impl BatchSummary {
+    /// Adds the batches that follow these.
+    pub fn extend(&mut self, next: &Self) {
+        self.offsets.end = next.offsets.end;
+        self.bytes = self.bytes.saturating_add(next.bytes);
+        self.max_timestamp = self.max_timestamp.max(next.max_timestamp);
+        self.dated_ms = self.dated_ms.max(next.dated_ms);
+    }
+}
+
+impl Tier {
+    /// Whether it has no records.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.pages.is_empty()
+    }
+
+    /// Its size in the bucket. It includes the deleted part of the first page until that is measured.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        let sizes = self.pages.iter().map(|page| page.summary.bytes);
+        let deleted = self.first_block.map_or(0, |first| first.bytes_before);
+        sizes.fold(0, u64::saturating_add).saturating_sub(deleted)
+    }
+
+    /// The source of the page or the block that ends at this offset.
+    #[must_use]
+    pub fn source_of(&self, end: Offset) -> Option<&TierSource> {
+        self.sources.iter().find(|source| source.end >= end)
+    }
+
+    /// Whether it has records, and a log with this start continues it. Only a requested trim, or a lost checkpoint, leaves a gap.
+    #[must_use]
+    pub fn reaches(&self, local_start: Offset) -> bool {
+        !self.is_empty() && self.end >= local_start
+    }
+
+    /// Whether the invariants hold.
+    #[must_use]
+    pub fn is_valid(&self) -> bool {
+        let (Some(first), Some(last)) = (self.pages.first(), self.pages.last()) else {
+            return self.start == self.end && self.sources.is_empty();
+        };
+        let are_consecutive = self.pages.is_sorted_by(|page, next| {
+            page.summary.offsets.end == next.summary.offsets.start
+                && !next.summary.offsets.is_empty()
+        });
+        are_consecutive
+            && self.pages.len().max(self.sources.len()) <= TIER_PARTS_MAX
+            && self.pages.iter().all(|page| page.level > 0)
+            && first.summary.offsets.contains(&self.start)
+            && last.summary.offsets.end == self.end
+            && self.secured_end <= self.end
+            && self
+                .sources
+                .is_sorted_by(|source, next| source.end < next.end)
+            && self
+                .sources
+                .last()
+                .is_some_and(|source| source.end == self.end)
+    }
+}

@@ -1,0 +1,181 @@
+//! The two starts of a log with a tier: evictions, trims and crashes.
+
+use crate::common::{Group, Node, config};
+use laminarmq_replica::{
+    BatchSummary, FetchError, Flush, LogIndex, Offset, PageRef, ReplicaConfig, SEGMENT_BYTES_MIN,
+    TierBlock, TierChange, TierExtension, TierOwner, TierSource, Token, TrimProposed, TrimTo,
+};
+use std::sync::Arc;
+
+const TIER_END: Offset = Offset(200);
+
+/// Thirty batches of ten records each.
+fn filled(flush: Flush) -> Node {
+    let mut node = Node::new(ReplicaConfig {
+        segment_bytes: SEGMENT_BYTES_MIN,
+        flush,
+        ..config(1, &[1])
+    });
+    node.settle();
+    for token in 0..30 {
+        node.propose(token, 10);
+        node.settle();
+    }
+    node
+}
+
+fn extend(node: &mut Node) {
+    let summary = BatchSummary {
+        offsets: Offset(0)..TIER_END,
+        bytes: 1000,
+        max_timestamp: 1,
+        dated_ms: 1,
+    };
+    let owner = TierOwner {
+        history: 1,
+        topic: [1; 16],
+        partition: 0,
+        generation: 0,
+    };
+    let change = TierChange::Extend(TierExtension {
+        from: Offset(0),
+        pages: vec![PageRef {
+            level: 1,
+            point: 1,
+            random: 1,
+            summary,
+        }],
+        source: TierSource {
+            owner,
+            key_id: None,
+            end: TIER_END,
+        },
+        secured_end: Offset(0),
+    });
+    assert!(node.replica.change_tier(&change, Token(900)).unwrap());
+}
+
+fn evict(node: &mut Node, secured_end: Offset) -> TrimProposed {
+    node.replica
+        .propose_eviction(LogIndex(u64::MAX), secured_end, Token(901))
+        .unwrap()
+}
+
+fn evicted(flush: Flush) -> Node {
+    let mut node = filled(flush);
+    extend(&mut node);
+    node.settle();
+    assert_eq!(evict(&mut node, TIER_END), TrimProposed::Queued);
+    node.settle();
+    node
+}
+
+fn starts(node: &Node) -> (u64, u64) {
+    (
+        node.replica.start_offset().get(),
+        node.replica.local_start_offset().get(),
+    )
+}
+
+#[test]
+fn only_what_is_committed_and_secured_is_evicted() {
+    let mut node = filled(Flush::Sync);
+    extend(&mut node);
+    assert_eq!(evict(&mut node, TIER_END), TrimProposed::Already);
+    node.settle();
+    assert_eq!(evict(&mut node, Offset(0)), TrimProposed::Already);
+    for (secured_end, local_start) in [(100, 100), (300, 200)] {
+        assert_eq!(evict(&mut node, Offset(secured_end)), TrimProposed::Queued);
+        node.settle();
+        assert_eq!(starts(&node), (0, local_start));
+    }
+    assert_eq!(evict(&mut node, TIER_END), TrimProposed::Already);
+}
+
+#[test]
+fn tier_survives_a_power_loss_after_an_eviction() {
+    for flush in [Flush::Sync, Flush::Os] {
+        let mut node = evicted(flush);
+        node.restart(true);
+        node.settle();
+        assert_eq!(starts(&node), (0, 200), "{flush:?}");
+    }
+}
+
+#[test]
+fn trim_moves_each_start_that_it_passes() {
+    let mut node = evicted(Flush::Sync);
+    for (offset, expected) in [(55, (55, 200)), (20, (55, 200)), (255, (255, 255))] {
+        node.replica
+            .propose_trim(TrimTo::Offset(Offset(offset)), Token(902))
+            .unwrap();
+        node.settle();
+        assert_eq!(starts(&node), expected);
+        let before = node.replica.fetch(node.query(expected.0 - 1, 1));
+        assert!(matches!(before, Err(FetchError::OutOfRange { .. })));
+    }
+    assert!(node.replica.tier().is_none());
+}
+
+#[test]
+fn filled_plan_has_the_batches_of_the_local_one() {
+    let local = filled(Flush::Sync);
+    let batches = |offset, max_bytes| {
+        let plan = local.replica.fetch(local.query(offset, max_bytes)).unwrap();
+        let whole = plan.read_whole().unwrap();
+        Vec::from_iter(whole.into_iter().map(|batch| batch.joined()))
+    };
+    let blocks = Vec::from_iter((0..20).map(|number| TierBlock {
+        offsets: Offset(10 * number)..Offset(10 * number + 10),
+        batches: batches(10 * number, 1),
+        aborted: Vec::new(),
+    }));
+    let node = evicted(Flush::Sync);
+    let mut plan = node.replica.fetch(node.query(35, 1)).unwrap();
+    assert_eq!(plan.fill_from_tier(&blocks[3..]), Offset(40));
+    assert_eq!(plan.read().unwrap(), batches(35, 1));
+    let mut plan = node.replica.fetch(node.query(185, u64::MAX)).unwrap();
+    assert_eq!(plan.fill_from_tier(&blocks[18..]), TIER_END);
+    assert!(
+        node.replica
+            .fetch(node.query(200, 1))
+            .unwrap()
+            .tier_read()
+            .is_none()
+    );
+}
+
+#[test]
+fn log_that_has_lost_its_tier_takes_it_from_a_point() {
+    let known = Arc::clone(evicted(Flush::Sync).replica.tier().unwrap());
+    for (local_start, expected) in [(150, (0, 200)), (250, (250, 250))] {
+        let mut node = filled(Flush::Sync);
+        node.replica
+            .propose_trim(TrimTo::Offset(Offset(local_start)), Token(902))
+            .unwrap();
+        node.settle();
+        let change = TierChange::Recover(Arc::clone(&known));
+        assert!(node.replica.change_tier(&change, Token(903)).unwrap());
+        node.settle();
+        assert_eq!(starts(&node), expected);
+        assert!(!node.replica.change_tier(&change, Token(904)).unwrap());
+    }
+}
+
+#[test]
+fn followers_get_the_tier_with_the_log() {
+    let mut group = Group::of(&[1, 2, 3]);
+    let leader = group.elect();
+    for token in 0..30 {
+        group.node(leader).propose(token, 10);
+        group.settle();
+    }
+    extend(group.node(leader));
+    group.settle();
+    assert_eq!(evict(group.node(leader), TIER_END), TrimProposed::Queued);
+    group.settle();
+    group.tick();
+    for id in 1..=3 {
+        assert_eq!(starts(group.node(id)), (0, 200), "replica {id}");
+    }
+}
