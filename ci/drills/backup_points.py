@@ -58,19 +58,23 @@ class Site:
     def await_success(self, *words: str) -> None:
         common.eventually(" ".join(words), lambda: common.succeeds(self.brokers, *words, *self.admin))
 
-    def create(self) -> Access:
+    def begin(self, *flags: str) -> Access:
+        """Starts the nodes for the first time, with their backup."""
         password = ["--admin-password-file", f"{self.directory}/admin"] if self.is_secured else []
-        self.start("--backup", *self.store, "--backup-interval", "1s", *password)
+        self.start("--backup", *self.store, *flags, *password)
         if self.is_secured:
             shutil.copy(f"{self.nodes[0].data}/security/ca.pem", self.directory)
         self.await_success("backup", "now")
-        login = self.create_login() if self.is_secured else {}
+        return Access(self.brokers, self.create_login() if self.is_secured else {})
+
+    def create(self) -> Access:
+        access = self.begin("--backup-interval", "1s")
         shape = ["-p", str(PARTITIONS), "-r", str(len(self.nodes))]
         self.run("topic", "create", ORDERS, RESULTS, *OUTPUTS, *shape)
         compaction = ["cleanup.policy=compact", "segment.ms=1000", "delete.retention.ms=1000", "min.cleanable.dirty.ratio=0.01"]
         self.run("topic", "create", TABLE, *shape, *(word for config in compaction for word in ("-c", config)))
         self.run("queue", "create", JOBS, *shape, "--lease", "5s", "--backoff", "10ms")
-        return Access(self.brokers, login)
+        return access
 
     def create_login(self) -> dict[str, str]:
         self.run("user", "create", "shop", "--new-password-file", f"{self.directory}/shop")
@@ -98,13 +102,13 @@ class Site:
             node.stop(signal.SIGKILL)
             shutil.rmtree(node.data)
 
-    def restore(self, number: int) -> None:
+    def restore(self, number: int, *flags: str) -> None:
         command = ["cluster", "recover", "--from", *self.store, "--point", str(number), "--yes", "--json"]
         nodes = ["--nodes", "1,2,3"] if len(self.nodes) > 1 else []
         report = report_in(common.run("", *command, "--data-dir", f"{self.directory}/new", *nodes))
         for node, new in zip(self.nodes, report["directories"], strict=True):
             shutil.move(new["data_dir"], node.data)
-        self.start(*(["--cluster-id", report["cluster_id"]] if nodes else []))
+        self.start(*flags, *(["--cluster-id", report["cluster_id"]] if nodes else []))
         self.await_success("cluster", "health")
 
 

@@ -16,15 +16,16 @@ import queue_kills
 import queue_storage
 import recover
 import restore
+import tiering
 import transfer
 import upgrade
 
 DRILLS = {"transfer": transfer.main, "file-backup": backup.main, "recover": recover.main, "upgrade": upgrade.main,
           "membership": membership.main, "journal": journal.main, "queue-kills": queue_kills.main,
           "queue-storage": queue_storage.main, "migration": migration.main, "restore": restore.main,
-          "backup": backup_points.main}
+          "backup": backup_points.main, "tiering": tiering.main}
 # The migration needs a Kafka, and the restores take minutes.
-DEFAULT = [name for name in DRILLS if name not in ("migration", "restore", "backup")]
+DEFAULT = [name for name in DRILLS if name not in ("migration", "restore", "backup", "tiering")]
 
 
 def drill(task):
@@ -43,20 +44,22 @@ def drill(task):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("drills", nargs="*", metavar="DRILL", help=f"of {', '.join(DRILLS)} [default: all but the last three]")
+    parser.add_argument("drills", nargs="*", metavar="DRILL", help=f"of {', '.join(DRILLS)} [default: all but the last four]")
     parser.add_argument("--records", type=int, help="records of the transfer")
     parser.add_argument("--faults", type=int, help="changes of the membership, each with a fault")
     parser.add_argument("--backups", type=int, help="backups to restore, with each method in turn")
     parser.add_argument("--jobs", type=int, help="jobs of queue-kills")
     parser.add_argument("--kills", type=int, help="brokers and workers to kill meanwhile")
-    parser.add_argument("--nodes", type=int, choices=[1, 3], help="brokers of queue-kills and backup")
+    parser.add_argument("--nodes", type=int, choices=[1, 3], help="brokers of queue-kills, backup and tiering")
+    parser.add_argument("--server", choices=tiering.SERVERS, help="the S3 server of tiering [default: each]")
     parser.add_argument("--store", help="the URL of a bucket for backup, with the variables AWS_* [default: a directory]")
     parser.add_argument("--seed", type=int, help="chooses these faults, and the pauses before backups and restores")
     arguments = parser.parse_args()
     if unknown := set(arguments.drills) - set(DRILLS):
         parser.error(f"no drill is called {', '.join(unknown)}")
     options = {"transfer": ["records"], "membership": ["faults", "seed"], "restore": ["backups", "seed"],
-               "queue-kills": ["jobs", "kills", "nodes", "seed"], "backup": ["nodes", "seed", "store"]}
+               "queue-kills": ["jobs", "kills", "nodes", "seed"], "backup": ["nodes", "seed", "store"],
+               "tiering": ["nodes", "seed", "server"]}
     tasks = [(name, {key: value for key in options.get(name, []) if (value := getattr(arguments, key))})
              for name in arguments.drills or DEFAULT]
     all_passed = True

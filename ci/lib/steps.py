@@ -128,6 +128,7 @@ def simulator(first_seed: int, seeds: int, nodes: int) -> str:
 {run} --scenario withdrawals --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scenario mirrors --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scenario backups --seed {first_seed} --seeds {seeds // 2} --require-all
+{run} --scenario tiers --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scale {nodes}
 """
 
@@ -188,6 +189,7 @@ _LONG = [
     waits("exactly-once-single", "ci/ecosystem/run exactly-once --nodes 1 --kills 2", "tools", "exactly-once", weight=2),
     waits("restore", "ci/drills/run restore", "tools", weight=2),
     waits("backup", "ci/drills/run backup", "tools", weight=2),
+    waits("tiering", "ci/drills/run tiering", "tools", weight=2),
     waits("queue-kills", "ci/drills/run queue-kills --jobs 100000 --kills 30", "tools", weight=2),
     waits("queue-kills-single", "ci/drills/run queue-kills --jobs 10000 --kills 12 --nodes 1", "tools"),
     waits("group-stress", GROUP_STRESS, "tools", "ecosystem", weight=2),
@@ -206,7 +208,7 @@ _LONG = [
     # The benchmark scripts still run, and read back what they wrote. Their figures are not checked.
     waits(
         "bench-scripts",
-        "ci/deps wrk;"
+        "ci/deps wrk mkfs.ext4;"
         " bench/peers --trial --systems laminarmq --rounds 1 --seconds 0.1 1000-connections-os tail-sync replicated-small-sync"
         " defaults-java-consume-r1 'defaults-kafka-*-r1';"
         " bench/mirror --rounds 1 --warm-up 0 --mib 16 --seconds 1;"
@@ -214,6 +216,7 @@ _LONG = [
         " bench/start --rounds 1; bench/disk --seconds 1; $(ci/clients/run --python) bench/soak --minutes 1;"
         " bench/queues --trial --systems laminarmq --rounds 1 --seconds 0.5 '16-*';"
         " bench/backup load --rounds 1 --seconds 1; bench/backup restore --rounds 1 --mib 20;"
+        " bench/tiering --mib 160 --disk-mib 80 --read-mib 16 --samples 1 --readers 10 --rounds 1 --seconds 2 --outage-seconds 5;"
         " $(ci/clients/run --python) bench/delays --jobs 20000 --seconds 2",
         "tools",
     ),

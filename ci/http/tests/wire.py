@@ -5,6 +5,7 @@ import ssl
 import struct
 
 PRODUCE, FETCH, METADATA, SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE, SHARE_FETCH = 0, 1, 3, 17, 18, 36, 78
+LIST_OFFSETS = 2
 # In flexible versions: no tagged fields, and the lengths of lists.
 NO_TAGS, NONE, ONE = b"\0", b"\1", b"\2"
 NO_SESSION, NEW_SESSION = -1, 0
@@ -75,6 +76,13 @@ class Connection:
             return error, b""
         partition = response[10 + len(first_partition(topic)) :]
         return struct.unpack_from(">h", partition)[0], partition[struct.calcsize(">hqqqii") :]
+
+    def list_offset(self, topic, timestamp):
+        """Returns the error code and the offset."""
+        topics = ONE + compact(topic) + ONE + bytes(4)
+        query = struct.pack(">iq", -1, timestamp) + 2 * NO_TAGS + struct.pack(">i", 30_000) + NO_TAGS
+        self.send(LIST_OFFSETS, 11, NO_TAGS + struct.pack(">ib", -1, 0) + topics + query)
+        return struct.unpack_from(">h8xq", self.receive(), len(NO_TAGS) + 4 + len(topics))
 
     def topic_id(self, topic):
         self.send(METADATA, 12, NO_TAGS + ONE + bytes(16) + compact(topic) + NO_TAGS + bytes(2) + NO_TAGS)

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"hash/crc32"
 	"log"
 	"maps"
 	"time"
@@ -18,7 +20,8 @@ type franzClient struct {
 
 func franzGo(broker string, received *inbox) calls {
 	c := &franzClient{broker: broker, received: received}
-	all := calls{"produce": c.produce, "read": c.read, "subscribe": c.subscribe, "commit": c.commit, "leave": c.leave, "work": c.work}
+	all := calls{"produce": c.produce, "read": c.read, "subscribe": c.subscribe, "commit": c.commit, "leave": c.leave, "work": c.work,
+		"summaries": c.summaries}
 	admin := kadm.NewClient(c.connect())
 	maps.Copy(all, franzTopics(admin))
 	maps.Copy(all, franzGroups(admin))
@@ -83,6 +86,34 @@ func (c *franzClient) read(a args) any {
 	defer consumer.Close()
 	go c.consume(consumer)
 	return c.received.takeAtLeast(a.Count)
+}
+
+// See ci/drills/tiering_clients.py.
+func (c *franzClient) summaries(a args) any {
+	start := kgo.NewOffset().AtStart()
+	if a.TimeMs > 0 {
+		start = kgo.NewOffset().AfterMilli(a.TimeMs)
+	}
+	consumer := c.connect(kgo.ConsumeTopics(a.Topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.ConsumeStartOffset(start), kgo.ConsumeResetOffset(kgo.NoResetOffset()))
+	defer consumer.Close()
+	lines, ended := []string{}, map[int32]bool{}
+	for len(ended) < len(a.Lasts) {
+		ctx, cancel := context.WithTimeout(context.Background(), 4*wait)
+		fetches := consumer.PollFetches(ctx)
+		cancel()
+		check(fetches.Err())
+		fetches.EachRecord(func(m *kgo.Record) {
+			if m.Offset <= a.Lasts[m.Partition] {
+				lines = append(lines, fmt.Sprintf("%d %d %d %s %d", m.Partition, m.Offset, m.Timestamp.UnixMilli(), m.Key,
+					crc32.ChecksumIEEE(m.Value)))
+			}
+			if m.Offset >= a.Lasts[m.Partition] {
+				ended[m.Partition] = true
+			}
+		})
+	}
+	return lines
 }
 
 func (c *franzClient) subscribe(a args) any {

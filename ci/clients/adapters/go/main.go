@@ -25,6 +25,7 @@ type args struct {
 	Isolation                                            string
 	Idempotent                                           bool
 	Records                                              []record
+	Lasts                                                []int64
 }
 
 // The calls that a client supports, by name.

@@ -1,0 +1,281 @@
+"""Tiered topics, with a backup in a directory. Each has one partition."""
+
+import contextlib
+import itertools
+import random
+import time
+
+import pytest
+import wire
+from backups import Backup
+from brokers import Node, cluster, eventually, healthy, kafka_settings, values, wait_for_log
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+
+LATEST, EARLIEST, NEWEST_TIME, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING_UPLOAD = range(-1, -7, -1)
+OFFSET_OUT_OF_RANGE, KAFKA_STORAGE_ERROR = 1, 56
+MIB = 1 << 20
+RECORD_BYTES = 16 << 10
+SMALL_SEGMENTS = {"segment.bytes": str(MIB)}
+TIERED = {"remote.storage.enable": "true", **SMALL_SEGMENTS}
+EVICTED = {**TIERED, "local.retention.bytes": "1"}
+HOUR_MS = 3_600_000
+
+
+@contextlib.contextmanager
+def tiered_node(directory):
+    backup = Backup(directory, encrypted=True)
+    with cluster(directory, flags=[*backup.flags(), "--memory", "256MiB"]) as [node]:
+        node.backup = backup
+        yield node
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory):
+    with tiered_node(tmp_path_factory.mktemp("tiering")) as node:
+        yield node
+
+
+@pytest.fixture
+def own_node(tmp_path):
+    with tiered_node(tmp_path) as node:
+        yield node
+
+
+def now_ms():
+    return time.time_ns() // 10**6
+
+
+def write(node, topic, count, size=RECORD_BYTES, timestamp=0):
+    """Returns the values. 256 records of the usual size fill four segments."""
+    producer = Producer(kafka_settings(node) | {"batch.size": 64 << 10, "message.max.bytes": 32 * MIB})
+    written, errors = [random.randbytes(size) for _ in range(count)], []
+    for value in written:
+        producer.produce(topic, value, timestamp=timestamp, on_delivery=lambda error, _: errors.append(error))
+    assert producer.flush(60) == 0 and not any(errors)
+    return written
+
+
+def offset(node, topic, timestamp):
+    error, found = wire.Connection(node, None).list_offset(topic, timestamp)
+    assert error == 0
+    return found
+
+
+def fetch_error(node, topic, position):
+    connection = wire.Connection(node, None)
+    connection.send_fetch(topic, position, wait_ms=500)
+    return connection.fetched(topic)[0]
+
+
+def evict(node, topic, beyond):
+    node.run("backup", "now")
+    eventually("the eviction", lambda: offset(node, topic, EARLIEST_LOCAL) > beyond)
+
+
+def filled(node, topic, count=256):
+    node.create(topic, configs=EVICTED)
+    written = write(node, topic, count)
+    evict(node, topic, count // 2)
+    return written
+
+
+def consumer_of(node, topic, isolation="read_committed"):
+    settings = {"group.id": "reader", "enable.auto.commit": False, "enable.partition.eof": True, "auto.offset.reset": "error"}
+    consumer = Consumer(kafka_settings(node) | settings | {"isolation.level": isolation, "fetch.wait.max.ms": 20})
+    consumer.assign([TopicPartition(topic, 0, EARLIEST)])
+    return contextlib.closing(consumer)
+
+
+def rest_of(consumer):
+    records = []
+    while not (message := consumer.poll(60)).error():
+        records.append((message.offset(), message.timestamp(), message.key(), message.value()))
+    assert message.error().code() == KafkaError._PARTITION_EOF
+    return records
+
+
+def read(node, topic, isolation="read_committed"):
+    with consumer_of(node, topic, isolation) as consumer:
+        return rest_of(consumer)
+
+
+def read_values(node, topic):
+    return [value for *_, value in read(node, topic)]
+
+
+def write_overlapping_transactions(node, topics, first_ms):
+    """The long transactions span several blocks. Returns the times, which are out of order, and after those of all markers."""
+    chance, times = random.Random(1), []
+    long, short = producers = [Producer(kafka_settings(node) | {"transactional.id": name}) for name in ("long", "short")]
+
+    def send(producer):
+        for _ in range(4):
+            times.append(first_ms + 10 * len(times) + chance.randrange(200))
+            value = chance.randbytes(RECORD_BYTES // 2).hex()
+            for topic in topics:
+                producer.produce(topic, value, b"%d" % len(times), timestamp=times[-1])
+        assert producer.flush(60) == 0
+
+    def end(producer, commits):
+        (producer.commit_transaction if commits else producer.abort_transaction)(60)
+        # Markers follow the response. Without this wait, their offsets could differ between the topics.
+        for topic in topics:
+            eventually("a marker", lambda topic=topic: offset(node, topic, LATEST) == len(times) + markers + 1)
+
+    markers = 0
+    for producer in producers:
+        producer.init_transactions(60)
+        for topic in topics:
+            producer.list_topics(topic, 60)
+    for long_commits in False, True, False, True:
+        long.begin_transaction()
+        for short_commits in itertools.islice(itertools.cycle([True, False, True]), 7):
+            short.begin_transaction()
+            send(long)
+            send(short)
+            end(short, short_commits)
+            markers += 1
+        end(long, long_commits)
+        markers += 1
+    return times
+
+
+def test_a_tiered_topic_equals_its_local_twin(node):
+    node.create("tiered", configs=EVICTED)
+    node.create("twin", configs=SMALL_SEGMENTS)
+    times = write_overlapping_transactions(node, ["tiered", "twin"], now_ms() + HOUR_MS // 2)
+    evict(node, "tiered", len(times) // 2)
+
+    assert len(read(node, "twin")) < len(read(node, "twin", "read_uncommitted")) == len(times)
+    for isolation in "read_committed", "read_uncommitted":
+        assert read(node, "tiered", isolation) == read(node, "twin", isolation)
+    for timestamp in [LATEST, EARLIEST, NEWEST_TIME, 0, *times[::7], *(moment + 1 for moment in times[::11]), max(times) + 1]:
+        assert offset(node, "tiered", timestamp) == offset(node, "twin", timestamp), timestamp
+    # The second start is inside an aborted transaction.
+    for start in "start", 30:
+        tiered, twin = (values(node.read(f"topics/{topic}/records", offset=start)) for topic in ("tiered", "twin"))
+        assert tiered == twin != []
+    tiered, twin = (node.run("consume", topic, "-o", "start", "-e").stdout for topic in ("tiered", "twin"))
+    assert tiered == twin != ""
+
+
+def test_list_offsets_names_the_local_start_and_the_end_of_the_tier(node):
+    queries = [EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING_UPLOAD]
+    node.create("cached", configs=TIERED)
+    assert [offset(node, "cached", query) for query in queries] == [0, 0, -1, -1]
+    write(node, "cached", 256)
+    node.run("backup", "now")
+    write(node, "cached", 1)
+    assert [offset(node, "cached", query) for query in queries] == [0, 0, 255, 256]
+
+    node.run("topic", "alter-config", "cached", "-c", "local.retention.bytes=1")
+    evict(node, "cached", 128)
+    assert offset(node, "cached", EARLIEST) == 0
+
+
+def test_tiering_is_turned_on_for_a_topic_with_records_and_off_again(node):
+    node.create("grown", configs=SMALL_SEGMENTS)
+    written = write(node, "grown", 256)
+    node.run("backup", "now")
+    node.run("topic", "alter-config", "grown", "-c", "remote.storage.enable=true", "-c", "local.retention.bytes=1")
+    evict(node, "grown", 128)
+    assert read_values(node, "grown") == written
+
+    off = ["topic", "alter-config", "grown", "-c", "remote.storage.enable=false"]
+    assert node.run(*off, status=None).returncode != 0
+    assert offset(node, "grown", EARLIEST) == 0
+    node.run(*off, "--yes")
+    start = eventually("the removal of the tier", lambda: offset(node, "grown", EARLIEST))
+    assert read_values(node, "grown") == written[start:]
+
+
+def start_after_retention(node, topic, config):
+    node.run("topic", "alter-config", topic, "-c", config)
+
+    def start():
+        node.run("backup", "now")
+        return offset(node, topic, EARLIEST)
+
+    return eventually("the retention", start)
+
+
+def test_retention_by_size_counts_the_tier(node):
+    written = filled(node, "sized", 1024)
+    start = start_after_retention(node, "sized", f"retention.bytes={6 * MIB}")
+    assert start < offset(node, "sized", EARLIEST_LOCAL)
+    assert 5 * MIB < (len(written) - start) * RECORD_BYTES < 12 * MIB
+    assert read_values(node, "sized") == written[start:]
+
+
+def test_retention_by_age_deletes_only_old_records_of_the_tier(node):
+    node.create("aged", configs=EVICTED)
+    written = write(node, "aged", 128, timestamp=now_ms() - 2 * HOUR_MS)
+    node.run("backup", "now")
+    written += write(node, "aged", 256)
+    evict(node, "aged", 256)
+    assert start_after_retention(node, "aged", f"retention.ms={HOUR_MS}") == 128
+    assert read_values(node, "aged") == written[128:]
+
+
+def test_a_trim_inside_the_tier_survives_restarts(own_node):
+    written = filled(own_node, "trimmed")
+    own_node.run("topic", "trim", "trimmed", "--to", "33")
+    for stop in None, own_node.kill, own_node.stop:
+        if stop:
+            stop()
+            healthy([own_node.start().ready()])
+        assert [offset(own_node, "trimmed", query) for query in (EARLIEST, 0)] == [33, 33]
+        assert offset(own_node, "trimmed", EARLIEST_LOCAL) > 128
+        assert fetch_error(own_node, "trimmed", 32) == OFFSET_OUT_OF_RANGE
+        assert read_values(own_node, "trimmed") == written[33:]
+
+
+def alter(path):
+    content = bytearray(path.read_bytes())
+    content[1000] ^= 1
+    path.write_bytes(content)
+
+
+@pytest.mark.parametrize("damage", [lambda path: path.unlink(), alter], ids=["missing", "altered"])
+def test_a_damaged_object_is_named_and_no_record_is_skipped(own_node, damage):
+    written = filled(own_node, "damaged")
+    run = min(path for path in own_node.backup.directory.glob("*/tier/*") if path.stat().st_size > MIB // 4)
+    original = run.read_bytes()
+    damage(run)
+
+    with consumer_of(own_node, "damaged") as consumer:
+        eventually("the error", lambda: fetch_error(own_node, "damaged", 0) == KAFKA_STORAGE_ERROR)
+        wait_for_log(own_node, run.name)
+        eventually("the failure of health", lambda: run.name in own_node.run("cluster", "health", status=None).stdout)
+        own_node.run("cluster", "health", status=1)
+        assert consumer.poll(0) is None
+        run.write_bytes(original)
+        assert [value for *_, value in rest_of(consumer)] == written
+
+
+def test_a_batch_of_20_mib_is_read_from_the_tier(node):
+    node.create("large", configs={**EVICTED, "max.message.bytes": str(32 * MIB)})
+    written = [*write(node, "large", 1), *write(node, "large", 1, size=20 * MIB), *write(node, "large", 128)]
+    evict(node, "large", 2)
+    assert read_values(node, "large") == written
+
+
+def test_a_joining_node_copies_no_records_of_the_tier(own_node, tmp_path):
+    own_node.stop()
+    own_node.start("--cluster-listen", own_node.peer).ready()
+    own_node.create("moved", configs=TIERED)
+    written = write(own_node, "moved", 512)
+    own_node.run("backup", "now")
+    assert offset(own_node, "moved", EARLIEST_LOCAL) == 0
+
+    joined = Node(tmp_path / "joined", [*own_node.flags, "--join", own_node.peer])
+    try:
+        joined.start("--cluster-listen", joined.peer).ready()
+        healthy([own_node, joined])
+        own_node.run("topic", "move", "moved", "--to", "2")
+        eventually("the new leader", lambda: wire.Connection(joined, None).list_offset("moved", EARLIEST) == (0, 0))
+        # The last segment may stay.
+        assert offset(joined, "moved", EARLIEST_LOCAL) >= len(written) - MIB // RECORD_BYTES
+        assert read_values(joined, "moved") == written
+    finally:
+        joined.kill()
