@@ -35,12 +35,14 @@ pub use progress::{OnProgress, RecoveryProgress};
 
 use candidate::{Candidate, Choice, choose};
 use copy::Ownership;
+use laminarmq::OpenError;
 use laminarmq_broker_node::base::env::Env;
 use laminarmq_broker_node::base::node_id::NodeId;
 use laminarmq_broker_node::base::parallel::in_parallel;
 use laminarmq_broker_node::disk::data_dir::{StoppedDir, UnfinishedDir, recovered_cluster_id};
 use laminarmq_core::ids::{self, METADATA_GROUP};
 use laminarmq_core::metadata::{NewMetadata, RecoveredMetadata, Topic};
+use laminarmq_core::topics::{TopicDefaults, TopicSettings};
 use laminarmq_replica::{FinalEntry, GroupId, Term};
 use security::Inherited;
 use std::collections::BTreeSet;
@@ -134,6 +136,7 @@ impl RecoveryPlan {
             let end = choice.as_ref().map(|choice| choice.log.end_offset());
             (choice, end)
         });
+        notes.extend(tier_note(&metadata));
 
         let nodes = target.node_ids();
         let mut metadata = metadata.renew(&nodes);
@@ -148,13 +151,19 @@ impl RecoveryPlan {
             match (choice, end) {
                 (Some(Choice { log, notes }), Some(end)) => {
                     planned.notes.extend(notes);
-                    let end = end.map_err(|error| RecoverError::Read {
+                    let unreadable = |error: OpenError| RecoverError::Read {
                         path: log.path.clone(),
                         reason: error.to_string(),
-                    })?;
+                    };
+                    let end = end.map_err(unreadable)?;
+                    let start = if is_tiered(topic) {
+                        log.readable_start().map_err(unreadable)?
+                    } else {
+                        log.start.offset
+                    };
                     let source = dirs.iter().find(|dir| log.path.starts_with(&dir.root));
                     planned.source = source.map(|dir| dir.root.clone());
-                    (planned.start_offset, planned.end_offset) = (log.start.offset.0, end.0);
+                    (planned.start_offset, planned.end_offset) = (start.0, end.0);
                     term = term.max(log.last_term());
                     logs.push(Some(log));
                 }
@@ -287,6 +296,23 @@ fn read_metadata(dirs: &[StoppedDir]) -> Result<(RecoveredMetadata, Vec<String>)
         return Err(unreadable("its first commands were deleted, and it has no complete checkpoint: add the directory of another node".to_owned()));
     }
     Ok((metadata, notes))
+}
+
+fn is_tiered(topic: &Topic) -> bool {
+    TopicSettings::resolve(&topic.settings, TopicDefaults::default())
+        .is_ok_and(|settings| settings.tiering.is_enabled)
+}
+
+/// The logs keep their tiers, but only the first round of the new backup marks those as borrowed.
+fn tier_note(metadata: &RecoveredMetadata) -> Option<String> {
+    let location = metadata.backup_location();
+    let has_tiers = !location.is_empty() && metadata.topics().any(|topic| is_tiered(topic));
+    has_tiers.then(|| {
+        format!(
+            "the older records of tiered topics are only in {location}: start the new nodes with that --backup and its key, and \
+             delete nothing there until they have written a point"
+        )
+    })
 }
 
 /// Names the partition directories that belong to no topic, although no topic of theirs was deleted.

@@ -28,7 +28,7 @@ pub struct RecoverArgs {
     #[arg(
         value_name = "DIR",
         required_unless_present = "from",
-        conflicts_with_all = ["from", "history", "at", "point", "allow_partial", "no_offset_gap", "skip_records"]
+        conflicts_with_all = ["from", "history", "at", "point", "allow_partial", "no_offset_gap", "skip_records", "read_only"]
     )]
     pub directories: Vec<PathBuf>,
     /// Restore a point of this continuous backup instead: s3://BUCKET/PREFIX or file:///DIRECTORY
@@ -45,6 +45,9 @@ pub struct RecoverArgs {
     /// Restore these topics empty, because their objects are damaged or their records are not needed
     #[arg(long, value_name = "TOPIC,...", value_delimiter = ',')]
     pub skip_records: Vec<String>,
+    /// Write no mark to the backup, for a trial; the old cluster may then delete the records of tiered topics
+    #[arg(long)]
+    pub read_only: bool,
     /// The new data directory; it must be empty or missing
     #[arg(long, value_name = "NEW")]
     pub data_dir: PathBuf,

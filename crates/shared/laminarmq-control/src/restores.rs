@@ -43,6 +43,9 @@ pub struct RestorePlan {
     pub replicas: usize,
     /// About the size of one replica of each partition.
     pub bytes: u64,
+    /// The size of the records that stay in the bucket, because they are in tiers.
+    #[serde(default)]
+    pub tier_bytes: u64,
     /// The number of versions that the schema registry gets.
     pub schemas: usize,
     /// What cannot be restored, and why.

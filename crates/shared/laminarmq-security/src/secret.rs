@@ -54,6 +54,18 @@ impl Secret {
         Self::read_from(opened?, path)
     }
 
+    /// Reads a file with one secret in each line that is not blank. It has at least one.
+    pub fn read_lines(path: &Path) -> Result<Vec<Self>, SecretFileError> {
+        let (mut bytes, path) = (Zeroizing::new(Vec::new()), path.to_owned());
+        let read = File::open(&path)
+            .and_then(|file| file.take(SECRET_BYTES_MAX + 1).read_to_end(&mut bytes));
+        match read {
+            Ok(_) => Self::parse_lines(&bytes)
+                .map_err(|problem| SecretFileError::Content { path, problem }),
+            Err(source) => Err(SecretFileError::Read { path, source }),
+        }
+    }
+
     /// Reads one line, without a byte order mark and line ends. Spaces belong to it. `path` names the source in errors.
     pub fn read_from(source: impl Read, path: &Path) -> Result<Self, SecretFileError> {
         let (mut bytes, path) = (Zeroizing::new(Vec::new()), path.to_owned());
@@ -66,11 +78,7 @@ impl Secret {
     }
 
     fn parse(bytes: &[u8]) -> Result<Self, &'static str> {
-        if bytes.len() as u64 > SECRET_BYTES_MAX {
-            return Err("is larger than 32 KiB; it must contain only the secret");
-        }
-        let text = decode(bytes).ok_or("is not text in UTF-8; save it in that encoding")?;
-        match text
+        match checked_text(bytes)?
             .trim_start_matches('\u{feff}')
             .trim_matches(['\r', '\n'])
         {
@@ -81,6 +89,31 @@ impl Secret {
             line => Ok(Self::new(line)),
         }
     }
+
+    fn parse_lines(bytes: &[u8]) -> Result<Vec<Self>, &'static str> {
+        let text = checked_text(bytes)?;
+        let mut secrets = Vec::new();
+        for mut line in text.trim_start_matches('\u{feff}').split(['\r', '\n']) {
+            if !secrets.is_empty() {
+                // Each of several files that were joined may have had a byte order mark.
+                line = line.trim_start_matches('\u{feff}');
+            }
+            if !line.trim().is_empty() {
+                secrets.push(Self::new(line));
+            }
+        }
+        if secrets.is_empty() {
+            return Err("is empty");
+        }
+        Ok(secrets)
+    }
+}
+
+fn checked_text(bytes: &[u8]) -> Result<Zeroizing<String>, &'static str> {
+    if bytes.len() as u64 > SECRET_BYTES_MAX {
+        return Err("is larger than 32 KiB; it must contain only the secret");
+    }
+    decode(bytes).ok_or("is not text in UTF-8; save it in that encoding")
 }
 
 /// Windows PowerShell redirects output as UTF-16.

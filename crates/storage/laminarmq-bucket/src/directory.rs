@@ -123,7 +123,7 @@ impl Entries {
 fn object_after(entry: &DirEntry, after: &str) -> io::Result<Option<Listed>> {
     let name = entry.file_name().into_string().ok();
     let Some(name) = name.filter(|name| {
-        name.as_str() > after && name.starts_with(|first: char| first.is_ascii_digit())
+        name.as_str() > after && name.starts_with(|first: char| first.is_ascii_hexdigit())
     }) else {
         return Ok(None);
     };
@@ -155,12 +155,22 @@ fn delete(root: &Path, paths: &[String]) -> io::Result<()> {
     for folder in folders {
         // A point must not return after a power loss that its objects do not survive.
         File::open(&folder)?.sync_all()?;
-        if folder.parent() == Some(root) {
-            // That of a check is empty now. A history is not.
-            let _ = fs::remove_dir(folder);
+    }
+    // Only the end of a check or of a history deletes an object directly in a top folder.
+    for (folder, _) in paths.iter().filter_map(|path| path.rsplit_once('/')) {
+        if !folder.contains('/') {
+            remove_empty_folders(&root.join(folder));
         }
     }
     Ok(())
+}
+
+/// Removes the empty folders in `top`, and then `top` if nothing is left. An error leaves only empty folders.
+fn remove_empty_folders(top: &Path) {
+    for entry in top.read_dir().into_iter().flatten().flatten() {
+        let _ = fs::remove_dir(entry.path());
+    }
+    let _ = fs::remove_dir(top);
 }
 
 impl Store for Directory {

@@ -8,7 +8,7 @@ pub enum OpenError {
     #[error("--backup-key-file: {0}")]
     KeyFile(#[from] SecretFileError),
     #[error(
-        "the key of --backup-key-file needs at least {KEY_CHARACTERS_MIN} random characters; `openssl rand -hex 32` prints one"
+        "each key of --backup-key-file needs at least {KEY_CHARACTERS_MIN} random characters; `openssl rand -hex 32` prints one"
     )]
     ShortKey,
     #[error(

@@ -13,11 +13,22 @@ const SALT_BYTES: usize = 32;
 pub(crate) struct Key {
     secret: Prk,
     id: [u8; KEY_ID_BYTES],
+    /// Those of the later lines of its file.
+    earlier: Vec<Key>,
 }
 
 impl Key {
     pub(crate) fn read(path: &Path) -> Result<Self, OpenError> {
-        let line = Secret::read(path)?;
+        let lines = Secret::read_lines(path)?;
+        let mut keys = lines.iter().map(Self::derive);
+        let first = keys.next().expect("a file without a line is an error")?;
+        Ok(Self {
+            earlier: keys.collect::<Result<_, _>>()?,
+            ..first
+        })
+    }
+
+    fn derive(line: &Secret) -> Result<Self, OpenError> {
         let text = line.expose().trim();
         if text.chars().count() < KEY_CHARACTERS_MIN {
             return Err(OpenError::ShortKey);
@@ -29,7 +40,11 @@ impl Key {
             .and_then(|it| it.fill(&mut digest))
             .expect("the length of a digest");
         let id = *digest.first_chunk().expect("an id is shorter");
-        Ok(Self { secret, id })
+        Ok(Self {
+            secret,
+            id,
+            earlier: Vec::new(),
+        })
     }
 
     fn of_block(&self, salt: &[u8]) -> (LessSafeKey, Nonce) {
@@ -68,6 +83,11 @@ impl Cipher for Key {
         key.open_in_place_separate_tag(nonce, Aad::from(associated), tag, content)
             .is_ok()
     }
+
+    fn earlier_key(&self, key_id: [u8; KEY_ID_BYTES]) -> Option<&dyn Cipher> {
+        let key = self.earlier.iter().find(|key| key.id == key_id)?;
+        Some(key)
+    }
 }
 
 #[cfg(test)]
@@ -101,5 +121,21 @@ mod tests {
         assert_eq!(opened(LINE, b"other", sealed), None);
         assert_eq!(opened(LINE, b"place", sealed.map(|it| !it)), None);
         assert!(matches!(key(&LINE[1..]), Err(OpenError::ShortKey)));
+    }
+
+    #[test]
+    fn first_line_encrypts_and_later_ones_only_open() {
+        let new_line = LINE.to_uppercase();
+        let (old, new) = (key(LINE).unwrap(), key(&new_line).unwrap());
+        let both = key(&format!("\u{feff}\r\n{new_line}\r\n \r\n\u{feff}{LINE}\n")).unwrap();
+        assert_eq!(both.key_id(), new.key_id());
+        assert!(new.earlier_key(old.key_id()).is_none());
+        let mut content = *b"content";
+        let seal = old.seal(b"place", &mut content);
+        assert!(!both.open(b"place", &mut content.clone(), &seal));
+        let earlier = both.earlier_key(old.key_id()).unwrap();
+        assert!(earlier.open(b"place", &mut content, &seal));
+        let with_short_line = key(&format!("{LINE}\nshort"));
+        assert!(matches!(with_short_line, Err(OpenError::ShortKey)));
     }
 }

@@ -8,7 +8,7 @@ pub(crate) const LOCATION_BYTES_MAX: usize = 900;
 /// A key is used as it is, without the slow hashing that a password would need.
 pub(crate) const KEY_CHARACTERS_MIN: usize = 32;
 
-/// Maximum time of a request with its body. The largest object needs 35 kbit/s.
+/// Maximum time of a request with its body. An object of 16 MiB needs 35 kbit/s, and the largest of a tier 150.
 pub(crate) const REQUEST_TIME_MAX: Duration = Duration::from_hours(1);
 
 /// A request fails if nothing moves for this long. After its last write, megabytes may still be in the buffers of a slow link.

@@ -12,7 +12,9 @@ use super::error::RecoverError;
 use laminarmq::{Inspection, OpenError, Part, StoredLog, StoredSegment};
 use laminarmq_broker_node::limits::RECOVERY_END_SEARCH_MAX;
 use laminarmq_kafka::batch::{BatchHeader, HEAD_BYTES};
-use laminarmq_replica::{EntryKind, FLAG_MARKER, GroupState, LogIndex, LogStart, Offset, Term};
+use laminarmq_replica::{
+    EntryKind, FLAG_MARKER, GroupState, LogIndex, LogStart, Offset, Term, Tier,
+};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -215,6 +217,29 @@ impl Candidate {
             _ => 0,
         };
         Ok(Offset(last.key + records))
+    }
+
+    /// The first offset that clients can read, which is that of the tier in the newest checkpoint if the log continues one.
+    pub(super) fn readable_start(&self) -> Result<Offset, OpenError> {
+        for segment in self.segments.iter().rev() {
+            let indexes =
+                segment.base_index.max(self.start.index.get())..segment.end_index.min(self.end);
+            if indexes.is_empty() {
+                continue;
+            }
+            let records = self.log.records(indexes.start)?.map_while(Result::ok);
+            let checkpoint = records
+                .take_while(|record| record.index < indexes.end)
+                .filter(|record| record.kind == EntryKind::Producers.as_u8())
+                .last();
+            if let Some(record) = checkpoint {
+                let start = self.start.offset;
+                let tier = Tier::of_checkpoint(&record.value, LogIndex(record.index));
+                let tier = tier.filter(|tier| tier.reaches(start));
+                return Ok(tier.map_or(start, |tier| tier.start.min(start)));
+            }
+        }
+        Ok(self.start.offset)
     }
 
     /// An offset from which on the log has no records, only markers or gaps. Consumers that have read everything commit this one.

@@ -14,6 +14,15 @@ pub enum PointError {
     #[error("{0}; {1}")]
     Damaged(BackupError, Damage),
     #[error(
+        "cannot mark the tiers that the new cluster borrows, so the old one could delete their records: {0}; allow this command to \
+         write to the backup, or add --read-only for a trial"
+    )]
+    Mark(BackupError),
+    #[error(
+        "point {0} has expired during the restore, so its tiers may lack records; delete the new directory, and restore a later point"
+    )]
+    Expired(u64),
+    #[error(
         "--skip-records: the point has no records of a topic {0:?} that can be skipped; --dry-run lists its topics"
     )]
     UnknownTopic(String),

@@ -1,12 +1,13 @@
 //! Recovery of a cluster from a point of a continuous backup.
 //!
-//! - The store is only read. The plan needs the metadata and the schemas, but no records.
+//! - The store is only read, except for the mark of borrowed tiers. The plan needs the metadata and the schemas, but no records.
 //! - The logs are downloaded once, and the new directories link their segments.
 //! - Terms, producer ids, schema ids and offsets continue above those of the newest point of every history.
 //! - Nothing expires in the new cluster until the operator resumes that.
 
 #![allow(missing_docs, reason = "exported only for the binary")]
 
+mod borrowing;
 mod download;
 mod error;
 mod replay;
@@ -22,7 +23,7 @@ use super::security::Inherited;
 use super::{
     OnProgress, RecoverError, RecoveredPartition, RecoveryPlan, RecoveryTarget, coordinators,
 };
-use laminarmq_backup::{BackupError, Bucket, History, HistoryId, Point};
+use laminarmq_backup::{BackupError, Bucket, History, HistoryId, Log, Point};
 use laminarmq_broker_node::base::env::Env;
 use laminarmq_broker_node::disk::attachments;
 use laminarmq_broker_node::disk::data_dir::{DownloadDir, PointId, recovered_cluster_id};
@@ -31,7 +32,7 @@ use laminarmq_core::groups::Gaps;
 use laminarmq_core::metadata::{NewMetadata, RecoveredMetadata, Topic};
 use laminarmq_core::restore::{offset_after, term_after};
 use laminarmq_core::topics::{TopicDefaults, TopicSettings, is_internal};
-use laminarmq_replica::{FinalEntry, GroupId, LogIndex, LogStart, Offset};
+use laminarmq_replica::{FinalEntry, GroupId, LogIndex, LogStart, Offset, Tier};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::Path;
@@ -69,6 +70,7 @@ pub struct PointRecovery {
     /// In the order of `partitions`.
     logs: Vec<PlannedLog>,
     notes: Vec<String>,
+    is_read_only: bool,
 }
 
 /// A log that the point lacks has no entries.
@@ -77,6 +79,8 @@ struct PlannedLog {
     group: GroupId,
     entries: Range<LogStart>,
     bytes: u64,
+    /// It has the records before the entries.
+    tier: Option<Arc<Tier>>,
     /// The offset of the first new record.
     next_offset: Offset,
 }
@@ -146,6 +150,7 @@ impl PointRecovery {
             partitions: Vec::new(),
             logs: Vec::new(),
             notes,
+            is_read_only: false,
         };
         for topic in &topics {
             recovery.plan_topic(topic, now_ms)?;
@@ -195,7 +200,7 @@ impl PointRecovery {
             };
             self.partitions.push(RecoveredPartition {
                 source: log.map(|_| location.to_string().into()),
-                start_offset: start.offset.get(),
+                start_offset: log.map_or(start.offset, Log::start_offset).get(),
                 end_offset: end.offset.get(),
                 notes: Vec::from_iter(note.map(str::to_owned)),
                 ..RecoveredPartition::empty(&self.metadata, &topic.name, partition)
@@ -205,6 +210,7 @@ impl PointRecovery {
                 group,
                 entries: start..end,
                 bytes: log.map_or(0, |it| it.bytes()),
+                tier: log.and_then(|log| log.tier.clone()),
                 next_offset: if has_gap {
                     offset_after(known, point.summary.time_ms, now_ms)
                 } else {
@@ -235,7 +241,7 @@ impl PointRecovery {
 
     /// Writes the new directories, and returns what they have. After an error, the download stays for the next attempt.
     pub async fn write(
-        self,
+        mut self,
         on_download: OnProgress<'_>,
         on_write: OnProgress<'_>,
     ) -> Result<RecoveryPlan, PointError> {
@@ -250,6 +256,7 @@ impl PointRecovery {
         owner
             .give_all(dir.path())
             .map_err(|error| RecoverError::io("change the owner of", dir.path(), error))?;
+        self.borrow_tiers().await?;
         let mut plan = self.into_plan(logs, owner)?;
         plan.write(on_write)?;
         if let Err(error) = dir.remove() {

@@ -14,7 +14,7 @@ use laminarmq_core::topics::settings::RestoreSource;
 use laminarmq_core::topics::{GROUPS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
 use laminarmq_core::transactions::Decisions;
 use laminarmq_kafka::batch::{BatchLimits, records};
-use laminarmq_replica::{EntryKind, GroupId, LogIndex};
+use laminarmq_replica::{EntryKind, GroupId, LogIndex, Tier};
 use laminarmq_schema::registry::{Follower, Registry};
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -156,13 +156,23 @@ impl Archive {
             .partitions_of(topic)
             .iter()
             .filter_map(|it| self.point.catalog.logs.get(it));
-        logs.any(|it| it.head.start.offset < it.head.end.offset)
+        logs.any(|it| it.start_offset() < it.head.end.offset)
     }
 
     /// About the size of its download.
     pub(crate) fn bytes(&self) -> u64 {
         let logs = (0..self.partitions().len()).filter_map(|partition| self.log(partition));
         logs.map(Log::bytes).fold(0, u64::saturating_add)
+    }
+
+    /// The tier of a partition, if that has records.
+    pub(super) fn tier(&self, partition: usize) -> Option<&Arc<Tier>> {
+        let tier = self.log(partition)?.tier.as_ref();
+        tier.filter(|tier| !tier.is_empty())
+    }
+
+    pub(super) fn tiers(&self) -> impl Iterator<Item = &Tier> {
+        (0..self.partitions().len()).filter_map(|partition| Some(&**self.tier(partition)?))
     }
 
     /// A partial point may lack it.

@@ -27,6 +27,14 @@ pub(crate) enum RestoreError {
         "the topic {0:?} is being restored from another topic or point; delete it, or choose another name with --as"
     )]
     OtherSource(String),
+    #[error(
+        "the backup of this cluster has not begun, so it cannot borrow the tier of the topic; see `laminarmq backup status`"
+    )]
+    NoHistory,
+    #[error(
+        "point {0} has expired, so the tier of the topic may lack records; delete the new topic if it exists, and restore a later point"
+    )]
+    Expired(u64),
     #[error("the topic was deleted, which has ended its restore")]
     Deleted,
     #[error(

@@ -4,6 +4,7 @@
 //! do the work ([`task`]).
 
 mod archive;
+mod borrowing;
 mod error;
 mod limits;
 mod progress;

@@ -2,7 +2,7 @@
 
 use super::archive::Archive;
 use super::error::RestoreError;
-use super::{progress, schemas};
+use super::{borrowing, progress, schemas};
 use crate::queues::declared::{self, Pass};
 use crate::security::access::{Cluster, Permit, op};
 use crate::{NodeContext, RequestContext};
@@ -19,6 +19,7 @@ use laminarmq_core::space::DiskSpace;
 use laminarmq_core::topics::settings::share::DEAD_LETTER_TOPIC;
 use laminarmq_core::topics::settings::{EXPIRY_SUSPENDED, RestoreSource};
 use laminarmq_core::topics::{Resource, default_dead_letter_topic, is_internal};
+use laminarmq_replica::Tier;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::timeout;
@@ -42,6 +43,9 @@ pub(super) async fn start(
     }
     let history = new.history.unwrap_or(image.backup().history);
     let (archive, newer) = Archive::select(node, history, &new.source, selection(new)).await?;
+    if archive.tiers().next().is_some() && !image.level().has(Feature::Tiering) {
+        return Err(RestoreError::Level);
+    }
     let (mut topic, group_configs) = read_metadata(&archive, new).await?;
     let planned = match create(node, &topic, Pass::Validate).await {
         Err(CreateError::ReplicationFactor { nodes, .. }) => {
@@ -78,6 +82,7 @@ pub(super) async fn start(
     }
     schemas::restore(context, &archive, new, &mut plan).await?;
     if !new.dry_run {
+        borrowing::mark(node, &archive).await?;
         avoid_unreachable_nodes(node, &mut topic, &planned.topic);
         plan.topic_id = create(node, &topic, Pass::Apply).await?.topic.id.0;
         tracing::info!(
@@ -205,6 +210,10 @@ async fn read_metadata(
         .entry("retention.ms".to_owned())
         .or_insert_with(|| "-1".to_owned());
     settings.insert(EXPIRY_SUSPENDED.to_owned(), true.to_string());
+    if archive.tiers().next().is_some() {
+        // The point may be from just after tiering was turned off. The tier then also has records that were local.
+        settings.insert("remote.storage.enable".to_owned(), true.to_string());
+    }
     let topic = NewTopic {
         name: new.target.clone(),
         partitions: Some(archive.partitions().len().try_into().unwrap_or(i32::MAX)),
@@ -267,6 +276,10 @@ fn describe(archive: &Archive, topic: &Topic) -> RestorePlan {
             .count(),
         replicas: replicas(topic),
         bytes: archive.bytes(),
+        tier_bytes: archive
+            .tiers()
+            .map(Tier::bytes)
+            .fold(0, u64::saturating_add),
         ..RestorePlan::default()
     }
 }

@@ -9,7 +9,7 @@ use super::state::{MetadataState, Topic};
 use crate::features::{Feature, FeatureLevel};
 use crate::ids::NodeId;
 use crate::limits::RECOVERED_PRODUCER_IDS;
-use crate::metadata::{Registry, TopicPartition, spread};
+use crate::metadata::{BackupCommand, Registry, TopicPartition, spread};
 use crate::moves::{MoveCommand, MoveStep};
 use crate::topics::settings::EXPIRY_SUSPENDED;
 use crate::topics::{Resource, is_internal};
@@ -54,6 +54,11 @@ impl RecoveredMetadata {
 
     pub fn next_producer_id(&self) -> u64 {
         self.0.state().next_producer_id
+    }
+
+    /// The URL of the store of the backup. It is empty if there was none.
+    pub fn backup_location(&self) -> &str {
+        &self.0.state().backup().location
     }
 
     /// Whether the partition belonged to a topic that was deleted.
@@ -162,6 +167,17 @@ impl NewMetadata {
             .collect();
         self.commands
             .extend(Command::of_moves(&moves).map(|it| it.encode()));
+    }
+
+    /// Lets the new cluster begin with this history, in which a restore has marked the tiers that it borrows.
+    pub fn begin_history(&mut self, history: u64, location: String) {
+        let begin = Command::Backup(BackupCommand::Begin {
+            previous: 0,
+            history,
+            location,
+        });
+        self.commands.push(begin.encode());
+        self.state.apply(begin);
     }
 
     pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {

@@ -38,7 +38,7 @@ pub(super) async fn run(args: &EndArgs) -> Result<(), Failure> {
     match location {
         _ if args.json.json => out.json(&json!({ "ended": location }))?,
         Some(location) => out.line(format_args!(
-            "ended the backup; its points stay in {location} until you delete them"
+            "ended the backup; its points stay in {location} until you run `laminarmq backup delete`"
         ))?,
         None => out.line("the cluster has no backup")?,
     }

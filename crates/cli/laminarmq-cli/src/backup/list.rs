@@ -1,11 +1,11 @@
 //! `laminarmq backup list`.
 
 use clap::Args;
-use laminarmq_backup::{BackupError, HistoryId, Listing, Summary};
+use laminarmq_backup::{BackupError, Bucket, HistoryId, Listing, Summary};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::table::{Align, Table};
-use laminarmq_text::output::{Out, human};
+use laminarmq_text::output::{self, Out, human};
 use serde_json::{Value, json};
 
 use super::point::{self, parse_time, time_text};
@@ -19,7 +19,7 @@ Examples:
   laminarmq backup list --at @-2h                    the points up to two hours ago
 
 It shows the oldest point, kept ones, the last ten that lack a deleted topic, and the newest ten.
---all and --json show all. SIZE is that of a restore; points share most of their objects.";
+--all and --json show all. SIZE is that of a restore, without tiers; points share most of their objects.";
 
 /// The number of the newest points that are shown, and of those after a deletion.
 const NEWEST_SHOWN: usize = 10;
@@ -43,7 +43,17 @@ pub(crate) struct ListArgs {
 
 pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
     let source = args.store.open(args.history).await?;
-    let mut histories = store::histories(&source.bucket, source.history).await?;
+    let leftovers = match source.history {
+        None => without_points(&source.bucket)
+            .await
+            .map_err(Failure::failed)?,
+        Some(_) => Vec::new(),
+    };
+    let remarks = leftovers.iter().map(|id| {
+        format!("history {id} has no point, but keeps tiered records; see `laminarmq backup delete --help`")
+    });
+    let found = store::histories(&source.bucket, source.history).await;
+    let mut histories = found.inspect_err(|_| remarks.clone().for_each(output::note))?;
     histories.sort_by_key(|(_, listing)| {
         Some(listing.as_ref().ok()?.points.last_key_value()?.1.time_ms)
     });
@@ -59,7 +69,11 @@ pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
                 .iter()
                 .map(|(history, listing)| history_json(history.id, listing.as_ref())),
         );
-        out.json(&json!({ "location": source.location.to_string(), "histories": all }))?;
+        out.json(&json!({
+            "location": source.location.to_string(),
+            "histories": all,
+            "histories_without_points": Vec::from_iter(leftovers.iter().map(HistoryId::to_string)),
+        }))?;
     } else {
         let mut page = Page::default();
         for (history, listing) in &histories {
@@ -68,6 +82,10 @@ pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
                 Ok(listing) => describe(history.id, listing, args, &mut page),
                 Err(error) => page.line(format_args!("history {}: {error}", history.id)),
             }
+        }
+        for remark in remarks {
+            page.paragraph();
+            page.line(remark);
         }
         page.print(&mut out)?;
     }
@@ -80,6 +98,17 @@ pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
             "{count} cannot be read: {error}"
         )))
     })
+}
+
+/// The histories of restored clusters that have not run yet, and what `backup delete` has kept for borrowers.
+async fn without_points(bucket: &Bucket) -> Result<Vec<HistoryId>, BackupError> {
+    let mut found = Vec::new();
+    for history in bucket.histories().await? {
+        if history.keeps_only_tiers().await? {
+            found.push(history.id);
+        }
+    }
+    Ok(found)
 }
 
 fn describe(id: HistoryId, listing: &Listing, args: &ListArgs, page: &mut Page) {

@@ -1,6 +1,7 @@
 //! `laminarmq backup`, and the flags that the restores share with it.
 
 mod check;
+mod delete;
 mod end;
 mod keep;
 mod list;
@@ -44,6 +45,9 @@ pub(crate) enum BackupCommand {
     /// Delete old restore points
     #[command(after_help = prune::EXAMPLES)]
     Prune(prune::PruneArgs),
+    /// Delete an old history, except for the tiered records that others borrow
+    #[command(after_help = delete::EXAMPLES)]
+    Delete(delete::DeleteArgs),
     /// Begin a new history, and upload everything again
     #[command(after_help = restart::EXAMPLES)]
     Restart(restart::RestartArgs),
@@ -65,6 +69,7 @@ impl BackupCommand {
             Self::Verify(args) => args.json.json,
             Self::Keep(args) => args.json.json,
             Self::Prune(args) => args.json.json,
+            Self::Delete(args) => args.json.json,
             Self::Restart(args) => args.json.json,
             Self::End(args) => args.json.json,
             Self::ResumeExpiry(args) => args.json.json,
@@ -81,6 +86,7 @@ pub(crate) async fn run(command: BackupCommand) -> Result<(), Failure> {
         BackupCommand::Verify(args) => verify::run(&args).await,
         BackupCommand::Keep(args) => keep::run(&args).await,
         BackupCommand::Prune(args) => prune::run(&args).await,
+        BackupCommand::Delete(args) => delete::run(&args).await,
         BackupCommand::Restart(args) => restart::run(&args).await,
         BackupCommand::End(args) => end::run(&args).await,
         BackupCommand::ResumeExpiry(args) => resume_expiry::run(&args).await,

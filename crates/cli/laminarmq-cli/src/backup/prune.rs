@@ -50,7 +50,7 @@ pub(crate) struct PruneArgs {
 }
 
 /// Elsewhere a number alone has seconds. An operator who means days would lose nearly all points.
-fn parse_age(text: &str) -> Result<Duration, String> {
+pub(super) fn parse_age(text: &str) -> Result<Duration, String> {
     if !text.contains(char::is_alphabetic) {
         return Err("it needs a unit, as in 30d".to_owned());
     }

@@ -19,7 +19,8 @@ Examples:
   laminarmq backup restart --yes && laminarmq backup now
 
 Use it after a change of the key, or if the cluster cannot continue its history. The old points can
-still be restored with --history. They no longer expire: delete their folder when you are done.";
+still be restored with --history. They no longer expire: run `laminarmq backup delete` when you are
+done. Tiers are not uploaded again, so keep an old key in a later line of the key file.";
 
 #[derive(Debug, Args)]
 pub(crate) struct RestartArgs {
@@ -36,12 +37,12 @@ pub(super) async fn run(args: &RestartArgs) -> Result<(), Failure> {
     let (report, _) = survey::take(&client).await?;
     let mut plan = Page::default();
     plan.line(format_args!(
-        "a new history uploads everything to {} again",
+        "a new history uploads everything to {} again, except for tiers",
         report.settings.location
     ));
     if let Some(previous) = &report.history {
         plan.line(format_args!(
-            "history {previous} stays there until you delete its folder"
+            "history {previous} stays there until you run `laminarmq backup delete --history {previous}`"
         ));
     }
     let mut out = Out::stdout();

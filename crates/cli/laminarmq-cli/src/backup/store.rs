@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use clap::Args;
 use laminarmq_backup::{BackupError, Bucket, History, HistoryId, Listing};
 use laminarmq_bucket::Location;
+use laminarmq_control::backups::BackupReport;
 use laminarmq_text::failure::Failure;
 
 use super::survey;
@@ -102,6 +103,15 @@ impl StoreArgs {
     ) -> Result<(History, Listing), Failure> {
         let source = self.open(history).await?;
         choose_history(&source.bucket, source.history).await
+    }
+
+    /// The report of the cluster, unless only the store was named.
+    pub(super) async fn cluster_report(&self) -> Result<Option<BackupReport>, Failure> {
+        if self.location()?.is_some() && !self.brokers.is_given() {
+            return Ok(None);
+        }
+        let found = survey::findings(&survey::connect(&self.brokers).await?).await?;
+        Ok(found.backups.best().map(|(_, report)| report.clone()))
     }
 
     async fn ask_cluster(&self) -> Result<(Location, Option<HistoryId>), Failure> {

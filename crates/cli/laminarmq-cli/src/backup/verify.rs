@@ -1,7 +1,9 @@
 //! `laminarmq backup verify`.
 
+use std::time::Instant;
+
 use clap::Args;
-use laminarmq_backup::{BackupError, Download, History, Point};
+use laminarmq_backup::{BackupError, Download, History, Point, TierReader};
 use laminarmq_client::clock;
 use laminarmq_control::messages::is_internal;
 use laminarmq_text::failure::Failure;
@@ -19,11 +21,14 @@ Examples:
   laminarmq backup verify
   laminarmq backup verify --from s3://bucket/prefix --backup-key-file backup.key --at @-1d
 
-It downloads the whole point, checks each object, and checks that no entry is missing. It writes
-nothing. With --from on another machine, it also tests your copies of the key and the credentials.";
+It downloads the whole point with its tiers, checks each object, and checks that no entry is missing.
+It writes nothing. With --from on another machine, it also tests your copies of the key and the credentials.";
 
 /// The memory for objects that are read ahead, in bytes.
 const DOWNLOAD_BYTES: usize = 64 << 20;
+
+/// The memory for the pages of tiers, in bytes.
+const PAGE_CACHE_BYTES: usize = 4 << 20;
 
 #[derive(Debug, Args)]
 pub(crate) struct VerifyArgs {
@@ -39,9 +44,11 @@ pub(super) async fn run(args: &VerifyArgs) -> Result<(), Failure> {
     let (history, listing) = args.store.open_history(args.point.history).await?;
     let point = args.point.load(&history, &listing).await?;
     let view = point::view(&point.summary);
-    let bar = Progress::new("verifying", Unit::Bytes, view.bytes);
-    let read = read_all(&history, &point, &bar).await;
-    bar.finish();
+    let tier_sizes = point.catalog.tiers().map(|tier| tier.bytes());
+    let tier_bytes = tier_sizes.fold(0, u64::saturating_add);
+    let mut meter = Meter::new(view.bytes.saturating_add(tier_bytes));
+    let read = read_all(&history, &point, &mut meter).await;
+    meter.bar.finish();
     let entries = read.map_err(|error| {
         let failure = Failure::failed(format_args!("cannot verify point {}: {error}", view.number));
         match point.damage(&error) {
@@ -63,11 +70,19 @@ pub(super) async fn run(args: &VerifyArgs) -> Result<(), Failure> {
             ("history", json!(history.id.to_string())),
             ("topics", json!(topics)),
             ("entries", json!(entries)),
+            ("tier_bytes", json!(tier_bytes)),
         ];
         out.json(&point::json_with(view, fields))?;
     } else {
         let topics = human::plural(topics as u64, "topic");
-        let size = human::bytes(view.bytes);
+        let size = match tier_bytes {
+            0 => human::bytes(view.bytes),
+            bytes => format!(
+                "{}, and {} in tiers",
+                human::bytes(view.bytes),
+                human::bytes(bytes)
+            ),
+        };
         out.line(format_args!(
             "verified {}: {topics}, {size}",
             point::title(view)
@@ -77,7 +92,7 @@ pub(super) async fn run(args: &VerifyArgs) -> Result<(), Failure> {
 }
 
 /// Returns the number of entries.
-async fn read_all(history: &History, point: &Point, bar: &Progress) -> Result<u64, BackupError> {
+async fn read_all(history: &History, point: &Point, meter: &mut Meter) -> Result<u64, BackupError> {
     let starts = point
         .catalog
         .logs
@@ -86,22 +101,49 @@ async fn read_all(history: &History, point: &Point, bar: &Progress) -> Result<u6
         .collect();
     let mut download = Download::new(history, point, &starts, DOWNLOAD_BYTES);
     let mut count = 0;
-    let mut bytes = 0;
-    let mut last_line = clock::now();
     while let Some((_, entries)) = download.next().await? {
+        let mut bytes = 0;
         for entry in entries {
             count += u64::from(entry.count);
             bytes += entry.record.value.len() as u64;
         }
-        bar.set(bytes);
-        if bar.is_hidden() && clock::now() - last_line >= LINE_INTERVAL {
-            output::note(format_args!(
-                "verified {} of {}",
-                human::bytes(bytes),
-                human::bytes(point.summary.bytes)
-            ));
-            last_line = clock::now();
-        }
+        meter.add(bytes);
+    }
+    let reader = TierReader::new(history.bucket().clone(), PAGE_CACHE_BYTES);
+    for tier in point.catalog.tiers() {
+        reader.verify(tier, |bytes| meter.add(bytes)).await?;
     }
     Ok(count)
+}
+
+/// Shows the progress as a bar, or else in occasional lines. Sizes are in bytes.
+struct Meter {
+    bar: Progress,
+    done: u64,
+    total: u64,
+    last_line: Instant,
+}
+
+impl Meter {
+    fn new(total: u64) -> Self {
+        Self {
+            bar: Progress::new("verifying", Unit::Bytes, total),
+            done: 0,
+            total,
+            last_line: clock::now(),
+        }
+    }
+
+    fn add(&mut self, bytes: u64) {
+        self.done += bytes;
+        self.bar.set(self.done);
+        if self.bar.is_hidden() && clock::now() - self.last_line >= LINE_INTERVAL {
+            output::note(format_args!(
+                "verified {} of {}",
+                human::bytes(self.done),
+                human::bytes(self.total)
+            ));
+            self.last_line = clock::now();
+        }
+    }
 }

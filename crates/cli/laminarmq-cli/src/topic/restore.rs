@@ -104,6 +104,7 @@ pub(super) async fn run(args: &RestoreArgs) -> Result<(), Failure> {
         "incomplete_partitions": plan.incomplete_partitions,
         "replicas": plan.replicas,
         "bytes": plan.bytes,
+        "tier_bytes": plan.tier_bytes,
         "schemas": plan.schemas,
         "skipped_groups": progress.skipped_groups,
         "warnings": plan.warnings,
@@ -127,8 +128,12 @@ fn describe(args: &RestoreArgs, plan: &RestorePlan) -> String {
         .iter()
         .filter(|(count, _)| *count > 0)
         .map(|(count, noun)| human::plural(*count as u64, noun));
+    let tiered = match plan.tier_bytes {
+        0 => String::new(),
+        bytes => format!("; {} in its tier stay in the backup", human::bytes(bytes)),
+    };
     format!(
-        "{verb} topic `{}` from point {} of {}: {}, {}",
+        "{verb} topic `{}` from point {} of {}: {}, {}{tiered}",
         args.target(),
         plan.point,
         time_text(plan.time_ms),

@@ -52,8 +52,21 @@ async fn restore(
     target: &RecoveryTarget,
 ) -> Result<bool, Failure> {
     let request = request(args, location, target).await?;
-    let (title, source) = describe(&request);
-    let recovery = PointRecovery::prepare(request).await.map_err(explain)?;
+    let (title, mut source) = describe(&request);
+    let mut recovery = PointRecovery::prepare(request).await.map_err(explain)?;
+    let tier_bytes = recovery.tier_bytes();
+    source["tier_bytes"] = json!(tier_bytes.unwrap_or(0));
+    let mut remark = "The backup is not changed.";
+    if args.read_only {
+        recovery.set_read_only();
+        if tier_bytes.is_some() {
+            output::warn(
+                "with --read-only, nothing protects the records in tiers: the old cluster deletes them when its points expire",
+            );
+        }
+    } else if tier_bytes.is_some() {
+        remark = "The backup gets a new history, which borrows the tiers.";
+    }
     let next_offsets = recovery.next_offsets();
     let planned = Report {
         partitions: recovery.partitions(),
@@ -71,14 +84,13 @@ async fn restore(
         Err(error) if args.dry_run => output::warn(error),
         checked => checked.map_err(explain)?,
     }
-    let writes =
-        !args.dry_run && (args.yes || confirm(&args.data_dir, "The backup is not changed.")?);
+    let writes = !args.dry_run && (args.yes || confirm(&args.data_dir, remark)?);
     let report = if writes {
         let plan = write(recovery).await?;
         if !args.json.json {
             Report::of(&plan).warn(&mut warnings);
             print_next(&plan, target, &mut out)?;
-            out.line("unless this is a trial, add the flags --backup and --backup-key-file of the old nodes")?;
+            out.line(backup_advice(location, tier_bytes))?;
             out.line(
                 "nothing expires or is compacted until you run `laminarmq backup resume-expiry`",
             )?;
@@ -92,6 +104,17 @@ async fn restore(
     }
     out.flush()?;
     Ok(writes)
+}
+
+fn backup_advice(location: &Location, tier_bytes: Option<u64>) -> String {
+    match tier_bytes {
+        Some(_) => format!(
+            "all nodes need `--backup {location}` and any --backup-key-file, because the older records of tiered topics are only there"
+        ),
+        None => String::from(
+            "unless this is a trial, add the flags --backup and --backup-key-file of the old nodes",
+        ),
+    }
 }
 
 /// Unless the flags name a point, an interrupted restore continues with its own.
@@ -186,6 +209,12 @@ fn print_plan(recovery: &PointRecovery, title: &str, out: &mut Out) -> Result<()
     out.table(&table)?;
     out.line("")?;
     out.line(title)?;
+    if let Some(bytes) = recovery.tier_bytes() {
+        out.line(format_args!(
+            "{} in tiers stay in the backup, where the new cluster reads them",
+            human::bytes(bytes)
+        ))?;
+    }
     out.flush()
 }
 
@@ -207,7 +236,7 @@ async fn write(recovery: PointRecovery) -> Result<RecoveryPlan, Failure> {
         .await;
     writing.get().unwrap_or(&downloading).finish();
     written.map_err(|error| match error {
-        PointError::Backup(_) | PointError::Damaged(..) => {
+        PointError::Backup(_) | PointError::Damaged(..) | PointError::Mark(_) => {
             explain(error).hint("the download is kept, and the same command continues it")
         }
         _ => explain(error),

@@ -37,13 +37,17 @@ pub(super) fn create(
         return Ok(Creation::Exists);
     }
     let history = root.join(relative.split('/').next().unwrap_or_default());
-    let owner = found(history.metadata())?;
+    let mut owner = found(history.metadata())?;
     let device = owner.as_ref().map_or_else(
         || root.metadata().map(|root| root.dev()),
         |owner| Ok(owner.dev()),
     )?;
     disk.map_or(Ok(()), |disk| disk.check_room(device, content.len() as u64))?;
-    create_folder(&history, None)?;
+    if owner.is_none() && disk.is_none() && rustix::process::geteuid().is_root() {
+        // A restore by root begins the history that the user of the broker continues.
+        owner = Some(root.metadata()?);
+    }
+    create_folder(&history, owner.as_ref())?;
     create_folder(folder, owner.as_ref())?;
     let disk = disk.filter(|disk| content.len() > STEP_BYTES && disk.needs_steps(device));
     let creation = create_file(&path, content, owner.as_ref(), disk)?;

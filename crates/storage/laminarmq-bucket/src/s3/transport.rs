@@ -6,7 +6,7 @@ use crate::limits::{
 };
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
-use laminarmq_backup::limits::OBJECT_BYTES_MAX;
+use laminarmq_backup::limits::TIER_OBJECT_BYTES_MAX;
 use laminarmq_security::http::{Client, RequestError, Timeouts};
 use laminarmq_security::tls::{ClientSettings, Pem};
 use object_store::ClientOptions;
@@ -91,10 +91,10 @@ impl Transport {
         let announced = body
             .content_length()
             .and_then(|it| usize::try_from(it).ok());
-        let mut content = Vec::with_capacity(announced.unwrap_or(0).min(OBJECT_BYTES_MAX));
+        let mut content = Vec::with_capacity(announced.unwrap_or(0).min(TIER_OBJECT_BYTES_MAX));
         let read = body
             .into_reader()
-            .take(OBJECT_BYTES_MAX as u64)
+            .take(TIER_OBJECT_BYTES_MAX as u64)
             .read_to_end(&mut content);
         if let Err(error) = read {
             let error = RequestError::Other(error.to_string());

@@ -9,6 +9,7 @@ use laminarmq_core::metadata::TopicImage;
 use laminarmq_replica::import::{ImportState, ImportStep, InvalidSource, Pass, SourceLog};
 use laminarmq_replica::{LogIndex, Offset};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 struct PartitionCopy<'a> {
     archive: &'a Archive,
@@ -40,13 +41,17 @@ pub(super) async fn partitions(
         match (old, node.describe_replica(group).await?.import) {
             (None, _) | (_, Some(ImportState::Finished)) => mark_copied(number),
             (Some(old), Some(ImportState::Open(at, bookmark))) => {
-                let copy = PartitionCopy {
+                let mut copy = PartitionCopy {
                     archive,
                     number,
                     end: old.end.offset,
                     source: SourceLog::new(at.end, bookmark),
                     target: Target::new(node, group, at, old.start.offset),
                 };
+                if let Some(tier) = archive.tier(number) {
+                    // No local batch may span the end of the tier.
+                    copy.target.skip_to(tier.end, bookmark).await?;
+                }
                 copies.insert(archive.partitions()[number], copy);
             }
             (_, None) => {}
@@ -76,6 +81,10 @@ pub(super) async fn partitions(
                 .await?;
             copy.target.flush(copy.source.bookmark()).await?;
             ledgers::restore(archive, group, old, topic, &copy.target).await?;
+            if let Some(tier) = archive.tier(copy.number) {
+                let step = ImportStep::Tier(Arc::clone(tier));
+                copy.target.commit(step).await?;
+            }
             copy.target.commit(ImportStep::Finish).await?;
             mark_copied(copy.number);
         }

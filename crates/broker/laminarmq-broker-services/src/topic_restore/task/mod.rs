@@ -15,7 +15,7 @@ use crate::topic_restore::limits::{
     SIZE_CLASS_LIMITS,
 };
 use crate::topic_restore::state::Failure;
-use crate::topic_restore::{Archive, RestoreError, progress};
+use crate::topic_restore::{Archive, RestoreError, borrowing, progress};
 use futures_util::future::join_all;
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::base::supervisor::Work;
@@ -143,8 +143,13 @@ async fn finish(
 ) -> Result<(), RestoreError> {
     // If another node has finished it, this node learns that first, which cancels the attempt.
     commit(node, Command::Backup(BackupCommand::Barrier)).await?;
-    if source.with_groups {
-        offsets::restore(node, &topic.topic, &Archive::open(node, source).await?).await?;
+    if source.with_groups || topic.settings.tiering.is_enabled {
+        let archive = Archive::open(node, source).await?;
+        if source.with_groups {
+            offsets::restore(node, &topic.topic, &archive).await?;
+        }
+        // The first mark may have ended with a later point, which lacks this topic.
+        borrowing::mark(node, &archive).await?;
     }
     let mut settings = topic.topic.settings.clone();
     settings.remove(RESTORE_SOURCE);

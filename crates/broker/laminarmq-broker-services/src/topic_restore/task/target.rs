@@ -16,7 +16,7 @@ pub(super) struct Target<'a> {
     pub(super) node: &'a NodeContext,
     group: GroupId,
     at: ImportPosition,
-    /// The start of the old log, until the new one is trimmed to it.
+    /// The start of the old log without its tier, until the new one is trimmed to it.
     start: Option<Offset>,
     pending: Vec<ImportedBatch>,
     pending_bytes: usize,
