@@ -5,9 +5,10 @@ import secrets
 import shutil
 
 import pytest
-from backups import Backup
+from backups import Backup, use_s3
 from brokers import cluster, eventually, kafka_settings, known_to_all, values
-from confluent_kafka import ShareConsumer
+from confluent_kafka import Producer, ShareConsumer
+from faulty_s3 import error, faulty_s3
 from test_cluster_restore import ask, commit, committed, recover, restored, write
 from test_topic_restore import contents, send, transactional
 
@@ -294,3 +295,38 @@ def test_a_new_location_needs_the_objects_of_the_tiers(tmp_path):
         shutil.copytree(backup.directory, other.directory, dirs_exist_ok=True)
         eventually("a point", lambda: node.run("backup", "now", status=None).returncode == 0)
         assert read(node) == texts
+
+
+def test_a_restore_from_s3_needs_its_mark_and_its_point(tmp_path, monkeypatch):
+    def lose_points(method, key):
+        if method == "PUT" and "/borrowed/" in key:
+            for name in [name for name in server.objects if "/points/" in name]:
+                del server.objects[name]
+
+    backup = Backup(tmp_path, url="s3://bucket/prefix")
+    # Its object is larger than any of a backup without tiers.
+    large = secrets.token_bytes(20 << 20)
+    with faulty_s3() as server:
+        use_s3(monkeypatch, server.server_port)
+        with cluster(tmp_path, flags=flags(backup)) as [node]:
+            node.create("orders", configs=TIERED | {"max.message.bytes": str(32 << 20)})
+            assert not send(Producer(kafka_settings(node) | {"message.max.bytes": 32 << 20}), "orders", large, "small")
+            evict(node, "orders")
+            assert [record[-1] for record in contents(node, "orders")[0][2]] == [large, b"small"]
+        assert json.loads(backup.run("backup", "verify", "--json").stdout)["tier_bytes"] > len(large)
+
+        server.fault = lambda method, _: error(403, "AccessDenied") if method == "PUT" else None
+        assert "--read-only" in recover(backup, tmp_path / "trial", "--yes", status=1).stderr
+        assert not (tmp_path / "trial/meta.json").exists()
+        assert "nothing protects" in recover(backup, tmp_path / "trial", "--yes", "--read-only").stderr
+
+        server.fault = lose_points
+        assert "has expired" in recover(backup, tmp_path / "new", "--yes", status=1).stderr
+        assert not (tmp_path / "new/meta.json").exists()
+
+        [lender], [borrower] = ({key.split("/")[1] for key in server.objects if part in key} for part in ("/tier/", "/borrowed/"))
+        assert borrower in backup.run("backup", "list", status=1).stderr
+        assert "keeping" in delete_history(backup, lender, "--abandoned").stdout
+        delete_history(backup, borrower, "--abandoned")
+        delete_history(backup, lender)
+        assert not server.objects
