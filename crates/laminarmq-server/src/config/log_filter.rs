@@ -13,6 +13,8 @@ use tracing_subscriber::filter::Targets;
 
 use super::log_names::modules_of;
 
+const S3_CLIENT: &str = "object_store";
+
 const ROOT: &str = "root";
 
 const LEVELS: [(&str, LevelFilter); 6] = [
@@ -94,6 +96,10 @@ impl LogFilter {
                 _ => targets.with_targets(modules_of(module).into_iter().map(|it| (it, level))),
             };
         }
+        // At this level the client of S3 logs each retry, so an outage of the store would fill the log.
+        if targets.default_level() == Some(LevelFilter::INFO) && !levels.contains_key(S3_CLIENT) {
+            targets = targets.with_target(S3_CLIENT, LevelFilter::WARN);
+        }
         targets
     }
 
@@ -138,6 +144,7 @@ mod tests {
         assert!(!targets.would_enable("laminarmq_broker::net::listener", &Level::ERROR));
         let parts_only = LogFilter::parse("laminarmq=trace").expect("a good filter");
         assert!(parts_only.targets().would_enable("hyper", &Level::INFO));
+        assert!(!parts_only.targets().would_enable(S3_CLIENT, &Level::INFO));
         assert!(!parts_only.targets().would_enable("hyper", &Level::DEBUG));
         assert_eq!(LogFilter::parse("info"), Ok(LogFilter::default()));
     }

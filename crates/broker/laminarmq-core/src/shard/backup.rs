@@ -1,11 +1,11 @@
 //! What a backup asks of a shard (`docs/adr/0042-backups.md`).
 
 use super::ShardError;
-use super::tier::{Eviction, TierReport};
+use super::tier::{Eviction, SecuredTier, TierReport};
 use crate::ids::NodeId;
 use laminarmq::{LogEnv, ReadPlan};
 use laminarmq_replica::{
-    GroupId, LogIndex, LogStart, Membership, Offset, ReplicaId, Term, Tier, TierChange,
+    GroupId, LogIndex, LogStart, Membership, ReplicaId, Term, Tier, TierChange,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -61,8 +61,8 @@ pub enum ShardRequest {
     Tiers(BTreeSet<GroupId>),
     /// Has the leaders propose these changes, in their order.
     ChangeTiers(Vec<(GroupId, TierChange)>),
-    /// A restore point has the tiers up to these offsets.
-    SecureTiers(BTreeMap<GroupId, Offset>),
+    /// The last restore point has these tiers.
+    SecureTiers(BTreeMap<GroupId, SecuredTier>),
     /// Has the leaders evict records of the partitions that this node has.
     Evict(NodeId, Eviction),
 }

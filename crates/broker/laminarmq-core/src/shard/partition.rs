@@ -266,6 +266,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         let budget = &self.queue_resources.budget;
         self.queue_capacity = queue
             .map(|name| Box::new(QueueCapacity::new(name, rules.bytes, budget, &self.replica)));
+        self.set_local_retention(rules.local);
         if self.replica.is_damaged() && !self.replica.is_only_member() {
             // The timestamps of lost records are unknown until they are repaired.
             let result = Ok(self.replica.start_offset());
@@ -273,7 +274,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
         let segments: Vec<_> = self.replica.log().segments().collect();
         let since = self.observed.update(&segments, time.steady);
-        self.apply_local_retention(rules.local, &segments, time, since, token);
+        self.apply_local_retention(&segments, time, since, token);
         // Outcomes must not push records out.
         let outcome_bytes = self.replica.outcome_bytes_from(self.replica.start_index());
         let rules = Retention {

@@ -7,6 +7,7 @@ use super::caches::{CacheLimits, Caches};
 use super::partition::Partition;
 use super::retention::RetentionTime;
 use super::share_groups::{Outbox, QueueResources};
+use super::tier::SecuredTier;
 use super::watched_trims::TrimCause;
 use super::{
     Ack, Append, AssignedPartition, Input, Output, QueueInput, Read, ShardError, ShardTypeConfig,
@@ -38,6 +39,8 @@ pub struct Shard<O: ShardTypeConfig> {
     pause: Option<Pause<O>>,
     /// Whether new partitions keep their entries for a backup.
     has_holds: bool,
+    /// For new partitions.
+    secured_tiers: BTreeMap<GroupId, SecuredTier>,
     state: State<O>,
 }
 
@@ -79,6 +82,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             }),
             pause: None,
             has_holds: false,
+            secured_tiers: BTreeMap::new(),
             state: State::Open,
         }
     }
@@ -421,6 +425,9 @@ impl<O: ShardTypeConfig> Shard<O> {
         );
         partition.set_slow_nodes(&self.slow_nodes);
         partition.set_hold(self.has_holds.then_some(LogIndex(0)), &mut self.token);
+        if let Some(secured) = self.secured_tiers.get(&group) {
+            partition.secure_tier(*secured);
+        }
         let before = self.partitions.insert(group, Box::new(partition));
         assert!(before.is_none(), "group {group} is assigned twice");
         self.dirty.insert(group);

@@ -21,6 +21,35 @@ impl LocalRetention {
     }
 }
 
+/// The tier of a partition in the last restore point.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct SecuredTier {
+    revision: u64,
+    generation: u64,
+    end: Offset,
+}
+
+impl SecuredTier {
+    pub fn of(tier: &Tier) -> Self {
+        Self {
+            revision: tier.revision,
+            generation: tier.generation,
+            end: tier.end,
+        }
+    }
+
+    /// The offset up to which this point or an earlier one has had the present tier.
+    pub fn end_in(&self, tier: &Tier) -> Offset {
+        let end = (self.generation == tier.generation).then_some(self.end);
+        tier.secured_end.max(end.unwrap_or_default())
+    }
+
+    /// Whether a log whose tier has this revision has lost a later one, and must take that of the point.
+    pub fn is_lost_in(&self, revision: u64) -> bool {
+        self.revision > revision
+    }
+}
+
 /// How much a node needs the space of evictable records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Eviction {

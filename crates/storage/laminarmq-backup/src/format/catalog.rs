@@ -20,6 +20,9 @@ pub struct Catalog {
     pub attachments: BTreeMap<String, String>,
     /// In the order of their blocks of each log.
     pub(crate) packs: Vec<Pack>,
+    /// The last known tiers of logs that must be uploaded again. A partition that has lost its tier gets it from here.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) detached_tiers: BTreeMap<GroupId, Arc<Tier>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -171,6 +174,22 @@ impl Catalog {
         self.logs.values().filter_map(|log| log.tier.as_deref())
     }
 
+    pub(crate) fn tier_of(&self, group: GroupId) -> Option<&Arc<Tier>> {
+        let of_log = self.logs.get(&group).and_then(|log| log.tier.as_ref());
+        of_log.or_else(|| self.detached_tiers.get(&group))
+    }
+
+    /// With the detached ones.
+    pub(crate) fn tiers_by_group(&self) -> impl Iterator<Item = (GroupId, &Arc<Tier>)> {
+        let of_logs = self
+            .logs
+            .iter()
+            .filter_map(|(group, log)| Some((group, log.tier.as_ref()?)));
+        of_logs
+            .chain(&self.detached_tiers)
+            .map(|(group, tier)| (*group, tier))
+    }
+
     /// The topic id and the number of each partition, with its log unless that is missing.
     pub(crate) fn partitions(&self) -> impl Iterator<Item = (([u8; 16], u32), Option<&Log>)> {
         self.topics.values().flat_map(move |topic| {
@@ -206,6 +225,11 @@ impl Catalog {
                     tier,
                 },
             );
+        }
+        if !self.detached_tiers.is_empty() {
+            let groups = BTreeSet::from_iter(self.topics.values().flat_map(|topic| &topic.groups));
+            self.detached_tiers
+                .retain(|group, _| groups.contains(group) && !self.logs.contains_key(group));
         }
         self.incomplete = changes.incomplete;
         if let Some(attachments) = changes.attachments {
@@ -252,9 +276,13 @@ impl Catalog {
     /// Removes the logs that may need one of these objects, so that they are uploaded again.
     pub(crate) fn forget(&mut self, missing: &BTreeSet<ObjectId>) {
         let newest = self.packs.iter().rfind(|pack| missing.contains(&pack.id));
-        self.logs.retain(|_, log| {
+        self.logs.retain(|group, log| {
             let lacks_run = log.runs.iter().any(|run| missing.contains(&run.id));
-            !lacks_run && newest.is_none_or(|pack| !log.may_be_in(pack))
+            let is_intact = !lacks_run && newest.is_none_or(|pack| !log.may_be_in(pack));
+            let detached = log.tier.clone().filter(|_| !is_intact);
+            self.detached_tiers
+                .extend(detached.map(|tier| (*group, tier)));
+            is_intact
         });
     }
 }

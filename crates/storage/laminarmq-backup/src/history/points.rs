@@ -271,6 +271,9 @@ impl History {
             }
             visit(head.summary.number, &catalog);
         }
+        if !catalog.tiers_by_group().all(|(_, tier)| tier.is_valid()) {
+            return Err(BackupError::Altered(self.id.point(number)));
+        }
         Ok(Point {
             cluster_id: last.cluster_id,
             summary: last.summary,

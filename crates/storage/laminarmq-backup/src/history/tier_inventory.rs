@@ -118,12 +118,7 @@ impl<'a> TierInventory<'a> {
         }
         // A list may be wrong, so reads decide.
         for offset in doubtful.range(tier.start..) {
-            let probe = async {
-                self.reader
-                    .probe(&self.reader.locate(tier, *offset, u64::MAX).await?)
-                    .await
-            };
-            match probe.await {
+            match self.reader.probe(tier, *offset).await {
                 Ok(()) => {}
                 Err(error @ BackupError::Store(_)) => return Err(error),
                 Err(error) => {

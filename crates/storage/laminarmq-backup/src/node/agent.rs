@@ -15,6 +15,7 @@ use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::BackupCommand;
 use laminarmq_core::shard::ShardError;
 use laminarmq_core::shard::backup::ShardRequest;
+use laminarmq_core::shard::tier::SecuredTier;
 use laminarmq_replica::{GroupId, LogIndex, Offset};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use std::collections::BTreeMap;
@@ -40,7 +41,7 @@ pub struct Agent {
 pub(super) struct Heard {
     status: Status,
     pub(super) ends: BTreeMap<GroupId, (LogIndex, Offset)>,
-    pub(super) tier_ends: BTreeMap<GroupId, Offset>,
+    pub(super) tiers: BTreeMap<GroupId, SecuredTier>,
     /// The time of the last complete point, in milliseconds since 1970. Without one, that at which this node began to wait for it.
     pub(super) hold_start_ms: i64,
     /// Whether a round has ended since the start of this process.
@@ -251,7 +252,7 @@ impl Agent {
             heard.is_short_of_space = announcement.is_short_of_space;
             if let Some(ends) = announcement.ends {
                 heard.ends = ends;
-                heard.tier_ends = announcement.tier_ends;
+                heard.tiers = announcement.tiers;
             }
         });
     }

@@ -3,7 +3,7 @@
 use super::host::{AttachmentError, LogName};
 use super::messages::ErrorSubject;
 use crate::error::BackupError;
-use crate::format::names::HistoryId;
+
 use crate::history::check::CheckError;
 use crate::store::StoreError;
 use laminarmq_core::ids::NodeId;
@@ -27,9 +27,13 @@ pub(super) enum RoundError {
     )]
     Vanished(u64),
     #[error(
-        "the new location of the backup lacks history {0}, from which tiered topics read their old records; return to the previous location, or copy its whole prefix to the new one first"
+        "the new location of the backup lacks the object {0}, from which a tiered topic reads its old records; return to the previous location, or copy its whole prefix to the new one first"
     )]
-    LacksTiers(HistoryId),
+    LacksTiers(String),
+    #[error(
+        "the backup cannot move to its new location while a partition of a tiered topic has no leader; see `laminarmq cluster health`"
+    )]
+    TiersUnknown,
     #[error("{}", CheckError::Overwrites)]
     Overwrites,
     #[error(

@@ -52,10 +52,10 @@ impl Agent {
             ShardRequest::Release
         };
         self.host.ask_shards(Arc::new(request)).await;
-        let tier_ends = self.heard.borrow().tier_ends.clone();
-        if !tier_ends.is_empty() {
+        let tiers = self.heard.borrow().tiers.clone();
+        if !tiers.is_empty() {
             self.host
-                .ask_shards(Arc::new(ShardRequest::SecureTiers(tier_ends)))
+                .ask_shards(Arc::new(ShardRequest::SecureTiers(tiers)))
                 .await;
         }
     }

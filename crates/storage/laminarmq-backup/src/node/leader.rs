@@ -56,6 +56,8 @@ struct Leader<'a> {
     findings: Option<(HistoryId, Findings)>,
     /// Why the last attempt to copy a run without its deleted entries has failed.
     trim_error: Option<String>,
+    /// Why the retention of a tier has failed in the last round.
+    retention_error: Option<String>,
     /// The marks of damaged objects after the last round that was demanded.
     suspects: BTreeSet<Suspect>,
     scope: Scope,
@@ -82,6 +84,7 @@ impl<'a> Leader<'a> {
             status: agent.status(),
             findings: None,
             trim_error: None,
+            retention_error: None,
             suspects: BTreeSet::new(),
             scope: Scope::All,
             offline: BTreeSet::new(),
@@ -142,6 +145,7 @@ impl<'a> Leader<'a> {
             Scope::All => tier_round::upload(self.agent, &writer).await,
             Scope::Metadata => TierUploads::default(),
         };
+        self.retention_error.clone_from(&tiers.retention_error);
         let cut = cut::find(self.agent, &self.offline).await?;
         self.offline.clone_from(&cut.offline);
         let postponed = tiers.postpone(self.agent, &writer.catalog, &cut).await;
@@ -311,11 +315,17 @@ impl<'a> Leader<'a> {
             logs.map(|(group, log)| (*group, (log.head.end.index, log.head.end.offset)))
                 .collect()
         });
-        let logs = self.writer.iter().flat_map(|writer| &writer.catalog.logs);
-        let tier_ends = logs.filter_map(|(group, log)| Some((*group, log.tier.as_ref()?.end)));
+        let mut status = self.status.clone();
+        status.maintenance_error = status
+            .maintenance_error
+            .or_else(|| self.retention_error.clone());
         let announcement = Announcement {
-            tier_ends: tier_ends.collect(),
-            status: self.status.clone(),
+            tiers: self
+                .writer
+                .as_ref()
+                .map(Writer::secured_tiers)
+                .unwrap_or_default(),
+            status,
             ends,
             is_short_of_space: self.is_short_of_space,
         };

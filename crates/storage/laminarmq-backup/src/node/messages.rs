@@ -7,6 +7,7 @@ use crate::format::names::HistoryId;
 use crate::format::point::{Period, Summary};
 use crate::store::StoreError;
 use laminarmq_core::shard::backup::{Bounds, ShardRequest};
+use laminarmq_core::shard::tier::SecuredTier;
 use laminarmq_replica::{GroupId, LogIndex, Offset};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,16 +54,9 @@ pub(super) struct Upload {
     /// Whether a command waits for the point. Its operator may have added space, so no needed upload is postponed.
     #[serde(default)]
     pub(super) is_demanded: bool,
-    /// Set for the upload of the tiers, which has no other orders. A tier that the last point lacks has no order.
+    /// Set for the upload of the tiers, which has no orders: those of the last point.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) tiers: Option<BTreeMap<GroupId, TierOrder>>,
-}
-
-/// A tier as of the last point.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct TierOrder {
-    pub(super) revision: u64,
-    pub(super) secured_end: Offset,
+    pub(super) tiers: Option<BTreeMap<GroupId, SecuredTier>>,
 }
 
 /// Brings the backup of one log up to its bounds.
@@ -105,6 +99,9 @@ pub(super) struct Uploaded {
     /// Those that would have taken more if the upload had continued.
     #[serde(default)]
     pub(super) growing_tiers: BTreeSet<GroupId>,
+    /// Why the retention of a tier has failed.
+    #[serde(default)]
+    pub(super) retention_error: Option<String>,
 }
 
 /// The leader sends it to all nodes after each round.
@@ -113,9 +110,9 @@ pub(super) struct Announcement {
     pub(super) status: Status,
     /// The ends of all logs in the new point, if there is one.
     pub(super) ends: Option<BTreeMap<GroupId, (LogIndex, Offset)>>,
-    /// The ends of its tiers.
+    /// Its tiers.
     #[serde(default)]
-    pub(super) tier_ends: BTreeMap<GroupId, Offset>,
+    pub(super) tiers: BTreeMap<GroupId, SecuredTier>,
     /// Whether any node is. Only leaders trim, also for the disks of their followers.
     pub(super) is_short_of_space: bool,
 }

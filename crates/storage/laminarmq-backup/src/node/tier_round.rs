@@ -2,15 +2,18 @@
 
 use super::agent::Agent;
 use super::cut::Cut;
-use super::error::Shortfall;
-use super::messages::{Request, TierOrder, Upload};
+use super::error::{RoundError, Shortfall};
+use super::messages::{Request, Upload};
 use super::round::await_upload;
 use super::writer::Writer;
+use crate::error::BackupError;
 use crate::format::catalog::Catalog;
+use crate::limits::AGENT_PAGE_CACHE_BYTES;
+use crate::tier::reader::TierReader;
 use futures_util::future::join_all;
 use laminarmq_core::ids::NodeId;
-use laminarmq_core::shard::backup::ShardRequest;
-use laminarmq_replica::{GroupId, TierChange};
+use laminarmq_core::shard::backup::{ShardAnswer, ShardRequest};
+use laminarmq_replica::{GroupId, Offset, TierChange};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The backup copies up to this number of runs of a log whose tier has failed to take them.
@@ -21,6 +24,7 @@ const DUPLICATED_RUNS_MAX: u64 = 4;
 pub(super) struct TierUploads {
     current: BTreeSet<GroupId>,
     growing: BTreeSet<GroupId>,
+    pub(super) retention_error: Option<String>,
     shortfalls: BTreeMap<NodeId, Shortfall>,
 }
 
@@ -37,16 +41,6 @@ pub(super) async fn upload(agent: &Agent, writer: &Writer<'_>) -> TierUploads {
     if agent.host.layout().tiers.is_empty() {
         return uploads;
     }
-    let orders = writer.catalog.logs.iter().filter_map(|(group, log)| {
-        let tier = log.tier.as_ref()?;
-        Some((
-            *group,
-            TierOrder {
-                revision: tier.revision,
-                secured_end: tier.end,
-            },
-        ))
-    });
     let round = agent.host.random();
     let request = &Request::UploadTiers(Upload {
         round,
@@ -55,7 +49,7 @@ pub(super) async fn upload(agent: &Agent, writer: &Writer<'_>) -> TierUploads {
         time_ms: agent.host.now().wall_ms,
         orders: Vec::new(),
         is_demanded: agent.demands.borrow().is_pending(),
-        tiers: Some(orders.collect()),
+        tiers: Some(writer.secured_tiers()),
     });
     let nodes = agent.nodes();
     let results = join_all(Vec::from_iter(
@@ -67,6 +61,7 @@ pub(super) async fn upload(agent: &Agent, writer: &Writer<'_>) -> TierUploads {
         let shortfall = result.map_or_else(Some, |uploaded| {
             uploads.current.extend(uploaded.current_tiers);
             uploads.growing.extend(uploaded.growing_tiers);
+            uploads.retention_error = uploads.retention_error.take().or(uploaded.retention_error);
             uploaded
                 .store_error
                 .map(|error| Shortfall::Store { node, error })
@@ -76,6 +71,42 @@ pub(super) async fn upload(agent: &Agent, writer: &Writer<'_>) -> TierUploads {
             .extend(shortfall.map(|shortfall| (node, shortfall)));
     }
     uploads
+}
+
+/// Tiers are read from the location of the backup, so a new one must have their objects. This reads the ends of each source.
+pub(super) async fn check_new_location(agent: &Agent) -> Result<(), RoundError> {
+    let layout = agent.host.layout();
+    let groups = BTreeSet::from_iter(layout.tiers.keys().copied());
+    if groups.is_empty() {
+        return Ok(());
+    }
+    let request = Request::Shards(ShardRequest::Tiers(groups.clone()));
+    let answers = agent
+        .ask_all::<Vec<ShardAnswer>>(&agent.nodes(), &request)
+        .await;
+    let reports = answers
+        .into_values()
+        .flatten()
+        .flat_map(|answer| answer.tiers);
+    let reports = BTreeMap::from_iter(reports.filter(|(_, report)| report.leads));
+    let reader = TierReader::new(agent.bucket.clone(), AGENT_PAGE_CACHE_BYTES);
+    for group in groups {
+        let tier = &reports.get(&group).ok_or(RoundError::TiersUnknown)?.tier;
+        let mut first = tier.start;
+        for source in &tier.sources {
+            for offset in [first, Offset(source.end.get() - 1)] {
+                reader
+                    .probe(tier, offset)
+                    .await
+                    .map_err(|error| match error {
+                        BackupError::TierDamaged { path, .. } => RoundError::LacksTiers(path),
+                        other => other.into(),
+                    })?;
+            }
+            first = source.end;
+        }
+    }
+    Ok(())
 }
 
 impl TierUploads {
@@ -90,7 +121,7 @@ impl TierUploads {
         let mut recoveries = BTreeMap::<NodeId, Vec<_>>::new();
         for (group, (node, report)) in &cut.reports {
             let revision = report.tier.as_ref().map_or(0, |tier| tier.revision);
-            let known = catalog.logs.get(group).and_then(|log| log.tier.clone());
+            let known = catalog.tier_of(*group).cloned();
             let is_copied = cut
                 .layout
                 .tiers

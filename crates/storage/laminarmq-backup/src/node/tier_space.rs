@@ -68,17 +68,21 @@ fn eviction(FreeSpace { free, total }: FreeSpace) -> Option<Eviction> {
     }
 }
 
+/// A round also returns its tier to a log that has lost it.
 fn needs_point(agent: &Agent, layout: &Layout, reports: &Reports, space: FreeSpace) -> bool {
     let heard = agent.heard.borrow();
     let (mut pinned, mut available) = (0, space.free);
     for (group, report) in reports {
-        let secured_end = heard.tier_ends.get(group).copied().unwrap_or_default();
+        let secured = heard.tiers.get(group).copied().unwrap_or_default();
+        if report.leads && secured.is_lost_in(report.tier.revision) {
+            return true;
+        }
         let is_copied = layout.tiers.get(group).is_some_and(|rules| rules.is_copied);
         let can_grow = is_copied
             && report.last_stable_offset > report.next_offset
             && (report.has_pending_segment
                 || report.pending_bytes >= agent.config.tier_demand_bytes_min());
-        if can_grow || report.tier.end > secured_end.max(report.tier.secured_end) {
+        if can_grow || report.tier.end > secured.end_in(&report.tier) {
             pinned += report.pinned_bytes;
         }
         available = available.saturating_add(report.evictable_bytes);

@@ -5,7 +5,7 @@
 
 use super::agent::Agent;
 use super::host::TierRules;
-use super::messages::{TierOrder, Upload, Uploaded};
+use super::messages::{Upload, Uploaded};
 use super::objects::Objects;
 use super::pace::Pace;
 use super::tier_writer::TierWriter;
@@ -20,9 +20,9 @@ use crate::tier::reader::TierReader;
 use crate::tier::retention::TierRetention;
 use futures_util::{StreamExt, stream};
 use laminarmq_core::shard::backup::ShardRequest;
-use laminarmq_core::shard::tier::TierReport;
+use laminarmq_core::shard::tier::{SecuredTier, TierReport};
 use laminarmq_core::time::millis;
-use laminarmq_replica::{GroupId, Offset, TierChange, TierExtension, TierOwner};
+use laminarmq_replica::{GroupId, Offset, PageRef, TierChange, TierExtension, TierOwner};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,7 +47,7 @@ struct TierUpload<'a> {
     agent: &'a Agent,
     history: &'a History,
     upload: &'a Upload,
-    orders: &'a BTreeMap<GroupId, TierOrder>,
+    secured: &'a BTreeMap<GroupId, SecuredTier>,
     /// The point in the names of the objects.
     point: u64,
     /// Monotonic time.
@@ -67,7 +67,7 @@ pub(super) async fn run(
     agent: &Agent,
     history: &History,
     upload: &Upload,
-    orders: &BTreeMap<GroupId, TierOrder>,
+    secured: &BTreeMap<GroupId, SecuredTier>,
     pace: &mut Pace,
     writers: &mut TierWriters,
 ) -> Uploaded {
@@ -85,7 +85,7 @@ pub(super) async fn run(
         agent,
         history,
         upload,
-        orders,
+        secured,
         point,
         deadline: agent.host.now().mono + agent.config.upload_time,
         rules,
@@ -97,9 +97,13 @@ pub(super) async fn run(
         page_error: None,
     };
     tiers.refresh().await;
-    tiers.apply_retention().await;
+    let retention_error = tiers.apply_retention().await;
     let behind = tiers.copy_all().await;
-    tiers.finish(&behind).await
+    Uploaded {
+        retention_error: retention_error
+            .map(|error| format!("expired records of a tier cannot be deleted: {error}")),
+        ..tiers.finish(&behind).await
+    }
 }
 
 impl Agent {
@@ -138,11 +142,11 @@ impl TierUpload<'_> {
     }
 
     fn secured_end(&self, group: GroupId) -> Offset {
-        let of_point = self.orders.get(&group).map(|order| order.secured_end);
-        self.reports[&group]
-            .tier
-            .secured_end
-            .max(of_point.unwrap_or_default())
+        self.secured(group).end_in(&self.reports[&group].tier)
+    }
+
+    fn secured(&self, group: GroupId) -> SecuredTier {
+        self.secured.get(&group).copied().unwrap_or_default()
     }
 
     /// Asks the shards again, and forgets the uploads that were committed or no longer fit.
@@ -153,10 +157,7 @@ impl TierUpload<'_> {
             .await;
         reports.retain(|group, report| {
             // A log that has lost its tier must first get that of the point.
-            let is_lost = self
-                .orders
-                .get(group)
-                .is_some_and(|order| order.revision > report.tier.revision);
+            let is_lost = self.secured(*group).is_lost_in(report.tier.revision);
             report.leads && !is_lost && self.rules.contains_key(group)
         });
         self.reports = reports;
@@ -171,7 +172,8 @@ impl TierUpload<'_> {
         *self.writers = writers;
     }
 
-    async fn apply_retention(&mut self) {
+    /// Returns the first error.
+    async fn apply_retention(&mut self) -> Option<BackupError> {
         let reader = &TierReader::new(self.agent.bucket.clone(), AGENT_PAGE_CACHE_BYTES);
         let now_ms = self.agent.host.now().expiry_ms;
         let mut plans = Vec::new();
@@ -190,18 +192,23 @@ impl TierUpload<'_> {
             }
         }
         let mut changes = Vec::new();
+        let mut errors = Vec::new();
         let mut plans = stream::iter(plans).buffered(TIER_PAGE_REQUESTS_MAX);
         while let Some((group, plan)) = plans.next().await {
             match plan {
                 Ok(change) => changes.extend(change.map(|change| (group, change))),
-                // The rest of the round fails too, and reports that.
-                Err(BackupError::Store(_)) => break,
-                Err(error) => {
-                    tracing::warn!(%group, %error, "cannot delete expired records of a tier, retrying in the next round");
-                }
+                Err(error) => errors.push(error),
+            }
+            // In an outage, each further read would wait for its own timeouts.
+            let transient = errors
+                .iter()
+                .filter(|error| matches!(error, BackupError::Store(StoreError::Transient(_))));
+            if transient.count() >= TIER_PAGE_REQUESTS_MAX {
+                break;
             }
         }
         self.agent.change_tiers(changes).await;
+        errors.into_iter().next()
     }
 
     /// Returns the partitions that needed a further pass when the time was over, or when a write failed.
@@ -258,14 +265,21 @@ impl TierUpload<'_> {
         };
         let local = rules.retention.local;
         let age_max_ms = millis(config.tail_age).min(local.age_ms.unwrap_or(u64::MAX));
-        let is_old = |dated_ms: i64| self.upload.time_ms.abs_diff(dated_ms) >= age_max_ms;
+        // The timestamps of a backfill are old too, so the points since the upload count as well.
+        let is_old = |page: &PageRef| {
+            let waited_ms = self
+                .point
+                .saturating_sub(page.point)
+                .saturating_mul(millis(config.interval));
+            self.upload
+                .time_ms
+                .abs_diff(page.summary.dated_ms)
+                .min(waited_ms)
+                >= age_max_ms
+        };
         report.pending_bytes >= local.bytes.unwrap_or(u64::MAX).min(bytes_min)
             || report.has_pending_segment
-            || report
-                .tier
-                .pages
-                .last()
-                .is_none_or(|page| is_old(page.summary.dated_ms))
+            || report.tier.pages.last().is_none_or(is_old)
             || self.writers.contains_key(&group)
     }
 

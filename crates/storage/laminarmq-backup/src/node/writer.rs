@@ -2,6 +2,7 @@
 
 use super::agent::Agent;
 use super::error::RoundError;
+use super::tier_round;
 use crate::error::BackupError;
 use crate::format::catalog::{Catalog, Changes};
 use crate::format::document;
@@ -14,10 +15,12 @@ use crate::history::inventory::Inventory;
 use crate::limits::{CHAIN_POINTS_MAX, CHAIN_TIME_MAX, DELETED_TOPICS_MAX, INLINE_CHANGES_DIVISOR};
 use crate::store::Creation;
 use laminarmq_core::metadata::{BackupClaims, BackupCommand};
+use laminarmq_core::shard::tier::SecuredTier;
 use laminarmq_core::time::millis;
 use laminarmq_core::topics::is_internal;
-use laminarmq_replica::GroupId;
+use laminarmq_replica::{GroupId, Tier};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// A chain expires as a whole, so it spans at most this part of the retention.
 const CHAIN_TIME_DIVISOR: u32 = 8;
@@ -53,7 +56,7 @@ impl<'a> Writer<'a> {
         if agent.host.claims().location != agent.config.location {
             // A mistyped location must not end the history.
             agent.bucket.histories().await?;
-            check_new_location(agent).await?;
+            tier_round::check_new_location(agent).await?;
             agent.restart().await?;
         }
         let claims = agent.host.claims();
@@ -106,10 +109,36 @@ impl<'a> Writer<'a> {
             }
             Err(error) if error.is_damage() => {
                 tracing::error!(%error, "the last restore point is damaged; uploading all logs again");
+                self.catalog.detached_tiers = self.earlier_tiers().await?;
             }
             Err(error) => return Err(error),
         }
         Ok(())
+    }
+
+    /// Those of the last point that can be loaded, at most one chain back.
+    async fn earlier_tiers(&self) -> Result<BTreeMap<GroupId, Arc<Tier>>, BackupError> {
+        let earlier = (1..self.head.summary.number).rev().take(CHAIN_POINTS_MAX);
+        for number in earlier.filter(|_| self.agent.host.has_tiered_topics()) {
+            match self.history.load(number).await {
+                Ok(point) => {
+                    let tiers = point.catalog.tiers_by_group();
+                    return Ok(tiers
+                        .map(|(group, tier)| (group, Arc::clone(tier)))
+                        .collect());
+                }
+                Err(error) if error.is_damage() => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(BTreeMap::new())
+    }
+
+    pub(super) fn secured_tiers(&self) -> BTreeMap<GroupId, SecuredTier> {
+        let tiers = self.catalog.tiers_by_group();
+        tiers
+            .map(|(group, tier)| (group, SecuredTier::of(tier)))
+            .collect()
     }
 
     pub(super) fn next_number(&self) -> u64 {
@@ -405,23 +434,6 @@ fn are_within(parts: &[BorrowedPart], earlier: &[BorrowedPart]) -> bool {
         let known = earlier.get(owner);
         known.is_some_and(|known| known.start <= offsets.start && offsets.end <= known.end)
     })
-}
-
-/// Tiers are read from the location of the backup, so a new one must have a copy of the history.
-async fn check_new_location(agent: &Agent) -> Result<(), RoundError> {
-    let claims = agent.host.claims();
-    if claims.location.is_empty() || !agent.host.has_tiered_topics() {
-        return Ok(());
-    }
-    let history = agent.bucket.history(HistoryId(claims.history));
-    let newest = history.numbers_in(POINTS, 0).await?.pop_last().unwrap_or(0);
-    let is_copied = match newest {
-        0 => claims.number <= 1 && !history.marks().await?.is_empty(),
-        _ => newest + 1 >= claims.number,
-    };
-    is_copied
-        .then_some(())
-        .ok_or(RoundError::LacksTiers(history.id))
 }
 
 /// Returns the default for an empty history. If the newest point is damaged, the claims say what its successor needs to know of it.

@@ -222,8 +222,9 @@ impl TierReader {
         Ok(())
     }
 
-    /// Checks that the run of an extent exists, and reaches its end.
-    pub(crate) async fn probe(&self, extent: &Extent) -> Result<(), BackupError> {
+    /// Checks the pages above an offset of the tier, and that its run exists and reaches its end.
+    pub(crate) async fn probe(&self, tier: &Tier, offset: Offset) -> Result<(), BackupError> {
+        let extent = self.locate(tier, offset, u64::MAX).await?;
         let end = extent.position.saturating_add(extent.bytes());
         let last = self.read(&extent.run, end.saturating_sub(1)..end).await?;
         match last.is_empty() {

@@ -426,9 +426,6 @@ impl<E: LogEnv> Replica<E> {
             }
             return Ok((plan, 0..0));
         }
-        if offset < self.start.offset && self.awaits_tier() {
-            return Err(FetchError::NotAvailable);
-        }
         if offset < self.start_offset() || offset > self.end_offset() {
             let (start, end) = (self.start_offset(), self.end_offset());
             return Err(FetchError::OutOfRange { offset, start, end });

@@ -128,8 +128,8 @@ pub struct Replica<E: LogEnv> {
     start: LogStart,
     /// The highest offset of a trim entry that was applied since the replica was opened. `start` can be that of an early trim.
     committed_start: Offset,
-    /// The highest offset of a trim entry that this replica has proposed since it was opened.
-    proposed_start: Offset,
+    /// The last trim entry that this replica has proposed since it was opened.
+    proposed_trim: LogIndex,
     /// Followers that are sent the start of the log with the next effects.
     start_recipients: Vec<ReplicaId>,
     queue: PayloadQueue,

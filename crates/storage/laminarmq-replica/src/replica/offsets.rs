@@ -328,10 +328,9 @@ impl<E: LogEnv> Replica<E> {
         }))
     }
 
-    /// A new leader may have a tier that is not committed yet, and a damaged one may have lost it.
+    /// A new leader may have a tier that is not committed yet.
     fn must_know_tier(&self) -> Result<(), FetchError> {
-        let is_uncommitted = self.derived.tiers.latest().is_some() && !self.is_watermark_known();
-        if is_uncommitted || self.awaits_tier() {
+        if self.derived.tiers.latest().is_some() && !self.is_watermark_known() {
             return Err(FetchError::NotAvailable);
         }
         Ok(())

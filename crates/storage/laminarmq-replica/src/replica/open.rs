@@ -183,7 +183,7 @@ impl<E: LogEnv> Replica<E> {
             is_reluctant: false,
             uninitialized: false,
             committed_start: Offset(0),
-            proposed_start: Offset(0),
+            proposed_trim: LogIndex(0),
             start_recipients: Vec::new(),
             start_waits: false,
             retries: None,

@@ -57,9 +57,12 @@ impl<E: LogEnv> Replica<E> {
             && (losses.first_with(self.derived.first_needed().get(), Effect::OnAppend)).is_some()
     }
 
-    /// The same while another replica may still repair the entry.
-    pub(super) fn awaits_tier(&self) -> bool {
-        self.awaits_producers() && self.may_lack_tier()
+    /// The revision of the committed tier; 0 if the partition has never had one.
+    pub fn tier_revision(&self) -> u64 {
+        self.derived
+            .tiers
+            .committed()
+            .map_or(0, |tier| tier.revision)
     }
 
     /// A tier that the log does not continue counts as empty.
@@ -97,7 +100,13 @@ impl<E: LogEnv> Replica<E> {
             return Err(TrimError::NotAvailable);
         }
         let tier = self.latest_tier();
+        // These changes depend on the local start, which a trim is about to move.
+        let is_trimming = self.proposed_trim > self.applied && self.has_unapplied_entries();
         match change {
+            TierChange::Extend(_) if is_trimming && tier.is_empty() => return Ok(false),
+            TierChange::Truncate { .. } | TierChange::Recover(_) if is_trimming => {
+                return Ok(false);
+            }
             TierChange::Extend(extension) => {
                 let extended = tier.extended(extension, self.start.offset);
                 let Some(extended) = extended.filter(|next| next.end <= self.high_watermark) else {
@@ -119,9 +128,7 @@ impl<E: LogEnv> Replica<E> {
                 self.propose_tier(tier.cleared())?;
             }
             TierChange::Truncate { generation, pages } if *generation == tier.generation => {
-                // An eviction that is not committed yet would move the local start.
-                let truncated = tier.truncated(pages, self.start.offset.max(self.proposed_start));
-                let Some(truncated) = truncated else {
+                let Some(truncated) = tier.truncated(pages, self.start.offset) else {
                     return Ok(false);
                 };
                 self.propose_tier(truncated)?;
@@ -144,6 +151,11 @@ impl<E: LogEnv> Replica<E> {
             }
         }
         Ok(true)
+    }
+
+    /// Also proposals that are not in the log yet.
+    fn has_unapplied_entries(&self) -> bool {
+        self.applied < self.last_index() || !self.queue.is_empty()
     }
 
     fn continues(&self, tier: &Tier) -> bool {

@@ -54,7 +54,6 @@ impl<E: LogEnv> Replica<E> {
         trim: Trim,
         token: Token,
     ) -> Result<(), ProposeError> {
-        self.proposed_start = self.proposed_start.max(trim.offset);
         let everything = trim.first > self.visible;
         if everything && self.log().write_segment_bytes() >= ROLL_BYTES {
             self.roll_next();
@@ -63,7 +62,11 @@ impl<E: LogEnv> Replica<E> {
             self.propose_checkpoint();
         }
         let waiting = Waiting::Own(EntryKind::Trim, Payload::whole(Bytes::from(trim.encode())));
-        self.propose(EntryKind::Trim, 0, token, waiting)
+        self.proposed_trim = self
+            .consensus
+            .propose(EntryKind::Trim, self.queue.next_number())?;
+        self.enqueue(self.proposed_trim, 0, Some(token), waiting);
+        Ok(())
     }
 
     /// As leader: rolls the write segment on all replicas now, so that they can free the space of its trimmed entries.

@@ -25,6 +25,10 @@ fn filled(flush: Flush) -> Node {
 }
 
 fn extend(node: &mut Node) {
+    assert!(try_extend(node));
+}
+
+fn try_extend(node: &mut Node) -> bool {
     let summary = BatchSummary {
         offsets: Offset(0)..TIER_END,
         bytes: 1000,
@@ -52,7 +56,7 @@ fn extend(node: &mut Node) {
         },
         secured_end: Offset(0),
     });
-    assert!(node.replica.change_tier(&change, Token(900)).unwrap());
+    node.replica.change_tier(&change, Token(900)).unwrap()
 }
 
 fn evict(node: &mut Node, secured_end: Offset) -> TrimProposed {
@@ -115,6 +119,19 @@ fn trim_moves_each_start_that_it_passes() {
         assert!(matches!(before, Err(FetchError::OutOfRange { .. })));
     }
     assert!(node.replica.tier().is_none());
+}
+
+#[test]
+fn first_page_does_not_undo_a_trim_in_progress() {
+    let mut node = filled(Flush::Sync);
+    node.replica
+        .propose_trim(TrimTo::Offset(Offset(55)), Token(902))
+        .unwrap();
+    assert!(!try_extend(&mut node));
+    node.settle();
+    extend(&mut node);
+    node.settle();
+    assert_eq!(starts(&node), (55, 55));
 }
 
 #[test]

@@ -448,7 +448,7 @@ impl Space {
             total_bytes = state.measure.total,
             path = %self.root.display(),
             "the disk is full: rejecting produce requests, reads still work; delete records (laminarmq topic trim) or topics, \
-             lower their retention, or make the disk larger"
+             lower their retention, or make the disk larger; tiered topics free their space once `laminarmq backup status` shows a new point"
         );
     }
 
@@ -513,7 +513,7 @@ fn warn_early(state: &mut State) {
             total_bytes = total,
             limit_bytes = limit,
             "the disk is nearly full: below limit_bytes of free space, produce requests are rejected; delete records or topics, \
-             lower their retention, or make the disk larger"
+             lower their retention, or make the disk larger; tiered topics free their space once `laminarmq backup status` shows a new point"
         );
     }
 }

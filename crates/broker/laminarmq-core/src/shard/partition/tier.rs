@@ -5,7 +5,7 @@ use crate::ids::NodeId;
 use crate::limits::{EVICTED_PART, SHORTAGE_ROLL_BYTES_MIN};
 use crate::shard::reclaim::bytes_before;
 use crate::shard::retention::{self, RetentionTime, Since};
-use crate::shard::tier::{Eviction, LocalRetention, TierReport};
+use crate::shard::tier::{Eviction, LocalRetention, SecuredTier, TierReport};
 use crate::shard::watched_trims::TrimCause;
 use crate::shard::{Retention, ShardError, ShardTypeConfig};
 use laminarmq::SegmentInfo;
@@ -16,23 +16,37 @@ use laminarmq_replica::{LogIndex, Offset, TierChange, Token, TrimProposed, TrimT
 pub(super) struct Tiering {
     /// As of the last check of the retention.
     local: LocalRetention,
-    /// The end of the tier in the last restore point.
-    secured_end: Offset,
+    secured: SecuredTier,
     /// The evictable bytes, with the revision of the tier and the start of the log for which they were measured.
     evictable: Option<((u64, u64), u64)>,
 }
 
 impl<O: ShardTypeConfig> Partition<O> {
-    pub(in crate::shard) fn set_secured_end(&mut self, end: Offset) -> bool {
+    /// Returns whether that is news.
+    pub(in crate::shard) fn secure_tier(&mut self, secured: SecuredTier) -> bool {
         let tiering = self.tiering.get_or_insert_default();
         tiering.evictable = None;
-        std::mem::replace(&mut tiering.secured_end, end) != end
+        std::mem::replace(&mut tiering.secured, secured) != secured
+    }
+
+    fn secured(&self) -> SecuredTier {
+        self.tiering
+            .as_ref()
+            .map(|tiering| tiering.secured)
+            .unwrap_or_default()
     }
 
     fn secured_end(&self) -> Offset {
-        self.tiering
-            .as_ref()
-            .map_or(Offset(0), |tiering| tiering.secured_end)
+        self.replica
+            .tier()
+            .map(|tier| self.secured().end_in(tier))
+            .unwrap_or_default()
+    }
+
+    pub(super) fn set_local_retention(&mut self, local: LocalRetention) {
+        if local != self.local_retention() {
+            self.tiering.get_or_insert_default().local = local;
+        }
     }
 
     fn local_retention(&self) -> LocalRetention {
@@ -42,9 +56,10 @@ impl<O: ShardTypeConfig> Partition<O> {
             .unwrap_or_default()
     }
 
-    /// Offsets below the local start must not count as deleted while a corrupt checkpoint may have them in its tier.
+    /// Offsets below the local start must not count as deleted while a corrupt checkpoint, or the last point, may have them in its tier.
     pub(super) fn check_tier_is_known(&self) -> Result<(), ShardError> {
-        if self.local_retention().is_tiered && self.replica.may_lack_tier() {
+        let is_corrupt = self.local_retention().is_tiered && self.replica.may_lack_tier();
+        if is_corrupt || self.secured().is_lost_in(self.replica.tier_revision()) {
             return Err(ShardError::NotAvailable);
         }
         Ok(())
@@ -185,15 +200,12 @@ impl<O: ShardTypeConfig> Partition<O> {
     /// Evicts the segments that exceed the local limits.
     pub(super) fn apply_local_retention(
         &mut self,
-        local: LocalRetention,
         segments: &[SegmentInfo],
         time: &RetentionTime,
         since: Since,
         token: &mut Token,
     ) {
-        if local != self.local_retention() {
-            self.tiering.get_or_insert_default().local = local;
-        }
+        let local = self.local_retention();
         if !local.has_limits() || !self.replica.is_leader() {
             return;
         }

@@ -69,10 +69,13 @@ impl<O: ShardTypeConfig> Shard<O> {
                     }
                 }
             }
-            ShardRequest::SecureTiers(ends) => self.each_partition(|partition| {
-                let end = ends.get(&partition.replica().group());
-                end.is_some_and(|end| partition.set_secured_end(*end))
-            }),
+            ShardRequest::SecureTiers(tiers) => {
+                self.secured_tiers.clone_from(tiers);
+                self.each_partition(|partition| {
+                    let secured = tiers.get(&partition.replica().group());
+                    secured.is_some_and(|secured| partition.secure_tier(*secured))
+                });
+            }
             ShardRequest::Evict(node, eviction) => {
                 let mut token = self.token;
                 self.each_partition(|partition| partition.evict_for(*node, *eviction, &mut token));
