@@ -11,9 +11,11 @@ import threading
 import time
 
 import pytest
+from backups import Backup
 from brokers import BINARY, cluster, eventually, fill, healthy, kafka_settings, known_to_all, small_disk, wait_for_log
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from links import relay_links
+from tiered_topics import ENABLE, create_evicted_topic
 
 SMALL = ["--memory", "128MiB"]
 WATCHER = ("watcher", "the password of watcher")
@@ -268,6 +270,49 @@ def growing_topic(directory):
 
 
 @contextlib.contextmanager
+def stalled_uploads(directory):
+    backup = Backup(directory)
+    (directory / "disk").mkdir()
+    with small_disk(directory / "disk") as disk, cluster(disk, flags=backup.flags("1s")) as [node]:
+        path = node.create("events", configs={ENABLE: "true"})
+        node.run("backup", "now")
+        backup.directory.rename(directory / "away")
+        backup.directory.touch()
+        with repeating(lambda: node.append(path, [{"value": "x" * 1000}])):
+            yield node
+
+
+@contextlib.contextmanager
+def tiers_without_backup(directory):
+    with cluster(directory, flags=Backup(directory).flags()) as [node]:
+        node.create("t", configs={ENABLE: "true"})
+        node.kill()
+        node.flags = []
+        yield node.start().ready()
+
+
+@contextlib.contextmanager
+def lost_tier(directory, logins=False):
+    backup = Backup(directory, encrypted=logins)
+    with cluster(directory, flags=backup.flags(), logins=logins) as [node]:
+        login_flags = ["--security=sasl_plaintext", "--user=admin", f"--password-file={directory}/password"]
+        create_evicted_topic(node, "t", login_flags if logins else [])
+        for path in backup.directory.glob("*/tier*/**/*"):
+            if path.is_file():
+                path.unlink()
+        node.send("GET", "/v1/topics/t/records", offset="start")
+        yield node
+
+
+@contextlib.contextmanager
+def hidden_lost_tier(directory):
+    with lost_tier(directory, logins=True) as node:
+        add_watcher(node)
+        node.login = WATCHER
+        yield node
+
+
+@contextlib.contextmanager
 def busy_connections(directory, logins=False):
     def use():
         for client in clients:
@@ -416,6 +461,10 @@ def long(*values):
         long(hidden_corrupt_topic, {"corrupt": "<hidden>/0"}),
         (no_inodes, {"full_disk": "no free inodes"}),
         long(growing_topic, {"filling_disk": "grow most: events."}),
+        long(stalled_uploads, {"filling_disk": "stalled or slower than the producers"}),
+        (tiers_without_backup, {"tiered_storage": "--backup"}),
+        long(lost_tier, {"tiered_storage": "cannot read t/0 from tiered storage at offset 0"}),
+        long(hidden_lost_tier, {"tiered_storage": "cannot read <hidden>/0"}),
         (busy_connections, {"connection_limit": "--max-connections"}),
         long(busy_connections_with_logins, {"connection_limit": "limit of 4 connections"}),
         (broken_link, {"broken_link": "Nodes 1 and 2"}),

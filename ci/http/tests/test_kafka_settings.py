@@ -104,7 +104,7 @@ def test_translations(given, expected):
         "CONTROLLER_QUORUM_VOTERS=1@first:9093",
         "LOG_RETENTION_DAYS=30",
         "LOG_RETENTION_HOURS=week",
-        "REMOTE_LOG_STORAGE_SYSTEM_ENABLE=true",
+        "LOG_LOCAL_RETENTION_MS=day",
         "PROCESS_ROLES=controller",
         "PROCESS_ROLES=broker | CONTROLLER_QUORUM_VOTERS=1@controller:9093",
         "CONTROLLER_QUORUM_VOTERS=1@first:9093 | NODE_ID=2",

@@ -71,7 +71,9 @@ const summary = (topic) =>
     Partitions: count(topic.partitions),
     Replicas: topic.replication_factor,
     Records: count(topic.records),
-    Size: bytes(topic.bytes),
+    ...(topic.remote_bytes
+      ? { "Local size": bytes(topic.bytes), "Remote size": bytes(topic.remote_bytes) }
+      : { Size: bytes(topic.bytes) }),
     "Records/s": short(topic.records_per_second),
   });
 

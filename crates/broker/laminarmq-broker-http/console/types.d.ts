@@ -62,6 +62,7 @@ interface Move {
 interface Size {
   records: number | null;
   bytes: number | null;
+  remote_bytes: number | null;
   records_per_second: number | null;
 }
 interface TopicSummary extends Size {

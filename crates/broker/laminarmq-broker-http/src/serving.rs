@@ -15,7 +15,7 @@ use laminarmq_broker_node::metrics::{Reporter, groups, partitions, peers};
 use laminarmq_broker_services::metadata;
 use laminarmq_broker_services::monitoring::Behind;
 use laminarmq_broker_services::{NodeContext, RequestContext, mirrors};
-use laminarmq_broker_services::{backup, queues};
+use laminarmq_broker_services::{backup, queues, tiering};
 use laminarmq_core::cluster::DiskState;
 use laminarmq_core::groups::GroupLag;
 use std::sync::Arc;
@@ -61,6 +61,7 @@ impl Serving {
         let report = backup::report(self.internal());
         let abandoned = backup::abandoned_location(self.internal().node);
         backup::metrics::write(report.as_ref(), abandoned.as_deref(), out);
+        tiering::metrics::write(self.context.tiering.counters(), out);
         let cluster = &self.context.cluster;
         let counts = cluster.peers.counts();
         peers::write(&counts, out);

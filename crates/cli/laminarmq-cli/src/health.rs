@@ -176,6 +176,7 @@ fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<()
                 | Kind::FullShare
                 | Kind::Queue
                 | Kind::Mirror
+                | Kind::TieredStorage
                 | Kind::Backup
                 | Kind::Hidden
         ) {
@@ -212,12 +213,14 @@ fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<()
     Ok(())
 }
 
-/// A failing backup and a limit that is too low are no reason against a restart, and often need one.
+/// A failing backup or tier and a limit that is too low are no reason against a restart, and often need one.
 fn allows_restarts(found: &Findings) -> bool {
-    found
-        .problems()
-        .iter()
-        .all(|it| matches!(it.kind, Kind::Backup | Kind::ConnectionLimit))
+    found.problems().iter().all(|it| {
+        matches!(
+            it.kind,
+            Kind::Backup | Kind::TieredStorage | Kind::ConnectionLimit
+        )
+    })
 }
 
 /// The partitions whose `min.insync.replicas` needs all of their in-sync replicas, although a majority does not.

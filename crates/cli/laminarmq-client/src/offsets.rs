@@ -78,6 +78,18 @@ impl Client {
         offsets.await.complete()
     }
 
+    /// Asks the leaders that respond for the offset that one of Kafka's negative timestamps stands for, such as the first
+    /// local one; `None`: the partition has no such offset.
+    pub async fn known_special_offsets(
+        &self,
+        topic: &str,
+        partitions: &[i32],
+        timestamp: i64,
+    ) -> Partial<Option<i64>> {
+        self.offsets(topic, partitions, self.query(timestamp), Patience::Election)
+            .await
+    }
+
     /// For each of `partitions` that has an open transaction, returns the offsets from its first record to the high
     /// watermark. [`Isolation::ReadCommitted`] hides them.
     pub async fn unstable_offsets(

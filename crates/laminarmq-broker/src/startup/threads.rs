@@ -459,5 +459,6 @@ fn policy(config: &BrokerConfig, joined: &Cluster) -> CreatePolicy {
         defaults: config.topic_defaults(),
         default_configs: config.default_configs.by_broker_names(),
         partitions_max: config.limits.partitions,
+        has_backup: config.backup.location.is_some(),
     }
 }

@@ -6,7 +6,7 @@
 //! response  u32 length, JSON: {"Ok": ...} or {"Err": ...}
 //! ```
 
-use crate::health::QueueTrouble;
+use crate::health::{QueueTrouble, TierTrouble};
 use crate::limits::CONTROL_REQUEST_BYTES_MAX;
 use crate::{authorities, backups, explain, mirrors, queues, restores, shares, tokens, usage};
 use bytes::Bytes;
@@ -179,6 +179,8 @@ pub struct DiskReport {
     pub abandoned_backup: Option<String>,
     #[serde(default)]
     pub restored: backups::RestoredTopics,
+    #[serde(default)]
+    pub tiers: Vec<TierTrouble>,
     /// The values of the settings that should be the same on all nodes.
     #[serde(default)]
     pub settings: BTreeMap<String, String>,
@@ -220,6 +222,9 @@ pub struct Growth {
     pub seconds_left: u64,
     /// The topics that take most of the space until then, the largest first. Only those that the caller may describe.
     pub topics: Vec<String>,
+    /// Whether tiered topics are among the largest, because their uploads are stalled or slower than their producers.
+    #[serde(default)]
+    pub awaits_uploads: bool,
 }
 
 /// Partitions of one topic that have lost records, which no other replica can restore.

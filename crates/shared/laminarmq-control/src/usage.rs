@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 /// The first feature level whose nodes know [`UsageRequest::FreedBy`].
 pub const FREED_SPACE_LEVEL: i16 = Feature::Detours.level().0.cast_signed();
 
+/// The first feature level with tiered topics.
+pub const TIERING_LEVEL: i16 = Feature::Tiering.level().0.cast_signed();
+
 /// The responses leave out the topics and groups that the caller may not describe.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum UsageRequest {
@@ -62,6 +65,9 @@ pub struct FreedSpace {
     pub waiting_bytes: u64,
     /// They share a segment with other records, which are not copied while a transaction is open.
     pub unstable_bytes: u64,
+    /// The number of deleted offsets that are in a tier. Their objects stay until the restore points with them expire.
+    #[serde(default)]
+    pub remote_records: u64,
 }
 
 impl std::ops::AddAssign for FreedSpace {
@@ -71,6 +77,7 @@ impl std::ops::AddAssign for FreedSpace {
         self.shared_bytes = self.shared_bytes.saturating_add(other.shared_bytes);
         self.waiting_bytes = self.waiting_bytes.saturating_add(other.waiting_bytes);
         self.unstable_bytes = self.unstable_bytes.saturating_add(other.unstable_bytes);
+        self.remote_records = self.remote_records.saturating_add(other.remote_records);
     }
 }
 
@@ -100,8 +107,18 @@ pub struct LogUsage {
     pub partitions: usize,
     /// The difference between the end offset and the start offset.
     pub records: u64,
+    /// The size on the disk of the leader.
     pub bytes: u64,
     pub records_per_second: f64,
+    /// The size of the tier. Its newest records may be on the disk too.
+    #[serde(default)]
+    pub remote_bytes: u64,
+    /// The part of `records` that only the tier has.
+    #[serde(default)]
+    pub evicted_records: u64,
+    /// The first offset on the disk of the leader. `None` in a sum, and from earlier versions.
+    #[serde(default)]
+    pub local_start_offset: Option<u64>,
 }
 
 impl std::ops::AddAssign for LogUsage {
@@ -110,6 +127,9 @@ impl std::ops::AddAssign for LogUsage {
         self.records = self.records.saturating_add(other.records);
         self.bytes = self.bytes.saturating_add(other.bytes);
         self.records_per_second += other.records_per_second;
+        self.remote_bytes = self.remote_bytes.saturating_add(other.remote_bytes);
+        self.evicted_records = self.evicted_records.saturating_add(other.evicted_records);
+        self.local_start_offset = None;
     }
 }
 

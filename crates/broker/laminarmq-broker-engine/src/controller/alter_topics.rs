@@ -36,6 +36,7 @@ impl Controller {
         self.publish_changes().await;
         let mut outcome = |_| match outcomes.next().expect("one per command")? {
             Applied::TopicAltered(_) => Ok(()),
+            Applied::Rejected(reason) => Err(AlterError::Outdated(reason)),
             _ => Err(AlterError::Unknown),
         };
         plans

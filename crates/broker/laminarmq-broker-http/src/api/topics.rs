@@ -46,8 +46,10 @@ struct TopicSummary {
 struct Size {
     /// The offsets from the start to the end. Compacted records and the markers of transactions count too.
     records: Option<u64>,
-    /// Of one replica.
+    /// On the disk of one replica.
     bytes: Option<u64>,
+    /// In tiered storage. The newest of these records may be on the disks too.
+    remote_bytes: Option<u64>,
     records_per_second: Option<f64>,
 }
 
@@ -57,6 +59,7 @@ impl Size {
         Self {
             records: usage.map(|usage| usage.records),
             bytes: usage.map(|usage| usage.bytes),
+            remote_bytes: usage.map(|usage| usage.remote_bytes),
             records_per_second: usage.map(|usage| usage.records_per_second),
         }
     }
@@ -131,6 +134,8 @@ struct Partition {
     replicas: Vec<i32>,
     in_sync: Vec<i32>,
     start_offset: Option<i64>,
+    /// The first offset on the disk of the leader. Earlier records are read from tiered storage.
+    local_start_offset: Option<u64>,
     /// The offset of the next record.
     end_offset: Option<i64>,
     #[serde(flatten)]
@@ -165,6 +170,9 @@ pub(super) async fn describe(
             replicas: state.replicas,
             in_sync: state.in_sync,
             start_offset: bounds.get(&partition).map(|bounds| bounds.start),
+            local_start_offset: usage
+                .get(&partition)
+                .and_then(|usage| usage.local_start_offset),
             end_offset: bounds.get(&partition).map(|bounds| bounds.end),
             size: Size::of(usage.get(&partition), 1),
         });

@@ -49,6 +49,7 @@ pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {
         ShardError::NoRoom
         | ShardError::NoRoomForJobs
         | ShardError::Unreadable(_)
+        | ShardError::TierUnavailable(_)
         | ShardError::Failed => ErrorCode::KAFKA_STORAGE_ERROR,
     }
 }
@@ -216,6 +217,7 @@ fn alter_code(error: &AlterError) -> ErrorCode {
         AlterError::Internal | AlterError::Twice | AlterError::Setting(_) => {
             ErrorCode::INVALID_REQUEST
         }
+        AlterError::Outdated(_) => ErrorCode::INVALID_CONFIG,
         AlterError::Refused(error) => change_code(error),
     }
 }

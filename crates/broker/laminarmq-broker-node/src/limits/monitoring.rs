@@ -52,6 +52,15 @@ pub const GROWTH_WINDOW_MIN: Duration = Duration::from_secs(10);
 /// Health warns of a disk that is full within this time.
 pub const GROWTH_HORIZON: Duration = Duration::from_hours(24);
 
+/// For this warning, a disk is short of space if less than one in this many bytes is free or may be evicted.
+pub const SHORTAGE_FREE_PART: u64 = 3;
+
+/// On such a disk, the uploads of a tiered topic are too slow if they lack the records of more than this time.
+pub const UPLOAD_LAG_MAX: Duration = Duration::from_secs(60);
+
+/// Maximum number of partitions with an unreadable tier that a node names.
+pub const TIER_FAILURES_NAMED: usize = 5;
+
 /// Maximum number of topics that this warning names.
 pub const GROWTH_TOPICS_NAMED: usize = 5;
 

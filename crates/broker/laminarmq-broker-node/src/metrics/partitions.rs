@@ -31,6 +31,7 @@ struct Row {
     min_in_sync: u32,
     preferred: Option<u32>,
     is_moving: bool,
+    is_tiered: bool,
 }
 
 fn status(router: &Router, group: GroupId) -> Option<PartitionStatus> {
@@ -82,6 +83,7 @@ impl Partitions {
                     replicas: partition.replication(),
                     min_in_sync: topic.settings.min_in_sync(partition.replication()),
                     is_moving: partition.moving.is_some(),
+                    is_tiered: topic.settings.tiering.is_enabled,
                     preferred: partition.nodes.first().copied(),
                 });
             }
@@ -126,6 +128,28 @@ impl Partitions {
         self.offsets(out);
         self.replication(out);
         self.transactions(out);
+        self.tiers(out);
+    }
+
+    fn tiers(&self, out: &mut Exposition) {
+        self.each(
+            out,
+            "laminarmq_partition_remote_bytes",
+            "Size of a tiered partition in the store; reported by the leader.",
+            |row| row.is_tiered.then_some(row.led()?.tier_bytes),
+        );
+        self.each(
+            out,
+            "laminarmq_partition_local_start_offset",
+            "First offset of a tiered partition that is on the disk; reported by the leader.",
+            |row| row.is_tiered.then_some(row.led()?.local_start_offset.0),
+        );
+        self.each(
+            out,
+            "laminarmq_partition_evictable_bytes",
+            "The part of a tiered partition's log on this node that may be evicted.",
+            |row| row.is_tiered.then_some(row.status.evictable_bytes),
+        );
     }
 
     fn transactions(&self, out: &mut Exposition) {

@@ -124,6 +124,11 @@ async fn restart(
     previous: Option<String>,
 ) -> Result<String, ControlError> {
     let agent = agent(node)?;
+    if has_leaderless_tier(node) {
+        return Err(ControlError::refused(
+            "a partition of a tiered topic has no leader, and may need its list of tiered records from the present history; resolve that first, see `laminarmq cluster health`",
+        ));
+    }
     let current = match history(node) {
         Some(current) if Some(&current) != previous.as_ref() => current,
         _ => agent
@@ -137,6 +142,15 @@ async fn restart(
     Ok(current)
 }
 
+fn has_leaderless_tier(node: &NodeContext) -> bool {
+    let image = node.image();
+    let tiered = image
+        .topics()
+        .filter(|topic| topic.settings.tiering.is_enabled);
+    let mut partitions = tiered.flat_map(|topic| &topic.topic.partitions);
+    partitions.any(|partition| node.cluster.leaders.node(partition.group).is_none())
+}
+
 async fn end(
     node: &NodeContext,
     _: Permit<op::Alter, Cluster>,
@@ -145,6 +159,13 @@ async fn end(
         return Err(ControlError::refused(format_args!(
             "node {} still has the setting `backup`; restart all nodes without it first",
             node.node_id
+        )));
+    }
+    let tiered = tiered_topics(node);
+    if tiered > 0 {
+        return Err(ControlError::refused(format_args!(
+            "the store of the backup has the only copy of records of tiered topics ({tiered} in the cluster); restart the nodes with \
+             --backup, or delete those records with `laminarmq topic alter-config NAME -c remote.storage.enable=false` first"
         )));
     }
     let location = abandoned_location(node);
@@ -160,6 +181,15 @@ async fn end(
             .map_err(ControlError::unavailable)?;
     }
     Ok(location)
+}
+
+/// The number of topics with `remote.storage.enable=true`.
+pub(crate) fn tiered_topics(node: &NodeContext) -> usize {
+    let image = node.image();
+    let tiered = image
+        .topics()
+        .filter(|topic| topic.settings.tiering.is_enabled);
+    tiered.count()
 }
 
 /// Changes the metadata for a backup or a restore, and waits for a limited time.

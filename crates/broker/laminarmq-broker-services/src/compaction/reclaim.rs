@@ -42,7 +42,7 @@ impl Compactor {
         }
     }
 
-    /// The partitions of this node that no longer start at offset 0, with their start. Also keeps room for the largest segment.
+    /// The partitions of this node whose logs no longer start at offset 0, with their local start. Also keeps room for the largest segment.
     fn trimmed_partitions(&self) -> Vec<(Local, Offset)> {
         let image = self.context.image();
         let mut trimmed = Vec::new();
@@ -55,14 +55,14 @@ impl Compactor {
                 let status = route.watch.status();
                 largest = largest.max(status.log_bytes);
                 // The short logs of coordinators roll at their checkpoints.
-                if status.start_offset > Offset(0) && !is_internal(&topic.name) {
+                if status.local_start_offset > Offset(0) && !is_internal(&topic.name) {
                     let topic = topic.name.clone();
                     let local = Local {
                         topic,
                         partition,
                         group,
                     };
-                    trimmed.push((local, status.start_offset));
+                    trimmed.push((local, status.local_start_offset));
                 }
             }
         }

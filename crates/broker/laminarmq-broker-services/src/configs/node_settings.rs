@@ -5,6 +5,7 @@ use crate::metadata::brokers;
 use laminarmq_broker_node::config::{BrokerConfig, HostPort, ListenerConfig};
 use laminarmq_broker_node::limits;
 use laminarmq_core::groups::GROUPS_PARTITIONS;
+use laminarmq_core::topics::settings::TIERING_SYSTEM_ENABLE;
 use laminarmq_core::topics::{Described, TopicSettings, ValueType};
 
 /// The Kafka version with the same features. Tools derive the supported requests from it.
@@ -144,6 +145,12 @@ static BROKER_CONFIGS: &[NodeSetting] = &[
         value: |_| GROUPS_PARTITIONS.to_string(),
     },
     NodeSetting {
+        name: TIERING_SYSTEM_ENABLE,
+        value_type: ValueType::Boolean,
+        documentation: "Whether topics can use tiered storage, which needs a backup.",
+        value: |config| config.backup.location.is_some().to_string(),
+    },
+    NodeSetting {
         name: "socket.request.max.bytes",
         value_type: ValueType::Int,
         documentation: "Maximum size of a request, in bytes.",
@@ -189,6 +196,8 @@ pub(super) fn describe(context: RequestContext<'_>) -> Vec<Described> {
         config.topic_defaults(),
         context.node.image().dynamic_configs(),
     );
+    // The row of the topic config has this name too, but the value is no default of topics.
+    all.retain(|described| described.name != TIERING_SYSTEM_ENABLE);
     all.extend(BROKER_CONFIGS.iter().map(|setting| {
         Described::of_node(
             setting.name,

@@ -24,6 +24,7 @@ struct Affected {
     directory: PathBuf,
     /// `None`: the whole directory.
     segments: Option<Vec<TrimmedSegment>>,
+    remote_records: u64,
 }
 
 /// Leaves out the topics that do not exist, or that the caller may not describe.
@@ -72,7 +73,19 @@ fn replica(node: &NodeContext, topic: &TopicImage, partition: u32) -> Affected {
         rules: topic.settings.retention_in_effect(),
         directory: node.disk.topics.join(name.to_string()),
         segments: None,
+        remote_records: remote_records(node, topic, partition, Offset(u64::MAX)),
     }
+}
+
+/// The offsets of the tier before `before`. Only the leader counts them, because all replicas share the tier.
+fn remote_records(node: &NodeContext, topic: &TopicImage, partition: u32, before: Offset) -> u64 {
+    let placed = topic.topic.partition(partition.cast_signed());
+    let route = placed.and_then(|placed| node.router.route(placed.group));
+    let status = route.map(|route| route.watch.status());
+    status.filter(|status| status.leads).map_or(0, |status| {
+        let end = status.tier_end.min(before);
+        end.get().saturating_sub(status.start_offset.get())
+    })
 }
 
 fn all_replicas(node: &NodeContext, topic: &TopicImage) -> impl Iterator<Item = Affected> {
@@ -96,6 +109,7 @@ async fn trimmed(
     });
     Some(Affected {
         segments: Some(timeout(DISK_REPORT_WAIT_MAX, asking).await.ok()?.ok()?),
+        remote_records: remote_records(node, topic, partition.cast_unsigned(), before),
         ..replica(node, topic, partition.cast_unsigned())
     })
 }
@@ -109,9 +123,11 @@ fn measure(affected: &[Affected], space: &Space) -> BTreeMap<String, FreedSpace>
         rules,
         directory,
         segments,
+        remote_records,
     } in affected
     {
         let sum = topics.entry(topic.clone()).or_default();
+        sum.remote_records += remote_records;
         let Some(segments) = segments else {
             entries(directory).for_each(|file| *sum += of_file(&file.path(), &holders));
             continue;

@@ -1,12 +1,14 @@
 //! Predicts when the topics of this node fill its disk.
+//!
+//! Bytes that may be evicted count as free. A tiered topic takes no further space while its uploads keep up.
 
-use crate::monitoring::TopicSizes;
+use crate::monitoring::{TopicSize, TopicSizes};
 use crate::security::access::{Topic, op};
-use crate::{NodeContext, RequestContext};
+use crate::{NodeContext, RequestContext, backup};
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::limits::{
     GROWTH_FIRST_SAMPLE, GROWTH_HORIZON, GROWTH_INTERVAL, GROWTH_SAMPLES, GROWTH_TOPICS_NAMED,
-    GROWTH_WINDOW_MIN,
+    GROWTH_WINDOW_MIN, SHORTAGE_FREE_PART, UPLOAD_LAG_MAX,
 };
 use laminarmq_control::messages::Growth;
 use laminarmq_core::metadata::TopicImage;
@@ -14,22 +16,77 @@ use laminarmq_core::shard::Retention;
 use laminarmq_core::topics::is_internal;
 use std::cmp::Reverse;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The replicas of one topic on this node.
 #[derive(Clone, Copy, Default)]
 struct LocalSize {
     partitions: u64,
+    /// Without `evictable_bytes`.
     bytes: u64,
+    evictable_bytes: u64,
+    end_offsets: u64,
+    /// The number of offsets that are in no tier.
+    pending_records: u64,
 }
 
 impl LocalSize {
     fn of(node: &NodeContext, topic: &TopicImage) -> Self {
         let partitions = topic.topic.partitions.iter();
         let routes = partitions.filter_map(|placed| node.router.route(placed.group));
-        routes.fold(Self::default(), |sum, route| Self {
-            partitions: sum.partitions + 1,
-            bytes: sum.bytes + route.watch.status().log_bytes,
-        })
+        let mut sum = Self::default();
+        for status in routes.map(|route| route.watch.status()) {
+            let end = status.readable_end.get();
+            let uploaded = status.tier_end.max(status.local_start_offset).get();
+            sum.partitions += 1;
+            sum.bytes += status.log_bytes.saturating_sub(status.evictable_bytes);
+            sum.evictable_bytes += status.evictable_bytes;
+            sum.end_offsets = sum.end_offsets.saturating_add(end);
+            sum.pending_records += end.saturating_sub(uploaded);
+        }
+        sum
+    }
+}
+
+/// The state of the uploads of all tiered topics.
+#[derive(Clone, Copy)]
+enum Uploads {
+    Stalled,
+    /// A topic whose uploads lack the records of more than this time is behind.
+    Running {
+        lag_max: Duration,
+    },
+}
+
+impl Uploads {
+    fn of(caller: RequestContext<'_>, is_short_of_space: bool) -> Self {
+        let Some(report) = backup::report(caller).filter(|report| report.error.is_none()) else {
+            return Self::Stalled;
+        };
+        // A node that is short of space does not wait for the interval of the backup.
+        let lag_max = if is_short_of_space {
+            UPLOAD_LAG_MAX
+        } else {
+            report.settings.age_max()
+        };
+        Self::Running { lag_max }
+    }
+
+    /// Whether they keep up with a topic that has got `new_records` within `window`.
+    fn keep_up(
+        self,
+        size: LocalSize,
+        segment_bytes: u64,
+        new_records: u64,
+        window: Duration,
+    ) -> bool {
+        let Self::Running { lag_max } = self else {
+            return false;
+        };
+        // A slow partition collects records for an upload, and only whole segments are evicted.
+        let usual_bytes = segment_bytes.saturating_mul(2 * size.partitions);
+        let usual_records = new_records.saturating_mul(lag_max.as_secs()) / window.as_secs();
+        size.bytes <= usual_bytes || size.pending_records <= usual_records
     }
 }
 
@@ -39,6 +96,8 @@ struct Trend<'a> {
     bytes_per_second: u64,
     /// The bytes that it gains until its retention deletes as much as arrives.
     headroom: u64,
+    /// Whether it grows only because its uploads are behind.
+    awaits_uploads: bool,
 }
 
 impl<'a> Trend<'a> {
@@ -55,6 +114,7 @@ impl<'a> Trend<'a> {
             topic,
             bytes_per_second,
             headroom: limit.saturating_sub(size.bytes),
+            awaits_uploads: false,
         }
     }
 
@@ -76,12 +136,17 @@ pub async fn run(node: Arc<NodeContext>) {
 
 fn record(node: &NodeContext) {
     let image = node.image();
-    let sizes = image
-        .topics()
-        .map(|topic| (topic.topic.id, LocalSize::of(node, topic).bytes));
+    let sizes = image.topics().filter_map(|topic| {
+        let local = LocalSize::of(node, topic);
+        let size = TopicSize {
+            bytes: local.bytes,
+            end_offsets: local.end_offsets,
+        };
+        (local.partitions > 0).then_some((topic.topic.id, size))
+    });
     let sample = TopicSizes {
         time: node.env.monotonic(),
-        bytes: sizes.filter(|(_, bytes)| *bytes > 0).collect(),
+        topics: sizes.collect(),
     };
     let mut samples = node
         .monitoring
@@ -100,39 +165,23 @@ pub(super) fn forecast(caller: RequestContext<'_>) -> Option<Growth> {
     let space =
         Some(node.disk.space.numbers()).filter(|space| space.is_open && space.measure.total > 0)?;
     let image = node.image();
-    let samples = node
-        .monitoring
-        .topic_sizes
-        .lock()
-        .expect("no holder panics");
-    let oldest = samples.front()?;
-    let window = node.env.monotonic().saturating_sub(oldest.time);
-    if window < GROWTH_WINDOW_MIN {
-        return None;
-    }
     // The logs of the coordinators end at their checkpoints.
     let topics = image
         .topics()
         .filter(|topic| !is_internal(&topic.topic.name));
-    let mut trends = Vec::from_iter(topics.map(|topic| {
-        let size = LocalSize::of(node, topic);
-        let before = oldest.bytes.get(&topic.topic.id).copied().unwrap_or(0);
-        let rate = size.bytes.saturating_sub(before) / window.as_secs();
-        Trend::new(
-            &topic.topic.name,
-            size,
-            rate,
-            &topic.settings.retention_in_effect(),
-        )
-    }));
-    drop(samples);
-    let seconds_left = seconds_until(space.measure.free, &trends)?;
+    let sizes = Vec::from_iter(topics.map(|topic| (&**topic, LocalSize::of(node, topic))));
+    let evictable: u64 = sizes.iter().map(|(_, size)| size.evictable_bytes).sum();
+    let (free, total) = (space.measure.free + evictable, space.measure.total);
+    let uploads = Uploads::of(caller, free < total / SHORTAGE_FREE_PART);
+    let mut trends = trends(node, &sizes, uploads, total)?;
+    let seconds_left = seconds_until(free, &trends)?;
     trends.sort_by_key(|trend| Reverse(trend.gain(seconds_left)));
     // A topic that takes less than a twentieth of the largest share is not worth a remedy.
     let least = trends.first()?.gain(seconds_left) / 20;
     let largest = trends
         .iter()
         .take_while(|trend| trend.gain(seconds_left) > least);
+    let awaits_uploads = largest.clone().any(|trend| trend.awaits_uploads);
     let visible = largest.filter(|trend| {
         caller
             .may_in(&image, op::Describe, Topic(trend.topic))
@@ -144,7 +193,43 @@ pub(super) fn forecast(caller: RequestContext<'_>) -> Option<Growth> {
             .take(GROWTH_TOPICS_NAMED)
             .map(|trend| trend.topic.to_owned())
             .collect(),
+        awaits_uploads,
     })
+}
+
+/// Leaves out the tiered topics whose uploads keep up. `None`: the samples cover too short a time.
+fn trends<'a>(
+    node: &NodeContext,
+    sizes: &[(&'a TopicImage, LocalSize)],
+    uploads: Uploads,
+    disk_bytes: u64,
+) -> Option<Vec<Trend<'a>>> {
+    let samples = node
+        .monitoring
+        .topic_sizes
+        .lock()
+        .expect("no holder panics");
+    let oldest = samples.front()?;
+    let window = node.env.monotonic().saturating_sub(oldest.time);
+    if window < GROWTH_WINDOW_MIN {
+        return None;
+    }
+    let mut trends = Vec::new();
+    for &(TopicImage { topic, settings }, size) in sizes {
+        let before = oldest.topics.get(&topic.id).copied().unwrap_or_default();
+        let new_records = size.end_offsets.saturating_sub(before.end_offsets);
+        let segment_bytes = settings.segment_bytes_on(disk_bytes);
+        let is_uploaded = settings.tiering.is_enabled && !settings.tiering.is_copy_disabled;
+        if is_uploaded && uploads.keep_up(size, segment_bytes, new_records, window) {
+            continue;
+        }
+        let rate = size.bytes.saturating_sub(before.bytes) / window.as_secs();
+        trends.push(Trend {
+            awaits_uploads: is_uploaded,
+            ..Trend::new(&topic.name, size, rate, &settings.retention_in_effect())
+        });
+    }
+    Some(trends)
 }
 
 /// The time until the topics have gained `free` bytes, in whole minutes, if that is within the horizon.
@@ -168,6 +253,7 @@ mod tests {
             let size = LocalSize {
                 partitions: 2,
                 bytes: 1000,
+                ..LocalSize::default()
             };
             let retention = Retention {
                 age_ms,
@@ -182,5 +268,26 @@ mod tests {
         assert_eq!(left(6000, Some(699_000), None), None);
         assert_eq!(left(6000, None, Some(3500)), Some(600));
         assert_eq!(left(6000, None, Some(3499)), None);
+    }
+
+    #[test]
+    fn uploads_are_behind_if_they_lack_both_many_bytes_and_a_long_time() {
+        let running = Uploads::Running {
+            lag_max: Duration::from_secs(60),
+        };
+        // Ten records arrive in a second.
+        let keep_up = |uploads: Uploads, bytes, pending_records| {
+            let size = LocalSize {
+                partitions: 1,
+                bytes,
+                pending_records,
+                ..LocalSize::default()
+            };
+            uploads.keep_up(size, 1000, 3000, Duration::from_secs(300))
+        };
+        assert!(keep_up(running, 2001, 600));
+        assert!(keep_up(running, 2000, 601));
+        assert!(!keep_up(running, 2001, 601));
+        assert!(!keep_up(Uploads::Stalled, 0, 0));
     }
 }

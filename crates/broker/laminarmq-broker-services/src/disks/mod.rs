@@ -6,6 +6,7 @@ pub mod growth;
 mod losses;
 pub mod scrub;
 pub mod sealed_segments;
+mod tiers;
 pub mod watchdog;
 
 pub(crate) use losses::discard_partitions;
@@ -102,6 +103,7 @@ pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster
         backup: backup::report(context),
         abandoned_backup: backup::abandoned_location(node),
         restored: backup::restored_topics(context),
+        tiers: tiers::troubles(context, &image),
         settings: configs::shared_settings(node),
     }
 }

@@ -20,11 +20,19 @@ pub struct Monitoring {
     pub(crate) rejects_producers: AtomicBool,
 }
 
-/// The bytes of each topic on this node, at a time of the steady clock.
+/// The size of each topic on this node, at a time of the steady clock.
 #[derive(Debug)]
 pub(crate) struct TopicSizes {
     pub(crate) time: Duration,
-    pub(crate) bytes: BTreeMap<Uuid, u64>,
+    pub(crate) topics: BTreeMap<Uuid, TopicSize>,
+}
+
+/// The sums over the replicas of one topic on this node.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct TopicSize {
+    /// Without those that may be evicted.
+    pub(crate) bytes: u64,
+    pub(crate) end_offsets: u64,
 }
 
 #[derive(Debug, Default)]

@@ -121,6 +121,12 @@ fn of_partitions<'a>(
                         .get()
                         .saturating_sub(status.start_offset.get()),
                     bytes: status.log_bytes,
+                    remote_bytes: status.tier_bytes,
+                    evicted_records: status
+                        .local_start_offset
+                        .get()
+                        .saturating_sub(status.start_offset.get()),
+                    local_start_offset: Some(status.local_start_offset.get()),
                     records_per_second: node.monitoring.history.records_per_second(partition.group),
                 },
             ))

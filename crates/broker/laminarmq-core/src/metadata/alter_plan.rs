@@ -3,7 +3,9 @@
 
 use super::command::Command;
 use super::create_plan::CreatePolicy;
+use super::guard_error::GuardError;
 use super::state::{MetadataState, Topic};
+use super::tiering_plan;
 use crate::limits::{COMMAND_BYTES_MAX, REPLICAS_MAX, TOPIC_PARTITIONS_MAX};
 use crate::queues::Order;
 use crate::queues::partitioning::partitioner_in;
@@ -76,6 +78,9 @@ pub enum AlterError {
     Twice,
     #[error(transparent)]
     Setting(#[from] SettingError),
+    /// Another change has come first.
+    #[error(transparent)]
+    Outdated(GuardError),
     #[error(transparent)]
     Refused(#[from] ShardError),
 }
@@ -159,6 +164,7 @@ pub fn plan_alter(
         settings.check_cleanup_of(&dynamic.resolve(&topic.settings, policy.defaults)?)?;
     }
     fit_to_level(&mut pairs, state.level())?;
+    tiering_plan::check_topic(policy, &dynamic, &topic.settings, &pairs)?;
     let command = Command::AlterTopic {
         topic_id: topic.id,
         settings: pairs,
@@ -281,6 +287,7 @@ mod tests {
             default_partitions: 3,
             defaults: TopicDefaults::default(),
             partitions_max: 13,
+            has_backup: true,
         }
     }
 

@@ -5,6 +5,7 @@
 use super::command::{Command, CreateTopic};
 use super::former_names::note_rename;
 use super::state::{MetadataState, Topic};
+use super::tiering_plan;
 use crate::features::Feature;
 use crate::ids::{NodeId, REPLICAS_TO_REPLACE};
 use crate::limits::{COMMAND_BYTES_MAX, REPLICAS_MAX, TOPIC_PARTITIONS_MAX};
@@ -123,6 +124,8 @@ pub struct CreatePolicy {
     pub default_configs: Arc<BTreeMap<String, String>>,
     /// Limit for the partitions of all topics together.
     pub partitions_max: usize,
+    /// Whether this node has a backup, which tiered topics need.
+    pub has_backup: bool,
 }
 
 /// A valid request to create a topic.
@@ -188,6 +191,7 @@ pub fn plan_create(
     dynamic.fix_cleanup(&settings, &mut pairs);
     settings.check_queue_name(&requested.name)?;
     fit_to_level(&mut pairs, state.level())?;
+    tiering_plan::check_topic(policy, &dynamic, &BTreeMap::new(), &pairs)?;
     let command = CreateTopic {
         topic_id,
         name: requested.name,
@@ -390,6 +394,7 @@ mod tests {
             default_partitions: 3,
             defaults: TopicDefaults::default(),
             partitions_max: 10,
+            has_backup: true,
         }
     }
 

@@ -38,4 +38,6 @@ pub enum GuardError {
     Lookalike(String),
     #[error("the nodes have changed since these voters were chosen")]
     Voters,
+    #[error("tiered storage was turned on for the topic at the same time; try again")]
+    Tiered,
 }

@@ -23,6 +23,7 @@ mod replicas;
 mod resource_plan;
 mod security;
 mod state;
+mod tiering_plan;
 
 pub use alter_plan::{
     AlterError, AlterPlan, Alteration, GrowError, GrowPlan, Growth, SettingsChange, plan_alter,

@@ -1,6 +1,6 @@
 //! Validates changes of the dynamic configs of brokers, loggers and groups.
 
-use super::{Command, MetadataState, SettingsChange};
+use super::{Command, MetadataState, SettingsChange, tiering_plan};
 use crate::limits::GROUPS_WITH_CONFIGS_MAX;
 use crate::topics::settings::replace::replace_pairs;
 use crate::topics::{Resource, SettingError, edit_dynamic};
@@ -24,6 +24,9 @@ pub fn plan_resource(
         SettingsChange::Edit(edits) => edit_dynamic(&resource, &before, edits)?,
     };
     resource.check(&settings)?;
+    if matches!(resource, Resource::Broker(_)) {
+        tiering_plan::check_defaults(state, &before, &settings)?;
+    }
     let is_new_group = matches!(resource, Resource::Group(_))
         && !settings.is_empty()
         && !state.configs().contains_key(&resource);

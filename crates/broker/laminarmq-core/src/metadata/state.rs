@@ -13,6 +13,7 @@ use super::guard_error::GuardError;
 use super::partition::TopicPartition;
 use super::registry::Registry;
 use super::security::{SecurityCommand, SecurityRejection, SecurityState};
+use super::tiering_plan::ends_tier_without_consent;
 use crate::features::{Feature, FeatureLevel};
 use crate::ids::{Incarnations, METADATA_GROUP, NodeId};
 use crate::limits::DELETED_PARTITIONS_MAX;
@@ -421,6 +422,10 @@ impl MetadataState {
         let Some(topic) = self.topic_mut(id) else {
             return Applied::TopicUnknown;
         };
+        // The node that has planned the command did not know yet that the topic is tiered.
+        if ends_tier_without_consent(&topic.settings, &settings) {
+            return Applied::Rejected(GuardError::Tiered);
+        }
         // The command has all configs from the time of its request, and must not undo a promotion since then.
         if let Some(source) = topic.settings.get(MIRROR_SOURCE) {
             settings.insert(MIRROR_SOURCE.to_owned(), source.clone());

@@ -8,14 +8,17 @@ use laminarmq_text::output::{self, Out};
 use serde_json::{Value, json};
 
 use super::describe::value_text;
-use super::{existing, typed_setting};
+use super::{end_tiering, existing, typed_setting};
+use crate::confirm::ConfirmArgs;
 use crate::{BrokerArgs, JsonArgs, names};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
   laminarmq topic alter-config orders -c retention=7d
   laminarmq topic alter-config orders logs -c max.message.bytes=8MiB -c flush=os
-  laminarmq topic alter-config orders --unset retention.ms";
+  laminarmq topic alter-config orders --unset retention.ms
+
+Only turning off remote.storage.enable asks, because it deletes the records that are not on the disks.";
 
 #[derive(Debug, Args)]
 pub(crate) struct AlterArgs {
@@ -43,9 +46,8 @@ pub(crate) struct AlterArgs {
         value_delimiter = ','
     )]
     unset: Vec<String>,
-    /// Only validate the request
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
     #[command(flatten)]
     brokers: BrokerArgs,
     #[command(flatten)]
@@ -74,11 +76,16 @@ impl AlterArgs {
 }
 
 pub(super) async fn run(args: &AlterArgs) -> Result<(), Failure> {
-    let changes = args.changes()?;
+    let requested = args.changes()?;
+    let dry_run = args.confirm.dry_run;
     let client = args.brokers.connect().await?;
     let mut out = Out::stdout();
     for (at, topic) in args.names.iter().enumerate() {
-        let altered = alter(&client, topic, &changes, args.dry_run).await;
+        if at > 0 && !args.json.json {
+            out.line("")?;
+        }
+        let mut changes = requested.clone();
+        let altered = alter(&client, topic, &mut changes, args, &mut out).await;
         let (before, after) = match altered {
             Ok(altered) => altered,
             Err(failure) => {
@@ -95,22 +102,15 @@ pub(super) async fn run(args: &AlterArgs) -> Result<(), Failure> {
             output::warn(format_args!("topic `{topic}`: {effect}"));
         }
         if args.json.json {
-            let settings: Vec<_> = rows.map(|row| row.json(args.dry_run)).collect();
+            let settings: Vec<_> = rows.map(|row| row.json(dry_run)).collect();
             out.json(&json!({
                 "topic": topic,
-                "altered": !args.dry_run,
+                "altered": !dry_run,
                 "settings": settings,
             }))?;
             continue;
         }
-        let verb = if args.dry_run {
-            "would alter"
-        } else {
-            "altered"
-        };
-        if at > 0 {
-            out.line("")?;
-        }
+        let verb = if dry_run { "would alter" } else { "altered" };
         out.line(format_args!("{verb} topic `{topic}`"))?;
         let mut table = Table::new(&[
             ("SETTING", Align::Left),
@@ -119,7 +119,7 @@ pub(super) async fn run(args: &AlterArgs) -> Result<(), Failure> {
             ("SOURCE", Align::Left),
         ]);
         for row in rows {
-            table.row(row.cells(args.dry_run));
+            table.row(row.cells(dry_run));
         }
         out.table(&table)?;
     }
@@ -128,19 +128,29 @@ pub(super) async fn run(args: &AlterArgs) -> Result<(), Failure> {
 
 type Settings = Option<Vec<Setting>>;
 
-/// Returns the configs before and after the change; they are equal if nothing was altered.
+/// Returns the configs before and after the change; they are equal if nothing was altered. It may add to `changes`.
 async fn alter(
     client: &Client,
     topic: &str,
-    changes: &[SettingChange],
-    dry_run: bool,
+    changes: &mut Vec<SettingChange>,
+    args: &AlterArgs,
+    out: &mut Out,
 ) -> Result<(Settings, Settings), Failure> {
+    let dry_run = args.confirm.dry_run;
     let before = client
         .topic_settings(topic)
         .await
         .map_err(existing::failure)?;
+    let given = changes.len();
+    if end_tiering::is_requested(before.as_deref().unwrap_or_default(), changes) {
+        end_tiering::confirm(client, topic, changes, args.confirm, args.json, out).await?;
+    }
     let altered = client.alter_topic(topic, changes, dry_run).await;
     altered.map_err(|error| typed_setting::refused_change(error, changes))?;
+    if changes.len() > given {
+        changes.truncate(given);
+        end_tiering::withdraw_consent(client, topic, dry_run).await?;
+    }
     let after = if dry_run {
         before.clone()
     } else {

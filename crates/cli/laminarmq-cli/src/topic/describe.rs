@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use laminarmq_client::{Client, ClientError, Missing, Setting, Topic};
+use laminarmq_control::usage::LogUsage;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::Out;
 use laminarmq_text::output::table::{Align, Table};
+use laminarmq_text::output::{Out, human};
 use serde_json::{Value, json};
 
-use super::{existing, replicas};
+use super::sizes::size_text;
+use super::{existing, replicas, tiers};
 use crate::brokers::denied;
 use crate::gaps::Gaps;
 use crate::{BrokerArgs, JsonArgs, names};
@@ -72,6 +74,8 @@ struct View {
     /// Start and end offset of the partitions whose leaders respond.
     bounds: BTreeMap<i32, (i64, i64)>,
     settings: Option<Vec<Setting>>,
+    /// The sizes of the partitions whose leaders respond. `None`: the topic is not tiered.
+    tiers: Option<BTreeMap<i32, LogUsage>>,
 }
 
 impl View {
@@ -87,8 +91,16 @@ impl View {
         }
         gaps.partitions(name, bounds.missing);
         let settings = client.topic_settings(name).await;
+        let settings: Option<Vec<Setting>> =
+            denied::or_nothing(settings, "the settings are not shown")?;
+        let tiers = if settings.as_deref().is_some_and(tiers::is_enabled) {
+            Some(tiers::of_partitions(client, name).await)
+        } else {
+            None
+        };
         Ok(Self {
-            settings: denied::or_nothing(settings, "the settings are not shown")?,
+            settings,
+            tiers,
             bounds: bounds.found,
             topic,
         })
@@ -126,6 +138,10 @@ impl View {
             ]);
         }
         out.table(&table)?;
+        if let Some(tiers) = &self.tiers {
+            out.line("")?;
+            out.table(&tiers_table(topic, tiers))?;
+        }
         if let Some(settings) = &self.settings {
             out.line("")?;
             out.table(&settings_table(settings))?;
@@ -137,7 +153,7 @@ impl View {
         let topic = &self.topic;
         let partitions = topic.partitions.iter().map(|partition| {
             let bounds = self.bounds.get(&partition.index);
-            json!({
+            let mut object = json!({
                 "partition": partition.index,
                 "leader": partition.leader,
                 "leader_epoch": partition.leader_epoch,
@@ -145,7 +161,15 @@ impl View {
                 "in_sync": partition.in_sync,
                 "start_offset": bounds.map(|(start, _)| start),
                 "end_offset": bounds.map(|(_, end)| end),
-            })
+            });
+            if let Some(tiers) = &self.tiers {
+                let usage = tiers.get(&partition.index);
+                object["local_start_offset"] =
+                    json!(usage.and_then(|usage| usage.local_start_offset));
+                object["local_bytes"] = json!(usage.map(|usage| usage.bytes));
+                object["remote_bytes"] = json!(usage.map(|usage| usage.remote_bytes));
+            }
+            object
         });
         let settings = self.settings.as_ref();
         json!({
@@ -156,6 +180,25 @@ impl View {
             "settings": settings.map(|settings| settings.iter().map(setting_json).collect::<Vec<_>>()),
         })
     }
+}
+
+fn tiers_table(topic: &Topic, tiers: &BTreeMap<i32, LogUsage>) -> Table {
+    let mut table = Table::new(&[
+        ("PARTITION", Align::Right),
+        ("LOCAL-START", Align::Right),
+        ("LOCAL-SIZE", Align::Right),
+        ("REMOTE-SIZE", Align::Right),
+    ]);
+    for partition in &topic.partitions {
+        let usage = tiers.get(&partition.index);
+        table.row([
+            partition.index.to_string(),
+            human::or_dash(usage.and_then(|usage| usage.local_start_offset)),
+            size_text(usage.map(|usage| usage.bytes)),
+            size_text(usage.map(|usage| usage.remote_bytes)),
+        ]);
+    }
+    table
 }
 
 fn settings_table(settings: &[Setting]) -> Table {

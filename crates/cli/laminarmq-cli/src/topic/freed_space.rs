@@ -70,6 +70,12 @@ impl FreedByTopic {
         if let Some(bytes) = amount(space.freed_bytes) {
             output::note(format_args!("this {frees} {bytes} on the disks"));
         }
+        if space.remote_records > 0 {
+            output::note(format_args!(
+                "the space of {} in tiered storage returns when the restore points from before the deletion have expired",
+                human::plural(space.remote_records, "record")
+            ));
+        }
         if let Some(bytes) = amount(space.shared_bytes) {
             output::note(format_args!(
                 "{bytes} {stay} on the disks until more records of their segments are deleted"

@@ -28,7 +28,7 @@ Examples:
 
 SIZE is that of one replica. RATE is the number of records per second in the last minute, by their
 timestamps. With --watch, RATE and THROUGHPUT are the records and bytes per second that were written
-since the previous update.";
+since the previous update. If a topic has records in tiered storage, REMOTE is their size there.";
 
 /// The time for which the rate of a topic is measured without `--watch`.
 const RATE_SECONDS: u32 = 60;
@@ -138,11 +138,10 @@ async fn print(
         output::note("no topics yet: `laminarmq topic create NAME` creates one");
         return Ok(());
     } else {
-        let mut table = Table::new(&COLUMNS);
-        for topic in topics {
-            table.row(cells(topic, &sizes, rate(topic)));
-        }
-        out.table(&table)?;
+        let rows = topics
+            .iter()
+            .map(|topic| cells(topic, &sizes, rate(topic)).to_vec());
+        out.table(&table(&COLUMNS, rows, topics, &sizes))?;
     }
     out.flush()?;
     if out.is_terminal() && !args.json.json {
@@ -155,6 +154,13 @@ async fn print(
             ),
             human::bytes(topics.iter().filter_map(|it| sizes.bytes(it)).sum())
         ));
+        if sizes.has_tiers(topics) {
+            let remote = topics.iter().filter_map(|topic| sizes.remote_bytes(topic));
+            output::note(format_args!(
+                "{} in tiered storage",
+                human::bytes(remote.sum())
+            ));
+        }
     }
     sizes.warning(topics).into_iter().for_each(output::warn);
     Ok(())
@@ -173,17 +179,31 @@ fn recent_rate(topic: &Topic, sizes: &Sizes, recent: &BTreeMap<Place, Option<i64
     rate::per_second(count, Duration::from_secs(RATE_SECONDS.into()))
 }
 
+/// Has one of `rows` for each topic. The column REMOTE is the last, so that scripts find the others in their places.
+fn table(
+    columns: &[(&'static str, Align)],
+    rows: impl Iterator<Item = Vec<String>>,
+    topics: &[Topic],
+    sizes: &Sizes,
+) -> Table {
+    let has_tiers = sizes.has_tiers(topics);
+    let mut columns = columns.to_vec();
+    columns.extend(has_tiers.then_some(("REMOTE", Align::Right)));
+    let mut table = Table::new(&columns);
+    for (topic, mut row) in topics.iter().zip(rows) {
+        row.extend(has_tiers.then(|| sizes::size_text(sizes.remote_bytes(topic))));
+        table.row(row);
+    }
+    table
+}
+
 fn cells(topic: &Topic, sizes: &Sizes, rate: Option<f64>) -> [String; COLUMNS.len()] {
-    // Without a space, for `awk`.
-    let size = sizes
-        .bytes(topic)
-        .map(|it| human::bytes(it).replace(' ', ""));
     [
         topic.name.clone(),
         topic.partitions.len().to_string(),
         replicas(topic).to_string(),
         human::or_dash(sizes.records(topic)),
-        human::or_dash(size),
+        sizes::size_text(sizes.bytes(topic)),
         rate::text(rate),
     ]
 }
@@ -197,6 +217,7 @@ fn object(topic: &Topic, sizes: &Sizes, rate: Option<f64>) -> Value {
         "replicas": replicas(topic),
         "records": sizes.records(topic),
         "bytes": sizes.bytes(topic),
+        "remote_bytes": sizes.remote_bytes(topic),
         "records_per_second": rate,
     })
 }
@@ -237,14 +258,15 @@ impl Sample for Listing {
     }
 
     fn page(&self, previous: Previous<'_, Self>) -> Page {
-        let mut table = Table::new(&[&COLUMNS[..], &[("THROUGHPUT", Align::Right)]].concat());
-        for topic in &self.selected.topics {
+        let columns = [&COLUMNS[..], &[("THROUGHPUT", Align::Right)]].concat();
+        let topics = &self.selected.topics;
+        let rows = topics.iter().map(|topic| {
             let (records, bytes) = self.rates(topic, previous);
             let cells = cells(topic, &self.sizes, records).into_iter();
-            table.row(cells.chain([rate::bytes_text(bytes)]));
-        }
+            cells.chain([rate::bytes_text(bytes)]).collect()
+        });
         let mut page = Page::default();
-        page.table(table);
+        page.table(table(&columns, rows, topics, &self.sizes));
         page
     }
 

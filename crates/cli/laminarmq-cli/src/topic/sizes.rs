@@ -3,6 +3,10 @@
 use std::collections::BTreeMap;
 
 use laminarmq_client::{Client, Topic};
+use laminarmq_control::usage::LogUsage;
+use laminarmq_text::output::human;
+
+use super::tiers;
 
 /// Maximum number of partitions in a warning.
 const NAMED_MAX: usize = 10;
@@ -15,6 +19,8 @@ pub(super) type Place = (String, i32);
 pub(super) struct Sizes {
     bounds: BTreeMap<Place, (i64, i64)>,
     bytes: BTreeMap<Place, u64>,
+    /// By the names of the topics. Empty unless the cluster can have tiers.
+    usage: BTreeMap<String, LogUsage>,
 }
 
 /// The records that were written to a topic, and their bytes in one replica.
@@ -30,10 +36,44 @@ pub(super) fn places(topic: &Topic) -> impl Iterator<Item = Place> {
     partitions.map(|partition| (topic.name.clone(), partition.index))
 }
 
+/// Without a space, for `awk`.
+pub(super) fn size_text(bytes: Option<u64>) -> String {
+    human::or_dash(bytes.map(|bytes| human::bytes(bytes).replace(' ', "")))
+}
+
 impl Sizes {
     pub(super) async fn fetch(client: &Client, topics: &[Topic]) -> Self {
-        let (bounds, bytes) = tokio::join!(client.all_bounds(topics), client.all_bytes(topics));
-        Self { bounds, bytes }
+        let names = Vec::from_iter(topics.iter().map(|topic| topic.name.as_str()));
+        let (bounds, bytes, usage) = tokio::join!(
+            client.all_bounds(topics),
+            client.all_bytes(topics),
+            tiers::of_topics(client, &names)
+        );
+        Self {
+            bounds,
+            bytes,
+            usage,
+        }
+    }
+
+    /// The size in tiered storage; `None` if that of one of the partitions is unknown.
+    pub(super) fn remote_bytes(&self, topic: &Topic) -> Option<u64> {
+        let usage = self.usage.get(&topic.name)?;
+        (usage.partitions == topic.partitions.len()).then_some(usage.remote_bytes)
+    }
+
+    /// Whether one of these topics has records in tiered storage.
+    pub(super) fn has_tiers(&self, topics: &[Topic]) -> bool {
+        let mut usage = topics
+            .iter()
+            .filter_map(|topic| self.usage.get(&topic.name));
+        usage.any(|usage| usage.remote_bytes > 0)
+    }
+
+    fn evicted_records(&self, topic: &str) -> u64 {
+        self.usage
+            .get(topic)
+            .map_or(0, |usage| usage.evicted_records)
     }
 
     pub(super) fn end(&self, place: &Place) -> Option<i64> {
@@ -58,7 +98,7 @@ impl Sizes {
 
     /// The growth of these partitions since `before`; `None` if the end of one is unknown, or has decreased.
     ///
-    /// If old data of a partition was deleted, its size does not show the bytes that were written. Its new records then
+    /// If old data of a partition was deleted or evicted, its size does not show the bytes that were written. Its new records then
     /// count with the mean size of those in the other partitions.
     pub(super) fn growth(
         &self,
@@ -73,7 +113,9 @@ impl Sizes {
             records = records.saturating_add(written);
             let sizes = self.bytes.get(&place).zip(before.bytes.get(&place));
             let grown = sizes.and_then(|(now, old)| now.checked_sub(*old));
-            if let Some(grown) = grown.filter(|_| start == old_start && written > 0) {
+            let has_lost_data = start != old_start
+                || self.evicted_records(&place.0) != before.evicted_records(&place.0);
+            if let Some(grown) = grown.filter(|_| !has_lost_data && written > 0) {
                 measured_records = measured_records.saturating_add(written);
                 measured_bytes = measured_bytes.saturating_add(grown);
             }

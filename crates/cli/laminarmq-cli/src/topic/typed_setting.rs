@@ -7,8 +7,8 @@ use laminarmq_text::failure::Failure;
 
 use crate::values::{quantity, suggest, typed};
 
-/// Topic configs, except those of tiered storage and those without an effect.
-const NAMES: [&str; 29] = [
+/// Topic configs, except those without an effect.
+const NAMES: [&str; 34] = [
     "backup.enable",
     "cleanup.policy",
     "compression.type",
@@ -18,6 +18,8 @@ const NAMES: [&str; 29] = [
     "flush",
     "flush.messages",
     "flush.ms",
+    "local.retention.bytes",
+    "local.retention.ms",
     "max.compaction.lag.ms",
     "max.message.bytes",
     "message.timestamp.after.max.ms",
@@ -34,6 +36,9 @@ const NAMES: [&str; 29] = [
     "queue.order",
     "queue.partitioner",
     "queue.paused",
+    "remote.log.copy.disable",
+    "remote.log.delete.on.disable",
+    "remote.storage.enable",
     "retention.bytes",
     "retention.ms",
     "segment.bytes",
@@ -41,10 +46,12 @@ const NAMES: [&str; 29] = [
 ];
 
 /// Aliases, most of them the names of broker settings.
-const OTHER_NAMES: [(&str, &str); 14] = [
+const OTHER_NAMES: [(&str, &str); 16] = [
     ("message.max.bytes", "max.message.bytes"),
     ("log.retention.bytes", "retention.bytes"),
     ("log.retention.ms", "retention.ms"),
+    ("log.local.retention.bytes", "local.retention.bytes"),
+    ("log.local.retention.ms", "local.retention.ms"),
     ("log.segment.bytes", "segment.bytes"),
     ("log.cleanup.policy", "cleanup.policy"),
     ("cleanup", "cleanup.policy"),
@@ -73,7 +80,8 @@ pub fn parse(text: &str) -> Result<(String, String), String> {
         }
     };
     let name = match name.to_ascii_lowercase().as_str() {
-        "retention" => retention(value)?.to_owned(),
+        "retention" => retention("retention", value)?,
+        "local.retention" => retention("local.retention", value)?,
         _ => name_of(name),
     };
     let value = in_units(&name, value)?;
@@ -90,17 +98,17 @@ pub(super) fn name_of(typed: &str) -> String {
     other.map_or_else(|| typed.trim().to_owned(), |(_, known)| (*known).to_owned())
 }
 
-/// `retention` alone limits the age or the size: the unit decides.
-fn retention(value: &str) -> Result<&'static str, String> {
+/// `retention` or `local.retention` alone limits the age or the size: the unit decides.
+fn retention(name: &str, value: &str) -> Result<String, String> {
     let is_number = typed::whole(value).is_some_and(|number| number > 0);
     if !is_number && (is_unlimited(value) || quantity::parse_duration(value).is_ok()) {
-        return Ok("retention.ms");
+        return Ok(format!("{name}.ms"));
     }
     if !is_number && quantity::parse_bytes(value).is_ok() {
-        return Ok("retention.bytes");
+        return Ok(format!("{name}.bytes"));
     }
     Err(format!(
-        "`retention={value}` is neither an age nor a size (want e.g. retention=7d or retention=10GiB)"
+        "`{name}={value}` is neither an age nor a size (want e.g. {name}=7d or {name}=10GiB)"
     ))
 }
 
@@ -114,7 +122,8 @@ fn in_units(name: &str, value: &str) -> Result<String, String> {
     if value.is_empty() || !(is_time || name.ends_with(".bytes")) {
         return Ok(value.to_owned());
     }
-    if name.starts_with("retention.") && is_unlimited(value) {
+    let is_retention = name.starts_with("retention.") || name.starts_with("local.retention.");
+    if is_retention && is_unlimited(value) {
         return Ok(String::from("-1"));
     }
     // The broker checks the range; its error names the valid one.
@@ -169,6 +178,10 @@ mod tests {
             ("retention=7d", "retention.ms", "604800000"),
             ("retention=1h30m", "retention.ms", "5400000"),
             ("Retention=10GiB", "retention.bytes", "10737418240"),
+            ("local.retention=1d", "local.retention.ms", "86400000"),
+            ("local.retention=1KiB", "local.retention.bytes", "1024"),
+            ("local.retention.ms=forever", "local.retention.ms", "-1"),
+            ("local_retention_bytes=-2", "local.retention.bytes", "-2"),
             ("retention=-1", "retention.ms", "-1"),
             ("retention_bytes=1.5g", "retention.bytes", "1610612736"),
             ("max.message.bytes=8MiB", "max.message.bytes", "8388608"),

@@ -128,7 +128,7 @@ pub(crate) static TABLE: &[Row] = &[
          log.segment.bytes log.roll.ms log.cleaner.delete.retention.ms log.cleaner.max.compaction.lag.ms \
          log.cleaner.min.compaction.lag.ms log.cleaner.min.cleanable.ratio log.flush.interval.messages \
          log.flush.interval.ms log.message.timestamp.type log.message.timestamp.after.max.ms \
-         log.message.timestamp.before.max.ms",
+         log.message.timestamp.before.max.ms log.local.retention.bytes log.local.retention.ms",
         "topic-defaults",
         TopicDefault,
         "",
@@ -336,6 +336,11 @@ pub(crate) static TABLE: &[Row] = &[
         "",
         "Kafka's broker ignores it too; `message.max.bytes` limits records",
     ),
+    ignored(
+        "remote.* rsm.config.* rlmm.config.*",
+        "false",
+        "tiered storage uses the store of `backup`, for each topic with remote.storage.enable=true",
+    ),
     refused(
         "delete.topic.enable",
         "true",
@@ -350,11 +355,6 @@ pub(crate) static TABLE: &[Row] = &[
         "log.message.timestamp.difference.max.ms",
         "9223372036854775807",
         "set the limits before and after the clock instead",
-    ),
-    refused(
-        "remote.* log.local.retention.*",
-        "false -2",
-        "there is no tiered storage",
     ),
     refused(
         "security.protocol",

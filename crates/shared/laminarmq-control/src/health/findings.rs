@@ -5,6 +5,7 @@ use super::backups::BackupReports;
 use super::links;
 use super::observation::{Observation, is_overdue, lacks_majority};
 use super::queues::{QueueCause, QueueTrouble};
+use super::tiers::TierTrouble;
 use crate::backups::RestoredTopics;
 use crate::messages::{
     BlockedNode, ConnectionLimit, CorruptReplica, DiskReport, Growth, Hidden, Loss, Share,
@@ -54,6 +55,7 @@ pub struct Findings {
     pub overdue: Vec<String>,
     pub queues: Vec<QueueTrouble>,
     pub mirrors: BTreeSet<String>,
+    pub tiers: Vec<(i32, TierTrouble)>,
     pub hidden: Hidden,
     pub backups: BackupReports,
     /// They get only a reminder.
@@ -159,6 +161,7 @@ impl Findings {
             backup,
             abandoned_backup,
             restored,
+            tiers,
             settings,
         } = report;
         for (name, value) in settings {
@@ -185,6 +188,8 @@ impl Findings {
             |it: &&QueueTrouble| has_full_disk || !matches!(it.cause, QueueCause::OldestJob { .. });
         self.queues.extend(queues.iter().filter(matters).cloned());
         self.mirrors.extend(mirrors.iter().cloned());
+        self.tiers
+            .extend(tiers.iter().map(|trouble| (*node, trouble.clone())));
         self.slow_disks
             .extend(slow.iter().map(|it| (*node, it.clone())));
         self.corrupt
@@ -238,6 +243,8 @@ impl Findings {
             "check the queues that are named; each problem is listed with its next step"
         } else if self.nodes.is_empty() && !self.mirrors.is_empty() {
             "check the mirrors with `laminarmq mirror status`"
+        } else if self.nodes.is_empty() && !self.tiers.is_empty() {
+            "check the store of the tiered topics; each problem is listed with its next step"
         } else if self.nodes.is_empty() && !self.backups.troubles().is_empty() {
             "check the backup; each problem is listed with its next step"
         } else if self.nodes.is_empty() {

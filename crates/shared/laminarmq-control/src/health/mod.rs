@@ -10,6 +10,7 @@ mod links;
 mod observation;
 mod problems;
 mod queues;
+mod tiers;
 
 pub use addresses::SharedAddress;
 pub use backups::BackupReports;
@@ -17,6 +18,7 @@ pub use findings::Findings;
 pub use observation::{LONG_TRANSACTION, Observation, PartitionView, TransactionView, is_overdue};
 pub use problems::{Kind, Problem, corrupt_step, slow_step};
 pub use queues::{QueueCause, QueueTrouble};
+pub use tiers::TierTrouble;
 
 /// The warning for the choice of two replicas.
 pub const TWO_REPLICAS: &str = "a partition with two replicas needs both of its nodes, unlike in Kafka, because a majority of two is two; \

@@ -29,6 +29,7 @@ pub enum Kind {
     UnderReplicated,
     Queue,
     Mirror,
+    TieredStorage,
     Backup,
     LaggingVoter,
     SharedAddress,
@@ -109,6 +110,10 @@ impl Findings {
                 "`laminarmq mirror status` shows the state of each topic",
             );
         }
+        for (node, trouble) in &self.tiers {
+            let (summary, step) = trouble.texts(*node);
+            all.add(Kind::TieredStorage, summary, step);
+        }
         for (summary, step) in self.backups.troubles() {
             all.add(Kind::Backup, summary, step);
         }
@@ -124,11 +129,12 @@ impl Findings {
         } = &self.restored;
         let mut all = Problems::default();
         for (node, growth) in &self.growth {
-            all.add(
-                Kind::FillingDisk,
-                growth_text(*node, growth),
-                "add space, or limit the topics with retention.bytes or a shorter retention",
-            );
+            let step = if growth.awaits_uploads {
+                "producers are rejected from then on; check the store with `laminarmq backup status`, add space, or slow down the producers"
+            } else {
+                "add space, or limit the topics with retention.bytes or a shorter retention"
+            };
+            all.add(Kind::FillingDisk, growth_text(*node, growth), step);
         }
         if let Some((_, report)) = self.backups.best()
             && let Some(damage) = &report.superseded_damage
@@ -366,7 +372,13 @@ fn growth_text(node: i32, growth: &Growth) -> String {
         minutes @ ..120 => format!("{minutes} minutes"),
         minutes => format!("{} hours", minutes.div_ceil(60)),
     };
-    let summary = format!("at its present growth, the disk of node {node} is full within {time}");
+    let cause = if growth.awaits_uploads {
+        "uploads to tiered storage are stalled or slower than the producers: "
+    } else {
+        ""
+    };
+    let summary =
+        format!("{cause}at its present growth, the disk of node {node} is full within {time}");
     match &growth.topics[..] {
         [] => summary,
         topics => format!("{summary}; these topics grow most: {}", topics.join(", ")),

@@ -60,6 +60,7 @@ impl Node {
             default_partitions: 1,
             defaults: TopicDefaults::default(),
             partitions_max: 100,
+            has_backup: true,
         };
         Self { state, policy }
     }
@@ -296,4 +297,67 @@ fn new_configs_need_their_level() {
     }
     node.configure(group("g"), &[(DELIVERY_LIMIT, "3")])
         .unwrap();
+}
+
+const TIERED: (&str, &str) = ("remote.storage.enable", "true");
+
+#[test]
+fn tiering_begins_only_with_a_backup_and_ends_only_with_consent() {
+    let mut node = Node::at(Feature::Tiering.level().0);
+    node.create("t", &[TIERED]).unwrap();
+    node.create("local", &[]).unwrap();
+    node.policy.has_backup = false;
+    assert_refused(node.create("new", &[TIERED]), "--backup");
+    assert_refused(node.alter("local", &[TIERED]), "--backup");
+    let consent = ("remote.log.delete.on.disable", "true");
+    node.alter("t", &[TIERED, consent]).unwrap();
+    assert_refused(node.alter("t", &[]), consent.0);
+    assert_refused(node.alter("t", &[(TIERED.0, "false")]), consent.0);
+    node.alter("t", &[consent]).unwrap();
+}
+
+#[test]
+fn change_that_was_planned_before_tiering_began_does_not_end_it() {
+    let mut node = Node::at(Feature::Tiering.level().0);
+    node.create("t", &[]).unwrap();
+    let alteration = Alteration {
+        topic: "t".to_owned(),
+        change: SettingsChange::Replace(Vec::new()),
+    };
+    let outdated = plan_alter(&node.state, &node.policy, alteration).unwrap();
+    node.alter("t", &[TIERED]).unwrap();
+    node.state.apply(outdated.command);
+    assert!(node.image().topic("t").unwrap().settings.tiering.is_enabled);
+}
+
+#[test]
+fn no_default_compacts_a_tiered_topic() {
+    let mut node = Node::at(Feature::Tiering.level().0);
+    let (compact, own_policy) = (
+        ("log.cleanup.policy", "compact"),
+        ("cleanup.policy", "delete"),
+    );
+    node.create("t", &[TIERED]).unwrap();
+    for broker in [None, Some(1)] {
+        assert_refused(
+            node.configure(Resource::Broker(broker), &[compact]),
+            "tiered topics",
+        );
+    }
+    // A default from the start of a node passes no check.
+    let defaults = crate::topics::DynamicConfigs {
+        of_start: Arc::new([(compact.0.to_owned(), compact.1.to_owned())].into()),
+        ..Default::default()
+    };
+    let pairs = &node.state.topic("t").unwrap().settings;
+    let cleanup = defaults
+        .resolve(pairs, node.policy.defaults)
+        .unwrap()
+        .cleanup;
+    assert!(!cleanup.compacts() && !cleanup.deletes());
+
+    node.alter("t", &[TIERED, own_policy]).unwrap();
+    node.configure(Resource::Broker(None), &[compact]).unwrap();
+    assert_refused(node.alter("t", &[TIERED]), "inherits");
+    assert_refused(node.create("new", &[TIERED]), "inherits");
 }

@@ -5,6 +5,9 @@ use std::ops::Range;
 
 use clap::Args;
 use laminarmq_client::{Client, Missing};
+use laminarmq_kafka::messages::list_offsets::{
+    EARLIEST_LOCAL_TIMESTAMP, EARLIEST_PENDING_UPLOAD_TIMESTAMP, LATEST_TIERED_TIMESTAMP,
+};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::Out;
 
@@ -26,9 +29,10 @@ pub(super) struct GetOffsetsArgs {
     /// Topics with partitions, such as `orders:0,logs-.*:2-5`; a range ends before its second number
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = selection, conflicts_with_all = ["topic", "name", "partitions"])]
     topic_partitions: Vec<Selection>,
-    /// `latest` or -1, `earliest` or -2, or milliseconds since the Unix epoch
-    #[arg(long, default_value = "latest", allow_negative_numbers = true, value_parser = time)]
-    time: Position,
+    /// `latest` or -1, `earliest` or -2, `earliest-local` or -4, `latest-tiered` or -5, `earliest-pending-upload` or -6, or
+    /// milliseconds since the Unix epoch
+    #[arg(long, default_value = "latest", allow_negative_numbers = true, value_parser = wanted)]
+    time: Wanted,
     /// Leave out internal topics
     #[arg(long, alias = "exclude-internal")]
     exclude_internal_topics: bool,
@@ -43,6 +47,13 @@ pub(super) struct QueryArgs {
     topic: Vec<(String, i32, Position)>,
     #[command(flatten)]
     brokers: BrokerArgs,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Wanted {
+    Position(Position),
+    /// A bound of tiered storage, by the negative timestamp that stands for it.
+    Tier(i64),
 }
 
 #[derive(Debug, Clone)]
@@ -65,6 +76,15 @@ fn selection(text: &str) -> Result<Selection, String> {
     };
     let topics = pattern(if topics.is_empty() { ".*" } else { topics })?;
     Ok(Selection { topics, partitions })
+}
+
+fn wanted(text: &str) -> Result<Wanted, String> {
+    match text {
+        "earliest-local" | "-4" => Ok(Wanted::Tier(EARLIEST_LOCAL_TIMESTAMP)),
+        "latest-tiered" | "-5" => Ok(Wanted::Tier(LATEST_TIERED_TIMESTAMP)),
+        "earliest-pending-upload" | "-6" => Ok(Wanted::Tier(EARLIEST_PENDING_UPLOAD_TIMESTAMP)),
+        _ => time(text).map(Wanted::Position),
+    }
 }
 
 fn time(text: &str) -> Result<Position, String> {
@@ -118,7 +138,17 @@ pub(super) async fn get(args: &GetOffsetsArgs) -> Result<(), Failure> {
     }
     let (mut out, mut gaps) = (Out::stdout(), Gaps::default());
     for (topic, chosen) in selected {
-        for (partition, offset) in offsets(&client, &topic, &chosen, args.time, &mut gaps).await? {
+        let found = match args.time {
+            Wanted::Position(at) => offsets(&client, &topic, &chosen, at, &mut gaps).await?,
+            Wanted::Tier(timestamp) => {
+                let known = client
+                    .known_special_offsets(&topic, &chosen, timestamp)
+                    .await;
+                gaps.partitions(&topic, known.missing);
+                known.found
+            }
+        };
+        for (partition, offset) in found {
             if let Some(offset) = offset {
                 out.line(format_args!("{topic}:{partition}:{offset}"))?;
             }

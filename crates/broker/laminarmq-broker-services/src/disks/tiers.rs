@@ -1,0 +1,45 @@
+//! Reports why this node cannot serve records that are only in a tier.
+
+use super::all_logs;
+use crate::security::access::{Topic, op};
+use crate::{RequestContext, backup};
+use laminarmq_broker_node::limits::TIER_FAILURES_NAMED;
+use laminarmq_control::health::TierTrouble;
+use laminarmq_core::metadata::Image;
+use std::collections::BTreeMap;
+
+pub(super) fn troubles(context: RequestContext<'_>, image: &Image) -> Vec<TierTrouble> {
+    if context.node.backup.is_some() {
+        return unreadable_partitions(context, image);
+    }
+    let topics = backup::tiered_topics(context.node);
+    Vec::from_iter((topics > 0).then_some(TierTrouble::NoBackup { topics }))
+}
+
+fn unreadable_partitions(context: RequestContext<'_>, image: &Image) -> Vec<TierTrouble> {
+    let failures = context.node.tiering.failures().into_iter();
+    let mut failures = BTreeMap::from_iter(failures.map(|failure| (failure.group, failure)));
+    let mut troubles = Vec::new();
+    for (topic, number, group) in all_logs(image) {
+        let Some(failure) = failures.remove(&group) else {
+            continue;
+        };
+        let is_visible = context.may_in(image, op::Describe, Topic(topic)).is_some();
+        // The reason may name the topic too.
+        let (topic, reason) = if is_visible {
+            (topic, failure.reason)
+        } else {
+            ("<hidden>", "an administrator can see why".to_owned())
+        };
+        troubles.push(TierTrouble::Unreadable {
+            partition: format!("{topic}/{number}"),
+            offset: failure.offset.get(),
+            reason,
+        });
+    }
+    if let Some(partitions @ 1..) = troubles.len().checked_sub(TIER_FAILURES_NAMED) {
+        troubles.truncate(TIER_FAILURES_NAMED);
+        troubles.push(TierTrouble::MoreUnreadable { partitions });
+    }
+    troubles
+}
