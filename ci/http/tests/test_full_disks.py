@@ -16,6 +16,7 @@ from confluent_kafka import Producer
 RECORDS = "topics/t/records"
 DAY_MS = 86_400_000
 KEPT = 20
+TRIM = ["topic", "trim", "t", "--to", "end"]
 REMEDIES = {
     "trim": ["topic", "trim", "t", "--to", f"-{KEPT}"],
     "size": ["topic", "alter-config", "t", "-c", "retention.bytes=2MiB"],
@@ -251,36 +252,78 @@ def test_trim_of_a_small_partition_frees_a_follower_that_is_full_and_behind(tmp_
         assert leader.read(RECORDS, offset="start") == []
 
 
-@pytest.mark.long
-@pytest.mark.parametrize(
-    ("full", "running"), [([1, 2], 3), ([0, 1], 3), ([0, 1, 2], 3), ([0], 2), ([1], 2), ([0, 1], 2)], ids=str
-)
-def test_trim_frees_a_majority_that_another_program_has_filled_under_a_batch(tmp_path, full, running):
+@contextlib.contextmanager
+def cluster_on_small_disks(tmp_path, size):
+    """Yields the nodes, with the leader of the topic first. The topic takes half of each disk."""
+
     def move_all(nodes):
         for node, disk in zip(nodes, disks, strict=True):
             node.directory = disk
 
     with contextlib.ExitStack() as stack:
-        for name in "abc":
+        for name in "abc"[:size]:
             (tmp_path / name).mkdir()
-        disks = [stack.enter_context(small_disk(tmp_path / name, "size=24m")) for name in "abc"]
-        nodes = stack.enter_context(cluster(tmp_path, 3, prepare=move_all))
+        disks = [stack.enter_context(small_disk(tmp_path / name, "size=24m")) for name in "abc"[:size]]
+        nodes = stack.enter_context(cluster(tmp_path, size, prepare=move_all))
         nodes[0].create("t", configs={"segment.bytes": str(100 << 20)})
         healthy(nodes)
         for _ in range(12):
             eventually("a write", lambda: nodes[0].try_append(RECORDS, {"value": "v" * 900_000}))
         first = nodes[0].get("topics/t")["partition_states"][0]["leader"] - 1
-        nodes = nodes[first:] + nodes[:first]
+        yield nodes[first:] + nodes[:first]
+
+
+def fill_under_batches(leader, full):
+    """Fills the disks of these nodes, and sends batches before the leader knows of that."""
+    producer = Producer({**kafka_settings(leader), "retries": 0, "linger.ms": 0})
+    producer.produce("t", b"connected")
+    assert producer.flush(60) == 0
+    for node in full:
+        fill_disk(node.directory)
+    for _ in range(8):
+        producer.produce("t", bytes(900_000))
+    producer.flush(3)
+
+
+def trim_and_write(node):
+    eventually("the trim", lambda: node.run(*TRIM, status=None).returncode == 0, seconds=120)
+    eventually("a write", lambda: write(node, 0))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("full", "running"), [([1, 2], 3), ([0, 1], 3), ([0, 1, 2], 3), ([0], 2), ([1], 2), ([0, 1], 2)], ids=str
+)
+def test_trim_frees_a_majority_that_another_program_has_filled_under_a_batch(tmp_path, full, running):
+    with cluster_on_small_disks(tmp_path, 3) as nodes:
         for node in nodes[running:]:
             node.stop()
-        producer = Producer({**kafka_settings(nodes[0]), "retries": 0, "linger.ms": 0})
-        producer.produce("t", b"connected")
-        assert producer.flush(60) == 0
-        for number in full:
-            fill_disk(nodes[number].directory)
-        for _ in range(8):
-            producer.produce("t", bytes(900_000))
-        producer.flush(3)
-        trim = ["topic", "trim", "t", "--to", "end"]
-        eventually("the trim", lambda: nodes[0].run(*trim, status=None).returncode == 0, seconds=120)
-        eventually("a write", lambda: write(nodes[0], 0))
+        fill_under_batches(nodes[0], [nodes[number] for number in full])
+        trim_and_write(nodes[0])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("remedy", ["start", "free"])
+def test_trim_behind_inherited_batches_fails_and_names_remedies_that_work(tmp_path, remedy):
+    with cluster_on_small_disks(tmp_path, 3) as [leader, follower, other]:
+        other.stop()
+        fill_under_batches(leader, [follower])
+        leader.stop()
+        leader.start()
+        eventually("a full disk", lambda: "full_disk" in str(leader.send("GET", "/v1/cluster").data))
+        trim, health = leader.run(*TRIM, status=1), leader.run("cluster", "health", status=1)
+        assert "start the nodes that are down, or free other space" in trim.stderr
+        assert "start the nodes that are down" in health.stderr and "Add space" in health.stdout
+        if remedy == "start":
+            other.start()
+        else:
+            (follower.directory / "filler").unlink()
+        trim_and_write(leader)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("full", [[0], [1], [0, 1]], ids=str)
+def test_trim_frees_a_partition_with_two_replicas(tmp_path, full):
+    with cluster_on_small_disks(tmp_path, 2) as nodes:
+        fill_under_batches(nodes[0], [nodes[number] for number in full])
+        trim_and_write(nodes[0])

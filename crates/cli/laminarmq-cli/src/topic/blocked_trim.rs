@@ -7,12 +7,16 @@ use laminarmq_client::{Client, clock};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 
-use crate::gaps::{self, is_leader_blocked};
+use crate::gaps::is_leader_blocked;
 use crate::offset_position::Position;
 
 /// The time in which a leader deletes the records without a commit, and its followers catch up.
 const WAIT_MAX: Duration = Duration::from_secs(40);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// Another trim would not help: the leader has inherited batches that may be acknowledged, so a majority must store them first.
+const STILL_BLOCKED_HINT: &str = "its leader has batches that a majority of the replicas cannot store; start the nodes that are \
+    down, or free other space on the full disks, and try again; `laminarmq cluster health` names them";
 
 /// Stands for the end of a partition in DeleteRecords.
 const HIGH_WATERMARK: i64 = -1;
@@ -48,8 +52,11 @@ pub(super) async fn run(
             ));
         }
         if let Some(error) = deleted.missing.into_values().next() {
-            if !is_leader_blocked(&error) || clock::now() >= deadline {
-                return Err(gaps::failure(error));
+            if !is_leader_blocked(&error) {
+                return Err(error.into());
+            }
+            if clock::now() >= deadline {
+                return Err(Failure::from(error).hint(STILL_BLOCKED_HINT));
             }
             clock::pause(RETRY_PAUSE).await;
         }
