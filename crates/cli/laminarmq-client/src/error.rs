@@ -16,6 +16,8 @@ pub use self::acl::Right;
 pub use self::security::SecurityError;
 use super::frames::{HTTP, TLS};
 
+const STORAGE_HINT: &str = "run `laminarmq cluster health`, and check the log of the broker";
+
 /// The reason why a request or an operation failed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ClientError {
@@ -84,6 +86,15 @@ pub enum ClientError {
         "partition {partition} of `{topic}` has another history, as after a restore: what was read up to offset {offset} is no longer the same"
     )]
     OtherHistory {
+        topic: String,
+        partition: i32,
+        offset: i64,
+    },
+    /// The leader has records at this offset, and does not return them, as during a download from its tier.
+    #[error(
+        "the leader of partition {partition} of `{topic}` cannot read the records from offset {offset} on from its tier or its disk"
+    )]
+    Withheld {
         topic: String,
         partition: i32,
         offset: i64,
@@ -158,6 +169,7 @@ impl ClientError {
             Self::Unreachable { .. }
             | Self::Lost { .. }
             | Self::Timeout { .. }
+            | Self::Withheld { .. }
             | Self::NoLeader { .. } => true,
             Self::Refused { code, .. } => code.retriable(),
             Self::Unsupported { .. }
@@ -212,6 +224,7 @@ impl ClientError {
                 String::from("-b needs the port for Kafka clients, usually 9092")
             }
             Self::Lost { .. } => String::from("check the log of the broker, then try again"),
+            Self::Withheld { .. } => String::from(STORAGE_HINT),
             Self::Timeout { .. } => String::from("is the broker overloaded? try again later"),
             Self::Unsupported { .. } => String::from("use the same version on both sides"),
             Self::NoSuchTopic(topic) => {
@@ -259,7 +272,7 @@ fn refusal(code: ErrorCode, message: Option<&str>) -> String {
         ErrorCode::MESSAGE_TOO_LARGE => "larger than the topic's max.message.bytes",
         ErrorCode::OFFSET_OUT_OF_RANGE => "the offset is out of range",
         ErrorCode::REQUEST_TIMED_OUT => "the request timed out on the broker",
-        ErrorCode::KAFKA_STORAGE_ERROR => "the broker has a disk error",
+        ErrorCode::KAFKA_STORAGE_ERROR => "the broker has an error of its disk or its tier",
         ErrorCode::COORDINATOR_NOT_AVAILABLE => "its coordinator is not available",
         ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => "its coordinator is still loading",
         ErrorCode::NOT_COORDINATOR => "another broker is its coordinator now",
@@ -297,7 +310,7 @@ fn refusal_hint(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::TRANSACTIONAL_ID_NOT_FOUND => {
             "`laminarmq transaction list` lists the open transactions"
         }
-        ErrorCode::KAFKA_STORAGE_ERROR => "check the log of the broker",
+        ErrorCode::KAFKA_STORAGE_ERROR => STORAGE_HINT,
         ErrorCode::COORDINATOR_NOT_AVAILABLE
         | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
         | ErrorCode::NOT_COORDINATOR => {

@@ -47,6 +47,8 @@ pub(crate) enum Fault {
     Answer(Vec<u8>),
     /// Responds to a fetch with the first batch, whatever offset was requested.
     Stale,
+    /// Responds to a fetch without records, as during a download from a tier.
+    Withhold,
 }
 
 /// An encoded response.
@@ -251,7 +253,12 @@ impl FakeBroker {
                 _ if fake_groups::of_coordinator(header.api_key) && !coordinates => {
                     self.answer(node, &header, request, ErrorCode::NOT_COORDINATOR)
                 }
-                Some(Fault::Stale) => self.answer(node, &header, stale(request), ErrorCode::NONE),
+                Some(Fault::Stale) => {
+                    self.answer(node, &header, moved(request, 0), ErrorCode::NONE)
+                }
+                Some(Fault::Withhold) => {
+                    self.answer(node, &header, moved(request, i64::MAX), ErrorCode::NONE)
+                }
                 Some(Fault::Answer(bytes)) => vec![Bytes::from(bytes)],
                 Some(Fault::DropAnswer) => {
                     self.answer(node, &header, request, ErrorCode::NONE);
@@ -570,14 +577,14 @@ fn slot(node: i32) -> usize {
     usize::try_from(node - 1).expect("nodes are 1 and 2")
 }
 
-/// Replaces a fetch with one from the start of the log.
-fn stale(request: AnyRequest) -> AnyRequest {
+/// Replaces a fetch with one from this offset.
+fn moved(request: AnyRequest, offset: i64) -> AnyRequest {
     let AnyRequest::Fetch(mut fetch) = request else {
-        panic!("only a fetch can be stale");
+        panic!("only a fetch has an offset");
     };
     for topic in &mut fetch.topics {
         for partition in &mut topic.partitions {
-            partition.fetch_offset = 0;
+            partition.fetch_offset = offset;
         }
     }
     AnyRequest::Fetch(fetch)

@@ -73,7 +73,8 @@ pub use cluster::{Client, Missing, Topic};
 pub use configs::{Setting, SettingChange, SettingSource};
 pub use connection::Connection;
 pub use consumer::{
-    Assignment, CheckedConsumer, Consumer, Delivery, Evidence, Isolation, Landmark, record_digest,
+    Assignment, Backlog, CheckedConsumer, Consumer, Delivery, Evidence, Isolation, Landmark,
+    record_digest,
 };
 pub use disk_usage::{DiskSpace, DiskUsage};
 pub use error::{ClientError, Right, SecurityError};

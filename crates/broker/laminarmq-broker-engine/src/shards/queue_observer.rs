@@ -1,5 +1,7 @@
 //! What a shard asks of the tasks for queues.
 
+use laminarmq::FileEnv;
+use laminarmq_core::queues::ReadJob;
 use laminarmq_replica::GroupId;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,4 +16,7 @@ pub trait QueueObserver: Send + Sync {
 
     /// The share group has failed jobs, whose dead letters are to be stored.
     fn report_failures(&self, partition: GroupId, group: Arc<str>);
+
+    /// The job needs records from the tier. The observer downloads them, runs the job, and sends its result to the partition.
+    fn read_tier(&self, partition: GroupId, job: ReadJob<FileEnv>);
 }

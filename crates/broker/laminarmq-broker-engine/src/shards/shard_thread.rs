@@ -153,7 +153,10 @@ impl Runner {
         let observer = &self.wiring.queue_observer;
         match output {
             QueueOutput::Reply(reply, result) => drop(reply.send(result)),
-            QueueOutput::Read(job) => self.submit(group, Work::OfShareGroup(job)),
+            QueueOutput::Read(mut job) => match job.tier_plan() {
+                Some(_) => observer.read_tier(group, job),
+                None => self.submit(group, Work::OfShareGroup(job)),
+            },
             QueueOutput::ClockAt(at) => observer.set_timer(group, at),
             QueueOutput::Failed(name) => observer.report_failures(group, name),
         }

@@ -127,6 +127,11 @@ impl Problem {
         self.retry != Retry::Never && self.status().is_server_error()
     }
 
+    pub(super) fn is_kafka(&self, code: ErrorCode) -> bool {
+        code.name()
+            .is_some_and(|name| name.eq_ignore_ascii_case(&self.code))
+    }
+
     pub(super) fn detail(&self) -> &str {
         &self.detail
     }

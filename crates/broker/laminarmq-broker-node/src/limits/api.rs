@@ -58,6 +58,8 @@ pub const HISTORY_GROUPS_MAX: usize = 500;
 
 /// Maximum size of the body of a request to the schema registry, in bytes. Quoting makes a schema larger.
 pub const REGISTRY_BODY_BYTES_MAX: usize = 2 << 20;
+/// Maximum time that a read waits for records from a tier. The download goes on, so a later request finds them.
+pub const DOWNLOAD_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Maximum time that a read of records waits for the schemas that this node does not know.
 pub const DECODE_WAIT_MAX: Duration = Duration::from_secs(2);
 

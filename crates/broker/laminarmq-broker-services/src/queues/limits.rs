@@ -64,3 +64,6 @@ pub(crate) const DEAD_LETTER_MOVES_MAX: usize = 4;
 
 /// Maximum wait for the commit of dead letters.
 pub(crate) const DEAD_LETTER_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// Maximum number of reads of share groups that wait for the tier at the same time.
+pub(crate) const TIER_READS_MAX: usize = 16;

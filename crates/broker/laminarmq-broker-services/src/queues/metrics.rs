@@ -129,6 +129,7 @@ fn write_stalls(reports: &[QueueReport], out: &mut Exposition) {
             Some(Stall::TooManyDelayed) => "delayed",
             Some(Stall::Memory) => "memory",
             Some(Stall::Unreadable) => "unreadable",
+            Some(Stall::Tier) => "tier",
         };
         family.sample(&labels(report, Some(("reason", reason))), 1);
     }

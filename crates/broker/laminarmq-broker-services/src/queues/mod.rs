@@ -6,7 +6,8 @@
 //! | [`groups`] | The members and the offsets of share groups, through their coordinators. |
 //! | [`leaders`] | Takes a request about jobs to the leaders of partitions, on any node. |
 //! | `partitions` | Takes such a request to the shards of this node, and reads the jobs. |
-//! | [`tasks`] | Timers, periodic checks and dead letters. |
+//! | [`tasks`] | Timers, periodic checks, dead letters, and the search for jobs in a tier. |
+//! | `tiered_jobs` | Downloads the records of jobs that are only in a tier. |
 
 pub mod dead_letter_rights;
 pub mod declared;
@@ -20,6 +21,7 @@ pub(crate) mod seen_keys;
 pub(crate) mod signals;
 mod state;
 pub mod tasks;
+mod tiered_jobs;
 pub(crate) mod troubles;
 mod watchers;
 

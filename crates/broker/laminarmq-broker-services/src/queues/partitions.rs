@@ -94,6 +94,10 @@ impl PartitionService<'_> {
         self,
         plans: Vec<FetchPlan<FileEnv>>,
     ) -> Result<Vec<Payload>, ShardError> {
+        // Only a declared queue gets here without `download_jobs`, while the tier from before its declaration is being dropped.
+        if plans.iter().any(|plan| plan.tier_read().is_some()) {
+            return Err(ShardError::NotAvailable);
+        }
         let is_in_file =
             |plan: &&FetchPlan<FileEnv>| matches!(plan.pieces.first(), Some(Piece::File(_)));
         if plans

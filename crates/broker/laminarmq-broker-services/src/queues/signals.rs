@@ -1,8 +1,10 @@
 //! What shards ask of the tasks for queues. A shard never waits for those, and no signal is lost: repeated ones are merged.
 
+use laminarmq::FileEnv;
 use laminarmq_broker_engine::shards::QueueObserver;
+use laminarmq_core::queues::ReadJob;
 use laminarmq_replica::GroupId;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -11,7 +13,7 @@ use tokio::sync::Notify;
 /// A partition, and the name of one of its share groups.
 pub(crate) type SharedPartition = (GroupId, Arc<str>);
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct QueueSignals {
     has_share_groups: AtomicBool,
     timers: Mutex<Timers>,
@@ -19,6 +21,15 @@ pub struct QueueSignals {
     pub(crate) timers_changed: Notify,
     failures: Mutex<BTreeSet<SharedPartition>>,
     pub(crate) failures_changed: Notify,
+    /// A dispatcher plans its next read only after the result of the last one, which bounds these.
+    tier_reads: Mutex<VecDeque<(GroupId, ReadJob<FileEnv>)>>,
+    pub(crate) tier_reads_changed: Notify,
+}
+
+impl std::fmt::Debug for QueueSignals {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("QueueSignals").finish_non_exhaustive()
+    }
 }
 
 /// At most one for each partition, in steady time.
@@ -48,6 +59,10 @@ impl QueueSignals {
         timers.by_time.remove(&(at, partition));
         timers.by_partition.remove(&partition);
         Some(partition)
+    }
+
+    pub(crate) fn take_tier_read(&self) -> Option<(GroupId, ReadJob<FileEnv>)> {
+        lock(&self.tier_reads).pop_front()
     }
 
     /// Takes the next one after `last` that is not busy, so that each gets its turn.
@@ -87,5 +102,10 @@ impl QueueObserver for QueueSignals {
     fn report_failures(&self, partition: GroupId, group: Arc<str>) {
         lock(&self.failures).insert((partition, group));
         self.failures_changed.notify_one();
+    }
+
+    fn read_tier(&self, partition: GroupId, job: ReadJob<FileEnv>) {
+        lock(&self.tier_reads).push_back((partition, job));
+        self.tier_reads_changed.notify_one();
     }
 }

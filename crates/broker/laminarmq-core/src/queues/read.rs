@@ -6,6 +6,7 @@ use super::delay;
 use super::limits::INLINE_SCAN_BYTES_MAX;
 use super::policy::{Order, Policy};
 use super::records::STORED;
+use crate::shard::ShardError;
 use laminarmq::{LogEnv, ReadError, ReadPlan};
 use laminarmq_kafka::batch::{
     AbortFilter, Batch, BatchError, BatchHeader, Compression, Record, batches,
@@ -17,7 +18,7 @@ use laminarmq_replica::{
 };
 use std::sync::Arc;
 
-/// It may wait for the disk, or decompress batches.
+/// It may wait for the disk, or decompress batches. One that [reads the tier](Self::tier_plan) needs a download first.
 pub struct ReadJob<E: LogEnv> {
     pub(super) group: Arc<str>,
     pub(super) purpose: Purpose,
@@ -57,6 +58,8 @@ pub(super) enum ScanError {
     Batch(#[from] BatchError),
     #[error("the log has no batch with offset {0}")]
     NoBatch(Offset),
+    #[error(transparent)]
+    Download(ShardError),
 }
 
 impl From<ReadError> for ScanError {
@@ -142,9 +145,30 @@ impl<E: LogEnv> ReadJob<E> {
             found: self.source.read(),
         }
     }
+
+    /// The plan that must be filled from the tier before the job runs.
+    pub fn tier_plan(&mut self) -> Option<&mut FetchPlan<E>> {
+        match &mut self.source {
+            Source::Records(_, plan) if plan.tier_read().is_some() => Some(plan),
+            Source::Records(..) | Source::Timetable(..) => None,
+        }
+    }
+
+    /// The result if the download has failed. The dispatcher stalls, and plans the read again later.
+    pub fn fail(self, error: ShardError) -> ReadDone {
+        ReadDone {
+            group: self.group,
+            purpose: self.purpose,
+            found: Err(ScanError::Download(error)),
+        }
+    }
 }
 
 impl<E: LogEnv> Source<E> {
+    pub(super) fn needs_download(&self) -> bool {
+        matches!(self, Self::Records(_, plan) if plan.tier_read().is_some())
+    }
+
     /// Whether it needs neither the disk nor much time.
     pub(super) fn is_quick(&self) -> bool {
         let Self::Records(scan, plan) = self else {
@@ -152,7 +176,7 @@ impl<E: LogEnv> Source<E> {
         };
         let mut body_bytes = 0;
         let mut is_quick = |piece: &Piece<E>| match piece {
-            Piece::File(_) => false,
+            Piece::File(_) | Piece::Tier(_) => false,
             Piece::Memory(_) if std::mem::take(&mut body_bytes) > 0 => true,
             Piece::Memory(head) => BatchHeader::parse(head).is_ok_and(|header| {
                 body_bytes = header.size.saturating_sub(head.len());

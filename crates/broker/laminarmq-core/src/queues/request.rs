@@ -226,7 +226,24 @@ pub struct Jobs<E: LogEnv> {
     /// Ascending.
     pub runs: Vec<Run>,
     /// Their batches, ascending and each once. These may have other records too, and lack those that compaction has removed.
+    /// Those of the tier come first. They are not filled yet, and may share batches.
     pub reads: Vec<FetchPlan<E>>,
+}
+
+impl<E: LogEnv> Jobs<E> {
+    /// Removes and returns the jobs from this offset on. The reads stay.
+    pub fn split_off(&mut self, offset: Offset) -> Vec<Run> {
+        let kept = self.runs.partition_point(|run| run.offsets.end <= offset);
+        let mut rest = self.runs.split_off(kept);
+        if let Some(first) = rest.first_mut().filter(|run| run.offsets.start < offset) {
+            self.runs.push(Run {
+                offsets: first.offsets.start..offset,
+                ..first.clone()
+            });
+            first.offsets.start = offset;
+        }
+        rest
+    }
 }
 
 /// Consecutive jobs in the same state.
@@ -299,6 +316,8 @@ pub enum Stall {
     Memory,
     #[error("its log cannot be read")]
     Unreadable,
+    #[error("its records cannot be downloaded from the tier")]
+    Tier,
 }
 
 /// Numbers of jobs since this leadership began.

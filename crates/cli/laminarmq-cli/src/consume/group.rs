@@ -256,6 +256,8 @@ impl Reader<'_> {
             let complete_at = turn.complete_at;
             let until_complete =
                 complete_at.map_or(GAPS_EVERY, |at| at.saturating_duration_since(clock::now()));
+            let backlog = turn.consumer.as_ref().map(Consumer::backlog);
+            let timed_out = backlog.unwrap_or_default().idle(until_timeout);
             tokio::select! {
                 asked = stop.wait() => return asked.map(|()| Stop::Finished),
                 ended = heartbeats.ended() => {
@@ -274,7 +276,7 @@ impl Reader<'_> {
                         return Ok(Stop::Rebalance);
                     }
                 }
-                () = clock::pause(until_timeout), if self.timeout.is_some() => return Ok(Stop::Finished),
+                idle = timed_out, if self.timeout.is_some() => return Ok(idle.map(|()| Stop::Finished)?),
                 delivery = turn.next() => {
                     last_delivery = clock::now();
                     let delivery = match delivery {

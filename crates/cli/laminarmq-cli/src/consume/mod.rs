@@ -15,7 +15,6 @@ mod stop;
 use std::time::Duration;
 
 use clap::Args;
-use laminarmq_client::clock;
 use laminarmq_client::{Assignment, Client, Consumer, Missing, Topic};
 use laminarmq_query::merge::Order;
 use laminarmq_schema::TopLevelBytes;
@@ -282,8 +281,9 @@ async fn print(
     out: &mut Out,
 ) -> Result<Ended, Failure> {
     loop {
+        let idle = consumer.backlog().idle(timeout.unwrap_or_default());
         let delivery = tokio::select! {
-            () = clock::pause(timeout.unwrap_or_default()), if timeout.is_some() => None,
+            idle = idle, if timeout.is_some() => idle.err().map(Err),
             delivery = consumer.next() => delivery,
         };
         let Some(delivery) = delivery else {

@@ -6,19 +6,21 @@
 //! unavailable does not block others: it is retried after a pause.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
 use laminarmq_kafka::messages::{FetchRequest, FetchResponse};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use super::Assignment;
+use super::backlog::{Backlog, WITHHELD_PATIENCE};
 use super::delivery::{Delivery, next_offset};
 use super::trouble::Trouble;
 use crate::Right;
 use crate::clock;
-use crate::{Client, ClientError};
+use crate::{Client, ClientError, Isolation};
 use laminarmq_kafka::batch::AbortFilter;
 
 /// Maximum time that a broker waits for new records before it responds without any.
@@ -43,6 +45,8 @@ struct Slot {
     connections: u64,
     /// Set while the partition is temporarily unavailable.
     trouble: Option<Trouble>,
+    /// Whether the leader has records at the position that its last response lacks.
+    is_withheld: bool,
 }
 
 impl Slot {
@@ -71,6 +75,10 @@ pub(super) struct Fetcher {
     /// Leaders with a request in flight.
     busy: BTreeSet<i32>,
     partition_bytes: i32,
+    /// Since when records are withheld, and none has arrived.
+    starved_since: Option<Instant>,
+    /// Names a partition whose records are withheld.
+    withheld: watch::Sender<Option<ClientError>>,
 }
 
 impl Fetcher {
@@ -84,6 +92,7 @@ impl Fetcher {
                     in_flight: false,
                     connections: 0,
                     trouble: None,
+                    is_withheld: false,
                 };
                 (assignment.partition, slot)
             })
@@ -96,7 +105,13 @@ impl Fetcher {
             slots,
             busy: BTreeSet::new(),
             partition_bytes: PARTITION_BYTES_MAX,
+            starved_since: None,
+            withheld: watch::Sender::new(None),
         }
+    }
+
+    pub(super) fn backlog(&self) -> Backlog {
+        Backlog(Some(self.withheld.subscribe()))
     }
 
     /// Returns the first delivery, of about this size, and fetches nothing ahead.
@@ -147,7 +162,30 @@ impl Fetcher {
         };
         let answer = answer.expect("there are requests");
         let answer = answer.expect("a request neither panics nor is aborted");
-        self.take(answer, out).await
+        let progress = self.take(answer, out).await?;
+        self.check_withheld(progress)?;
+        Ok(progress)
+    }
+
+    /// Fails if a reader with end offsets has only waited for withheld records for too long.
+    fn check_withheld(&mut self, progress: Progress) -> Result<(), ClientError> {
+        let first = self.slots.iter().find(|(_, slot)| slot.is_withheld);
+        let error = first.map(|(partition, slot)| ClientError::Withheld {
+            topic: self.topic.clone(),
+            partition: *partition,
+            offset: slot.position,
+        });
+        self.withheld.send_replace(error.clone());
+        let Some(error) = error.filter(|_| progress == Progress::None) else {
+            self.starved_since = None;
+            return Ok(());
+        };
+        let now = clock::now();
+        let since = *self.starved_since.get_or_insert(now);
+        if now > since + WITHHELD_PATIENCE && self.slots.values().all(|slot| slot.to.is_some()) {
+            return Err(error);
+        }
+        Ok(())
     }
 
     /// Sends a request to each leader that has none in flight and has partitions to fetch.
@@ -297,6 +335,10 @@ impl Fetcher {
     /// Processes the data of one partition in a response.
     fn accept(&mut self, reported: PartitionData) -> Result<Option<Delivery>, ClientError> {
         let partition = reported.partition_index;
+        if let Some(slot) = self.slots.get_mut(&partition) {
+            slot.is_withheld = reported.error_code == ErrorCode::KAFKA_STORAGE_ERROR
+                || is_withheld(&reported, slot.position, self.client.options().isolation);
+        }
         if !reported.error_code.is_none() {
             let what = format!("cannot read partition {partition} of `{}`", self.topic);
             let error = ClientError::refused(what, reported.error_code, None);
@@ -336,6 +378,15 @@ impl Fetcher {
             .get_mut(&partition)
             .expect("a partition has a slot while it is asked for")
     }
+}
+
+/// Whether a response has neither records nor an error, although the partition goes on after `offset`.
+pub(super) fn is_withheld(reported: &PartitionData, offset: i64, isolation: Isolation) -> bool {
+    let end = match isolation {
+        Isolation::ReadCommitted => reported.last_stable_offset,
+        Isolation::ReadUncommitted => reported.high_watermark,
+    };
+    reported.error_code.is_none() && reported.records.is_empty() && offset < end
 }
 
 /// Result of processing a response.

@@ -13,6 +13,7 @@ use laminarmq_kafka::messages::offset_for_leader_epoch::{
 use laminarmq_kafka::messages::{FetchRequest, OffsetForLeaderEpochRequest};
 
 use super::delivery::LIMITS;
+use super::fetcher::is_withheld;
 use crate::retry::Attempts;
 use crate::{Client, ClientError, Isolation, Right};
 
@@ -200,6 +201,14 @@ impl Probe {
             return Ok(Found::OutOfRange);
         }
         self.check(reported.error_code)?;
+        // A hole has a later batch. The leader may have begun a download from its tier, which the next attempt finds.
+        if is_withheld(&reported, offset, Isolation::ReadUncommitted) {
+            return Err(ClientError::Withheld {
+                topic: topic.clone(),
+                partition: *partition,
+                offset,
+            });
+        }
         match Landmark::before(
             offset.saturating_add(1),
             batches(reported.records.into_bytes()),

@@ -1,5 +1,6 @@
 //! Reads records: a fetcher prefetches a few responses, which the caller consumes one by one.
 
+mod backlog;
 mod checked;
 mod delivery;
 mod fetcher;
@@ -10,6 +11,7 @@ mod trouble;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+pub use self::backlog::Backlog;
 pub use self::checked::CheckedConsumer;
 pub use self::delivery::Delivery;
 use self::fetcher::Fetcher;
@@ -33,6 +35,7 @@ pub struct Assignment {
 #[derive(Debug)]
 pub struct Consumer {
     deliveries: mpsc::Receiver<Result<Delivery, ClientError>>,
+    backlog: Backlog,
     fetcher: JoinHandle<()>,
 }
 
@@ -42,6 +45,7 @@ impl Consumer {
         let fetcher = Fetcher::new(client.clone(), topic.to_owned(), assignments);
         Self {
             deliveries,
+            backlog: fetcher.backlog(),
             fetcher: tokio::spawn(fetcher.run(out)),
         }
     }
@@ -56,6 +60,10 @@ impl Consumer {
         Fetcher::new(client.clone(), topic.to_owned(), &[assignment])
             .first(bytes)
             .await
+    }
+
+    pub fn backlog(&self) -> Backlog {
+        self.backlog.clone()
     }
 
     /// Returns the next records of any partition. Those of one partition are in order. `None`:

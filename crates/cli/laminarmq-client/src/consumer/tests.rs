@@ -188,6 +188,25 @@ async fn records_are_not_returned_twice() {
     assert_eq!(count, RECORDS);
 }
 
+#[tokio::test]
+async fn withheld_records_are_neither_the_end_nor_a_hole() {
+    let (broker, client) = filled().await;
+    broker.fault(ApiKey::Fetch, Fault::Withhold);
+    let values = read(&client, &[whole(0)]).await.expect("read");
+    assert_eq!(values[0].len(), RECORDS);
+
+    let other = Landmark {
+        offset: 5,
+        digest: 0,
+        leader_epoch: None,
+    };
+    broker.fault(ApiKey::Fetch, Fault::Withhold);
+    let error = client.compare_landmark(TOPIC, 0, other).await;
+    assert!(error.expect_err("no evidence yet").retriable());
+    let evidence = client.compare_landmark(TOPIC, 0, other).await;
+    assert_eq!(evidence.expect("compared"), Evidence::Replaced);
+}
+
 /// Starts a broker whose partition 0 has overlapping transactions. The last stable offset is 13, after an abort marker.
 async fn with_transactions(isolation: Isolation, per_fetch: usize) -> Client {
     let broker = FakeBroker::start(&[(TOPIC, 3)]).await;

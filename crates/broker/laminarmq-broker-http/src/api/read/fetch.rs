@@ -7,12 +7,16 @@ use crate::api::gateway::{ByPartition, LeaderQuery, all, only};
 use crate::api::isolation::Isolation;
 use crate::api::problem::Problem;
 use axum::http::StatusCode;
+use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::limits::LOOKUP_INFLATION_BYTES_MAX;
-use laminarmq_broker_node::limits::api::{DECODE_WAIT_MAX, FETCH_BYTES, PAGE_BYTES};
+use laminarmq_broker_node::limits::api::{
+    DECODE_WAIT_MAX, DOWNLOAD_WAIT_MAX, FETCH_BYTES, PAGE_BYTES, TAIL_POLL_INTERVAL, TAIL_WAIT,
+};
 use laminarmq_broker_services::queues::leaders::detach;
 use laminarmq_broker_services::schemas::{catch_up, job};
 use laminarmq_core::metadata::{QuotaKey, TopicImage};
 use laminarmq_core::topics::SCHEMAS_TOPIC;
+use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::{AbortFilter, BatchError, BatchLimits, Compression, Record, batches};
 use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
 use laminarmq_kafka::messages::{FetchRequest, FetchResponse};
@@ -132,11 +136,29 @@ impl Log for Scan<'_> {
     }
 }
 
+#[derive(Clone, Copy)]
 struct Fetch {
     bytes: usize,
     offset: i64,
     wait: Duration,
     isolation: Isolation,
+}
+
+impl Fetch {
+    fn visible_end(&self, data: &PartitionData) -> i64 {
+        match self.isolation {
+            Isolation::ReadCommitted => data.last_stable_offset,
+            Isolation::ReadUncommitted => data.high_watermark,
+        }
+    }
+
+    /// Whether the partition has records at the offset that its leader could not return.
+    fn lacks_records(&self, result: &Result<PartitionData, Problem>) -> bool {
+        match result {
+            Ok(data) => data.records.is_empty() && self.offset < self.visible_end(data),
+            Err(problem) => problem.is_kafka(ErrorCode::KAFKA_STORAGE_ERROR),
+        }
+    }
 }
 
 impl LeaderQuery for Fetch {
@@ -195,15 +217,13 @@ impl Source {
             wait: wanted.wait,
             isolation: self.isolation,
         };
-        let data = only(
-            all(call.ask_leaders(&self.topic, vec![partition], &fetch).await)?
-                .into_values()
-                .collect(),
-        )?;
-        let end = match self.isolation {
-            Isolation::ReadCommitted => data.last_stable_offset,
-            Isolation::ReadUncommitted => data.high_watermark,
-        };
+        let mut result = self.fetch(call, partition, &fetch).await;
+        if self.topic.settings.tiering.is_enabled && fetch.lacks_records(&result) {
+            // Boxed, so that the future of all other reads stays small.
+            result = Box::pin(self.wait_for_download(call, partition, fetch)).await;
+        }
+        let data = result?;
+        let end = fetch.visible_end(&data);
         let is_compressed = batches(data.records.clone().into_bytes())
             .flatten()
             .any(|batch| batch.header().attributes.codec() != Ok(Compression::None));
@@ -223,6 +243,48 @@ impl Source {
         // The others are charged if they are sent.
         call.quota(QuotaKey::Consume).charge(chunk.skipped_bytes);
         Ok(chunk)
+    }
+
+    async fn fetch(
+        &self,
+        call: &Call,
+        partition: i32,
+        fetch: &Fetch,
+    ) -> Result<PartitionData, Problem> {
+        let results = call.ask_leaders(&self.topic, vec![partition], fetch).await;
+        only(all(results)?.into_values().collect())
+    }
+
+    /// Fetches until the leader has the records from the tier. A response without them would look like the end of the partition.
+    async fn wait_for_download(
+        &self,
+        call: &Call,
+        partition: i32,
+        mut fetch: Fetch,
+    ) -> Result<PartitionData, Problem> {
+        let env = &call.node().env;
+        let deadline = env.monotonic() + DOWNLOAD_WAIT_MAX;
+        while env.monotonic() < deadline {
+            let next_attempt = env.monotonic() + TAIL_POLL_INTERVAL;
+            let is_local = call.leader(&self.topic, partition) == Some(call.node().node_id);
+            let turn = (!is_local).then(|| call.shared.remote_waits.try_acquire());
+            fetch.wait = match turn {
+                None | Some(Ok(_)) => TAIL_WAIT,
+                Some(Err(_)) => Duration::ZERO,
+            };
+            let result = self.fetch(call, partition, &fetch).await;
+            if !fetch.lacks_records(&result) {
+                return result;
+            }
+            drop(turn);
+            call.wait_for(pause(next_attempt.saturating_sub(env.monotonic())))
+                .await?;
+        }
+        Err(Problem::unavailable(format!(
+            "partition {partition}: its leader has not read offset {} from the tier or the disk within {} s; see /v1/cluster or `laminarmq cluster health`, and try again",
+            fetch.offset,
+            DOWNLOAD_WAIT_MAX.as_secs()
+        )))
     }
 }
 

@@ -5,20 +5,26 @@ use super::acquire::{Acquired, bytes_of};
 use super::error::PartitionError;
 use super::member::Member;
 use super::selection::{self, Selection};
+use futures_util::future::join_all;
 use laminarmq::FileEnv;
+use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::partitions::PartitionService;
 use laminarmq_core::groups::OffsetKey;
 use laminarmq_core::metadata::Image;
-use laminarmq_core::queues::{Acknowledgement, Atomicity, Outcome, Request, Run};
+use laminarmq_core::queues::{Acknowledgement, Atomicity, Jobs, Outcome, Request, Run};
 use laminarmq_core::shard::ShardError;
 use laminarmq_replica::{FetchPlan, Offset, Sendable};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
+
+/// A client fetches again at once, and each attempt that gives its jobs back writes an entry to the log.
+const FAILED_DOWNLOAD_PAUSE: Duration = Duration::from_millis(500);
 
 #[derive(Default)]
 pub(super) struct Delivery {
@@ -41,13 +47,18 @@ pub(super) struct JobReader<'a> {
     pub(super) member: &'a Member,
 }
 
+fn needs_download(jobs: &Jobs<FileEnv>) -> bool {
+    jobs.reads.first().and_then(FetchPlan::tier_read).is_some()
+}
+
 impl JobReader<'_> {
     /// Only the jobs of the first partition may exceed `bytes_max`.
-    pub(super) async fn read(
-        self,
-        Acquired { jobs, failures }: Acquired,
-        bytes_max: u64,
-    ) -> Delivery {
+    pub(super) async fn read(self, mut acquired: Acquired, bytes_max: u64) -> Delivery {
+        if acquired.jobs.iter().any(|(_, jobs)| needs_download(jobs)) {
+            // Boxed, so that the future of all other fetches stays small.
+            Box::pin(self.download(&mut acquired)).await;
+        }
+        let Acquired { jobs, failures } = acquired;
         let mut delivery = Delivery {
             failures,
             ..Delivery::default()
@@ -90,6 +101,31 @@ impl JobReader<'_> {
             }
         }
         delivery
+    }
+
+    /// Fills the reads of the tier within a quarter of the time of the locks, because a lock that expires counts as a delivery.
+    async fn download(self, acquired: &mut Acquired) {
+        let image = self.context.node.image();
+        let service = PartitionService::new(self.context, &image);
+        let wait = match acquired.jobs.iter().all(|(_, jobs)| needs_download(jobs)) {
+            true => self.member.lock_duration(&image) / 4,
+            // Local jobs do not wait. The downloads continue for the next fetch.
+            false => Duration::ZERO,
+        };
+        let downloads =
+            (acquired.jobs.iter_mut()).map(|(_, jobs)| service.download_jobs(jobs, pause(wait)));
+        let results = join_all(Vec::from_iter(downloads)).await;
+        for ((key, jobs), result) in acquired.jobs.iter_mut().zip(results) {
+            let left = result.unwrap_or_else(|error| {
+                acquired.failures.insert(*key, error.into());
+                std::mem::take(&mut jobs.runs)
+            });
+            self.give_back(*key, left).await;
+        }
+        acquired.jobs.retain(|(_, jobs)| !jobs.runs.is_empty());
+        if acquired.jobs.is_empty() {
+            pause(FAILED_DOWNLOAD_PAUSE).await;
+        }
     }
 
     /// Waits for memory, but leaves the worker at least half of the time of its locks.

@@ -121,13 +121,19 @@ async fn move_some(
     route: DeadLetterRoute,
 ) -> Result<(), MoveError> {
     let to = destination(from, group, &route.topic)?;
-    let Jobs { runs, reads } = match from
+    let mut jobs = match from
         .ask(group, Request::List(Listing::Failed, DEAD_LETTERS_PER_MOVE))
         .await?
     {
         Answer::Jobs(jobs) if !jobs.runs.is_empty() => jobs,
         _ => return Ok(()),
     };
+    // The jobs that do not fit stay failed, so a later move lists them again.
+    let downloading = from
+        .service()
+        .download_jobs(&mut jobs, std::future::pending());
+    downloading.await?;
+    let Jobs { runs, reads } = jobs;
     let stored = from.service().read_jobs(reads).await?;
     let topic = from.topic_name().to_owned();
     let partition = from.number;

@@ -8,6 +8,7 @@ use crate::queues::request::{Acquire, AcquireMode, Amount, Hold, Jobs, Run};
 use laminarmq::LogEnv;
 use laminarmq_replica::outcomes::{Job, Stage};
 use laminarmq_replica::{FetchError, FetchPlan, Offset, Replica};
+use std::ops::Range;
 
 /// Where the count of deliveries stops if there is no limit.
 const COUNTED_MAX: u16 = i16::MAX.unsigned_abs();
@@ -35,9 +36,11 @@ impl Dispatcher {
         } = acquire;
         self.waiters.arrived(amount.records_max);
         let mut selection = match mode {
-            AcquireMode::From(first) => select(self.candidates_from(first), amount, replica)?,
+            AcquireMode::From(first) => {
+                self.select(self.candidates_from(first), amount, replica)?
+            }
             AcquireMode::BatchOptimized | AcquireMode::RecordLimit => {
-                select(self.candidates(), amount, replica)?
+                self.select(self.candidates(), amount, replica)?
             }
         };
         if mode == AcquireMode::BatchOptimized && self.policy.kind == Kind::Plain {
@@ -121,7 +124,7 @@ impl Dispatcher {
         amount: Amount,
         replica: &Replica<E>,
     ) -> Result<Jobs<E>, FetchError> {
-        Ok(self.describe(select(self.jobs.offsets(..), amount, replica)?))
+        Ok(self.describe(self.select(self.jobs.offsets(..), amount, replica)?))
     }
 
     pub(super) fn list_failed<E: LogEnv>(
@@ -133,7 +136,7 @@ impl Dispatcher {
         if failed.last().is_none_or(|last| *last < self.next_failed) {
             self.next_failed = Offset(0);
         }
-        let selection = select(failed.range(self.next_failed..).copied(), amount, replica)?;
+        let selection = self.select(failed.range(self.next_failed..).copied(), amount, replica)?;
         self.next_failed = selection
             .offsets
             .last()
@@ -172,39 +175,63 @@ impl Dispatcher {
             reads: selection.reads,
         }
     }
-}
 
-/// Takes as many of the first candidates as the amount allows.
-fn select<E: LogEnv>(
-    candidates: impl Iterator<Item = Offset>,
-    amount: Amount,
-    replica: &Replica<E>,
-) -> Result<Selection<E>, FetchError> {
-    let mut offsets: Vec<_> = candidates.take(amount.records_max).collect();
-    let mut reads = Vec::new();
-    let mut end = Offset(0);
-    let mut bytes_left = amount.bytes_max;
-    for run in offsets.chunk_by(|offset, next| offset.next() == *next) {
-        let uncovered = run[0].max(end)..run[run.len() - 1].next();
-        if uncovered.is_empty() {
-            continue;
-        }
-        match replica.fetch_range(uncovered.clone(), bytes_left) {
-            Ok((plan, covered)) if reads.is_empty() || plan.bytes <= bytes_left => {
-                (end, bytes_left) = (covered, bytes_left.saturating_sub(plan.bytes));
-                reads.push(plan);
+    /// Takes as many of the first candidates as the amount allows.
+    fn select<E: LogEnv>(
+        &self,
+        candidates: impl Iterator<Item = Offset>,
+        amount: Amount,
+        replica: &Replica<E>,
+    ) -> Result<Selection<E>, FetchError> {
+        let mut offsets: Vec<_> = candidates.take(amount.records_max).collect();
+        let mut reads = Vec::new();
+        let mut end = Offset(0);
+        let mut bytes_left = amount.bytes_max;
+        for run in offsets.chunk_by(|offset, next| offset.next() == *next) {
+            let uncovered = run[0].max(end)..run[run.len() - 1].next();
+            if uncovered.is_empty() {
+                continue;
             }
-            Err(error) if reads.is_empty() => return Err(error),
-            Ok(_) | Err(_) => break,
+            match self.plan_jobs(uncovered.clone(), bytes_left, replica) {
+                Ok((plan, covered, bytes)) if reads.is_empty() || bytes <= bytes_left => {
+                    (end, bytes_left) = (covered, bytes_left.saturating_sub(bytes));
+                    reads.push(plan);
+                }
+                Err(error) if reads.is_empty() => return Err(error),
+                Ok(_) | Err(_) => break,
+            }
+            if end < uncovered.end || reads.len() >= PLANS_MAX {
+                break;
+            }
         }
-        if end < uncovered.end || reads.len() >= PLANS_MAX {
-            break;
-        }
+        offsets.retain(|offset| *offset < end);
+        Ok(Selection {
+            offsets,
+            reads,
+            end,
+        })
     }
-    offsets.retain(|offset| *offset < end);
-    Ok(Selection {
-        offsets,
-        reads,
-        end,
-    })
+
+    /// Plans a read of about `bytes_max`. Also returns the first offset that it does not cover, and its size in bytes.
+    fn plan_jobs<E: LogEnv>(
+        &self,
+        mut offsets: Range<Offset>,
+        bytes_max: u64,
+        replica: &Replica<E>,
+    ) -> Result<(FetchPlan<E>, Offset, u64), FetchError> {
+        if offsets.start >= replica.local_start_offset() {
+            let (plan, covered) = replica.fetch_range(offsets, bytes_max)?;
+            let bytes = plan.bytes;
+            return Ok((plan, covered, bytes));
+        }
+        // Only the download tells the size of batches in the tier. If this estimate is too low, the jobs that do not fit are given back.
+        let bytes_per_job = self.demand.bytes_per_job.max(1);
+        let jobs_max = (bytes_max / bytes_per_job).max(1);
+        offsets.end = offsets
+            .end
+            .min(Offset(offsets.start.get().saturating_add(jobs_max)));
+        let (plan, covered) = replica.fetch_range(offsets.clone(), bytes_max)?;
+        let bytes = (covered.get() - offsets.start.get()) * bytes_per_job;
+        Ok((plan, covered, bytes))
+    }
 }

@@ -29,12 +29,12 @@ impl Dispatcher {
     /// Whether the request should wait, because a read in progress may change its answer.
     pub(crate) fn is_reading_for(&self, request: &Request) -> bool {
         if matches!(request, Request::Describe) {
-            return self.intake.is_reading || self.census.is_reading;
+            return self.intake.is_reading_locally() || self.census.is_reading;
         }
         let lacks_jobs = |wanted: usize| {
             self.jobs.deliverable().len() < wanted.min(self.refill_level().div_ceil(2))
         };
-        self.intake.is_reading && jobs_wanted(request).is_some_and(lacks_jobs)
+        self.intake.is_reading_locally() && jobs_wanted(request).is_some_and(lacks_jobs)
     }
 
     /// The dispatcher reads new records while fewer jobs than this are deliverable: enough for two requests. A queue reads a few

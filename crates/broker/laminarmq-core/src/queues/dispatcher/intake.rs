@@ -35,11 +35,15 @@ impl Dispatcher {
         self.intake.retry_at.take_if(|at| *at <= self.now.steady);
         while !self.intake.is_reading && self.intake.retry_at.is_none() {
             self.move_to_disk(room, replica)?;
+            let failed_download = self.intake.stall.filter(|stall| *stall == Stall::Tier);
             match self.plan_read(room, replica) {
                 Ok(None) => return Ok(self.plan_census(replica)),
                 Ok(Some(source)) if source.is_quick() => self.load(source.read(), room, replica),
                 Ok(Some(source)) => {
                     self.intake.is_reading = true;
+                    self.intake.is_downloading = source.needs_download();
+                    // An attempt may take longer than the pause before it, and health must not change with each one.
+                    self.intake.stall = failed_download.filter(|_| source.needs_download());
                     return Ok(Some(self.read_job(Purpose::Intake, source)));
                 }
                 Err(error) => self.load(Err(error.into()), room, replica),
@@ -144,6 +148,7 @@ impl Dispatcher {
         replica: &mut Replica<E>,
     ) {
         self.intake.is_reading = false;
+        self.intake.stall = None;
         match found {
             Ok(Found::Records(scanned)) => self.load_records(&scanned, room),
             Ok(Found::Timetable(index, jobs)) => self.load_timetable(index, &jobs, room),
@@ -154,7 +159,10 @@ impl Dispatcher {
                 {
                     replica.report_corruption(found);
                 }
-                self.intake.stall = Some(Stall::Unreadable);
+                self.intake.stall = Some(match error {
+                    ScanError::Download(_) => Stall::Tier,
+                    _ => Stall::Unreadable,
+                });
                 self.intake.retry_at = Some(self.now.steady + READ_RETRY);
             }
         }

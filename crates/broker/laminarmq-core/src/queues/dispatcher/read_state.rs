@@ -12,6 +12,8 @@ use std::time::Duration;
 #[derive(Debug, Default)]
 pub(super) struct Intake {
     pub(super) is_reading: bool,
+    /// Whether the read in progress waits for the tier. That may take seconds, so no request waits for such a read.
+    pub(super) is_downloading: bool,
     /// The steady time of the next attempt after a failed read.
     pub(super) retry_at: Option<Duration>,
     /// Why no jobs are loaded although some are wanted.
@@ -20,6 +22,12 @@ pub(super) struct Intake {
     pub(super) has_lost_timetable: bool,
     /// The cursor at the last search that has found no jobs to park. Only new jobs can change that result.
     pub(super) unparkable_at: Option<Offset>,
+}
+
+impl Intake {
+    pub(super) fn is_reading_locally(&self) -> bool {
+        self.is_reading && !self.is_downloading
+    }
 }
 
 /// See [`demand`](super::demand).
