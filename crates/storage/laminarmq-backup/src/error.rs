@@ -36,7 +36,7 @@ pub enum BackupError {
     #[error("the backup has no {0}; `laminarmq backup list` shows its points")]
     NoPoint(String),
     #[error(
-        "the object {path} with tiered records {damage}; restore it from an earlier version of the bucket, or give up the records before offset {end} with `laminarmq topic trim`"
+        "the object {path} with tiered records {damage}; restore it from an earlier version of the bucket, or delete the records before offset {end} with `laminarmq topic trim`"
     )]
     TierDamaged {
         path: String,

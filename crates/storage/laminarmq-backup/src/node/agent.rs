@@ -277,7 +277,7 @@ impl Agent {
     }
 
     /// Passes a request to the shards of these nodes. It may be lost.
-    pub(super) async fn tell_shards(&self, nodes: &[NodeId], request: ShardRequest) {
+    pub(super) async fn send_to_shards(&self, nodes: &[NodeId], request: ShardRequest) {
         self.ask_all::<IgnoredAny>(nodes, &Request::Shards(request))
             .await;
     }

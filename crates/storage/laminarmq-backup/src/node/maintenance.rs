@@ -339,7 +339,9 @@ impl Check<'_> {
         }
         if let Some(error) = first_error {
             let request = ShardRequest::ChangeTiers(repairs);
-            self.agent.tell_shards(&self.agent.nodes(), request).await;
+            self.agent
+                .send_to_shards(&self.agent.nodes(), request)
+                .await;
             return Err(MaintenanceError::Tier(error));
         }
         if self.agent.config.retention.is_some() {

@@ -156,7 +156,7 @@ impl TierUploads {
         for (node, changes) in recoveries {
             // The next round repeats it if that is needed.
             agent
-                .tell_shards(&[node], ShardRequest::ChangeTiers(changes))
+                .send_to_shards(&[node], ShardRequest::ChangeTiers(changes))
                 .await;
         }
         postponed

@@ -48,7 +48,7 @@ pub async fn run_tiers(agent: &Agent) -> Infallible {
         let space = agent.host.free_space();
         if let Some(eviction) = eviction(space) {
             agent
-                .tell_shards(
+                .send_to_shards(
                     &agent.nodes(),
                     ShardRequest::Evict(agent.host.id(), eviction),
                 )

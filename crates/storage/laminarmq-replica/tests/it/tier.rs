@@ -82,7 +82,7 @@ fn starts(node: &Node) -> (u64, u64) {
 }
 
 #[test]
-fn only_what_is_committed_and_secured_is_evicted() {
+fn eviction_ends_at_the_committed_and_secured_tier() {
     let mut node = filled(Flush::Sync);
     extend(&mut node);
     assert_eq!(evict(&mut node, TIER_END), TrimProposed::Already);
