@@ -6,6 +6,7 @@ use super::monitoring::Monitoring;
 use super::queues::Queues;
 use super::schemas::Schemas;
 use super::security::Security;
+use super::tiering::Tiering;
 use super::topic_restore::TopicRestores;
 use super::topics::InternalTopics;
 use bytes::Bytes;
@@ -79,6 +80,7 @@ pub struct NodeContext {
     pub reconciliation: Arc<Restore>,
     pub schemas: Schemas,
     pub security: Security,
+    pub tiering: Tiering,
     pub topic_restores: TopicRestores,
     pub mirrors: MirrorReports,
 }

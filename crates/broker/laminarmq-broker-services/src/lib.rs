@@ -33,6 +33,7 @@ pub mod reconciliation;
 pub mod retention;
 pub mod schemas;
 pub mod security;
+pub mod tiering;
 mod topic_ref;
 pub mod topic_restore;
 pub mod topics;

@@ -15,6 +15,7 @@ use laminarmq_broker_node::net::Sockets;
 use laminarmq_broker_services::control::node_port;
 use laminarmq_broker_services::disks::{free_space, growth, scrub, sealed_segments, watchdog};
 use laminarmq_broker_services::membership::{balancer, feature_levels};
+use laminarmq_broker_services::tiering;
 use laminarmq_broker_services::transactions::{delivery, errands};
 use laminarmq_broker_services::{
     NodeContext, RequestContext, backup, clock_checks, compaction, leaders, producers, queues,
@@ -97,6 +98,7 @@ pub(super) fn start_periodic(
     tasks.spawn("retention", retention::run(it()));
     tasks.spawn("queue timers", queues::tasks::send_clocks(it()));
     tasks.spawn("queue checks", queues::tasks::check(it()));
+    tasks.spawn("queue tier reads", queues::tasks::read_tiers(it()));
     tasks.spawn("dead letters", queues::tasks::move_dead_letters(it()));
     tasks.spawn("growth", growth::run(it()));
     tasks.spawn("scrub", scrub::run(it()));
@@ -171,6 +173,7 @@ pub(super) fn start_backup(
         return Ok(());
     };
     tasks.spawn_thread("restores", restoring)?;
+    tasks.spawn_thread("tier reads", tiering::task::run(Arc::clone(node)))?;
     tasks.spawn_thread("backup", backup::task::run(Arc::clone(node), agent))
 }
 

@@ -29,6 +29,7 @@ use laminarmq_broker_services::backup::Backup;
 use laminarmq_broker_services::mirrors::MirrorReports;
 use laminarmq_broker_services::schemas::Schemas;
 use laminarmq_broker_services::security::Security;
+use laminarmq_broker_services::tiering::Tiering;
 use laminarmq_broker_services::topic_restore::TopicRestores;
 use laminarmq_broker_services::topics::InternalTopics;
 use laminarmq_broker_services::{Clients, Disk, NodeContext, RequestBudgets, reconciliation};
@@ -393,6 +394,13 @@ impl Start {
         Ok(Arc::new(NodeContext {
             security: Security::new(&self.config, Arc::clone(&self.tls))
                 .map_err(StartError::Security)?,
+            tiering: Tiering::new(
+                &self.config.backup,
+                &self.memory,
+                self.env.clone(),
+                engine.router(),
+                image.clone(),
+            ),
             budgets: RequestBudgets::new(&self.config.limits, &self.memory),
             memory: self.memory,
             config: self.config.clone(),

@@ -3,9 +3,11 @@
 //! therefore searched record by record, off the shard thread.
 
 use super::error_codes::shard_error_code;
+use futures_util::{StreamExt, stream};
 use laminarmq_broker_services::RequestContext;
-use laminarmq_broker_services::partitions::PartitionService;
+use laminarmq_broker_services::partitions::{PartitionService, PendingLookup};
 use laminarmq_broker_services::security::access::{Topic, op};
+use laminarmq_broker_services::tiering::SEARCHES_MAX;
 use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::list_offsets::{
@@ -14,6 +16,7 @@ use laminarmq_kafka::messages::list_offsets::{
     ListOffsetsResponse, ListOffsetsTopic, ListOffsetsTopicResponse, MAX_TIMESTAMP,
 };
 use laminarmq_replica::{FoundOffset, Isolation, OffsetQuery};
+use std::time::Duration;
 
 /// First version with [`MAX_TIMESTAMP`].
 const MAX_TIMESTAMP_FROM: i16 = 7;
@@ -39,49 +42,76 @@ pub(super) async fn handle(
         _ => Isolation::ReadUncommitted,
     };
     let service = PartitionService::new(context, &image);
+    // Older versions have no timeout.
+    let wait = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0);
+    let wait = wait.map_or(Duration::MAX, Duration::from_millis);
     let mut topics = Vec::with_capacity(request.topics.len());
+    let mut asked = Vec::new();
+    // Sends all requests before waiting for the first result.
     for topic in request.topics {
         let Ok(permit) = context.permit_in(&image, op::Describe, Topic(&*topic.name)) else {
             topics.push(denied(topic));
             continue;
         };
-        // Sends all requests before waiting for the first result.
-        let mut asked = Vec::with_capacity(topic.partitions.len());
-        for wanted in topic.partitions {
-            let (number, epoch) = (wanted.partition_index, wanted.current_leader_epoch);
+        for wanted in &topic.partitions {
+            let (partition, epoch) = (wanted.partition_index, wanted.current_leader_epoch);
             let query = query(wanted.timestamp, isolation, version);
             // Errors of the partition take precedence over those of the query.
-            let sent = query.ok().flatten().unwrap_or(OffsetQuery::Earliest);
-            asked.push((
-                number,
+            let sent = query.unwrap_or(OffsetQuery::Earliest);
+            let lookup = service.look_up(permit, partition, sent, epoch).await;
+            asked.push(Asked {
+                topic: topics.len(),
+                partition,
                 query,
-                service.look_up(permit, number, sent, epoch).await,
-            ));
-        }
-        let mut partitions = Vec::with_capacity(asked.len());
-        for (partition_index, query, lookup) in asked {
-            let found = service
-                .found(lookup, isolation)
-                .await
-                .map_err(|error| error_code(&error, version));
-            let mut partition = match found.and_then(|found| Ok(query?.and(found))) {
-                Ok(found) => of_found(found, version),
-                Err(error_code) => ListOffsetsPartitionResponse {
-                    error_code,
-                    ..ListOffsetsPartitionResponse::default()
-                },
-            };
-            partition.partition_index = partition_index;
-            partitions.push(partition);
+                lookup: lookup.within(wait),
+            });
         }
         topics.push(ListOffsetsTopicResponse {
+            partitions: Vec::with_capacity(topic.partitions.len()),
             name: topic.name,
-            partitions,
         });
+    }
+    // Searches of tiers wait for the store, so several run at once.
+    let mut responses = stream::iter(asked)
+        .map(|asked| asked.respond(service, isolation, version))
+        .buffered(SEARCHES_MAX);
+    while let Some((topic, partition)) = responses.next().await {
+        topics[topic].partitions.push(partition);
     }
     ListOffsetsResponse {
         topics,
         ..ListOffsetsResponse::default()
+    }
+}
+
+/// A partition whose lookup was sent.
+struct Asked {
+    /// The place of its topic in the response.
+    topic: usize,
+    partition: i32,
+    query: Result<OffsetQuery, ErrorCode>,
+    lookup: PendingLookup,
+}
+
+impl Asked {
+    /// Returns the place of its topic, and its response.
+    async fn respond(
+        self,
+        service: PartitionService<'_>,
+        isolation: Isolation,
+        version: i16,
+    ) -> (usize, ListOffsetsPartitionResponse) {
+        let found = service.found(self.lookup, isolation).await;
+        let found = found.map_err(|error| error_code(&error, version));
+        let mut response = match found.and_then(|found| self.query.and(Ok(found))) {
+            Ok(found) => of_found(found, version),
+            Err(error_code) => ListOffsetsPartitionResponse {
+                error_code,
+                ..ListOffsetsPartitionResponse::default()
+            },
+        };
+        response.partition_index = self.partition;
+        (self.topic, response)
     }
 }
 
@@ -100,24 +130,20 @@ fn denied(topic: ListOffsetsTopic) -> ListOffsetsTopicResponse {
     }
 }
 
-/// `None`: no partition has such an offset.
-fn query(
-    timestamp: i64,
-    isolation: Isolation,
-    version: i16,
-) -> Result<Option<OffsetQuery>, ErrorCode> {
-    Ok(Some(match timestamp {
+fn query(timestamp: i64, isolation: Isolation, version: i16) -> Result<OffsetQuery, ErrorCode> {
+    Ok(match timestamp {
         LATEST_TIMESTAMP => OffsetQuery::Latest(isolation),
         EARLIEST_TIMESTAMP => OffsetQuery::Earliest,
         MAX_TIMESTAMP if version >= MAX_TIMESTAMP_FROM => OffsetQuery::MaxTimestamp,
-        // There is no remote storage: all records are local.
-        EARLIEST_LOCAL_TIMESTAMP if version >= EARLIEST_LOCAL_FROM => OffsetQuery::Earliest,
-        LATEST_TIERED_TIMESTAMP if version >= LATEST_TIERED_FROM => return Ok(None),
-        EARLIEST_PENDING_UPLOAD_TIMESTAMP if version >= PENDING_UPLOAD_FROM => return Ok(None),
+        EARLIEST_LOCAL_TIMESTAMP if version >= EARLIEST_LOCAL_FROM => OffsetQuery::EarliestLocal,
+        LATEST_TIERED_TIMESTAMP if version >= LATEST_TIERED_FROM => OffsetQuery::LatestTiered,
+        EARLIEST_PENDING_UPLOAD_TIMESTAMP if version >= PENDING_UPLOAD_FROM => {
+            OffsetQuery::EarliestPendingUpload
+        }
         time if time >= 0 => OffsetQuery::AtOrAfter(time),
         // Negative timestamps stand for special offsets. Later versions define more of them.
         _ => return Err(ErrorCode::UNSUPPORTED_VERSION),
-    }))
+    })
 }
 
 fn error_code(error: &ShardError, version: i16) -> ErrorCode {

@@ -5,6 +5,7 @@
 //! without lookups by timestamp and conversions to another codec, which need memory for the largest batch.
 
 use crate::config::BrokerConfig;
+use crate::limits::backup::TIER_CACHE_BYTES_MAX;
 use crate::limits::journal::PIECES_BYTES_MAX;
 use crate::limits::security::logins::{
     PENDING_LOGIN_MEMORY_BYTES, PENDING_LOGINS_MAX, TLS_MEMORY_BYTES,
@@ -67,6 +68,9 @@ const PENDING_LOGINS: u64 = 8;
 /// Share of the backup, in percent, if there is one. It is taken next.
 const BACKUP: u64 = 12;
 
+/// Share of the reads from the tiers, in percent, if there is a backup. It is taken together with that of the backup.
+const TIERS: u64 = 10;
+
 /// Share of the connections to other nodes, in percent, if there are any.
 const PEERS: u64 = 25;
 
@@ -101,6 +105,8 @@ pub struct Memory {
     pub schema_bytes: usize,
     /// The buffers of uploads, and the catalog.
     pub backup_bytes: usize,
+    /// The blocks and the pages that are downloaded from the tiers.
+    pub tier_bytes: usize,
 }
 
 impl Memory {
@@ -132,8 +138,11 @@ impl Memory {
         let of_logins = u64::from(config.is_secured()) * all / 100 * PENDING_LOGINS;
         let pending_logins = count(of_logins, PENDING_LOGIN_MEMORY_BYTES).min(PENDING_LOGINS_MAX);
         let all = all - pending_logins as u64 * PENDING_LOGIN_MEMORY_BYTES;
-        let of_backup = u64::from(config.backup.location.is_some()) * all / 100 * BACKUP;
-        let all = all - of_backup;
+        let with_backup =
+            |percent| u64::from(config.backup.location.is_some()) * all / 100 * percent;
+        let of_backup = with_backup(BACKUP);
+        let of_tiers = with_backup(TIERS).min(TIER_CACHE_BYTES_MAX);
+        let all = all - of_backup - of_tiers;
         let of_connection =
             CONNECTION_MEMORY_BYTES + u64::from(config.has_tls()) * TLS_MEMORY_BYTES;
 
@@ -141,6 +150,10 @@ impl Memory {
         let others = nodes.saturating_sub(1) as u64;
         let of_peers = if others == 0 { 0 } else { all / 100 * PEERS };
         let share = |percent: u64| (all - of_peers) / 100 * percent;
+        // Limits whose excess is rejected do not shrink for tiers, which a cluster may not use. The spare tenth covers that.
+        let with_tiers = all + of_tiers;
+        let with_tiers = with_tiers - u64::from(others > 0) * with_tiers / 100 * PEERS;
+        let of_state = |percent: u64| with_tiers / 100 * percent;
         let lower = |limit: &mut u32, share: u64| {
             *limit = (*limit).min(u32::try_from(share).unwrap_or(u32::MAX));
         };
@@ -149,14 +162,14 @@ impl Memory {
         limits.frame_bytes = limits.frame_bytes.min(limits.bytes_in_flight);
         lower(&mut limits.fetch_bytes_in_flight, share(FETCHES));
         limits.tail_cache_bytes = limits.tail_cache_bytes.min(share(TAILS));
-        let connections = count(share(CONNECTIONS), of_connection);
+        let connections = count(of_state(CONNECTIONS), of_connection);
         limits.connections = limits.connections.min(connections);
-        let partitions = count(share(PARTITIONS), PARTITION_MEMORY_BYTES);
+        let partitions = count(of_state(PARTITIONS), PARTITION_MEMORY_BYTES);
         limits.partitions = limits.partitions.min(partitions);
-        let of_groups = share(GROUPS) / u64::from(GROUPS_PARTITIONS);
+        let of_groups = of_state(GROUPS) / u64::from(GROUPS_PARTITIONS);
         let of_groups = of_groups.max(GROUP_STATE_BYTES_MIN);
         config.groups.state_bytes = config.groups.state_bytes.min(of_groups);
-        let of_transactions = share(TRANSACTIONS) / 5 * 4 / u64::from(TRANSACTIONS_PARTITIONS);
+        let of_transactions = of_state(TRANSACTIONS) / 5 * 4 / u64::from(TRANSACTIONS_PARTITIONS);
         let most = config.groups.transaction_bytes;
         config.groups.transaction_bytes =
             most.min(of_transactions.max(TRANSACTION_STATE_BYTES_MIN));
@@ -171,9 +184,10 @@ impl Memory {
             schema_jobs,
             has_single_job: jobs < 2,
             compaction_bytes: share(COMPACTION).min(COMPACTION_BYTES_MAX),
-            producer_bytes: share(PRODUCERS),
-            schema_bytes: count(share(SCHEMAS), 1),
+            producer_bytes: of_state(PRODUCERS),
+            schema_bytes: count(of_state(SCHEMAS), 1),
             backup_bytes: count(of_backup, 1),
+            tier_bytes: count(of_tiers, 1),
             peer_queue_bytes: peer_queue.clamp(PEER_QUEUE_BYTES_MIN, PEER_QUEUE_BYTES),
             pending_logins,
         }
@@ -232,6 +246,24 @@ mod tests {
             assert_eq!(config.limits.connections, plain.limits.connections / 2);
             assert!(config.limits.connections >= 100 && shares.pending_logins >= 64);
             assert_eq!(of_plain.pending_logins, 0);
+        }
+    }
+
+    #[test]
+    fn backup_and_tiers_take_their_memory_from_the_other_shares() {
+        for memory in [MEMORY_MIN, 256 << 20, MEMORY_DEFAULT] {
+            let mut config = BrokerConfig::default();
+            config.limits.memory = memory;
+            config.backup.location = Some("/backup".into());
+            let shares = Memory::share_out(&mut config, 1);
+            let of_tiers = shares.tier_bytes as u64;
+            let (plain, of_plain) = within(memory - shares.backup_bytes as u64 - of_tiers);
+            assert_eq!(config.limits.bytes_in_flight, plain.limits.bytes_in_flight);
+            assert!((8 << 20..=TIER_CACHE_BYTES_MAX).contains(&of_tiers));
+            assert!(config.limits.connections >= 100 && config.limits.partitions >= 100);
+            assert_eq!(of_plain.tier_bytes, 0);
+            let (with_tiers, _) = within(memory - shares.backup_bytes as u64);
+            assert_eq!(config.limits.partitions, with_tiers.limits.partitions);
         }
     }
 

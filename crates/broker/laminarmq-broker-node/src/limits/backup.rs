@@ -9,7 +9,13 @@ pub(crate) const INTERVAL_MAX: Duration = Duration::from_hours(12);
 pub(crate) const RETENTION_DEFAULT: Duration = Duration::from_hours(7 * 24);
 
 /// File descriptors for the requests to the store, and its idle connections.
-pub(crate) const DESCRIPTORS: usize = 32;
+pub(crate) const DESCRIPTORS: usize = 32 + TIER_DESCRIPTORS;
+
+/// The part of them for reads from the tiers.
+pub const TIER_DESCRIPTORS: usize = 28;
+
+/// Maximum size in bytes of the cache of the tiers. A larger one would not make sequential readers faster.
+pub(crate) const TIER_CACHE_BYTES_MAX: u64 = 256 << 20;
 
 /// A backup on the disk of the data directory leaves the budget of background work while its point is later than this.
 pub(crate) const DELAY_IN_STEPS_MAX: Duration = Duration::from_secs(60);

@@ -22,6 +22,7 @@ mod shared;
 mod topics;
 
 pub use background::*;
+pub use backup::TIER_DESCRIPTORS;
 pub use batches::*;
 pub use cluster::*;
 pub use disks::*;

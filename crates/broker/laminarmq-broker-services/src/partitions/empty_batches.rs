@@ -3,6 +3,7 @@
 //!
 //! A run of empty batches can have any length. Apart from one small read per partition, a fetch searches at most as many bytes as
 //! the largest response has. If that is not enough, it returns no batch of the partition, and the next fetch continues where it stopped.
+//! The same holds if the search must wait for a download from the tier.
 
 use super::plan::{Target, plan};
 use super::read::{Batches, Plan, read};
@@ -24,6 +25,8 @@ enum Step {
     Found(Offset),
     /// There is no record before this offset, and the log goes on.
     Continue(Offset),
+    /// The batches are in the tier, and were not downloaded yet.
+    Waiting,
 }
 
 impl<'a> Search<'a> {
@@ -46,9 +49,9 @@ impl<'a> Search<'a> {
         targets: &mut [Target],
         plans: Vec<Plan>,
     ) -> Vec<Plan> {
-        let starts_empty = |plan: Plan| plan.is_ok_and(|plan| plan.starts_empty);
-        // Collected, because plans hold files and memory.
-        let chosen: Vec<bool> = plans.into_iter().map(starts_empty).collect();
+        let chosen: Vec<bool> = targets.iter().zip(&plans).map(must_skip).collect();
+        // Plans hold files and memory.
+        drop(plans);
         for (target, _) in targets.iter_mut().zip(chosen).filter(|(_, chosen)| *chosen) {
             self.advance(target).await;
         }
@@ -71,6 +74,12 @@ impl<'a> Search<'a> {
             match self.step(target, read, bytes).await {
                 Step::Found(found) => break found,
                 Step::Continue(next) => offset = route.empty_runs.skip(next),
+                Step::Waiting => {
+                    if offset > query.offset {
+                        route.empty_runs.insert(query.offset..offset);
+                    }
+                    break offset;
+                }
             }
             // Short runs would displace those that take several fetches.
             if bytes == EMPTY_RUN_READ_BYTES_MAX || self.bytes_left == 0 {
@@ -91,15 +100,33 @@ impl<'a> Search<'a> {
     /// Reads up to `bytes`. An error ends the search; the fetch reports it once it reads the same entries.
     async fn step(&self, target: &Target, query: FetchQuery, bytes: u32) -> Step {
         let _share = self.context.budgets.fetch_bytes.acquire_many(bytes).await;
-        let target = Target {
+        let mut targets = [Target {
             query: Some(query),
             ..target.clone()
-        };
-        let mut plans = plan(self.context, &[target]).await;
+        }];
+        let mut plans = plan(self.context, &mut targets).await;
+        let [target] = targets;
+        if target.filling.is_pending() {
+            return Step::Waiting;
+        }
         plans.retain(|plan| plan.as_ref().is_ok_and(|plan| plan.starts_empty));
+        let bytes = plans.iter().flatten().map(|plan| plan.bytes).sum();
         let batches = read(self.context, plans).await.pop().and_then(Result::ok);
         let step = batches.as_ref().and_then(step_of);
+        if let Some(Step::Continue(_)) = step {
+            target.consume(self.context, bytes);
+        }
         step.unwrap_or(Step::Found(query.offset))
+    }
+}
+
+/// Whether a plan begins with an empty batch. For a run that is known, the tier's first block need not be in the cache.
+pub(super) fn must_skip((target, plan): (&Target, &Plan)) -> bool {
+    match (&target.place, target.query) {
+        (Ok((_, route)), Some(query)) if target.filling.is_pending() => {
+            route.empty_runs.skip(query.offset) != query.offset
+        }
+        _ => plan.as_ref().is_ok_and(|plan| plan.starts_empty),
     }
 }
 

@@ -6,6 +6,8 @@
 //!   Further partitions return batches only up to the size limit.
 //! - A fetch that waits plans again only the partitions that have changed.
 //! - Batches without records are [skipped](empty_batches).
+//! - A partition that waits for a download from its tier has no bytes yet, but is not at its end. If the download fails, the
+//!   error is sent when the fetch ends for another reason, so that clients do not retry in a tight loop.
 
 use super::PartitionService;
 use super::empty_batches::{self, Search};
@@ -15,9 +17,10 @@ use super::read::{Batches, Plan, read};
 
 use crate::NodeContext;
 use crate::security::access::{Permit, Topic, op};
+use crate::tiering::Filling;
 use laminarmq_core::shard::{ReadFrom, ShardError};
 use laminarmq_replica::Aborted;
-use laminarmq_replica::FetchQuery;
+use laminarmq_replica::{FetchPlan, FetchQuery};
 use std::collections::HashMap;
 use std::pin::pin;
 use std::sync::Arc;
@@ -58,6 +61,7 @@ impl PartitionService<'_> {
             query,
             epoch: (epoch >= 0).then_some(epoch),
             from,
+            filling: Filling::Local,
         }
     }
 
@@ -88,16 +92,26 @@ impl PartitionService<'_> {
         }
         let Planned {
             slots,
-            targets,
+            mut targets,
             versions,
             plans,
             ..
         } = planned;
         let at_end = plans
             .iter()
-            .map(|plan| plan.as_ref().is_ok_and(|it| it.is_empty()))
+            .zip(&targets)
+            .map(|(plan, target)| {
+                matches!(target.filling, Filling::Local)
+                    && plan.as_ref().is_ok_and(FetchPlan::is_empty)
+            })
             .collect();
-        let (plans, share) = with_share(context, &targets, plans, bounds).await;
+        let (mut plans, share) = with_share(context, &mut targets, plans, bounds).await;
+        for (plan, target) in plans.iter_mut().zip(&targets) {
+            target.consume(context, plan.as_ref().map_or(0, |plan| plan.bytes));
+            if let Filling::Failed(reason) = &target.filling {
+                *plan = Err(ShardError::TierUnavailable(reason.clone()));
+            }
+        }
         let mut results = read(context, plans).await;
         for batches in results.iter_mut().flatten() {
             empty_batches::withhold(batches);
@@ -153,6 +167,8 @@ struct Planned {
     /// The bytes of the plans that count for the minimum size.
     bytes: u64,
     has_error: bool,
+    /// Whether a plan has records from a tier. New appends would not add to them, so the minimum size does not apply.
+    has_tiered_records: bool,
 }
 
 impl Planned {
@@ -173,14 +189,17 @@ impl Planned {
                 .map_or(0, |(_, route)| route.watch.version())
         };
         let versions = targets.iter().map(version).collect();
-        let mut plans = plan(context, &targets).await;
-        if plans.iter().flatten().any(|plan| plan.starts_empty) {
+        let mut plans = plan(context, &mut targets).await;
+        if targets.iter().zip(&plans).any(empty_batches::must_skip) {
             // Boxed, so that the future of all other fetches stays small.
             plans = Box::pin(search.plan_again(&mut targets, plans)).await;
         }
         Self {
             bytes: plans.iter().map(counted_bytes).sum(),
             has_error: plans.iter().any(Result::is_err),
+            has_tiered_records: targets.iter().zip(&plans).any(|(target, plan)| {
+                matches!(target.filling, Filling::Filled(_)) && counted_bytes(plan) > 0
+            }),
             places: HashMap::new(),
             slots,
             targets,
@@ -202,6 +221,7 @@ impl Planned {
         }
         self.bytes += newer.bytes;
         self.has_error |= newer.has_error;
+        self.has_tiered_records |= newer.has_tiered_records;
         for (((slot, target), version), plan) in newer
             .slots
             .into_iter()
@@ -227,6 +247,7 @@ impl Planned {
     fn is_enough(&self, set: &FetchSet, bounds: Bounds) -> bool {
         self.bytes >= bounds.min_bytes
             || self.has_error
+            || self.has_tiered_records
             || self.plans.is_empty() && set.waiter.is_empty()
     }
 }
@@ -242,7 +263,8 @@ fn counted_bytes(plan: &Plan) -> u64 {
 /// Clears the plans that exceed the size limit of the response.
 fn drop_what_does_not_fit(plans: &mut [Plan], bounds: Bounds) {
     let (mut bytes, mut has_records) = (0, false);
-    for plan in plans.iter_mut().flatten().filter(|plan| !plan.is_empty()) {
+    let has_batches = |plan: &FetchPlan<_>| !plan.is_empty() && plan.tier_read().is_none();
+    for plan in plans.iter_mut().flatten().filter(|plan| has_batches(plan)) {
         // A consumer may stay at an empty batch for ever, so that must not displace the first records.
         let is_first = bytes == 0 || !(has_records || plan.starts_empty);
         has_records |= !plan.starts_empty;
@@ -259,7 +281,7 @@ fn drop_what_does_not_fit(plans: &mut [Plan], bounds: Bounds) {
 /// waits, because a plan keeps recent batches in memory.
 async fn with_share(
     context: &NodeContext,
-    targets: &[Target],
+    targets: &mut [Target],
     mut plans: Vec<Plan>,
     bounds: Bounds,
 ) -> (Vec<Plan>, Option<OwnedSemaphorePermit>) {

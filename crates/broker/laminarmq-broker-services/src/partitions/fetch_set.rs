@@ -76,10 +76,13 @@ impl FetchSet {
             .collect()
     }
 
-    /// Reports the slot as changed once the status of its partition differs from `version`.
+    /// Reports the slot as changed once the status of its partition differs from `version`, or its download needs attention.
     pub(super) fn watch(&mut self, slot: usize, target: &Target, version: u64) {
         if let Ok((_, route)) = &target.place {
-            self.waiter.watch(slot, Arc::clone(route), version);
+            let pending = target.query.filter(|_| target.filling.is_pending());
+            let download = pending.map(|query| query.offset);
+            self.waiter
+                .watch_download(slot, Arc::clone(route), version, download);
             self.slots[slot].target = Some(target.clone());
         }
     }

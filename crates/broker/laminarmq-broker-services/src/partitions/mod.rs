@@ -24,6 +24,7 @@ pub use error::{ProduceError, TrimError};
 pub use fetch::Fetch;
 pub use fetch_set::FetchSet;
 pub use key_placement::learn_partitioner;
+pub use lookup::PendingLookup;
 pub use plan::Target;
 pub(crate) use produce::limits_of_size;
 pub use produce::{Appending, Wait, check_batch};

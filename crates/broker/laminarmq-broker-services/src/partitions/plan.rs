@@ -1,7 +1,8 @@
-//! Asks the shards to plan the reads of a fetch.
+//! Asks the shards to plan the reads of a fetch, and fills the plans that read a tier from its cache.
 
 use super::read::Plan;
 use crate::NodeContext;
+use crate::tiering::Filling;
 use laminarmq_broker_node::base::routing::Route;
 use laminarmq_broker_node::limits::READS_PER_INPUT;
 use laminarmq_core::shard::{Input, Read, ReadFrom, ShardError};
@@ -18,10 +19,35 @@ pub struct Target {
     pub(super) query: Option<FetchQuery>,
     pub(super) epoch: Option<i32>,
     pub(super) from: ReadFrom,
+    /// The state of its latest plan.
+    pub(super) filling: Filling,
 }
 
-/// Plans the reads. Each shard gets one request for all of its partitions, or a few if there are very many.
-pub(super) async fn plan(context: &NodeContext, targets: &[Target]) -> Vec<Plan> {
+impl Target {
+    /// Tells the cache that the latest plan, with this size, was used, if it has batches from the tier.
+    pub(super) fn consume(&self, context: &NodeContext, bytes: u64) {
+        if let (Filling::Filled(offsets), Ok((group, _))) = (&self.filling, &self.place)
+            && bytes > 0
+        {
+            context.tiering.served(*group, offsets.clone(), bytes);
+        }
+    }
+}
+
+/// Plans the reads. It never waits for a tier: a plan whose blocks are not in the cache has no bytes, and starts their download.
+pub(super) async fn plan(context: &NodeContext, targets: &mut [Target]) -> Vec<Plan> {
+    let mut plans = ask_shards(context, targets).await;
+    for (target, plan) in targets.iter_mut().zip(&mut plans) {
+        target.filling = match plan {
+            Ok(plan) => context.tiering.try_fill(plan),
+            Err(_) => Filling::Local,
+        };
+    }
+    plans
+}
+
+/// Each shard gets one request for all of its partitions, or a few if there are very many.
+async fn ask_shards(context: &NodeContext, targets: &[Target]) -> Vec<Plan> {
     let mut plans: Vec<Plan> = Vec::with_capacity(targets.len());
     let mut asked: Vec<(usize, Vec<(usize, Read)>)> = Vec::new();
     for (number, target) in targets.iter().enumerate() {

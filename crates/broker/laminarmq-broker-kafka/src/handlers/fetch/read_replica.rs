@@ -33,7 +33,9 @@ pub(super) fn redirect(
     // The leader reports errors of the offset and the epoch itself.
     let is_current =
         wanted.current_leader_epoch < 0 || wanted.current_leader_epoch == leader.1.leader_epoch();
-    (is_current && (start..=end).contains(&wanted.fetch_offset)).then(|| PartitionData {
+    // Only the leader reads the tier.
+    let local_start = status.local_start_offset.0.cast_signed();
+    (is_current && (local_start..=end).contains(&wanted.fetch_offset)).then(|| PartitionData {
         high_watermark: end,
         last_stable_offset: end,
         log_start_offset: start,

@@ -5,7 +5,9 @@
 //! immediately.
 
 use laminarmq_core::shard::PartitionStatus;
+use laminarmq_replica::Offset;
 use std::collections::hash_map::{Entry, HashMap};
+use std::ops::RangeBounds;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -21,7 +23,15 @@ pub struct PartitionWatch {
 #[derive(Debug, Default)]
 struct Inner {
     status: PartitionStatus,
-    waiting: Vec<(Arc<Signal>, usize)>,
+    waiting: Vec<Waiting>,
+}
+
+#[derive(Debug)]
+struct Waiting {
+    signal: Arc<Signal>,
+    key: usize,
+    /// The offset whose download from the tier it also waits for.
+    download: Option<Offset>,
 }
 
 impl PartitionWatch {
@@ -46,11 +56,27 @@ impl PartitionWatch {
         self.wake(self.lock());
     }
 
+    /// Wakes only those that wait for the download of one of these offsets. A partition may have hundreds of other readers.
+    pub fn wake_for_download(&self, offsets: impl RangeBounds<Offset>) {
+        let mut inner = self.lock();
+        self.version.fetch_add(1, Ordering::Release);
+        let is_affected = |waiting: &mut Waiting| {
+            waiting
+                .download
+                .is_some_and(|offset| offsets.contains(&offset))
+        };
+        let affected: Vec<_> = inner.waiting.extract_if(.., is_affected).collect();
+        drop(inner);
+        for Waiting { signal, key, .. } in affected {
+            signal.raise(key);
+        }
+    }
+
     fn wake(&self, mut inner: MutexGuard<'_, Inner>) {
         self.version.fetch_add(1, Ordering::Release);
         let waiting = std::mem::take(&mut inner.waiting);
         drop(inner);
-        for (signal, key) in waiting {
+        for Waiting { signal, key, .. } in waiting {
             signal.raise(key);
         }
     }
@@ -102,13 +128,28 @@ impl<R: AsRef<PartitionWatch>> Waiter<R> {
 
     /// Adds a partition unless its key is watched: the waiter wakes once its version differs from `version`.
     pub fn watch(&mut self, key: usize, partition: R, version: u64) {
+        self.watch_download(key, partition, version, None);
+    }
+
+    /// As [`Self::watch`], and wakes also for the download of an offset from the partition's tier.
+    pub fn watch_download(
+        &mut self,
+        key: usize,
+        partition: R,
+        version: u64,
+        download: Option<Offset>,
+    ) {
         let Entry::Vacant(entry) = self.watched.entry(key) else {
             return;
         };
         let watch = R::as_ref(entry.insert(partition));
         let mut inner = watch.lock();
         if watch.version() == version {
-            inner.waiting.push((Arc::clone(&self.signal), key));
+            inner.waiting.push(Waiting {
+                signal: Arc::clone(&self.signal),
+                key,
+                download,
+            });
         } else {
             self.signal.raise(key);
         }
@@ -122,7 +163,7 @@ impl<R: AsRef<PartitionWatch>> Waiter<R> {
 
     fn unregister(&self, key: usize, partition: &R) {
         let waiting = &mut partition.as_ref().lock().waiting;
-        waiting.retain(|(signal, own)| !(*own == key && Arc::ptr_eq(signal, &self.signal)));
+        waiting.retain(|other| !(other.key == key && Arc::ptr_eq(&other.signal, &self.signal)));
     }
 
     /// Returns once one of the partitions has changed, and sometimes earlier.
@@ -162,7 +203,6 @@ impl AsRef<PartitionWatch> for Arc<super::Route> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use laminarmq_replica::Offset;
 
     fn at(offset: u64) -> PartitionStatus {
         PartitionStatus {
@@ -207,6 +247,19 @@ mod tests {
         assert_eq!(waiter.take_changed(), [1]);
         drop(waiter);
         assert_eq!([waiting(0), waiting(1), waiting(2)], [0, 0, 0]);
+    }
+
+    #[test]
+    fn download_wakes_only_its_readers() {
+        let watch = Arc::new(PartitionWatch::default());
+        let mut waiter = Waiter::new();
+        for (key, offset) in [None, Some(5), Some(10)].into_iter().enumerate() {
+            waiter.watch_download(key, Arc::clone(&watch), watch.version(), offset.map(Offset));
+        }
+        watch.wake_for_download(Offset(0)..Offset(10));
+        assert_eq!(waiter.take_changed(), [1]);
+        watch.update(at(20));
+        assert_eq!(waiter.take_changed(), [0, 2]);
     }
 
     #[tokio::test(start_paused = true)]
