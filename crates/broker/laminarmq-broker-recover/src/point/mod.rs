@@ -31,6 +31,7 @@ use laminarmq_bucket::Location;
 use laminarmq_core::groups::Gaps;
 use laminarmq_core::metadata::{NewMetadata, RecoveredMetadata, Topic};
 use laminarmq_core::restore::{offset_after, term_after};
+use laminarmq_core::topics::settings::keep_tier;
 use laminarmq_core::topics::{TopicDefaults, TopicSettings, is_internal};
 use laminarmq_replica::{FinalEntry, GroupId, LogIndex, LogStart, Offset, Tier};
 use std::collections::BTreeSet;
@@ -337,6 +338,19 @@ fn settings_of(topic: &Topic, point: &Point) -> Result<TopicSettings, BackupErro
         .map_err(|error| replay::inconsistent(point, format!("topic {:?}: {error}", topic.name)))
 }
 
+/// The new cluster would clear the tier of a topic that is not tiered.
+fn with_its_tier(topic: &Arc<Topic>, point: &Point) -> Arc<Topic> {
+    let mut logs = topic
+        .partitions
+        .iter()
+        .filter_map(|partition| point.catalog.logs.get(&partition.group));
+    let mut topic = Arc::clone(topic);
+    if logs.any(|log| log.tier.as_ref().is_some_and(|tier| !tier.is_empty())) {
+        keep_tier(&mut Arc::make_mut(&mut topic).settings);
+    }
+    topic
+}
+
 /// Returns them in the order of the metadata, and notes the others.
 fn restorable_topics(
     metadata: &RecoveredMetadata,
@@ -352,7 +366,7 @@ fn restorable_topics(
             Some(_) => notes.push(format!(
                 "topic {name:?} is left out: its own restore was not complete at the point"
             )),
-            None => topics.push(Arc::clone(topic)),
+            None => topics.push(with_its_tier(topic, point)),
         }
     }
     notes.extend(

@@ -17,7 +17,7 @@ use laminarmq_core::mirrors::MIRROR_SOURCE;
 use laminarmq_core::shard::ShardError;
 use laminarmq_core::space::DiskSpace;
 use laminarmq_core::topics::settings::share::DEAD_LETTER_TOPIC;
-use laminarmq_core::topics::settings::{EXPIRY_SUSPENDED, RestoreSource};
+use laminarmq_core::topics::settings::{EXPIRY_SUSPENDED, RestoreSource, keep_tier};
 use laminarmq_core::topics::{Resource, default_dead_letter_topic, is_internal};
 use laminarmq_replica::Tier;
 use std::collections::BTreeMap;
@@ -211,8 +211,7 @@ async fn read_metadata(
         .or_insert_with(|| "-1".to_owned());
     settings.insert(EXPIRY_SUSPENDED.to_owned(), true.to_string());
     if archive.tiers().next().is_some() {
-        // The point may be from just after tiering was turned off. The tier then also has records that were local.
-        settings.insert("remote.storage.enable".to_owned(), true.to_string());
+        keep_tier(&mut settings);
     }
     let topic = NewTopic {
         name: new.target.clone(),

@@ -77,7 +77,7 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     /// A backup never keeps a disk full.
-    fn first_held(&self) -> Option<LogIndex> {
+    pub(super) fn first_held(&self) -> Option<LogIndex> {
         self.hold
             .first
             .filter(|_| self.space.level() == Level::Open && !self.space.has_full_nodes())

@@ -43,6 +43,10 @@ impl<O: ShardTypeConfig> Partition<O> {
         if self.share_groups.is_none() && self.replica.ledgers().is_empty() {
             return false;
         }
+        if self.replica.is_leader() && self.check_tier_is_known().is_err() {
+            // The dispatchers would take the records before the local start for deleted, and skip them.
+            return self.with_share_groups(out, |_, _, _| false);
+        }
         let before = self.replica.proposed_bytes();
         self.with_share_groups(out, ShareGroups::run);
         self.replica.proposed_bytes() > before
@@ -71,7 +75,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         } else if !replica.is_watermark_known() {
             Err(ShardError::NotAvailable)
         } else {
-            Ok(())
+            self.check_tier_is_known()
         }
     }
 

@@ -67,7 +67,10 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     /// The first entry that must stay on the disk. `None`: nothing may be evicted.
     fn eviction_limit(&self) -> Option<LogIndex> {
-        self.replica.eviction_limit(self.secured_end()).ok()?
+        let limit = self.replica.eviction_limit(self.secured_end()).ok()??;
+        // Entries without records may follow the last point, and the next one may be reading them. A hold at 0 only awaits a point.
+        let held = self.first_held().filter(|held| *held > LogIndex(0));
+        Some(held.map_or(limit, |held| held.min(limit)))
     }
 
     /// The size of the local entries before this one.

@@ -38,7 +38,7 @@ pub use setting::ValueType;
 pub use share::{DeadLetterRoute, ShareConfigs, ShareSettings, default_dead_letter_topic};
 pub use table::{BACKUP_ENABLE, EXPIRY_SUSPENDED};
 pub use tiering::{
-    DELETE_ON_DISABLE, REMOTE_STORAGE_ENABLE, TIERING_SYSTEM_ENABLE, TieringSettings,
+    DELETE_ON_DISABLE, REMOTE_STORAGE_ENABLE, TIERING_SYSTEM_ENABLE, TieringSettings, keep_tier,
 };
 pub use types::{SchemaValidation, SettingError, TimestampType, TopicDefaults, TopicSettings};
 

@@ -1,9 +1,10 @@
 //! The configs of tiered storage, and how they depend on the other configs of their topic.
 
-use super::queue::{QUEUE_DELAY_MAX, QUEUE_ENABLE};
+use super::queue::{QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_ORDER};
 use super::table::BACKUP_ENABLE;
 use super::{SettingError, TopicSettings};
 use crate::shard::tier::LocalRetention;
+use std::collections::BTreeMap;
 
 pub const REMOTE_STORAGE_ENABLE: &str = "remote.storage.enable";
 pub const DELETE_ON_DISABLE: &str = "remote.log.delete.on.disable";
@@ -49,6 +50,20 @@ impl TieringSettings {
     }
 }
 
+/// Changes the configs of a restored topic whose point has a tier, which may have records that were local too.
+///
+/// The point may be from just after tiering was turned off, and the new topic must not inherit the consent to that.
+pub fn keep_tier(pairs: &mut BTreeMap<String, String>) {
+    pairs.remove(DELETE_ON_DISABLE);
+    let before = pairs.insert(REMOTE_STORAGE_ENABLE.to_owned(), true.to_string());
+    if before.is_none_or(|value| !value.eq_ignore_ascii_case("true")) {
+        for name in [BACKUP_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_ORDER] {
+            pairs.remove(name);
+        }
+        pairs.insert("cleanup.policy".to_owned(), "delete".to_owned());
+    }
+}
+
 impl TopicSettings {
     pub(super) fn check_tiering(&self) -> Result<(), SettingError> {
         if !self.tiering.is_enabled {
@@ -73,5 +88,28 @@ impl TopicSettings {
             value: "true".to_owned(),
             want: format!("\"false\" with {obstacle}"),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::topics::TopicDefaults;
+
+    #[test]
+    fn restored_topic_keeps_a_tier_that_was_being_turned_off() {
+        let pairs = [
+            (REMOTE_STORAGE_ENABLE, "false"),
+            (DELETE_ON_DISABLE, "true"),
+            (BACKUP_ENABLE, "false"),
+            ("cleanup.policy", "compact"),
+        ];
+        let mut pairs =
+            BTreeMap::from(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        keep_tier(&mut pairs);
+        let tiering = TopicSettings::resolve(&pairs, TopicDefaults::default())
+            .unwrap()
+            .tiering;
+        assert!(tiering.is_enabled && !tiering.deletes_on_disable);
     }
 }
