@@ -3,10 +3,13 @@
 use bytes::Bytes;
 use laminarmq::poll_ready;
 use laminarmq_kafka::batch::{BatchLimits, batches};
-use laminarmq_replica::{EntryKind, FetchQuery, Isolation, Offset, Replica};
+use laminarmq_replica::{EntryKind, FetchPlan, FetchQuery, Isolation, Offset, Replica};
 
 use crate::disk::Disk;
 use crate::history::Read;
+
+/// Reads the batches of a plan that are in a tier.
+pub(crate) type Fill<'a> = &'a dyn Fn(&mut FetchPlan<Disk>) -> Result<(), String>;
 
 /// The response of a node to a fetch.
 pub(crate) struct Fetched {
@@ -25,15 +28,26 @@ pub(crate) fn fetch(
     from: u64,
     max_bytes: u64,
 ) -> Result<Option<Fetched>, String> {
+    fetch_with(node, replica, from, max_bytes, &|_| Ok(()))
+}
+
+fn fetch_with(
+    node: u64,
+    replica: &Replica<Disk>,
+    from: u64,
+    max_bytes: u64,
+    fill: Fill<'_>,
+) -> Result<Option<Fetched>, String> {
     let query = FetchQuery {
         offset: Offset(from),
         max_bytes,
         at_least_one: true,
         isolation: Isolation::ReadCommitted,
     };
-    let Ok(plan) = replica.fetch(query) else {
+    let Ok(mut plan) = replica.fetch(query) else {
         return Ok(None);
     };
+    fill(&mut plan)?;
     let (start, end) = (plan.start_offset.get(), plan.high_watermark.get());
     let bytes = plan
         .read()
@@ -91,11 +105,20 @@ pub(crate) fn ends_in_gap(replica: &Replica<Disk>) -> bool {
 
 /// Reads all visible records of a node.
 pub(crate) fn read_all(node: u64, replica: &Replica<Disk>) -> Result<Vec<Read>, String> {
+    read_all_with(node, replica, &|_| Ok(()))
+}
+
+/// The same for a partition that may have a tier.
+pub(crate) fn read_all_with(
+    node: u64,
+    replica: &Replica<Disk>,
+    fill: Fill<'_>,
+) -> Result<Vec<Read>, String> {
     let (start, end) = (replica.start_offset().get(), replica.high_watermark().get());
     let mut records: Vec<Read> = Vec::new();
     let mut next = start;
     while next < end {
-        let more = fetch(node, replica, next, 1 << 20)?;
+        let more = fetch_with(node, replica, next, 1 << 20, fill)?;
         let (more, after) = more.map_or((Vec::new(), next), |it| (it.records, it.next));
         if after <= next && ends_in_gap(replica) {
             break;

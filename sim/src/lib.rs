@@ -61,6 +61,7 @@
 //! - Queues: each job is accepted or among the dead letters; none comes before its time, during a lease, after an acknowledged
 //!   accept, or out of the order of its key. Replicas with equal logs have equal ledgers.
 //! - Backups: each point can be restored until it expires; a complete one has all that was acknowledged before it, and whole transactions.
+//! - Tiers: each readable record is local or in an object that exists, and responses equal those of a partition without a tier.
 //! - Membership: no voter is deleted; all moves and removals end, and each group then has exactly the assigned members.
 //! - At the latest leader deleted records do not reappear, and no records are deleted without a request.
 //! - There is one leader per term. Logs with an equal entry are equal up to that entry. Committed entries

@@ -222,6 +222,28 @@ counts! {
     refused_copies: "copied clusters refused",
     /// Requests of the original cluster for a new history.
     restarted_histories: "histories restarted",
+    /// Times that the local start of a partition has moved while its records stayed readable.
+    evictions: "evictions",
+    /// Tiers with a page above their leaf pages, counted in each point.
+    higher_pages: "tiers with higher pages",
+    /// Fetches below the local start that were compared with the model.
+    tier_reads: "tier reads",
+    /// Those that announced aborted transactions.
+    tier_reads_with_aborts: "tier reads with aborts",
+    /// Searches by time whose result is in a tier.
+    tier_searches: "tier searches",
+    /// Times that retention has deleted evicted records.
+    tier_retentions: "retentions of evicted records",
+    /// Times that evicted records were deleted because tiering was turned off.
+    dropped_tiers: "tiers dropped",
+    /// Runs and pages that the store has deleted.
+    expired_tier_objects: "tier objects expired",
+    /// Tier reads of the nodes that check each point.
+    restored_tier_reads: "tier reads after restores",
+    /// Tier reads of a restored cluster that runs beside the original one.
+    borrowed_reads: "borrowed reads",
+    /// Objects of an expired point that only another history still needed.
+    borrowed_objects: "objects needed only by a borrower",
     /// Killed processes.
     kills: "killed processes",
     /// Times that the other nodes took a node for down, because its connections were reset.
@@ -389,6 +411,7 @@ impl Counts {
                 (self.mirrored_offsets, "mirrored offsets"),
             ]),
             Scenario::Backups => self.missing_with_backups(),
+            Scenario::Tiers => self.missing_with_tiers(),
             Scenario::Restores => absent(&[
                 (self.node_restores, "restores of one node"),
                 (self.cluster_restores, "restores of three nodes"),
@@ -497,6 +520,31 @@ impl Counts {
             (self.restarted_histories, "histories restarted"),
             (self.dead_letters, "dead letters"),
             (self.queue_trims, "trims of queues"),
+            (self.power_cuts, "power losses"),
+            (self.partitions, "partitions"),
+            (self.moved_replicas, "moves"),
+        ])
+    }
+
+    fn missing_with_tiers(&self) -> Vec<&'static str> {
+        absent(&[
+            (self.evictions, "evictions"),
+            (self.higher_pages, "tiers with higher pages"),
+            (self.tier_reads_with_aborts, "tier reads with aborts"),
+            (self.tier_searches, "tier searches"),
+            (self.tier_retentions, "retentions of evicted records"),
+            (self.dropped_tiers, "tiers dropped"),
+            (self.expired_tier_objects, "tier objects expired"),
+            (self.restored_tier_reads, "tier reads after restores"),
+            (self.borrowed_reads, "borrowed reads"),
+            (self.borrowed_objects, "objects needed only by a borrower"),
+            (self.partial_points, "partial points restored"),
+            (self.store_outages, "outages of the store"),
+            (self.store_responses_lost, "store responses lost"),
+            (self.store_requests_late, "store requests late"),
+            (self.refused_copies, "copied clusters refused"),
+            (self.restarted_histories, "histories restarted"),
+            (self.trims, "deletions of records"),
             (self.power_cuts, "power losses"),
             (self.partitions, "partitions"),
             (self.moved_replicas, "moves"),

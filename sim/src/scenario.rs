@@ -52,6 +52,8 @@ pub enum Scenario {
     Restores,
     /// One or three whole nodes with a continuous backup to a faulty store. Each point is restored.
     Backups,
+    /// As [`Self::Backups`], with tiered topics, whose responses are compared with those of partitions without a tier.
+    Tiers,
     /// A short run of [`Self::Journal`], repeated with a power loss at every sync of the first node.
     JournalSyncs,
     /// Two whole nodes, of which the one without a vote loses its directories. Some seeds of [`Self::Membership`] are the same.
@@ -81,6 +83,7 @@ const SCENARIOS: &[(Scenario, &str)] = &[
     (Scenario::Mirrors, "mirrors"),
     (Scenario::Restores, "restores"),
     (Scenario::Backups, "backups"),
+    (Scenario::Tiers, "tiers"),
     (Scenario::Pair, "pair"),
     (Scenario::ClockJumps, "clock-jumps"),
     (Scenario::GroupJoins, "group-joins"),
@@ -402,7 +405,7 @@ fn run_scenario(options: &Options) -> Ended {
         Scenario::ClockJumps => nodes(with_faults_for(15_000)),
         Scenario::Single => single(&plan),
         Scenario::Restores => nodes(with_faults_for(40_000)),
-        Scenario::Backups => nodes(with_faults_for(22_000)),
+        Scenario::Backups | Scenario::Tiers => nodes(with_faults_for(22_000)),
         Scenario::Transactions | Scenario::Queues | Scenario::Mirrors => {
             nodes(with_some_bad_disks(with_faults_for(30_000)))
         }

@@ -189,6 +189,11 @@ fn each_point_of_a_backup_is_consistent_until_it_expires() {
 }
 
 #[test]
+fn tiered_partitions_respond_as_local_ones_and_lose_no_object() {
+    assert_passes(plain(Scenario::Tiers), 24);
+}
+
+#[test]
 fn ten_nodes_stay_balanced_with_few_moves() {
     assert_eq!(scale(&plain(Scenario::Nodes), 10).err(), None);
 }
@@ -201,6 +206,7 @@ fn equal_seeds_give_equal_runs() {
         Scenario::Nodes,
         Scenario::Queues,
         Scenario::Backups,
+        Scenario::Tiers,
     ] {
         let options = plain(scenario);
         let traced = Options {

@@ -57,3 +57,8 @@ fn mirrors() {
 fn backups() {
     assert_passes(Scenario::Backups);
 }
+
+#[test]
+fn tiers() {
+    assert_passes(Scenario::Tiers);
+}

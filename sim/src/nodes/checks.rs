@@ -10,7 +10,7 @@ use laminarmq_replica::{ELECTION_TICKS, GroupId, Membership, Replica, ReplicaId}
 use super::topics::TOPIC;
 use super::world::{Changes, TICK_MICROS_MAX, World, number};
 use crate::checkers::{self, Broken};
-use crate::consumer::{fetch, read_all};
+use crate::consumer::{fetch, read_all_with};
 use crate::disk::Disk;
 
 /// Checks that every drain and removal can end, in whichever order concurrent commands were committed.
@@ -54,7 +54,10 @@ impl World {
                 .leads(number(id), status.epoch.get())?;
         }
         self.observe_mirror(group, status.readable_end);
-        self.record_log_start(group, status.start_offset.get());
+        let knows_start = self.knows_start(id, group);
+        if knows_start {
+            self.record_log_start(group, status.start_offset.get());
+        }
         self.check_log_start(group, status.start_offset.get())?;
         let Some(partition) =
             (0..self.topics.partitions.len()).find(|it| self.group_of(TOPIC, *it) == Some(group))
@@ -62,7 +65,7 @@ impl World {
             return Ok(());
         };
         let observed = &self.topics.partitions[partition];
-        if status.start_offset.get() > observed.history.to_delete {
+        if knows_start && status.start_offset.get() > observed.history.to_delete {
             return Err(format!(
                 "node {id} has the log start offset {}, but no client requested that deletion",
                 status.start_offset
@@ -335,6 +338,7 @@ impl World {
     }
 
     pub(super) fn finish(&mut self) -> Result<(), Broken> {
+        self.read_all_tiers()?;
         self.check_transactions()?;
         self.check_reader()?;
         self.check_queues()?;
@@ -356,7 +360,8 @@ impl World {
                 .filter_map(|id| Some((number(*id), self.replica(*id, group)?)))
             {
                 let start = replica.start_offset().get();
-                checkers::part(id, start, &read_all(id, replica)?, records)?;
+                let read = read_all_with(id, replica, &|plan| self.fill_from_tier(plan))?;
+                checkers::part(id, start, &read, records)?;
                 checkers::promised(history, start, replica.high_watermark().get())?;
             }
         }

@@ -41,7 +41,7 @@ const TRANSACTIONS: transactions::CoordinatorConfig = transactions::CoordinatorC
     id_expiry: TRANSACTIONAL_ID_RETENTION,
 };
 
-fn settings_of(topic: &Topic) -> TopicSettings {
+pub(super) fn settings_of(topic: &Topic) -> TopicSettings {
     let resolved = DynamicConfigs::default().resolve(&topic.settings, TopicDefaults::default());
     resolved.expect("they were validated")
 }
@@ -403,6 +403,7 @@ impl World {
 
     pub(super) fn check_retention(&mut self, id: NodeId) {
         let now = self.now(id, Canary::TrustedClock);
+        self.allow_retention(now.expiry_ms);
         let engine = self.running(id);
         for topic in engine.metadata.state().topics() {
             let settings = settings_of(topic);

@@ -14,7 +14,8 @@ use laminarmq_core::metadata::{Command, MetadataMachine, OpenReplicas};
 use laminarmq_core::shard::{Input, Output, QueueInput, Shard, ShardError, ShardTypeConfig};
 use laminarmq_core::wall_clock::Reading;
 use laminarmq_replica::journal::Journal;
-use laminarmq_replica::{GroupId, LogIndex, PersistJob, RaftStateFile, TrimTo};
+use laminarmq_replica::{FetchPlan, GroupId, LogIndex, PersistJob, RaftStateFile, TrimTo};
+use tokio::sync::oneshot::Sender;
 
 use super::backups::{Compaction, Process};
 use super::consumers::ConsumerCall;
@@ -41,7 +42,7 @@ pub(super) struct Simulated;
 impl ShardTypeConfig for Simulated {
     type Env = Disk;
     type AppendReply = Option<AppendCall>;
-    type ReadReply = Call;
+    type ReadReply = ReadCall;
     type LookupReply = ();
     type MeasureReply = ();
     type CommandReply = Requester;
@@ -60,6 +61,13 @@ pub(super) enum AppendCall {
     Queue(QueueAppend),
     Mirror(MirrorCall),
     Transaction(Caller),
+}
+
+/// Who waits for the plan of a fetch.
+pub(super) enum ReadCall {
+    Consumer(Call),
+    /// The agent of the backup, which uploads a tier.
+    Agent(Sender<Result<FetchPlan<Disk>, ShardError>>),
 }
 
 /// Who waits for the response of a group's coordinator.
@@ -308,7 +316,7 @@ impl World {
         if disk.is_cut() || disk.has_failed() {
             return self.failed(id, "a sync has failed");
         }
-        Ok(())
+        self.check_tiers(id)
     }
 
     #[expect(clippy::too_many_lines, reason = "older than the limit")]
@@ -392,11 +400,11 @@ impl World {
             Output::Appended {
                 result: Err(error), ..
             } => self.note(format_args!("{id} rejects a batch: {error}")),
-            Output::Read { reply, mut results } => results
-                .pop()
-                .into_iter()
-                .flatten()
-                .try_for_each(|plan| self.fetched(id, reply, plan))?,
+            Output::Read { reply, mut results } => match (reply, results.pop()) {
+                (ReadCall::Consumer(call), Some(Ok(plan))) => self.fetched(id, call, plan)?,
+                (ReadCall::Agent(reply), Some(result)) => drop(reply.send(result)),
+                _ => {}
+            },
             Output::Trimmed {
                 reply: Some(call),
                 result: Ok(_),

@@ -12,7 +12,7 @@ use laminarmq_kafka::batch::Compression;
 use laminarmq_replica::{FetchPlan, FetchQuery, GroupId, Isolation, Offset, TrimTo};
 
 use super::backups::KEYS;
-use super::engine::AppendCall;
+use super::engine::{AppendCall, ReadCall};
 use super::mirrors::{MIRRORED, MIRRORED_PARTITIONS};
 use super::transactions::{OUTPUT_PARTITIONS, OUTPUTS};
 use super::world::{Changes, DAY_MS, Event, START_MS, World, number};
@@ -97,6 +97,7 @@ impl World {
         if let Some(id) = self.pick_node(METADATA_GROUP)
             && let Some(command) = self.next_command(id)
         {
+            self.expect_in_tiers(&command);
             self.request(id, &command);
         }
     }
@@ -132,7 +133,7 @@ impl World {
         }
     }
 
-    fn configs_of(&self, topic: &str, segment_bytes: u64) -> BTreeMap<String, String> {
+    pub(super) fn configs_of(&self, topic: &str, segment_bytes: u64) -> BTreeMap<String, String> {
         // The timestamps of records are close to 0, so they expire a day after the start.
         let retention = if topic == TOPIC {
             START_MS + DAY_MS
@@ -160,12 +161,14 @@ impl World {
             .into_iter()
             .take(count)
             .chain(self.backups.is_some().then_some(KEYS))
+            .chain(self.topics_for_tiers())
             .chain(self.queues.topics())
             .chain(self.mirrors.topic())
     }
 
     fn next_command(&mut self, id: NodeId) -> Option<Command> {
         let (new_id, choice) = (Uuid(self.random_bytes()()), self.random.below(8));
+        let tier_random = self.tiers.as_ref().map(|_| self.random.fork());
         let other = Some(self.random.pick(&["a", "b"]))
             .filter(|_| !self.is_calm() && self.restores.is_none());
         let state = self.engine(id)?.metadata.state();
@@ -195,12 +198,17 @@ impl World {
             default_partitions: u32::try_from(self.partitions_of(name)).ok()?,
             defaults: TopicDefaults::default(),
             partitions_max: 100,
+            has_backup: true,
         };
         policy.follow(state.registry());
         if self.changes == Changes::Pair {
             policy.nodes = vec![state.registry().sole_voter()?];
         }
-        let settings = self.configs_of(name, 2_000 + choice).into_iter();
+        let mut settings = self.configs_of(name, 2_000 + choice);
+        if let Some(random) = tier_random {
+            Self::add_tier_configs(name, random, &mut settings);
+        }
+        let settings = settings.into_iter();
         let Some(topic) = state.topic(name) else {
             let settings = settings.map(|(name, value)| (name, Some(value))).collect();
             let requested = NewTopic {
@@ -329,8 +337,9 @@ impl World {
             return;
         };
         let trims = !self.is_calm() && self.random.per_mille(30);
+        let back = if self.tiers.is_some() { 120 } else { 12 };
         let observed = &mut self.topics.partitions[partition];
-        let about = (observed.records.len() as u64).saturating_sub(self.random.below(12));
+        let about = (observed.records.len() as u64).saturating_sub(self.random.below(back));
         let (offset, reply) = (
             Offset(about),
             Call {
@@ -341,6 +350,7 @@ impl World {
         );
         let input = if trims {
             observed.history.to_delete = about.max(observed.history.to_delete);
+            self.allow_trim(group, about);
             Input::Trim {
                 group,
                 to: TrimTo::Offset(offset),
@@ -360,7 +370,7 @@ impl World {
                     epoch: None,
                     from: ReadFrom::Leader,
                 }],
-                reply,
+                reply: ReadCall::Consumer(reply),
             }
         };
         self.running(id).inputs.push(input);
@@ -370,8 +380,11 @@ impl World {
         &mut self,
         id: NodeId,
         call: Call,
-        plan: FetchPlan<Disk>,
+        mut plan: FetchPlan<Disk>,
     ) -> Result<(), Broken> {
+        if call.about >= self.known_start(plan.group) {
+            self.fill_from_tier(&mut plan)?;
+        }
         // A leader whose batches wait for disk space applies trims before their commit.
         let may_be_early = self
             .replica(id, plan.group)

@@ -13,7 +13,7 @@ use laminarmq_core::wall_clock::{Reading, WallClock};
 use laminarmq_replica::journal::Checkpoint;
 use laminarmq_replica::{DiskJob, GroupId, MembershipAt};
 
-use super::backups::{Agents, BackupEvent, Backups};
+use super::backups::{Agents, BackupEvent, Backups, Tiers};
 use super::consumers::{self, Consumers};
 use super::directory::Directory;
 use super::disks::{Hang, LastHang};
@@ -158,6 +158,8 @@ pub(super) struct World {
     pub(super) backups: Option<Box<Backups>>,
     /// Set in each cluster that has a backup.
     pub(super) agents: Option<Agents>,
+    /// Set in each cluster of the scenario of tiers.
+    pub(super) tiers: Option<Box<Tiers>>,
     /// Whether retention deletes nothing, as after a restore from a backup.
     pub(super) suspends_expiry: bool,
     pub(super) fault_every_millis: u64,
@@ -196,8 +198,12 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
     let mut random = Random::new(plan.seed, 3);
     let (changes, founders) = match options.scenario {
         Scenario::Pair => (Changes::Pair, 2),
-        Scenario::Backups if plan.seed.is_multiple_of(5) => (Changes::Redundant, 3),
-        Scenario::Restores | Scenario::Backups => (Changes::Any, random.pick(&[1, 3])),
+        Scenario::Backups | Scenario::Tiers if plan.seed.is_multiple_of(5) => {
+            (Changes::Redundant, 3)
+        }
+        Scenario::Restores | Scenario::Backups | Scenario::Tiers => {
+            (Changes::Any, random.pick(&[1, 3]))
+        }
         Scenario::Membership if plan.seed.is_multiple_of(8) => (Changes::Pair, 2),
         Scenario::Membership => random.pick(&[
             (Changes::Any, 1),
@@ -241,6 +247,7 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
         Scenario::Restores => world.prepare_restores(),
         Scenario::Queues => world.prepare_queues(),
         Scenario::Backups => world.prepare_backups(plan),
+        Scenario::Tiers => world.prepare_tiers(plan),
         Scenario::Mirrors => world.prepare_mirrors(plan.faults_millis),
         _ => {}
     }
@@ -297,6 +304,7 @@ impl World {
             restores: None,
             backups: None,
             agents: None,
+            tiers: None,
             suspends_expiry: false,
             fault_every_millis: random.pick(if changes == Changes::None {
                 &[400, 900, 1_800]

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use futures_util::future::join3;
-use laminarmq_backup::{Agent, Bucket, Config, run_holds, run_leader, run_uploads};
+use futures_util::future::join4;
+use laminarmq_backup::{Agent, Bucket, Config, run_holds, run_leader, run_tiers, run_uploads};
 use laminarmq_core::features::Feature;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::metadata::Command;
@@ -17,7 +17,8 @@ use tokio::sync::oneshot::Sender;
 
 use super::BackupEvent;
 use super::executor::Executor;
-use super::host::{HostRequest, SimulatedHost, View};
+use super::host::{HostRequest, SimulatedHost, StableRead, View};
+use super::rivals::Author;
 use super::store::{Operation, Response};
 use crate::clock::Time;
 use crate::disk::{Disk, lock};
@@ -34,6 +35,8 @@ pub(in crate::nodes) struct Agents {
     step_millis: u64,
     /// The ends of the shortages of disk space.
     pub(super) short_until: BTreeMap<NodeId, Time>,
+    /// The ends of milder ones, in which nodes evict tiered records, but keep their holds.
+    pub(super) crowded_until: BTreeMap<NodeId, Time>,
     /// The requests that have not left for the store yet.
     pub(super) outbox: Vec<(Operation, Sender<Response>)>,
 }
@@ -51,6 +54,7 @@ pub(in crate::nodes) enum AgentEvent {
     Wake(Sender<()>),
     /// For the process of a node that has this lifetime.
     Shard(NodeId, u64, BackupInput<Disk>),
+    ReadStable(NodeId, u64, StableRead),
     Request {
         from: NodeId,
         to: NodeId,
@@ -73,6 +77,7 @@ impl Agents {
             config,
             step_millis,
             short_until: BTreeMap::new(),
+            crowded_until: BTreeMap::new(),
             outbox: Vec::new(),
         }
     }
@@ -87,8 +92,15 @@ impl Process {
         };
         let agent = Arc::new(Agent::new(host.clone(), bucket, config));
         let (mut executor, it) = (Executor::default(), Arc::clone(&agent));
-        executor
-            .spawn(async move { join3(run_holds(&it), run_leader(&it), run_uploads(&it)).await });
+        executor.spawn(async move {
+            join4(
+                run_holds(&it),
+                run_leader(&it),
+                run_uploads(&it),
+                run_tiers(&it),
+            )
+            .await
+        });
         Self {
             agent,
             host,
@@ -200,6 +212,12 @@ impl World {
             .short_until
             .get(&id)
             .is_some_and(|it| now < *it);
+        let is_crowded = self
+            .agents()
+            .crowded_until
+            .get(&id)
+            .is_some_and(|end| now < *end);
+        let is_copy = Author::named(&self.agents().config.cluster_id) == Author::Copy;
         let engine = self.engine(id).expect("it runs");
         let (state, unreachable) = (engine.metadata.state(), engine.liveness.unreachable_nodes());
         let mut peers = self.others(id);
@@ -214,6 +232,8 @@ impl World {
             topics: state.topics().cloned().collect(),
             claims: state.backup().clone(),
             is_short_of_space,
+            is_crowded,
+            suspends_expiry: is_copy,
         }
     }
 
@@ -248,6 +268,12 @@ impl World {
                 self.propose(id, &Command::Backup(command).encode().into(), requester);
             }
             HostRequest::Shard(input) => self.send_to_shard(id, input),
+            HostRequest::ReadStable(read) => {
+                self.within(
+                    20,
+                    AgentEvent::ReadStable(id, self.nodes[&id].lifetime, read).into(),
+                );
+            }
             HostRequest::Store(operation, reply) => self.agents().outbox.push((operation, reply)),
         }
     }
@@ -294,6 +320,11 @@ impl World {
             AgentEvent::Shard(id, lifetime, input) => {
                 if self.is_running(id, lifetime) {
                     self.running(id).inputs.push(Input::Backup(input));
+                }
+            }
+            AgentEvent::ReadStable(id, lifetime, read) => {
+                if self.is_running(id, lifetime) {
+                    self.running(id).inputs.push(read.into_input());
                 }
             }
             AgentEvent::Request {

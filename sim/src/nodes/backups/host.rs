@@ -10,23 +10,29 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, StreamExt, TryFutureExt};
 use laminarmq::Record;
 use laminarmq_backup::{
-    AttachedFiles, AttachmentError, Creation, Host, Layout, Listed, Store, StoreError,
+    AttachedFiles, AttachmentError, Creation, FreeSpace, Host, Layout, Listed, StableBatches,
+    Store, StoreError,
 };
 use laminarmq_core::host::Now;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::{BackupClaims, BackupCommand, Topic};
-use laminarmq_core::shard::ShardError;
 use laminarmq_core::shard::backup::{BackupInput, Export, Exported, ShardAnswer, ShardRequest};
+use laminarmq_core::shard::{Input, Read, ReadFrom, ShardError};
+use laminarmq_replica::{FetchPlan, FetchQuery, GroupId, Isolation, Offset};
 use tokio::sync::oneshot::{self, Sender};
 
 use super::store::{Operation, Response, slice};
 use crate::clock::Time;
 use crate::disk::{Disk, lock};
+use crate::nodes::controller::settings_of;
+use crate::nodes::engine::{ReadCall, Simulated};
 use crate::nodes::world::START_MS;
 use crate::random::Random;
 use crate::trace::Hash;
 
 const COMMIT_WAIT_MAX: Duration = Duration::from_secs(1);
+/// The size of its disk as an agent sees it. The free part follows from the faults, not from the files.
+const DISK_BYTES: u64 = 100_000;
 
 pub(super) enum HostRequest {
     Sleep(Duration, Sender<()>),
@@ -35,7 +41,29 @@ pub(super) enum HostRequest {
     Respond(NodeId, Bytes, Sender<Bytes>),
     Commit(BackupCommand, Sender<()>),
     Shard(BackupInput<Disk>),
+    ReadStable(StableRead),
     Store(Operation, Sender<Response>),
+}
+
+pub(in crate::nodes) struct StableRead {
+    group: GroupId,
+    query: FetchQuery,
+    reply: Sender<Result<FetchPlan<Disk>, ShardError>>,
+}
+
+impl StableRead {
+    pub(super) fn into_input(self) -> Input<Simulated> {
+        let read = Read {
+            group: self.group,
+            query: self.query,
+            epoch: None,
+            from: ReadFrom::Leader,
+        };
+        Input::Read {
+            reads: vec![read],
+            reply: ReadCall::Agent(self.reply),
+        }
+    }
 }
 
 /// The state of the node when its tasks are polled.
@@ -47,6 +75,10 @@ pub(super) struct View {
     pub(super) topics: Vec<Arc<Topic>>,
     pub(super) claims: BackupClaims,
     pub(super) is_short_of_space: bool,
+    /// Whether it needs the space of tiered records.
+    pub(super) is_crowded: bool,
+    /// Set on copies of the data directories, whose retention would delete objects of the original cluster.
+    pub(super) suspends_expiry: bool,
 }
 
 pub(super) struct SimulatedHost {
@@ -163,8 +195,12 @@ impl Host for SimulatedHost {
 
     fn layout(&self) -> Layout {
         let mut layout = Layout::default();
-        for topic in &lock(&self.view).topics {
+        let view = lock(&self.view);
+        for topic in &view.topics {
+            let mut settings = settings_of(topic);
+            settings.is_expiry_suspended |= view.suspends_expiry;
             layout.include(topic);
+            layout.tier(topic, &settings);
         }
         layout
     }
@@ -213,6 +249,48 @@ impl Host for SimulatedHost {
                 rewrites,
             })
         })
+    }
+
+    fn read_stable(
+        &self,
+        group: GroupId,
+        offset: Offset,
+        max_bytes: u64,
+    ) -> BoxFuture<'_, Result<StableBatches, ShardError>> {
+        Box::pin(async move {
+            let query = FetchQuery {
+                offset,
+                // No log of a run reaches the limit of one read.
+                max_bytes: max_bytes.min(self.pick(&[300, 2_000, u64::MAX])),
+                at_least_one: true,
+                isolation: Isolation::ReadCommitted,
+            };
+            let planning = self.request(|reply| {
+                HostRequest::ReadStable(StableRead {
+                    group,
+                    query,
+                    reply,
+                })
+            });
+            let plan = planning.await.ok_or(ShardError::Closing)??;
+            self.pause(&[0, 1, 2, 20]).await;
+            Ok(StableBatches::read(plan)?)
+        })
+    }
+
+    fn free_space(&self) -> FreeSpace {
+        let view = lock(&self.view);
+        let free = if view.is_short_of_space {
+            0
+        } else if view.is_crowded {
+            DISK_BYTES / 4
+        } else {
+            DISK_BYTES
+        };
+        FreeSpace {
+            free,
+            total: DISK_BYTES,
+        }
     }
 
     fn is_short_of_space(&self) -> bool {

@@ -12,6 +12,7 @@
 //! coverage    counts the forms in which points have their logs
 //! keys        a compacted topic, with its producer and its group
 //! rivals      a second cluster on the same prefix
+//! tiers       tiered topics, in a scenario of their own
 //! ```
 
 mod agents;
@@ -25,6 +26,7 @@ mod recovery;
 mod restored;
 mod rivals;
 mod store;
+mod tiers;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -40,6 +42,8 @@ pub(super) use self::keys::{Compaction, KEYS};
 use self::points::Points;
 use self::rivals::{Author, Rival};
 use self::store::{ObjectStore, StoreRequest};
+use self::tiers::TierEvent;
+pub(super) use self::tiers::Tiers;
 use super::transactions::TransactionClients;
 use super::world::{Changes, Event, World};
 use crate::checkers::Broken;
@@ -72,6 +76,7 @@ pub(super) enum BackupEvent {
     Compact,
     Fault,
     RunRival,
+    Tier(TierEvent),
 }
 
 impl From<BackupEvent> for Event {
@@ -152,6 +157,7 @@ impl World {
             BackupEvent::WriteKeys => self.write_keys(),
             BackupEvent::Compact => self.compact_keys()?,
             BackupEvent::RunRival => self.run_rival()?,
+            BackupEvent::Tier(event) => self.on_tier_event(&event)?,
             BackupEvent::Fault => {
                 self.within(1_000, BackupEvent::Fault.into());
                 self.inject_backup_fault();
@@ -178,6 +184,13 @@ impl World {
                 self.agents().short_until.insert(id, until);
             }
             20..35 => self.copy_cluster(),
+            35..60 if self.tiers.is_some() => {
+                let id = self.random.pick(&self.ids);
+                self.note(format_args!(
+                    "{id} needs the space of tiered records until {until:?}"
+                ));
+                self.agents().crowded_until.insert(id, until);
+            }
             _ => {}
         }
     }

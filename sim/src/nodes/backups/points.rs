@@ -12,6 +12,7 @@ use super::coverage::Coverage;
 use super::executor::complete;
 use super::recovery::download;
 use super::rivals::Author;
+use super::tiers::has_trims;
 use crate::checkers::Broken;
 use crate::clock::Time;
 use crate::disk::lock;
@@ -46,7 +47,25 @@ fn point_at(path: &str) -> Option<PointId> {
     Some((history.parse().ok()?, number.parse().ok()?))
 }
 
+fn is_of_tier(path: &str) -> bool {
+    path.contains("/tier/")
+}
+
 impl Points {
+    /// The number of objects of an expired point that only the points of other histories still need.
+    fn count_borrowed(&self, history: HistoryId, expired: &StoredPoint) -> u64 {
+        let is_only_borrowed = |path: &&String| {
+            let users = self
+                .present
+                .iter()
+                .filter(|(_, point)| point.needed.contains(*path));
+            let mut histories = users.map(|((user, _), _)| *user).peekable();
+            histories.peek().is_some() && histories.all(|user| user != history)
+        };
+        let of_tiers = expired.needed.iter().filter(|path| is_of_tier(path));
+        of_tiers.filter(is_only_borrowed).count() as u64
+    }
+
     pub(super) fn has_expired(&self, path: &str) -> bool {
         point_at(path).is_some_and(|it| self.expired.contains(&it))
     }
@@ -98,7 +117,7 @@ impl World {
         let memory = self.random.pick(&[0, 5_000, 1 << 20]);
         let logs = complete(download(&history, &point, memory)).map_err(unreadable)?;
         self.note(format_args!("{} has {:?}", point.cluster_id, point.summary));
-        let stored = StoredPoint {
+        let mut stored = StoredPoint {
             author: Author::named(&point.cluster_id),
             time: Time::default().after_millis(point.summary.time_ms.abs_diff(START_MS)),
             is_complete: point.summary.is_complete(),
@@ -113,8 +132,16 @@ impl World {
             .points
             .coverage
             .count(history.id, &point, &catalog_paths, &mut self.counts);
-        let mut restored = self.start_restored(&point.catalog, logs)?;
+        self.secure_tiers(stored.author, stored.time, &point.catalog);
+        let tiers = self.tiers_of(stored.author);
+        let tiers = tiers.map(|tiers| tiers.restored(&point.catalog, store.clone()));
+        let mut restored = self.start_restored(&point.catalog, logs, tiers)?;
         self.check_contents(&point, &stored, &restored.read_contents()?)?;
+        if let Some(tiers) = &restored.tiers {
+            stored.needed.extend(tiers.objects_of(&point.catalog)?);
+            stored.needed.append(&mut lock(&store.paths_read));
+            self.counts.restored_tier_reads += std::mem::take(&mut restored.counts.tier_reads);
+        }
         if stored.is_kept {
             self.counts.kept_points += 1;
             complete(history.keep(number)).map_err(unreadable)?;
@@ -122,7 +149,7 @@ impl World {
         match stored.author {
             Author::Original if stored.is_complete => {
                 self.backups().points.last_complete = stored.time;
-                self.offer_as_rival(restored, stored.time);
+                self.offer_as_rival(restored, &point.catalog, stored.time)?;
             }
             Author::Original => {}
             Author::Copy => self.counts.points_of_copies += 1,
@@ -172,8 +199,8 @@ impl World {
             .iter()
             .filter(|(name, _)| !is_internal(name))
         {
-            // Clients delete records of these two.
-            let is_held = !backups.has_shortages && ![TOPIC, OUTPUTS].contains(&topic.as_str());
+            let is_trimmed = [TOPIC, OUTPUTS].contains(&topic.as_str()) || has_trims(topic);
+            let is_held = !backups.has_shortages && !is_trimmed;
             for (number, group) in logs.groups.iter().enumerate() {
                 let partition = contents.partition(topic, number);
                 let (start, saved) = (
@@ -209,6 +236,14 @@ impl World {
             return ended.into_iter().try_for_each(|id| self.check_expiry(id));
         }
         self.counts.expired_objects += 1;
+        self.counts.expired_tier_objects += u64::from(is_of_tier(path));
+        for author in [Author::Original, Author::Restored] {
+            if let Some(tiers) = self.running_tiers(author) {
+                tiers
+                    .check_deletion(path)
+                    .map_err(|failure| format!("in the cluster {author:?}, {failure}"))?;
+            }
+        }
         match self
             .backups()
             .points
@@ -226,8 +261,13 @@ impl World {
     fn check_expiry(&mut self, id @ (history, number): PointId) -> Result<(), Broken> {
         self.counts.expired_points += 1;
         let (now, retention) = (self.clock.now(), self.agents().config.retention);
-        let points = &mut self.backups().points;
+        let points = &mut self
+            .backups
+            .as_mut()
+            .expect("this is the original cluster")
+            .points;
         let point = points.present.remove(&id).expect("it was in the store");
+        self.counts.borrowed_objects += points.count_borrowed(history, &point);
         points.expired.insert(id);
         let is_recent = |point: &StoredPoint| {
             retention.is_none_or(|retention| now < point.time.after_millis(millis(retention)))

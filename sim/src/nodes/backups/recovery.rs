@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 
 use laminarmq::{Append, Log, LogOptions, poll_ready};
-use laminarmq_backup::{BackupError, Catalog, Download, Entry, History, Point};
+use laminarmq_backup::{BackupError, Catalog, Download, Entry, History, HistoryId, Point};
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::metadata::{LocalReplicas, RecoveredMetadata};
 use laminarmq_core::restore::{ORIGIN_MS, term_after};
@@ -60,8 +60,10 @@ pub(super) async fn download(
     Ok(logs)
 }
 
+/// A cluster that borrows tiers begins with the `history` that has its mark.
 pub(super) fn recover(
     catalog: &Catalog,
+    history: Option<HistoryId>,
     mut logs: Logs,
     node: NodeId,
     directory: &mut Directory,
@@ -87,7 +89,11 @@ pub(super) fn recover(
             .into());
         }
     }
+    let location = old.backup_location().to_owned();
     let mut metadata = old.renew(&[node]);
+    if let Some(history) = history {
+        metadata.begin_history(history.0, location);
+    }
     let mut new = NewDirectory {
         directory,
         node,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laminarmq_backup::Catalog;
+use laminarmq_backup::{Catalog, HistoryId};
 use laminarmq_core::groups::{Answer, Request};
 use laminarmq_core::host::Output;
 use laminarmq_core::topics::is_internal;
@@ -12,8 +12,9 @@ use laminarmq_replica::{LogIndex, Replica};
 use super::checker::{Contents, Partition, Unfinished};
 use super::keys::{KEYS, READER};
 use super::recovery::{Logs, recover};
+use super::tiers::Tiers;
 use crate::checkers::Broken;
-use crate::consumer::read_all;
+use crate::consumer::{Fill, read_all};
 use crate::disk::Disk;
 use crate::nodes::engine::GroupReply;
 use crate::nodes::transactions::{GROUP, committed_values};
@@ -36,12 +37,15 @@ impl World {
         &mut self,
         catalog: &Catalog,
         logs: Logs,
+        tiers: Option<Box<Tiers>>,
     ) -> Result<Box<Self>, Broken> {
         let (mut restored, now) = (self.another_cluster(), self.clock.now());
         let id = restored.ids[0];
         let entries = logs.values().flat_map(|it| &it.entries);
         self.counts.restored_fillers += entries.filter(|it| it.count > 1).count() as u64;
-        recover(catalog, logs, id, &mut restored.node(id).directory)
+        let history = tiers.as_ref().map(|_| HistoryId(self.random.next()));
+        restored.tiers = tiers;
+        recover(catalog, history, logs, id, &mut restored.node(id).directory)
             .map_err(|error| format!("it cannot be restored: {error}"))?;
         restored.clock.at(now, Event::Start(id));
         while let Some(event) = restored.clock.advance(now.after_millis(START_MILLIS_MAX)) {
@@ -85,7 +89,9 @@ impl World {
             reader_offset: self.read_offsets(READER)?.remove(&0).unwrap_or(0),
             transactions_with_offsets: self.read_offsets(GROUP)?.into_keys().collect(),
         };
-        let engine = self.running(self.ids[0]);
+        self.read_all_tiers()?;
+        let engine = self.engine(self.ids[0]).expect("it has started");
+        let read = |replica| read_partition(replica, &|plan| self.fill_from_tier(plan));
         for topic in engine
             .metadata
             .state()
@@ -98,7 +104,7 @@ impl World {
                 .map(|it| engine.shard.replica(it.group).expect("it leads"));
             contents.topics.insert(
                 topic.name.clone(),
-                replicas.map(read_partition).collect::<Result<_, _>>()?,
+                replicas.map(read).collect::<Result<_, _>>()?,
             );
         }
         Ok(contents)
@@ -150,7 +156,7 @@ impl World {
     }
 }
 
-fn read_partition(replica: &Replica<Disk>) -> Result<Partition, Broken> {
+fn read_partition(replica: &Replica<Disk>, fill: Fill<'_>) -> Result<Partition, Broken> {
     let mut unfinished = BTreeMap::new();
     for (group, ledger) in replica.ledgers() {
         unfinished.insert(group.to_string(), read_unfinished(replica, ledger));
@@ -158,7 +164,7 @@ fn read_partition(replica: &Replica<Disk>) -> Result<Partition, Broken> {
     Ok(Partition {
         start: replica.start_offset().get(),
         end: replica.high_watermark().get(),
-        values: committed_values(replica)?,
+        values: committed_values(replica, fill)?,
         unfinished,
     })
 }

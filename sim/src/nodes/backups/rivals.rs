@@ -1,10 +1,12 @@
 //! A second cluster that uses the same prefix for a while. It has its own events, and follows the time of the original one.
 
-use laminarmq_backup::{Config, HistoryId};
+use laminarmq_backup::{Bucket, Catalog, Config, HistoryId};
 use laminarmq_replica::DirectoryOrigin;
 
 use super::BackupEvent;
 use super::agents::Agents;
+use super::executor::complete;
+use super::tiers::{TierEvent, Tiers};
 use crate::checkers::Broken;
 use crate::clock::Time;
 use crate::nodes::world::{Event, Node, World};
@@ -29,6 +31,8 @@ pub(super) struct Rival {
     /// Set until it starts.
     planned: Option<Author>,
     cluster: Option<Box<World>>,
+    /// Those of the cluster after its end, for its points that arrive later.
+    ended_tiers: Option<Box<Tiers>>,
     /// It has what was acknowledged before this time.
     pub(super) forked: Time,
     ends: Time,
@@ -56,6 +60,7 @@ impl Rival {
         Self {
             planned,
             cluster: None,
+            ended_tiers: None,
             forked: Time::default(),
             ends: Time::default(),
         }
@@ -84,6 +89,7 @@ impl World {
             copy.clock.at(start, Event::Start(*id));
         }
         copy.ids.clone_from(&self.ids);
+        copy.tiers = self.tiers.as_deref().map(Tiers::copied);
         if start == now && self.random.per_mille(700) {
             // Both are ready when the store returns.
             self.backups().store.down_until = now.after_millis(3_000);
@@ -92,9 +98,61 @@ impl World {
     }
 
     /// May continue a cluster that was restored from a complete point of this time.
-    pub(super) fn offer_as_rival(&mut self, restored: Box<Self>, time: Time) {
-        if self.backups().rival.planned == Some(Author::Restored) && self.random.per_mille(200) {
-            self.start_rival(restored, time, self.clock.now());
+    pub(super) fn offer_as_rival(
+        &mut self,
+        mut restored: Box<Self>,
+        catalog: &Catalog,
+        time: Time,
+    ) -> Result<(), Broken> {
+        if self.backups().rival.planned != Some(Author::Restored) || !self.random.per_mille(200) {
+            return Ok(());
+        }
+        if restored.tiers.is_some() {
+            let metadata = restored.running(restored.ids[0]).metadata.state();
+            let bucket = Bucket {
+                store: self.backups().store.direct(),
+                cipher: None,
+            };
+            let history = bucket.history(HistoryId(metadata.backup().history));
+            let tiers = catalog.logs.values().filter_map(|log| log.tier.as_deref());
+            complete(history.mark_borrowed(1, self.random.next(), tiers))
+                .map_err(|error| format!("its tiers cannot be marked: {error}"))?;
+            restored.within(100, TierEvent::Read.into());
+        }
+        self.start_rival(restored, time, self.clock.now());
+        Ok(())
+    }
+
+    /// `None` unless that cluster runs, and has tiers.
+    pub(super) fn running_tiers(&mut self, author: Author) -> Option<&mut Tiers> {
+        if author == Author::Original {
+            return self.tiers.as_deref_mut();
+        }
+        let cluster = self.backups().rival.cluster.as_mut()?;
+        let is_author = cluster.agents().config.cluster_id == author.name();
+        cluster.tiers.as_deref_mut().filter(|_| is_author)
+    }
+
+    /// Those of the author of a point.
+    pub(super) fn tiers_of(&self, author: Author) -> Option<&Tiers> {
+        let rival = &self.backups.as_ref()?.rival;
+        match (author, &rival.cluster) {
+            (Author::Original, _) => self.tiers.as_deref(),
+            (_, Some(cluster)) => cluster.tiers.as_deref(),
+            (_, None) => rival.ended_tiers.as_deref(),
+        }
+    }
+
+    /// A point allows evictions in its cluster, and in a copy that was made after it had begun.
+    pub(super) fn secure_tiers(&mut self, author: Author, time: Time, catalog: &Catalog) {
+        let is_inherited = author == Author::Original && time <= self.backups().rival.forked;
+        for owner in [Some(author), is_inherited.then_some(Author::Copy)]
+            .into_iter()
+            .flatten()
+        {
+            if let Some(tiers) = self.running_tiers(owner) {
+                tiers.on_point(catalog);
+            }
         }
     }
 
@@ -109,10 +167,20 @@ impl World {
             cluster_id: author.name().to_owned(),
             ..self.agents().config.clone()
         };
-        cluster.agents = Some(Agents::new(config, 1));
+        let mut agents = Agents::new(config, 1);
+        if cluster.tiers.is_some() {
+            // It evicts whatever it may.
+            let ends = cluster
+                .ids
+                .iter()
+                .map(|id| (*id, start.after_millis(LIFE_MILLIS)));
+            agents.crowded_until.extend(ends);
+        }
+        cluster.agents = Some(agents);
         self.backups().rival = Rival {
             planned: None,
             cluster: Some(cluster),
+            ended_tiers: None,
             forked,
             ends: start.after_millis(LIFE_MILLIS),
         };
@@ -128,6 +196,7 @@ impl World {
                 .iter()
                 .filter_map(|id| cluster.backup_error(*id))
                 .any(|it| it.contains(RESTART_ADVICE));
+            rival.ended_tiers = cluster.tiers.take();
             self.counts.refused_copies += u64::from(is_refused);
             return Ok(());
         }
@@ -138,7 +207,9 @@ impl World {
         }
         cluster.run_agents();
         let requests = std::mem::take(&mut cluster.agents().outbox);
+        let tier_reads = std::mem::take(&mut cluster.counts.tier_reads);
         rival.cluster = Some(cluster);
+        self.counts.borrowed_reads += tier_reads;
         for (operation, reply) in requests {
             self.send_to_store(operation, reply);
         }

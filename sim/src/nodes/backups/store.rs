@@ -68,6 +68,16 @@ pub(super) fn slice(object: &Bytes, range: Range<u64>) -> Bytes {
     object.slice(clamp(range.start)..clamp(range.end))
 }
 
+impl DirectStore {
+    /// The same objects, with notes of its own.
+    pub(super) fn another(&self) -> Arc<Self> {
+        Arc::new(Self {
+            objects: Arc::clone(&self.objects),
+            paths_read: Mutex::default(),
+        })
+    }
+}
+
 impl ObjectStore {
     pub(super) fn new(faults_per_mille: u64) -> Self {
         Self {
@@ -199,7 +209,10 @@ impl Store for DirectStore {
         content: Bytes,
     ) -> BoxFuture<'a, Result<Creation, StoreError>> {
         let before = lock(&self.objects).insert(path.to_owned(), content);
-        assert!(before.is_none(), "a point is kept once");
+        assert!(
+            before.is_none(),
+            "a point is kept once, and a restore marks its tiers once"
+        );
         ready(Ok(Creation::Created)).boxed()
     }
 

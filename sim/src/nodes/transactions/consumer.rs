@@ -15,6 +15,7 @@ use super::checker::{self, Fetched};
 use super::producers::{GROUP, offset_key};
 use super::{Caller, OUTPUT_PARTITIONS, OUTPUTS};
 use crate::checkers::Broken;
+use crate::consumer::Fill;
 use crate::disk::Disk;
 use crate::nodes::engine::GroupReply;
 use crate::nodes::world::{Event, World};
@@ -29,19 +30,25 @@ struct Response {
 }
 
 /// Fetches, and treats the batches as Kafka's clients do.
-fn fetch(replica: &Replica<Disk>, offset: u64, max_bytes: u64) -> Result<Response, Broken> {
+fn fetch(
+    replica: &Replica<Disk>,
+    offset: u64,
+    max_bytes: u64,
+    fill: Fill<'_>,
+) -> Result<Response, Broken> {
     let query = FetchQuery {
         offset: Offset(offset),
         max_bytes,
         at_least_one: true,
         isolation: Isolation::ReadCommitted,
     };
-    let plan = match replica.fetch(query) {
+    let mut plan = match replica.fetch(query) {
         Err(FetchError::NotAvailable | FetchError::OutOfRange { .. }) => {
             return Ok(Response::default());
         }
         plan => plan.map_err(|error| error.to_string())?,
     };
+    fill(&mut plan)?;
     let mut response = Response {
         is_searched: plan.aborted.known().is_none(),
         ..Response::default()
@@ -97,9 +104,13 @@ impl World {
                 .high_watermark()
                 .get()
                 .saturating_sub(back)
-                .max(replica.start_offset().get());
+                .max(replica.start_offset().get())
+                .max(self.known_start(group));
+            let response = fetch(replica, offset, max_bytes, &|plan| {
+                self.fill_from_tier(plan)
+            });
             let response = self
-                .unless_suspect(id, group, fetch(replica, offset, max_bytes))?
+                .unless_suspect(id, group, response)?
                 .unwrap_or_default();
             self.counts.abort_searches += u64::from(response.is_searched);
             self.counts.aborted_reads +=
@@ -108,6 +119,7 @@ impl World {
                 .map_err(|it| format!("node {id}: {it}"))?;
             if partition > 0 && !self.is_calm() && self.random.per_mille(20) {
                 self.queues.trim_requested(OUTPUTS, partition, offset);
+                self.allow_trim(group, offset);
                 let to = TrimTo::Offset(Offset(offset));
                 self.running(id).inputs.push(Input::Trim {
                     group,
@@ -246,7 +258,8 @@ impl World {
             all.extend(
                 replica
                     .map(|it| {
-                        Ok::<_, Broken>((partition, it.start_offset().get(), read_all(it, 700)?))
+                        let records = read_all(it, 700, &|plan| self.fill_from_tier(plan))?;
+                        Ok::<_, Broken>((partition, it.start_offset().get(), records))
                     })
                     .transpose()?,
             );
@@ -266,17 +279,22 @@ impl World {
 /// The values that a consumer with `read_committed` gets, by offset.
 pub(in crate::nodes) fn committed_values(
     replica: &Replica<Disk>,
+    fill: Fill<'_>,
 ) -> Result<BTreeMap<u64, String>, Broken> {
-    let committed = read_all(replica, 1 << 20)?
+    let committed = read_all(replica, 1 << 20, fill)?
         .into_iter()
         .filter(|it| !it.is_aborted);
     Ok(committed.map(|it| (it.offset, it.value)).collect())
 }
 
-fn read_all(replica: &Replica<Disk>, fetch_bytes: u64) -> Result<Vec<Fetched>, Broken> {
+fn read_all(
+    replica: &Replica<Disk>,
+    fetch_bytes: u64,
+    fill: Fill<'_>,
+) -> Result<Vec<Fetched>, Broken> {
     let (mut records, mut next) = (Vec::new(), Some(replica.start_offset().get()));
     while let Some(offset) = next {
-        let response = fetch(replica, offset, fetch_bytes)?;
+        let response = fetch(replica, offset, fetch_bytes, fill)?;
         records.extend(response.records);
         next = response.next;
     }
