@@ -190,7 +190,7 @@ fn each_point_of_a_backup_is_consistent_until_it_expires() {
 
 #[test]
 fn tiered_partitions_respond_as_local_ones_and_lose_no_object() {
-    assert_passes(plain(Scenario::Tiers), 24);
+    assert_passes(plain(Scenario::Tiers), 40);
 }
 
 #[test]
