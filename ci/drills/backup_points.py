@@ -56,7 +56,11 @@ class Site:
         common.start_all(self.nodes)
 
     def await_success(self, *words: str) -> None:
-        common.eventually(" ".join(words), lambda: common.succeeds(self.brokers, *words, *self.admin))
+        try:
+            common.eventually(" ".join(words), lambda: common.succeeds(self.brokers, *words, *self.admin))
+        except Failed:
+            # The error of a last attempt has the output of the command.
+            self.run(*words)
 
     def begin(self, *flags: str) -> Access:
         """Starts the nodes for the first time, with their backup."""

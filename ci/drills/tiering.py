@@ -64,8 +64,12 @@ class Drill:
 
     def write_more(self, size: int) -> None:
         goal = self.written_bytes() + size
+        while self.written_bytes() < goal:
+            self.await_progress(self.written_bytes())
+
+    def await_progress(self, written_bytes: int) -> None:
         try:
-            common.eventually("more records", lambda: self.written_bytes() >= goal)
+            common.eventually("more records", lambda: self.written_bytes() > written_bytes)
         except Failed:
             errors = [writer.last_error for writer in self.writers]
             health = common.run(self.site.brokers, "cluster", "health", *self.site.admin, status=None)

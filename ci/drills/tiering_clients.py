@@ -27,6 +27,13 @@ from tiering_checker import PARTITIONS, Outcome, Record, Transaction
 TOPIC = "events"
 RECORD_BYTES = 16 << 10
 ABORTED_SHARE = 0.2
+LEADER_CHANGES = [
+    KafkaError.NOT_LEADER_FOR_PARTITION,
+    KafkaError.LEADER_NOT_AVAILABLE,
+    KafkaError.FENCED_LEADER_EPOCH,
+    KafkaError.UNKNOWN_LEADER_EPOCH,
+    KafkaError.OFFSET_NOT_AVAILABLE,
+]
 
 
 def record_in(message: Message) -> Record:
@@ -97,7 +104,18 @@ def consumer_at(access: Access, time_ms: int, isolation: str = "read_committed")
     reading = {"isolation.level": isolation, "auto.offset.reset": "error", "check.crcs": True, "fetch.queue.backoff.ms": 10}
     consumer = Consumer(access.config({"group.id": "reader", "enable.auto.commit": False, **reading}))
     starts = [TopicPartition(TOPIC, number, time_ms or OFFSET_BEGINNING) for number in range(PARTITIONS)]
-    consumer.assign(consumer.offsets_for_times(starts, common.WAIT) if time_ms else starts)
+
+    def search() -> list[TopicPartition] | None:
+        """librdkafka does not repeat this request after a change of the leader."""
+        try:
+            return consumer.offsets_for_times(starts, common.WAIT)
+        except KafkaException as error:
+            if error.args[0].code() not in LEADER_CHANGES:
+                raise
+        consumer.list_topics(TOPIC, common.WAIT)
+        return None
+
+    consumer.assign(common.eventually("the offsets of a time", search) if time_ms else starts)
     return consumer
 
 
