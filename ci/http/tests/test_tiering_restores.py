@@ -290,6 +290,7 @@ def test_a_new_location_needs_the_objects_of_the_tiers(tmp_path):
         node.flags = flags(other)
         node.start().ready()
         assert "tier" in node.run("backup", "now", status=1).stderr
+        assert "tiered topics" in node.run("backup", "restart", "--yes", status=1).stderr
         assert not other.objects("points")
 
         shutil.copytree(backup.directory, other.directory, dirs_exist_ok=True)

@@ -96,7 +96,9 @@ fn plan(listed: &[Listed]) -> Page {
     let mut plan = Page::default();
     for (node, lost) in listed {
         let what = match lost.loss {
-            Loss::Directory => "the directory is missing, and all records are lost",
+            Loss::Directory => {
+                "the directory is missing, and all records are lost, except those in a tier"
+            }
             Loss::Majority => {
                 "most replicas have lost files, and the latest records may be missing"
             }

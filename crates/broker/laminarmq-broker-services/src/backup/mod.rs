@@ -131,6 +131,12 @@ async fn restart(
     }
     let current = match history(node) {
         Some(current) if Some(&current) != previous.as_ref() => current,
+        // Only a round may move the backup then, because it looks for the objects of the tiers first.
+        None if tiered_topics(node) > 0 => {
+            return Err(ControlError::refused(
+                "the backup has not moved to this location yet, and does so by itself if the location has the objects of the tiered topics; see `laminarmq backup status`",
+            ));
+        }
         _ => agent
             .restart()
             .await
