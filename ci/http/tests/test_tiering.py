@@ -1,4 +1,4 @@
-"""Tiered topics, with a backup in a directory. Each has one partition."""
+"""Tiered topics, with a backup in a directory. Most have one partition."""
 
 import contextlib
 import itertools
@@ -8,7 +8,7 @@ import time
 import pytest
 import wire
 from backups import Backup
-from brokers import Node, cluster, eventually, healthy, kafka_settings, values, wait_for_log
+from brokers import Node, cluster, eventually, healthy, kafka_settings, small_disk, values, wait_for_log
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
 LATEST, EARLIEST, NEWEST_TIME, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING_UPLOAD = range(-1, -7, -1)
@@ -258,6 +258,32 @@ def test_a_batch_of_20_mib_is_read_from_the_tier(node):
     written = [*write(node, "large", 1), *write(node, "large", 1, size=20 * MIB), *write(node, "large", 128)]
     evict(node, "large", 2)
     assert read_values(node, "large") == written
+
+
+def test_many_partitions_free_a_disk_that_has_filled_during_an_outage(tmp_path):
+    def write_to_all():
+        errors = []
+        for partition in range(100):
+            producer.produce(
+                "wide", random.randbytes(10_000), partition=partition, on_delivery=lambda error, _: errors.append(error)
+            )
+        assert producer.flush(60) == 0
+        return not any(errors)
+
+    backup, away = Backup(tmp_path), tmp_path / "away"
+    (tmp_path / "disk").mkdir()
+    with small_disk(tmp_path / "disk") as disk, cluster(disk, flags=backup.flags()) as [node]:
+        node.create("wide", partitions=100, configs={"remote.storage.enable": "true"})
+        node.run("backup", "now")
+        backup.directory.rename(away)
+        producer = Producer(kafka_settings(node) | {"retries": 0})
+        while write_to_all():
+            pass
+        away.rename(backup.directory)
+        node.run("backup", "now")
+        # More than the disk can hold.
+        for _ in range(20):
+            eventually("free space", write_to_all)
 
 
 def test_a_joining_node_copies_no_records_of_the_tier(own_node, tmp_path):

@@ -246,6 +246,7 @@ def test_jobs_that_were_found_before_the_tier_went_missing_keep_their_deliveries
 
 
 @pytest.mark.long
+@pytest.mark.long
 def test_readers_fail_and_point_to_health_while_the_tier_is_missing(cold, backup):
     with without_tier(backup):
         for query in [{"offset": "start"}, {"order": "oldest"}]:

@@ -91,11 +91,12 @@ def test_command_says_what_the_end_of_tiering_deletes_and_asks(backed_up):
     declined = backed_up.run(*words, status=1)
     assert f"with {RECORDS} records that the disks no longer have" in declined.stdout and "--yes" in declined.stderr
     backed_up.run("topic", "alter-config", "ending", "--unset", ENABLE, status=1)
-    assert CONSENT in backed_up.run(*words, "--dry-run").stdout
+    assert "would alter" in backed_up.run(*words, "--dry-run").stdout
     assert offsets(backed_up, "ending") == list(range(RECORDS + 1))
     backed_up.run(*words, "--yes")
     eventually("the end of the tier", lambda: backed_up.get("topics/ending")["remote_bytes"] == 0)
     assert offsets(backed_up, "ending") == [RECORDS]
+    assert config(backed_up, "ending", CONSENT) == "false", "the next end of tiering must ask again"
 
 
 def test_command_api_and_metrics_show_the_same_sizes(tmp_path):

@@ -99,6 +99,12 @@ pub const RESERVE_BYTES_MAX: u64 = 8 << 20;
 /// Maximum disk usage of an empty partition, in bytes.
 pub const PARTITION_BYTES: u64 = 16 << 10;
 
+/// The space in bytes that a tiered partition needs before its eviction frees any: for two checkpoints, a trim, a roll and a start file.
+pub(crate) const EVICTION_BYTES: u64 = 32 << 10;
+
+/// At most this fraction (1/n) of the disk is kept for evictions.
+pub(crate) const EVICTION_ROOM_PART_MAX: u64 = 4;
+
 /// With fewer free inodes, an internal topic cannot be created: each of its 8 partitions needs a directory and four files.
 pub const FREE_INODES_MIN: u64 = 40;
 

@@ -66,6 +66,10 @@ fn status(start: u64, end: u64, leads: bool) -> PartitionStatus {
         in_doubt: end == 7,
         corrupt_segments: 0,
         start_offset: Offset(start),
+        local_start_offset: Offset(start),
+        tier_end: Offset(0),
+        tier_bytes: 0,
+        evictable_bytes: 0,
         log_bytes: 100 + end,
         oldest_transaction: None,
     }

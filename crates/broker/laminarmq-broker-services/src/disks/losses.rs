@@ -20,7 +20,7 @@ pub(super) fn report(context: RequestContext<'_>, image: &Image) -> Vec<LostPart
     let leaders = &node.cluster.leaders;
     let suspects = node.disk.majority_losses.groups().clone();
     let mut found = BTreeMap::<(bool, &str, Loss), Vec<u32>>::new();
-    for (topic, number, group) in super::all_logs(image) {
+    for (topic, number, group) in super::logs::all_logs(image) {
         let offline = leaders.offline.lost(group).map(|lost| lost.loss);
         if let Some(loss) = offline.or(suspects.contains(&group).then_some(Loss::Majority)) {
             let key = (is_internal(topic), topic, loss);
@@ -52,7 +52,7 @@ pub(crate) async fn discard_partitions(
         return Err(ControlError::refused(super::NOT_FINALIZED));
     }
     let losses = Arc::clone(&context.node.disk.majority_losses);
-    for (name, number, group) in super::all_logs(&image) {
+    for (name, number, group) in super::logs::all_logs(&image) {
         if name == topic && partitions.contains(&number) {
             losses.groups().remove(&group);
         }

@@ -3,6 +3,7 @@
 pub mod free_space;
 pub(crate) mod freed_space;
 pub mod growth;
+mod logs;
 mod losses;
 pub mod scrub;
 pub mod sealed_segments;
@@ -11,6 +12,7 @@ pub mod watchdog;
 
 pub(crate) use losses::discard_partitions;
 
+use self::logs::all_logs;
 use super::backup;
 use super::monitoring::health;
 use super::queues::troubles::queue_troubles;
@@ -21,10 +23,9 @@ use laminarmq_broker_node::cluster::control::{ControlError, CorruptReplica, Disk
 use laminarmq_broker_node::limits::DISK_REPORT_WAIT_MAX;
 use laminarmq_core::cluster::DiskState;
 use laminarmq_core::features::Feature;
-use laminarmq_core::ids::METADATA_GROUP;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::{Input, ShardError};
-use laminarmq_core::topics::{METADATA_TOPIC, is_internal};
+use laminarmq_core::topics::is_internal;
 use laminarmq_replica::{Damage, DiscardError, GroupId};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
@@ -33,16 +34,6 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 const NOT_FINALIZED: &str =
     "the upgrade of the cluster is not finalized; run `laminarmq cluster finalize-upgrade`";
-
-/// The topic, the number and the Raft group of the metadata and of each partition.
-fn all_logs(image: &Image) -> Vec<(&str, u32, GroupId)> {
-    let mut logs = vec![(METADATA_TOPIC, 0, METADATA_GROUP)];
-    for topic in image.topics().map(|image| &image.topic) {
-        let partitions = (0..).zip(&topic.partitions);
-        logs.extend(partitions.map(|(number, placed)| (&*topic.name, number, placed.group)));
-    }
-    logs
-}
 
 /// Describes what is wrong on this node. It waits only briefly for shards and coordinators, which may be blocked.
 pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster>) -> DiskReport {

@@ -25,7 +25,7 @@ pub fn run(node: Arc<NodeContext>) -> Work {
     Box::pin(async move {
         loop {
             pause(PASS_PAUSE).await;
-            for (topic, partition, group) in super::all_logs(&node.image()) {
+            for (topic, partition, group) in super::logs::all_logs(&node.image()) {
                 let status = node.router.route(group).map(|route| route.watch.status());
                 // Health already names a corrupt replica.
                 if status.is_some_and(|status| status.corrupt_segments == 0) {

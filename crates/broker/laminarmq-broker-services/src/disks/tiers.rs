@@ -1,6 +1,6 @@
 //! Reports why this node cannot serve records that are only in a tier.
 
-use super::all_logs;
+use super::logs::all_logs;
 use crate::security::access::{Topic, op};
 use crate::{RequestContext, backup};
 use laminarmq_broker_node::limits::TIER_FAILURES_NAMED;

@@ -10,4 +10,4 @@ mod state;
 pub mod usage;
 
 pub use state::Behind;
-pub(crate) use state::{EndOffsets, Monitoring, {TopicSize, TopicSizes}};
+pub(crate) use state::{EndOffsets, Monitoring, TopicSize, TopicSizes};

@@ -10,13 +10,13 @@
 #[cfg(test)]
 mod tests;
 
-use super::Position;
 use super::failures::{Failure, Failures};
 use super::limits::{
     BLOCK_BYTES, CHARGE_BYTES_MIN, DEMAND_TIME, IDLE_TIME_MAX, PIN_TIME_MAX, PRESENCE_TIME,
     READ_AHEAD_REQUESTS_MAX, REMEMBERED_MAX, REQUEST_BYTES_MAX, REQUESTS_MAX, REQUESTS_PER_WINDOW,
     WAITING_MAX,
 };
+use super::position::Position;
 use super::readers::Readers;
 use laminarmq_replica::{GroupId, Offset, Tier, TierBlock};
 use std::collections::{BTreeMap, VecDeque};

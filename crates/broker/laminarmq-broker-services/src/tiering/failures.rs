@@ -1,8 +1,8 @@
 //! The downloads that have failed. They delay the next attempt, and tell fetches and the health check why nothing arrives.
 
-use super::Position;
 use super::cache::Source;
 use super::limits::{FAILURE_TIME, REMEMBERED_MAX, RETRY_DELAY};
+use super::position::Position;
 use laminarmq_replica::{GroupId, Offset};
 use std::ops::Range;
 use std::time::Duration;

@@ -4,9 +4,11 @@
 //! wakes the fetches that watch the partition. So a download outlives its fetch, and local partitions never wait for the store.
 
 mod cache;
+mod disk_room;
 mod failures;
 mod limits;
 pub mod metrics;
+mod position;
 mod readers;
 mod search;
 pub mod task;
@@ -27,6 +29,7 @@ use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::ShardError;
 use laminarmq_replica::{FetchPlan, GroupId, Offset, Tier, TierBlock};
 use limits::{FILL_WAIT_MAX, PAGES_DIVISOR};
+use position::Position;
 use std::fmt;
 use std::ops::{Range, RangeBounds};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -37,20 +40,6 @@ use tokio::time::timeout;
 const NO_BACKUP: &str = "the records are only in the backup, but this node was started without one; restart it with --backup";
 const TOO_SLOW: &str =
     "the store of the backup has not returned the records in time; retry, and check the store";
-
-/// An offset of a partition.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Position {
-    group: GroupId,
-    offset: Offset,
-}
-
-impl Position {
-    /// Another offset of the same partition.
-    fn at(self, offset: Offset) -> Self {
-        Self { offset, ..self }
-    }
-}
 
 /// The reads of this node from the tiers, since its start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Recognizes sequential readers. Fetches do not say who sends them, so a reader is the offset at which a response has ended.
 
-use super::Position;
 use super::limits::{IDLE_TIME_MAX, PRESENCE_TIME, READERS_MAX, WINDOW_BYTES_MAX};
+use super::position::Position;
 use laminarmq_replica::Offset;
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -5,7 +5,7 @@ use super::limits::{
     LATENCY_AT_START, REPEAT_DELAY_MIN, REPEAT_FACTOR, REPEATS_MAX, REQUEST_TIME_MAX,
     REQUEST_TIME_PER_MIB, TICK,
 };
-use super::{Position, TOO_SLOW, Tiering};
+use super::{Position, TOO_SLOW, Tiering, disk_room};
 use crate::NodeContext;
 use futures_util::StreamExt;
 use futures_util::future::Either;
@@ -31,6 +31,7 @@ pub fn run(node: Arc<NodeContext>) -> Work {
         tokio::select! {
             _ = stopping.wait_for(|stop| *stop) => {}
             never = downloader.run() => match never {},
+            never = disk_room::keep(&node) => match never {},
         }
     })
 }

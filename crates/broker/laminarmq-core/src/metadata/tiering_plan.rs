@@ -3,7 +3,9 @@
 
 use super::create_plan::CreatePolicy;
 use super::state::MetadataState;
-use crate::topics::settings::{DELETE_ON_DISABLE, REMOTE_STORAGE_ENABLE};
+use crate::topics::settings::{
+    DELETE_ON_DISABLE, REMOTE_STORAGE_ENABLE, ends_tier_without_consent, is_tiered,
+};
 use crate::topics::{DynamicConfigs, SettingError};
 use std::collections::BTreeMap;
 
@@ -11,20 +13,6 @@ const CLEANUP_POLICY: &str = "cleanup.policy";
 const DEFAULT_CLEANUP_POLICY: &str = "log.cleanup.policy";
 
 type Pairs = BTreeMap<String, String>;
-
-fn is_true(pairs: &Pairs, name: &str) -> bool {
-    let value = pairs.get(name);
-    value.is_some_and(|value| value.eq_ignore_ascii_case("true"))
-}
-
-fn is_tiered(pairs: &Pairs) -> bool {
-    is_true(pairs, REMOTE_STORAGE_ENABLE)
-}
-
-/// Every node also asks this when it applies a command, so a change of the rule needs a new feature level.
-pub(super) fn ends_tier_without_consent(before: &Pairs, after: &Pairs) -> bool {
-    is_tiered(before) && !is_tiered(after) && !is_true(after, DELETE_ON_DISABLE)
-}
 
 fn is_tiered_and_inherits_cleanup(pairs: &Pairs) -> bool {
     is_tiered(pairs) && !pairs.contains_key(CLEANUP_POLICY)

@@ -23,7 +23,6 @@ mod transactions;
 use self::participation::Participation;
 use self::producer_limit::ProducerAccount;
 use self::sequence_gaps::SequenceGaps;
-use self::tier::Tiering;
 use super::backup_hold::BackupHold;
 use super::caches::Caching;
 use super::delayed_appends::DelayedAppends;
@@ -33,6 +32,7 @@ use super::queue_capacity::QueueCapacity;
 use super::reclaim::{self, Scarcity};
 use super::retention::{Observed, RetentionTime};
 use super::share_groups::{Outbox, QueueResources, ShareGroups};
+use super::tier::Tiering;
 use super::watched_trims::{TrimCause, WatchedTrims};
 use super::{
     Ack, Append, AssignedPartition, Lookup, NextScrub, OnRecovered, Output, PartitionStatus, Read,

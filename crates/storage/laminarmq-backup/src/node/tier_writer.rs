@@ -25,9 +25,10 @@ impl Config {
         TIER_BLOCK_BYTES.min(self.block_bytes / 2)
     }
 
-    /// A round that was asked for uploads the partitions that have at least this size beside their tiers.
+    /// A round that was asked for uploads the partitions that have at least this size beside their tiers. It is small, because many
+    /// partitions that are all below it must not fill a disk.
     pub(super) fn tier_demand_bytes_min(&self) -> u64 {
-        self.tier_block_bytes() as u64 / 4
+        self.tier_block_bytes() as u64 / 64
     }
 
     fn leaf_blocks_max(&self) -> usize {

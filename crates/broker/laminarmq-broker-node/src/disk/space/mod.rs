@@ -9,7 +9,8 @@
 //! - The margin is for batches that were accepted and are not written yet.
 //! - The reserve is a preallocated file. When a write finds no space, the keeper shrinks this file and
 //!   the replicas retry their writes.
-//! - Batches also leave room for a copy of one segment, which frees the space of trimmed records.
+//! - Batches also leave room for a copy of one segment, which frees the space of trimmed records, and for the entries
+//!   with which tiered partitions evict theirs.
 //! - When space is available again, the reserve is refilled first. Then produce requests are accepted.
 //!
 //! Margin and reserve are proportional to the size of the disk, within limits.
@@ -21,8 +22,8 @@ mod reserve;
 use laminarmq_core::space::{DiskSpace, Level, Need};
 
 use crate::limits::{
-    COPY_INODES, NEARLY_FULL_BYTES, PARTITION_BYTES, RESERVE_BYTES_MAX, RESERVE_BYTES_MIN,
-    RESERVE_PART, SPACE_WARNING_PART,
+    COPY_INODES, EVICTION_BYTES, EVICTION_ROOM_PART_MAX, NEARLY_FULL_BYTES, PARTITION_BYTES,
+    RESERVE_BYTES_MAX, RESERVE_BYTES_MIN, RESERVE_PART, SPACE_WARNING_PART,
 };
 pub(crate) use inodes::lacks_inodes;
 use inodes::{InodeReserve, has_fewer_inodes};
@@ -93,6 +94,8 @@ pub struct Space {
     copy_room: AtomicU64,
     /// The size of the copy that uses that room now.
     copying: AtomicU64,
+    /// The number of tiered partitions on this disk.
+    tiered_replicas: AtomicU64,
     /// Size of the largest rejected batch.
     rejected: AtomicU64,
     /// Accepted batches wait for space.
@@ -234,6 +237,7 @@ impl Space {
             is_nearly_full: AtomicBool::new(false),
             copy_room: AtomicU64::new(0),
             copying: AtomicU64::new(0),
+            tiered_replicas: AtomicU64::new(0),
             rejected: AtomicU64::new(0),
             data_waits: AtomicBool::new(false),
             upkeep_waits: AtomicBool::new(false),
@@ -258,6 +262,19 @@ impl Space {
         // The margin is free too, once the writes in progress have ended.
         let room = segment.saturating_sub(measure.reserve() / 2);
         self.copy_room.store(room, Ordering::Relaxed);
+    }
+
+    /// Keeps batches from using the space that this number of tiered partitions needs to evict their records. They all write before
+    /// any of them frees space, so the reserve, which does not grow with their number, would be used up first.
+    pub fn keep_room_for_tiers(&self, replicas: usize) {
+        self.tiered_replicas
+            .store(replicas as u64, Ordering::Relaxed);
+    }
+
+    /// The size of that room in bytes.
+    pub fn room_for_tiers(&self, measure: Measure) -> u64 {
+        let replicas = self.tiered_replicas.load(Ordering::Relaxed);
+        (replicas * EVICTION_BYTES).min(measure.total / EVICTION_ROOM_PART_MAX)
     }
 
     /// Takes the room for one file of this size that frees more space afterwards, if it fits. It may get most of the reserve.
@@ -291,7 +308,8 @@ impl Space {
     /// The free space that batches must leave.
     fn kept_bytes(&self, measure: Measure) -> u64 {
         let room = self.copy_room.load(Ordering::Relaxed);
-        measure.reserve() + room.saturating_sub(self.copying.load(Ordering::Relaxed))
+        let room = room.saturating_sub(self.copying.load(Ordering::Relaxed));
+        measure.reserve() + room + self.room_for_tiers(measure)
     }
 
     /// Whether the file system has too few inodes for an internal topic.
@@ -389,6 +407,7 @@ impl Space {
             }
         }
         let Measure { free, total } = state.measure;
+        let free = free.saturating_sub(self.room_for_tiers(state.measure));
         let is_nearly_full = free < NEARLY_FULL_BYTES.min(total / SPACE_WARNING_PART);
         self.is_nearly_full.store(is_nearly_full, Ordering::Relaxed);
         let data_waits = self.data_waits.swap(false, Ordering::Relaxed);

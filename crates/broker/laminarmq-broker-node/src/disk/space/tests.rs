@@ -71,6 +71,18 @@ fn batches_are_rejected_below_margin_until_space_is_free() {
 }
 
 #[test]
+fn batches_leave_room_for_the_evictions_of_tiers() {
+    let bench = Bench::new(10 * MB);
+    bench.space.keep_room_for_tiers(64);
+    assert_eq!(bench.check_free_space(3 * MB), Level::Open);
+    assert!(bench.space.is_nearly_full());
+    assert_eq!(bench.check_free_space(2 * MB), Level::Stopped);
+    // Three quarters of the disk stay usable.
+    bench.space.keep_room_for_tiers(10_000);
+    assert_eq!(bench.check_free_space(5 * MB), Level::Open);
+}
+
+#[test]
 fn accepted_data_and_deletions_each_use_half_of_reserve() {
     let bench = Bench::new(10 * MB);
     let space = &bench.space;

@@ -243,9 +243,10 @@ impl Host for NodeHost {
     }
 
     fn free_space(&self) -> FreeSpace {
-        let disk = self.node.disk.space.numbers().measure;
+        let space = &self.node.disk.space;
+        let disk = space.numbers().measure;
         FreeSpace {
-            free: disk.free,
+            free: disk.free.saturating_sub(space.room_for_tiers(disk)),
             total: disk.total,
         }
     }

@@ -345,7 +345,7 @@ fn no_default_compacts_a_tiered_topic() {
         );
     }
     // A default from the start of a node passes no check.
-    let defaults = crate::topics::DynamicConfigs {
+    let defaults = DynamicConfigs {
         of_start: Arc::new([(compact.0.to_owned(), compact.1.to_owned())].into()),
         ..Default::default()
     };

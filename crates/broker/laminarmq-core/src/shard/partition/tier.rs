@@ -5,21 +5,11 @@ use crate::ids::NodeId;
 use crate::limits::{EVICTED_PART, SHORTAGE_ROLL_BYTES_MIN};
 use crate::shard::reclaim::bytes_before;
 use crate::shard::retention::{self, RetentionTime, Since};
-use crate::shard::tier::{Eviction, LocalRetention, SecuredTier, TierReport};
+use crate::shard::tier::{EvictableState, Eviction, LocalRetention, SecuredTier, TierReport};
 use crate::shard::watched_trims::TrimCause;
 use crate::shard::{Retention, ShardError, ShardTypeConfig};
 use laminarmq::SegmentInfo;
 use laminarmq_replica::{LogIndex, Offset, TierChange, Token, TrimProposed, TrimTo};
-
-/// What a tiered partition knows beside its log.
-#[derive(Debug, Default)]
-pub(super) struct Tiering {
-    /// As of the last check of the retention.
-    local: LocalRetention,
-    secured: SecuredTier,
-    /// The evictable bytes, with the revision of the tier and the start of the log for which they were measured.
-    evictable: Option<((u64, u64), u64)>,
-}
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// Returns whether that is news.
@@ -88,7 +78,13 @@ impl<O: ShardTypeConfig> Partition<O> {
         let Some(tier) = self.replica.tier() else {
             return 0;
         };
-        let state = (tier.revision, self.replica.log().start_index());
+        let log = self.replica.log();
+        let sealed = log.segments().next().filter(|first| !first.is_write);
+        let state = EvictableState {
+            tier_revision: tier.revision,
+            start_index: log.start_index(),
+            first_segment_bytes: sealed.map(|first| first.store_bytes),
+        };
         let known = self.tiering.as_ref().and_then(|tiering| tiering.evictable);
         let bytes = match known {
             Some((measured, bytes)) if measured == state => return bytes,

@@ -8,8 +8,9 @@ use super::queue::{
     DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_FORMER_NAMES, QUEUE_HELD_MAX,
     QUEUE_ID_WINDOW, QUEUE_ORDER, QUEUE_PARTITIONER, QUEUE_PARTITIONER_LEARNED, QUEUE_PAUSED,
 };
-use super::table::{BACKUP_ENABLE, EXPIRY_SUSPENDED, SCHEMA_VALIDATION};
+use super::table::{EXPIRY_SUSPENDED, SCHEMA_VALIDATION};
 use super::tiering::REMOTE_STORAGE_ENABLE;
+use super::types::BACKUP_ENABLE;
 use super::values::NO_LIMIT;
 use crate::features::Feature::{
     AllTopicConfigs, Backups, Compaction, JobControl, LaterTopicConfigs, Queues, Schemas, Tiering,

@@ -36,11 +36,14 @@ pub use resources::{Resource, describe_group, describe_loggers};
 pub use restore::{RESTORE_SOURCE, RestoreSource};
 pub use setting::ValueType;
 pub use share::{DeadLetterRoute, ShareConfigs, ShareSettings, default_dead_letter_topic};
-pub use table::{BACKUP_ENABLE, EXPIRY_SUSPENDED};
+pub use table::EXPIRY_SUSPENDED;
 pub use tiering::{
     DELETE_ON_DISABLE, REMOTE_STORAGE_ENABLE, TIERING_SYSTEM_ENABLE, TieringSettings, keep_tier,
 };
-pub use types::{SchemaValidation, SettingError, TimestampType, TopicDefaults, TopicSettings};
+pub(crate) use tiering::{ends_tier_without_consent, is_tiered};
+pub use types::{
+    BACKUP_ENABLE, SchemaValidation, SettingError, TimestampType, TopicDefaults, TopicSettings,
+};
 
 use describe::{Source, Synonym};
 use dynamic::{THREAD_CONFIGS, THROTTLE_CONFIGS};

@@ -2,7 +2,8 @@
 //!
 //! A tool for Kafka names only the configs that it knows. So our own ones stay, because their reset would end a queue or a backup.
 
-use super::table::{BACKUP_ENABLE, EXPIRY_SUSPENDED, SCHEMA_VALIDATION};
+use super::table::{EXPIRY_SUSPENDED, SCHEMA_VALIDATION};
+use super::types::BACKUP_ENABLE;
 use super::{SettingError, collect_pairs};
 use std::collections::BTreeMap;
 

@@ -12,7 +12,7 @@ use super::values::{
     NO_LIMIT, boolean, boolean_value, bound, bound_text, int, long, number, replicas, time_limit,
     time_limit_text,
 };
-use super::{CleanupPolicy, SchemaValidation, TimestampType};
+use super::{BACKUP_ENABLE, CleanupPolicy, SchemaValidation, TimestampType};
 use crate::limits;
 use laminarmq_replica::Flush;
 
@@ -30,7 +30,6 @@ pub(super) const SCHEMA_VALIDATION: &str = "schema.validation";
 /// The configs with which Kafka's users ask for syncs.
 pub(super) const FLUSH_LIMITS: [&str; 2] = ["flush.messages", "flush.ms"];
 
-pub const BACKUP_ENABLE: &str = "backup.enable";
 pub const EXPIRY_SUSPENDED: &str = "expiry.suspended";
 
 /// Ascending by name.

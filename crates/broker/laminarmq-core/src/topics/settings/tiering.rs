@@ -1,7 +1,7 @@
 //! The configs of tiered storage, and how they depend on the other configs of their topic.
 
 use super::queue::{QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_ORDER};
-use super::table::BACKUP_ENABLE;
+use super::types::BACKUP_ENABLE;
 use super::{SettingError, TopicSettings};
 use crate::shard::tier::LocalRetention;
 use std::collections::BTreeMap;
@@ -48,6 +48,23 @@ impl TieringSettings {
             bytes: limit(self.local_bytes),
         }
     }
+}
+
+fn is_true(pairs: &BTreeMap<String, String>, name: &str) -> bool {
+    let value = pairs.get(name);
+    value.is_some_and(|value| value.eq_ignore_ascii_case("true"))
+}
+
+pub(crate) fn is_tiered(pairs: &BTreeMap<String, String>) -> bool {
+    is_true(pairs, REMOTE_STORAGE_ENABLE)
+}
+
+/// Every node also asks this when it applies a command, so a change of the rule needs a new feature level.
+pub(crate) fn ends_tier_without_consent(
+    before: &BTreeMap<String, String>,
+    after: &BTreeMap<String, String>,
+) -> bool {
+    is_tiered(before) && !is_tiered(after) && !is_true(after, DELETE_ON_DISABLE)
 }
 
 /// Changes the configs of a restored topic whose point has a tier, which may have records that were local too.

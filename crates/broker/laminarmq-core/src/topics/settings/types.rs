@@ -11,6 +11,8 @@ use crate::mirrors::MirrorSource;
 use crate::shard::Retention;
 use laminarmq_replica::Flush;
 
+pub const BACKUP_ENABLE: &str = "backup.enable";
+
 /// Who sets the timestamp of a record: `message.timestamp.type`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum TimestampType {
