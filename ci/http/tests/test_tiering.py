@@ -8,7 +8,7 @@ import time
 import pytest
 import wire
 from backups import Backup
-from brokers import Node, cluster, eventually, healthy, kafka_settings, small_disk, values, wait_for_log
+from brokers import Node, cluster, eventually, fill, healthy, kafka_settings, small_disk, values, wait_for_log
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
 LATEST, EARLIEST, NEWEST_TIME, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING_UPLOAD = range(-1, -7, -1)
@@ -260,7 +260,8 @@ def test_a_batch_of_20_mib_is_read_from_the_tier(node):
     assert read_values(node, "large") == written
 
 
-def test_many_partitions_free_a_disk_that_has_filled_during_an_outage(tmp_path):
+@pytest.mark.parametrize("takes_the_rest", ["nobody", "another program"])
+def test_many_partitions_free_a_disk_that_has_filled_during_an_outage(tmp_path, takes_the_rest):
     def write_to_all():
         errors = []
         for partition in range(100):
@@ -279,8 +280,10 @@ def test_many_partitions_free_a_disk_that_has_filled_during_an_outage(tmp_path):
         producer = Producer(kafka_settings(node) | {"retries": 0})
         while write_to_all():
             pass
+        if takes_the_rest == "another program":
+            fill(disk)
         away.rename(backup.directory)
-        node.run("backup", "now")
+        eventually("a point", lambda: node.run("backup", "now", status=None).returncode == 0)
         # More than the disk can hold.
         for _ in range(20):
             eventually("free space", write_to_all)

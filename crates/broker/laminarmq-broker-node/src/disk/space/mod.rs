@@ -10,7 +10,8 @@
 //! - The reserve is a preallocated file. When a write finds no space, the keeper shrinks this file and
 //!   the replicas retry their writes.
 //! - Batches also leave room for a copy of one segment, which frees the space of trimmed records, and for the entries
-//!   with which tiered partitions evict theirs.
+//!   with which tiered partitions evict theirs. Another program may take that room, so the second half of the reserve
+//!   has as much again for those entries.
 //! - When space is available again, the reserve is refilled first. Then produce requests are accepted.
 //!
 //! Margin and reserve are proportional to the size of the disk, within limits.
@@ -57,7 +58,7 @@ impl Measure {
         })
     }
 
-    /// Size of the full reserve, in bytes. The margin has the same size.
+    /// Size of the full reserve without its room for tiers, in bytes. The margin has the same size.
     fn reserve(self) -> u64 {
         let part = self.total / RESERVE_PART;
         part.clamp(RESERVE_BYTES_MIN, RESERVE_BYTES_MAX)
@@ -264,11 +265,24 @@ impl Space {
         self.copy_room.store(room, Ordering::Relaxed);
     }
 
-    /// Keeps batches from using the space that this number of tiered partitions needs to evict their records. They all write before
-    /// any of them frees space, so the reserve, which does not grow with their number, would be used up first.
+    /// Keeps the space that this number of tiered partitions needs to evict their records. They all write before any of them frees
+    /// space, so a reserve of a fixed size would be used up first.
     pub fn keep_room_for_tiers(&self, replicas: usize) {
         self.tiered_replicas
             .store(replicas as u64, Ordering::Relaxed);
+        let mut state = lock(&self.state);
+        let wanted = self.full_reserve(state.measure);
+        state.reserve.shrink_to(wanted);
+    }
+
+    /// The size of the reserve in bytes while batches are accepted.
+    fn full_reserve(&self, measure: Measure) -> u64 {
+        measure.reserve() + self.room_for_tiers(measure)
+    }
+
+    /// The size in bytes of the second half of the reserve, which batches never get.
+    fn upkeep_reserve(&self, measure: Measure) -> u64 {
+        measure.reserve() / 2 + self.room_for_tiers(measure)
     }
 
     /// The size of that room in bytes.
@@ -423,7 +437,8 @@ impl Space {
             Level::Open => {
                 state.inodes.refill();
                 let margin = state.measure.reserve();
-                let missing = margin.saturating_sub(state.reserve.bytes());
+                let wanted = self.full_reserve(state.measure);
+                let missing = wanted.saturating_sub(state.reserve.bytes());
                 if missing > 0 && state.measure.free >= 2 * margin + missing {
                     let before = state.reserve.bytes();
                     state.reserve.grow(missing);
@@ -474,7 +489,7 @@ impl Space {
     /// Shrinks the reserve for writes that found no space.
     fn release(&self, state: &mut State, is_upkeep: bool) {
         state.inodes.release();
-        let (bytes, half) = (state.reserve.bytes(), state.measure.reserve() / 2);
+        let (bytes, half) = (state.reserve.bytes(), self.upkeep_reserve(state.measure));
         if bytes > half {
             state.reserve.shrink_to(half);
         } else if is_upkeep && bytes > 0 {
@@ -486,13 +501,14 @@ impl Space {
 
     /// Refills the reserve, then accepts produce requests again if there is enough free space left.
     fn recover(&self, state: &mut State, rejected: u64) {
-        let wanted = state.measure.reserve();
+        let margin = state.measure.reserve();
+        let wanted = self.full_reserve(state.measure);
         let missing = wanted.saturating_sub(state.reserve.bytes());
-        let spare = state.measure.free.saturating_sub(wanted / 2);
+        let spare = state.measure.free.saturating_sub(margin / 2);
         if missing > 0 && spare > 0 {
             state.reserve.grow(missing.min(spare));
         }
-        let half = wanted / 2;
+        let half = self.upkeep_reserve(state.measure);
         if state.reserve.is_full(half) && self.level() == Level::Exhausted {
             self.set_level(Level::Stopped);
         }
@@ -501,10 +517,10 @@ impl Space {
         }
         let free = state.measure.free.saturating_sub(missing);
         let kept = self.kept_bytes(state.measure);
-        if free < kept + wanted + rejected || self.lacks_inodes() {
+        if free < kept + margin + rejected || self.lacks_inodes() {
             return;
         }
-        if state.was_refused && !state.reserve.can_grow(wanted) {
+        if state.was_refused && !state.reserve.can_grow(margin) {
             return;
         }
         state.was_refused = false;
