@@ -115,9 +115,13 @@ pub(crate) const TIER_PAGE_REQUESTS_MAX: usize = 12;
 /// Memory in bytes for the pages that the retention or the maintenance reads.
 pub(crate) const AGENT_PAGE_CACHE_BYTES: usize = 512 << 10;
 
-/// A node looks for the commit of a tier at this interval, so many times, and proposes it again after each so many.
+/// Interval at which a node checks whether a change of a tier is committed.
 pub(crate) const TIER_COMMIT_POLL: Duration = Duration::from_millis(20);
+
+/// Maximum number of these checks for one change.
 pub(crate) const TIER_COMMIT_POLLS_MAX: u32 = 250;
+
+/// Number of these checks after which the node proposes the change again.
 pub(crate) const TIER_COMMIT_REPEAT_POLLS: u32 = 25;
 
 /// After a round without a complete point, a node that needs space waits this long before it asks for another.

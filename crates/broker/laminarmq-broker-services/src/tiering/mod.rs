@@ -53,6 +53,17 @@ pub struct TierCounters {
     pub cache_bytes_max: u64,
 }
 
+/// Why this node cannot open the store for its reads.
+#[derive(Debug, thiserror::Error)]
+enum OpenReaderError {
+    #[error("{NO_BACKUP}")]
+    NoBackup,
+    #[error("{0}")]
+    Location(&'static str),
+    #[error(transparent)]
+    Bucket(#[from] laminarmq_bucket::OpenError),
+}
+
 /// What the cache had for a plan.
 #[derive(Debug, Clone, Default)]
 pub(crate) enum Filling {
@@ -266,14 +277,15 @@ impl Tiering {
     }
 
     /// Reads have a bucket of their own, so that they cannot delay uploads.
-    fn reader(&self) -> Result<Arc<TierReader>, String> {
+    fn reader(&self) -> Result<Arc<TierReader>, OpenReaderError> {
         let mut reader = self.reader.lock().expect("no holder panics");
         if let Some(reader) = &*reader {
             return Ok(Arc::clone(reader));
         }
-        let location = self.backup.parsed_location()?.ok_or(NO_BACKUP)?;
-        let bucket = laminarmq_bucket::open(&location, self.backup.key_file.as_deref(), None);
-        let bucket = bucket.map_err(|error| error.to_string())?;
+        let location = self.backup.parsed_location();
+        let location = location.map_err(OpenReaderError::Location)?;
+        let location = location.ok_or(OpenReaderError::NoBackup)?;
+        let bucket = laminarmq_bucket::open(&location, self.backup.key_file.as_deref(), None)?;
         let opened = Arc::new(TierReader::new(bucket, self.page_bytes));
         Ok(Arc::clone(reader.insert(opened)))
     }

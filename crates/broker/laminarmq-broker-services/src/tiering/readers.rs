@@ -19,7 +19,7 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    /// The bytes that are worth downloading for it. They grow with what it has read, so little is wasted if it stops.
+    /// The bytes that are worth downloading for it. They grow with its responses, so little is wasted if it stops.
     pub(super) fn window(self) -> u64 {
         self.bytes.saturating_mul(2).min(WINDOW_BYTES_MAX)
     }

@@ -24,7 +24,8 @@ pub(crate) async fn search(
     let tiering = &node.tiering;
     let searching = async {
         let _permit = tiering.searches.acquire().await;
-        let reader = tiering.reader().map_err(ShardError::TierUnavailable)?;
+        let reader = tiering.reader();
+        let reader = reader.map_err(|error| ShardError::TierUnavailable(error.to_string()))?;
         let tier = Arc::clone(&query.tier);
         let failed = |error| tiering.fail_search(group, &tier, &error);
         let mut search = TimeSearch::new(query, local);

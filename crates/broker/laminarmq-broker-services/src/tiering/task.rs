@@ -5,7 +5,7 @@ use super::limits::{
     LATENCY_AT_START, REPEAT_DELAY_MIN, REPEAT_FACTOR, REPEATS_MAX, REQUEST_TIME_MAX,
     REQUEST_TIME_PER_MIB, TICK,
 };
-use super::{Position, TOO_SLOW, Tiering, disk_room};
+use super::{OpenReaderError, Position, TOO_SLOW, Tiering, disk_room};
 use crate::NodeContext;
 use futures_util::StreamExt;
 use futures_util::future::Either;
@@ -41,8 +41,8 @@ pub fn run(node: Arc<NodeContext>) -> Work {
 enum RequestError {
     #[error(transparent)]
     Backup(#[from] BackupError),
-    #[error("{0}")]
-    Open(String),
+    #[error(transparent)]
+    Open(#[from] OpenReaderError),
     #[error("{TOO_SLOW}")]
     Timeout,
 }
@@ -139,7 +139,7 @@ impl<'a> Downloader<'a> {
 
     async fn locate(&self, position: Position, tier: Arc<Tier>, max_bytes: u64) {
         let attempt = || async {
-            let reader = self.tiering.reader().map_err(RequestError::Open)?;
+            let reader = self.tiering.reader()?;
             Ok(reader.locate(&tier, position.offset, max_bytes).await?)
         };
         let mut extent = match self.request(0, attempt).await {
@@ -158,7 +158,7 @@ impl<'a> Downloader<'a> {
     async fn download(&self, position: Position, extent: Extent) {
         let tiering = self.tiering;
         let attempt = || async {
-            let reader = tiering.reader().map_err(RequestError::Open)?;
+            let reader = tiering.reader()?;
             let began = tiering.env.monotonic();
             tiering.requests.fetch_add(1, Ordering::Relaxed);
             let blocks = reader.download(&extent).await?;

@@ -59,7 +59,7 @@ pub enum ShardRequest {
     Release,
     /// Returns the tiers of these groups, and all others that have records. This and the following requests need feature level 23.
     Tiers(BTreeSet<GroupId>),
-    /// Has the leaders propose these changes, in their order.
+    /// Has the leaders propose these changes, one after the other.
     ChangeTiers(Vec<(GroupId, TierChange)>),
     /// The last restore point has these tiers.
     SecureTiers(BTreeMap<GroupId, SecuredTier>),

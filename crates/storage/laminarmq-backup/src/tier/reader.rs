@@ -118,7 +118,7 @@ impl TierReader {
         Ok(extent)
     }
 
-    /// The rest of a run from the first wanted block on. `is_wanted` gets pages and blocks in their order. The parts of a page follow
+    /// The rest of a run from the first wanted block on. `is_wanted` gets pages and blocks by rising offset. The parts of a page follow
     /// if that is wanted. It must not want what ends before the start.
     pub(crate) async fn find(
         &self,
