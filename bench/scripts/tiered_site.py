@@ -86,10 +86,13 @@ class Site:
         """The node joins the first one when it is started."""
         directory = Path(tempfile.mkdtemp(dir=self.directory))
         node = Node(directory, self.stack.enter_context(small_disk(directory, self.disk_mib)), self.flags)
-        node.flags += ["--cluster-listen", node.peer, *(["--join", self.nodes[0].peer] if self.nodes else [])]
+        node.flags += self.cluster_flags(node)
         self.stack.callback(node.kill)
         self.nodes.append(node)
         return node
+
+    def cluster_flags(self, node: Node) -> list[str]:
+        return ["--cluster-listen", node.peer, *(["--join", self.nodes[0].peer] if self.nodes else [])]
 
     @property
     def brokers(self) -> str:
@@ -116,3 +119,10 @@ class Site:
             node = self.nodes.pop()
             node.kill()
             shutil.rmtree(node.data)
+
+
+class SingleNodeSite(Site):
+    """Its node keeps no memory for other nodes, and so allows more clients."""
+
+    def cluster_flags(self, node: Node) -> list[str]:
+        return []
