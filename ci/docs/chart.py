@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Draws docs/benchmarks.svg from the column "times Kafka" of the tables in docs/benchmarks.md.
+"""Draws docs/reference/benchmarks.svg from the column "times Kafka" of the tables in docs/reference/benchmarks.md.
 
 ci/docs/chart.py            writes the file
 ci/docs/chart.py --check    fails if the file is outdated
@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from html import escape
 from pathlib import Path
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/benchmarks.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/reference/benchmarks.md"
 CHART = PAGE.with_suffix(".svg")
 COLUMN = "times Kafka"
 TITLE = "Throughput of laminarmq as a multiple of a warm Apache Kafka's, on two cores"

@@ -25,10 +25,12 @@ import time
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BINARY = os.path.abspath(os.environ.get("LAMINARMQ_BIN", f"{ROOT}/target/debug/laminarmq"))
 # The commands of these pages need the topic `orders`.
-OPERATIONS_PAGES = [f"docs/{name}.md" for name in ["install", "monitoring", "topics", "upgrades", "failures", "copy"]]
-PAGES = ["README.md", "docs/cli.md", "docs/schemas.md", "docs/queues.md", *OPERATIONS_PAGES]
+OPERATIONS_PAGES = [f"docs/{name}.md" for name in ["operations/installation", "operations/monitoring", "guides/durability",
+                                                  "guides/retention-and-compaction", "operations/upgrades", "operations/failures",
+                                                  "guides/copying-topics"]]
+PAGES = ["README.md", "docs/guides/command-line.md", "docs/guides/schemas.md", "docs/guides/queues.md", *OPERATIONS_PAGES]
 # The commands of this page run against five nodes with the topic `orders`.
-CLUSTER_PAGE = "docs/cluster.md"
+CLUSTER_PAGE = "docs/operations/clusters.md"
 # Seconds after which a command that follows new records is stopped.
 FOLLOW_SECONDS = 3
 # Seconds that any other command may take.

@@ -1,4 +1,4 @@
-"""Runs the commands of the sections "Backup" and "Restore" of docs/file-backup.md, for one broker and for a cluster of
+"""Runs the commands of the sections "Backup" and "Restore" of docs/operations/data-directory-backup.md, for one broker and for a cluster of
 three. In between the disk is lost. All records and group offsets of the backup must be there again."""
 # mypy: ignore-errors
 import os

@@ -1,4 +1,4 @@
-"""Recovers clusters as in the section "Lost majority" of docs/failures.md: one that lost three of its five nodes, and one
+"""Recovers clusters as in the section "Lost majority" of docs/operations/failures.md: one that lost three of its five nodes, and one
 of which there are only backups of different times. Each acknowledged record that one of the directories must have, and the
 offsets of groups, are in the new cluster, which accepts writes.
 
@@ -21,7 +21,7 @@ def recover(directory, old, nodes):
     """Runs the commands of the page with the directories `old`, and gives each node its new one."""
     new = f"{directory}/new"
     ids = ",".join(str(number) for number, _ in enumerate(nodes, 1))
-    commands = sum(common.page_commands("Lost majority", "docs/failures.md"), [])
+    commands = sum(common.page_commands("Lost majority", "docs/operations/failures.md"), [])
     for command in (command for command in commands if command.startswith("laminarmq cluster recover")):
         arguments = command.replace("/data/node1 /data/node2", " ".join(old)).replace("/data/new", new)
         arguments = arguments.replace("--nodes 1,2,3", f"--nodes {ids}").split()[1:]

@@ -9,7 +9,7 @@
 # The console and the schema registry are at https://laminarmq:8080, and need a login.
 #
 # Commands in a pod need no login. The probes stay as they are: they answer in plain HTTP too. To secure a cluster that has
-# clients already, follow docs/security.md instead.
+# clients already, follow docs/operations/security.md instead.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -60,7 +60,7 @@ metadata:
   labels: {app.kubernetes.io/name: laminarmq}
 spec:
   serviceName: laminarmq-nodes
-  # To grow, add the new nodes to LAMINARMQ_CLUSTER too. To shrink, see docs/kubernetes.md.
+  # To grow, add the new nodes to LAMINARMQ_CLUSTER too. To shrink, see docs/operations/kubernetes.md.
   replicas: 3
   # Node ids begin at 1.
   ordinals:

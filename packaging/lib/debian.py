@@ -50,7 +50,8 @@ def package(root, release, usr):
     source = f"{root}/packaging/debian"
     documents = "usr/share/doc/laminarmq"
     settings = "etc/laminarmq/laminarmq.toml"
-    manual = sorted(name for name in os.listdir(f"{root}/docs") if name.endswith(".md"))
+    manual = sorted(f"{part}{name}" for part in ["", "guides/", "operations/", "reference/"]
+                    for name in os.listdir(f"{root}/docs/{part}") if name.endswith(".md"))
     files = [
         *[File(f"usr/{file.path}", file.content, file.mode) for file in usr],
         File("usr/lib/systemd/system/laminarmq.service", read(f"{source}/laminarmq.service")),

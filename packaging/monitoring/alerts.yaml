@@ -1,4 +1,4 @@
-# Alert rules for Prometheus: add this file to `rule_files`. docs/metrics.md describes the metrics.
+# Alert rules for Prometheus: add this file to `rule_files`. docs/reference/metrics.md describes the metrics.
 groups:
   - name: laminarmq
     rules:

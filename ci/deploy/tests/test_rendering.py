@@ -16,12 +16,12 @@ def test_chart_passes_lint():
 
 
 def test_example_of_the_manual_renders():
-    [example] = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/kubernetes.md").read_text(), re.DOTALL)
+    [example] = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/operations/kubernetes.md").read_text(), re.DOTALL)
     assert "--default-retention=30d" in container_of(render(yaml.safe_load(example)))["args"]
 
 
 def test_mirror_of_the_manual_is_no_broker_and_has_valid_flags():
-    [example] = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/mirrors.md").read_text(), re.DOTALL)
+    [example] = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/operations/mirrors.md").read_text(), re.DOTALL)
     pod = only("Deployment", render(yaml.safe_load(example)))["spec"]["template"]
     assert pod["metadata"]["labels"]["app.kubernetes.io/component"] == "mirror"
     with pytest.raises(Failed, match=r"/etc/laminarmq/mirror/target\.properties"):

@@ -23,7 +23,7 @@ enabled = false
 
 
 def test_every_curl_line_of_the_manual_succeeds(tmp_path):
-    lines = re.findall(r"^    (.*\bcurl .*)$", (ROOT / "docs/http.md").read_text(), re.MULTILINE)
+    lines = re.findall(r"^    (.*\bcurl .*)$", (ROOT / "docs/guides/http-api.md").read_text(), re.MULTILINE)
     assert len(lines) > 15
     for name in ("open", "logins"):
         (tmp_path / name).mkdir()

@@ -135,7 +135,7 @@ def follow_advice(node, put_back):
 
 def rows():
     for kind, harm, is_running, size in itertools.product(KINDS, [remove, replace, empty], [True, False], [1, 3]):
-        # An empty directory is that of a new node. failures.md lists this exception.
+        # An empty directory is that of a new node. docs/operations/failures.md lists this exception.
         if kind == "data" and harm is not replace and not is_running and size == 1:
             continue
         is_quick = (kind, harm, size) in {("last-segment", empty, 1), ("partition", remove, 1), ("metadata-segment", remove, 1)}

@@ -89,4 +89,4 @@ def test_the_manual_lists_the_algorithms_that_work(tmp_path):
     with cluster(tmp_path, flags=oauth_flags(tmp_path / "keys"), logins=True) as [node], ThreadPoolExecutor(8) as pool:
         statuses = pool.map(lambda it: node.send("GET", "/v1/session", login=it.token("shop")).status, providers.values())
         working = {name for name, status in zip(providers, statuses, strict=True) if status == 200}
-    assert working == set(re.findall(r"\b(?:[RPEH]S\d{3}|EdDSA)\b", (ROOT / "docs/security.md").read_text()))
+    assert working == set(re.findall(r"\b(?:[RPEH]S\d{3}|EdDSA)\b", (ROOT / "docs/operations/security.md").read_text()))

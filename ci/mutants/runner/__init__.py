@@ -1,4 +1,4 @@
-"""The parts of ci/mutants/run. docs/mutants.md is the manual."""
+"""The parts of ci/mutants/run. docs/internals/mutation-tests.md is the manual."""
 
 
 class MutantError(Exception):

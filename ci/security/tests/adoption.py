@@ -1,4 +1,4 @@
-"""A running cluster becomes secure node by node under load, as in docs/security.md, without a lost record."""
+"""A running cluster becomes secure node by node under load, as in docs/operations/security.md, without a lost record."""
 
 import os
 import socket

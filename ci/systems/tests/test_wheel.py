@@ -104,7 +104,7 @@ def test_the_recorded_hashes_are_right(wheel, tmp_path):
 def test_the_examples_of_the_manual_pass_whatever_the_shell_has_set(project):
     project.options["env"].update(LAMINARMQ_MEMORY="no size", LAMINARMQ_CONFIG="missing.toml")
     (project.file.parent / "laminarmq.toml").write_text("no TOML")
-    section = (ROOT / "docs/testing.md").read_text().split("\n## Python\n")[1].split("\n## ")[0]
+    section = (ROOT / "docs/guides/testing.md").read_text().split("\n## Python\n")[1].split("\n## ")[0]
     assert "1 passed" in project.test("\n".join(re.findall(r"```python\n(.*?)```", section, re.DOTALL)))
 
 

@@ -1,4 +1,4 @@
-# docs/kubernetes.md describes the tasks. The chart creates no Secrets: values that end in "Secret" name existing ones.
+# docs/operations/kubernetes.md describes the tasks. The chart creates no Secrets: values that end in "Secret" name existing ones.
 
 image:
   # Required: where you have pushed the image of packaging/build, such as registry.example.com/laminarmq.
@@ -33,9 +33,9 @@ resources:
 
 # Created if they are missing, as NAME[:PARTITIONS[:REPLICAS[:POLICY]]], such as ["orders:3"].
 topics: []
-# Such as {max.message.bytes: 8MiB}; see docs/settings.md.
+# Such as {max.message.bytes: 8MiB}; see docs/reference/topic-and-broker-configs.md.
 topicDefaults: {}
-# Other settings of docs/serve.md, such as {default-retention: 30d}.
+# Other settings of docs/reference/serve-flags.md, such as {default-retention: 30d}.
 settings: {}
 
 # The console, the HTTP API and the schema registry, on port 8080 of the Service.
@@ -59,7 +59,7 @@ backup:
   enabled: false
   # s3://BUCKET/PREFIX
   url: ""
-  # Its keys become variables: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and the others of docs/backup.md.
+  # Its keys become variables: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and the others of docs/operations/backup.md.
   credentialsSecret: ""
   # A PersistentVolumeClaim; for several nodes with ReadWriteMany.
   existingClaim: ""

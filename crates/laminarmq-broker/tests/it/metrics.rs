@@ -292,9 +292,12 @@ async fn concurrent_scrapes_are_all_answered() {
     stop(fixture.broker).await;
 }
 
-/// Returns the name and type of each metric in the tables of `docs/metrics.md`. Tables of HTTP paths are skipped.
+/// Returns the name and type of each metric in the tables of `docs/reference/metrics.md`. Tables of HTTP paths are skipped.
 fn documented() -> BTreeSet<(String, String)> {
-    let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/metrics.md");
+    let docs = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../docs/reference/metrics.md"
+    );
     let docs = std::fs::read_to_string(docs).unwrap();
     let rows = docs
         .lines()
@@ -323,7 +326,7 @@ async fn metrics_match_documentation() {
     let gone: Vec<_> = documented.difference(&told).collect();
     assert!(
         missing.is_empty() && gone.is_empty(),
-        "not in docs/metrics.md: {missing:?}; only there: {gone:?}"
+        "not in docs/reference/metrics.md: {missing:?}; only there: {gone:?}"
     );
     stop(fixture.broker).await;
 }

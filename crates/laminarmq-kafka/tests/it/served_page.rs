@@ -4,7 +4,7 @@ use laminarmq_kafka::api::supported_apis;
 
 #[test]
 fn page_lists_the_supported_apis() {
-    let page = include_str!("../../../../docs/clients.md");
+    let page = include_str!("../../../../docs/reference/kafka-compatibility.md");
     let listed: Vec<_> = page
         .lines()
         .filter(|line| {

@@ -71,7 +71,7 @@ impl Resolved {
             self.kafka.refusals.join(". ")
         ));
         Err(failure
-            .hint("correct or remove them; docs/kafka-settings.md says what becomes of each one"))
+            .hint("correct or remove them; docs/reference/kafka-properties.md says what becomes of each one"))
     }
 
     /// Kafka has no HTTP port, so its settings cannot keep several brokers of one machine from the same one.

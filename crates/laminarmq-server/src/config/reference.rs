@@ -1,4 +1,4 @@
-//! The example file and the table of `docs/serve.md`, both generated from the table of settings. Neither has a value
+//! The example file and the table of `docs/reference/serve-flags.md`, both generated from the table of settings. Neither has a value
 //! that depends on the machine.
 
 use super::setting::{Kind, Setting};
@@ -147,7 +147,7 @@ mod tests {
     #[test]
     fn the_documents_match_the_table_of_settings() {
         check("docs/laminarmq.example.toml", |_| example_file());
-        check("docs/serve.md", |page| {
+        check("docs/reference/serve-flags.md", |page| {
             let (introduction, _) = page.split_once(TABLE_HEAD).expect("a table at the end");
             format!("{introduction}{TABLE_HEAD}{}", table())
         });
@@ -170,7 +170,7 @@ mod tests {
     #[test]
     fn the_page_of_kafka_settings_matches_their_table() {
         let head = "| Kafka's setting | is | |\n|---|---|---|\n";
-        check("docs/kafka-settings.md", |page| {
+        check("docs/reference/kafka-properties.md", |page| {
             let (introduction, _) = page.split_once(head).expect("a table at the end");
             format!(
                 "{introduction}{head}{}",

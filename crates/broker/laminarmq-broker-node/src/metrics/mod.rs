@@ -6,7 +6,7 @@
 //!   see `serving` of `laminarmq-broker-http`. No scrape goes through the mailbox of a shard.
 //! - Label values are bounded: APIs, error codes, reasons, shards, and existing topics, partitions and groups. Text
 //!   from a client becomes a label only if it is the name of one of these.
-//! - Each metric is documented in `docs/metrics.md`. A test compares the names and types with the code.
+//! - Each metric is documented in `docs/reference/metrics.md`. A test compares the names and types with the code.
 
 mod compaction;
 mod connections;

@@ -103,7 +103,7 @@ fn pem_file<'a>(store: &str, given: &'a Given) -> Result<Option<&'a Value>, Stri
         .is_some_and(|it| it.has("PEM"));
     match given.get(&format!("{store}.location")) {
         Some(location) if !is_pem => Err(location.problem(format_args!(
-            "JKS and PKCS#12 are not supported; convert the file as docs/security.md describes, and set {store}.type=PEM"
+            "JKS and PKCS#12 are not supported; convert the file as docs/operations/security.md describes, and set {store}.type=PEM"
         ))),
         location => Ok(location),
     }

@@ -1,4 +1,4 @@
-//! What becomes of each of Kafka's settings. The translation, `config show` and `docs/kafka-settings.md` come from this table.
+//! What becomes of each of Kafka's settings. The translation, `config show` and `docs/reference/kafka-properties.md` come from this table.
 
 use Conversion::{
     BatchSize, Combined, FirstDirectory, Limit, NoneIfOff, Same, SegmentAge, Time, TopicDefault,
@@ -390,7 +390,7 @@ pub(crate) static TABLE: &[Row] = &[
     refused(
         "*ssl* *sasl* *security* *auth* *acl* *password* max.connection*",
         "",
-        "the broker could be less secure than intended; docs/security.md has its own settings",
+        "the broker could be less secure than intended; docs/operations/security.md has its own settings",
     ),
     refused(
         "*retention* *cleanup* log.cleaner.*",

@@ -160,7 +160,7 @@ pub enum DataDirError {
     /// The directory belongs to Apache Kafka.
     #[error(
         "{} has the data of Apache Kafka, which laminarmq cannot read, and has not changed; give laminarmq an empty directory or \
-         volume; to keep the records, run Kafka beside it, and move each topic with `laminarmq topic copy` (docs/from-kafka.md)",
+         volume; to keep the records, run Kafka beside it, and move each topic with `laminarmq topic copy` (docs/guides/moving-from-kafka.md)",
         path.display()
     )]
     OfKafka {

@@ -126,7 +126,7 @@ fn log_dropped(before: &[QueueReport], now: &[QueueReport]) {
                 partition,
                 group,
                 records,
-                "a share group has dropped unfinished records, which were trimmed, or failed without a topic for dead letters; see docs/queues.md for how to keep them"
+                "a share group has dropped unfinished records, which were trimmed, or failed without a topic for dead letters; see docs/guides/queues.md for how to keep them"
             );
         }
     }

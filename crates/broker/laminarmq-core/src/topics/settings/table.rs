@@ -1,6 +1,6 @@
 //! The table of topic configs. Names, types and defaults are those of Kafka, so that Kafka's tools work with them.
 //!
-//! A new config, or a new value of one, also needs a row in [`super::levels`]. A test compares the table with `docs/settings.md`.
+//! A new config, or a new value of one, also needs a row in [`super::levels`]. A test compares the table with `docs/reference/topic-and-broker-configs.md`.
 
 use super::queue::{
     DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_FORMER_NAMES, QUEUE_HELD_MAX,

@@ -259,9 +259,10 @@ fn dynamic_configs_do_not_endanger_existing_topics() {
 
 #[test]
 fn the_documentation_lists_every_config() {
-    let page =
-        std::fs::read_to_string(laminarmq_testkit::workspace_root().join("docs/settings.md"))
-            .unwrap();
+    let page = std::fs::read_to_string(
+        laminarmq_testkit::workspace_root().join("docs/reference/topic-and-broker-configs.md"),
+    )
+    .unwrap();
     let described = TopicSettings::of_node(TopicDefaults::default(), &DynamicConfigs::default());
     let row = |(setting, described): (&Setting, Described)| {
         let dynamic = find_dynamic(setting.node_name)
@@ -273,7 +274,7 @@ fn the_documentation_lists_every_config() {
     let table: String = TOPIC_CONFIGS.iter().zip(described).map(row).collect();
     assert!(
         page.contains(&table),
-        "docs/settings.md needs these rows:\n{table}"
+        "docs/reference/topic-and-broker-configs.md needs these rows:\n{table}"
     );
     assert!(THREAD_CONFIGS.iter().all(|it| page.contains(it.name)));
 }
