@@ -94,6 +94,8 @@ pub enum Feature {
     LaterTopicConfigs,
     /// Tiered storage: its config, tiers in checkpoints and in restore points, and their requests between nodes.
     Tiering,
+    /// The requests with which the console reads the history of topics, queues and nodes, and the details of a node.
+    Histories,
 }
 
 impl Feature {
@@ -132,6 +134,7 @@ impl Feature {
             Self::JobControl => FeatureLevel(21),
             Self::Mirrors | Self::LaterTopicConfigs => FeatureLevel(22),
             Self::Tiering => FeatureLevel(23),
+            Self::Histories => FeatureLevel(24),
         }
     }
 }
@@ -140,7 +143,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(23);
+    pub const SUPPORTED: Self = Self(24);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {
