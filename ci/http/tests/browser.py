@@ -71,7 +71,10 @@ class Console:
 def console_of(url, name):
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=FLAGS)
-        yield Console(browser.new_context(timezone_id="Europe/Berlin").new_page(), url, name)
+        context = browser.new_context(timezone_id="Europe/Berlin")
+        if source := os.environ.get("CONSOLE_SOURCE"):
+            context.route(re.compile(r"/console/[\w-]+\.(js|css)$"), lambda route: route.fulfill(path=Path(source, Path(route.request.url).name)))
+        yield Console(context.new_page(), url, name)
         browser.close()
 
 

@@ -2,10 +2,12 @@
 
 import { accessPage } from "./access.js";
 import { credentials } from "./api.js";
+import { backupsPage } from "./backups.js";
 import { button, h, links, problem, update } from "./dom.js";
 import { splitOnce } from "./format.js";
 import { groupPage, groupsPage } from "./groups.js";
 import { currentSession, logOut, loginForm, loginMethods } from "./login.js";
+import { mirrorPage, mirrorsPage } from "./mirrors.js";
 import { nodePage, nodesPage } from "./nodes.js";
 import { overviewPage } from "./overview.js";
 import { queuePage } from "./queue.js";
@@ -13,6 +15,7 @@ import { queuesPage } from "./queues.js";
 import { subjectPage, subjectsPage } from "./schemas.js";
 import { topicPage } from "./topic.js";
 import { topicsPage } from "./topics.js";
+import { zoneSwitch } from "./zone.js";
 
 /** @typedef {(visit: Visit) => unknown} Page */
 /** @typedef {{title: string, list: Page, item?: Page, needsCluster?: boolean}} Section */
@@ -25,6 +28,8 @@ const SECTIONS = [
   { title: "Groups", list: groupsPage, item: groupPage },
   { title: "Schemas", list: subjectsPage, item: subjectPage },
   { title: "Nodes", list: nodesPage, item: nodePage, needsCluster: true },
+  { title: "Backups", list: backupsPage, needsCluster: true },
+  { title: "Mirrors", list: mirrorsPage, item: mirrorPage },
   { title: "Access", list: accessPage },
 ];
 
@@ -106,6 +111,7 @@ function focusSearchOnSlash(event) {
 }
 
 credentials.onRejected = forgetSession;
+update(part("#zone"), zoneSwitch(route));
 addEventListener("hashchange", route);
 addEventListener("keydown", focusSearchOnSlash);
 route();

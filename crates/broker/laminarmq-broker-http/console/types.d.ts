@@ -23,41 +23,6 @@ interface Session {
   node: number;
   version: string;
 }
-interface Health {
-  cluster_id: string;
-  healthy: boolean;
-  problems: { summary: string; next_step: string }[];
-  reminders: { summary: string; next_step: string }[];
-  backup: { location: string; age_ms: number | null } | null;
-  nodes: number;
-  partitions: number;
-}
-interface ClusterNode {
-  id: number;
-  address: string;
-  rack: string | null;
-  state: string;
-  version: string | null;
-  disk_free_bytes: number | null;
-  disk_total_bytes: number | null;
-  replicas: number | null;
-  leaders: number | null;
-}
-interface Throughput {
-  time: number;
-  records_in: number;
-  bytes_in: number;
-  bytes_out: number;
-  lag: number;
-}
-interface Move {
-  topic: string;
-  partition: number;
-  from: number[];
-  to: number[];
-  bytes: number;
-  bytes_copied: number;
-}
 
 interface Size {
   records: number | null;
@@ -92,84 +57,6 @@ interface OffsetChange {
   partition: number;
   from: number | null;
   to: number;
-}
-
-interface Decoded {
-  schema_id: number;
-  format: string;
-  json?: string;
-  json_with_branches?: string;
-  message?: string;
-  error?: string;
-}
-interface Valued {
-  value?: string | null;
-  value_base64?: string;
-  value_decoded?: Decoded;
-}
-interface LogRecord extends Valued {
-  partition: number;
-  offset: number;
-  timestamp: number;
-  key?: string | null;
-  key_base64?: string;
-  key_decoded?: Decoded;
-  headers: (Valued & { key: string })[];
-}
-interface RecordPage {
-  records: LogRecord[];
-  cursor: string;
-  end: boolean;
-  remaining?: number;
-  unavailable_partitions?: number[];
-  held_back_partitions?: number[];
-}
-
-interface GroupSummary {
-  name: string;
-  state: string;
-  members: number;
-  lag: number | null;
-  unread: number | null;
-}
-interface Coordinated {
-  silent_nodes: number[];
-  leaderless_partitions: number[];
-}
-interface GroupPage extends Coordinated {
-  groups: GroupSummary[];
-  next: string | null;
-}
-interface GroupPartition {
-  topic: string;
-  partition: number;
-  member: string | null;
-  committed: number | null;
-  end_offset: number | null;
-  lag: number | null;
-  unread: number | null;
-}
-interface Member {
-  id: string;
-  instance: string | null;
-  client_id: string;
-  host: string;
-}
-interface Group {
-  name: string;
-  state: string;
-  protocol: string;
-  coordinator: number;
-  members: Member[];
-  partitions: GroupPartition[];
-  unread: number | null;
-}
-interface Transaction {
-  transactional_id: string;
-  state: string;
-  started: number;
-  timeout_ms: number;
-  topics: string[];
 }
 
 interface SchemaReference {
@@ -214,32 +101,4 @@ interface KafkaClient {
   requests: number;
   bytes_in: number;
   bytes_out: number;
-}
-
-interface JobCounts {
-  ready: number | null;
-  held: number | null;
-  delayed: number | null;
-  failed: number | null;
-  estimated: boolean;
-}
-interface Queue extends JobCounts {
-  name: string;
-  dead: number | null;
-  oldest_age: number | null;
-  problems: string[];
-  partitions: number;
-  max_deliveries: number | null;
-  backoff: number;
-  lease: number;
-  order: "none" | "key";
-  max_delay: number;
-  max_bytes: number | null;
-  dead_letter_queue: string | null;
-  paused: boolean;
-  partition_states: (JobCounts & { partition: number; start_offset: number | null })[];
-}
-interface Job extends LogRecord {
-  state: "ready" | "held" | "delayed" | "failed";
-  deliveries: number;
 }

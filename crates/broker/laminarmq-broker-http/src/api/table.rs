@@ -5,11 +5,10 @@ use super::{
     acls, append, configs, groups, health, moves, nodes, offsets, queues, read, sessions, topics,
     transactions, trim, users,
 };
-use axum::http::Method;
 
 macro_rules! table {
     ($($method:ident $path:literal $id:ident $summary:literal => $handler:path;)+) => {
-        vec![$(Operation::new((Method::$method, $path), stringify!($id), $summary, $handler)),+]
+        vec![$(Operation::new((axum::http::Method::$method, $path), stringify!($id), $summary, $handler)),+]
     };
 }
 

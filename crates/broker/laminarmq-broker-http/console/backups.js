@@ -1,0 +1,6 @@
+// The backup and its restore points.
+
+/** @param {Visit} visit */
+export function backupsPage(visit) {
+  void visit;
+}

@@ -1,0 +1,59 @@
+// The responses about records, queues and jobs.
+
+interface Decoded {
+  schema_id: number;
+  format: string;
+  json?: string;
+  json_with_branches?: string;
+  message?: string;
+  error?: string;
+}
+interface Valued {
+  value?: string | null;
+  value_base64?: string;
+  value_decoded?: Decoded;
+}
+interface LogRecord extends Valued {
+  partition: number;
+  offset: number;
+  timestamp: number;
+  key?: string | null;
+  key_base64?: string;
+  key_decoded?: Decoded;
+  headers: (Valued & { key: string })[];
+}
+interface RecordPage {
+  records: LogRecord[];
+  cursor: string;
+  end: boolean;
+  remaining?: number;
+  unavailable_partitions?: number[];
+  held_back_partitions?: number[];
+}
+interface JobCounts {
+  ready: number | null;
+  held: number | null;
+  delayed: number | null;
+  failed: number | null;
+  estimated: boolean;
+}
+interface Queue extends JobCounts {
+  name: string;
+  dead: number | null;
+  oldest_age: number | null;
+  problems: string[];
+  partitions: number;
+  max_deliveries: number | null;
+  backoff: number;
+  lease: number;
+  order: "none" | "key";
+  max_delay: number;
+  max_bytes: number | null;
+  dead_letter_queue: string | null;
+  paused: boolean;
+  partition_states: (JobCounts & { partition: number; start_offset: number | null })[];
+}
+interface Job extends LogRecord {
+  state: "ready" | "held" | "delayed" | "failed";
+  deliveries: number;
+}
