@@ -6,7 +6,7 @@
 Paths: relative links in all Markdown files, and paths in backticks that begin with a directory of the repository.
 Commands: the indented lines of the pages in PAGES. They run in their order, in an empty directory, against a broker that
 this program starts; its addresses replace the default ones. Commands that follow new records are stopped after a while.
-The first record of the README must print what it shows.
+Those of the README and the tutorial are run by walkthroughs.py instead.
 Commands of cargo are checked by the packages, programs and examples that they name.
 The chart of the benchmarks must show the figures of their page.
 """
@@ -162,17 +162,6 @@ def environment(broker: Broker, directory: str) -> dict[str, str]:
             "LAMINARMQ_REGISTRY": broker.http, "PATH": f"{directory}/bin:{os.environ['PATH']}"}
 
 
-def check_transcript(broker: Broker, directory: str) -> list[str]:
-    """Runs the commands of the README's console block, which must print what it shows."""
-    with open(f"{ROOT}/README.md", encoding="utf-8") as page:
-        lines = page.read().split("```console\n")[1].split("```")[0].splitlines(keepends=True)
-    script = "".join(line[2:] for line in lines if line.startswith("$ "))
-    shown = "".join(line for line in lines if not line.startswith("$ "))
-    printed = subprocess.run(["bash", "-e", "-c", script], cwd=directory, env=environment(broker, directory), text=True,
-                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=COMMAND_SECONDS, check=False).stdout
-    return [] if printed == shown else [f"README.md: the first record prints {printed!r}, not {shown!r}"]
-
-
 def run(command, broker, directory):
     """Runs a command; returns what is wrong, or None."""
     words = shlex.split(command, comments=True)
@@ -219,7 +208,6 @@ def main():
         os.mkdir(f"{directory}/bin")
         os.symlink(BINARY, f"{directory}/bin/laminarmq")
         broker = Broker(directory)
-        failures += check_transcript(broker, directory)
         nodes = start_cluster(directory)
         for page in [*PAGES, CLUSTER_PAGE]:
             if page in OPERATIONS_PAGES:
@@ -228,7 +216,7 @@ def main():
                 started = time.monotonic()
                 if command.startswith("cargo "):
                     found = "; ".join(check_cargo(command, packages))
-                elif command.startswith(RUN):
+                elif command.startswith(RUN) and page != "README.md":
                     found = run(command, nodes[0] if page == CLUSTER_PAGE else broker, directory)
                 else:
                     continue

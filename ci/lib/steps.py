@@ -168,6 +168,7 @@ SHORT = [
     waits("tasks", "ci/tasks/run", "tools"),
     computes("console", "ci/http/run --lint", "tools"),
     waits("docs", "ci/docs/check.py", "tools"),
+    waits("walkthroughs", "ci/docs/walkthroughs.py", "tools"),
     waits("examples", 'RUST_EXAMPLES_DIR="$CARGO_TARGET_DIR/debug/examples" ci/docs/examples.py', "tools", "test-programs"),
     # Each kind of fault once.
     waits("chaos", "ci/chaos/run 13", "tools", "test-programs"),
