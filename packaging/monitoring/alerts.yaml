@@ -171,6 +171,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reports that the backup or its expiry keeps failing"
           action: "`laminarmq backup status` has the cause and the next step."
+      - alert: LaminarmqTierUnreadable
+        expr: increase(laminarmq_tier_download_errors_total[5m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot read records from tiered storage, so their consumers wait"
+          action: "`laminarmq cluster health` names the partition and the cause."
       - alert: LaminarmqMirrorFailing
         expr: max by (topic) (laminarmq_mirror_failing) > 0
         for: 5m

@@ -44,6 +44,7 @@ SERIES = {
     },
     "BackupTooOld": {"laminarmq_backup_age_seconds": (60, "0+60"), "laminarmq_backup_age_seconds_max": (300, 300)},
     "BackupFailing": {"laminarmq_backup_failing": (0, 1)},
+    "TierUnreadable": {"laminarmq_tier_download_errors_total": (5, "5+1")},
     "MirrorFailing": {"laminarmq_mirror_failing": (0, 1)},
 }
 
