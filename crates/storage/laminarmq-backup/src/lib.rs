@@ -55,7 +55,7 @@ pub use history::damage::Damage;
 pub use history::download::Download;
 pub use history::expiry::{Expiry, ExpiryMode, expiry_horizon};
 pub use history::folder::{Bucket, History};
-pub use history::points::{Listing, Partial, Point, Selection};
+pub use history::points::{Listing, ListingPart, Partial, Point, Selection};
 pub use history::removal::{Removal, TierUse};
 pub use node::agent::Agent;
 pub use node::host::{

@@ -18,6 +18,12 @@ pub(crate) const UPLOAD_TIME: Duration = Duration::from_secs(600);
 /// A deletion of topics or records, and the shutdown of a single node, wait at most this long for a point.
 pub(crate) const POINT_WAIT_MAX: Duration = Duration::from_secs(3);
 
+/// Maximum number of points in one page of their list.
+pub(crate) const LISTED_POINTS_MAX: usize = 100;
+
+/// Maximum time for such a page, with the wait for earlier requests.
+pub(crate) const LIST_WAIT_MAX: Duration = Duration::from_secs(10);
+
 /// Retention and compaction do not wait for the backup while free space is below both this fraction of the disk and the next limit.
 pub(crate) const HOLD_FREE_PART_MIN: u64 = 4;
 pub(crate) const HOLD_FREE_BYTES_MIN: u64 = 32 << 30;

@@ -2,13 +2,15 @@
 
 mod limits;
 pub mod metrics;
+pub mod points;
 mod state;
 pub mod task;
 
 use crate::monitoring::health;
 use crate::security::access::{Cluster, Permit, Topic, op};
 use crate::{NodeContext, RequestContext};
-use laminarmq_backup::{Agent, ErrorSubject, HistoryId, Progress, Status, Summary, Ticket};
+pub use laminarmq_backup::HistoryId;
+use laminarmq_backup::{Agent, ErrorSubject, Progress, Status, Summary, Ticket};
 use laminarmq_broker_node::cluster::control::ControlError;
 use laminarmq_broker_node::limits::PROPOSE_WAIT_MAX;
 use laminarmq_control::backups::{
@@ -58,15 +60,18 @@ pub(super) async fn handle(
     })
 }
 
-fn agent(node: &NodeContext) -> Result<Arc<Agent>, ControlError> {
-    let Some(backup) = &node.backup else {
-        return Err(ControlError::refused(format_args!(
+fn backup_of(node: &NodeContext) -> Result<&Backup, ControlError> {
+    node.backup.as_deref().ok_or_else(|| {
+        ControlError::refused(format_args!(
             "node {} has no backup; start it with --backup s3://BUCKET/PREFIX or --backup file:///DIRECTORY",
             node.node_id
-        )));
-    };
+        ))
+    })
+}
+
+fn agent(node: &NodeContext) -> Result<Arc<Agent>, ControlError> {
     // No refusal, because a new cluster gets its level a moment after its start.
-    backup.agent().ok_or_else(|| {
+    backup_of(node)?.agent().ok_or_else(|| {
         ControlError::unavailable(match node.image().level().has(Feature::Backups) {
             true => "the node is starting or stopping",
             false => "the upgrade of the cluster is not finalized; run `laminarmq cluster finalize-upgrade`",
@@ -274,11 +279,12 @@ pub(super) fn restored_topics(context: RequestContext<'_>) -> RestoredTopics {
     }
 }
 
-fn is_being_restored(topic: &TopicImage) -> bool {
+pub fn is_being_restored(topic: &TopicImage) -> bool {
     topic.settings.restore.is_some()
 }
 
-fn is_suspended(topic: &TopicImage) -> bool {
+/// Whether its expiry can be resumed.
+pub fn is_suspended(topic: &TopicImage) -> bool {
     topic.settings.is_expiry_suspended && !is_being_restored(topic)
 }
 

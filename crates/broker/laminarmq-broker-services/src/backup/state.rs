@@ -19,6 +19,8 @@ pub struct Backup {
     agent: OnceLock<Weak<Agent>>,
     /// The last point at the time of the last wait in vain.
     stalled_after: AtomicU64,
+    /// One request at a time lists points.
+    pub(super) listing: tokio::sync::Mutex<()>,
 }
 
 impl fmt::Debug for Backup {
@@ -43,6 +45,7 @@ impl Backup {
             disk,
             agent: OnceLock::new(),
             stalled_after: AtomicU64::new(u64::MAX),
+            listing: tokio::sync::Mutex::default(),
         })))
     }
 

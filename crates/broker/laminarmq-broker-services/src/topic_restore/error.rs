@@ -16,15 +16,15 @@ pub(crate) enum RestoreError {
     #[error("the topic belongs to the broker; only `laminarmq cluster recover` restores it")]
     Internal,
     #[error(
-        "{0}. Partial ones need --allow-partial, those of an earlier cluster need --history, and none has a topic with backup.enable=false"
+        "{0}. Partial ones must be allowed (--allow-partial), those of an earlier cluster need its history (--history), and none has a topic with backup.enable=false"
     )]
     NoPoint(BackupError),
     #[error(
-        "the topic {0:?} exists, and a restore overwrites nothing; if you have started its restore, that is complete; else choose another name with --as"
+        "the topic {0:?} exists, and a restore overwrites nothing; if you have started its restore, that is complete; else choose a new name (--as)"
     )]
     Exists(String),
     #[error(
-        "the topic {0:?} is being restored from another topic or point; delete it, or choose another name with --as"
+        "the topic {0:?} is being restored from another topic or point; delete it, or choose a new name (--as)"
     )]
     OtherSource(String),
     #[error(

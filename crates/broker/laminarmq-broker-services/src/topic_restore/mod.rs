@@ -19,21 +19,24 @@ pub(crate) use progress::of_cluster as progress;
 pub use state::TopicRestores;
 
 use crate::RequestContext;
-use crate::security::access::{Cluster, op};
+use crate::security::access::{Cluster, Denied, Permit, op};
 use laminarmq_control::messages::ControlError;
 use laminarmq_control::restores::RestoreRequest;
 use laminarmq_kafka::Uuid;
 use serde_json::{Value, json};
+
+/// The right of a restore, for a request that changes nothing. The audit log gets only a denial.
+pub fn permit_to_read(context: RequestContext<'_>) -> Result<Permit<op::Alter, Cluster>, Denied> {
+    let permit = context.may(op::Alter, Cluster);
+    permit.map_or_else(|| context.permit(op::Alter, Cluster), Ok)
+}
 
 pub(super) async fn handle(
     context: RequestContext<'_>,
     request: RestoreRequest,
 ) -> Result<Value, ControlError> {
     let node = context.node;
-    // Only a start is worth a line of the audit log.
-    if context.may(op::Alter, Cluster).is_none() {
-        context.permit(op::Alter, Cluster)?;
-    }
+    permit_to_read(context)?;
     Ok(match request {
         RestoreRequest::Start(new) => {
             let detail = format!(

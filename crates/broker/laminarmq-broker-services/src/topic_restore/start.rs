@@ -57,11 +57,11 @@ pub(super) async fn start(
     let mut plan = describe(&archive, &planned.topic);
     if !archive.has_records_of(&new.source) {
         plan.warnings.push(
-            "the topic has no records at this point; --at TIME selects an earlier one".to_owned(),
+            "the topic has no records at this point; choose an earlier time (--at)".to_owned(),
         );
     }
     plan.warnings
-        .extend(newer.map(|it| format!("--allow-partial would use the newer point {it}")));
+        .extend(newer.map(|number| format!("the newer point {number} is partial, and is used only if you allow that (--allow-partial)")));
     plan.warnings.extend(lack_of_space(node, &plan));
     if planned.settings.queue.is_declared {
         plan.warnings
@@ -183,7 +183,7 @@ async fn resume(
     }
     if new.with_groups && !source.with_groups {
         plan.warnings.push(
-            "the restore was started without --groups, so no group gets its offsets".to_owned(),
+            "the restore was started without the offsets of groups (--groups), so no group gets them".to_owned(),
         );
     }
     if !new.dry_run {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use laminarmq_control::backups::BackupReport;
-use laminarmq_control::health::{Kind, Problem};
+use laminarmq_control::health::Findings;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{Out, human};
 use serde_json::{Value, json};
@@ -32,30 +32,23 @@ pub(crate) struct StatusArgs {
 
 pub(super) async fn run(args: &StatusArgs) -> Result<(), Failure> {
     let (report, found) = survey::take(&survey::connect(&args.brokers).await?).await?;
-    let (mut problems, reminders) = (found.problems(), found.reminders());
-    problems.retain(|it| it.kind == Kind::Backup);
     let mut out = Out::stdout();
     if args.json.json {
-        out.json(&status_json(&report, &problems, &reminders))?;
+        out.json(&status_json(&report, &found))?;
     } else {
         for (name, value) in facts(&report) {
             out.line(format_args!("{name:<14} {value}"))?;
         }
-        for problem in problems.iter().chain(&reminders) {
+        for problem in found.backup_problems().iter().chain(&found.reminders()) {
             out.line("")?;
             out.line(format_args!("{} {}", problem.summary, problem.next_step))?;
         }
     }
     out.flush()?;
-    match is_healthy(&report, &problems) {
+    match found.has_healthy_backup() {
         true => Ok(()),
         false => Err(Failure::failed("the backup is not healthy")),
     }
-}
-
-/// Unlike the health of the cluster, it does not wait for an error to last.
-fn is_healthy(report: &BackupReport, problems: &[Problem]) -> bool {
-    problems.is_empty() && report.error.is_none()
 }
 
 fn facts(report: &BackupReport) -> Vec<(&'static str, String)> {
@@ -101,11 +94,11 @@ fn facts(report: &BackupReport) -> Vec<(&'static str, String)> {
     facts
 }
 
-fn status_json(report: &BackupReport, problems: &[Problem], reminders: &[Problem]) -> Value {
+fn status_json(report: &BackupReport, found: &Findings) -> Value {
     json!({
-        "healthy": is_healthy(report, problems),
-        "problems": problems,
-        "reminders": reminders,
+        "healthy": found.has_healthy_backup(),
+        "problems": found.backup_problems(),
+        "reminders": found.reminders(),
         "location": report.settings.location,
         "encrypted": report.settings.key_id.is_some(),
         "interval_ms": report.settings.interval_ms,

@@ -1,5 +1,6 @@
 //! What is wrong with the backup of a cluster.
 
+use super::{Findings, Kind, Problem};
 use crate::backups::{BackupReport, BackupSettings};
 use crate::limits::{
     BACKUP_DELAY_MAX, BACKUP_DELAY_MIN, BACKUP_GRACE_MAX, BACKUP_GRACE_MIN, BACKUP_INTERVALS_MAX,
@@ -53,6 +54,21 @@ impl BackupReports {
             ))
         });
         differences.chain(best.troubles()).collect()
+    }
+}
+
+impl Findings {
+    /// Those of [`Self::problems`] that concern the backup.
+    pub fn backup_problems(&self) -> Vec<Problem> {
+        let mut problems = self.problems();
+        problems.retain(|problem| problem.kind == Kind::Backup);
+        problems
+    }
+
+    /// Whether there is a backup, and it works. Unlike the health of the cluster, it does not wait for an error to last.
+    pub fn has_healthy_backup(&self) -> bool {
+        let best = self.backups.best();
+        best.is_some_and(|(_, report)| report.error.is_none()) && self.backups.troubles().is_empty()
     }
 }
 

@@ -1,17 +1,19 @@
 //! Lists, selects and loads restore points.
 
-use super::folder::History;
+use super::folder::{History, with_retries};
 use crate::error::BackupError;
 use crate::format::catalog::Catalog;
 use crate::format::document;
-use crate::format::names::{KEPT, POINTS};
+use crate::format::names::{KEPT, POINTS, Suspect, parse_point};
 use crate::format::point::{Head, Summary};
 use crate::limits::{
     CHAIN_POINTS_MAX, DOCUMENT_BYTES_MAX, DOWNLOADS_MAX, FAILED_POINTS_MAX, UNREADABLE_POINTS_MAX,
 };
+use crate::store::{Listed, StoreError};
 use bytes::Bytes;
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::{StreamExt, TryStreamExt, future, stream};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 #[derive(Debug, Clone)]
 pub struct Point {
@@ -42,6 +44,16 @@ impl Listing {
             .copied()
             .collect()
     }
+}
+
+/// Consecutive points of a history.
+#[derive(Debug, Default)]
+pub struct ListingPart {
+    pub listing: Listing,
+    /// The points that were the first to need an object which a broker has found damaged.
+    pub suspects: BTreeSet<u64>,
+    /// The number of the oldest point in it, if there are older ones.
+    pub next: Option<u64>,
 }
 
 /// Selects the newest point that meets all conditions.
@@ -109,7 +121,59 @@ impl Selection<'_> {
 impl History {
     /// Reads one point of each chain. A few that the store fails to read count as unreadable, so that the others can be restored.
     pub async fn list(&self) -> Result<Listing, BackupError> {
-        let numbers = self.numbers_in(POINTS, 0).await?;
+        self.list_these(self.numbers_in(POINTS, 0).await?).await
+    }
+
+    /// As [`Self::list`], for the last `count` points whose numbers are below `end`. It reads no other point.
+    ///
+    /// `newest` is about the highest number of a point, if the caller knows that.
+    pub async fn list_before(
+        &self,
+        end: u64,
+        count: usize,
+        newest: Option<u64>,
+    ) -> Result<ListingPart, BackupError> {
+        // One more shows whether there are older ones. The first attempt allows for as many gaps.
+        let wanted = count.saturating_add(1);
+        let span = (wanted as u64).saturating_mul(2);
+        let first = newest.map_or(0, |newest| newest.min(end).saturating_sub(span));
+        let mut numbers = self.last_numbers(first..end, wanted).await?;
+        if numbers.len() < wanted && first > 0 {
+            numbers = self.last_numbers(0..end, wanted).await?;
+        }
+        let has_older = numbers.len() == wanted && numbers.pop_first().is_some();
+        let next = numbers.first().copied().filter(|_| has_older);
+        let mut listing = self.list_these(numbers).await?;
+        // They have expired meanwhile.
+        listing
+            .unreadable
+            .retain(|_, error| !matches!(error, BackupError::Missing(_)));
+        let suspects = self.suspects().await?.into_iter();
+        Ok(ListingPart {
+            listing,
+            suspects: suspects.map(Suspect::first_point).collect(),
+            next,
+        })
+    }
+
+    /// The highest `count` numbers of points in a range. It holds no others in memory.
+    async fn last_numbers(
+        &self,
+        range: Range<u64>,
+        count: usize,
+    ) -> Result<BTreeSet<u64>, StoreError> {
+        let add = |mut numbers: BTreeSet<u64>, object: Listed| {
+            numbers.extend(parse_point(&object.name).filter(|number| range.contains(number)));
+            if numbers.len() > count {
+                numbers.pop_first();
+            }
+            future::ok(numbers)
+        };
+        let objects = || self.objects_in(POINTS, range.start);
+        with_retries(|| Box::pin(objects().try_fold(BTreeSet::new(), add))).await
+    }
+
+    async fn list_these(&self, numbers: BTreeSet<u64>) -> Result<Listing, BackupError> {
         // If no point can be read, the cause is the store.
         let failures_max = FAILED_POINTS_MAX.min(numbers.len().saturating_sub(1));
         let mut listing = self.describe_despite(numbers, failures_max).await?;

@@ -1,0 +1,127 @@
+//! The state of the backup, from the reports of all nodes.
+
+use super::points::RestorePoint;
+use crate::api::call::Call;
+use crate::api::operation::{Json, NoParameters};
+use crate::api::problem::Problem;
+use laminarmq_broker_node::cluster::control::{DiskReport, Request};
+use laminarmq_broker_services::security::access::{Cluster, op};
+use laminarmq_control::backups::{BackupReport, TopicSample};
+use laminarmq_control::health::{self, Findings, Observation};
+use schemars::JsonSchema;
+use serde::Serialize;
+use std::collections::BTreeMap;
+
+#[derive(Serialize, JsonSchema)]
+pub(in crate::api) struct BackupStatus {
+    /// Whether there is a backup, it has no problem, and its last attempt has written a complete point.
+    healthy: bool,
+    /// As in `/v1/cluster`, but only those of the backup.
+    #[schemars(with = "Vec<BTreeMap<String, String>>")]
+    problems: Vec<health::Problem>,
+    /// As in `/v1/cluster`.
+    #[schemars(with = "Vec<BTreeMap<String, String>>")]
+    reminders: Vec<health::Problem>,
+    /// Null if no node that responds has one.
+    backup: Option<BackupDetails>,
+    unfinished_restores: SomeTopics,
+    /// Those in which nothing expires, because they have `expiry.suspended`.
+    suspended_topics: SomeTopics,
+    /// The nodes that have sent no report.
+    silent_nodes: Vec<i32>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct BackupDetails {
+    location: String,
+    encrypted: bool,
+    interval_ms: u64,
+    /// Null if points stay until they are pruned.
+    retention_ms: Option<u64>,
+    history: Option<String>,
+    /// It may be partial.
+    last_point: Option<RestorePoint>,
+    /// The age of the last complete point.
+    age_ms: Option<u64>,
+    /// The size of the history at its last expiry.
+    stored_bytes: Option<u64>,
+    /// Why the last attempt has written no complete point.
+    last_error: Option<String>,
+    /// Those with `backup.enable=false`.
+    excluded_topics: SomeTopics,
+    /// The last period in which records were deleted that no point has.
+    unprotected: Option<Period>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct SomeTopics {
+    count: usize,
+    /// The first few that the user may describe.
+    names: Vec<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Period {
+    from_ms: i64,
+    to_ms: i64,
+}
+
+impl From<TopicSample> for SomeTopics {
+    fn from(TopicSample { count, names }: TopicSample) -> Self {
+        Self { count, names }
+    }
+}
+
+impl From<BackupReport> for BackupDetails {
+    fn from(report: BackupReport) -> Self {
+        Self {
+            location: report.settings.location,
+            encrypted: report.settings.key_id.is_some(),
+            interval_ms: report.settings.interval_ms,
+            retention_ms: report.settings.retention_ms,
+            history: report.history,
+            last_point: report.last_point.map(RestorePoint::from),
+            age_ms: report.age_ms,
+            stored_bytes: report.stored_bytes,
+            last_error: report.error,
+            excluded_topics: report.excluded.into(),
+            unprotected: report
+                .unprotected
+                .map(|(from_ms, to_ms)| Period { from_ms, to_ms }),
+        }
+    }
+}
+
+pub(in crate::api) async fn describe(
+    call: Call,
+    _: NoParameters,
+    (): (),
+) -> Result<Json<BackupStatus>, Problem> {
+    call.context().permit(op::Describe, Cluster)?;
+    let (mut seen, mut silent_nodes) = (Observation::default(), Vec::new());
+    for (node, report) in call.control_all::<DiskReport>(Request::Disk).await {
+        match report {
+            Ok(report) => drop(seen.reports.insert(node, Ok(report))),
+            Err(_) => silent_nodes.push(node),
+        }
+    }
+    call.check_login()?;
+    if seen.reports.is_empty() {
+        return Err(Problem::unavailable(
+            "no node has reported the state of the backup; see /v1/cluster, and try again",
+        ));
+    }
+    let found = Findings::of(&seen);
+    Ok(Json(BackupStatus {
+        healthy: found.has_healthy_backup(),
+        problems: found.backup_problems(),
+        reminders: found.reminders(),
+        backup: found
+            .backups
+            .best()
+            .map(|(_, report)| report.clone().into()),
+        unfinished_restores: found.restored.unfinished.into(),
+        suspended_topics: found.restored.suspended.into(),
+        silent_nodes,
+    }))
+}
