@@ -1,6 +1,6 @@
 // Users and connected clients.
 
-import { aclCard, explanationCard, grantAccess } from "./acls.js";
+import { aclCard, explanationCard, forAdministrators, grantAccess } from "./acls.js";
 import { get, path, send } from "./api.js";
 import { button, card, h, heading, links, notify, problem, stack, table, update } from "./dom.js";
 import { bytes, count, duration } from "./format.js";
@@ -48,9 +48,9 @@ function users({ signal, session, reload }) {
   /** @param {{name: string}} user */
   const actions = ({ name }) => [
     session.has_logins &&
-      button("Grant access", () => grantAccess({ user: name }, reload), "small"),
-    button("Set password", () => setPassword(reload, name), "small"),
-    button("Delete", () => removeUser(reload, name), "small danger"),
+      forAdministrators(button("Grant access", () => grantAccess({ user: name }, reload), "small")),
+    forAdministrators(button("Set password", () => setPassword(reload, name), "small")),
+    forAdministrators(button("Delete", () => removeUser(reload, name), "small danger")),
   ];
   const load = () => loadUsers(signal);
   const list = filtered(signal, "Search users", load, (rows) =>
@@ -59,7 +59,7 @@ function users({ signal, session, reload }) {
       ["", actions, "actions"],
     ]),
   );
-  const create = button("Create user", () => setPassword(reload), "primary");
+  const create = forAdministrators(button("Create user", () => setPassword(reload), "primary"));
   return card(heading("h2", "Users", create), list.content);
 }
 

@@ -17,6 +17,7 @@ import {
 } from "./dom.js";
 import { ask, choice, confirmDanger, field, form, withDependent, withPreview } from "./forms.js";
 import { filtered } from "./live.js";
+import { needing } from "./permissions.js";
 
 const OPERATIONS = [
   "read",
@@ -37,6 +38,9 @@ const REASONS = {
   super_user: "ACLs do not apply to a super user.",
   no_acl: "No ACL allows it.",
 };
+
+/** @param {HTMLElement} control one that changes users or ACLs */
+export const forAdministrators = (control) => needing(control, ["Alter", "cluster"]);
 
 /** @param {string} typed */
 function principal(typed) {
@@ -89,14 +93,18 @@ export function aclCard({ signal, reload }, topic) {
       ["Operation", (acl) => acl.operation],
       ["Resource", resource, "wrap"],
       ["Host", (acl) => acl.host],
-      ["", (acl) => button("Delete", () => remove(acl, reload), "small danger"), "actions"],
+      [
+        "",
+        (acl) => forAdministrators(button("Delete", () => remove(acl, reload), "small danger")),
+        "actions",
+      ],
     ]),
   );
   const title = heading(
     "h2",
     "ACLs",
-    button("Create ACL", () => create(topic, reload)),
-    button("Grant access", () => grantAccess({ topic }, reload), "primary"),
+    forAdministrators(button("Create ACL", () => create(topic, reload))),
+    forAdministrators(button("Grant access", () => grantAccess({ topic }, reload), "primary")),
   );
   return card(title, warnings, list.content);
 }

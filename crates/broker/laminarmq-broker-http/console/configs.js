@@ -4,6 +4,7 @@ import { get, send } from "./api.js";
 import { badge, button, h, hint, notify, table } from "./dom.js";
 import { ask, field } from "./forms.js";
 import { filtered } from "./live.js";
+import { needing } from "./permissions.js";
 import { withUnit, withoutUnit } from "./units.js";
 
 /**
@@ -20,8 +21,9 @@ const shownValue = ({ name, value }) => withUnit(name, value ?? "");
  * @param {AbortSignal} signal
  * @param {string} source the path that lists them
  * @param {string} target the path that changes them
+ * @param {Right} right the one that a change needs
  */
-export function configList(signal, source, target) {
+export function configList(signal, source, target, right = ["AlterConfigs", "cluster"]) {
   /**
    * @param {Config} config
    * @param {string | null} value
@@ -69,8 +71,15 @@ export function configList(signal, source, target) {
       "",
       (config) =>
         !config.is_read_only && [
-          config.is_set && button("Reset", () => reset(config), "small"),
-          button("Edit", () => edit(config), "small"),
+          config.is_set &&
+            needing(
+              button("Reset", () => reset(config), "small"),
+              right,
+            ),
+          needing(
+            button("Edit", () => edit(config), "small"),
+            right,
+          ),
         ],
       "actions",
     ],

@@ -7,11 +7,15 @@ import { FORMATS } from "./format.js";
 import { choice, form } from "./forms.js";
 import { prettyJson } from "./json.js";
 import { searchable } from "./live.js";
+import { needing } from "./permissions.js";
 import { levelOf, registerSchema, schemaText, setLevel, subjectAddress } from "./register.js";
 
 const PAGE = 100;
 /** The registry may have ended a page early if its schemas have this many characters. */
 const LARGE_PAGE_CHARS = 2 ** 21;
+
+/** @param {string} subject it has the ACLs of this topic */
+const topicOf = (subject) => subject.replace(/-(key|value)$/, "");
 
 /** @param {Visit} visit */
 export async function subjectsPage(visit) {
@@ -28,8 +32,15 @@ export async function subjectsPage(visit) {
   const title = heading(
     "h1",
     "Schemas",
-    visit.session.may_describe_cluster && button("Set default level", () => setLevel(reload)),
-    button("Register schema", () => registerSchema(), "primary"),
+    visit.session.may_describe_cluster &&
+      needing(
+        button("Set default level", () => setLevel(reload)),
+        ["AlterConfigs", "cluster"],
+      ),
+    needing(
+      button("Register schema", () => registerSchema(), "primary"),
+      ["Write", "topic"],
+    ),
   );
   update(root, title, list);
 }
@@ -91,8 +102,14 @@ export async function subjectPage({ root, signal, query, reload, path: [, name] 
     heading(
       "h1",
       name,
-      button("Set level", () => setLevel(reload, name)),
-      button("New version", () => registerSchema(shown), "primary"),
+      needing(
+        button("Set level", () => setLevel(reload, name)),
+        ["AlterConfigs", "topic", topicOf(name)],
+      ),
+      needing(
+        button("New version", () => registerSchema(shown), "primary"),
+        ["Write", "topic", topicOf(name)],
+      ),
     ),
     facts({
       Format: FORMATS[shown.schemaType],

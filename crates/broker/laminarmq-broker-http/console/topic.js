@@ -1,4 +1,4 @@
-// One topic: its records, partitions, configs, groups and ACLs.
+// One topic: its records, history, partitions, configs, groups and ACLs.
 
 import { aclCard } from "./acls.js";
 import { get, path, send } from "./api.js";
@@ -13,7 +13,6 @@ import {
   link,
   links,
   notify,
-  pair,
   problem,
   sleep,
   table,
@@ -22,8 +21,10 @@ import {
 import { bytes, count, plural, short } from "./format.js";
 import { ask, field, withPreview } from "./forms.js";
 import { groupTable } from "./groups.js";
+import { historyCharts } from "./history.js";
 import { live } from "./live.js";
 import { movePartition } from "./nodes.js";
+import { needing } from "./permissions.js";
 import {
   partitionChoice,
   partitionNumbers,
@@ -33,6 +34,7 @@ import {
 } from "./position.js";
 import { recordCard } from "./record.js";
 import { recordsCard } from "./records.js";
+import { healthBadges, policyText, retentionText, traitNotes, troubleCard } from "./traits.js";
 
 /** @param {Visit} visit */
 export async function topicPage(visit) {
@@ -46,6 +48,7 @@ export async function topicPage(visit) {
   /** @type {Values} */
   const tabs = {
     Records: base,
+    History: `${base}/history`,
     Partitions: `${base}/partitions`,
     Configs: `${base}/configs`,
     Consumers: `${base}/consumers`,
@@ -56,10 +59,20 @@ export async function topicPage(visit) {
     heading(
       "h1",
       name,
-      button("Trim", () => trim(topic, visit.reload)),
-      button("Delete", async () => remove(await load().catch(() => topic)), "danger"),
+      needing(
+        button("Trim", () => trim(topic, visit.reload)),
+        ["DeleteRecords", "topic", name],
+      ),
+      needing(
+        button("Delete", async () => remove(await load().catch(() => topic)), "danger"),
+        ["Delete", "topic", name],
+      ),
     ),
-    live(signal, load, summary),
+    live(signal, load, (latest) => [
+      summary(latest),
+      traitNotes(latest),
+      troubleCard(latest, session),
+    ]),
     h("nav", { "aria-label": "Topic" }, links(tabs, tab)),
     await tabContent(visit, topic, load).catch(problem),
   );
@@ -68,6 +81,7 @@ export async function topicPage(visit) {
 /** @param {Topic} topic */
 const summary = (topic) =>
   facts({
+    Health: healthBadges(topic),
     Partitions: count(topic.partitions),
     Replicas: topic.replication_factor,
     Records: count(topic.records),
@@ -75,6 +89,8 @@ const summary = (topic) =>
       ? { "Local size": bytes(topic.bytes), "Remote size": bytes(topic.remote_bytes) }
       : { Size: bytes(topic.bytes) }),
     "Records/s": short(topic.records_per_second),
+    Retention: retentionText(topic),
+    Policy: policyText(topic),
   });
 
 /**
@@ -88,10 +104,12 @@ async function tabContent(visit, topic, load) {
   const configs = path`topics/${name}/configs`;
   const loadGroups = () => get(path`topics/${name}/groups`, signal);
   switch (tab) {
+    case "history":
+      return historyCharts(signal, "topics", name);
     case "partitions":
       return partitions(visit, name, load);
     case "configs":
-      return card("Configs", configList(signal, configs, configs));
+      return card("Configs", configList(signal, configs, configs, ["AlterConfigs", "topic", name]));
     case "consumers":
       return card(
         "Groups, with their lag in this topic",
@@ -134,7 +152,11 @@ function partitions({ signal, session }, name, load) {
       [
         "",
         (state) =>
-          session.may_describe_cluster && button("Move", () => movePartition(name, state), "small"),
+          session.may_describe_cluster &&
+          needing(
+            button("Move", () => movePartition(name, state), "small"),
+            ["Alter", "cluster"],
+          ),
         "actions",
       ],
     ]),
@@ -143,27 +165,45 @@ function partitions({ signal, session }, name, load) {
     heading(
       "h2",
       "Partitions",
-      button("Change", () => resize(name, list.refresh)),
+      needing(
+        button("Add partitions", () => resize(name, "partitions", list.refresh)),
+        ["Alter", "topic", name],
+      ),
+      needing(
+        button("Change replicas", () => resize(name, "replication_factor", list.refresh)),
+        ["Alter", "cluster"],
+      ),
     ),
     list,
   );
 }
 
+const RESIZINGS = {
+  partitions: {
+    title: "Add partitions",
+    label: "Partitions in total",
+    effect: "Partitions cannot be removed again. Keys then go to other partitions than before.",
+  },
+  replication_factor: {
+    title: "Change replicas",
+    label: "Replicas of each partition",
+    effect: "New replicas copy all records from the leaders. Three survive the loss of one node.",
+  },
+};
+
 /**
  * @param {string} name
+ * @param {keyof typeof RESIZINGS} property
  * @param {() => unknown} refresh
  */
-function resize(name, refresh) {
-  const number = { type: "number", min: 1, placeholder: "unchanged" };
+function resize(name, property, refresh) {
+  const { title, label, effect } = RESIZINGS[property];
   const content = [
-    h("p", {}, "Partitions can only be added. Keys then go to other partitions than before."),
-    pair(field("Partitions", "partitions", number), field("Replicas", "replicas", number)),
+    h("p", {}, effect),
+    field(label, "total", { type: "number", min: 1, required: true }),
   ];
-  ask({ title: "Change partitions and replicas", action: "Change" }, content, async (values) => {
-    await send("PATCH", path`topics/${name}`, {
-      partitions: Number(values.partitions) || null,
-      replication_factor: Number(values.replicas) || null,
-    });
+  ask({ title, action: "Change" }, content, async ({ total }) => {
+    await send("PATCH", path`topics/${name}`, { [property]: Number(total) });
     await refresh();
   });
 }

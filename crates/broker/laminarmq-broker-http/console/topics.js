@@ -5,20 +5,53 @@ import { button, card, h, heading, hint, link, pair, table, update } from "./dom
 import { bytes, count, plural, short } from "./format.js";
 import { ask, choice, field } from "./forms.js";
 import { searchable } from "./live.js";
+import { needing } from "./permissions.js";
+import {
+  asBlocksOnPhones,
+  healthBadges,
+  policyText,
+  retentionText,
+  retentionTime,
+  severity,
+  traitBadges,
+} from "./traits.js";
 import { withoutUnit } from "./units.js";
 
-/** @typedef {{topics: TopicSummary[], total: number, next: string | null}} TopicPage */
-
 const PAGE = 100;
-/** @type {[keyof TopicSummary, ...Column<TopicSummary>][]} */
+/** @type {[sort: string, ...Column<TopicSummary>][]} */
 const COLUMNS = [
-  ["name", "Name", (topic) => link(path`#/topics/${topic.name}`, topic.name), "wrap"],
+  [
+    "name",
+    "Name",
+    (topic) => [link(path`#/topics/${topic.name}`, topic.name), traitBadges(topic)],
+    "wrap",
+  ],
+  ["health", "Health", healthBadges],
   ["partitions", "Partitions", (topic) => count(topic.partitions), "number"],
   ["replication_factor", "Replicas", (topic) => topic.replication_factor, "number"],
   ["records", "Records", (topic) => count(topic.records), "number"],
-  ["bytes", "Size", (topic) => bytes(topic.bytes), "number"],
+  ["bytes", "Size", size, "number"],
   ["records_per_second", "Records/s", (topic) => short(topic.records_per_second), "number"],
+  ["retention", "Retention", retentionText],
+  ["policy", "Policy", policyText],
 ];
+
+/** @type {Record<string, ((topic: TopicSummary) => number | string | null) | undefined>} */
+const SORT_KEYS = {
+  health: severity,
+  partitions: (topic) => topic.partitions,
+  replication_factor: (topic) => topic.replication_factor,
+  records: (topic) => topic.records,
+  bytes: (topic) => topic.bytes,
+  records_per_second: (topic) => topic.records_per_second,
+  retention: retentionTime,
+  policy: (topic) => topic.retention && policyText(topic),
+};
+
+/** @param {TopicSummary} topic */
+function size({ bytes: local, remote_bytes: remote }) {
+  return [bytes(local), remote ? hint(`${bytes(remote)} remote`) : null];
+}
 
 /** @param {Visit} visit */
 export function topicsPage(visit) {
@@ -32,11 +65,48 @@ export function topicsPage(visit) {
   const list = searchable(visit, "Search topics", load, (page, search) => {
     if (page.total === 0 && !search) return firstRecord(visit.session);
     return [
-      table("Topics", page.topics, "No topic has such a name.", sortableColumns(sort, search)),
+      page.unhealthy > 0 && unhealthyNote(page.unhealthy, sort, search),
+      asBlocksOnPhones(
+        table("Topics", page.topics, "No topic has such a name.", sortableColumns(sort, search)),
+      ),
       hint(plural(page.total, "topic")),
     ];
   });
-  update(visit.root, heading("h1", "Topics", button("Create topic", create, "primary")), list);
+  const creation = needing(button("Create topic", create, "primary"), ["Create", "topic"]);
+  update(visit.root, heading("h1", "Topics", creation), list);
+}
+
+/**
+ * It counts the topics of all pages.
+ * @param {number} unhealthy
+ * @param {string} sort
+ * @param {string} search
+ */
+const unhealthyNote = (unhealthy, sort, search) =>
+  h(
+    "p",
+    { class: "warning" },
+    h("strong", { class: "bad" }, `${plural(unhealthy, "topic")} with a problem. `),
+    sort !== "-health" &&
+      link(withQuery("#/topics", { search, sort: "-health" }), "Sort by health"),
+  );
+
+/**
+ * Unknown values are last in both directions.
+ * @param {TopicSummary[]} topics in the order of their names
+ * @param {string} sort
+ */
+function sorted(topics, sort) {
+  const sign = sort.startsWith("-") ? -1 : 1;
+  const column = sort.replace(/^-/, "");
+  const keyOf = Object.hasOwn(SORT_KEYS, column) ? SORT_KEYS[column] : undefined;
+  if (!keyOf) return sign < 0 ? topics.toReversed() : topics;
+  const keyed = topics.map((topic) => ({ topic, key: keyOf(topic) }));
+  keyed.sort(({ key: a }, { key: b }) => {
+    if (a === null || b === null) return Number(a === null) - Number(b === null);
+    return sign * (Number(a > b) - Number(a < b));
+  });
+  return keyed.map(({ topic }) => topic);
 }
 
 /**
@@ -54,14 +124,11 @@ async function loadSorted({ search, after }, sort, signal) {
     page = await get(withQuery("topics", { search, after: page?.next, limit: 1000 }), signal);
     all.push(...(page?.topics ?? []));
   }
-  const [column] = COLUMNS.find(([name]) => sort.endsWith(name)) ?? COLUMNS[0];
-  const sign = sort.startsWith("-") ? -1 : 1;
-  if (column === "name") all.reverse();
-  else all.sort((a, b) => sign * ((a[column] ?? -1) - (b[column] ?? -1)));
   const start = Number(after ?? 0);
   const end = start + PAGE;
   return {
-    topics: all.slice(start, end),
+    topics: sorted(all, sort).slice(start, end),
+    unhealthy: page.unhealthy,
     total: all.length,
     next: end < all.length ? String(end) : null,
   };

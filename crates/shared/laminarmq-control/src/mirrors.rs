@@ -4,6 +4,7 @@ use laminarmq_core::features::Feature;
 pub use laminarmq_core::mirrors::{Direction, Freshness, MirrorSource, Phase};
 pub use laminarmq_core::topics::SCHEMAS_TOPIC;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The first feature level with mirrors.
@@ -146,7 +147,75 @@ pub struct MirrorView {
     pub silence_ms: u64,
 }
 
+/// The [`Phase`] of a mirror, with the reason if it does not follow its source.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MirrorState {
+    NotRunning,
+    Failing,
+    InPhase(Phase),
+}
+
+impl MirrorState {
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::NotRunning => "not-running",
+            Self::Failing => "failing",
+            Self::InPhase(phase) => phase.name(),
+        }
+    }
+}
+
+/// Each remark on these mirrors once, problems first.
+pub fn distinct_remarks(views: &[MirrorView]) -> BTreeSet<Remark> {
+    views.iter().flat_map(MirrorView::remarks).collect()
+}
+
 impl MirrorView {
+    pub fn state(&self) -> MirrorState {
+        let mut own = self.report.iter().flat_map(|report| &report.remarks);
+        match self.source.phase {
+            Phase::Following if self.is_silent() => MirrorState::NotRunning,
+            Phase::Following if own.any(Remark::is_problem) => MirrorState::Failing,
+            phase => MirrorState::InPhase(phase),
+        }
+    }
+
+    /// The problems of the whole run count too.
+    pub fn is_healthy(&self) -> bool {
+        !self.remarks().iter().any(Remark::is_problem)
+    }
+
+    /// In offsets and in milliseconds. A promoted mirror has none.
+    pub fn lag(&self) -> (Option<u64>, Option<u64>) {
+        match (self.source.phase, &self.report) {
+            (Phase::Promoted, _) | (_, None) => (None, None),
+            (_, Some(report)) => (report.lag_records, self.lag_ms()),
+        }
+    }
+
+    pub fn next_step(&self) -> &'static str {
+        match self.state() {
+            MirrorState::NotRunning => {
+                "start `laminarmq mirror run` again, and it continues where it has stopped; if it is running, check that it \
+                 reaches this node; if the source is lost, `laminarmq mirror promote --force --topics TOPIC` makes this an \
+                 ordinary topic, without the records that it lacks"
+            }
+            MirrorState::InPhase(Phase::Promoting) => {
+                "wait for `laminarmq mirror promote`, or run it again if it has ended"
+            }
+            _ if !self.is_healthy() => {
+                "remove the cause of each problem; the output of `laminarmq mirror run` has their history"
+            }
+            MirrorState::InPhase(Phase::Promoted) => {
+                "this is an ordinary topic now, and it accepts producers"
+            }
+            _ => {
+                "keep `laminarmq mirror run` running; to switch to this cluster, stop the applications and run `laminarmq mirror \
+                 promote`"
+            }
+        }
+    }
+
     pub fn is_silent(&self) -> bool {
         Duration::from_millis(self.silence_ms) > SILENCE_MAX
     }

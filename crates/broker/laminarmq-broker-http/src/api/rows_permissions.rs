@@ -1,8 +1,10 @@
 //! Rows that move to the table.
 
 use super::operation::Operation;
+use super::permissions;
 
 pub(super) fn operations() -> Vec<Operation> {
-    // table! { GET "/v1/..." id "Summary" => module::handler; }
-    Vec::new()
+    table! {
+        POST "/v1/session/permissions" checkPermissions "List the operations that the caller may perform on resources" => permissions::check;
+    }
 }

@@ -1,5 +1,8 @@
 //! Lists, describes, creates, changes and deletes topics.
 
+mod traits;
+
+use self::traits::{NodesDown, TopicHealth, TopicMirror, TopicRetention, TopicTrait};
 use super::call::{Call, partitions};
 use super::configs::Configs;
 use super::gateway::{only, timeout_ms};
@@ -8,9 +11,10 @@ use super::parameters::{Listing, OfTopic};
 use super::problem::Problem;
 use laminarmq_broker_node::cluster::control::usage::{LogUsage, UsageRequest};
 use laminarmq_broker_node::cluster::control::{PartitionMove, Request};
+use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::metadata::describe_partitions;
 use laminarmq_broker_services::monitoring::usage::matches;
-use laminarmq_broker_services::security::access::{self, op};
+use laminarmq_broker_services::security::access::{self, Permit, op};
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::topics::is_internal;
 use laminarmq_kafka::messages::create_partitions::CreatePartitionsTopic;
@@ -29,6 +33,8 @@ pub(super) struct TopicPage {
     topics: Vec<TopicSummary>,
     /// The number of topics on all pages.
     total: usize,
+    /// The number of topics on all pages that have a problem in `health` or `mirror`.
+    unhealthy: usize,
     next: Option<String>,
 }
 
@@ -39,7 +45,15 @@ struct TopicSummary {
     replication_factor: usize,
     #[serde(flatten)]
     size: Size,
+    health: TopicHealth,
+    /// Null without DescribeConfigs on the topic.
+    retention: Option<TopicRetention>,
+    traits: Vec<TopicTrait>,
+    /// Null if the topic has never been a mirror, and without Describe on the cluster.
+    mirror: Option<TopicMirror>,
 }
+
+type VisibleTopic<'a> = Permit<op::Describe, access::Topic<&'a TopicImage>>;
 
 /// Each is null if a leader has not responded.
 #[derive(Serialize, JsonSchema)]
@@ -65,57 +79,86 @@ impl Size {
     }
 }
 
-fn summary(topic: &TopicImage, usage: Option<&LogUsage>) -> TopicSummary {
-    let name = topic.topic.name.clone();
+fn summary<'a>(
+    context: RequestContext<'a>,
+    permit: VisibleTopic<'a>,
+    usage: LogUsage,
+    down: &NodesDown,
+) -> TopicSummary {
+    let topic = permit.resource().0;
     let partitions = &topic.topic.partitions;
+    let unclaimed = partitions.len().saturating_sub(usage.partitions);
+    let configs = context.may(op::DescribeConfigs, access::Topic(topic));
     TopicSummary {
-        name,
+        name: topic.topic.name.clone(),
         partitions: partitions.len(),
         replication_factor: partitions[0].replication(),
-        size: Size::of(usage, partitions.len()),
+        size: Size::of(Some(&usage), partitions.len()),
+        health: TopicHealth::of(context, permit, down).with_unclaimed(unclaimed),
+        retention: configs.map(TopicRetention::of),
+        traits: TopicTrait::all_of(&topic.settings),
+        mirror: TopicMirror::of(context, topic),
     }
 }
 
-pub(super) async fn list(call: Call, listing: Listing, (): ()) -> Result<Json<TopicPage>, Problem> {
-    let image = call.node().image();
-    let is_listed = |name: &str| {
-        !is_internal(name)
-            && matches(name, &listing.search)
-            && call
-                .context()
-                .may_in(&image, op::Describe, access::Topic(name))
-                .is_some()
-    };
-    let mut topics = Vec::from_iter(image.topics().filter(|topic| is_listed(&topic.topic.name)));
-    topics.sort_unstable_by(|a, b| a.topic.name.cmp(&b.topic.name));
-    let rest = &topics
-        [topics.partition_point(|topic| Some(&topic.topic.name) <= listing.after.as_ref())..];
-    let page = &rest[..rest.len().min(listing.limit())];
-    let mut usage = BTreeMap::<String, LogUsage>::new();
-    let [first, last] =
-        [page.first(), page.last()].map(|topic| topic.map(|topic| topic.topic.name.clone()));
-    if let (Some(first), Some(last)) = (first, last.clone()) {
-        let reports = call
-            .control_all::<BTreeMap<String, LogUsage>>(Request::Usage(UsageRequest::Topics {
-                first,
-                last,
-                search: listing.search.clone(),
-            }))
+fn is_unhealthy(health: &TopicHealth, mirror: Option<&TopicMirror>) -> bool {
+    health.has_problem() || mirror.is_some_and(|mirror| !mirror.healthy)
+}
+
+/// Asks all nodes for the usage of a page of topics.
+async fn usage_of(
+    call: &Call,
+    page: &[VisibleTopic<'_>],
+    search: &str,
+) -> (BTreeMap<String, LogUsage>, NodesDown) {
+    let mut reports = BTreeMap::new();
+    if let (Some(first), Some(last)) = (page.first(), page.last()) {
+        let request = Request::Usage(UsageRequest::Topics {
+            first: first.name().to_owned(),
+            last: last.name().to_owned(),
+            search: search.to_owned(),
+        });
+        reports = call
+            .control_all::<BTreeMap<String, LogUsage>>(request)
             .await;
-        reports
-            .into_values()
-            .flatten()
-            .flatten()
-            .for_each(|(name, part)| *usage.entry(name).or_default() += part);
     }
-    let summaries = page
+    let down = NodesDown::of(call.context(), &reports);
+    let mut usage = BTreeMap::<String, LogUsage>::new();
+    for (name, part) in reports.into_values().flatten().flatten() {
+        *usage.entry(name).or_default() += part;
+    }
+    (usage, down)
+}
+
+pub(super) async fn list(call: Call, listing: Listing, (): ()) -> Result<Json<TopicPage>, Problem> {
+    let (context, image) = (call.context(), call.node().image());
+    let is_listed = |name: &str| !is_internal(name) && matches(name, &listing.search);
+    let listed = image.topics().filter(|topic| is_listed(&topic.topic.name));
+    let mut topics = Vec::from_iter(
+        listed.filter_map(|topic| context.may_in(&image, op::Describe, access::Topic(&**topic))),
+    );
+    topics.sort_unstable_by(|a, b| a.name().cmp(b.name()));
+    let start = topics.partition_point(|topic| Some(topic.name()) <= listing.after.as_deref());
+    let (earlier, rest) = topics.split_at(start);
+    let (page, later) = rest.split_at(rest.len().min(listing.limit()));
+    let (usage, down) = usage_of(&call, page, &listing.search).await;
+    let summaries = Vec::from_iter(page.iter().map(|topic| {
+        let usage = usage.get(topic.name()).copied().unwrap_or_default();
+        summary(context, *topic, usage, &down)
+    }));
+    let on_page = summaries
         .iter()
-        .map(|topic| summary(topic, usage.get(&topic.topic.name)))
-        .collect();
+        .filter(|topic| is_unhealthy(&topic.health, topic.mirror.as_ref()));
+    let elsewhere = earlier.iter().chain(later).filter(|topic| {
+        let mirror = TopicMirror::of(context, topic.resource().0);
+        is_unhealthy(&TopicHealth::of(context, **topic, &down), mirror.as_ref())
+    });
+    let last = page.last().filter(|_| !later.is_empty());
     Ok(Json(TopicPage {
+        unhealthy: on_page.count() + elsewhere.count(),
         topics: summaries,
         total: topics.len(),
-        next: last.filter(|_| page.len() < rest.len()),
+        next: last.map(|topic| topic.name().to_owned()),
     }))
 }
 
@@ -152,6 +195,7 @@ pub(super) async fn describe(
     let reports =
         call.control_all::<BTreeMap<i32, LogUsage>>(Request::Usage(UsageRequest::Partitions(name)));
     let (bounds, reports) = tokio::join!(call.known_bounds(&topic, &numbers), reports);
+    let down = NodesDown::of(call.context(), &reports);
     let usage = BTreeMap::from_iter(reports.into_values().flatten().flatten());
     let mut sum = LogUsage::default();
     usage.values().for_each(|part| sum += *part);
@@ -166,9 +210,14 @@ pub(super) async fn describe(
         ))
         .map(|(partition, state)| Partition {
             partition,
-            leader: state.leader.ok().map(|(node, _)| node),
+            leader: (state.leader.ok().map(|(node, _)| node)).filter(|node| !down.contains(*node)),
             replicas: state.replicas,
-            in_sync: state.in_sync,
+            in_sync: Vec::from_iter(
+                state
+                    .in_sync
+                    .into_iter()
+                    .filter(|node| !down.contains(*node)),
+            ),
             start_offset: bounds.get(&partition).map(|bounds| bounds.start),
             local_start_offset: usage
                 .get(&partition)
@@ -178,7 +227,7 @@ pub(super) async fn describe(
         });
     Ok(Json(Topic {
         id: topic.topic.id.to_string(),
-        summary: summary(&topic, Some(&sum)),
+        summary: summary(call.context(), permit, sum, &down),
         partition_states: states.collect(),
     }))
 }

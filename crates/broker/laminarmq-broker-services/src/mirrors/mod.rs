@@ -6,6 +6,7 @@ mod state;
 mod steps;
 
 pub(crate) use reports::problems;
+pub use reports::{describe, list};
 pub use state::MirrorReports;
 
 use crate::backup::commit;
@@ -36,10 +37,7 @@ pub(super) async fn handle(
             .map_or_else(|| context.permit(op::Alter, Cluster), Ok)
     };
     Ok(match request {
-        MirrorRequest::List => json!(reports::list(
-            context,
-            context.permit(op::Describe, Cluster)?
-        )),
+        MirrorRequest::List => json!(list(context, context.permit(op::Describe, Cluster)?)),
         MirrorRequest::SetSource { topic_id, source } => {
             alter()?;
             let topic = find(&image, topic_id)?;

@@ -99,10 +99,17 @@ fn is_visible(context: RequestContext<'_>, view: &MirrorView) -> bool {
     context.may(op::Describe, Topic(&view.topic)).is_some()
 }
 
-pub(super) fn list(
-    context: RequestContext<'_>,
+/// Its remarks may name other topics, so they are not for the caller.
+pub fn describe(
+    node: &NodeContext,
     _: Permit<op::Describe, Cluster>,
-) -> Vec<MirrorView> {
+    topic: &TopicImage,
+) -> Option<MirrorView> {
+    view(node, topic)
+}
+
+/// The mirrors that the caller may describe.
+pub fn list(context: RequestContext<'_>, _: Permit<op::Describe, Cluster>) -> Vec<MirrorView> {
     let mut views = views_for(context);
     views.retain(|view| is_visible(context, view));
     views

@@ -11,6 +11,7 @@ pub mod explain;
 pub mod limits;
 pub mod logins;
 pub mod quotas;
+pub mod rights;
 pub mod throttles;
 pub mod tokens;
 pub mod users;

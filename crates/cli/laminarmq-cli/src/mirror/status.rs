@@ -1,9 +1,7 @@
 //! `laminarmq mirror status`.
 
-use std::collections::BTreeSet;
-
 use clap::Args;
-use laminarmq_control::mirrors::{MirrorView, Phase, Remark};
+use laminarmq_control::mirrors::{MirrorView, distinct_remarks};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{Out, human};
@@ -35,7 +33,7 @@ pub(super) async fn run(args: &StatusArgs) -> Result<(), Failure> {
     let target = Nodes::with_mirrors(args.brokers.connect().await?).await?;
     let mut views = target.mirrors().await?;
     views.retain(|view| topics.has(&view.topic));
-    let remarks = BTreeSet::from_iter(views.iter().flat_map(MirrorView::remarks));
+    let remarks = distinct_remarks(&views);
     let mut out = Out::stdout();
     if args.json.json {
         out.json(
@@ -73,10 +71,10 @@ pub(super) fn table(views: &[MirrorView]) -> Table {
         ("SOURCE", Align::Left),
     ]);
     for view in views {
-        let (records, millis) = lag(view);
+        let (records, millis) = view.lag();
         table.row([
             view.topic.clone(),
-            state(view).to_owned(),
+            view.state().name().to_owned(),
             human::or_dash(records),
             human::or_dash(millis.map(|millis| human::elapsed(millis / 1000))),
             view.source.cluster_id.clone(),
@@ -86,36 +84,12 @@ pub(super) fn table(views: &[MirrorView]) -> Table {
 }
 
 pub(super) fn json_of(view: &MirrorView) -> Value {
-    let (records, millis) = lag(view);
+    let (records, millis) = view.lag();
     json!({
         "topic": view.topic,
-        "state": state(view),
+        "state": view.state().name(),
         "lag_records": records,
         "lag_ms": millis,
         "source_cluster": view.source.cluster_id,
     })
-}
-
-/// In offsets and in milliseconds.
-fn lag(view: &MirrorView) -> (Option<u64>, Option<u64>) {
-    match view.source.phase {
-        Phase::Promoted => (None, None),
-        _ => (
-            view.report.as_ref().and_then(|report| report.lag_records),
-            view.lag_ms(),
-        ),
-    }
-}
-
-fn state(view: &MirrorView) -> &'static str {
-    let fails = view
-        .report
-        .iter()
-        .flat_map(|report| &report.remarks)
-        .any(Remark::is_problem);
-    match view.source.phase {
-        Phase::Following if view.is_silent() => "not-running",
-        Phase::Following if fails => "failing",
-        phase => phase.name(),
-    }
 }

@@ -1,0 +1,64 @@
+"""The health, the retention and the traits of topics."""
+
+from backups import Backup
+from brokers import cluster, eventually, known_to_all
+from test_permissions import SHOP, grant
+
+IN_SYNC = {"leaderless": 0, "below_min_in_sync": 0, "under_replicated": 0}
+
+
+def listed(node, **query):
+    return {topic["name"]: topic for topic in node.get("topics", **query)["topics"]}
+
+
+def test_retention_and_traits_are_listed_for_those_who_may_see_them(tmp_path):
+    with cluster(tmp_path, flags=Backup(tmp_path, encrypted=True).flags(), logins=True) as [node]:
+        node.create("limited", configs={"retention.ms": "60000", "retention.bytes": "1048576"})
+        node.create("table", configs={"cleanup.policy": "compact"})
+        node.create("archive", configs={"remote.storage.enable": "true", "expiry.suspended": "true"})
+        node.call("POST", "queues", {"name": "mails"})
+        eventually("leaders", lambda: node.get("topics")["unhealthy"] == 0)
+        topics = listed(node)
+        assert {name: topic["traits"] for name, topic in topics.items()} == {
+            "archive": ["tiered"],
+            "dlq.mails": ["queue", "dead_letters"],
+            "limited": [],
+            "mails": ["queue"],
+            "table": [],
+        }
+        assert topics["limited"]["retention"] == {"ms": 60000, "bytes": 1048576, "cleanup_policy": ["delete"], "suspended": False}
+        assert topics["table"]["retention"] == {"ms": None, "bytes": None, "cleanup_policy": ["compact"], "suspended": False}
+        assert topics["archive"]["retention"]["suspended"]
+        assert topics["limited"].items() <= node.get("topics/limited").items()
+
+        node.call("PUT", "users/shop", {"password": SHOP[1]})
+        grant(node, "describe", "topic", "limited")
+        assert listed(node, login=SHOP) == {"limited": topics["limited"] | {"retention": None}}
+
+
+def create_fragile_topics(nodes):
+    """Each node has one partition of `single`, and one replica of the others."""
+    nodes[0].create("safe", 2, replication_factor=3)
+    nodes[0].create("single", 3, replication_factor=1)
+    nodes[0].create("strict", 2, replication_factor=3, configs={"min.insync.replicas": "3"})
+    known_to_all(nodes, "strict")
+    eventually("replicas in sync", lambda: nodes[0].get("topics")["unhealthy"] == 0)
+
+
+def test_the_loss_of_a_node_shows_at_once_and_on_every_page(tmp_path):
+    with cluster(tmp_path, 3) as nodes:
+        node = nodes[0]
+        create_fragile_topics(nodes)
+        nodes[2].kill()
+        assert node.get("topics", limit=1)["unhealthy"] == 3
+        expected = {
+            "safe": IN_SYNC | {"under_replicated": 2},
+            "single": dict.fromkeys(IN_SYNC, 1),
+            "strict": IN_SYNC | {"below_min_in_sync": 2, "under_replicated": 2},
+        }
+        eventually("new leaders", lambda: {name: topic["health"] for name, topic in listed(node).items()} == expected)
+        single = node.get("topics/single")
+        assert (single["health"], single["bytes"]) == (expected["single"], None)
+        assert [state["in_sync"] for state in single["partition_states"] if state["leader"] is None] == [[]]
+        nodes[2].start().ready()
+        eventually("the recovery", lambda: node.get("topics")["unhealthy"] == 0)
