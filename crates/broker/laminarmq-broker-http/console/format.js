@@ -35,23 +35,39 @@ export function duration(seconds) {
   return seconds < 172800 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86400)} d`;
 }
 
+/** The zone in which times are shown and entered: UTC, or else that of the browser. */
+export const chosenZone = { isUtc: false };
+
+export const BROWSER_ZONE = ZONE.resolvedOptions().timeZone;
+
 /**
- * In the form of ISO 8601, in the zone of the browser and without naming it.
+ * In the form of ISO 8601, in the chosen zone and without naming it.
  * @param {number} milliseconds
  */
 export function localTime(milliseconds) {
-  const shifted = milliseconds - new Date(milliseconds).getTimezoneOffset() * 60000;
-  return new Date(shifted).toISOString().slice(0, -"Z".length);
+  const minutes = chosenZone.isUtc ? 0 : new Date(milliseconds).getTimezoneOffset();
+  return new Date(milliseconds - minutes * 60000).toISOString().slice(0, -"Z".length);
 }
 
-/** @param {number} milliseconds */
+/**
+ * The inverse of `localTime`. A text that names its zone keeps it.
+ * @param {string} text
+ */
+export const parseTime = (text) =>
+  Date.parse(chosenZone.isUtc && /T[\d:.]+$/.test(text) ? `${text}Z` : text);
+
+/**
+ * The offset of the chosen zone at that time, such as "UTC+2".
+ * @param {number} milliseconds
+ */
 export function zone(milliseconds) {
+  if (chosenZone.isUtc) return "UTC";
   const name = ZONE.formatToParts(milliseconds).find((part) => part.type === "timeZoneName");
   return name?.value.replace("GMT", "UTC").replace(/\+0$/, "");
 }
 
 /**
- * In the zone of the browser.
+ * In the chosen zone, which it names.
  * @param {number} milliseconds
  */
 export function time(milliseconds) {
@@ -72,14 +88,18 @@ export function splitOnce(text, separator) {
 export const hex = (data) => data.map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
 
 /**
+ * Each character as `\uXXXX`.
+ * @param {string} text
+ */
+export const escaped = (text) =>
+  text.replace(/[^]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
+
+/**
  * Shows the characters that would be invisible, or would reorder the text around them.
  * @param {string} text
  */
 export const visible = (text) =>
-  text.replace(
-    /(?![\n\t])[\p{Cc}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
-  );
+  text.replace(/(?![\n\t])[\p{Cc}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu, escaped);
 
 /** @param {Uint8Array} data */
 export function hexDump(data) {

@@ -1,31 +1,39 @@
 // Fields for a place in a topic.
 
-import { localTime } from "./format.js";
+import { BROWSER_ZONE, chosenZone, localTime, parseTime } from "./format.js";
 import { choice, field, withDependent } from "./forms.js";
 
+/** @param {string} [instant] */
+function fieldText(instant) {
+  const milliseconds = parseTime(instant ?? "");
+  return Number.isNaN(milliseconds) ? "" : localTime(milliseconds).slice(0, -".000".length);
+}
+
 /**
- * The field has the browser's zone.
+ * The field has the chosen zone.
  * @param {string} label
  * @param {string} name
  * @param {string} [instant]
  */
-export function timeField(label, name, instant, required = false) {
-  const milliseconds = Date.parse(instant ?? "");
-  const value = Number.isNaN(milliseconds) ? "" : localTime(milliseconds).slice(0, -".000".length);
-  const { timeZone } = new Intl.DateTimeFormat().resolvedOptions();
-  return field(`${label} (${timeZone})`, name, {
+export const timeField = (label, name, instant, required = false) =>
+  field(`${label} (${chosenZone.isUtc ? "UTC" : BROWSER_ZONE})`, name, {
     type: "datetime-local",
     step: 1,
-    value,
+    value: fieldText(instant),
     required,
   });
-}
 
 /**
- * The same moment for everyone who opens a link.
+ * The same moment for everyone who opens a link. An unchanged field keeps its instant, because an
+ * hour repeats at the end of summer time.
  * @param {string} [local]
+ * @param {string} [initial] the instant with which the field was created
  */
-export const toInstant = (local) => local && new Date(local).toISOString();
+export function toInstant(local, initial = "") {
+  if (!local) return local;
+  const isUnchanged = parseTime(local) === parseTime(fieldText(initial));
+  return new Date(parseTime(isUnchanged ? initial : local)).toISOString();
+}
 
 /**
  * @param {string} label
@@ -45,7 +53,7 @@ export const positionFields = (label, kinds, values = {}) =>
 
 /** @param {string} text */
 export function timePosition(text) {
-  const milliseconds = Date.parse(text);
+  const milliseconds = parseTime(text);
   if (!(milliseconds >= 0)) throw new Error("Enter a time from 1970 on.");
   return `@${milliseconds}`;
 }
