@@ -213,3 +213,24 @@ def test_live_readers_share_their_fetches_and_a_slow_one_misses_nothing(node):
     for _ in range(200):
         node.call("POST", path, b"x" * 100_000)
     assert [it["offset"] for it in next_records(slow, 203)] == list(range(203))
+
+
+def test_a_key_is_found_by_the_text_that_stands_for_it(node):
+    keys = [b"42", (42).to_bytes(4), (42).to_bytes(8), b"B", b"\xff\x00\x01", b"a  b\t", b'{"id":7}', b""]
+    path = node.create("spellings")
+    node.append(path, [*({"key_base64": base64.b64encode(key).decode(), "value": "-"} for key in keys), {"value": "-"}])
+    for text, offsets in {
+        "42": [0, 1, 2],
+        "int64 42": [2],
+        "hex ff 00 01": [4],
+        "ff 00…": [4],
+        r"a\u0020\u0020b\u0009": [5],
+        "a b": [],
+        '{ "id": 7 }': [6],
+        '""': [7],
+    }.items():
+        for parameter in ["key_text", "contains"]:
+            assert [found["offset"] for found in node.read(path, **{parameter: text})] == offsets, (parameter, text)
+    assert [found["offset"] for found in node.read(path, key_text="null")] == [8]
+    assert [found["offset"] for found in node.read(path, key="42")] == [0]
+    assert "only one of" in node.send("GET", f"/v1/{path}", key="42", key_text="42").data["detail"]

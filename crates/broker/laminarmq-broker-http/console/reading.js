@@ -1,19 +1,17 @@
 // Turns the address of a view into requests for its records.
 
 import { get, path, withQuery } from "./api.js";
-import { isNumberForm, numberToBase64 } from "./content.js";
 import { position, timePosition } from "./position.js";
 
 /** With a node down, the other partitions are shown after this many seconds. */
 const LEADER_WAIT_S = 1;
 
-/**
- * @param {Values} values
- * @returns {Query}
- */
-function keyQuery({ key, keys }) {
-  return key && isNumberForm(keys) ? { key_base64: numberToBase64(key, keys) } : { key };
-}
+/** The limit of a search that runs without a button to stop it. */
+export const SEARCH_S = 10;
+
+/** @param {AbortSignal} signal */
+export const withDeadline = (signal) =>
+  AbortSignal.any([signal, AbortSignal.timeout(SEARCH_S * 1000)]);
 
 /**
  * @param {Values} values
@@ -51,7 +49,7 @@ export class Reading {
       ignore_case: values.ignore_case,
       decode: "true",
       leader_wait: LEADER_WAIT_S,
-      ...keyQuery(values),
+      key_text: values.key,
       ...rangeQuery(values),
       ...more,
     };

@@ -3,13 +3,17 @@
 import { get, path, withQuery } from "./api.js";
 import { asNumber, bytesOf, keyOf } from "./content.js";
 import { bar, button, card, download, facts, h, hint, link, stack, table, update } from "./dom.js";
-import { FORMATS, bytes, hex, hexDump, time } from "./format.js";
+import { FORMATS, escaped, bytes, hex, hexDump, time } from "./format.js";
 import { prettyJson, readableJson, tryParse } from "./json.js";
+import { needing } from "./permissions.js";
 import { writeRecord } from "./write.js";
 
 /** Browsers are slow with more, so it takes a click. */
 const SHOWN_BYTES = 32768;
 const PREVIEW_CHARS = 300;
+const PREVIEW_BYTES = 48;
+/** A browser would collapse these, or show them as a space or not at all. */
+const AMBIGUOUS = /^ +| +$| {2,}|(?! )[\s\u00ad\u200b\u2060]/g;
 const HEADERS_SHOWN = 200;
 
 /** @param {string} text */
@@ -24,16 +28,23 @@ export function preview({ value, value_base64: base64, value_decoded: decoded })
   const text = (decoded?.json ?? value)?.slice(0, PREVIEW_CHARS);
   if (text !== undefined) return /^\s*[{[]/.test(text) ? readableJson(text) : text;
   if (base64 === undefined) return muted("null");
-  return [muted("hex "), hex([...(bytesOf({ value_base64: base64.slice(0, 64) }) ?? [])])];
+  const start = base64.slice(0, (PREVIEW_BYTES / 3) * 4);
+  const digits = hex([...(bytesOf({ value_base64: start }) ?? [])]);
+  return [muted("hex "), digits, start !== base64 && "…"];
 }
 
 /**
+ * The parameter `key_text` of the API finds the key by this text.
  * @param {LogRecord} record
  * @param {string} [form]
  */
 export function keyPreview(record, form) {
   const number = asNumber(keyOf(record), form);
-  return number ? [muted(`${number.form} `), number.text] : preview(keyOf(record));
+  if (number) return [muted(`${number.form} `), number.text];
+  const text = record.key_decoded?.json ?? record.key;
+  if (typeof text !== "string") return preview(keyOf(record));
+  const start = text.slice(0, PREVIEW_CHARS).replace(/\p{Cs}$/u, "");
+  return [start.replace(AMBIGUOUS, escaped) || muted('""'), start !== text && "…"];
 }
 
 /**
@@ -119,15 +130,20 @@ const headerTable = (headers) => [
 export function details(topic, record, onWritten) {
   const file = `${topic}-${record.partition}-${record.offset}`;
   const tombstone = { ...record, value: null, value_base64: undefined, value_decoded: undefined };
+  /**
+   * @param {string} label
+   * @param {LogRecord} original
+   */
+  const write = (label, original) =>
+    needing(
+      button(label, () => writeRecord(topic, onWritten, original), "small"),
+      ["Write", "topic", topic],
+    );
   return stack(
     viewer("Value", record, file),
     viewer("Key", keyOf(record), `${file}-key`),
     record.headers.length > 0 && headerTable(record.headers),
-    bar(
-      button("Edit and send", () => writeRecord(topic, onWritten, record), "small"),
-      record.key !== null &&
-        button("Write tombstone", () => writeRecord(topic, onWritten, tombstone), "small"),
-    ),
+    bar(write("Edit and send", record), record.key !== null && write("Write tombstone", tombstone)),
   );
 }
 

@@ -22,6 +22,7 @@ import { exportRecords } from "./export.js";
 import { count, plural, time } from "./format.js";
 import { checkbox, choice, controlOf, field, form } from "./forms.js";
 import { importFile } from "./import.js";
+import { needing } from "./permissions.js";
 import {
   partitionChoice,
   partitionNumbers,
@@ -74,12 +75,20 @@ export function recordsCard(visit, topic) {
   const view = { topic: topic.name, values, body, status, signal: visit.signal, onWritten };
   (isLive ? follow : showPages)(view).catch((error) => update(status, problem(error)));
   const list = h("div", { class: "records" }, frame("Records", COLUMNS, body));
+  /** @type {Right} */
+  const right = ["Write", "topic", topic.name];
   const title = heading(
     "h2",
     "Records",
-    button("Import", () => importFile(topic.name, onWritten)),
+    needing(
+      button("Import", () => importFile(topic.name, onWritten)),
+      right,
+    ),
     !isLive && button("Export", () => exportRecords(topic.name, values)),
-    button("Write record", () => writeRecord(topic.name, onWritten), "primary"),
+    needing(
+      button("Write record", () => writeRecord(topic.name, onWritten), "primary"),
+      right,
+    ),
   );
   return card(title, searchForm(visit, topic, values), isLive ? [status, list] : [list, status]);
 }
@@ -90,16 +99,32 @@ export function recordsCard(visit, topic) {
  * @param {Values} values
  */
 function searchForm({ reload }, topic, values) {
+  const isLive = values.kind === "live";
+  // The address of a live tail also has the position to which the view returns.
+  const paused = { back: values.back, offset: values.offset, time: values.time };
+
   /** @param {Values} chosen */
   function go(chosen) {
     const before = location.hash;
+    const wanted = isLive && chosen.kind === "live" ? { ...chosen, ...paused } : chosen;
     location.hash = withQuery(path`#/topics/${topic.name}`, {
-      ...chosen,
-      time: toInstant(chosen.time),
-      until: toInstant(chosen.until),
+      ...wanted,
+      time: toInstant(wanted.time, values.time),
+      until: toInstant(wanted.until, values.until),
     });
     if (location.hash === before) reload();
   }
+
+  function toggleTail() {
+    const typed = /** @type {Values} */ (Object.fromEntries(new FormData(element)));
+    if (typed.kind === "live" && isLive) {
+      return go({ ...typed, ...paused, kind: paused.back ?? "end", back: "" });
+    }
+    const lacksPosition = typed.offset === "" || typed.time === "";
+    const back = lacksPosition || typed.kind === "live" ? "end" : typed.kind;
+    go(isLive ? { ...typed, kind: back } : { ...typed, kind: "live", back });
+  }
+
   const usual = bar(
     positionFields("Show", KINDS, values),
     partitionChoice(partitionNumbers(topic), values.partition),
@@ -108,12 +133,13 @@ function searchForm({ reload }, topic, values) {
       value: values.text,
       placeholder: "in key, value or headers",
     }),
-    field("Key", "key", { value: values.key, placeholder: "exactly" }),
+    field("Key", "key", { value: values.key, placeholder: "as it is shown" }),
     checkbox("Ignore case", "ignore_case", values.ignore_case === "true"),
     h("button", {}, "Search"),
-    values.kind !== "live" && button("Live tail", () => go({ ...values, kind: "live" })),
+    button(isLive ? "Stop tail" : "Live tail", toggleTail),
   );
-  return form("stack tight", [usual, moreFilters(values)], null, go);
+  const element = form("stack tight", [usual, moreFilters(values)], null, go);
+  return element;
 }
 
 /** @param {Values} values */

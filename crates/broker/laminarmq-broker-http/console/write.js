@@ -2,9 +2,10 @@
 
 import { get, hasStatus, inRegistry, path, send, withQuery } from "./api.js";
 import { NUMBER_FORMS, asNumber, isNumberForm, keyOf, numberToBase64 } from "./content.js";
-import { hint, notify, pair, update } from "./dom.js";
+import { hint, messageOf, notify, pair, update } from "./dom.js";
 import { FORMATS, splitOnce } from "./format.js";
 import { area, ask, choice, controlOf, field } from "./forms.js";
+import { partitionList, placement, storedKey } from "./tombstone.js";
 
 const AUTOMATIC = "auto";
 const FORMS = [
@@ -89,7 +90,7 @@ function partEditor(part, original) {
 
   /**
    * @param {string} topic
-   * @returns {Promise<Valued & {isEncoded?: boolean}>}
+   * @returns {Promise<Part>}
    */
   async function read(topic) {
     const text = controlOf(input).value;
@@ -167,6 +168,54 @@ function schemaHint(target, original) {
 }
 
 /**
+ * Writes a record to each target in turn.
+ * @param {string} topic
+ * @param {{key: Part, value: Part, headers: LogRecord["headers"]}} record
+ * @param {import("./tombstone.js").Target[]} targets
+ * @param {string} message of Protobuf
+ */
+async function append(topic, record, targets, message) {
+  /** @type {LogRecord[]} */
+  const places = [];
+  for (const target of targets) {
+    const stored = storedKey(record.key, target);
+    const { key, value } = { ...record, ...stored };
+    const line = {
+      key: key.value,
+      key_base64: key.value_base64,
+      value: value.value,
+      value_base64: value.value_base64,
+      headers: [...record.headers, ...(stored?.headers ?? [])],
+    };
+    const address = withQuery(path`topics/${topic}/records`, {
+      format: "records",
+      partition: target.partition,
+      encode: encodedParts(key.isEncoded === true, value.isEncoded === true),
+      schema_message: message,
+    });
+    const { records } = await send("POST", address, line).catch((error) => {
+      if (places.length === 0) throw error;
+      const written = partitionList(places.map((place) => place.partition));
+      throw new Error(`The record is written only to ${written}. ${messageOf(error)}`);
+    });
+    places.push(...records);
+  }
+  return places;
+}
+
+/**
+ * @param {string} topic
+ * @param {import("./tombstone.js").Target[]} targets
+ * @param {LogRecord[]} places
+ */
+function report(topic, targets, places) {
+  const written = `Written to ${partitionList(places.map((place) => place.partition))} of ${topic}`;
+  if (places.length > 1) return `${written}.`;
+  const reason = targets[0].latest ? " That partition has the key." : "";
+  return `${written} at offset ${places[0].offset}.${reason}`;
+}
+
+/**
  * @param {string} topic
  * @param {() => unknown} onWritten
  * @param {LogRecord} [original]
@@ -190,6 +239,17 @@ export function writeRecord(topic, onWritten, original) {
       controlOf(partition).value = "";
     });
   }
+  const place = placement();
+  const { key: keyEditor, value: valueEditor } = editors;
+  for (const cause of [
+    target,
+    partition,
+    keyEditor.input,
+    keyEditor.selector,
+    valueEditor.selector,
+  ]) {
+    cause.addEventListener("input", place.reset);
+  }
   controlOf(editors.value.input).autofocus = true;
   const content = [
     pair(target, partition),
@@ -198,9 +258,10 @@ export function writeRecord(topic, onWritten, original) {
     editors.value.selector,
     schemaHint(target, original),
     editors.headers.input,
+    place.element,
   ];
 
-  ask({ title: "Write record", action: "Write" }, content, async (values) => {
+  ask({ title: "Write record", action: "Write" }, content, async (values, closed) => {
     const name = values.topic.trim();
     // An append would create a mistyped topic.
     if (name !== topic) await get(path`topics/${name}`);
@@ -213,24 +274,16 @@ export function writeRecord(topic, onWritten, original) {
     const headers = editors.headers
       .read()
       .filter((header) => !original?.headers.includes(header) || !outdated.includes(header.key));
-    const line = {
-      key: key.value,
-      key_base64: key.value_base64,
-      value: value.value,
-      value_base64: value.value_base64,
-      headers,
-    };
-    const encode = encodedParts(key.isEncoded === true, value.isEncoded === true);
-    const query = {
-      format: "records",
-      partition: values.partition,
-      encode,
-      schema_message: values.schema_message.trim(),
-    };
-    const { records } = await send("POST", withQuery(path`topics/${name}/records`, query), line);
-    notify(
-      `Written to partition ${records[0].partition} of ${name} at offset ${records[0].offset}.`,
+    const entered = values.partition === "" ? undefined : Number(values.partition);
+    const draft = { topic: name, key, isTombstone: value.value === null, partition: entered };
+    const targets = await place.choose(draft, closed);
+    const places = await append(
+      name,
+      { key, value, headers },
+      targets,
+      values.schema_message.trim(),
     );
+    notify(report(name, targets, places));
     if (name === topic) onWritten();
   });
 }

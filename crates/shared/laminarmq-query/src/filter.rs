@@ -1,20 +1,18 @@
 //! Selects records by their content.
 
-use std::collections::HashSet;
-
 use laminarmq_kafka::batch::{Header, Record};
 use regex::bytes::Regex;
 
 use crate::field_path::FieldPath;
 use crate::json;
+use crate::keys::Keys;
 use crate::quoting::quoted;
 use crate::search::{Case, Search};
 
 /// Conditions that a record must all meet. An empty list is no condition.
 #[derive(Debug, Default)]
 pub struct Filter {
-    /// The key is one of these.
-    pub keys: HashSet<Vec<u8>>,
+    pub keys: Keys,
     /// The value has a match of one of these.
     pub patterns: Vec<Regex>,
     /// It has each of these. They are as typed, because a name may contain the separator.
@@ -46,34 +44,26 @@ impl Filter {
     }
 
     pub fn matches_decoded(&self, record: &Record, decoded: Decoded<'_>) -> bool {
-        // A decoded key that is a string also matches without its quotes.
-        let unquoted = decoded
-            .key
-            .and_then(|key| key.strip_prefix(b"\"")?.strip_suffix(b"\""));
-        let keys = [record.key.as_deref(), decoded.key, unquoted];
+        let has_text = |text: &Search| {
+            let mut keys = record.key.as_deref().into_iter().chain(decoded.key);
+            decoded.parts_with(record).any(|part| text.is_in(part))
+                || keys.any(|key| text.key.is_in(key))
+        };
         let has_header =
             |typed: &Vec<u8>| record.headers.iter().any(|header| is_header(header, typed));
-        keys.into_iter().any(|key| self.matches_key(key))
+        self.keys.accept(record.key.as_deref(), decoded.key)
             && self.headers.iter().all(has_header)
             && self.matches_value(decoded.value.or(record.value.as_deref()))
-            && self
-                .text
-                .as_ref()
-                .is_none_or(|text| decoded.parts_with(record).any(|part| text.is_in(part)))
+            && self.text.as_deref().is_none_or(has_text)
     }
 
     /// For records whose keys are replaced by their JSON: a string also matches without its quotes.
     pub fn add_quoted_keys(&mut self) {
-        let quoted = Vec::from_iter(
-            self.keys
-                .iter()
-                .map(|key| [b"\"", &key[..], b"\""].concat()),
-        );
-        self.keys.extend(quoted);
+        self.keys.add_quoted();
     }
 
     pub fn matches_key(&self, key: Option<&[u8]>) -> bool {
-        self.keys.is_empty() || key.is_some_and(|key| self.keys.contains(key))
+        self.keys.accept(key, None)
     }
 
     fn matches_value(&self, value: Option<&[u8]>) -> bool {

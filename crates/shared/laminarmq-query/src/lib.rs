@@ -10,11 +10,13 @@
 pub mod field_path;
 mod filter;
 pub mod json;
+mod keys;
 pub mod merge;
 mod position;
 pub mod quoting;
 mod search;
 
 pub use filter::{Decoded, FieldCondition, Filter};
+pub use keys::Keys;
 pub use position::{Bounds, Lookups, Mistake, Position, is_in_seconds};
 pub use search::{Case, Search};

@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use memchr::memmem::Finder;
 
 use crate::json;
+use crate::keys::KeyText;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Case {
@@ -36,6 +37,8 @@ pub struct Search {
     normal: Finder<'static>,
     /// Whether JSON without escapes can have the text in another spelling.
     has_spellings: bool,
+    /// The text may also stand for a key that is shown with escapes, as a number or as hex.
+    pub(crate) key: KeyText,
 }
 
 impl Search {
@@ -56,6 +59,7 @@ impl Search {
             typed: finder(typed),
             normal: finder(&normal),
             has_spellings: is_fragment,
+            key: KeyText::new(text),
         }
     }
 
@@ -63,8 +67,7 @@ impl Search {
         if self.typed.find(&self.case.fold(part)).is_some() {
             return true;
         }
-        let is_json = matches!(part.trim_ascii_start(), [b'{' | b'[' | b'"', ..]);
-        if !is_json || !(self.has_spellings || part.contains(&b'\\')) {
+        if !is_json(part) || !(self.has_spellings || part.contains(&b'\\')) {
             return false;
         }
         let normal = normalize(part);
@@ -73,13 +76,17 @@ impl Search {
     }
 }
 
+pub(crate) fn is_json(part: &[u8]) -> bool {
+    matches!(part.trim_ascii_start(), [b'{' | b'[' | b'"', ..])
+}
+
 fn is_punctuation(byte: u8) -> bool {
     matches!(byte, b'{' | b'}' | b'[' | b']' | b':' | b',')
 }
 
 /// Resolves escapes, and removes the white space around punctuation. A fragment may begin within a
 /// string, so strings are not told apart.
-fn normalize(mut rest: &[u8]) -> Vec<u8> {
+pub(crate) fn normalize(mut rest: &[u8]) -> Vec<u8> {
     let mut normal = Vec::with_capacity(rest.len());
     while let [byte, tail @ ..] = rest {
         if is_punctuation(*byte) {
@@ -100,7 +107,7 @@ fn normalize(mut rest: &[u8]) -> Vec<u8> {
 }
 
 /// The character of the escape that `text` starts with, and the text after it.
-fn unescape(text: &[u8]) -> Option<(String, &[u8])> {
+pub(crate) fn unescape(text: &[u8]) -> Option<(String, &[u8])> {
     let length = match text {
         [
             _,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_query::merge::Order;
-use laminarmq_query::{Case, FieldCondition, Filter, Position, Search};
+use laminarmq_query::{Case, FieldCondition, Filter, Keys, Position, Search};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -44,7 +44,11 @@ pub(in crate::api) struct Parameters {
     /// Only records with this key.
     key: Option<String>,
     key_base64: Option<String>,
-    /// Only records with this text in their key, value or headers, whatever the spacing and escapes of JSON.
+    /// Only records whose key may be written like this: as text with `\uXXXX` escapes, as JSON with any spacing, as a big-endian
+    /// number (`42`, `int64 42`), or as bytes (`hex 00 2a`). With `…` at its end, it is the start of the key.
+    key_text: Option<String>,
+    /// Only records with this text in their key, value or headers, whatever the spacing and escapes of JSON, or whose key it names
+    /// as `key_text` does.
     contains: Option<String>,
     /// Only records whose JSON value has this field: `PATH`, or `PATH=VALUE` as in `customer.id=7`.
     field: Option<String>,
@@ -141,6 +145,16 @@ impl Parameters {
         }
     }
 
+    fn keys(&self) -> Result<Keys, String> {
+        let key = self.key.clone().map(String::into_bytes);
+        let exact = either("key", key, self.key_base64.as_deref())?;
+        match (exact, &self.key_text) {
+            (exact, None) => Ok(Keys::from_iter(exact)),
+            (None, Some(text)) => Ok(Keys::shown_as(text)),
+            (Some(_), Some(_)) => Err("send only one of key, key_base64 and key_text".to_owned()),
+        }
+    }
+
     pub(super) fn filter(&self) -> Result<Filter, String> {
         let case = if self.ignore_case == Some(true) {
             Case::Ignore
@@ -149,14 +163,11 @@ impl Parameters {
         };
         let [text, field, header] = [&self.contains, &self.field, &self.header]
             .map(|given| given.as_deref().filter(|text| !text.is_empty()));
-        let key = self.key.clone().map(String::into_bytes);
         let field = field
             .map(|field| FieldCondition::parse(field, case))
             .transpose()?;
         Ok(Filter {
-            keys: either("key", key, self.key_base64.as_deref())?
-                .into_iter()
-                .collect(),
+            keys: self.keys()?,
             patterns: Vec::new(),
             headers: Vec::from_iter(header.map(Vec::from)),
             text: text.map(|text| Box::new(Search::new(text, case))),

@@ -13,6 +13,11 @@ interface Valued {
   value_base64?: string;
   value_decoded?: Decoded;
 }
+/** A key or a value that is about to be written. */
+interface Part extends Valued {
+  /** Whether the broker is to encode it with the topic's schema. */
+  isEncoded?: boolean;
+}
 interface LogRecord extends Valued {
   partition: number;
   offset: number;
@@ -50,10 +55,23 @@ interface Queue extends JobCounts {
   max_delay: number;
   max_bytes: number | null;
   dead_letter_queue: string | null;
+  dead_letters_of?: string[];
   paused: boolean;
   partition_states: (JobCounts & { partition: number; start_offset: number | null })[];
 }
+interface DeadLetter {
+  queue: string;
+  job: string | null;
+  deliveries: number | null;
+  cause: string | null;
+  reason: string | null;
+}
 interface Job extends LogRecord {
-  state: "ready" | "held" | "delayed" | "failed";
-  deliveries: number;
+  state: "ready" | "held" | "delayed" | "failed" | "finished";
+  deliveries: number | null;
+  due?: number | null;
+  last_error?: string | null;
+  dead_letter?: DeadLetter;
+  /** Set by the console: of the record, only the partition and the offset are known. */
+  lacksRecord?: boolean;
 }
