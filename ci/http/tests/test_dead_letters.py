@@ -53,3 +53,18 @@ def test_a_plain_group_stores_a_reference_once_the_destination_has_opted_in(node
     assert (letter["key"], letter["value"]) == (None, None)
     origin = {header["key"].removeprefix("__dlq.errors."): header["value"] for header in letter["headers"]}
     assert {"topic": "plain", "partition": "0", "offset": "0", "group": "strict", "delivery.count": "1"}.items() <= origin.items()
+
+
+def test_a_letter_names_its_origin_and_its_queue_names_its_sources(node):
+    queue = Queue.create([node], "causes", max_deliveries=2)
+    queue.send("bounces")
+    for reason in ["first", "mailbox full"]:
+        queue.finish(queue.take(1)[0], "release", reason=reason)
+    queue.reaches(dead=1)
+    queue.dead_letters.send("foreign")
+    letter, foreign = queue.dead_letters.peek()
+    origin = {"queue": "causes", "job": "0-0", "deliveries": 2, "cause": "reached the delivery limit", "reason": "mailbox full"}
+    assert letter["dead_letter"] == node.get("queues/dlq.causes/jobs/0-0")["dead_letter"] == origin
+    assert "dead_letter" not in foreign
+    assert queue.dead_letters.describe()["dead_letters_of"] == ["causes"]
+    assert "dead_letters_of" not in queue.describe()

@@ -1,8 +1,8 @@
-// One queue: its state, its oldest jobs, and what an operator can do with them.
+// One queue: its state, its jobs and dead letters, and what an operator can do with them.
 
 import { get, path, request, send, withQuery } from "./api.js";
 import {
-  badge,
+  bar,
   button,
   card,
   facts,
@@ -13,56 +13,187 @@ import {
   notify,
   pair,
   problem,
+  stack,
   table,
   update,
+  warning,
 } from "./dom.js";
-import { bytes, count, duration, plural, time } from "./format.js";
-import { area, ask, checkbox, confirmDanger, field } from "./forms.js";
+import { bytes, count, duration, plural } from "./format.js";
+import { area, ask, checkbox, confirmDanger, field, form } from "./forms.js";
+import { historyCharts } from "./history.js";
+import { foundJobs, jobTable, oldestJobs, workerRights } from "./jobs.js";
+import { letterTable, redriveAllButton } from "./letters.js";
 import { live } from "./live.js";
-import { COUNT_COLUMNS, oldestAge } from "./queues.js";
-import { keyPreview, preview } from "./record.js";
-
-const JOBS_SHOWN = 20;
+import { needing } from "./permissions.js";
+import { COUNT_COLUMNS, deadCount, oldestAge, unfinishedCount } from "./queues.js";
 
 /** @param {Visit} visit */
-export function queuePage({ root, signal, reload, path: [, name] }) {
+export function queuePage(visit) {
+  const { root, signal } = visit;
+  const [, name] = visit.path;
   /** @type {() => Promise<Queue>} */
   const load = () => get(path`queues/${name}`, signal);
-  const state = live(signal, load, (queue) => [
+  const contents = stack();
+  const partitions = stack();
+  /** @type {ReturnType<typeof lists> | undefined} */
+  let shown;
+  /** @type {() => unknown} */
+  const refresh = () => Promise.all([state.refresh(), shown?.refresh()]);
+  const state = live(signal, load, (queue) => {
+    if (!shown) {
+      shown = lists(visit, queue, refresh);
+      update(contents, shown.content, historyCharts(signal, "queues", name), partitions);
+    }
+    shown.reveal(queue);
+    update(partitions, queue.partitions > 1 && card("Partitions", partitionTable(queue)));
+    return summary(queue, refresh);
+  });
+  update(root, state, contents);
+}
+
+/**
+ * @param {Queue} queue
+ * @param {() => unknown} refresh
+ */
+function summary(queue, refresh) {
+  const { name, paused } = queue;
+  const hasLetters = queue.dead_letter_queue === null;
+  const dead = count(deadCount(queue));
+  const jobs = {
+    Ready: count(queue.ready),
+    Held: count(queue.held),
+    Delayed: count(queue.delayed),
+  };
+  return [
     heading(
       "h1",
       name,
-      button("Send job", () => sendJob(queue, reload), "primary"),
-      Boolean(queue.dead) && button("Redrive", () => redrive(queue, reload)),
-      button("Purge", () => purge(queue, reload), "danger"),
-      button("Delete", () => remove(queue), "danger"),
+      !hasLetters &&
+        needing(
+          button("Send job", () => sendJob(queue, refresh), "primary"),
+          ["Write", "topic", name],
+        ),
+      (paused || !hasLetters) &&
+        needing(
+          button(paused ? "Resume" : "Pause", () => togglePause(queue, refresh)),
+          ["AlterConfigs", "topic", name],
+        ),
+      needing(
+        button("Purge", () => purge(queue, refresh), "danger"),
+        ...workerRights(name),
+        ["Delete", "topic", name],
+      ),
+      needing(
+        button("Delete", () => remove(queue), "danger"),
+        ["Delete", "topic", name],
+      ),
     ),
     queue.problems.map(problem),
-    queue.paused && problem("The queue is paused, and delivers no jobs."),
+    paused && warning("The queue is paused: it takes jobs, and delivers none until you resume it."),
     facts({
-      Ready: count(queue.ready),
-      Held: count(queue.held),
-      Delayed: count(queue.delayed),
-      Dead: count(queue.dead),
+      ...(hasLetters ? {} : jobs),
+      ...(queue.failed ? { Failed: h("span", { class: "bad" }, count(queue.failed)) } : {}),
+      Dead: deadCount(queue) ? h("span", { class: "bad" }, dead) : dead,
       Oldest: oldestAge(queue),
     }),
     queue.estimated && hint("These numbers are estimates."),
     policy(queue),
-    queue.partitions > 1 && card("Partitions", partitionTable(queue)),
-  ]);
-  const peek = () => get(withQuery(path`queues/${name}/jobs`, { limit: JOBS_SHOWN }), signal);
-  const jobs = live(signal, peek, (peeked) => jobTable(name, peeked));
-  update(root, state, card("Oldest jobs", jobs));
+  ];
+}
+
+/**
+ * @param {Queue} queue
+ * @param {() => unknown} refresh
+ */
+async function togglePause({ name, paused }, refresh) {
+  await send("POST", path`queues/${name}/${paused ? "resume" : "pause"}`);
+  notify(paused ? `Resumed ${name}.` : `Paused ${name}.`);
+  refresh();
+}
+
+/**
+ * The jobs and the dead letters: the oldest ones, or those that the address searches for.
+ * @param {Visit} visit
+ * @param {Queue} queue
+ * @param {() => unknown} onChange
+ */
+function lists(visit, queue, onChange) {
+  const { signal } = visit;
+  const { name, dead_letter_queue: destination, dead_letters_of: sources = [name] } = queue;
+  const text = visit.query.get("job") ?? "";
+  const letters = { name: destination ?? name, sources, onChange };
+  /**
+   * @param {string} from
+   * @param {import("./jobs.js").JobTable} show
+   * @param {string} empty
+   */
+  const list = (from, show, empty) =>
+    text ? foundJobs(signal, from, show, text) : oldestJobs(signal, from, show, empty);
+  const jobs =
+    destination !== null && list(name, jobTable(name, onChange), "There are no jobs to show.");
+  const letterCard = card(heading("h2", "Dead letters", redriveAllButton(letters)));
+  /** @type {ReturnType<typeof list> | undefined} */
+  let letterList;
+
+  /**
+   * Letters are read only once there are some, because the user may lack the rights for them.
+   * @param {Queue} current
+   */
+  function reveal(current) {
+    const isPartial = current.dead === null && current.problems.length > 0;
+    letterCard.hidden = !(destination === null || current.dead || isPartial);
+    if (letterCard.hidden || letterList) return;
+    letterList = list(
+      letters.name,
+      (rows, empty) => letterTable(letters, rows, empty),
+      "There are no dead letters.",
+    );
+    letterCard.append(letterList);
+  }
+
+  return {
+    content: [
+      searchForm(visit, name, text),
+      letterCard,
+      jobs && card(text ? "Matching jobs" : "Oldest jobs", jobs),
+    ],
+    reveal,
+    refresh: () => Promise.all([jobs && jobs.refresh(), letterList?.refresh()]),
+  };
+}
+
+/**
+ * @param {Visit} visit
+ * @param {string} name
+ * @param {string} text
+ */
+function searchForm({ reload }, name, text) {
+  /** @param {Values} values */
+  function go({ job }) {
+    const before = location.hash;
+    location.hash = withQuery(path`#/queues/${name}`, { job: job.trim() });
+    if (location.hash === before) reload();
+  }
+  const fields = bar(
+    field("Find a job", "job", {
+      type: "search",
+      value: text,
+      placeholder: "id, key, or position (0-17)",
+    }),
+    h("button", {}, "Find"),
+    text !== "" && button("Show oldest", () => go({ job: "" })),
+  );
+  return form("stack tight", fields, null, go);
 }
 
 /** @param {Queue} queue */
 function policy(queue) {
   const { dead_letter_queue: letters } = queue;
   return hint(
-    `A lease lasts ${duration(queue.lease)}, and the first retry waits ${queue.backoff} s. `,
     letters === null
-      ? "These are dead letters, so they stay until they are accepted. "
+      ? "These are dead letters, so they stay until you redrive or discard them. "
       : [
+          `A lease lasts ${duration(queue.lease)}, and the first retry waits ${queue.backoff} s. `,
           `If delivery ${queue.max_deliveries} fails, the job moves to `,
           link(path`#/queues/${letters}`, letters),
           ". ",
@@ -84,32 +215,10 @@ const partitionTable = (queue) =>
   ]);
 
 /**
- * @param {string} name
- * @param {{jobs: Job[], unavailable_partitions: number[]}} peeked
- */
-function jobTable(name, { jobs, unavailable_partitions: missing }) {
-  /** @param {Job} job */
-  const place = ({ partition, offset }) =>
-    link(path`#/topics/${name}/records/${partition}/${offset}`, `${partition}-${offset}`);
-  return [
-    missing.length > 0 &&
-      problem(`The jobs of these partitions are missing: ${missing.join(", ")}.`),
-    table("Oldest jobs", jobs, "There are no jobs to show.", [
-      ["Job", place],
-      ["Sent", (job) => time(job.timestamp)],
-      ["State", (job) => badge(job.state, job.state === "failed" ? "bad" : "muted")],
-      ["Deliveries", (job) => job.deliveries, "number"],
-      ["Key", (job) => keyPreview(job), "mono clip"],
-      ["Value", preview, "mono clip"],
-    ]),
-  ];
-}
-
-/**
  * @param {Queue} queue
- * @param {() => unknown} reload
+ * @param {() => unknown} refresh
  */
-function sendJob({ name, max_delay: max }, reload) {
+function sendJob({ name, max_delay: max }, refresh) {
   const fields = [
     area("Value", "value", 8),
     pair(
@@ -121,57 +230,29 @@ function sendJob({ name, max_delay: max }, reload) {
     const target = withQuery(path`queues/${name}/jobs`, { key, delay, format: "value" });
     await request(target, { method: "POST", body: value });
     notify("Sent the job.");
-    reload();
-  });
-}
-
-/**
- * @param {Queue} queue
- * @param {() => unknown} reload
- */
-function redrive({ name, dead }, reload) {
-  const status = h(
-    "p",
-    { "aria-live": "polite" },
-    `This moves ${plural(dead ?? 0, "dead letter")} back into ${name}.`,
-  );
-  ask({ title: "Redrive", action: "Redrive" }, status, async (_, closed) => {
-    let moved = 0;
-    let skipped = 0;
-    let reason = "";
-    let cursor = "";
-    do {
-      const step = await send("POST", withQuery(path`queues/${name}/redrive`, { cursor }));
-      moved += step.moved;
-      skipped += step.skipped;
-      reason = step.skip_reason ?? reason;
-      cursor = step.next;
-      update(status, `${plural(moved, "job")} so far…`);
-    } while (cursor && !closed.aborted);
-    const rest = skipped > 0 ? ` Skipped ${count(skipped)}; the last one because ${reason}.` : "";
-    notify(`Moved ${plural(moved, "job")}.${rest}`);
-    reload();
+    refresh();
   });
 }
 
 /** @param {Queue} queue */
-function unfinished({ ready, held, delayed, failed }) {
-  if (ready === null) return "all unfinished jobs";
-  return plural(ready + (held ?? 0) + (delayed ?? 0) + (failed ?? 0), "unfinished job");
+function unfinished(queue) {
+  const jobs = unfinishedCount(queue);
+  const noun = queue.dead_letter_queue === null ? "dead letter" : "unfinished job";
+  return jobs === null ? `all ${noun}s` : plural(jobs, noun);
 }
 
 /**
  * @param {Queue} queue
- * @param {() => unknown} reload
+ * @param {() => unknown} refresh
  */
-function purge(queue, reload) {
+function purge(queue, refresh) {
   const consequence =
     `This removes ${unfinished(queue)} from ${queue.name}, ` +
     "including those that are held or delayed.";
   confirmDanger("Purge queue", consequence, async () => {
     const { removed } = await send("POST", path`queues/${queue.name}/purge`);
     notify(`Removed ${plural(removed, "job")}.`);
-    reload();
+    refresh();
   });
 }
 

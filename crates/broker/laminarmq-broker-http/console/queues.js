@@ -1,10 +1,12 @@
 // The list of queues.
 
 import { get, path, send, withQuery } from "./api.js";
-import { badge, button, heading, link, pair, table, update } from "./dom.js";
+import { badge, button, h, heading, hint, link, pair, table, update } from "./dom.js";
 import { count, duration } from "./format.js";
 import { ask, choice, field } from "./forms.js";
 import { searchable } from "./live.js";
+import { needing } from "./permissions.js";
+import { asBlocksOnPhones } from "./traits.js";
 
 /** @type {Column<JobCounts>[]} */
 export const COUNT_COLUMNS = [
@@ -17,12 +19,31 @@ export const COUNT_COLUMNS = [
 export const oldestAge = ({ oldest_age: age }) => (age === null ? count(null) : duration(age));
 
 /** @param {Queue} queue */
-const title = ({ name, problems, paused, estimated }) => [
-  link(path`#/queues/${name}`, name),
-  problems.length > 0 && [" ", badge("Problem", "bad")],
-  paused && [" ", badge("Paused", "muted")],
-  estimated && [" ", badge("Estimated", "muted")],
-];
+function status(queue) {
+  const { problems, paused, estimated, partition_states: states } = queue;
+  const lacksLeader = states.some((state) => state.start_offset === null);
+  /** @type {Child[]} */
+  const badges = [
+    lacksLeader && badge("No leader", "bad"),
+    !lacksLeader && problems.length > 0 && badge("Problem", "bad"),
+    paused && badge("Paused", "bad"),
+    deadCount(queue) ? badge("Dead letters", "bad") : false,
+    estimated && badge("Estimated", "muted"),
+  ];
+  const shown = badges.some(Boolean) ? badges : badge("OK", "good");
+  return [h("span", { class: "badges" }, shown), problems.length > 0 && hint(problems[0])];
+}
+
+/**
+ * The jobs of a queue of dead letters are its dead letters.
+ * @param {Queue} queue
+ */
+export const deadCount = (queue) =>
+  queue.dead_letter_queue === null ? unfinishedCount(queue) : queue.dead;
+
+/** @param {JobCounts} counts */
+export const unfinishedCount = ({ ready, held, delayed, failed }) =>
+  ready === null ? null : ready + (held ?? 0) + (delayed ?? 0) + (failed ?? 0);
 
 /** @param {Visit} visit */
 export function queuesPage(visit) {
@@ -30,14 +51,18 @@ export function queuesPage(visit) {
   const load = (query) => get(withQuery("queues", query), visit.signal);
   const none = "There are no queues yet. A queue gives each job to one worker, and retries it.";
   const list = searchable(visit, "Search queues", load, (page, search) =>
-    table("Queues", page.queues, search ? "No queue has such a name." : none, [
-      ["Name", title, "wrap"],
-      ...COUNT_COLUMNS,
-      ["Dead", (queue) => count(queue.dead), "number"],
-      ["Oldest", oldestAge, "number"],
-    ]),
+    asBlocksOnPhones(
+      table("Queues", page.queues, search ? "No queue has such a name." : none, [
+        ["Name", ({ name }) => link(path`#/queues/${name}`, name), "wrap"],
+        ["Status", status, "wrap"],
+        ...COUNT_COLUMNS,
+        ["Dead", (queue) => count(deadCount(queue)), "number"],
+        ["Oldest", oldestAge, "number"],
+      ]),
+    ),
   );
-  update(visit.root, heading("h1", "Queues", button("Create queue", create, "primary")), list);
+  const creation = needing(button("Create queue", create, "primary"), ["Create", "topic"]);
+  update(visit.root, heading("h1", "Queues", creation), list);
 }
 
 function create() {

@@ -6,9 +6,12 @@ use crate::api::parameters::OfQueue;
 use crate::api::problem::Problem;
 use crate::api::seconds::Seconds;
 use laminarmq_broker_services::queues::declared;
+use laminarmq_broker_services::security::access::{Topic, op};
 use laminarmq_control::queues::{Counts, Order, QueueDescription};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+const SOURCES_MAX: usize = 100;
 
 /// With `key`, a job is delivered once all earlier ones with its key are finished.
 #[derive(Clone, Copy, Serialize, Deserialize, JsonSchema)]
@@ -40,6 +43,10 @@ pub(in crate::api) struct Queue {
     max_delay: Seconds,
     max_bytes: Option<u64>,
     dead_letter_queue: Option<String>,
+    /// The first 100 queues whose dead letters it takes, of those that the user may describe. Only the description of one queue
+    /// of dead letters has this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dead_letters_of: Option<Vec<String>>,
     max_held: Option<u64>,
     id_window: Option<Seconds>,
     /// The hash of keys that senders must use, once the queue has one.
@@ -114,6 +121,7 @@ impl From<QueueDescription> for Queue {
             partitioner: policy.partitioner,
             paused: policy.is_paused,
             dead_letter_queue: policy.dead_letter_topic,
+            dead_letters_of: None,
             partition_states: states.collect(),
         }
     }
@@ -158,9 +166,25 @@ pub(in crate::api) async fn describe(
     OfQueue { queue }: OfQueue,
     (): (),
 ) -> Result<Json<Queue>, Problem> {
-    Ok(Json(
-        declared::describe(call.checked_context()?, &queue)
-            .await?
-            .into(),
-    ))
+    let mut described = Queue::from(declared::describe(call.checked_context()?, &queue).await?);
+    if described.dead_letter_queue.is_none() {
+        described.dead_letters_of = Some(sources(&call, &queue));
+    }
+    Ok(Json(described))
+}
+
+/// The queues whose failed jobs move to `destination`.
+fn sources(call: &Call, destination: &str) -> Vec<String> {
+    let image = call.node().image();
+    let queues = image.topics().filter(|topic| {
+        let name = topic.topic.name.as_str();
+        let route = || image.dead_letter_route(topic, name);
+        topic.settings.queue.is_declared
+            && route().is_some_and(|route| route.topic == destination)
+            && call.context().may(op::Describe, Topic(name)).is_some()
+    });
+    let mut names = Vec::from_iter(queues.map(|topic| topic.topic.name.clone()));
+    names.sort_unstable();
+    names.truncate(SOURCES_MAX);
+    names
 }

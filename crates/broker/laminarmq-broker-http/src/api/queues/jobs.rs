@@ -1,5 +1,6 @@
 //! Receives and shows jobs. A long poll holds neither memory nor a job while it waits.
 
+use super::letters::DeadLetter;
 use crate::api::call::Call;
 use crate::api::operation::{Budgeted, EmptyBody, JSON, encode, json_response};
 use crate::api::problem::Problem;
@@ -159,6 +160,8 @@ struct PeekedJob<'a> {
     /// Why its last delivery has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     last_error: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dead_letter: Option<DeadLetter<'a>>,
     deliveries: u16,
     #[serde(flatten)]
     record: RecordView<'a>,
@@ -191,6 +194,7 @@ pub(in crate::api) async fn peek(
         state: job.state,
         due: job.due_ms,
         last_error: job.last_error.as_deref(),
+        dead_letter: DeadLetter::of(&job.record),
         deliveries: job.deliveries,
         record: RecordView::plain(job.partition, &job.record),
     });

@@ -3,6 +3,7 @@
 mod administration;
 mod description;
 mod jobs;
+mod letters;
 mod outcomes;
 mod single_jobs;
 

@@ -1,5 +1,6 @@
 //! Shows one job, cancels it or lets it run now.
 
+use super::letters::DeadLetter;
 use crate::api::call::Call;
 use crate::api::operation::{EmptyBody, JSON, encode, json_response};
 use crate::api::problem::Problem;
@@ -48,6 +49,8 @@ pub(in crate::api) struct ShownJob<'a> {
     due: Option<i64>,
     /// Why its last delivery has failed.
     last_error: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dead_letter: Option<DeadLetter<'a>>,
     /// Null if it is deleted, or too large.
     record: Option<RecordView<'a>>,
 }
@@ -74,6 +77,7 @@ pub(in crate::api) async fn show(
         deliveries: (job.state != JobState::Finished).then_some(job.deliveries),
         due: job.due_ms,
         last_error: job.last_error.as_deref(),
+        dead_letter: DeadLetter::of(&job.record),
         record: has_record.then(|| RecordView::plain(job.partition, &job.record)),
     });
     quota.charge(body.len());
