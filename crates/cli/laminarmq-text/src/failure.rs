@@ -4,6 +4,7 @@
 //! failure: the reader of the output needed no more of it.
 
 use laminarmq_client::ClientError;
+use laminarmq_input::error::{Cause, ReadError};
 use std::fmt::Display;
 use std::io;
 
@@ -50,6 +51,19 @@ impl From<ClientError> for Failure {
             cause: Some(Box::new(error)),
             ..report
         })
+    }
+}
+
+impl From<ReadError> for Failure {
+    fn from(error: ReadError) -> Self {
+        let report = Report {
+            hint: error.hint,
+            ..Report::new(error.what)
+        };
+        match error.cause {
+            Cause::Options => Self::Usage(report),
+            Cause::Input | Cause::Size => Self::Failed(report),
+        }
     }
 }
 

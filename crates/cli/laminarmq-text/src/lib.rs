@@ -7,8 +7,9 @@
 )]
 
 pub mod development_build;
-pub mod encoding;
 pub mod failure;
+pub mod input;
 pub mod output;
 pub mod print;
-pub mod read;
+
+pub use laminarmq_input::encoding;

@@ -2,9 +2,10 @@
 //! back.
 
 use laminarmq_client::{Refused, Summary};
+use laminarmq_input::chunk::Chunk;
 use laminarmq_text::failure::Failure;
+use laminarmq_text::input::Input;
 use laminarmq_text::output::progress::{Progress, Unit};
-use laminarmq_text::read::input::{Chunk, Input};
 
 use super::outcome::{End, Outcome};
 use super::reading::Reading;

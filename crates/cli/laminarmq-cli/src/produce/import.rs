@@ -6,13 +6,14 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use laminarmq_client::{Client, ClientError, Missing, Stopped, Summary, Topic, partition_of_key};
+use laminarmq_input::chunk::Chunk;
+use laminarmq_input::record::{Parsed, Parser};
+use laminarmq_input::splitter::Line;
 use laminarmq_kafka::batch::{Compression, NewRecord};
 use laminarmq_text::failure::Failure;
+use laminarmq_text::input::Input;
 use laminarmq_text::output::progress::{Progress, Unit};
 use laminarmq_text::output::{self, Out, human};
-use laminarmq_text::read::input::{Chunk, Input};
-use laminarmq_text::read::record::{Parsed, Parser};
-use laminarmq_text::read::splitter::Line;
 use serde::Deserialize;
 use serde_json::json;
 

@@ -1,8 +1,9 @@
 use std::io::{self, Read, Write as _};
 
 use clap::FromArgMatches as _;
-use laminarmq_text::read::input::{Input, Origin};
-use laminarmq_text::read::warnings::Warnings;
+use laminarmq_input::options::Origin;
+use laminarmq_input::warnings::Warnings;
+use laminarmq_text::input::Input;
 
 use super::ProduceArgs;
 use super::reading::Reading;
@@ -30,7 +31,7 @@ fn read_in(size: usize, flags: &str, bytes: &[u8]) -> Got {
     let matches =
         command.try_get_matches_from(["produce", "t"].into_iter().chain(flags.split_whitespace()));
     let args = ProduceArgs::from_arg_matches(&matches.expect("good flags")).expect("good flags");
-    let mut reading = Reading::with_warnings(&args, Warnings::unprinted());
+    let mut reading = Reading::with_warnings(&args, Warnings::default());
     let origin = Origin {
         name: args
             .file()
@@ -45,7 +46,7 @@ fn read_in(size: usize, flags: &str, bytes: &[u8]) -> Got {
             continue;
         };
         for (number, line) in (chunk.first..).zip(&chunk.lines) {
-            let text = |parsed: laminarmq_text::read::record::Parsed<'_>| {
+            let text = |parsed: laminarmq_input::record::Parsed<'_>| {
                 String::from_utf8_lossy(&parsed.value.unwrap_or_default()).into_owned()
             };
             records.extend(match reading.parse(&chunk, number, line) {

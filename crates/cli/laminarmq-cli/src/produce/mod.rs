@@ -2,6 +2,7 @@
 
 mod check;
 mod conventions;
+mod csv_args;
 #[cfg(test)]
 mod csv_tests;
 mod destination;
@@ -21,17 +22,18 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use laminarmq_client::clock;
 use laminarmq_client::{Acks, Client, ClientError, Producer, ProducerOptions, Topic};
+use laminarmq_input::chunk::Chunk;
+use laminarmq_input::record::Form;
 use laminarmq_kafka::batch::Compression;
 use laminarmq_text::encoding::{self, Encoding};
 use laminarmq_text::failure::Failure;
+use laminarmq_text::input::Input;
 use laminarmq_text::output;
 use laminarmq_text::output::progress::{Progress, Unit};
 use laminarmq_text::print::format::parse_delimiter;
-use laminarmq_text::read::csv::CsvOptions;
-use laminarmq_text::read::input::{Chunk, Input};
-use laminarmq_text::read::record::Form;
 
 use self::conventions::Conventions;
+use self::csv_args::CsvArgs;
 pub(super) use self::destination::{Destination, Due};
 pub(super) use self::job_id::IdSource;
 use self::outcome::{End, Outcome};
@@ -152,7 +154,7 @@ pub(super) struct ProduceArgs {
     #[arg(long, value_name = "NAME", value_parser = encoding::parse)]
     encoding: Option<Encoding>,
     #[command(flatten)]
-    csv: CsvOptions,
+    csv: CsvArgs,
     /// What to do when a line is invalid or the broker rejects it: `stop` there, or `skip` it and write the others
     #[arg(
         long,

@@ -2,15 +2,18 @@
 
 use clap::{Args, ValueEnum};
 use laminarmq_client::ClientError;
+use laminarmq_input::chunk::Chunk;
+use laminarmq_input::csv::{CsvOptions, SEPARATORS};
+use laminarmq_input::envelope;
+use laminarmq_input::guess::{Expected, has_extension};
+use laminarmq_input::options::{InputOptions, Syntax, Text};
+use laminarmq_input::record::{Form, Key, Parsed, Parser};
+use laminarmq_input::splitter::{Line, RECORD_BYTES_MAX};
+use laminarmq_input::warnings::Warnings;
+use laminarmq_query::field_path::FieldPath;
+use laminarmq_query::json;
 use laminarmq_text::encoding::{self, Encoding};
-use laminarmq_text::read::csv::{CsvOptions, SEPARATORS};
-use laminarmq_text::read::field_path::FieldPath;
-use laminarmq_text::read::guess::{Expected, has_extension};
-use laminarmq_text::read::input::{Chunk, InputOptions, Syntax, Text};
-use laminarmq_text::read::record::{Form, Key, Parsed, Parser};
-use laminarmq_text::read::splitter::{Line, RECORD_BYTES_MAX};
-use laminarmq_text::read::warnings::Warnings;
-use laminarmq_text::read::{envelope, json};
+use laminarmq_text::input::printed_warnings;
 
 use super::conventions::Conventions;
 use super::schemas::Encoders;
@@ -43,7 +46,7 @@ pub(super) struct Reading {
 
 impl Reading {
     pub(super) fn new(args: &ProduceArgs) -> Self {
-        Self::with_warnings(args, Warnings::default())
+        Self::with_warnings(args, printed_warnings())
     }
 
     pub(super) fn with_warnings(args: &ProduceArgs, warnings: Warnings) -> Self {
@@ -177,7 +180,11 @@ impl Reading {
                 );
             }
         }
-        Parser::new(form.unwrap_or(Form::Text), self.key.clone())
+        Parser::new(
+            form.unwrap_or(Form::Text),
+            self.key.clone(),
+            warnings.clone(),
+        )
     }
 }
 
@@ -267,7 +274,9 @@ fn csv_options(args: &ProduceArgs, warnings: &Warnings) -> CsvOptions {
     }
     CsvOptions {
         separator: args.csv.separator.or(meant),
-        ..args.csv.clone()
+        spaces: args.csv.spaces,
+        columns: args.csv.columns.clone(),
+        skip_lines: args.csv.skip_lines,
     }
 }
 
@@ -301,7 +310,7 @@ impl JsonInputArgs {
             text: self.encoding.map_or(Text::Marked, Text::In),
             syntax: Syntax::Json,
             decompress: true,
-            warnings: Warnings::default(),
+            warnings: printed_warnings(),
         }
     }
 
@@ -310,7 +319,7 @@ impl JsonInputArgs {
             JsonForm::Json => Form::Json,
             JsonForm::JsonValues => Form::JsonValues,
         };
-        Parser::new(form, Key::None)
+        Parser::new(form, Key::None, printed_warnings())
     }
 
     /// Identifies an import by its first document. Another format gives other records, so it does not continue it.

@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 
 use clap::Args;
+use laminarmq_input::record::Parsed;
 use laminarmq_schema::{Encoder, Part};
 use laminarmq_text::failure::Failure;
-use laminarmq_text::read::record::Parsed;
 
 use crate::BrokerArgs;
 use crate::registry::{Registry, RegistryArgs};

@@ -1,4 +1,4 @@
-use laminarmq_text::read::record::split_key;
+use laminarmq_input::record::split_key;
 
 use super::*;
 

@@ -6,10 +6,11 @@ use std::time::Instant;
 use laminarmq_client::clock;
 use laminarmq_client::{ClientError, Producer, Stopped};
 use laminarmq_control::queues::{DUE_HEADER, ID_HEADER};
+use laminarmq_input::chunk::Chunk;
+use laminarmq_input::record::Parsed;
 use laminarmq_kafka::batch::NewRecord;
+use laminarmq_text::input::Input;
 use laminarmq_text::output;
-use laminarmq_text::read::input::{Chunk, Input};
-use laminarmq_text::read::record::Parsed;
 use tokio::time::timeout;
 
 use super::outcome::End;

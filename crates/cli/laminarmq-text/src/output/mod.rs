@@ -3,7 +3,6 @@
 //! Results are written to stdout; progress, warnings and hints to stderr, so that a pipe contains
 //! only results. Colours and progress bars are only used on a terminal.
 
-pub mod base64;
 pub mod closed_pipe;
 pub mod human;
 pub mod log_fields;
@@ -16,6 +15,7 @@ pub mod table;
 use std::fmt::Display;
 use std::io::{self, BufWriter, IsTerminal as _, Write as _};
 
+pub use laminarmq_input::base64;
 use serde_json::Value;
 
 use self::log_fields::LogFields;

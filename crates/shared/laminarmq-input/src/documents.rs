@@ -5,11 +5,23 @@
 //! on by itself, so that it can be skipped. Elsewhere the next document cannot be found, and reading stops.
 
 use bytes::{Buf as _, BytesMut};
+use serde::{Deserialize, Serialize};
 
 use super::chunk::Chunks;
 use super::splitter::{Line, RECORD_BYTES_MAX};
 use super::warnings::Warnings;
-use crate::failure::Failure;
+use crate::error::ReadError;
+
+/// The surroundings of the start of a document.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Context {
+    #[default]
+    TopLevel,
+    /// At the top level, after an object of one line.
+    JsonLines,
+    FirstElement,
+    LaterElement,
+}
 
 #[derive(Debug)]
 pub(super) struct Documents<'a> {
@@ -37,7 +49,7 @@ impl<'a> Documents<'a> {
     }
 
     /// Adds the documents that `text` completes to `out`.
-    pub(super) fn push(&mut self, text: &[u8], out: &mut Chunks) -> Result<(), Failure> {
+    pub(super) fn push(&mut self, text: &[u8], out: &mut Chunks) -> Result<(), ReadError> {
         // The bytes of `rest` from `text[start]` on; they follow `earlier` bytes of the same document.
         let (mut start, mut earlier) = (0, self.rest.len());
         self.rest.extend_from_slice(text);
@@ -74,7 +86,7 @@ impl<'a> Documents<'a> {
         Ok(())
     }
 
-    pub(super) fn finish(&mut self, out: &mut Chunks) -> Result<(), Failure> {
+    pub(super) fn finish(&mut self, out: &mut Chunks) -> Result<(), ReadError> {
         let Scanner {
             state,
             line,
@@ -91,7 +103,40 @@ impl<'a> Documents<'a> {
             }
         };
         let what = format_args!("{} ends inside {inside}", self.name);
-        Err(Failure::failed(what).hint("check whether it is truncated or lacks a bracket"))
+        Err(ReadError::new(what).hint("check whether it is truncated or lacks a bracket"))
+    }
+
+    /// The length of the incomplete document, its first line, and its context.
+    pub(super) fn pending(&self) -> (usize, u64, Context) {
+        let scanner = &self.scanner;
+        let context = match scanner.state {
+            State::BeforeElement if scanner.previous == b'[' => Context::FirstElement,
+            State::BeforeElement | State::Element => Context::LaterElement,
+            _ if scanner.is_json_lines => Context::JsonLines,
+            _ => Context::TopLevel,
+        };
+        match self.rest.len() {
+            0 => (0, scanner.line, context),
+            length => (length, scanner.first_line, context),
+        }
+    }
+
+    /// Drops the incomplete document, and continues before one in `line`.
+    pub(super) fn jump(&mut self, line: u64, context: Context) {
+        let (state, previous) = match context {
+            Context::TopLevel | Context::JsonLines => (State::Between, b'}'),
+            Context::FirstElement => (State::BeforeElement, b'['),
+            Context::LaterElement => (State::BeforeElement, b','),
+        };
+        self.rest.clear();
+        self.scanner = Scanner {
+            state,
+            previous,
+            line,
+            is_json_lines: context == Context::JsonLines,
+            arrays: self.scanner.arrays,
+            ..Scanner::default()
+        };
     }
 
     /// The first `length` bytes of `rest` are a document.
@@ -107,9 +152,9 @@ impl<'a> Documents<'a> {
         out.put(self.scanner.first_line, line);
     }
 
-    fn malformed(&self, why: &str) -> Failure {
+    fn malformed(&self, why: &str) -> ReadError {
         let (line, name) = (self.scanner.line, self.name);
-        Failure::failed(format_args!(
+        ReadError::new(format_args!(
             "line {line} of {name} is not valid JSON: {why}"
         ))
         .hint("fix the file")

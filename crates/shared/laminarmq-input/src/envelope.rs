@@ -7,10 +7,10 @@ use laminarmq_query::is_in_seconds;
 
 use super::json;
 use super::record::{Headers, Parsed};
-use crate::output::base64;
+use crate::base64;
 
 /// Fields that say where and how an exported record was stored. They are not part of it.
-const SOURCE_FIELDS: [&str; 7] = [
+const SOURCE_FIELDS: [&str; 9] = [
     "topic",
     "offset",
     "tstype",
@@ -18,6 +18,8 @@ const SOURCE_FIELDS: [&str; 7] = [
     "timestamp_type",
     "leader_epoch",
     "compression",
+    "key_decoded",
+    "value_decoded",
 ];
 
 /// The fields of a document, as they are written there.
@@ -125,6 +127,11 @@ impl<'a> Envelope<'a> {
     /// Whether the document is meant as a record, even if it lacks a value.
     pub(super) fn describes_record(&self) -> bool {
         self.has_value() || self.is_export || (self.key.is_some() && self.dropped.is_empty())
+    }
+
+    /// Whether the document can hardly be anything but a record, and loses no field as one.
+    pub(super) fn is_clearly_record(&self) -> bool {
+        self.has_value() && (self.is_export || (self.key.is_some() && self.dropped.is_empty()))
     }
 
     /// Whether the timestamp looks like a date between 2001 and 2286 in seconds.

@@ -105,6 +105,11 @@ impl Rows {
         }
     }
 
+    /// Number of lines of the incomplete row.
+    pub(super) fn open_lines(&self) -> usize {
+        self.open.len()
+    }
+
     fn text(&mut self) -> &mut Vec<u8> {
         self.reader.get_mut().get_mut()
     }

@@ -12,7 +12,7 @@
 
 use std::borrow::Cow;
 
-use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
 
 use super::envelope::Envelope;
 use super::field_path::FieldPath;
@@ -22,12 +22,13 @@ use super::warnings::{Warnings, listed};
 const WHOLE_DOCUMENTS: &str = "--input json-values writes each whole document as a value";
 
 /// The format of the input.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "clap", derive(clap::ValueEnum))]
 pub enum Form {
     Text,
     Json,
     JsonValues,
-    #[value(alias = "tsv")]
+    #[cfg_attr(feature = "clap", value(alias = "tsv"))]
     Csv,
     Whole,
 }
@@ -43,7 +44,7 @@ pub enum Key {
 }
 
 /// Names and values.
-pub(super) type Headers = Vec<(String, Option<Vec<u8>>)>;
+pub type Headers = Vec<(String, Option<Vec<u8>>)>;
 
 /// The fields of a record that its line contains.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -77,12 +78,12 @@ pub struct Parser {
 }
 
 impl Parser {
-    pub fn new(form: Form, key: Key) -> Self {
+    pub fn new(form: Form, key: Key, warnings: Warnings) -> Self {
         Self {
             form,
             key,
             has_envelopes: None,
-            warnings: Warnings::default(),
+            warnings,
         }
     }
 

@@ -2,17 +2,30 @@
 //!
 //! A last record without a delimiter is accepted; an empty one is not.
 
+use serde::{Deserialize, Serialize};
+
 use super::chunk::Chunks;
-use super::csv::Csv;
-use super::documents::Documents;
+use super::csv::{Csv, Heading};
+use super::documents::{Context, Documents};
 use super::guess::{self, LineCheck, Shape};
-use super::input::{InputOptions, Origin, Syntax, Text};
+use super::options::{InputOptions, Origin, Syntax, Text};
 use super::record::Form;
 use super::splitter::{Line, Splitter};
-use crate::failure::Failure;
+use crate::error::ReadError;
 
 /// The format is chosen after the first line, or after this many bytes of it.
 const HEAD_BYTES_MAX: usize = 64 * 1024;
+
+/// The state of a framer between two records, apart from what it has learned from the start of the file. Its numbers are
+/// narrow, so that counting on from those of a client cannot overflow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Boundary {
+    /// The line in which the next record starts.
+    pub(super) line: u32,
+    /// Number of the last record.
+    last: u32,
+    context: Context,
+}
 
 pub(super) struct Framer<'a> {
     origin: &'a Origin,
@@ -46,7 +59,7 @@ impl<'a> Framer<'a> {
     }
 
     /// Adds the records that `text` completes to `out`.
-    pub(super) fn push(&mut self, text: &[u8], out: &mut Chunks) -> Result<(), Failure> {
+    pub(super) fn push(&mut self, text: &[u8], out: &mut Chunks) -> Result<(), ReadError> {
         match &mut self.stage {
             Stage::Head(head) => {
                 head.extend_from_slice(text);
@@ -68,7 +81,7 @@ impl<'a> Framer<'a> {
     }
 
     /// Adds the last record to `out`.
-    pub(super) fn finish(&mut self, out: &mut Chunks) -> Result<(), Failure> {
+    pub(super) fn finish(&mut self, out: &mut Chunks) -> Result<(), ReadError> {
         self.start(true, out)?;
         match &mut self.stage {
             Stage::Head(_) => unreachable!("a complete head determines the format"),
@@ -80,7 +93,7 @@ impl<'a> Framer<'a> {
                     && last.contains(&b'\r')
                 {
                     let what = format_args!("{} has no line ends but \\r", self.origin.name);
-                    return Err(Failure::failed(what)
+                    return Err(ReadError::new(what)
                         .hint("-D '\\r' splits it there, --raw writes it as one record"));
                 }
                 add_lines(Vec::from_iter(last), check.as_mut(), out);
@@ -94,8 +107,55 @@ impl<'a> Framer<'a> {
         }
     }
 
+    pub(super) fn heading(&self) -> Option<Heading> {
+        match &self.stage {
+            Stage::Rows(_, _, csv) => csv.heading(),
+            _ => None,
+        }
+    }
+
+    /// The boundary after the last complete record, and its position in `text`, which is all that was pushed since the
+    /// start or the jump. `None`: the format is not known yet.
+    pub(super) fn boundary(&self, text: &[u8], out: &Chunks) -> Option<(usize, Boundary)> {
+        let (pending, line, context) = match &self.stage {
+            Stage::Head(_) => return None,
+            Stage::Lines(splitter, _) => (splitter.pending(), out.last() + 1, Context::TopLevel),
+            Stage::Documents(documents) => documents.pending(),
+            Stage::Rows(splitter, end, csv) => {
+                let (line, count) = csv.open_lines()?;
+                let is_end = |byte: &u8| {
+                    *byte == b'\n' || (*byte == b'\r' && *end == LineEnd::CarriageReturn)
+                };
+                let lines = text.get(..text.len().checked_sub(splitter.pending())?)?;
+                let open = lines.split_inclusive(is_end).rev().take(count);
+                let open_bytes: usize = open.map(<[u8]>::len).sum();
+                (open_bytes + splitter.pending(), line, Context::TopLevel)
+            }
+        };
+        let boundary = Boundary {
+            line: line.try_into().ok()?,
+            last: out.last().try_into().ok()?,
+            context,
+        };
+        Some((text.len().checked_sub(pending)?, boundary))
+    }
+
+    /// Drops the incomplete record, and continues at `boundary`.
+    pub(super) fn jump(&mut self, boundary: Boundary, out: &mut Chunks) {
+        out.jump(boundary.last.into());
+        match &mut self.stage {
+            Stage::Head(head) => head.clear(),
+            Stage::Lines(splitter, _) => splitter.clear(),
+            Stage::Documents(documents) => documents.jump(boundary.line.into(), boundary.context),
+            Stage::Rows(splitter, _, csv) => {
+                splitter.clear();
+                csv.jump(boundary.line.into());
+            }
+        }
+    }
+
     /// Chooses the format, if the head allows it. `is_complete`: the head will not grow.
-    fn start(&mut self, is_complete: bool, out: &mut Chunks) -> Result<(), Failure> {
+    fn start(&mut self, is_complete: bool, out: &mut Chunks) -> Result<(), ReadError> {
         let (origin, options) = (self.origin, self.options);
         let Stage::Head(head) = &mut self.stage else {
             return Ok(());

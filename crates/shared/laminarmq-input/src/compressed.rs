@@ -69,8 +69,13 @@ const SIGNATURES: &[(&[u8], Binary)] = &[
     ),
 ];
 
-/// Number of bytes that [`Binary::of`] examines: the header of a tar archive.
-pub(super) const HEAD_BYTES: usize = 512;
+/// Number of bytes that are examined: the header of a tar archive.
+pub const HEAD_BYTES: usize = 512;
+
+/// Whether a file that starts with `head` is compressed with gzip or zstd.
+pub fn is_compressed(head: &[u8]) -> bool {
+    matches!(Binary::of(head), Some(Binary::Compressed(_)))
+}
 
 /// Whether `head` and `signature` agree as far as both go.
 fn agree(head: &[u8], signature: &[u8]) -> bool {
@@ -125,11 +130,19 @@ impl Codec {
         }
     }
 
-    /// Decompresses all members or frames of `source`.
-    pub(super) fn decoder<'a>(self, source: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
+    /// Decompresses all members or frames of `source`. zstd takes up to 2 to the power of `window_log_max` bytes of memory.
+    pub(super) fn decoder<'a>(
+        self,
+        source: impl Read + 'a,
+        window_log_max: u32,
+    ) -> io::Result<Box<dyn Read + 'a>> {
         Ok(match self {
             Self::Gzip => Box::new(MultiGzDecoder::new(source)),
-            Self::Zstd => Box::new(zstd::Decoder::new(source)?),
+            Self::Zstd => {
+                let mut decoder = zstd::Decoder::new(source)?;
+                decoder.window_log_max(window_log_max)?;
+                Box::new(decoder)
+            }
         })
     }
 }

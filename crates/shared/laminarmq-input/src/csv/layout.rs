@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::rows::{Row, Rows};
 use super::{CsvOptions, Spaces};
-use crate::read::warnings::{Warnings, quoted};
+use crate::warnings::{Warnings, quoted};
 
 pub const SEPARATORS: [u8; 4] = *b",;\t|";
 /// Number of rows after which a stream is no longer delayed to find the header.

@@ -1,4 +1,4 @@
-//! Numbered records, as the thread that reads passes them on.
+//! Numbered records, as a reader passes them on.
 
 use bytes::Bytes;
 
@@ -28,9 +28,29 @@ pub(super) struct Chunks {
     /// Number of the last record.
     last: u64,
     pub(super) form: Option<Form>,
+    /// Size of the records that were put and not yet taken.
+    bytes: usize,
+    /// CSV rows are dropped beyond this size: each repeats the names of the columns, so they can be far larger than their text.
+    bytes_max: Option<usize>,
 }
 
 impl Chunks {
+    pub(super) fn bounded(bytes_max: usize) -> Self {
+        Self {
+            bytes_max: Some(bytes_max),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn is_overfull(&self) -> bool {
+        self.bytes_max.is_some_and(|max| self.bytes > max)
+    }
+
+    /// Continues after the record with the number `last`.
+    pub(super) fn jump(&mut self, last: u64) {
+        self.last = last;
+    }
+
     /// Number of the last record; 0 before the first.
     pub(super) fn last(&self) -> u64 {
         self.last
@@ -50,6 +70,9 @@ impl Chunks {
     pub(super) fn put(&mut self, number: u64, line: Line) {
         let gap = number.saturating_sub(self.last + 1);
         self.last += gap + 1;
+        if let Line::Record(record) = &line {
+            self.bytes += record.len();
+        }
         match self.chunks.last_mut() {
             Some(chunk) if gap <= GAP_LINES_MAX => {
                 let empty = (0..gap).map(|_| Line::Record(Bytes::new()));
@@ -71,6 +94,7 @@ impl Chunks {
 
     /// Removes the chunks, which were completed by reading up to `position`.
     pub(super) fn take(&mut self, position: u64) -> impl Iterator<Item = Chunk> {
+        self.bytes = 0;
         let chunks = self.chunks.drain(..);
         chunks.map(move |chunk| Chunk { position, ..chunk })
     }

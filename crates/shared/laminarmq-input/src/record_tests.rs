@@ -2,10 +2,8 @@ use super::super::envelope::is_exported;
 use super::*;
 
 fn parser(form: Form, key: &str) -> Parser {
-    Parser {
-        warnings: Warnings::unprinted(),
-        ..Parser::new(form, FieldPath::parse(key).map_or(Key::None, Key::Field))
-    }
+    let key = FieldPath::parse(key).map_or(Key::None, Key::Field);
+    Parser::new(form, key, Warnings::default())
 }
 
 /// Key and value of a line, with a space between them.

@@ -76,6 +76,17 @@ impl Splitter {
         lines
     }
 
+    /// Length of the incomplete record.
+    pub(super) fn pending(&self) -> usize {
+        self.rest.len()
+    }
+
+    /// Drops the incomplete record.
+    pub(super) fn clear(&mut self) {
+        self.rest.clear();
+        (self.searched, self.skipping) = (0, false);
+    }
+
     /// The bytes after the last delimiter.
     pub(super) fn finish(&mut self) -> Option<Line> {
         let last = std::mem::take(&mut self.rest).freeze();

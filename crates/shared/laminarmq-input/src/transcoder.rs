@@ -3,14 +3,16 @@
 
 use encoding_rs::UTF_8;
 
-use super::input::{InputOptions, Text};
+use super::options::{InputOptions, Text};
 use crate::encoding::{Decoder, Encoding, Start, detect};
-use crate::failure::Failure;
+use crate::error::ReadError;
 
 pub(super) struct Transcoder<'a> {
     name: &'a str,
     options: &'a InputOptions,
     stage: Stage,
+    /// Length of the byte-order mark; 0 after a jump.
+    mark: usize,
 }
 
 enum Stage {
@@ -34,7 +36,41 @@ impl<'a> Transcoder<'a> {
             name,
             options,
             stage,
+            mark: 0,
         }
+    }
+
+    pub(super) fn encoding(&self) -> Encoding {
+        match &self.stage {
+            Stage::Decoded { decoder, .. } => decoder.encoding(),
+            Stage::Start(_) | Stage::Unchanged => UTF_8,
+        }
+    }
+
+    /// Drops an incomplete character, and continues in the line with this number.
+    pub(super) fn jump(&mut self, number: u32) {
+        self.mark = 0;
+        if let Stage::Decoded { decoder, line } = &mut self.stage {
+            (*decoder, *line) = (Decoder::new(decoder.encoding()), number as usize);
+        }
+    }
+
+    /// Number of the bytes of `source` that became the first `length` bytes of text. `source` is all that was pushed
+    /// since the start or the jump.
+    pub(super) fn source_length(&self, source: &[u8], length: usize) -> usize {
+        if self.encoding() == UTF_8 {
+            return self.mark + length;
+        }
+        let mut decoder = Decoder::new(self.encoding());
+        let (mut at, mut text) = (self.mark, String::new());
+        while text.len() < length && at < source.len() {
+            // A byte becomes at most three, so only steps of one byte reach the length.
+            let end = source.len().min(at + ((length - text.len()) / 8).max(1));
+            // These bytes were decoded without an error before.
+            let _ = decoder.decode(&source[at..end], false, &mut text);
+            at = end;
+        }
+        at
     }
 
     /// Passes the text of `bytes` to `next`, up to the first error. `is_last`: the input ends with them.
@@ -42,8 +78,8 @@ impl<'a> Transcoder<'a> {
         &mut self,
         bytes: &[u8],
         is_last: bool,
-        next: impl FnOnce(&[u8]) -> Result<(), Failure>,
-    ) -> Result<(), Failure> {
+        next: impl FnOnce(&[u8]) -> Result<(), ReadError>,
+    ) -> Result<(), ReadError> {
         match &mut self.stage {
             Stage::Unchanged => next(bytes),
             Stage::Decoded { decoder, line } => {
@@ -53,7 +89,7 @@ impl<'a> Transcoder<'a> {
                 next(text.as_bytes())?;
                 let (name, encoding) = (self.name, decoder.encoding().name());
                 decoded.map_err(|_| {
-                    Failure::failed(format_args!(
+                    ReadError::new(format_args!(
                         "line {line} of {name} is not valid {encoding}"
                     ))
                     .hint("fix the file, or name its encoding with --encoding")
@@ -67,6 +103,7 @@ impl<'a> Transcoder<'a> {
                 }
                 let start = std::mem::take(start);
                 let (encoding, mark) = self.choose(detected)?;
+                self.mark = mark;
                 self.stage = match encoding == UTF_8 {
                     true => Stage::Unchanged,
                     false => Stage::Decoded {
@@ -80,13 +117,13 @@ impl<'a> Transcoder<'a> {
     }
 
     /// The encoding, and the length of its byte-order mark.
-    fn choose(&self, detected: Start) -> Result<(Encoding, usize), Failure> {
+    fn choose(&self, detected: Start) -> Result<(Encoding, usize), ReadError> {
         let (name, options) = (self.name, self.options);
         match (detected, options.text) {
             (Start::Marked { encoding, mark }, _) => Ok((encoding, mark)),
             (_, Text::In(named)) => Ok((named, 0)),
             (Start::Utf32, _) => {
-                let failure = Failure::failed(format_args!("{name} is UTF-32"))
+                let failure = ReadError::new(format_args!("{name} is UTF-32"))
                     .hint("convert it (`iconv -f UTF-32 -t UTF-8`)");
                 Err(match options.is_structured() {
                     true => failure,
@@ -100,7 +137,7 @@ impl<'a> Transcoder<'a> {
             (Start::Likely(encoding), _) => {
                 let encoding = encoding.name().to_ascii_lowercase();
                 let what = format_args!("{name} looks like {encoding} without a byte-order mark");
-                Err(Failure::failed(what).hint(format_args!(
+                Err(ReadError::new(what).hint(format_args!(
                     "--encoding {encoding} reads it as such, --raw writes its bytes as they are"
                 )))
             }

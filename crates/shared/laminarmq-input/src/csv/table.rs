@@ -6,10 +6,9 @@ use bytes::{BufMut as _, BytesMut};
 use csv::ByteRecord;
 
 use super::rows::Row;
-use crate::output::human;
-use crate::read::json::NOT_UTF_8;
-use crate::read::splitter::Line;
-use crate::read::warnings::{Warnings, listed, quoted};
+use crate::json::NOT_UTF_8;
+use crate::splitter::Line;
+use crate::warnings::{Warnings, listed, quoted};
 
 /// Limit of a column name. Every record repeats it, so it bounds the growth of a read.
 const NAME_BYTES_MAX: usize = 1024;
@@ -22,6 +21,7 @@ const TOTALS: [&str; 6] = ["total", "totals", "grand total", "sum", "summe", "ge
 
 #[derive(Debug)]
 struct Column {
+    name: String,
     /// `"name":`
     prefix: String,
     /// A column without a name is omitted where it is empty: spreadsheets also save unused columns.
@@ -70,6 +70,7 @@ impl<'a> Table<'a> {
             ));
         }
         let columns = pairs().enumerate().map(|(at, (name, unique))| Column {
+            name: unique.clone(),
             prefix: format!("{}:", serde_json::Value::from(unique.as_str())),
             is_named: !name.is_empty(),
             warns_of_value: name.is_empty() && at > 0,
@@ -83,6 +84,11 @@ impl<'a> Table<'a> {
             total: None,
             has_rows: false,
         })
+    }
+
+    pub(super) fn names(&self) -> Vec<String> {
+        let columns = self.columns.iter();
+        columns.map(|column| column.name.clone()).collect()
     }
 
     /// The record of a row that is not blank.
@@ -122,9 +128,9 @@ impl<'a> Table<'a> {
             let first = String::from_utf8_lossy(fields.get(0).unwrap_or_default());
             return Err(format!(
                 "it has {} (the first is {}), and the header has {}",
-                human::plural(fields.len() as u64, "field"),
+                plural(fields.len(), "field"),
                 quoted(&first),
-                human::plural(self.columns.len() as u64, "column")
+                plural(self.columns.len(), "column")
             ));
         }
         let mut before = b'{';
@@ -164,6 +170,10 @@ impl<'a> Table<'a> {
             self.warnings.once("empty", text);
         }
     }
+}
+
+fn plural(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// `column3` for an empty name and `name_2` for a repeated one, since most parsers keep one field of each name.

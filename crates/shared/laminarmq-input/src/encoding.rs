@@ -33,9 +33,13 @@ pub fn parse(label: &str) -> Result<Encoding, String> {
     })
 }
 
+pub fn is_utf_16(encoding: Encoding) -> bool {
+    encoding == UTF_16LE || encoding == UTF_16BE
+}
+
 /// Result of detecting the encoding from the first bytes of a text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Start {
+pub enum Start {
     /// More bytes are needed: these may be the start of a byte-order mark.
     Short,
     /// A byte-order mark of this length.
@@ -49,10 +53,10 @@ pub(crate) enum Start {
 }
 
 /// Number of bytes that [`detect`] examines.
-const WINDOW_BYTES: usize = 4096;
+pub(crate) const WINDOW_BYTES: usize = 4096;
 
 /// Detects the encoding from the start of a text. `whole`: `start` is the complete text.
-pub(crate) fn detect(start: &[u8], whole: bool) -> Start {
+pub fn detect(start: &[u8], whole: bool) -> Start {
     if start.starts_with(b"\xff\xfe\0\0") || start.starts_with(b"\0\0\xfe\xff") {
         return Start::Utf32;
     }
@@ -150,12 +154,17 @@ pub fn decode_file(bytes: &[u8]) -> Result<String, String> {
             return Err(String::from("it is UTF-32; save it as UTF-8"));
         }
     };
+    decode(&bytes[mark..], encoding).map_err(|why| format!("{why}; save the file as UTF-8"))
+}
+
+/// Converts a complete text without a byte-order mark to UTF-8. An error names the line.
+pub fn decode(bytes: &[u8], encoding: Encoding) -> Result<String, String> {
     let mut text = String::new();
-    match Decoder::new(encoding).decode(&bytes[mark..], true, &mut text) {
+    match Decoder::new(encoding).decode(bytes, true, &mut text) {
         Ok(()) => Ok(text),
         Err(Malformed) => {
             let (line, name) = (text.matches('\n').count() + 1, encoding.name());
-            Err(format!("line {line} is not {name}; save the file as UTF-8"))
+            Err(format!("line {line} is not {name}"))
         }
     }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde::de::IgnoredAny;
 
-use super::input::Origin;
+use super::options::Origin;
 use super::splitter::Line;
 use super::warnings::Warnings;
 

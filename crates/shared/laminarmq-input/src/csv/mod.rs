@@ -8,7 +8,6 @@ mod rows;
 mod table;
 
 use bytes::Bytes;
-use clap::{Args, ValueEnum};
 use csv::ByteRecord;
 
 pub use self::layout::SEPARATORS;
@@ -16,61 +15,42 @@ use self::layout::{Layout, Sample};
 use self::rows::{ROW_BYTES_MAX, Row, Rows};
 use self::table::Table;
 use super::chunk::Chunks;
-use super::input::Origin;
+use super::options::Origin;
 use super::splitter::{Line, RECORD_BYTES_MAX};
 use super::warnings::{Warnings, quoted};
-use crate::failure::Failure;
-use crate::print::format::parse_delimiter;
+use crate::error::ReadError;
 
 /// Number of lines from which the layout is detected.
 const SAMPLE_LINES_MAX: usize = 100;
 
-#[derive(Debug, Clone, Default, Args)]
+/// Each option that is not set is detected.
+#[derive(Debug, Clone, Default)]
 pub struct CsvOptions {
-    /// Separator of CSV fields, e.g. ';' or '\t' [default: detected]
-    #[arg(long = "csv-separator", aliases = ["sep", "csv-delimiter", "field-separator"], value_name = "CHAR", value_parser = parse_separator)]
     pub separator: Option<u8>,
-    /// Whether to keep spaces around CSV fields, outside quotes [default: trim if the header has them]
-    #[arg(
-        long = "csv-spaces",
-        value_name = "keep|trim",
-        hide_possible_values = true
-    )]
     pub spaces: Option<Spaces>,
-    /// Column names of a CSV file without a header
-    #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
+    /// The names of the columns of a file without a header.
     pub columns: Vec<String>,
-    /// Skip this many lines at the start, e.g. a title above the header of a CSV file
-    #[arg(long, alias = "skip-rows", value_name = "N")]
     pub skip_lines: Option<u64>,
 }
 
-impl CsvOptions {
-    /// Whether a flag is given that only CSV has.
-    pub fn implies_csv(&self) -> bool {
-        self.separator.is_some() || self.spaces.is_some() || !self.columns.is_empty()
-    }
+/// The layout with which a file is read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Heading {
+    pub separator: u8,
+    /// The line with the names; `None`: the options have them.
+    pub line: Option<u64>,
+    pub columns: Vec<String>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(feature = "clap", derive(clap::ValueEnum))]
 pub enum Spaces {
     Keep,
     Trim,
 }
 
-fn parse_separator(text: &str) -> Result<u8, String> {
-    let bytes = match text {
-        "comma" => b",".to_vec(),
-        "semicolon" => b";".to_vec(),
-        "tab" => b"\t".to_vec(),
-        "pipe" => b"|".to_vec(),
-        text => parse_delimiter(text)?,
-    };
-    separator(&bytes)
-        .ok_or_else(|| format!("`{text}` is not one ASCII character such as ';' or '\\t'"))
-}
-
-fn separator(bytes: &[u8]) -> Option<u8> {
+/// The separator of fields that `bytes` names, if it is a valid one.
+pub fn separator(bytes: &[u8]) -> Option<u8> {
     match *bytes {
         [byte] if byte.is_ascii() && !matches!(byte, b'"' | b'\n' | b'\r') => Some(byte),
         _ => None,
@@ -105,13 +85,13 @@ impl<'a> Csv<'a> {
     }
 
     /// Adds the records that `lines` complete to `out`.
-    pub(super) fn push(&mut self, lines: Vec<Line>, out: &mut Chunks) -> Result<(), Failure> {
+    pub(super) fn push(&mut self, lines: Vec<Line>, out: &mut Chunks) -> Result<(), ReadError> {
         for line in lines {
             self.line += 1;
             let Line::Record(line) = line else {
                 let (number, name, limit) = (self.line, &self.origin.name, RECORD_BYTES_MAX >> 20);
                 let what = format_args!("line {number} of {name} is longer than {limit} MiB");
-                return Err(Failure::failed(what).hint("remove it"));
+                return Err(ReadError::new(what).hint("remove it"));
             };
             match &mut self.body {
                 Some((rows, converter)) => converter.push(rows, self.line, &line, out)?,
@@ -125,7 +105,7 @@ impl<'a> Csv<'a> {
         Ok(())
     }
 
-    pub(super) fn finish(&mut self, out: &mut Chunks) -> Result<(), Failure> {
+    pub(super) fn finish(&mut self, out: &mut Chunks) -> Result<(), ReadError> {
         if self.body.is_none() {
             self.start(out)?;
         }
@@ -135,7 +115,30 @@ impl<'a> Csv<'a> {
         converter.failure.take().map_or(Ok(()), Err)
     }
 
-    fn add_to_sample(&mut self, line: Bytes, out: &mut Chunks) -> Result<(), Failure> {
+    pub(super) fn heading(&self) -> Option<Heading> {
+        let (_, converter) = self.body.as_ref()?;
+        Some(Heading {
+            separator: converter.layout.separator,
+            line: converter.header_line,
+            columns: converter.table.as_ref()?.names(),
+        })
+    }
+
+    /// The number of the first line that is in no complete row, and how many such lines were pushed.
+    pub(super) fn open_lines(&self) -> Option<(u64, usize)> {
+        let count = self.body.as_ref()?.0.open_lines();
+        Some((self.line + 1 - count as u64, count))
+    }
+
+    /// Drops the incomplete row. The next line has the number `line`.
+    pub(super) fn jump(&mut self, line: u64) {
+        self.line = line.saturating_sub(1);
+        if let Some((rows, converter)) = &mut self.body {
+            *rows = Rows::new(converter.layout.separator, converter.layout.spaces);
+        }
+    }
+
+    fn add_to_sample(&mut self, line: Bytes, out: &mut Chunks) -> Result<(), ReadError> {
         if self.sample.is_empty() {
             // Excel reads the separator from such a line.
             let unquoted = line.strip_prefix(b"\"").unwrap_or(&line);
@@ -145,7 +148,7 @@ impl<'a> Csv<'a> {
                     let line = quoted(&String::from_utf8_lossy(&line));
                     let what =
                         format_args!("{line} in {} names no ASCII separator", self.origin.name);
-                    Failure::failed(what).hint("save the file with commas, semicolons or tabs")
+                    ReadError::new(what).hint("save the file with commas, semicolons or tabs")
                 });
             }
             if self.line <= self.options.skip_lines.unwrap_or(0) || line.trim_ascii().is_empty() {
@@ -168,7 +171,7 @@ impl<'a> Csv<'a> {
     }
 
     /// Determines the layout, and converts the lines of the sample.
-    fn start(&mut self, out: &mut Chunks) -> Result<(), Failure> {
+    fn start(&mut self, out: &mut Chunks) -> Result<(), ReadError> {
         let layout = self.sampled().layout(&self.origin.name, self.warnings);
         let mut rows = Rows::new(layout.separator, layout.spaces);
         let first_line = layout.first_line;
@@ -178,6 +181,7 @@ impl<'a> Csv<'a> {
             warns_of_spaces: self.options.spaces.is_none() && layout.spaces == Spaces::Keep,
             layout,
             table: None,
+            header_line: None,
             failure: None,
         };
         if !self.options.columns.is_empty() {
@@ -186,8 +190,8 @@ impl<'a> Csv<'a> {
                 converter.name,
                 self.warnings,
             );
-            let table =
-                table.map_err(|why| Failure::usage(format_args!("--columns is invalid: {why}")));
+            let table = table
+                .map_err(|why| ReadError::of_options(format_args!("--columns is invalid: {why}")));
             converter.table = Some(table?);
         }
         for (number, line) in std::mem::take(&mut self.sample) {
@@ -209,8 +213,9 @@ struct Converter<'a> {
     warns_of_spaces: bool,
     /// `None` before the header.
     table: Option<Table<'a>>,
+    header_line: Option<u64>,
     /// The header is invalid, so no row can be converted.
-    failure: Option<Failure>,
+    failure: Option<ReadError>,
 }
 
 impl Converter<'_> {
@@ -220,7 +225,7 @@ impl Converter<'_> {
         number: u64,
         line: &Bytes,
         out: &mut Chunks,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ReadError> {
         rows.push(number, line, &mut |number, row: Result<Row<'_>, _>| {
             self.add(number, row, out);
         });
@@ -229,7 +234,7 @@ impl Converter<'_> {
 
     fn add(&mut self, number: u64, row: Result<Row<'_>, &'static str>, out: &mut Chunks) {
         let is_blank = |row: &Row<'_>| row.fields.as_slice().trim_ascii().is_empty();
-        if self.failure.is_some() || row.as_ref().is_ok_and(is_blank) {
+        if self.failure.is_some() || out.is_overfull() || row.as_ref().is_ok_and(is_blank) {
             return;
         }
         let name = self.name;
@@ -254,11 +259,11 @@ impl Converter<'_> {
                     Table::new(header, name, self.warnings)
                 });
                 match table {
-                    Ok(table) => self.table = Some(table),
+                    Ok(table) => (self.table, self.header_line) = (Some(table), Some(number)),
                     Err(why) => {
                         let what =
                             format_args!("line {number} of {name} is not a valid header: {why}");
-                        self.failure = Some(Failure::failed(what));
+                        self.failure = Some(ReadError::new(what));
                     }
                 }
             }

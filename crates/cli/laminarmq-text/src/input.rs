@@ -1,0 +1,160 @@
+//! Reads records from a file or standard input.
+//!
+//! A separate thread reads, since standard input may block indefinitely. A bounded channel passes the records on, so a
+//! slow broker slows down the reader (backpressure).
+
+use std::fs::File;
+use std::io::{self, IsTerminal as _, Read};
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
+use laminarmq_input::chunk::Chunk;
+use laminarmq_input::compressed;
+use laminarmq_input::options::{InputOptions, Origin};
+use laminarmq_input::splitter::Line;
+use laminarmq_input::stream::read_all;
+use laminarmq_input::warnings::Warnings;
+use rustix::fs::FileType;
+use tokio::sync::mpsc;
+
+use crate::failure::Failure;
+use crate::output;
+
+/// Number of chunks that can be queued for the sender.
+const AHEAD: usize = 4;
+
+/// Warnings about the input that are written to stderr.
+pub fn printed_warnings() -> Warnings {
+    Warnings::printed_by(|text| output::warn(text))
+}
+
+/// The source of the records.
+#[derive(Debug)]
+pub struct Input {
+    chunks: mpsc::Receiver<Result<Chunk, Failure>>,
+    length: Option<u64>,
+    is_terminal: bool,
+    is_compressed: bool,
+}
+
+impl Input {
+    /// Opens `file`, or standard input, and starts to read.
+    pub fn open(file: Option<&Path>, options: InputOptions) -> Result<Self, Failure> {
+        let Some(path) = file.filter(|path| *path != Path::new("-")) else {
+            let stat = rustix::fs::fstat(io::stdin());
+            let origin = Origin {
+                name: String::from("standard input"),
+                is_file: stat.is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file()),
+            };
+            return Ok(Self {
+                is_terminal: io::stdin().is_terminal(),
+                ..Self::read(io::stdin(), origin, options)
+            });
+        };
+        let cannot = |error: io::Error| {
+            let failure = Failure::failed(format_args!("cannot read {}: {error}", path.display()));
+            match error.kind() {
+                io::ErrorKind::NotFound if !options.is_structured() => failure.hint(format_args!(
+                    "give a readable file, or nothing for standard input; `--value {}` writes this text",
+                    path.display()
+                )),
+                _ => failure.hint("give a readable file, or nothing for standard input"),
+            }
+        };
+        let file = File::open(path).map_err(cannot)?;
+        let metadata = file.metadata().map_err(cannot)?;
+        if metadata.is_dir() {
+            return Err(cannot(io::ErrorKind::IsADirectory.into()));
+        }
+        let mut head = [0; compressed::HEAD_BYTES];
+        // A pipe has no positions, and the thread reports other errors.
+        let count = file.read_at(&mut head, 0).unwrap_or(0);
+        let origin = Origin {
+            name: path.display().to_string(),
+            is_file: metadata.is_file(),
+        };
+        Ok(Self {
+            length: metadata.is_file().then_some(metadata.len()),
+            is_compressed: compressed::is_compressed(&head[..count]),
+            ..Self::read(file, origin, options)
+        })
+    }
+
+    /// The input that `--value` gives: one record, unless it is JSON or CSV.
+    pub fn value(text: String, options: InputOptions) -> Self {
+        if options.is_structured() {
+            let origin = Origin {
+                name: String::from("--value"),
+                is_file: true,
+            };
+            return Self::read(io::Cursor::new(text), origin, options);
+        }
+        let (send, chunks) = mpsc::channel(1);
+        let chunk = Chunk {
+            first: 1,
+            position: text.len() as u64,
+            lines: vec![Line::Record(text.into())],
+            form: None,
+        };
+        // The channel has space for it.
+        let _ = send.try_send(Ok(chunk));
+        Self::of(chunks)
+    }
+
+    pub fn empty() -> Self {
+        Self::of(mpsc::channel(1).1)
+    }
+
+    /// Starts to read `source`.
+    pub fn read(source: impl Read + Send + 'static, origin: Origin, options: InputOptions) -> Self {
+        let (send, chunks) = mpsc::channel(AHEAD);
+        std::thread::spawn(move || {
+            let pass_on = |chunk| send.blocking_send(Ok(chunk)).is_ok();
+            if let Err(error) = read_all(source, &origin, &options, pass_on) {
+                // Fails only if the records are no longer wanted.
+                let _ = send.blocking_send(Err(error.into()));
+            }
+        });
+        Self::of(chunks)
+    }
+
+    #[cfg(feature = "test-util")]
+    pub fn blocking_next(&mut self) -> Option<Result<Chunk, Failure>> {
+        self.chunks.blocking_recv()
+    }
+
+    fn of(chunks: mpsc::Receiver<Result<Chunk, Failure>>) -> Self {
+        Self {
+            chunks,
+            length: None,
+            is_terminal: false,
+            is_compressed: false,
+        }
+    }
+
+    /// Size in bytes of a named, regular file. Only such an input can be read again.
+    pub fn length(&self) -> Option<u64> {
+        self.length
+    }
+
+    /// Whether the records are typed on a terminal.
+    pub fn is_terminal(&self) -> bool {
+        self.is_terminal
+    }
+
+    /// Whether it is a named file that is compressed.
+    pub fn is_compressed(&self) -> bool {
+        self.is_compressed
+    }
+
+    /// Returns the next records; `None` at the end.
+    pub async fn next(&mut self) -> Result<Option<Chunk>, Failure> {
+        self.chunks.recv().await.transpose()
+    }
+
+    /// Returns the chunks that were already read. Reading continues meanwhile; the iterator ends after the capacity of
+    /// the channel.
+    pub fn already_read(&mut self) -> impl Iterator<Item = Result<Chunk, Failure>> {
+        (0..AHEAD).map_while(|_| self.chunks.try_recv().ok())
+    }
+}

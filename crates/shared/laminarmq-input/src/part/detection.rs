@@ -1,0 +1,61 @@
+//! Chooses the format of a file for a user who sees the result before anything is written.
+
+use std::path::Path;
+
+use super::File;
+use crate::chunk::Chunks;
+use crate::documents::Documents;
+use crate::encoding::{Decoder, Start, detect};
+use crate::envelope::Envelope;
+use crate::guess::{Shape, has_extension, shape};
+use crate::json;
+use crate::options::Origin;
+use crate::record::Form;
+use crate::splitter::Line;
+use crate::warnings::Warnings;
+
+/// `start` is the start of the content.
+pub(super) fn form(origin: &Origin, file: &File, start: &[u8]) -> Form {
+    let (path, csv) = (Path::new(&origin.name), &file.csv);
+    let has_csv_option = csv.separator.is_some() || csv.spaces.is_some() || !csv.columns.is_empty();
+    if has_csv_option || has_extension(path, &["csv", "tsv"]) {
+        return Form::Csv;
+    }
+    let text = text_of(file, start);
+    let is_json = has_extension(path, &["json", "jsonl", "ndjson"])
+        || shape(text.trim_ascii_start(), true, origin) != Some(Shape::Text);
+    match is_json {
+        true if starts_with_record(&text) => Form::Json,
+        true => Form::JsonValues,
+        false => Form::Text,
+    }
+}
+
+/// The text up to the first error, which the reader reports.
+fn text_of(file: &File, start: &[u8]) -> Vec<u8> {
+    let (encoding, mark) = match (detect(start, true), file.encoding) {
+        (Start::Marked { encoding, mark }, _) => (encoding, mark),
+        (_, Some(encoding)) | (Start::Likely(encoding), None) => (encoding, 0),
+        _ => return start.to_vec(),
+    };
+    let mut text = String::new();
+    let _ = Decoder::new(encoding).decode(&start[mark..], false, &mut text);
+    text.into_bytes()
+}
+
+fn starts_with_record(text: &[u8]) -> bool {
+    let (warnings, mut chunks) = (Warnings::default(), Chunks::default());
+    let mut documents = Documents::new("", &warnings);
+    let steps = text.chunks(super::STEP_BYTES).chain([&b"\n"[..]]);
+    for step in steps {
+        if documents.push(step, &mut chunks).is_err() || chunks.last() > 0 {
+            break;
+        }
+    }
+    let first = chunks.take(0).flat_map(|chunk| chunk.lines).next();
+    let Some(Line::Record(first)) = first else {
+        return false;
+    };
+    let envelope = json::text(&first).and_then(Envelope::read);
+    envelope.is_ok_and(|envelope| envelope.is_clearly_record())
+}
