@@ -23,7 +23,7 @@ const WINDOW_LOG_MAX: u32 = 23;
 
 pub(super) struct Received {
     pub(super) bytes: Vec<u8>,
-    pub(super) _share: Share,
+    share: Share,
 }
 
 impl Received {
@@ -32,6 +32,11 @@ impl Received {
         self.bytes
             .strip_prefix("\u{feff}".as_bytes())
             .unwrap_or(&self.bytes)
+    }
+
+    /// Sets the memory that the body and the work on it take.
+    pub(super) fn reserve(&mut self, budget: &Budget, bytes: usize) -> Result<(), Problem> {
+        budget.resize(&mut self.share, bytes)
     }
 }
 
@@ -76,10 +81,7 @@ pub(super) async fn receive(
     };
     timeout(BODY_WAIT_MAX, receiving).await.map_err(slow)??;
     call.check_login()?;
-    Ok(Received {
-        bytes,
-        _share: share,
-    })
+    Ok(Received { bytes, share })
 }
 
 #[derive(Clone, Copy)]
@@ -139,17 +141,24 @@ pub(super) async fn receive_decoded(
     let Some(coding) = coding else {
         return Ok(received);
     };
-    // Even input that expands to nothing can take long.
+    let work = move |budget: &Budget| decompress(budget, coding, received, bytes_max);
+    unpack(call, work).await
+}
+
+/// Runs work on a body outside the runtime, and few at a time: even input that expands to nothing can take long.
+pub(super) async fn unpack<T: Send + 'static>(
+    call: &Call,
+    work: impl FnOnce(&Budget) -> Result<T, Problem> + Send + 'static,
+) -> Result<T, Problem> {
     let permit = Arc::clone(&call.shared.decompressions)
         .acquire_owned()
         .await;
     let shared = Arc::clone(&call.shared);
-    let decompressed = blocking(move || {
+    let done = blocking(move || {
         let _permit = permit;
-        decompress(&shared.requests, coding, received, bytes_max)
+        work(&shared.requests)
     });
-    decompressed
-        .await
+    done.await
         .ok_or_else(|| Problem::unavailable("the node is stopping"))?
 }
 
@@ -161,7 +170,7 @@ fn decompress(
 ) -> Result<Received, Problem> {
     let Received {
         bytes: input,
-        _share: mut share,
+        mut share,
     } = received;
     let invalid = |error| {
         Problem::malformed(format!(
@@ -174,10 +183,7 @@ fn decompress(
         let mut step = decoder.by_ref().take(STEP_BYTES as u64);
         if step.read_to_end(&mut bytes).map_err(invalid)? == 0 {
             budget.resize(&mut share, COPIES * bytes.len())?;
-            return Ok(Received {
-                bytes,
-                _share: share,
-            });
+            return Ok(Received { bytes, share });
         }
         budget.resize(&mut share, input.len() + bytes.len())?;
     }

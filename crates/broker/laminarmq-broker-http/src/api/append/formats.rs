@@ -8,6 +8,7 @@ use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer as _};
 use serde_json::value::RawValue;
 
+use super::charset::Syntax;
 use super::draft::{Common, Draft, Number, blame};
 use super::lines;
 use crate::api::body::Received;
@@ -70,6 +71,16 @@ impl Format {
                 .collect()),
             Self::Records => records(body.text(), common),
         }
+    }
+}
+
+/// `None`: the body is one value, which may be any bytes.
+pub(super) fn syntax(format: Option<Format>, headers: &HeaderMap) -> Option<Syntax> {
+    match format {
+        Some(Format::Value) => None,
+        Some(Format::Lines) => Some(Syntax::Lines),
+        Some(Format::Records | Format::Events) => Some(Syntax::Json),
+        None => is_json_lines(headers).then_some(Syntax::Json),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Appends records. All records of a request for one partition are one batch, so they are stored together or not at all.
 
 mod batches;
+mod charset;
 mod draft;
 mod encoding;
 mod formats;
@@ -137,7 +138,7 @@ pub(super) async fn handle(
 async fn append(
     call: &Call,
     parameters: Parameters,
-    Records { body, headers }: Records,
+    Records { mut body, headers }: Records,
     topic: Option<Arc<TopicImage>>,
     mut shared_headers: Headers,
     ids: Option<IdSource>,
@@ -152,6 +153,9 @@ async fn append(
     let name = &parameters.topic;
     call.context().permit(op::Write, Topic(name))?;
 
+    if let Some(syntax) = formats::syntax(parameters.format, &headers) {
+        charset::convert(&call.shared.requests, &mut body, &headers, syntax)?;
+    }
     let format = parameters
         .format
         .unwrap_or_else(|| Format::detect(&headers, &body));
