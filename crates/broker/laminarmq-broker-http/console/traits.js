@@ -20,7 +20,7 @@ const TRAITS = {
   dead_letters: ["dead letters", "It takes jobs that have failed."],
   mirror: ["mirror", "It follows another cluster, and rejects producers."],
   tiered: ["tiered", "Its older records move to tiered storage."],
-  restoring: ["being restored", "It rejects producers until its restore is complete."],
+  being_restored: ["being restored", "It rejects producers until its restore is complete."],
 };
 
 /** @param {TopicSummary} topic */

@@ -136,7 +136,7 @@ pub(super) enum TopicTrait {
     /// Its older records move to tiered storage.
     Tiered,
     /// Its restore from a backup is not complete, and it rejects producers.
-    Restoring,
+    BeingRestored,
 }
 
 impl TopicTrait {
@@ -146,7 +146,7 @@ impl TopicTrait {
             (settings.queue.takes_dead_letters).then_some(Self::DeadLetters),
             settings.is_mirror().then_some(Self::Mirror),
             settings.tiering.is_enabled.then_some(Self::Tiered),
-            settings.restore.is_some().then_some(Self::Restoring),
+            settings.restore.is_some().then_some(Self::BeingRestored),
         ];
         traits.into_iter().flatten().collect()
     }
