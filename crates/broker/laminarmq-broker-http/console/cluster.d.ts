@@ -14,19 +14,64 @@ interface ClusterNode {
   address: string;
   rack: string | null;
   state: string;
+  replicas_out_of_sync: number;
   version: string | null;
+  accepts_writes: boolean | null;
   disk_free_bytes: number | null;
   disk_total_bytes: number | null;
   replicas: number | null;
   leaders: number | null;
 }
-interface Throughput {
-  time: number;
-  records_in: number;
-  bytes_in: number;
-  bytes_out: number;
-  lag: number;
+interface MemoryShare {
+  name: string;
+  limit_bytes: number;
+  used_bytes: number | null;
 }
+interface NodeDescription extends ClusterNode {
+  resources: {
+    memory_bytes: number;
+    resident_bytes: number | null;
+    memory_shares: MemoryShare[];
+    connections: number;
+    connections_max: number;
+  } | null;
+}
+interface Replica {
+  topic: string;
+  partition: number;
+  leader: number | null;
+  is_in_sync: boolean;
+  bytes: number | null;
+}
+
+type HistoryKind = "cluster" | "topics" | "groups" | "queues" | "nodes";
+interface Sample {
+  time: number;
+  is_partial?: boolean;
+  [field: string]: number | boolean | null | undefined;
+}
+interface Period {
+  from: number;
+  to: number;
+}
+interface Recording extends Period {
+  samples: Sample[];
+  interval_ms: number;
+  is_recorded: boolean;
+  silent_nodes: number[];
+}
+interface ChartUnit {
+  format: (value: number) => string;
+  tick: (value: number) => string;
+  base: number;
+}
+interface ChartLayout {
+  title: string;
+  /** The field of a sample, by the name of its line. */
+  lines: Values;
+  unit: ChartUnit;
+}
+
 interface Move {
   topic: string;
   partition: number;
@@ -35,7 +80,11 @@ interface Move {
   bytes: number;
   bytes_copied: number;
 }
-interface GroupSummary {
+interface GroupProgress {
+  stalled_seconds: number | null;
+  stuck: "no_members" | "not_advancing" | null;
+}
+interface GroupSummary extends GroupProgress {
   name: string;
   state: string;
   members: number;
@@ -56,6 +105,7 @@ interface GroupPartition {
   member: string | null;
   committed: number | null;
   end_offset: number | null;
+  stalled_seconds: number | null;
   lag: number | null;
   unread: number | null;
 }
@@ -65,7 +115,8 @@ interface Member {
   client_id: string;
   host: string;
 }
-interface Group {
+interface Group extends GroupProgress {
+  protocol_type: string;
   name: string;
   state: string;
   protocol: string;

@@ -1,12 +1,40 @@
 // Groups and open transactions.
 
-import { get, path, send, withQuery } from "./api.js";
-import { chart } from "./chart.js";
-import { badge, button, card, facts, h, heading, link, problem, table, update } from "./dom.js";
-import { count, duration, plural, short, time } from "./format.js";
-import { confirmDanger } from "./forms.js";
+import { get, hasStatus, path, send, withQuery } from "./api.js";
+import {
+  badge,
+  bar,
+  button,
+  card,
+  facts,
+  h,
+  heading,
+  hint,
+  link,
+  problem,
+  table,
+  update,
+} from "./dom.js";
+import { count, duration, plural, time } from "./format.js";
+import { checkbox, choice, confirmDanger, controlOf } from "./forms.js";
+import { historyCharts } from "./history.js";
 import { live, searchable } from "./live.js";
 import { deleteOffsets, resetOffsets, skipRecords } from "./offsets.js";
+import { needing } from "./permissions.js";
+
+/** In seconds. The default is that of the API. */
+const STUCK_AFTER = { default: 300, choices: [10, 60, 300, 1800, 7200] };
+const NAMED_PARTITIONS_MAX = 3;
+
+/** @param {Visit} visit */
+const stuckAfter = ({ query }) => Number(query.get("stuck_after") ?? STUCK_AFTER.default);
+
+/** @param {GroupProgress} group */
+function progress({ stuck, stalled_seconds: seconds }) {
+  if (!stuck) return null;
+  const cause = stuck === "no_members" ? "no members" : "no commits";
+  return [badge("stuck", "bad"), ` ${duration(seconds ?? 0)}, ${cause}`];
+}
 
 /** @param {string} name */
 const state = (name) => badge(name, name === "Stable" ? "good" : "muted");
@@ -25,14 +53,22 @@ const gaps = ({ silent_nodes: nodes, leaderless_partitions: partitions }, topic)
 /**
  * @param {GroupPage} page
  * @param {string} empty
+ * @param {Query} [query] for the pages of the groups
  */
-export const groupTable = (page, empty) => [
+export const groupTable = (page, empty, query = {}) => [
   gaps(page, "__consumer_offsets"),
   table("Groups", page.groups, empty, [
-    ["Name", ({ name }) => link(path`#/groups/${name}`, name || "(empty)"), "wrap"],
-    ["State", (group) => state(group.state)],
-    ["Members", (group) => group.members, "number"],
+    [
+      "Name",
+      (group) => [
+        link(withQuery(path`#/groups/${group.name}`, query), group.name || "(empty)"),
+        group.stuck && h("p", {}, progress(group)),
+      ],
+      "wrap",
+    ],
     ["Lag", (group) => count(group.unread ?? group.lag), "number"],
+    ["Members", (group) => group.members, "number"],
+    ["State", (group) => state(group.state)],
   ]),
 ];
 
@@ -50,42 +86,144 @@ const transactionTable = (list) => [
 
 /** @param {Visit} visit */
 export function groupsPage(visit) {
-  const { root, signal } = visit;
-  /** @type {(query: Query) => Promise<GroupPage>} */
-  const load = (query) => get(withQuery("groups", query), signal);
-  const none = "There are no groups yet. A consumer with a group id creates one.";
-  const groups = searchable(visit, "Search groups", load, (page, search) =>
-    groupTable(page, search ? "No group has such a name." : none),
+  const { root, signal, query } = visit;
+  const view = {
+    sort: query.get("sort") ?? "lag",
+    stuck: query.get("stuck") ?? undefined,
+    stuck_after: query.get("stuck_after") ?? undefined,
+  };
+  /** @type {(position: Query) => Promise<GroupPage & {fallback?: string}>} */
+  const load = (position) =>
+    get(withQuery("groups", { ...position, ...view }), signal).catch(async (error) => {
+      // During an upgrade, the nodes sort only by name.
+      if (!hasStatus(error, 422)) throw error;
+      return { ...(await get(withQuery("groups", position), signal)), fallback: error.message };
+    });
+  const none = view.stuck
+    ? "No group is stuck."
+    : "There are no groups yet. A consumer with a group id creates one.";
+  const groups = searchable(visit, "Search groups", load, (page, search) => [
+    page.fallback && hint(`These are all groups by name. ${page.fallback}.`),
+    groupTable(page, search && !view.stuck ? "No group has such a name." : none, {
+      stuck_after: view.stuck_after,
+    }),
+  ]);
+  groups.append(
+    hint(
+      "A group is stuck if a partition has unread records, and its committed offset " +
+        `has not advanced for ${duration(stuckAfter(visit))}.`,
+    ),
   );
   const transactions = live(signal, () => get("transactions", signal), transactionTable);
-  update(root, h("h1", {}, "Groups"), groups, card("Open transactions", transactions));
+  update(
+    root,
+    h("h1", {}, "Groups"),
+    viewChoices(visit, view),
+    groups,
+    card("Open transactions", transactions),
+  );
+}
+
+/**
+ * The choices are kept in the address.
+ * @param {Visit} visit
+ * @param {Query} view
+ */
+function viewChoices(visit, view) {
+  const times = STUCK_AFTER.choices.map((seconds) => [String(seconds), duration(seconds)]);
+  const labels = [
+    choice("Sort by", "sort", ["lag", "name"], String(view.sort)),
+    choice("Stuck after", "stuck_after", times, String(stuckAfter(visit))),
+    checkbox("Only stuck groups", "stuck", Boolean(view.stuck)),
+  ];
+  for (const control of labels.map(controlOf)) {
+    control.addEventListener("change", () => {
+      const value = control.type === "checkbox" && !control.checked ? undefined : control.value;
+      const search = visit.root.querySelector("input[type=search]");
+      const text = search instanceof HTMLInputElement ? search.value : undefined;
+      location.hash = withQuery("#/groups", { ...view, search: text, [control.name]: value });
+    });
+  }
+  return bar(labels);
 }
 
 /** @param {Visit} visit */
-export function groupPage({ root, signal, reload, path: [, name] }) {
-  /** @type {() => Promise<[Group, {samples: {time: number, lag: number}[]}]>} */
-  const load = () =>
-    Promise.all([get(path`groups/${name}`, signal), get(path`groups/${name}/history`, signal)]);
-  const content = live(signal, load, ([group, { samples }]) => [
-    heading(
-      "h1",
-      name,
-      button("Reset offsets", () => resetOffsets(group, reload)),
-      group.partitions.length > 0 &&
-        button("Delete offsets", () => deleteOffsets(group, reload), "danger"),
-      button("Delete", () => remove(group), "danger"),
-    ),
-    facts({
-      State: state(group.state),
-      Members: group.members.length,
-      Lag: count(group.unread),
-      Coordinator: `node ${group.coordinator}`,
-    }),
-    chart("Lag over time", samples, { Records: (sample) => sample.lag }, short),
-    card("Partitions", partitions(group, reload)),
-    card("Members", members(group)),
-  ]);
-  update(root, content);
+export function groupPage(visit) {
+  const { root, signal, reload } = visit;
+  const [name, after] = [visit.path[1], stuckAfter(visit)];
+  /** @type {() => Promise<Group>} */
+  const load = () => get(withQuery(path`groups/${name}`, { stuck_after: after }), signal);
+  // It is not rebuilt with the rest, which would close its choice of range.
+  const charts = historyCharts(signal, "groups", name);
+  const details = h("div", { class: "stack" });
+  const summary = live(signal, load, (group) => {
+    charts.hidden = group.protocol_type === "share";
+    update(
+      details,
+      card("Partitions", partitions(group, reload, after)),
+      card("Members", members(group)),
+    );
+    return [
+      heading("h1", name, actions(group, reload)),
+      group.stuck && problem(diagnosis(group, after)),
+      facts({
+        State: state(group.state),
+        Members: group.members.length,
+        Lag: count(group.unread),
+        Coordinator: `node ${group.coordinator}`,
+      }),
+    ];
+  });
+  update(root, summary, charts, details);
+}
+
+/**
+ * @param {Group} group
+ * @param {() => unknown} reload
+ */
+function actions(group, reload) {
+  const topics = new Set(group.partitions.map((row) => row.topic));
+  // With several topics, the user chooses one in the dialog.
+  /** @type {Right[]} */
+  const reading = topics.size === 1 ? [["Read", "topic", [...topics][0]]] : [];
+  /** @type {Right} */
+  const deleting = ["Delete", "group", group.name];
+  const reset = button("Reset offsets", () => resetOffsets(group, reload));
+  const forget = button("Delete offsets", () => deleteOffsets(group, reload), "danger");
+  const erase = button("Delete", () => remove(group), "danger");
+  return [
+    needing(reset, ["Read", "group", group.name], ...reading),
+    topics.size > 0 && needing(forget, deleting, ...reading),
+    needing(erase, deleting),
+  ];
+}
+
+/**
+ * @param {GroupPartition} row
+ * @param {number} after seconds
+ */
+const isStuck = (row, after) => row.stalled_seconds !== null && row.stalled_seconds >= after;
+
+/**
+ * @param {Group} group
+ * @param {number} after seconds
+ */
+function diagnosis(group, after) {
+  const names = group.partitions
+    .filter((row) => isStuck(row, after))
+    .map((row) => `${row.topic}/${row.partition}`);
+  const more = names.length - NAMED_PARTITIONS_MAX;
+  const named =
+    names.slice(0, NAMED_PARTITIONS_MAX).join(", ") + (more > 0 ? ` and ${more} more` : "");
+  const found =
+    `This group is stuck. It has not advanced for ${duration(group.stalled_seconds ?? 0)} in ` +
+    `${named || "a partition without a committed offset"}, where it has unread records.`;
+  return group.stuck === "no_members"
+    ? `${found} It has no members. ` +
+        "Start its consumers, or delete the group if it is no longer used."
+    : `${found} Its members are connected, but do not commit. Look for an error in their logs, ` +
+        "or for an open transaction on the page Groups. To pass over a record that always " +
+        "fails, stop the members and press Skip.";
 }
 
 /** @param {GroupPartition} row */
@@ -95,10 +233,19 @@ const nextRecords = ({ topic, partition, committed }) =>
 /**
  * @param {Group} group
  * @param {() => unknown} reload
+ * @param {number} after the seconds after which a partition is stuck
  */
-const partitions = (group, reload) =>
+const partitions = (group, reload, after) =>
   table("Partitions", group.partitions, "The group has no offsets.", [
-    ["Topic", (row) => link(nextRecords(row), row.topic), "wrap"],
+    [
+      "Topic",
+      (row) => [
+        link(nextRecords(row), row.topic),
+        " ",
+        isStuck(row, after) && badge("stuck", "bad"),
+      ],
+      "wrap",
+    ],
     ["Partition", (row) => row.partition, "number"],
     ["Committed", (row) => count(row.committed), "number"],
     ["End", (row) => count(row.end_offset), "number"],
@@ -106,10 +253,15 @@ const partitions = (group, reload) =>
     ["Member", (row) => row.member, "mono clip"],
     [
       "",
-      (row) => [
-        Boolean(row.unread) && button("Skip", () => skipRecords(group, reload, row), "small"),
-        button("Set offset", () => resetOffsets(group, reload, row), "small"),
-      ],
+      (row) =>
+        [
+          Boolean(row.unread) && button("Skip", () => skipRecords(group, reload, row), "small"),
+          button("Set offset", () => resetOffsets(group, reload, row), "small"),
+        ].map(
+          (control) =>
+            control &&
+            needing(control, ["Read", "group", group.name], ["Read", "topic", row.topic]),
+        ),
       "actions",
     ],
   ]);

@@ -1,43 +1,36 @@
-// The nodes, their configs, and the moves of partitions between them.
+// The list of nodes, and the moves of partitions between them.
 
 import { get, path, send } from "./api.js";
-import { configList } from "./configs.js";
-import { badge, button, card, h, heading, hint, link, notify, table, update } from "./dom.js";
+import { button, card, heading, link, notify, table, update } from "./dom.js";
 import { bytes, count, plural } from "./format.js";
 import { ask, checkbox, confirmDanger, withPreview } from "./forms.js";
 import { live } from "./live.js";
+import { gauge, healthBadge, stateBadge } from "./node.js";
+import { needing } from "./permissions.js";
+
+export { nodePage } from "./node.js";
+
+/** @param {HTMLElement} control */
+const altering = (control) => needing(control, ["Alter", "cluster"]);
 
 /** @param {Visit} visit */
 export function nodesPage({ root, signal }) {
   update(
     root,
-    heading("h1", "Nodes", button("Rebalance", rebalance)),
+    heading("h1", "Nodes", altering(button("Rebalance", rebalance))),
     card(null, nodeList(signal)),
     card("Moves", moveList(signal)),
   );
-}
-
-/** @param {Visit} visit */
-export function nodePage({ root, signal, path: [, id] }) {
-  const configs = configList(signal, path`nodes/${id}/configs`, "cluster/configs");
-  const scope = hint(
-    "A change applies to all nodes. Configs without a button are set at the start.",
-  );
-  update(root, h("h1", {}, `Node ${id}`), card("Configs", scope, configs));
 }
 
 /** @param {ClusterNode} node */
 function disk({ id, disk_free_bytes: free, disk_total_bytes: total }) {
   if (free === null || total === null) return bytes(null);
   return [
-    h("progress", { value: total - free, max: total, "aria-label": `Used space of node ${id}` }),
+    gauge(`Used space of node ${id}`, total - free, total),
     `${bytes(free)} free of ${bytes(total)}`,
   ];
 }
-
-/** @param {ClusterNode} node */
-const stateBadge = ({ version, state }) =>
-  version === null ? badge("down", "bad") : badge(state, state === "active" ? "good" : "muted");
 
 /**
  * @param {AbortSignal} [signal]
@@ -53,7 +46,8 @@ export function nodeList(signal) {
     () => loadNodes(signal),
     (nodes) =>
       table("Nodes", nodes, "", [
-        ["Node", (node) => node.id],
+        ["Node", (node) => link(path`#/nodes/${node.id}`, `Node ${node.id}`)],
+        ["Health", healthBadge],
         ["State", stateBadge],
         ["Address", (node) => [node.address, node.rack !== null && ` in ${node.rack}`]],
         ["Version", (node) => node.version],
@@ -63,7 +57,7 @@ export function nodeList(signal) {
         [
           "",
           (node) => [
-            link(path`#/nodes/${node.id}`, "Configs"),
+            link(path`#/nodes/${node.id}/configs`, "Configs"),
             nodes.length > 1 && drainButton(node, list.refresh),
           ],
           "actions",
@@ -80,10 +74,11 @@ export function nodeList(signal) {
 function drainButton({ id, state }, refresh) {
   /** @param {string} wanted */
   const setState = (wanted) => send("PATCH", path`nodes/${id}`, { state: wanted }).then(refresh);
-  if (state === "draining") return button("Stop draining", () => setState("active"), "small");
+  if (state === "draining")
+    return altering(button("Stop draining", () => setState("active"), "small"));
   const consequence = `All partitions of node ${id} move to the others. It stays in the cluster.`;
   const drain = () => confirmDanger("Drain node", consequence, () => setState("draining"));
-  return state === "active" && button("Drain", drain, "small");
+  return state === "active" && altering(button("Drain", drain, "small"));
 }
 
 /** @type {Column<Move>[]} */
@@ -104,7 +99,7 @@ const movePath = (topic, partition) => path`topics/${topic}/partitions/${partiti
 
 /** @param {Move} move */
 const copied = (move) => [
-  h("progress", { value: move.bytes_copied, max: move.bytes || 1, "aria-label": "Copied" }),
+  gauge("Copied", move.bytes_copied, move.bytes || 1),
   `${bytes(move.bytes_copied)} of ${bytes(move.bytes)}`,
 ];
 
@@ -116,7 +111,7 @@ export function moveList(signal) {
   const columns = [
     ...MOVE_COLUMNS,
     ["Copied", copied],
-    ["", (move) => button("Cancel move", () => cancel(move), "small"), "actions"],
+    ["", (move) => altering(button("Cancel move", () => cancel(move), "small")), "actions"],
   ];
   const load = () => get("moves", signal);
   const list = live(signal, load, ({ moves }) =>

@@ -1,9 +1,9 @@
 // Health, throughput, nodes and moves.
 
 import { get } from "./api.js";
-import { chart } from "./chart.js";
 import { card, facts, h, hint, update, warning } from "./dom.js";
-import { bytes, count, duration, short } from "./format.js";
+import { count, duration } from "./format.js";
+import { historyCharts } from "./history.js";
 import { live } from "./live.js";
 import { moveList, nodeList } from "./nodes.js";
 import { firstRecord } from "./topics.js";
@@ -19,7 +19,7 @@ export function overviewPage({ root, signal, session }) {
       health(state, topics),
       topics === 0 && firstRecord(session),
     ]),
-    live(signal, () => get("cluster/history", signal), charts),
+    historyCharts(signal, "cluster"),
     card("Nodes", nodeList(signal)),
     card("Moves", moveList(signal)),
   );
@@ -59,18 +59,3 @@ function backupAge(backup) {
   if (!backup) return "off";
   return backup.age_ms === null ? "no complete point" : `${duration(backup.age_ms / 1000)} ago`;
 }
-
-/** @param {{samples: Throughput[]}} history */
-const charts = ({ samples }) =>
-  h(
-    "div",
-    { class: "columns" },
-    chart("Records per second", samples, { Written: (sample) => sample.records_in }, short),
-    chart(
-      "Bytes per second",
-      samples,
-      { Written: (sample) => sample.bytes_in, Read: (sample) => sample.bytes_out },
-      bytes,
-    ),
-    chart("Lag of all groups", samples, { Records: (sample) => sample.lag }, short),
-  );

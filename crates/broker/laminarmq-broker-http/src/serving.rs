@@ -14,12 +14,12 @@ use laminarmq_broker_node::metrics::exposition::{Exposition, Kind, Labels};
 use laminarmq_broker_node::metrics::{Reporter, groups, partitions, peers};
 use laminarmq_broker_services::metadata;
 use laminarmq_broker_services::monitoring::Behind;
+use laminarmq_broker_services::monitoring::resources::taken;
 use laminarmq_broker_services::{NodeContext, RequestContext, mirrors};
 use laminarmq_broker_services::{backup, queues, tiering};
 use laminarmq_core::cluster::DiskState;
 use laminarmq_core::groups::GroupLag;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 #[derive(Debug)]
@@ -288,9 +288,4 @@ impl Serving {
             self.files.limit(),
         );
     }
-}
-
-/// Returns the number of permits of `semaphore` that are in use, of `limit`.
-fn taken(semaphore: &Semaphore, limit: u32) -> u64 {
-    u64::from(limit).saturating_sub(semaphore.available_permits() as u64)
 }

@@ -3,6 +3,7 @@
 use laminarmq_core::features::Feature;
 pub use laminarmq_core::groups::read_position;
 use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// The first feature level whose nodes know [`UsageRequest::FreedBy`].
@@ -38,6 +39,16 @@ pub enum UsageRequest {
     GroupsOfTopic(String),
     /// Returns the [`FreedSpace`] that these deletions would have on this node, by topic. It deletes nothing. From level 20.
     FreedBy(Vec<Deletion>),
+    /// Returns the [`Recording`] of a subject. From level 24.
+    Recording(HistorySubject, HistoryRange),
+    /// Returns the first [`GroupUsage`]s that match. From level 24.
+    SortedGroups(GroupQuery),
+    /// Returns the [`StalledPartition`]s of a group. From level 24.
+    Stalls(String),
+    /// Returns the [`Resources`] of the node. From level 24.
+    Resources,
+    /// Returns the first [`ReplicaUsage`]s of the node that match. From level 24.
+    Replicas(ReplicaQuery),
 }
 
 /// What a command is about to delete.
@@ -143,7 +154,158 @@ pub struct GroupUsage {
     /// Also in the partitions without a committed offset. Missing in the responses of earlier versions.
     #[serde(default)]
     pub unread: Option<u64>,
+    /// The longest [`StalledPartition::seconds`]. `None` if no partition is stalled, and from earlier versions.
+    #[serde(default)]
+    pub stalled_seconds: Option<u64>,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct GroupQuery {
+    pub order: GroupOrder,
+    /// The unread records and the name of the last group of the previous page.
+    pub after: Option<(u64, String)>,
+    pub search: String,
+    /// Only groups that have been stalled for this long.
+    pub stalled_seconds_min: Option<u64>,
+    pub limit: usize,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum GroupOrder {
+    #[default]
+    Name,
+    /// The most unread records first. An unknown number counts as 0.
+    Lag,
+}
+
+impl GroupOrder {
+    /// The key by which groups are sorted.
+    pub fn key(self, unread: Option<u64>, name: &str) -> (Reverse<u64>, &str) {
+        let unread = unread.filter(|_| self == Self::Lag);
+        (Reverse(unread.unwrap_or(0)), name)
+    }
+}
+
+/// A partition in which a group has had unread records and the same committed offset for some time.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StalledPartition {
+    pub topic: String,
+    pub partition: i32,
+    pub seconds: u64,
 }
 
 /// Lag by milliseconds since 1970.
 pub type LagHistory = BTreeMap<i64, u64>;
+
+/// Each variant lists the [`Point::values`] in their order. Later versions may append values. Rates are per second.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum HistorySubject {
+    /// Records in, bytes in, bytes out, lag, used disk space, resident memory, connections.
+    Node,
+    /// Records in, bytes in, size.
+    Topic(String),
+    /// Ready, held, delayed and unfinished jobs.
+    Queue(String),
+    /// Unread records.
+    Group(String),
+}
+
+/// A period that ends now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum HistoryRange {
+    QuarterHour,
+    Hour,
+    SixHours,
+    Day,
+}
+
+impl HistoryRange {
+    pub const fn span_ms(self) -> i64 {
+        let minutes = match self {
+            Self::QuarterHour => 15,
+            Self::Hour => 60,
+            Self::SixHours => 6 * 60,
+            Self::Day => 24 * 60,
+        };
+        minutes * 60_000
+    }
+
+    pub const fn resolution(self) -> Resolution {
+        match self {
+            Self::QuarterHour | Self::Hour => Resolution::Fine,
+            Self::SixHours | Self::Day => Resolution::Coarse,
+        }
+    }
+}
+
+/// All nodes take their samples when the clock is a multiple of the interval, so that the samples can be added.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Resolution {
+    Fine,
+    Coarse,
+}
+
+impl Resolution {
+    pub const ALL: [Self; 2] = [Self::Fine, Self::Coarse];
+
+    pub const fn interval_ms(self) -> i64 {
+        match self {
+            Self::Fine => 10_000,
+            Self::Coarse => 240_000,
+        }
+    }
+}
+
+/// The samples that one node has of a subject.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Recording {
+    /// The oldest first.
+    pub points: Vec<Point>,
+    /// Whether the node lacks the subject, and has had to leave out subjects of its kind.
+    pub is_left_out: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Point {
+    pub time_ms: i64,
+    /// The part of the whole that the values cover, up to 1: of the partitions of a topic or a queue, or of the nodes.
+    pub coverage: f64,
+    /// `None` if a value is unknown.
+    pub values: Vec<Option<f64>>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Resources {
+    /// The setting `memory`.
+    pub memory_bytes: u64,
+    pub resident_bytes: Option<u64>,
+    pub shares: Vec<MemoryShare>,
+    pub connections: usize,
+    pub connections_max: usize,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct MemoryShare {
+    pub name: String,
+    pub limit_bytes: u64,
+    /// `None` if the node does not count it.
+    pub used_bytes: Option<u64>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ReplicaQuery {
+    /// The topic and the partition of the last replica of the previous page.
+    pub after: Option<(String, i32)>,
+    pub search: String,
+    pub limit: usize,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ReplicaUsage {
+    pub topic: String,
+    pub partition: i32,
+    pub leader: Option<i32>,
+    pub is_in_sync: bool,
+    /// Only the node of the replica knows it.
+    pub bytes: Option<u64>,
+}

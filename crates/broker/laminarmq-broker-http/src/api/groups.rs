@@ -2,14 +2,19 @@
 
 use super::call::Call;
 use super::gateway::only;
+use super::history::{check_level, has_level};
+use super::nodes::briefly;
 use super::offsets::Committed;
 use super::operation::Json;
-use super::parameters::{Listing, OfGroup, OfTopic};
+use super::parameters::{OfGroup, OfTopic, check_position, page_size};
 use super::problem::Problem;
 use axum::http::StatusCode;
 use laminarmq_broker_node::cluster::control::Request;
-use laminarmq_broker_node::cluster::control::usage::{GroupUsage, LagHistory, UsageRequest};
-use laminarmq_broker_node::limits::api::LISTED_MAX;
+use laminarmq_broker_node::cluster::control::usage::{
+    GroupOrder, GroupQuery, GroupUsage, StalledPartition, UsageRequest,
+};
+use laminarmq_broker_node::limits::api::{LISTED_MAX, STUCK_AFTER};
+use laminarmq_broker_services::monitoring::usage::first_groups;
 use laminarmq_core::features::Feature;
 use laminarmq_core::groups::read_position;
 use laminarmq_core::groups::{SHARE_PROTOCOL, assigned_partitions};
@@ -21,8 +26,9 @@ use laminarmq_kafka::messages::{
     ShareGroupDescribeRequest,
 };
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 
 #[derive(Serialize, JsonSchema)]
 pub(super) struct GroupPage {
@@ -43,21 +49,96 @@ struct GroupSummary {
     lag: Option<u64>,
     /// The records that the group has not read, in all partitions of its topics. Null as `lag`.
     unread: Option<u64>,
+    /// The longest time for which a partition has had unread records and the same committed offset. Null if none has.
+    stalled_seconds: Option<u64>,
+    /// Null unless that time has reached `stuck_after`.
+    stuck: Option<Stuck>,
 }
 
-pub(super) async fn list(call: Call, listing: Listing, (): ()) -> Result<Json<GroupPage>, Problem> {
-    let limit = listing.limit();
-    if listing.search.len() + listing.after.as_ref().map_or(0, String::len) > 600 {
-        return Err(Problem::invalid(
-            "search and after must have at most 600 bytes together",
-        ));
+/// Why a group does not read on.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum Stuck {
+    NoMembers,
+    NotAdvancing,
+}
+
+impl Stuck {
+    fn of(stalled_seconds: Option<u64>, stuck_after: u64, members: usize) -> Option<Self> {
+        (stalled_seconds? >= stuck_after).then_some(match members {
+            0 => Self::NoMembers,
+            _ => Self::NotAdvancing,
+        })
     }
-    let request = UsageRequest::Groups {
-        after: listing.after,
-        search: listing.search,
-        limit: limit + 1,
+}
+
+fn default_stuck_after() -> u32 {
+    u32::try_from(STUCK_AFTER.as_secs()).expect("some minutes")
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct GroupListing {
+    /// Only names with this text, in either case.
+    #[serde(default)]
+    search: String,
+    /// The field `next` of the previous page.
+    after: Option<String>,
+    /// By default 100, and never more than 1000.
+    limit: Option<NonZeroU32>,
+    #[serde(default)]
+    sort: GroupSort,
+    /// Only the groups that are stuck.
+    #[serde(default)]
+    stuck: bool,
+    /// The seconds with unread records and without a commit after which a group is stuck.
+    #[serde(default = "default_stuck_after")]
+    stuck_after: u32,
+}
+
+/// With `lag`, the groups with the most unread records are first.
+#[derive(Clone, Copy, Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum GroupSort {
+    #[default]
+    Name,
+    Lag,
+}
+
+pub(super) async fn list(
+    call: Call,
+    listing: GroupListing,
+    (): (),
+) -> Result<Json<GroupPage>, Problem> {
+    let stuck_after = u64::from(listing.stuck_after);
+    let parse = |text: &str| match listing.sort {
+        GroupSort::Name => Some((0, text.to_owned())),
+        GroupSort::Lag => {
+            let (unread, name) = text.split_once('/')?;
+            Some((unread.parse().ok()?, name.to_owned()))
+        }
     };
-    Ok(Json(page(&call, request, limit).await))
+    let query = GroupQuery {
+        order: match listing.sort {
+            GroupSort::Name => GroupOrder::Name,
+            GroupSort::Lag => GroupOrder::Lag,
+        },
+        after: check_position(&listing.search, listing.after.as_deref(), parse)?,
+        search: listing.search,
+        stalled_seconds_min: listing.stuck.then_some(stuck_after),
+        limit: page_size(listing.limit) + 1,
+    };
+    let request = if query.order == GroupOrder::Name && !listing.stuck {
+        UsageRequest::Groups {
+            after: listing.after,
+            search: query.search.clone(),
+            limit: query.limit,
+        }
+    } else {
+        check_level(&call, "a list by lag or of stuck groups")?;
+        UsageRequest::SortedGroups(query.clone())
+    };
+    Ok(Json(page(&call, request, &query, stuck_after).await))
 }
 
 pub(super) async fn of_topic(
@@ -72,13 +153,23 @@ pub(super) async fn of_topic(
             "this list needs a later feature level; run `laminarmq cluster finalize-upgrade`",
         ));
     }
+    let query = GroupQuery {
+        limit: LISTED_MAX + 1,
+        ..GroupQuery::default()
+    };
+    let request = UsageRequest::GroupsOfTopic(topic);
     Ok(Json(
-        page(&call, UsageRequest::GroupsOfTopic(topic), LISTED_MAX).await,
+        page(&call, request, &query, STUCK_AFTER.as_secs()).await,
     ))
 }
 
-/// Each node reports more than `limit` groups if it has them.
-async fn page(call: &Call, request: UsageRequest, limit: usize) -> GroupPage {
+/// The query asks for one group more than the page has, to learn whether another page follows.
+async fn page(
+    call: &Call,
+    request: UsageRequest,
+    query: &GroupQuery,
+    stuck_after: u64,
+) -> GroupPage {
     let reports = call
         .control_all::<Vec<GroupUsage>>(Request::Usage(request))
         .await;
@@ -94,12 +185,18 @@ async fn page(call: &Call, request: UsageRequest, limit: usize) -> GroupPage {
             .flatten()
             .map(|group| (group.name.clone(), group)),
     );
-    let next = all
-        .keys()
-        .nth(limit - 1)
-        .filter(|_| all.len() > limit)
-        .cloned();
-    let groups = all.into_values().take(limit).map(|group| GroupSummary {
+    let (all, limit) = (
+        first_groups(all.into_values().collect(), query),
+        query.limit - 1,
+    );
+    let last = all.get(limit - 1).filter(|_| all.len() > limit);
+    let next = last.map(|group| match query.order {
+        GroupOrder::Name => group.name.clone(),
+        GroupOrder::Lag => format!("{}/{}", group.unread.unwrap_or(0), group.name),
+    });
+    let groups = all.into_iter().take(limit).map(|group| GroupSummary {
+        stalled_seconds: group.stalled_seconds,
+        stuck: Stuck::of(group.stalled_seconds, stuck_after, group.members),
         name: group.name,
         state: group.state,
         members: group.members,
@@ -140,6 +237,10 @@ pub(super) struct Group {
     partitions: Vec<GroupPartition>,
     /// The records that the group has not read, in all partitions of its topics. Null if an end offset is unknown.
     unread: Option<i64>,
+    /// The longest time for which a partition has had unread records and the same committed offset. Null if none has.
+    stalled_seconds: Option<u64>,
+    /// Null unless that time has reached `stuck_after`.
+    stuck: Option<Stuck>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -163,15 +264,29 @@ struct GroupPartition {
     lag: Option<i64>,
     /// As `lag`, without deleted records. All records count without a committed offset.
     unread: Option<i64>,
+    /// The time for which it has had unread records and the same committed offset.
+    stalled_seconds: Option<u64>,
 }
 
 fn total_unread(partitions: &[GroupPartition]) -> Option<i64> {
     partitions.iter().map(|partition| partition.unread).sum()
 }
 
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct GroupInquiry {
+    group: String,
+    /// The seconds with unread records and without a commit after which a group is stuck.
+    #[serde(default = "default_stuck_after")]
+    stuck_after: u32,
+}
+
 pub(super) async fn describe(
     call: Call,
-    OfGroup { group: name }: OfGroup,
+    GroupInquiry {
+        group: name,
+        stuck_after,
+    }: GroupInquiry,
     (): (),
 ) -> Result<Json<Group>, Problem> {
     let has_share_groups = call.node().image().level().has(Feature::Queues);
@@ -181,7 +296,25 @@ pub(super) async fn describe(
         }
         described => described,
     };
-    group.map(Json)
+    let mut group = group?;
+    if has_level(&call) {
+        add_stalls(&call, &mut group, stuck_after.into()).await;
+    }
+    Ok(Json(group))
+}
+
+/// The description is of use without them, so a failure is ignored.
+async fn add_stalls(call: &Call, group: &mut Group, stuck_after: u64) {
+    let request = Request::Usage(UsageRequest::Stalls(group.name.clone()));
+    let stalls = briefly(call.control::<Vec<StalledPartition>>(group.coordinator, &request)).await;
+    let stalls = stalls.unwrap_or_default().into_iter();
+    let stalls =
+        BTreeMap::from_iter(stalls.map(|stall| ((stall.topic, stall.partition), stall.seconds)));
+    for row in &mut group.partitions {
+        row.stalled_seconds = stalls.get(&(row.topic.clone(), row.partition)).copied();
+    }
+    group.stalled_seconds = stalls.into_values().max();
+    group.stuck = Stuck::of(group.stalled_seconds, stuck_after, group.members.len());
 }
 
 async fn consumer_group(call: &Call, name: String) -> Result<Group, Problem> {
@@ -215,6 +348,8 @@ async fn consumer_group(call: &Call, name: String) -> Result<Group, Problem> {
         coordinator,
         unread,
         members: members.collect(),
+        stalled_seconds: None,
+        stuck: None,
         partitions,
     })
 }
@@ -247,6 +382,8 @@ async fn share_group(call: &Call, name: String) -> Result<Group, Problem> {
         coordinator,
         unread: total_unread(&partitions),
         members: members.collect(),
+        stalled_seconds: None,
+        stuck: None,
         partitions,
     })
 }
@@ -284,6 +421,7 @@ async fn share_partitions(call: &Call, group: &str) -> Result<Vec<GroupPartition
                 end_offset: bounds.get(&partition.partition_index).map(|it| it.end),
                 lag: known(partition.lag),
                 unread: known(partition.lag),
+                stalled_seconds: None,
             }
         }));
     }
@@ -347,6 +485,7 @@ async fn partitions_of(
                 committed,
                 end_offset,
                 lag,
+                stalled_seconds: None,
                 unread: bounds
                     .map(|bounds| bounds.end - read_position(committed, bounds.start, bounds.end)),
             }
@@ -364,32 +503,4 @@ pub(super) async fn delete(call: Call, OfGroup { group }: OfGroup, (): ()) -> Re
         async { Problem::check(only(asking.await?.results)?.error_code, None) }
     })
     .await
-}
-
-#[derive(Serialize, JsonSchema)]
-pub(super) struct GroupHistory {
-    samples: Vec<LagSample>,
-}
-
-#[derive(Serialize, JsonSchema)]
-struct LagSample {
-    time: i64,
-    lag: u64,
-}
-
-pub(super) async fn history(
-    call: Call,
-    OfGroup { group }: OfGroup,
-    (): (),
-) -> Result<Json<GroupHistory>, Problem> {
-    let request = Request::Usage(UsageRequest::GroupHistory(group.clone()));
-    let lags: LagHistory = call
-        .at_coordinator(&group, |node| call.control(node, &request))
-        .await?;
-    Ok(Json(GroupHistory {
-        samples: lags
-            .into_iter()
-            .map(|(time, lag)| LagSample { time, lag })
-            .collect(),
-    }))
 }

@@ -1,16 +1,27 @@
-//! The nodes, their clients and their throughput.
+//! The nodes, their resources, replicas and clients.
 
 use super::call::Call;
+use super::history::has_level;
 use super::operation::{Json, NoParameters};
+use super::parameters::{check_position, page_size};
 use super::problem::Problem;
 use axum::http::StatusCode;
-use laminarmq_broker_node::cluster::control::usage::{NodeUsage, Sample, UsageRequest};
+use laminarmq_broker_node::cluster::RelayError;
+use laminarmq_broker_node::cluster::control::usage::{
+    NodeUsage, ReplicaQuery, ReplicaUsage, Resources, UsageRequest,
+};
 use laminarmq_broker_node::cluster::control::{self, ConnectionPage, NodeId, Request};
+use laminarmq_broker_node::limits::api::NODE_WAIT_MAX;
 use laminarmq_broker_services::metadata;
+use laminarmq_broker_services::monitoring::health::{self, Visibility};
+use laminarmq_broker_services::monitoring::resources;
 use laminarmq_broker_services::security::access::{Cluster, op};
+use laminarmq_control::health::PartitionView;
 use schemars::JsonSchema;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::num::NonZeroU32;
+use tokio::time::timeout;
 
 #[derive(Serialize, JsonSchema)]
 pub(super) struct Nodes {
@@ -26,11 +37,46 @@ struct Node {
     rack: Option<String>,
     /// `joining`, `active`, `draining` or `leaving`.
     state: String,
+    /// Its replicas that are not in sync or have no leader, in the topics that the caller may describe.
+    replicas_out_of_sync: usize,
     version: Option<String>,
+    /// False while its disk is full.
+    accepts_writes: Option<bool>,
     disk_free_bytes: Option<u64>,
     disk_total_bytes: Option<u64>,
     replicas: Option<usize>,
     leaders: Option<usize>,
+}
+
+impl Node {
+    fn of(
+        call: &Call,
+        broker: metadata::Broker,
+        usage: Option<&NodeUsage>,
+        partitions: &[PartitionView],
+    ) -> Self {
+        let image = call.node().image();
+        let state = NodeId::new(broker.id)
+            .and_then(|id| image.registry().nodes.get(&id))
+            .map(|member| member.state)
+            .unwrap_or_default();
+        let out_of_sync = partitions.iter().filter(|partition| {
+            partition.replicas.contains(&broker.id) && !partition.in_sync.contains(&broker.id)
+        });
+        Self {
+            id: broker.id,
+            address: broker.address.to_string(),
+            replicas_out_of_sync: out_of_sync.count(),
+            rack: broker.rack,
+            state: format!("{state:?}").to_lowercase(),
+            version: usage.map(|usage| usage.version.clone()),
+            accepts_writes: usage.map(|usage| usage.accepts_writes),
+            disk_free_bytes: usage.map(|usage| usage.disk_free_bytes),
+            disk_total_bytes: usage.map(|usage| usage.disk_total_bytes),
+            replicas: usage.map(|usage| usage.replicas),
+            leaders: usage.map(|usage| usage.leaders),
+        }
+    }
 }
 
 pub(super) async fn list(call: Call, _: NoParameters, (): ()) -> Result<Json<Nodes>, Problem> {
@@ -38,29 +84,163 @@ pub(super) async fn list(call: Call, _: NoParameters, (): ()) -> Result<Json<Nod
     let reports = call
         .control_all::<NodeUsage>(Request::Usage(UsageRequest::Node))
         .await;
-    let image = call.node().image();
+    let partitions = health::partitions(call.context(), Visibility::Visible);
     let nodes = metadata::brokers(call.context()).into_iter().map(|broker| {
         let usage = reports
             .get(&broker.id)
             .and_then(|report| report.as_ref().ok());
-        let state = NodeId::new(broker.id)
-            .and_then(|id| image.registry().nodes.get(&id))
-            .map(|member| member.state)
-            .unwrap_or_default();
-        Node {
-            id: broker.id,
-            address: broker.address.to_string(),
-            rack: broker.rack,
-            state: format!("{state:?}").to_lowercase(),
-            version: usage.map(|usage| usage.version.clone()),
-            disk_free_bytes: usage.map(|usage| usage.disk_free_bytes),
-            disk_total_bytes: usage.map(|usage| usage.disk_total_bytes),
-            replicas: usage.map(|usage| usage.replicas),
-            leaders: usage.map(|usage| usage.leaders),
-        }
+        Node::of(&call, broker, usage, &partitions)
     });
     Ok(Json(Nodes {
         nodes: nodes.collect(),
+    }))
+}
+
+/// Does not wait long for a node, which may be down.
+pub(super) async fn briefly<T>(
+    asking: impl Future<Output = Result<T, Problem>>,
+) -> Result<T, Problem> {
+    let response = timeout(NODE_WAIT_MAX, asking).await;
+    response.unwrap_or_else(|_| Err(RelayError::NotServed.into()))
+}
+
+/// `None` if the node does not respond, or may not know the request.
+async fn ask_if_known<T: DeserializeOwned>(
+    call: &Call,
+    node: i32,
+    request: UsageRequest,
+) -> Option<T> {
+    has_level(call).then_some(())?;
+    briefly(call.control(node, &Request::Usage(request)))
+        .await
+        .ok()
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct NodeDescription {
+    #[serde(flatten)]
+    node: Node,
+    /// Null if the node does not respond, and below feature level 24.
+    resources: Option<NodeResources>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct NodeResources {
+    /// The setting `memory`.
+    memory_bytes: u64,
+    /// With the mapped pages of the program. Null if the system does not report it.
+    resident_bytes: Option<u64>,
+    memory_shares: Vec<MemoryShare>,
+    connections: usize,
+    connections_max: usize,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct MemoryShare {
+    /// Such as `requests` or `groups`.
+    name: String,
+    limit_bytes: u64,
+    /// Null if the node does not count it.
+    used_bytes: Option<u64>,
+}
+
+impl From<Resources> for NodeResources {
+    fn from(resources: Resources) -> Self {
+        let shares = resources.shares.into_iter().map(|share| MemoryShare {
+            name: share.name,
+            limit_bytes: share.limit_bytes,
+            used_bytes: share.used_bytes,
+        });
+        Self {
+            memory_bytes: resources.memory_bytes,
+            resident_bytes: resources.resident_bytes,
+            memory_shares: shares.collect(),
+            connections: resources.connections,
+            connections_max: resources.connections_max,
+        }
+    }
+}
+
+pub(super) async fn describe(
+    call: Call,
+    OfNode { node }: OfNode,
+    (): (),
+) -> Result<Json<NodeDescription>, Problem> {
+    let broker = find(&call, node)?;
+    let request = Request::Usage(UsageRequest::Node);
+    let (usage, resources) = tokio::join!(
+        briefly(call.control::<NodeUsage>(node, &request)),
+        ask_if_known::<Resources>(&call, node, UsageRequest::Resources)
+    );
+    let partitions = health::partitions(call.context(), Visibility::Visible);
+    Ok(Json(NodeDescription {
+        node: Node::of(&call, broker, usage.ok().as_ref(), &partitions),
+        resources: resources.map(NodeResources::from),
+    }))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ReplicaListing {
+    node: i32,
+    /// Only topics with this text in their names, in either case.
+    #[serde(default)]
+    search: String,
+    /// The field `next` of the previous page.
+    after: Option<String>,
+    /// By default 100, and never more than 1000.
+    limit: Option<NonZeroU32>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct ReplicaPage {
+    /// By topic and partition.
+    replicas: Vec<Replica>,
+    next: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Replica {
+    topic: String,
+    partition: i32,
+    /// The node that leads the partition.
+    leader: Option<i32>,
+    is_in_sync: bool,
+    /// Null if the node does not respond, and below feature level 24.
+    bytes: Option<u64>,
+}
+
+pub(super) async fn replicas(
+    call: Call,
+    listing: ReplicaListing,
+    (): (),
+) -> Result<Json<ReplicaPage>, Problem> {
+    let (node, limit) = (known(&call, listing.node)?.get(), page_size(listing.limit));
+    let parse = |text: &str| {
+        let (topic, partition) = text.split_once('/')?;
+        Some((topic.to_owned(), partition.parse().ok()?))
+    };
+    let query = ReplicaQuery {
+        after: check_position(&listing.search, listing.after.as_deref(), parse)?,
+        search: listing.search,
+        limit: limit + 1,
+    };
+    let reported = ask_if_known(&call, node, UsageRequest::Replicas(query.clone())).await;
+    let mut rows: Vec<ReplicaUsage> =
+        reported.unwrap_or_else(|| resources::replicas(call.context(), node, &query));
+    let last = rows.get(limit - 1).filter(|_| rows.len() > limit);
+    let next = last.map(|row| format!("{}/{}", row.topic, row.partition));
+    rows.truncate(limit);
+    let replicas = rows.into_iter().map(|row| Replica {
+        topic: row.topic,
+        partition: row.partition,
+        leader: row.leader,
+        is_in_sync: row.is_in_sync,
+        bytes: row.bytes,
+    });
+    Ok(Json(ReplicaPage {
+        replicas: replicas.collect(),
+        next,
     }))
 }
 
@@ -85,20 +265,24 @@ enum NodeState {
     Leaving,
 }
 
-pub(super) fn known(call: &Call, node: i32) -> Result<NodeId, Problem> {
+fn unknown(node: i32) -> Problem {
+    Problem::new(
+        StatusCode::NOT_FOUND,
+        "unknown_node",
+        format!("there is no node {node}; see /v1/nodes"),
+    )
+}
+
+fn find(call: &Call, node: i32) -> Result<metadata::Broker, Problem> {
     call.context().permit(op::Describe, Cluster)?;
-    let id = NodeId::new(node).filter(|_| {
-        metadata::brokers(call.context())
-            .iter()
-            .any(|broker| broker.id == node)
-    });
-    id.ok_or_else(|| {
-        Problem::new(
-            StatusCode::NOT_FOUND,
-            "unknown_node",
-            format!("there is no node {node}; see /v1/nodes"),
-        )
-    })
+    let mut brokers = metadata::brokers(call.context()).into_iter();
+    brokers
+        .find(|broker| broker.id == node)
+        .ok_or_else(|| unknown(node))
+}
+
+pub(super) fn known(call: &Call, node: i32) -> Result<NodeId, Problem> {
+    NodeId::new(find(call, node)?.id).ok_or_else(|| unknown(node))
 }
 
 pub(super) async fn change(
@@ -169,45 +353,5 @@ pub(super) async fn clients(
     Ok(Json(Clients {
         clients: clients.collect(),
         next: page.next,
-    }))
-}
-
-#[derive(Serialize, JsonSchema)]
-pub(super) struct History {
-    /// One every ten seconds. A node counts from its start.
-    samples: Vec<Throughput>,
-}
-
-/// Rates are per second.
-#[derive(Default, Serialize, JsonSchema)]
-struct Throughput {
-    time: i64,
-    records_in: f64,
-    bytes_in: f64,
-    bytes_out: f64,
-    lag: u64,
-}
-
-pub(super) async fn history(call: Call, _: NoParameters, (): ()) -> Result<Json<History>, Problem> {
-    call.context().permit(op::Describe, Cluster)?;
-    let mut sums = BTreeMap::<i64, Throughput>::new();
-    for sample in call
-        .control_all::<Vec<Sample>>(Request::Usage(UsageRequest::History))
-        .await
-        .into_values()
-        .flatten()
-        .flatten()
-    {
-        let sum = sums.entry(sample.time_ms).or_default();
-        *sum = Throughput {
-            time: sample.time_ms,
-            records_in: sum.records_in + sample.records_in,
-            bytes_in: sum.bytes_in + sample.bytes_in,
-            bytes_out: sum.bytes_out + sample.bytes_out,
-            lag: sum.lag.saturating_add(sample.lag),
-        };
-    }
-    Ok(Json(History {
-        samples: sums.into_values().collect(),
     }))
 }

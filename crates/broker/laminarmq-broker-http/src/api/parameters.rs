@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use super::problem::Problem;
 use laminarmq_broker_node::limits::api::LISTED_MAX;
 
 #[derive(Deserialize, JsonSchema)]
@@ -29,9 +30,29 @@ pub(super) struct Listing {
 
 impl Listing {
     pub(super) fn limit(&self) -> usize {
-        self.limit
-            .map_or(100, |limit| LISTED_MAX.min(limit.get() as usize))
+        page_size(self.limit)
     }
+}
+
+pub(super) fn page_size(limit: Option<NonZeroU32>) -> usize {
+    limit.map_or(100, |limit| LISTED_MAX.min(limit.get() as usize))
+}
+
+/// Parses `after`. It is sent to other nodes together with `search`, in a request of a limited size.
+pub(super) fn check_position<T>(
+    search: &str,
+    after: Option<&str>,
+    parse: impl Fn(&str) -> Option<T>,
+) -> Result<Option<T>, Problem> {
+    if search.len() + after.map_or(0, str::len) > 600 {
+        return Err(Problem::invalid(
+            "search and after must have at most 600 bytes together",
+        ));
+    }
+    let invalid = || Problem::invalid("after must be the field next of the previous page");
+    after
+        .map(|text| parse(text).ok_or_else(invalid))
+        .transpose()
 }
 
 #[derive(Deserialize, JsonSchema)]

@@ -57,7 +57,7 @@ pub(super) fn operations() -> Vec<Operation> {
         GET "/v1/groups" listGroups "List groups with their lag" => groups::list;
         GET "/v1/groups/{group}" getGroup "Describe a group, its members and its lag" => groups::describe;
         DELETE "/v1/groups/{group}" deleteGroup "Delete a group without members" => groups::delete;
-        GET "/v1/groups/{group}/history" getGroupHistory "Get the lag of a group in the last hour" => groups::history;
+        GET "/v1/groups/{group}/history" getGroupHistory "Get the lag of a group over time" => super::history::of_group;
         GET "/v1/groups/{group}/offsets" getOffsets "List the committed offsets of a group" => offsets::list;
         POST "/v1/groups/{group}/offsets" commitOffsets "Commit offsets of a group without members" => offsets::commit;
         DELETE "/v1/groups/{group}/offsets/{topic}" deleteOffsets "Delete the offsets of a group in one topic" => offsets::delete;
@@ -65,7 +65,7 @@ pub(super) fn operations() -> Vec<Operation> {
         GET "/v1/transactions" listTransactions "List open transactions" => transactions::list;
 
         GET "/v1/cluster" getCluster "Check the health of the cluster" => health::check;
-        GET "/v1/cluster/history" getHistory "Get the throughput and the lag of the last hour" => nodes::history;
+        GET "/v1/cluster/history" getHistory "Get the throughput and the lag over time" => super::history::of_cluster;
         GET "/v1/nodes" listNodes "List the nodes with their disks and versions" => nodes::list;
         PATCH "/v1/nodes/{node}" changeNode "Drain or remove a node, or stop that" => nodes::change;
         GET "/v1/nodes/{node}/configs" getNodeConfigs "List the configs of a node" => configs::of_node;

@@ -51,10 +51,22 @@ pub const TAIL_WAIT: Duration = Duration::from_secs(2);
 pub const REMOTE_WAITS_MAX: usize = PEER_FORWARDS_MAX / 2;
 pub const TAIL_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-pub const HISTORY_INTERVAL: Duration = Duration::from_secs(10);
+/// The number of samples of a subject at each resolution.
 pub const HISTORY_SAMPLES: usize = 360;
-/// Maximum number of groups of one node whose lag is recorded.
-pub const HISTORY_GROUPS_MAX: usize = 500;
+/// The history grows with the memory of the node up to this many MiB. The tenth that no share has covers it.
+pub const HISTORY_MEBIBYTES_MAX: u64 = 4096;
+/// For each MiB, a node records one topic (12 KiB) and one group (3 KiB), and for so many one queue (15 KiB).
+pub const HISTORY_MEBIBYTES_PER_QUEUE: usize = 4;
+/// For each MiB, a node watches so many partitions in which a group has unread records.
+pub const HISTORY_STALLS_PER_MEBIBYTE: usize = 64;
+/// The history outlives a group, so the limits of the coordinator do not cover its name.
+pub const HISTORY_NAME_BYTES_MAX: usize = 1000;
+/// The time that all nodes get to take a sample before it is shown.
+pub const HISTORY_DELAY: Duration = Duration::from_millis(2500);
+/// By default, a group is stuck after this time without a commit. It is the default of `max.poll.interval.ms`.
+pub const STUCK_AFTER: Duration = Duration::from_secs(300);
+/// The number of groups whose lag a node records however little memory it has.
+pub const HISTORY_GROUPS_MIN: usize = 500;
 
 /// Maximum size of the body of a request to the schema registry, in bytes. Quoting makes a schema larger.
 pub const REGISTRY_BODY_BYTES_MAX: usize = 2 << 20;

@@ -40,6 +40,11 @@ impl GroupMemoryMetrics {
         set(&self.limit, bytes);
     }
 
+    /// The used bytes and the limit of all partitions together.
+    pub fn usage(&self) -> (u64, u64) {
+        usage(&self.bytes, &self.limit)
+    }
+
     pub fn record(&self, partition: usize, bytes: u64, new_rejections: u64) {
         if let Some(gauge) = self.bytes.get(partition) {
             set(gauge, bytes);
@@ -75,6 +80,11 @@ impl TransactionMemoryMetrics {
 
     pub fn set_limit(&self, bytes: u64) {
         set(&self.limit, bytes);
+    }
+
+    /// The used bytes and the limit of all partitions together.
+    pub fn usage(&self) -> (u64, u64) {
+        usage(&self.bytes, &self.limit)
     }
 
     pub fn record(&self, partition: usize, bytes: u64) {
@@ -120,6 +130,11 @@ impl ProducerMemoryMetrics {
         set(&self.limit, bytes);
     }
 
+    /// The used bytes and the limit.
+    pub fn usage(&self) -> (u64, u64) {
+        usage(std::slice::from_ref(&self.bytes), &self.limit)
+    }
+
     pub fn record(&self, bytes: u64, new_evictions: u64, new_rejections: u64) {
         set(&self.bytes, bytes);
         self.evictions.inc_by(new_evictions);
@@ -129,4 +144,10 @@ impl ProducerMemoryMetrics {
 
 fn set(gauge: &IntGauge, bytes: u64) {
     gauge.set(i64::try_from(bytes).unwrap_or(i64::MAX));
+}
+
+fn usage(parts: &[IntGauge], limit_of_each: &IntGauge) -> (u64, u64) {
+    let get = |gauge: &IntGauge| gauge.get().unsigned_abs();
+    let limit = get(limit_of_each).saturating_mul(parts.len() as u64);
+    (parts.iter().map(get).sum(), limit)
 }

@@ -30,6 +30,7 @@ pub use data::Amount;
 pub(crate) use data::DataMetrics;
 pub(crate) use flush::FlushMetrics;
 use memory::{GroupMemoryMetrics, ProducerMemoryMetrics, TransactionMemoryMetrics};
+pub use process::resident_bytes;
 use register::{SECONDS, counter, counters, gauge, histogram, registered, seconds};
 pub use reporter::Reporter;
 pub(crate) use requests::RequestMetrics;

@@ -66,3 +66,15 @@ fn try_write(out: &mut Exposition) -> procfs::ProcResult<()> {
     .sample(&none, started);
     Ok(())
 }
+
+/// The resident memory of the process, if `/proc` provides it.
+#[cfg(target_os = "linux")]
+pub fn resident_bytes() -> Option<u64> {
+    let stat = procfs::process::Process::myself().ok()?.stat().ok()?;
+    Some(stat.rss * procfs::page_size())
+}
+
+#[cfg(not(target_os = "linux"))]
+pub fn resident_bytes() -> Option<u64> {
+    None
+}

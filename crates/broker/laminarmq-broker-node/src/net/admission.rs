@@ -254,6 +254,11 @@ impl Admission {
         true
     }
 
+    /// The number of connections that have a place.
+    pub fn count(&self) -> usize {
+        self.served().connections.len()
+    }
+
     /// Returns at most `count` connections whose numbers are below `before`, with their numbers, newest first.
     pub fn newest(&self, before: u64, count: usize) -> Vec<(u64, Arc<Activity>)> {
         let served = self.served();

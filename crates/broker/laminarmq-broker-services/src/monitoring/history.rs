@@ -1,92 +1,147 @@
-//! The rates and the lag of this node in the last hour. They are in memory only.
+//! The samples of this node and of its topics, queues and groups in the last day. They are in memory only.
 
+use super::readings::{self, Meter, Replicas};
+use super::series::{Row, Series, Slot, Table};
 use super::state::{History, Recorded};
-use crate::{RequestContext, groups};
+use crate::{NodeContext, RequestContext, groups};
 use laminarmq_broker_node::base::env::pause;
-use laminarmq_broker_node::cluster::control::usage::{LagHistory, Sample};
+use laminarmq_broker_node::cluster::control::usage::{
+    HistoryRange, HistorySubject, LagHistory, Point, Recording, Resolution, Sample,
+    StalledPartition,
+};
 use laminarmq_broker_node::limits::GROUP_METRICS_WAIT_MAX;
-use laminarmq_broker_node::limits::api::{HISTORY_GROUPS_MAX, HISTORY_INTERVAL, HISTORY_SAMPLES};
-use laminarmq_broker_node::metrics::Amount;
+use laminarmq_broker_node::limits::api::{
+    HISTORY_GROUPS_MIN, HISTORY_MEBIBYTES_MAX, HISTORY_MEBIBYTES_PER_QUEUE,
+    HISTORY_STALLS_PER_MEBIBYTE,
+};
 use laminarmq_core::groups::GroupLag;
+use laminarmq_core::topics::TRANSACTIONS_TOPIC;
 use laminarmq_replica::GroupId;
-use std::collections::{BTreeMap, VecDeque};
 use std::sync::MutexGuard;
 use std::time::Duration;
 use tokio::time::timeout;
 
-#[expect(clippy::cast_precision_loss, reason = "a rate need not be exact")]
-fn rate(before: u64, now: u64, elapsed: Duration) -> f64 {
-    now.saturating_sub(before) as f64 / elapsed.max(HISTORY_INTERVAL / 2).as_secs_f64()
-}
-
-fn push<T>(series: &mut VecDeque<T>, value: T) {
-    if series.len() == HISTORY_SAMPLES {
-        series.pop_front();
-    }
-    series.push_back(value);
-}
-
 impl History {
-    /// Runs until the broker stops. All nodes take their samples at the same times of the clock, so that they can be added.
+    /// Runs until the broker stops.
     pub async fn record(&self, context: RequestContext<'_>) {
         let node = context.node;
-        let interval_ms = i64::try_from(HISTORY_INTERVAL.as_millis()).expect("some seconds");
-        let mut before = (node.env.monotonic(), node.metrics.data.totals());
+        let mut replicas = Replicas::default();
+        let mut traffic = readings::traffic(node);
+        let mut meter = Meter::new(node.env.monotonic());
         loop {
-            let now_ms = node.env.now_ms();
-            let time_ms = ((now_ms + interval_ms / 10).div_euclid(interval_ms) + 1) * interval_ms;
-            pause(Duration::from_millis(time_ms.abs_diff(now_ms))).await;
-            let now = (node.env.monotonic(), node.metrics.data.totals());
-            let groups = timeout(
-                GROUP_METRICS_WAIT_MAX,
-                groups::lag(context, &node.monitoring.end_offsets),
-            )
-            .await;
-            let mut groups = groups.ok().and_then(Result::ok);
-            // The right to describe a group is enough to read its history.
-            for group in groups.iter_mut().flatten() {
-                group.retain_assigned(|_| !node.config.is_secured());
+            let time_ms = next_sample(node).await;
+            let now = node.env.monotonic();
+            let before = std::mem::replace(&mut traffic, readings::traffic(node));
+            meter.add(std::array::from_fn(|at| {
+                traffic[at].saturating_sub(before[at])
+            }));
+            replicas.observe(context, now);
+            let groups = lags(context).await;
+            for resolution in Resolution::ALL {
+                if time_ms % resolution.interval_ms() == 0 {
+                    replicas.end_interval(resolution, now);
+                    let rates = meter.take_rates(resolution, now);
+                    let slot = Slot {
+                        time_ms,
+                        resolution,
+                    };
+                    self.add(context, slot, rates, &replicas, groups.as_deref());
+                }
             }
-            let (mut recorded, elapsed) = (self.lock(), now.0.saturating_sub(before.0));
-            recorded.add_partitions(context, elapsed);
-            let lag = recorded.add_lags(groups);
-            push(
-                &mut recorded.samples,
-                Sample {
-                    time_ms,
-                    lag,
-                    ..flow(before.1, now.1, elapsed)
-                },
-            );
-            before = now;
         }
     }
 
-    pub(super) fn samples(&self) -> Vec<Sample> {
-        self.lock().samples.iter().copied().collect()
+    fn add(
+        &self,
+        context: RequestContext<'_>,
+        slot: Slot,
+        traffic: Row<3>,
+        replicas: &Replicas,
+        groups: Option<&[GroupLag]>,
+    ) {
+        let (node, image) = (context.node, context.node.image());
+        let mebibytes = (node.config.limits.memory >> 20).min(HISTORY_MEBIBYTES_MAX);
+        let mebibytes = usize::try_from(mebibytes).expect("it was limited");
+        let own = readings::node(context, traffic, groups);
+        let (topics, queues) = (replicas.topics(&image), replicas.queues(node, &image));
+        let lags = readings::groups(groups.unwrap_or_default());
+
+        let mut recorded = self.lock();
+        recorded.node.insert(slot, own);
+        recorded
+            .topics
+            .retain(|id| image.topic_by_id(*id).is_some());
+        recorded.topics.insert(slot, &topics, mebibytes);
+        recorded
+            .queues
+            .retain(|id| image.topic_by_id(*id).is_some());
+        recorded
+            .queues
+            .insert(slot, &queues, mebibytes / HISTORY_MEBIBYTES_PER_QUEUE);
+        recorded
+            .groups
+            .insert(slot, &lags, mebibytes.max(HISTORY_GROUPS_MIN));
+        if slot.resolution == Resolution::Fine {
+            recorded.rates = replicas.records_per_second();
+            recorded.stalls.has_transactions = image.topic(TRANSACTIONS_TOPIC).is_some();
+            if let Some(groups) = groups {
+                let limit = mebibytes * HISTORY_STALLS_PER_MEBIBYTE;
+                recorded.stalls.observe(groups, node.env.monotonic(), limit);
+            }
+        }
+    }
+
+    pub(super) fn recording(
+        &self,
+        node: &NodeContext,
+        subject: &HistorySubject,
+        range: HistoryRange,
+    ) -> Recording {
+        let (image, recorded) = (node.image(), self.lock());
+        let period = (range, node.env.now_ms());
+        let id = |name: &str| image.topic(name).map(|topic| topic.topic.id);
+        match subject {
+            HistorySubject::Node => Recording {
+                points: points(&recorded.node, period),
+                is_left_out: false,
+            },
+            HistorySubject::Topic(name) => recording(&recorded.topics, id(name).as_ref(), period),
+            HistorySubject::Queue(name) => recording(&recorded.queues, id(name).as_ref(), period),
+            HistorySubject::Group(name) => recording(&recorded.groups, Some(name), period),
+        }
+    }
+
+    /// For nodes below feature level 24.
+    pub(super) fn samples(&self, now_ms: i64) -> Vec<Sample> {
+        let rows = self.lock().node.rows(HistoryRange::Hour, now_ms);
+        let rate = |value: f32| f64::from(value.max(0.0));
+        let sample =
+            |(time_ms, [_, records_in, bytes_in, bytes_out, lag, ..]): (_, Row<8>)| Sample {
+                time_ms,
+                records_in: rate(records_in),
+                bytes_in: rate(bytes_in),
+                bytes_out: rate(bytes_out),
+                lag: whole(lag.into()),
+            };
+        rows.into_iter().map(sample).collect()
+    }
+
+    /// For nodes below feature level 24.
+    pub(super) fn lag_of(&self, group: &str, now_ms: i64) -> LagHistory {
+        let recorded = self.lock();
+        let series = recorded.groups.get(group).into_iter();
+        let rows = series.flat_map(|series| series.rows(HistoryRange::Hour, now_ms));
+        rows.map(|(time_ms, [lag])| (time_ms, whole(lag.into())))
+            .collect()
     }
 
     pub(super) fn records_per_second(&self, partition: GroupId) -> f64 {
-        self.lock()
-            .partitions
-            .get(&partition)
-            .map_or(0.0, |it| it.1)
+        let rate = self.lock().rates.get(&partition).copied();
+        rate.map_or(0.0, f64::from)
     }
 
-    pub(super) fn lag_of(&self, group: &str) -> LagHistory {
-        let recorded = self.lock();
-        let lags = recorded
-            .lags
-            .get(group)
-            .into_iter()
-            .flat_map(|it| it.iter().rev());
-        recorded
-            .samples
-            .iter()
-            .rev()
-            .zip(lags)
-            .map(|(sample, lag)| (sample.time_ms, (*lag).into()))
-            .collect()
+    pub(super) fn stalls(&self, group: &GroupLag, now: Duration) -> Vec<StalledPartition> {
+        self.lock().stalls.of(group, now)
     }
 
     fn lock(&self) -> MutexGuard<'_, Recorded> {
@@ -94,68 +149,66 @@ impl History {
     }
 }
 
-fn flow([produced, fetched]: [Amount; 2], now: [Amount; 2], elapsed: Duration) -> Sample {
-    Sample {
-        records_in: rate(produced.records, now[0].records, elapsed),
-        bytes_in: rate(produced.bytes, now[0].bytes, elapsed),
-        bytes_out: rate(fetched.bytes, now[1].bytes, elapsed),
-        ..Sample::default()
+/// Waits for the time of a sample, and returns it. It skips a sample if the clock has jumped, or the process was stopped.
+async fn next_sample(node: &NodeContext) -> i64 {
+    let interval_ms = Resolution::Fine.interval_ms();
+    loop {
+        let now_ms = node.env.now_ms();
+        let time_ms = ((now_ms + interval_ms / 10).div_euclid(interval_ms) + 1) * interval_ms;
+        pause(Duration::from_millis(time_ms.abs_diff(now_ms))).await;
+        if (node.env.now_ms() - time_ms).abs() < interval_ms / 2 {
+            return time_ms;
+        }
     }
 }
 
-impl Recorded {
-    fn add_partitions(&mut self, context: RequestContext<'_>, elapsed: Duration) {
-        let known = context
-            .node
-            .router
-            .status()
-            .into_iter()
-            .filter(|(_, it)| it.high_watermark.is_some());
-        self.partitions = known
-            .map(|(group, status)| {
-                let end = status.readable_end.get();
-                (
-                    group,
-                    (
-                        end,
-                        self.partitions
-                            .get(&group)
-                            .map_or(0.0, |before| rate(before.0, end, elapsed)),
-                    ),
-                )
-            })
-            .collect();
+/// `None` if the coordinators do not respond.
+async fn lags(context: RequestContext<'_>) -> Option<Vec<GroupLag>> {
+    let asking = groups::lag(context, &context.node.monitoring.end_offsets);
+    let mut groups = timeout(GROUP_METRICS_WAIT_MAX, asking).await.ok()?.ok()?;
+    // The right to describe a group is enough to read its history.
+    for group in &mut groups {
+        group.retain_assigned(|_| !context.node.config.is_secured());
     }
+    Some(groups)
+}
 
-    /// Returns the sum. A lag that is unknown keeps its last value, and so do all if the coordinators have not responded.
-    fn add_lags(&mut self, groups: Option<Vec<GroupLag>>) -> u64 {
-        let Some(groups) = groups else {
-            self.lags
-                .values_mut()
-                .for_each(|it| push(it, it.back().copied().unwrap_or(0)));
-            return self.samples.back().map_or(0, |it| it.lag);
+fn recording<K: Ord + Clone, const N: usize>(
+    table: &Table<K, N>,
+    key: Option<&K>,
+    period: (HistoryRange, i64),
+) -> Recording {
+    let series = key.and_then(|key| table.get(key));
+    Recording {
+        points: series.map_or_else(Vec::new, |series| points(series, period)),
+        is_left_out: series.is_none() && table.has_left_out(),
+    }
+}
+
+fn points<const N: usize>(series: &Series<N>, (range, now_ms): (HistoryRange, i64)) -> Vec<Point> {
+    let known = |value: &f32| (!value.is_nan()).then_some(f64::from(*value));
+    let point = |(time_ms, row): (i64, Row<N>)| {
+        // Only the row of a group has no coverage.
+        let (coverage, values) = if N == 1 {
+            (1.0, &row[..])
+        } else {
+            (row[0], &row[1..])
         };
-        let mut lags = BTreeMap::from_iter(groups.iter().map(|it| (&it.group, it.unread())));
-        let sum = lags.values().flatten().sum();
-        self.lags.retain(|group, series| {
-            let Some(lag) = lags.remove(group) else {
-                return false;
-            };
-            push(
-                series,
-                lag.map(narrow).or(series.back().copied()).unwrap_or(0),
-            );
-            true
-        });
-        let new = lags
-            .into_iter()
-            .filter_map(|(group, lag)| Some((group.clone(), VecDeque::from([narrow(lag?)]))));
-        self.lags
-            .extend(new.take(HISTORY_GROUPS_MAX - self.lags.len()));
-        sum
-    }
+        Point {
+            time_ms,
+            coverage: coverage.into(),
+            values: values.iter().map(known).collect(),
+        }
+    };
+    series.rows(range, now_ms).into_iter().map(point).collect()
 }
 
-fn narrow(lag: u64) -> u32 {
-    u32::try_from(lag).unwrap_or(u32::MAX)
+/// A recorded count as an integer.
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "the cast saturates, and a count is not negative"
+)]
+pub fn whole(count: f64) -> u64 {
+    count as u64
 }

@@ -6,8 +6,13 @@ mod end_offsets;
 pub mod health;
 mod history;
 mod in_sync;
+mod readings;
+pub mod resources;
+mod series;
+mod stalls;
 mod state;
 pub mod usage;
 
+pub use history::whole;
 pub use state::Behind;
 pub(crate) use state::{EndOffsets, Monitoring, TopicSize, TopicSizes};

@@ -1,7 +1,8 @@
 //! What the background tasks of the monitoring keep. The context of the node has it, so it must not depend on that.
 
+use super::series::{Series, Table};
+use super::stalls::Stalls;
 use laminarmq_broker_node::cluster::LogBound;
-use laminarmq_broker_node::cluster::control::usage::Sample;
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::{GroupId, Offset};
 use std::collections::{BTreeMap, VecDeque};
@@ -58,9 +59,13 @@ pub struct History(pub(super) Mutex<Recorded>);
 
 #[derive(Debug, Default)]
 pub(super) struct Recorded {
-    pub(super) samples: VecDeque<Sample>,
-    /// The end offset of each local replica at the last sample, and its growth per second.
-    pub(super) partitions: BTreeMap<GroupId, (u64, f64)>,
-    /// The newest lag of each group belongs to the newest sample.
-    pub(super) lags: BTreeMap<String, VecDeque<u32>>,
+    /// A row has the coverage and then the values of its `HistorySubject`.
+    pub(super) node: Series<8>,
+    pub(super) topics: Table<Uuid, 4>,
+    pub(super) queues: Table<Uuid, 5>,
+    /// Without a coverage, because a group has one coordinator.
+    pub(super) groups: Table<String, 1>,
+    pub(super) stalls: Stalls,
+    /// The records per second of each local replica, in the last interval.
+    pub(super) rates: BTreeMap<GroupId, f32>,
 }

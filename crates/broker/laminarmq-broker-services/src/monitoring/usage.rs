@@ -1,13 +1,15 @@
 //! Reports the sizes and rates of the partitions that this node leads, and the lag of the groups that it coordinates.
 
+use super::resources;
 use crate::disks::freed_space;
-use crate::security::access::{Cluster, Group, Topic, op};
+use crate::security::access::{Cluster, Denied, Group, Topic, op};
 use crate::{NodeContext, RequestContext, groups};
 use laminarmq_broker_node::cluster::control::ControlError;
 use laminarmq_broker_node::cluster::control::usage::{
-    GroupUsage, LogUsage, NodeUsage, UsageRequest,
+    GroupQuery, GroupUsage, HistorySubject, LogUsage, NodeUsage, StalledPartition, UsageRequest,
 };
 use laminarmq_broker_node::limits::api::LISTED_MAX;
+use laminarmq_core::groups::GroupLag;
 use laminarmq_core::metadata::TopicImage;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -17,17 +19,21 @@ pub(crate) async fn handle(
     request: UsageRequest,
 ) -> Result<Value, ControlError> {
     let (node, history) = (context.node, &context.node.monitoring.history);
+    let now_ms = node.env.now_ms();
+    let may_describe_node = || context.permit(op::Describe, Cluster);
     Ok(match request {
-        UsageRequest::Node => json!(
-            context
-                .permit(op::Describe, Cluster)
-                .map(|_| of_node(node))?
-        ),
-        UsageRequest::History => json!(
-            context
-                .permit(op::Describe, Cluster)
-                .map(|_| history.samples())?
-        ),
+        UsageRequest::Node => json!(may_describe_node().map(|_| of_node(node))?),
+        UsageRequest::History => json!(may_describe_node().map(|_| history.samples(now_ms))?),
+        UsageRequest::Resources => json!(may_describe_node().map(|_| resources::of_node(node))?),
+        UsageRequest::Replicas(query) => {
+            may_describe_node()?;
+            json!(resources::replicas(context, node.node_id, &query))
+        }
+        UsageRequest::Recording(subject, range) => {
+            permit_history(context, &subject)?;
+            json!(history.recording(node, &subject, range))
+        }
+        UsageRequest::Stalls(group) => json!(stalls(context, &group).await?),
         UsageRequest::Topics {
             first,
             last,
@@ -49,20 +55,41 @@ pub(crate) async fn handle(
             search,
             limit,
         } => {
-            let is_wanted = |name: &str| after.as_deref() < Some(name) && matches(name, &search);
-            json!(of_groups(context, is_wanted, None, limit).await?)
+            let query = GroupQuery {
+                after: after.map(|name| (0, name)),
+                search,
+                limit,
+                ..GroupQuery::default()
+            };
+            json!(of_groups(context, &query, None).await?)
         }
+        UsageRequest::SortedGroups(query) => json!(of_groups(context, &query, None).await?),
         UsageRequest::GroupsOfTopic(topic) => {
             context.permit(op::Describe, Topic(&topic))?;
-            json!(of_groups(context, |_| true, Some(&topic), LISTED_MAX + 1).await?)
+            let query = GroupQuery {
+                limit: LISTED_MAX + 1,
+                ..GroupQuery::default()
+            };
+            json!(of_groups(context, &query, Some(&topic)).await?)
         }
         UsageRequest::FreedBy(deletions) => json!(freed_space::preview(context, deletions).await?),
-        UsageRequest::GroupHistory(group) => json!(
-            context
-                .permit(op::Describe, Group(&group))
-                .map(|_| history.lag_of(&group))?
-        ),
+        UsageRequest::GroupHistory(group) => {
+            context.permit(op::Describe, Group(&group))?;
+            json!(history.lag_of(&group, now_ms))
+        }
     })
+}
+
+/// The history of a subject needs the rights that its description needs.
+pub fn permit_history(context: RequestContext<'_>, subject: &HistorySubject) -> Result<(), Denied> {
+    let topic = |name: &str| context.permit(op::Describe, Topic(name)).map(|_| ());
+    let group = |name: &str| context.permit(op::Describe, Group(name)).map(|_| ());
+    match subject {
+        HistorySubject::Node => context.permit(op::Describe, Cluster).map(|_| ()),
+        HistorySubject::Topic(name) => topic(name),
+        HistorySubject::Queue(name) => topic(name).and_then(|()| group(name)),
+        HistorySubject::Group(name) => group(name),
+    }
 }
 
 /// Whether a name contains the text, in either case.
@@ -133,40 +160,82 @@ fn of_partitions<'a>(
         })
 }
 
-async fn of_groups(
-    context: RequestContext<'_>,
-    is_wanted: impl Fn(&str) -> bool,
-    topic: Option<&str>,
-    limit: usize,
-) -> Result<Vec<GroupUsage>, ControlError> {
-    let mut listed = groups::list(context)
-        .await
-        .map_err(ControlError::unavailable)?;
-    listed.retain(|it| is_wanted(&it.group));
-    listed.sort_unstable_by(|a, b| a.group.cmp(&b.group));
+/// Without the topics that members only name, unless the caller may describe them.
+async fn visible_lags(context: RequestContext<'_>) -> Result<Vec<GroupLag>, ControlError> {
     let mut lags = groups::lag(context, &context.node.monitoring.end_offsets)
         .await
         .map_err(ControlError::unavailable)?;
     for lag in &mut lags {
         lag.retain_assigned(|name| context.may(op::Describe, Topic(name)).is_some());
     }
+    Ok(lags)
+}
+
+async fn stalls(
+    context: RequestContext<'_>,
+    group: &str,
+) -> Result<Vec<StalledPartition>, ControlError> {
+    context.permit(op::Describe, Group(group))?;
+    let lags = visible_lags(context).await?;
+    let Some(mut lag) = lags.into_iter().find(|lag| lag.group == group) else {
+        return Ok(Vec::new());
+    };
+    lag.topics
+        .retain(|name, _| context.may(op::Describe, Topic(name)).is_some());
+    let node = context.node;
+    Ok(node.monitoring.history.stalls(&lag, node.env.monotonic()))
+}
+
+async fn of_groups(
+    context: RequestContext<'_>,
+    query: &GroupQuery,
+    topic: Option<&str>,
+) -> Result<Vec<GroupUsage>, ControlError> {
+    let mut listed = groups::list(context)
+        .await
+        .map_err(ControlError::unavailable)?;
+    listed.retain(|listing| matches(&listing.group, &query.search));
+    let mut lags = visible_lags(context).await?;
     if let Some(topic) = topic {
         for lag in &mut lags {
             lag.topics.retain(|name, _| name == topic);
         }
         lags.retain(|lag| !lag.topics.is_empty());
     }
-    let lags = BTreeMap::from_iter(lags.iter().map(|it| (&it.group, it)));
+    let lags = BTreeMap::from_iter(lags.iter().map(|lag| (&lag.group, lag)));
     listed.retain(|listing| topic.is_none() || lags.contains_key(&listing.group));
-    let usage = listed.into_iter().take(limit).map(|it| {
-        let lag = lags.get(&it.group);
+    let (history, now) = (
+        &context.node.monitoring.history,
+        context.node.env.monotonic(),
+    );
+    let usage = listed.into_iter().map(|listing| {
+        let lag = lags.get(&listing.group);
+        let stalls = lag.into_iter().flat_map(|lag| history.stalls(lag, now));
         GroupUsage {
-            state: it.state.as_str().to_owned(),
-            members: lag.map_or(0, |it| it.members),
+            state: listing.state.as_str().to_owned(),
+            members: lag.map_or(0, |lag| lag.members),
             lag: lag.and_then(|lag| lag.after_commits()),
             unread: lag.and_then(|lag| lag.unread()),
-            name: it.group,
+            stalled_seconds: stalls.map(|stall| stall.seconds).max(),
+            name: listing.group,
         }
     });
-    Ok(usage.collect())
+    Ok(first_groups(usage.collect(), query))
+}
+
+/// The first groups that follow the previous page and are stalled for long enough, in the order of the query.
+pub fn first_groups(mut groups: Vec<GroupUsage>, query: &GroupQuery) -> Vec<GroupUsage> {
+    let order = query.order;
+    let after = query.after.as_ref();
+    let after = after.map(|(unread, name)| order.key(Some(*unread), name));
+    groups.retain(|group| {
+        after < Some(order.key(group.unread, &group.name))
+            && group.stalled_seconds >= query.stalled_seconds_min
+    });
+    groups.sort_unstable_by(|one, other| {
+        let key = order.key(one.unread, &one.name);
+        key.cmp(&order.key(other.unread, &other.name))
+    });
+    groups.truncate(query.limit);
+    groups
 }

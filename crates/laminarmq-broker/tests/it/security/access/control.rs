@@ -12,7 +12,9 @@ use laminarmq_broker::control::queues::{
 use laminarmq_broker::control::restores::RestoreRequest;
 use laminarmq_broker::control::shares::{ShareAction, ShareRequest};
 use laminarmq_broker::control::tokens::{PublicKey, TokenRequest, TokenVerifier};
-use laminarmq_broker::control::usage::UsageRequest;
+use laminarmq_broker::control::usage::{
+    GroupQuery, HistoryRange, HistorySubject, ReplicaQuery, UsageRequest,
+};
 use laminarmq_broker::control::{ControlError, NodeId, NodeState, Request, Subject};
 use laminarmq_core::metadata::Operation::{Alter, ClusterAction, Delete, Describe, Read, Write};
 use laminarmq_core::metadata::ResourceType::{Cluster, Group, Topic};
@@ -39,7 +41,13 @@ fn needs(request: &Request) -> Needs {
         | Request::Backup(BackupRequest::AwaitPoint(_))
         | Request::Connections { .. }
         | Request::Explain(ExplainRequest::StoredFlaws | ExplainRequest::Flaw(_))
-        | Request::Usage(UsageRequest::Node | UsageRequest::History)
+        | Request::Usage(
+            UsageRequest::Node
+            | UsageRequest::History
+            | UsageRequest::Resources
+            | UsageRequest::Replicas(_)
+            | UsageRequest::Recording(HistorySubject::Node, _),
+        )
         | Request::Token(TokenRequest::List | TokenRequest::Adoption)
         | Request::Explain(ExplainRequest::Decision(Question {
             principal: Some(_), ..
@@ -78,12 +86,24 @@ fn needs(request: &Request) -> Needs {
             | QueueAction::Purge => return Needs::TopicAndGroup(Read),
         },
         Request::Discard { .. } => (Delete, Topic),
-        Request::Usage(UsageRequest::Partitions(_) | UsageRequest::GroupsOfTopic(_)) => {
-            (Describe, Topic)
-        }
-        Request::Usage(UsageRequest::GroupHistory(_)) => (Describe, Group),
         Request::Usage(
-            UsageRequest::Topics { .. } | UsageRequest::Groups { .. } | UsageRequest::FreedBy(_),
+            UsageRequest::Partitions(_)
+            | UsageRequest::GroupsOfTopic(_)
+            | UsageRequest::Recording(HistorySubject::Topic(_), _),
+        ) => (Describe, Topic),
+        Request::Usage(UsageRequest::Recording(HistorySubject::Queue(_), _)) => {
+            return Needs::TopicAndGroup(Describe);
+        }
+        Request::Usage(
+            UsageRequest::GroupHistory(_)
+            | UsageRequest::Stalls(_)
+            | UsageRequest::Recording(HistorySubject::Group(_), _),
+        ) => (Describe, Group),
+        Request::Usage(
+            UsageRequest::Topics { .. }
+            | UsageRequest::Groups { .. }
+            | UsageRequest::SortedGroups(_)
+            | UsageRequest::FreedBy(_),
         )
         | Request::EndSession { .. }
         | Request::ApiAddress
@@ -98,6 +118,29 @@ fn needs(request: &Request) -> Needs {
             return Needs::NodeKey;
         }
     })
+}
+
+fn history_requests() -> [Request; 8] {
+    let recording = |subject| UsageRequest::Recording(subject, HistoryRange::Day);
+    let replicas = ReplicaQuery {
+        after: None,
+        search: String::new(),
+        limit: 9,
+    };
+    [
+        recording(HistorySubject::Node),
+        recording(HistorySubject::Topic(SECRET.to_owned())),
+        recording(HistorySubject::Queue(SECRET.to_owned())),
+        recording(HistorySubject::Group(SECRET.to_owned())),
+        UsageRequest::SortedGroups(GroupQuery {
+            limit: 9,
+            ..GroupQuery::default()
+        }),
+        UsageRequest::Stalls(SECRET.to_owned()),
+        UsageRequest::Resources,
+        UsageRequest::Replicas(replicas),
+    ]
+    .map(Request::Usage)
 }
 
 fn requests() -> Vec<Request> {
@@ -284,6 +327,7 @@ async fn each_control_request_needs_a_login_and_its_right() {
     for request in [
         requests(),
         disk_requests(),
+        history_requests().into(),
         backup_and_mirror_requests(),
         queue_requests(),
     ]

@@ -1,0 +1,131 @@
+//! Reports the memory shares and the replicas of a node.
+
+use super::usage::matches;
+use crate::security::access::{Topic, op};
+use crate::{NodeContext, RequestContext, metadata};
+use laminarmq_broker_node::cluster::control::usage::{
+    MemoryShare, ReplicaQuery, ReplicaUsage, Resources,
+};
+use laminarmq_broker_node::config::Memory;
+use laminarmq_broker_node::limits::api::LISTED_MAX;
+use laminarmq_broker_node::limits::{MEMORY_FIXED_BYTES, PARTITION_MEMORY_BYTES};
+use laminarmq_broker_node::metrics::resident_bytes;
+use tokio::sync::Semaphore;
+
+pub(super) fn of_node(node: &NodeContext) -> Resources {
+    Resources {
+        memory_bytes: node.config.limits.memory,
+        resident_bytes: resident_bytes(),
+        shares: shares(node),
+        connections: node.clients.admission.count(),
+        connections_max: node.clients.limit.connections,
+    }
+}
+
+/// The bytes of a budget that are in use.
+pub fn taken(semaphore: &Semaphore, limit: u32) -> u64 {
+    u64::from(limit).saturating_sub(semaphore.available_permits() as u64)
+}
+
+/// The shares that are limited in bytes, without those of features that are off.
+fn shares(node: &NodeContext) -> Vec<MemoryShare> {
+    let (limits, memory, metrics) = (&node.config.limits, &node.memory, &node.metrics);
+    let (budgets, catalog, tiers) = (
+        &node.budgets,
+        &node.schemas.catalog,
+        node.tiering.counters(),
+    );
+    let budget = |semaphore: &Semaphore, limit| (taken(semaphore, limit), u64::from(limit));
+    let partitions = |count: usize| count as u64 * PARTITION_MEMORY_BYTES;
+    let replicas = node
+        .router
+        .shards()
+        .iter()
+        .map(|shard| shard.partitions)
+        .sum();
+    let schema_bytes = catalog.read().bytes() as u64;
+    let counted = [
+        (
+            "requests",
+            budget(&budgets.frame_bytes, limits.bytes_in_flight),
+        ),
+        (
+            "fetch_responses",
+            budget(&budgets.fetch_bytes, limits.fetch_bytes_in_flight),
+        ),
+        (
+            "fetch_sessions",
+            budget(&budgets.session_bytes, memory.session_bytes),
+        ),
+        (
+            "partitions",
+            (partitions(replicas), partitions(limits.partitions)),
+        ),
+        ("groups", metrics.group_memory.usage()),
+        ("producers", metrics.producer_memory.usage()),
+        ("transactions", metrics.transaction_memory.usage()),
+        ("schemas", (schema_bytes, catalog.bytes_max() as u64)),
+        ("tier_cache", (tiers.cache_bytes, tiers.cache_bytes_max)),
+    ];
+    let uncounted = [
+        ("program", MEMORY_FIXED_BYTES),
+        ("queues", Memory::of_queues(&node.config)),
+        ("tail_cache", limits.tail_cache_bytes),
+        (
+            "index_cache",
+            Memory::caches_of_shard(&node.config, 1).index_bytes,
+        ),
+        ("journal", Memory::of_pieces(&node.config) as u64),
+        ("compaction", memory.compaction_bytes),
+        ("backup", memory.backup_bytes as u64),
+    ];
+    let share = |name: &str, used_bytes, limit_bytes| MemoryShare {
+        name: name.to_owned(),
+        limit_bytes,
+        used_bytes,
+    };
+    let counted = counted.map(|(name, (used, limit))| share(name, Some(used), limit));
+    let uncounted = uncounted.map(|(name, limit)| share(name, None, limit));
+    let all = counted.into_iter().chain(uncounted);
+    all.filter(|share| share.limit_bytes > 0).collect()
+}
+
+/// The replicas that the metadata places on a node, by topic and partition. Only of topics that the caller may describe.
+pub fn replicas(context: RequestContext<'_>, node: i32, query: &ReplicaQuery) -> Vec<ReplicaUsage> {
+    let image = context.node.image();
+    let after = query
+        .after
+        .as_ref()
+        .map(|(topic, number)| (&**topic, *number));
+    let mut topics = Vec::from_iter(image.topics().filter(|topic| {
+        let name = &*topic.topic.name;
+        after < Some((name, i32::MAX)) && matches(name, &query.search)
+    }));
+    topics.sort_unstable_by_key(|topic| &topic.topic.name);
+    let limit = query.limit.min(LISTED_MAX + 1);
+    let mut rows = Vec::new();
+    for topic in topics {
+        let Some(permit) = context.may_in(&image, op::Describe, Topic(&**topic)) else {
+            continue;
+        };
+        let (name, placed) = (&topic.topic.name, &topic.topic.partitions);
+        let states = metadata::describe_partitions(context, permit, 0..placed.len());
+        for ((partition, placed), state) in (0..).zip(placed).zip(states) {
+            if rows.len() == limit {
+                return rows;
+            }
+            if after < Some((name, partition)) && state.replicas.contains(&node) {
+                let route = context.node.router.route(placed.group);
+                let local = route.filter(|_| node == context.node.node_id);
+                rows.push(ReplicaUsage {
+                    topic: name.clone(),
+                    partition,
+                    leader: state.leader.ok().map(|(leader, _)| leader),
+                    is_in_sync: state.in_sync.contains(&node),
+                    bytes: local.map(|route| route.watch.status().log_bytes),
+                });
+            }
+        }
+    }
+    rows
+}
