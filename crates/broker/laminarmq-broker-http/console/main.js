@@ -10,6 +10,7 @@ import { currentSession, logOut, loginForm, loginMethods } from "./login.js";
 import { mirrorPage, mirrorsPage } from "./mirrors.js";
 import { nodePage, nodesPage } from "./nodes.js";
 import { overviewPage } from "./overview.js";
+import { checkRightsOf } from "./permissions.js";
 import { queuePage } from "./queue.js";
 import { queuesPage } from "./queues.js";
 import { subjectPage, subjectsPage } from "./schemas.js";
@@ -60,6 +61,7 @@ async function admit() {
   const methods = await loginMethods();
   const found = await currentSession(methods);
   if (found) {
+    checkRightsOf(found);
     const exit = button("Log out", () => logOut().then(forgetSession), "small");
     const name = found.has_logins ? found.principal : `node ${found.node}`;
     update(part("#session"), name, methods.length > 0 && exit);
