@@ -107,7 +107,9 @@ def retry_and_cancel_paused_restores(console, node, backup):
     restore_of(console, "cancelled").get_by_role("button", name="Cancel restore").click()
     console.submit("Delete topic")
     expect(restore_of(console, "cancelled")).to_have_count(0)
-    with console.page.expect_response(lambda response: response.request.method == "POST") as retry:
+    with console.page.expect_response(
+        lambda response: response.request.method == "POST" and response.url.endswith("/restores")
+    ) as retry:
         restore_of(console, "retried").get_by_role("button", name="Try again").click()
     assert retry.value.json()["continues"] and retry.value.json()["point"] == point
     for path, content in runs.items():
@@ -187,6 +189,7 @@ def test_a_topic_is_backed_up_and_restored(tmp_path, size):
             log_in(console, viewer)
             console.sees("1 that this user may not describe")
             expect(console.page.get_by_role("heading", name="Restore points").locator("..")).to_contain_text("Alter")
+            expect(console.page.get_by_role("button", name="Back up now")).to_have_attribute("aria-disabled", "true")
             console.errors.clear()
             console.check("backups-viewer")
 

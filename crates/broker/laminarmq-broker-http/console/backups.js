@@ -21,6 +21,7 @@ import { bytes, count, duration, time } from "./format.js";
 import { live } from "./live.js";
 import { needing } from "./permissions.js";
 import { restoreList, restoreTopic } from "./restore.js";
+import { asBlocksOnPhones } from "./traits.js";
 import { withUnit } from "./units.js";
 
 /** The number of deleted topics that a row shows before it is unfolded. */
@@ -277,9 +278,7 @@ function pointTable(points, restore) {
       ),
       ["Alter", "cluster"],
     );
-  const damages = points.filter((row) => row.damage);
-  return [
-    damages.length > 0 && problem(`Point ${damages[0].point} is damaged: ${damages[0].damage}.`),
+  const rows = asBlocksOnPhones(
     table("Restore points", points, "There is no restore point yet.", [
       ["Point", (row) => row.point],
       ["State", stateBadges],
@@ -288,6 +287,14 @@ function pointTable(points, restore) {
       ["Deleted topics", (row) => deletedTopics(row, restore), "wrap"],
       ["", restoreButton, "actions"],
     ]),
+  );
+  // On a phone, each cell is shown with its title.
+  for (const cell of rows.querySelectorAll("td:empty, .actions"))
+    cell.removeAttribute("data-title");
+  const damages = points.filter((row) => row.damage);
+  return [
+    damages.length > 0 && problem(`Point ${damages[0].point} is damaged: ${damages[0].damage}.`),
+    rows,
     points.some((row) => row.state === "partial") &&
       hint("In a partial point, some partitions are older than its time, or missing."),
     points.length > 0 &&
@@ -307,6 +314,7 @@ const stateBadges = ({ state, kept }) => [
  * @param {(values: Values) => unknown} restore
  */
 function deletedTopics({ deleted_topics: names, point }, restore) {
+  if (names.length === 0) return null;
   const buttons = names.map((source) =>
     needing(
       button(
