@@ -130,6 +130,7 @@ def single_jobs(console, queue):
 
 def pause(console, queue):
     console.press("Pause")
+    console.sees("Paused mails.")
     console.sees("The queue is paused")
     queue.send("after the pause")
     assert queue.receive() == []

@@ -51,6 +51,20 @@ const listOf = (targets) => partitionList(targets.map((target) => target.partiti
 const isCompacted = ({ retention }) => retention?.cleanup_policy.includes("compact") ?? true;
 
 /**
+ * Only a JSON document may differ in its spacing. `key_text` would also read any other text as a
+ * number or a prefix, and so find another key.
+ * @param {Part} key
+ * @returns {Query}
+ */
+function keyFilter(key) {
+  const text = key.value ?? "";
+  // An empty parameter would be left out of the request.
+  if (bytesOf(key)?.length === 0) return { key_text: '""' };
+  if (key.isEncoded) return /^\s*[{[].*[\]}]\s*$/s.test(text) ? { key_text: text } : { key: text };
+  return { key_base64: toBase64(bytesOf(key) ?? new Uint8Array()), decode: "false" };
+}
+
+/**
  * The partitions take turns, so that the newest records of each are searched in time.
  * @param {Draft} draft
  * @param {number[]} partitions
@@ -59,9 +73,7 @@ const isCompacted = ({ retention }) => retention?.cleanup_policy.includes("compa
  */
 async function findKey({ topic, key }, partitions, closed) {
   const signal = withDeadline(closed);
-  const filter = key.isEncoded
-    ? { key_text: key.value ?? "" }
-    : { key_base64: toBase64(bytesOf(key) ?? new Uint8Array()), decode: "false" };
+  const filter = keyFilter(key);
   const waiting = partitions.map((partition) => ({
     partition,
     reading: new Reading(topic, { kind: "end" }, { ...filter, partition }),
@@ -188,7 +200,7 @@ async function plan(draft, closed) {
  * @returns {{key: Part, headers: LogRecord["headers"]} | undefined}
  */
 export function storedKey(key, { latest }) {
-  if (!key.isEncoded || !latest?.key_decoded) return undefined;
+  if (!key.isEncoded || !latest) return undefined;
   const headers = latest.headers.filter((header) => header.key === "__key_schema_id");
   return { key: keyOf(latest), headers };
 }
