@@ -88,9 +88,10 @@ def test_data_with_a_field_named_value_stays_whole(node):
         (gzip.compress(b"a\n1\n"), {"size": 1000}, 413, "decompress it"),
         (b"a\n1\n", {"size": 65 << 20}, 413, "64 MiB"),
         (b"a\n1", {"size": 1000}, 413, "too large for one request"),
+        (b",".join(b"n%01000d" % at for at in range(60)) + (b"\na" + b",b" * 59) * 99, {}, 413, "too large as JSON"),
         (b"a\n1\n", {"cursor": "e30="}, 400, "invalid cursor"),
     ],
-    ids=range(9),
+    ids=range(10),
 )
 def test_a_file_that_cannot_be_read_gets_the_reason(node, data, options, status, words):
     got, detail = error_of(node, PREVIEW, data, name="a.csv", **options)

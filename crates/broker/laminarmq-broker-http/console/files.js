@@ -1,90 +1,75 @@
-// Reads the files that users choose.
+// Has the broker read the files that users choose, with the code of `laminarmq produce`.
 
+import { hasStatus, path, request, withQuery } from "./api.js";
 import { bytes } from "./format.js";
-import { jsonParts, tryParse } from "./json.js";
 
-const FILE_BYTES_MAX = 64 << 20;
-
-/**
- * Takes UTF-8, and UTF-16 with a byte order mark.
- * @param {File} file
- */
-export async function readText(file) {
-  if (file.size > FILE_BYTES_MAX) {
-    throw new Error(`The file is larger than ${bytes(FILE_BYTES_MAX)}. Use the command line.`);
-  }
-  const data = new Uint8Array(await file.arrayBuffer());
-  const encoding = { "255,254": "utf-16le", "254,255": "utf-16be" }[data.subarray(0, 2).join()];
-  try {
-    return new TextDecoder(encoding ?? "utf-8", { fatal: true }).decode(data);
-  } catch {
-    throw new Error("The file is not text in UTF-8 or UTF-16. Save it as UTF-8, uncompressed.");
-  }
-}
+/** With the head of the file, such a part passes nginx, whose default limit is 1 MiB. */
+const PART_BYTES = 512 << 10;
+const PROXY_BYTES_MAX = 1 << 20;
+const BODY_BYTES_MAX = 3 << 20;
 
 /** @param {string} text */
 export const textLines = (text) => text.split(/\r\n?|\n/).filter((line) => line.trim());
 
 /**
- * JSON Lines, an array, or one object. Each result is one line.
- * @param {string} text
+ * A compressed file, or a large record, needs a larger part.
+ * @param {string} target
+ * @param {File} file
+ * @param {{head: number, position: number}} place
+ * @param {AbortSignal} signal
+ * @returns {Promise<FilePart>}
  */
-export function jsonDocuments(text) {
-  const whole = tryParse(text);
-  if (Array.isArray(whole)) return jsonParts(text);
-  if (whole instanceof Object) return [`{${jsonParts(text).join(",")}}`];
-  const invalid = text
-    .split(/\r\n?|\n/)
-    .findIndex((line) => line.trim() && tryParse(line) === undefined);
-  if (invalid >= 0) throw new Error(`Line ${invalid + 1} is not JSON. Nothing was imported.`);
-  return textLines(text);
-}
-
-/**
- * The separator is the one that the first line has most often.
- * @param {string} text
- */
-function csvRows(text) {
-  const [head] = text
-    .replace(/"[^"]*"/g, "")
-    .trimStart()
-    .split(/[\r\n]/, 1);
-  const [separator] = [",", ";", "\t"].sort((a, b) => head.split(b).length - head.split(a).length);
-  const cell = new RegExp(
-    `(?:"([^"]*(?:""[^"]*)*)"|(?!")([^${separator}\r\n]*))(${separator}|\r\n?|\n)`,
-    "y",
-  );
-  const ended = `${text}\n`;
-  /** @type {string[][]} */
-  const rows = [[]];
-  while (cell.lastIndex < ended.length) {
-    const [, quoted, plain, end] = cell.exec(ended) ?? [];
-    if (!end) throw new Error(`Row ${rows.length} has a stray quote. Nothing was imported.`);
-    rows[rows.length - 1].push(quoted?.replaceAll('""', '"') ?? plain);
-    if (end !== separator) rows.push([]);
-  }
-  return rows.filter((row) => row.some(Boolean));
-}
-
-/**
- * Each row becomes an object with the names of the first.
- * @param {string} text
- * @param {(name: string) => boolean} isText whether the cells of a column stay text
- */
-export function csvDocuments(text, isText) {
-  const [names = [], ...rows] = csvRows(text.replace(/^sep=.\r?\n/, ""));
-  if (new Set(names).size < names.length) throw new Error("Two columns have the same name.");
-  return rows.map((row, index) => {
-    if (row.length !== names.length) {
-      throw new Error(`Row ${index + 2} has ${row.length} cells instead of ${names.length}.`);
+async function readPart(target, file, { head, position }, signal) {
+  let failure;
+  for (const length of [PART_BYTES, PROXY_BYTES_MAX - head, BODY_BYTES_MAX - head]) {
+    const end = position + Math.max(length, 0);
+    const body = new Blob([file.slice(0, head), file.slice(position, end)]);
+    try {
+      return await request(target, { method: "POST", body: await bytesOf(body), signal });
+    } catch (error) {
+      if (!hasStatus(error, 413)) throw error;
+      failure = explainSize(/** @type {Error} */ (error), body.size);
+      if (end >= file.size) break;
     }
-    const members = names.map((name, column) => {
-      const literal = row[column].trim() || "null";
-      const isLiteral =
-        !isText(name) && /^(null|true|false|-?(0|[1-9]\d*)(\.\d+)?(e[+-]?\d+)?)$/i.test(literal);
-      const value = isLiteral ? literal.toLowerCase() : JSON.stringify(row[column]);
-      return `${JSON.stringify(name)}:${value}`;
-    });
-    return `{${members.join(",")}}`;
+  }
+  throw failure;
+}
+
+/** @param {Blob} part */
+const bytesOf = (part) =>
+  part.arrayBuffer().catch(() => {
+    throw new Error("The file has changed, or it cannot be read. Choose it again.");
   });
+
+/**
+ * The error of a proxy has only a status.
+ * @param {Error} error
+ * @param {number} size
+ */
+function explainSize(error, size) {
+  if (!error.message.endsWith("status 413")) return error;
+  return new Error(
+    `A proxy has rejected a request of ${bytes(size)}. Decompress the file if it is compressed, ` +
+      "raise the limit of the proxy (client_max_body_size in nginx), or use `laminarmq produce`.",
+  );
+}
+
+/**
+ * Reads all of a file, and stores nothing.
+ * @param {string} topic
+ * @param {File} file
+ * @param {Query} options
+ * @param {AbortSignal} signal
+ * @returns {AsyncGenerator<FilePart>}
+ */
+export async function* readParts(topic, file, options, signal) {
+  /** @type {FilePart["next"]} */
+  let next = { cursor: "", head: 0, position: 0 };
+  while (next) {
+    const query = { ...options, name: file.name, size: file.size, cursor: next.cursor };
+    const target = withQuery(path`topics/${topic}/preview`, query);
+    const part = await readPart(target, file, next, signal);
+    yield part;
+    next = part.next;
+  }
 }

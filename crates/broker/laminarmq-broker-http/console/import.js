@@ -1,44 +1,20 @@
-// Appends the records of a file.
+// Appends the records of a file, after a preview of all of it.
 
 import { isTemporary, path, request, withQuery } from "./api.js";
 import { keyOf } from "./content.js";
-import { hint, notify, pair, stack, update } from "./dom.js";
-import { csvDocuments, jsonDocuments, readText, textLines } from "./files.js";
+import { button, h, hint, messageOf, notify, pair, problem, sleep, stack, update } from "./dom.js";
+import { readParts } from "./files.js";
 import { count, plural } from "./format.js";
 import { ask, choice, controlOf, field } from "./forms.js";
 import { jsonParts, tryParse } from "./json.js";
+import { KINDS, forDialog, previewOf } from "./preview.js";
 import { acceptsIds, encodedParts, exactJson, latestSchema } from "./write.js";
 
 /** Even with three bytes for a character, a request fits into a batch and passes nginx. */
 const REQUEST_CHARS = 250_000;
 const REQUEST_LINES = 5000;
-const KINDS = [
-  ["", "detected"],
-  ["records", "records, as exported"],
-  ["events", "JSON values"],
-  ["csv", "CSV with a header"],
-  ["lines", "lines of text"],
-];
-
-/**
- * @param {string} name
- * @param {string} text
- */
-function detect(name, text) {
-  if (/\.[ct]sv$/i.test(name)) return "csv";
-  const first = tryParse(text.trimStart().split("\n", 1)[0]);
-  if (first instanceof Object && "partition" in first && "offset" in first) return "records";
-  return first instanceof Object || /json/i.test(name) ? "events" : "lines";
-}
-
-/**
- * The topic may have other partitions, and its retention could delete old records at once.
- * @param {string} record
- */
-function withoutPlace(record) {
-  const members = jsonParts(record).filter((member) => !/^"(partition|timestamp)":/.test(member));
-  return `{${members.join(",")}}`;
-}
+const TYPING_PAUSE_MS = 200;
+const LITERAL = /^(null|true|false|-?(0|[1-9]\d*)(\.\d+)?(e[+-]?\d+)?)$/i;
 
 /**
  * Cells are text, unless a schema has a number or a boolean for them. Protobuf reads both.
@@ -57,41 +33,37 @@ function textColumns(schema) {
   };
 }
 
-/** @typedef {{lines: string[], query: Query}} Prepared */
-
 /**
- * @param {string} topic
- * @param {string} kind
- * @param {string} text
- * @returns {Promise<Prepared>}
+ * @param {string} row a JSON object of strings
+ * @param {(name: string) => boolean} isText whether the cells of a column stay text
  */
-async function prepare(topic, kind, text) {
-  const [keys, values] = await Promise.all([
-    latestSchema(topic, "key"),
-    latestSchema(topic, "value"),
-  ]);
-  if (kind === "records")
-    return prepareRecords(jsonDocuments(text).map(withoutPlace), keys, values);
-  const query = { format: "lines", encode: encodedParts(keys !== null, values !== null) };
-  if (kind === "csv") return { lines: csvDocuments(text, textColumns(values)), query };
-  return { lines: kind === "lines" ? textLines(text) : jsonDocuments(text), query };
+function withTypes(row, isText) {
+  const members = jsonParts(row).map((member) => {
+    const [[name, text]] = Object.entries(JSON.parse(`{${member}}`));
+    const literal = text.trim() || "null";
+    const isLiteral = !isText(name) && LITERAL.test(literal);
+    return isLiteral ? `${JSON.stringify(name)}:${literal.toLowerCase()}` : member;
+  });
+  return `{${members.join(",")}}`;
 }
 
 /**
  * Exported records keep their bytes if the topic has their schemas, or none.
- * @param {string[]} lines
- * @param {SchemaVersion | null} keySchema
- * @param {SchemaVersion | null} valueSchema
- * @returns {Promise<Prepared>}
+ * @param {string} topic
+ * @param {FileContent} content
+ * @returns {Promise<{lines: string[], query: Query}>}
  */
-async function prepareRecords(lines, keySchema, valueSchema) {
-  /** @type {LogRecord[]} */
-  const records = lines.map((line) => JSON.parse(line));
+async function prepare(topic, content) {
+  const [keySchema, valueSchema] = await Promise.all([
+    latestSchema(topic, "key"),
+    latestSchema(topic, "value"),
+  ]);
+  const records = content.records.map(({ record }) => record);
   /** @param {Valued[]} contents */
   const idsOf = (contents) =>
     contents
-      .filter((content) => (content.value_base64 ?? content.value ?? null) !== null)
-      .map((content) => content.value_decoded?.schema_id);
+      .filter((part) => (part.value_base64 ?? part.value ?? null) !== null)
+      .map((part) => part.value_decoded?.schema_id);
   const encodesKeys = !(await acceptsIds(keySchema, idsOf(records.map(keyOf))));
   const encodesValues = !(await acceptsIds(valueSchema, idsOf(records)));
   const [message, ...others] = new Set(
@@ -100,23 +72,28 @@ async function prepareRecords(lines, keySchema, valueSchema) {
   if (encodesValues && others.length > 0) {
     throw new Error("The file has several Protobuf messages. Register its schema for this topic.");
   }
-  if (encodesKeys) lines = lines.map((line, index) => withJson(line, "key", keyOf(records[index])));
-  if (encodesValues) lines = lines.map((line, index) => withJson(line, "value", records[index]));
+  const isText = content.csv && valueSchema && textColumns(valueSchema);
+  // The topic may have other partitions, and its retention could delete records with old times.
+  const lines = records.map((record) => {
+    const key = bytesOrJson(keyOf(record), encodesKeys);
+    const value = bytesOrJson(record, encodesValues);
+    if (isText) value.value = withTypes(value.value ?? "", isText);
+    const { headers } = record;
+    return JSON.stringify({ key: key.value, key_base64: key.value_base64, ...value, headers });
+  });
   const encode = encodedParts(encodesKeys, encodesValues);
   return { lines, query: { format: "records", encode, schema_message: message } };
 }
 
 /**
- * Replaces the bytes of a key or a value by their JSON.
- * @param {string} line
- * @param {string} part
- * @param {Valued} content
+ * @param {Valued} part
+ * @param {boolean} isEncoded whether the broker encodes it with the schema of the topic
+ * @returns {Valued}
  */
-function withJson(line, part, content) {
-  const json = exactJson(content);
-  if (json === undefined) return line;
-  const others = jsonParts(line).filter((member) => !member.startsWith(`"${part}`));
-  return `{${[...others, `"${part}":${JSON.stringify(json)}`].join(",")}}`;
+function bytesOrJson(part, isEncoded) {
+  const json = isEncoded ? exactJson(part) : undefined;
+  if (json !== undefined) return { value: json };
+  return { value: part.value, value_base64: part.value_base64 };
 }
 
 /**
@@ -148,10 +125,13 @@ class Upload {
 
   /**
    * @param {string} topic
-   * @param {Prepared} file
+   * @param {FileContent} content
+   * @param {{lines: string[], query: Query}} prepared
    */
-  constructor(topic, { lines, query }) {
+  constructor(topic, { format, records }, { lines, query }) {
     this.target = path`topics/${topic}/records`;
+    this.records = records;
+    this.hasKeys = format === "records" || records.some(({ record }) => record.key !== null);
     this.lines = lines;
     this.query = query;
   }
@@ -161,11 +141,10 @@ class Upload {
    * @param {() => void} onProgress
    */
   async run(stopped, onProgress) {
-    // Records with keys go to several partitions, of which only some may store them at first.
-    const hasKeys = this.query.format === "records" || this.query.key_field;
     for (const batch of batches(this.lines.slice(this.stored))) {
       if (stopped.aborted) return;
-      const once = hasKeys ? { producer: this.#producer, sequence: this.stored } : {};
+      // Records with keys go to several partitions, of which only some may store them at first.
+      const once = this.hasKeys ? { producer: this.#producer, sequence: this.stored } : {};
       const target = withQuery(this.target, { ...this.query, ...once });
       await request(target, { method: "POST", body: batch.join("\n") }).catch((error) => {
         throw new Error(this.#explain(error));
@@ -177,15 +156,69 @@ class Upload {
 
   /** @param {Error} error */
   #explain(error) {
-    const cause = error.message
-      .replace(
-        /^Nothing was stored, because of line (\d+)/,
-        (_, line) => `Record ${count(this.stored + Number(line))}`,
-      )
-      .replace("add format=events", "choose JSON values");
+    const cause = error.message.replace(
+      /^Nothing was stored, because of line (\d+)/,
+      (_, line) => `Line ${this.records[this.stored + Number(line) - 1].line} of the file`,
+    );
     const rest = isTemporary(error) ? ", and maybe some of the next. Import continues there." : ".";
     return `${cause}. The first ${count(this.stored)} records are stored${rest}`;
   }
+}
+
+/** The names of these fields are parameters of the API. */
+function optionFields() {
+  const detected = { placeholder: "detected" };
+  const kinds = [["", "detected"], ...Object.entries(KINDS)];
+  return [
+    pair(
+      choice("Content", "format", kinds),
+      field("Key from the field", "key_field", { placeholder: "none", list: "import-columns" }),
+    ),
+    h(
+      "details",
+      {},
+      h("summary", {}, "More options"),
+      stack(
+        pair(
+          field("Encoding", "encoding", detected),
+          field("Lines to skip", "skip_lines", { type: "number", min: 0, ...detected }),
+        ),
+        pair(
+          field("Separator", "csv_separator", detected),
+          choice("Spaces", "csv_spaces", [["", "detected"], "keep", "trim"]),
+        ),
+        field("Column names", "columns", { placeholder: "from the header" }),
+      ),
+    ),
+  ];
+}
+
+/**
+ * @param {Element} fields
+ * @returns {Query}
+ */
+function optionsIn(fields) {
+  const controls = /** @type {NodeListOf<HTMLInputElement>} */ (fields.querySelectorAll("[name]"));
+  const options = Object.fromEntries([...controls].map(({ name, value }) => [name, value.trim()]));
+  return { ...options, csv_separator: options.csv_separator.replace(/^(\\t|tab)$/, "\t") };
+}
+
+/**
+ * @param {AsyncIterable<FilePart>} parts
+ * @param {(content: FileContent, isComplete: boolean) => void} show
+ */
+async function collect(parts, show) {
+  /** @type {FileContent | null} */
+  let content = null;
+  for await (const part of parts) {
+    if (content) {
+      for (const record of part.records) content.records.push(record);
+      content.warnings = { ...part.warnings, ...content.warnings };
+    }
+    content ??= part;
+    show(content, part.next === null);
+  }
+  return content;
 }
 
 /**
@@ -194,34 +227,59 @@ class Upload {
  */
 export function importFile(topic, onWritten) {
   const input = field("File", "file", { type: "file", required: true });
+  const options = stack(optionFields());
+  const columns = h("datalist", { id: "import-columns" });
+  const preview = h("div", { class: "stack", "aria-live": "polite" });
   const state = hint("Records get the present time, and the schema of the topic if it has one.");
-  const fields = stack(
-    input,
-    pair(
-      choice("Content", "kind", KINDS),
-      field("Key from the field", "key_field", { placeholder: "none" }),
-    ),
-  );
+  const fields = h("div", { class: "stack", input: read }, input, options, columns);
+  let reading = new AbortController();
+  /** @type {FileContent | null} */
+  let content = null;
   /** @type {Upload | null} */
   let upload = null;
-  fields.addEventListener("input", () => {
-    upload = null;
-  });
 
-  /** @param {Values} values */
-  async function begin({ kind, key_field: keyField }) {
-    const [chosen] = controlOf(input).files ?? [];
-    const text = await readText(chosen);
-    const { lines, query } = await prepare(topic, kind || detect(chosen.name, text), text);
-    return new Upload(topic, { lines, query: { ...query, key_field: keyField.trim() } });
+  /** @param {boolean} isReady whether the preview has all records, and all are valid */
+  const offerImport = (isReady) =>
+    fields.closest("form")?.querySelector("button.primary")?.toggleAttribute("disabled", !isReady);
+
+  async function read() {
+    reading.abort();
+    reading = new AbortController();
+    const { signal } = reading;
+    const [file] = controlOf(input).files ?? [];
+    upload = null;
+    offerImport(false);
+    update(preview, file && hint("Reading…"));
+    if (!file) return;
+    await sleep(TYPING_PAUSE_MS);
+    try {
+      content = await collect(
+        readParts(topic, file, optionsIn(options), signal),
+        (found, isAll) => {
+          signal.throwIfAborted();
+          update(preview, previewOf(found, isAll));
+          update(
+            columns,
+            found.csv?.columns.map((value) => h("option", { value })),
+          );
+        },
+      );
+      offerImport(Boolean(content?.records.length));
+    } catch (error) {
+      if (signal.aborted) return;
+      const again = isTemporary(error) && button("Read again", read);
+      update(preview, problem(forDialog(messageOf(error))), again);
+    }
   }
 
   ask(
     { title: `Import into ${topic}`, action: "Import" },
-    [fields, state],
-    async (values, closed) => {
-      upload ??= await begin(values);
-      const current = upload;
+    [fields, preview, state],
+    async (_, closed) => {
+      if (!content) return;
+      const chosen = reading;
+      const current = upload ?? new Upload(topic, content, await prepare(topic, content));
+      if (chosen === reading) upload = current;
       const progress = () =>
         `Imported ${count(current.stored)} of ${plural(current.lines.length, "record")}.`;
       await current.run(closed, () => update(state, progress()));
@@ -229,4 +287,6 @@ export function importFile(topic, onWritten) {
       onWritten();
     },
   );
+  offerImport(false);
+  fields.closest("dialog")?.addEventListener("close", () => reading.abort());
 }

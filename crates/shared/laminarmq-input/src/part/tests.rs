@@ -71,9 +71,9 @@ fn an_error_in_a_later_part_has_its_line() {
 
 #[test]
 fn rows_that_grow_without_bounds_are_rejected() {
-    let names = Vec::from_iter((0..100).map(|at| format!("n{at:01000}")));
-    let row = format!("a{}\n", ",b".repeat(99));
+    let names = Vec::from_iter((0..60).map(|at| format!("n{at:01000}")));
+    let row = format!("a{}\n", ",b".repeat(59));
     let text = format!("{}\n{}", names.join(","), row.repeat(99));
-    let error = read_in(text.len(), "a.csv", text.as_bytes()).expect_err("10 MB");
+    let error = read_in(text.len(), "a.csv", text.as_bytes()).expect_err("6 MB");
     assert_eq!(error.cause, crate::error::Cause::Size);
 }
