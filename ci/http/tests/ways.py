@@ -171,7 +171,7 @@ LISTINGS = {
     "getSession": "/v1/session",
 }
 # They need only a login. test_sessions.py has their endings.
-SESSIONS = {"beginSession", "endSession"}
+SESSIONS = {"beginSession", "endSession", "checkPermissions"}
 ADMINISTRATION = {
     "schemas::reserve": ("PUT", "/schemas/reserved-ids", {"maxId": 1}),
     "subjects::with_metadata": ("GET", "/subjects/{out}-value/metadata?key=a&value=b"),
@@ -223,6 +223,20 @@ ADMINISTRATION = {
     "startMove": ("PUT", "/v1/topics/{out}/partitions/0/move", {"to": [1]}),
     "cancelMove": ("DELETE", "/v1/topics/{out}/partitions/0/move"),
     "rebalance": ("POST", "/v1/cluster/rebalance", {}),
+    "previewFile": ("POST", "/v1/topics/{in}/preview", "value"),
+    "getTopicHistory": ("GET", "/v1/topics/{out}/history"),
+    "getQueueHistory": ("GET", "/v1/queues/{out}/history"),
+    "getNode": ("GET", "/v1/nodes/1"),
+    "listReplicas": ("GET", "/v1/nodes/1/replicas"),
+    "getNodeHistory": ("GET", "/v1/nodes/1/history"),
+    "getBackup": ("GET", "/v1/backup"),
+    "listPoints": ("GET", "/v1/backup/points"),
+    "createPoint": ("POST", "/v1/backup/points"),
+    "listRestores": ("GET", "/v1/restores"),
+    "restoreTopic": ("POST", "/v1/restores", {"source": "other"}),
+    "getRestore": ("GET", "/v1/restores/other"),
+    "listMirrors": ("GET", "/v1/mirrors"),
+    "getMirror": ("GET", "/v1/mirrors/{out}"),
     "listUsers": ("GET", "/v1/users"),
     "setUser": ("PUT", "/v1/users/other", {"password": "p"}),
     "deleteUser": ("DELETE", "/v1/users/admin"),

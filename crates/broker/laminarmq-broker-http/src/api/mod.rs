@@ -1,9 +1,6 @@
 //! The HTTP API. Its operations translate to Kafka's requests, which the [`gateway`] takes to the node that can serve them
 //! (`docs/adr/0036-http-api.md`). The [`table`] lists them, for the router and for the OpenAPI document.
 
-#[macro_use]
-mod table;
-
 mod acls;
 mod append;
 mod backups;
@@ -30,15 +27,10 @@ pub(super) mod problem;
 mod queues;
 pub(super) mod read;
 pub(super) mod registry;
-mod rows_backups;
-mod rows_history;
-mod rows_import;
-mod rows_letters;
-mod rows_mirrors;
-mod rows_permissions;
 mod seconds;
 mod sessions;
 mod shared;
+mod table;
 mod topics;
 mod transactions;
 mod trim;
@@ -72,18 +64,7 @@ impl Api {
     pub fn new(node: Arc<NodeContext>) -> Self {
         Self {
             shared: Arc::new(Shared::new(node)),
-            operations: [
-                table::operations(),
-                rows_backups::operations(),
-                rows_history::operations(),
-                rows_import::operations(),
-                rows_mirrors::operations(),
-                rows_permissions::operations(),
-                rows_letters::operations(),
-            ]
-            .into_iter()
-            .flatten()
-            .collect(),
+            operations: table::operations(),
             document: OnceLock::new(),
         }
     }

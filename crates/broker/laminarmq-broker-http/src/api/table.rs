@@ -2,13 +2,14 @@
 
 use super::operation::Operation;
 use super::{
-    acls, append, configs, groups, health, moves, nodes, offsets, queues, read, sessions, topics,
-    transactions, trim, users,
+    acls, append, backups, configs, groups, health, history, import, mirrors, moves, nodes,
+    offsets, permissions, queues, read, sessions, topics, transactions, trim, users,
 };
+use axum::http::Method;
 
 macro_rules! table {
     ($($method:ident $path:literal $id:ident $summary:literal => $handler:path;)+) => {
-        vec![$(Operation::new((axum::http::Method::$method, $path), stringify!($id), $summary, $handler)),+]
+        vec![$(Operation::new((Method::$method, $path), stringify!($id), $summary, $handler)),+]
     };
 }
 
@@ -20,6 +21,7 @@ pub(super) fn operations() -> Vec<Operation> {
         GET "/v1/topics/{topic}/partitions/{partition}/records" readPartition "Read the records of a partition" => read::records;
         GET "/v1/topics/{topic}/partitions/{partition}/records/{offset}" getRecord "Read one record" => read::record;
         GET "/v1/topics/{topic}/partitions/{partition}/records/{offset}/value" getValue "Read the bytes of one value" => read::value;
+        POST "/v1/topics/{topic}/preview" previewFile "Read the records of a file, and store nothing" => import::preview;
 
         GET "/v1/topics" listTopics "List topics with their sizes and rates" => topics::list;
         POST "/v1/topics" createTopic "Create a topic" => topics::create;
@@ -30,6 +32,7 @@ pub(super) fn operations() -> Vec<Operation> {
         GET "/v1/topics/{topic}/configs" getConfigs "List the configs of a topic" => configs::describe;
         PATCH "/v1/topics/{topic}/configs" changeConfigs "Set configs of a topic; null restores the default" => configs::change;
         GET "/v1/topics/{topic}/groups" listTopicGroups "List the first 1000 groups that read a topic" => groups::of_topic;
+        GET "/v1/topics/{topic}/history" getTopicHistory "Get the writes and the size of a topic over time" => history::of_topic;
 
         POST "/v1/queues/{queue}/jobs" sendJobs "Send jobs to a queue" => append::jobs::send;
         POST "/v1/queues/{queue}/receive" receiveJobs "Lease jobs, or wait for one" => queues::receive;
@@ -53,6 +56,7 @@ pub(super) fn operations() -> Vec<Operation> {
         DELETE "/v1/queues/{queue}" deleteQueue "Delete a queue with its jobs and dead letters" => queues::delete;
         POST "/v1/queues/{queue}/purge" purgeQueue "Remove all unfinished jobs" => queues::purge;
         POST "/v1/queues/{queue}/redrive" redriveQueue "Move dead letters back into their queue" => queues::redrive;
+        GET "/v1/queues/{queue}/history" getQueueHistory "Get the numbers of jobs of a queue over time" => history::of_queue;
 
         GET "/v1/groups" listGroups "List groups with their lag" => groups::list;
         GET "/v1/groups/{group}" getGroup "Describe a group, its members and its lag" => groups::describe;
@@ -67,6 +71,9 @@ pub(super) fn operations() -> Vec<Operation> {
         GET "/v1/cluster" getCluster "Check the health of the cluster" => health::check;
         GET "/v1/cluster/history" getHistory "Get the throughput and the lag over time" => super::history::of_cluster;
         GET "/v1/nodes" listNodes "List the nodes with their disks and versions" => nodes::list;
+        GET "/v1/nodes/{node}" getNode "Describe a node with its disk and memory shares" => nodes::describe;
+        GET "/v1/nodes/{node}/replicas" listReplicas "List the replicas of a node" => nodes::replicas;
+        GET "/v1/nodes/{node}/history" getNodeHistory "Get the throughput and the resources of a node over time" => history::of_node;
         PATCH "/v1/nodes/{node}" changeNode "Drain or remove a node, or stop that" => nodes::change;
         GET "/v1/nodes/{node}/configs" getNodeConfigs "List the configs of a node" => configs::of_node;
         PATCH "/v1/cluster/configs" changeClusterConfigs "Set configs of all nodes; null restores the default" => configs::change_cluster;
@@ -76,9 +83,19 @@ pub(super) fn operations() -> Vec<Operation> {
         DELETE "/v1/topics/{topic}/partitions/{partition}/move" cancelMove "Cancel a move" => moves::cancel;
         POST "/v1/cluster/rebalance" rebalance "Spread the partitions evenly over the nodes" => moves::rebalance;
 
+        GET "/v1/backup" getBackup "Describe the backup, and what is wrong with it" => backups::status::describe;
+        GET "/v1/backup/points" listPoints "List the restore points, the newest first" => backups::points::list;
+        POST "/v1/backup/points" createPoint "Write a restore point, and wait up to ten seconds for it" => backups::points::create;
+        GET "/v1/restores" listRestores "List the topics that are being restored, or whose expiry is suspended" => backups::restores::list;
+        POST "/v1/restores" restoreTopic "Plan or start the restore of a topic" => backups::restores::start;
+        GET "/v1/restores/{topic}" getRestore "Show the progress of a restore" => backups::restores::describe;
+        GET "/v1/mirrors" listMirrors "List the mirrors with their lag and problems" => mirrors::list;
+        GET "/v1/mirrors/{topic}" getMirror "Describe a mirror" => mirrors::describe;
+
         GET "/v1/session" getSession "Say who the caller is" => sessions::describe;
         POST "/v1/session" beginSession "Exchange a password or a token for a cookie" => sessions::begin;
         DELETE "/v1/session" endSession "End the session of a cookie" => sessions::end;
+        POST "/v1/session/permissions" checkPermissions "List the operations that the caller may perform on resources" => permissions::check;
         GET "/v1/users" listUsers "List the users that have a password" => users::list;
         PUT "/v1/users/{user}" setUser "Create a user, or change its password" => users::set;
         DELETE "/v1/users/{user}" deleteUser "Delete a user" => users::delete;

@@ -1,8 +1,0 @@
-//! Rows that move to the table.
-
-use super::operation::Operation;
-
-pub(super) fn operations() -> Vec<Operation> {
-    // table! { GET "/v1/..." id "Summary" => module::handler; }
-    Vec::new()
-}
