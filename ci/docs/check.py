@@ -27,8 +27,9 @@ BINARY = os.path.abspath(os.environ.get("LAMINARMQ_BIN", f"{ROOT}/target/debug/l
 # The commands of these pages need the topic `orders`.
 OPERATIONS_PAGES = [f"docs/{name}.md" for name in ["operations/installation", "operations/monitoring", "guides/durability",
                                                   "guides/retention-and-compaction", "operations/upgrades", "operations/failures",
-                                                  "guides/copying-topics"]]
-PAGES = ["README.md", "docs/guides/command-line.md", "docs/guides/schemas.md", "docs/guides/queues.md", *OPERATIONS_PAGES]
+                                                  "guides/copying-topics", "guides/consumer-groups", "operations/sizing",
+                                                  "reference/metrics"]]
+PAGES = ["README.md", "docs/guides/kafka-clients.md", "docs/guides/command-line.md", "docs/guides/schemas.md", "docs/guides/queues.md", *OPERATIONS_PAGES]
 # The commands of this page run against five nodes with the topic `orders`.
 CLUSTER_PAGE = "docs/operations/clusters.md"
 # Seconds after which a command that follows new records is stopped.
