@@ -81,7 +81,7 @@ function summary(queue, refresh) {
       needing(
         button("Purge", () => purge(queue, refresh), "danger"),
         ...workerRights(name),
-        ["Delete", "topic", name],
+        ["DeleteRecords", "topic", name],
       ),
       needing(
         button("Delete", () => remove(queue), "danger"),
