@@ -1,4 +1,5 @@
-"""Backs up a broker whose journal is in use, as in docs/operations/data-directory-backup.md, and kills one. Everything acknowledged must be there.
+"""Backs up a broker whose journal is in use, as in docs/operations/data-directory-backup.md, and kills one.
+Everything acknowledged must be there.
 
 With OLD_BIN, a binary of an earlier version, that must refuse the directories of a killed broker and of a killed cluster."""
 # mypy: allow-untyped-calls, disable-error-code="import-not-found, import-untyped"

@@ -73,7 +73,8 @@ def console_of(url, name):
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=FLAGS)
         context = browser.new_context(timezone_id="Europe/Berlin")
         if source := os.environ.get("CONSOLE_SOURCE"):
-            context.route(re.compile(r"/console/[\w-]+\.(js|css)$"), lambda route: route.fulfill(path=Path(source, Path(route.request.url).name)))
+            files = re.compile(r"/console/[\w-]+\.(js|css)$")
+            context.route(files, lambda route: route.fulfill(path=Path(source, Path(route.request.url).name)))
         yield Console(context.new_page(), url, name)
         browser.close()
 

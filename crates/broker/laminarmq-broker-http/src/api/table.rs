@@ -14,6 +14,17 @@ macro_rules! table {
 }
 
 pub(super) fn operations() -> Vec<Operation> {
+    let parts = [
+        of_topics(),
+        of_queues(),
+        of_groups(),
+        of_cluster(),
+        of_access(),
+    ];
+    parts.into_iter().flatten().collect()
+}
+
+fn of_topics() -> Vec<Operation> {
     table! {
         POST "/v1/topics/{topic}/records" append "Append records to a topic" => append::handle;
         GET "/v1/topics/{topic}/records" read "Read the records of a topic" => read::records;
@@ -33,7 +44,11 @@ pub(super) fn operations() -> Vec<Operation> {
         PATCH "/v1/topics/{topic}/configs" changeConfigs "Set configs of a topic; null restores the default" => configs::change;
         GET "/v1/topics/{topic}/groups" listTopicGroups "List the first 1000 groups that read a topic" => groups::of_topic;
         GET "/v1/topics/{topic}/history" getTopicHistory "Get the writes and the size of a topic over time" => history::of_topic;
+    }
+}
 
+fn of_queues() -> Vec<Operation> {
+    table! {
         POST "/v1/queues/{queue}/jobs" sendJobs "Send jobs to a queue" => append::jobs::send;
         POST "/v1/queues/{queue}/receive" receiveJobs "Lease jobs, or wait for one" => queues::receive;
         POST "/v1/queues/{queue}/leases/{receipt}/accept" acceptJob "Finish a job" => queues::accept;
@@ -57,19 +72,27 @@ pub(super) fn operations() -> Vec<Operation> {
         POST "/v1/queues/{queue}/purge" purgeQueue "Remove all unfinished jobs" => queues::purge;
         POST "/v1/queues/{queue}/redrive" redriveQueue "Move dead letters back into their queue" => queues::redrive;
         GET "/v1/queues/{queue}/history" getQueueHistory "Get the numbers of jobs of a queue over time" => history::of_queue;
+    }
+}
 
+fn of_groups() -> Vec<Operation> {
+    table! {
         GET "/v1/groups" listGroups "List groups with their lag" => groups::list;
         GET "/v1/groups/{group}" getGroup "Describe a group, its members and its lag" => groups::describe;
         DELETE "/v1/groups/{group}" deleteGroup "Delete a group without members" => groups::delete;
-        GET "/v1/groups/{group}/history" getGroupHistory "Get the lag of a group over time" => super::history::of_group;
+        GET "/v1/groups/{group}/history" getGroupHistory "Get the lag of a group over time" => history::of_group;
         GET "/v1/groups/{group}/offsets" getOffsets "List the committed offsets of a group" => offsets::list;
         POST "/v1/groups/{group}/offsets" commitOffsets "Commit offsets of a group without members" => offsets::commit;
         DELETE "/v1/groups/{group}/offsets/{topic}" deleteOffsets "Delete the offsets of a group in one topic" => offsets::delete;
         POST "/v1/groups/{group}/reset" resetOffsets "Move a group without members to a position" => offsets::reset;
         GET "/v1/transactions" listTransactions "List open transactions" => transactions::list;
+    }
+}
 
+fn of_cluster() -> Vec<Operation> {
+    table! {
         GET "/v1/cluster" getCluster "Check the health of the cluster" => health::check;
-        GET "/v1/cluster/history" getHistory "Get the throughput and the lag over time" => super::history::of_cluster;
+        GET "/v1/cluster/history" getHistory "Get the throughput and the lag over time" => history::of_cluster;
         GET "/v1/nodes" listNodes "List the nodes with their disks and versions" => nodes::list;
         GET "/v1/nodes/{node}" getNode "Describe a node with its disk and memory shares" => nodes::describe;
         GET "/v1/nodes/{node}/replicas" listReplicas "List the replicas of a node" => nodes::replicas;
@@ -91,7 +114,11 @@ pub(super) fn operations() -> Vec<Operation> {
         GET "/v1/restores/{topic}" getRestore "Show the progress of a restore" => backups::restores::describe;
         GET "/v1/mirrors" listMirrors "List the mirrors with their lag and problems" => mirrors::list;
         GET "/v1/mirrors/{topic}" getMirror "Describe a mirror" => mirrors::describe;
+    }
+}
 
+fn of_access() -> Vec<Operation> {
+    table! {
         GET "/v1/session" getSession "Say who the caller is" => sessions::describe;
         POST "/v1/session" beginSession "Exchange a password or a token for a cookie" => sessions::begin;
         DELETE "/v1/session" endSession "End the session of a cookie" => sessions::end;
