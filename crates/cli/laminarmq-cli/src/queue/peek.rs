@@ -4,7 +4,7 @@ use clap::Args;
 use clap::builder::RangedU64ValueParser;
 use laminarmq_client::clock;
 use laminarmq_control::limits::JOBS_MAX;
-use laminarmq_control::queues::{Job, JobState, Peeked, QueueAction};
+use laminarmq_control::queues::{Job, JobState, Peeked, QueueAction, origin};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::shown::{self, Keep};
 use laminarmq_text::output::table::{Align, Table};
@@ -19,7 +19,7 @@ use crate::gaps::Gaps;
 pub(super) const EXAMPLES: &str = "\
 Examples:
   laminarmq queue peek mails
-  laminarmq queue peek dlq.mails -n 100 --json     dead letters, with their causes
+  laminarmq queue peek dlq.mails -n 100     dead letters, with their causes
 
 Jobs with a long delay may be missing. `laminarmq consume NAME -o start -e` prints all stored jobs,
 also finished ones.";
@@ -110,27 +110,41 @@ pub(super) fn state_name(state: JobState) -> &'static str {
 }
 
 fn table(jobs: &[Job]) -> Table {
-    let mut table = Table::new(&[
+    let mut columns = vec![
         ("JOB", Align::Left),
         ("STATE", Align::Left),
         ("DELIVERIES", Align::Right),
         ("AGE", Align::Right),
         ("KEY", Align::Left),
         ("VALUE", Align::Left),
-    ]);
+    ];
+    let has_letters = jobs.iter().any(|job| cause(job).is_some());
+    columns.extend(has_letters.then_some(("CAUSE", Align::Left)));
+    let mut table = Table::new(&columns);
     let now = clock::wall_ms();
     for job in jobs {
         let age_ms = u64::try_from(now.saturating_sub(job.record.timestamp)).unwrap_or(0);
-        table.row([
+        let cells = [
             job.id().to_string(),
             state_name(job.state).to_owned(),
             job.deliveries.to_string(),
             human::elapsed(age_ms / 1000),
             human::or_dash(job.record.key.as_ref().map(escaped)),
             human::or_dash(job.record.value.as_ref().map(escaped)),
-        ]);
+        ];
+        let cause = has_letters.then(|| human::or_dash(cause(job)));
+        table.row(cells.into_iter().chain(cause));
     }
     table
+}
+
+/// Why the job of a dead letter has failed. `None`: it is no dead letter.
+fn cause(letter: &Job) -> Option<String> {
+    let message = origin(&letter.record, "message")?;
+    Some(match origin(&letter.record, "reason") {
+        Some(reason) => escaped(format!("{message}: {reason}")),
+        None => escaped(message),
+    })
 }
 
 pub(super) fn escaped(bytes: impl AsRef<[u8]>) -> String {

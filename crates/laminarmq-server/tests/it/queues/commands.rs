@@ -116,6 +116,11 @@ fn jobs_and_dead_letters_are_removed_only_after_a_confirmation() {
     eventually("a dead letter", Deadline::seconds(60), || {
         is_moved().then_some(())
     });
+    let letters = mails.ok("queue peek dlq.mails");
+    assert!(
+        letters.contains("CAUSE\n") && letters.contains("exit status: 1"),
+        "{letters}"
+    );
     mails.says("queue purge mails", 1, "--yes");
     let plan = mails.ok("queue delete mails --dry-run");
     assert!(

@@ -14,7 +14,7 @@ pub use error::QueueError;
 pub use job_id::{InvalidJobId, JobId, JobSelector};
 pub use jobs::{Job, JobReport, LeasedJob, Peeked, Received, Verdict};
 use laminarmq_core::features::Feature;
-pub use laminarmq_core::queues::dead_letter::TOPIC_PREFIX as DEAD_LETTER_PREFIX;
+pub use laminarmq_core::queues::dead_letter::{TOPIC_PREFIX as DEAD_LETTER_PREFIX, origin};
 pub use laminarmq_core::queues::delay::DUE_HEADER;
 pub use laminarmq_core::queues::ids::{COPY_CLIENT_ID, ID_BYTES_MAX, ID_HEADER};
 pub use laminarmq_core::queues::limits::{DELIVERIES_MAX, LEASE_MAX, RETRY_DELAY_MAX};
