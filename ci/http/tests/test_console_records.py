@@ -206,3 +206,25 @@ def test_records(tmp_path, size):
             task(console, nodes)
         if size > 1:
             a_partition_without_a_leader_is_named(console, nodes)
+
+
+def test_a_tombstone_spares_keys_that_look_similar(tmp_path):
+    with cluster(tmp_path) as [node], console_of(node.url, "similar") as console:
+        for topic, schema, key, other in [
+            ("names", record(("name", "string")), '{"name": "Smith, John"}', '{"name":"Smith,John"}'),
+            ("escapes", record(("name", "string")), r'{"name": "K\u00f6ln, a"}', '{"name":"Köln,a"}'),
+            ("quotes", {"type": "string"}, '"a"', r'"\"a\""'),
+        ]:
+            path = node.create(topic, 1, configs=COMPACTED)
+            Registry(node).register(f"{topic}-key", schema)
+            node.append(path, [{"key": other, "value": "other"}], encode="key")
+            open_topic(console, topic)
+            draft(console, key, None)
+            console.press("Write")
+            console.sees("this tombstone would delete nothing")
+            console.submit("Cancel")
+            node.append(path, [{"key": key, "value": "old"}, {"key": other, "value": "other"}], encode="key")
+            draft(console, key, None)
+            console.submit("Write")
+            _, old, _, tombstone = node.read(path)
+            assert [tombstone.get(name) for name in ["key", "key_base64"]] == [old.get(name) for name in ["key", "key_base64"]]

@@ -5,6 +5,7 @@ import { get, path } from "./api.js";
 import { bytesOf, keyOf, toBase64 } from "./content.js";
 import { hint, messageOf, stack, update, warning } from "./dom.js";
 import { choice, controlOf } from "./forms.js";
+import { jsonParts, readableJson, tryParse } from "./json.js";
 import { partitionNumbers } from "./position.js";
 import { Reading, SEARCH_S, withDeadline } from "./reading.js";
 
@@ -65,6 +66,27 @@ function keyFilter(key) {
 }
 
 /**
+ * The same for all spacings and escapes of a document. Other text stands for a string.
+ * @param {string} text
+ */
+const plainJson = (text) =>
+  tryParse(text) === undefined ? JSON.stringify(text) : readableJson(jsonParts(`[${text}]`)[0]);
+
+/**
+ * The filters of the broker also pass similar keys, which a write must never replace.
+ * @param {LogRecord} record
+ * @param {Part} key
+ */
+function hasKey(record, key) {
+  const decoded = key.isEncoded && record.key_decoded;
+  if (!decoded) return bytesOf(keyOf(record))?.join() === bytesOf(key)?.join();
+  const typed = plainJson(key.value ?? "");
+  return [decoded.json, decoded.json_with_branches].some(
+    (json) => json && plainJson(json) === typed,
+  );
+}
+
+/**
  * The partitions take turns, so that the newest records of each are searched in time.
  * @param {Draft} draft
  * @param {number[]} partitions
@@ -95,7 +117,7 @@ async function findKey({ topic, key }, partitions, closed) {
       const { partition, reading } = turn;
       try {
         const [record] = await reading.next(1, signal);
-        if (record) finding.latest.push(record);
+        if (record && hasKey(record, key)) finding.latest.push(record);
         else if (reading.remaining > 0) waiting.push(turn);
         else if (reading.gaps.length > 0) giveUp(partition, "a transaction is open");
       } catch (error) {
