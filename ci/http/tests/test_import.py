@@ -1,10 +1,12 @@
 """The API reads files as `produce` does, and appends text in UTF-16."""
 
+import contextlib
 import gzip
+import http.client
 import json
 
 import pytest
-from brokers import LINES, values
+from brokers import LINES, cluster, values
 
 PREVIEW = "topics/people/preview"
 TITLED = "Customers in May,\r\nid,name\r\n1,Zoë\r\n2,Omar\r\n"
@@ -119,3 +121,19 @@ def test_appended_text_in_utf_16_is_converted_or_rejected(node):
         assert (status, words in detail) == (422, True), detail
     offset = node.call("POST", path, b"\xff\xfea\0")["offset"]
     assert node.read(path, offset=offset)[0]["value_base64"] == "//5hAA=="
+
+
+def test_a_preview_shares_the_memory_of_a_small_node_with_an_append(tmp_path):
+    with cluster(tmp_path, flags=["--memory", "128MiB"]) as [node]:
+        path = node.create("busy")
+        with contextlib.closing(http.client.HTTPConnection(node.http)) as unfinished:
+            unfinished.request("POST", f"/v1/{path}", b"x" * 1000, {"Content-Length": "1001"})
+            for count in [1, 100, 6000]:
+                assert len(records_of(parts_of(node, "a.csv", b"id,note\n" + b"1,%0100d\n" % 0 * count))) == count
+            unfinished.send(b"x")
+            assert unfinished.getresponse().status < 300
+
+
+def test_rows_may_be_far_larger_than_their_text(node):
+    data = b"n" * 1000 + b"\n1" * 3000
+    assert len(records_of(parts_of(node, "a.csv", data))) == 3000

@@ -8,7 +8,7 @@ use laminarmq_broker_node::limits::api::APPEND_BYTES_MAX;
 use laminarmq_broker_services::security::access::{Topic, op};
 use laminarmq_input::csv::{self, CsvOptions, Heading};
 use laminarmq_input::error::{Cause, ReadError};
-use laminarmq_input::part::{self, Cursor, File};
+use laminarmq_input::part::{Cursor, File, Limits};
 use laminarmq_input::record::{Form, Key, Parsed};
 use laminarmq_input::warnings::Warnings;
 use laminarmq_input::{base64, encoding};
@@ -285,8 +285,17 @@ pub(super) async fn preview(
         .map_err(Problem::invalid)?;
     let cursor = parameters.cursor()?;
     let reading = body::unpack(&call, move |budget| {
-        part.reserve(budget, part::memory_for(&part.bytes))?;
-        read(&file, &part.bytes, cursor).map_err(|error| match error.cause {
+        let usual = Limits::usual(&part.bytes);
+        let mut read_within = |limits: Limits| {
+            part.reserve(budget, limits.memory_for(&part.bytes))?;
+            Ok::<_, Problem>(read(&file, &part.bytes, cursor, limits))
+        };
+        // The memory for the largest rows is all that a small node has for requests.
+        let result = match read_within(usual)? {
+            Err(error) if error.cause == Cause::Size => read_within(Limits::MAX)?,
+            result => result,
+        };
+        result.map_err(|error| match error.cause {
             Cause::Size => Problem::too_large(error.to_string()),
             Cause::Input | Cause::Options => Problem::invalid(error.to_string()),
         })
@@ -294,12 +303,17 @@ pub(super) async fn preview(
     reading.await.map(Json)
 }
 
-fn read(file: &File, bytes: &[u8], cursor: Option<Cursor>) -> Result<FilePreview, ReadError> {
+fn read(
+    file: &File,
+    bytes: &[u8],
+    cursor: Option<Cursor>,
+    limits: Limits,
+) -> Result<FilePreview, ReadError> {
     let mut records = Vec::new();
     let mut add = |parsed: Parsed<'_>, line, source: &[u8]| {
         records.push(FileRecord::new(&parsed, line, source));
     };
-    let summary = file.read(bytes, cursor, &mut add)?;
+    let summary = file.read(bytes, cursor, limits, &mut add)?;
     let layout = |heading: Heading| CsvLayout {
         separator: heading.separator.into(),
         header_line: heading.line,

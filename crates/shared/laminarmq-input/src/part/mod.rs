@@ -26,7 +26,7 @@ use super::{base64, stream};
 
 /// Maximum size of a file, after decompression. It bounds the time for skipping to a part of a compressed one.
 pub const FILE_BYTES_MAX: usize = 64 << 20;
-/// A part ends once its records have this many bytes, each with [`RECORD_OVERHEAD_BYTES`].
+/// A part ends at the latest once its records have this many bytes, each with [`RECORD_OVERHEAD_BYTES`].
 const RECORDS_BYTES: usize = 2 << 20;
 const RECORD_OVERHEAD_BYTES: usize = 100;
 /// Maximum size of the CSV rows that one step completes.
@@ -95,14 +95,51 @@ pub trait Sink: FnMut(Parsed<'_>, u64, &[u8]) {}
 
 impl<F: FnMut(Parsed<'_>, u64, &[u8])> Sink for F {}
 
-/// The memory for reading a part with these bytes, and for a copy of its records.
-pub fn memory_for(bytes: &[u8]) -> usize {
-    /// The bytes, their text in UTF-8, and an incomplete record, which each take up to three times as much.
-    const COPIES: usize = 7;
-    let records = RECORDS_BYTES + 2 * ROWS_BYTES_MAX;
+/// Bounds the records of a part, and so the memory for reading it.
+#[derive(Debug, Clone, Copy)]
+pub struct Limits {
+    /// The part ends once its records have this size.
+    records_bytes: usize,
+    /// Reading fails if one step completes more.
+    rows_bytes: usize,
+}
+
+impl Limits {
+    pub const MAX: Self = Self {
+        records_bytes: RECORDS_BYTES,
+        rows_bytes: ROWS_BYTES_MAX,
+    };
+
+    /// Enough for a part with these bytes, unless its records are far larger than their text.
+    pub fn usual(bytes: &[u8]) -> Self {
+        /// More than a record of one byte needs.
+        const GROWTH: usize = 128;
+        const STEP_ROWS_BYTES: usize = 128 << 10;
+        let length = content_length(bytes);
+        Self {
+            records_bytes: RECORDS_BYTES.min(GROWTH * length),
+            rows_bytes: ROWS_BYTES_MAX.min(STEP_ROWS_BYTES + length),
+        }
+    }
+
+    /// The memory for reading a part with these bytes, and for a copy of its records.
+    pub fn memory_for(self, bytes: &[u8]) -> usize {
+        /// The bytes, their text in UTF-8, and an incomplete record, which each take up to three times as much.
+        const COPIES: usize = 7;
+        let length = content_length(bytes);
+        let last_step = 2 * self.rows_bytes + length.min(STEP_BYTES) * RECORD_OVERHEAD_BYTES;
+        let decoder = match is_compressed(bytes) {
+            true => bytes.len() + (1 << WINDOW_LOG_MAX),
+            false => 0,
+        };
+        stream::READ_BYTES + decoder + COPIES * length + self.records_bytes + last_step
+    }
+}
+
+fn content_length(bytes: &[u8]) -> usize {
     match is_compressed(bytes) {
-        true => bytes.len() + (1 << WINDOW_LOG_MAX) + COPIES * CONTENT_BYTES + records,
-        false => COPIES * bytes.len() + records,
+        true => CONTENT_BYTES,
+        false => bytes.len(),
     }
 }
 
@@ -119,6 +156,7 @@ impl File {
         &self,
         bytes: &[u8],
         cursor: Option<Cursor>,
+        limits: Limits,
         sink: &mut impl Sink,
     ) -> Result<Summary, ReadError> {
         let origin = Origin {
@@ -129,7 +167,7 @@ impl File {
         let content = self.content(bytes, cursor)?;
         let form = form.unwrap_or_else(|| detection::form(&origin, self, &content.rest));
         let options = self.options(form);
-        let mut reader = Reader::new(self, form, &origin, &options);
+        let mut reader = Reader::new(self, form, limits, &origin, &options);
         if let Some(cursor) = cursor {
             reader.jump(&content.head, cursor.boundary)?;
         }
@@ -221,6 +259,7 @@ enum End {
 struct Reader<'a> {
     file: &'a File,
     form: Form,
+    limits: Limits,
     transcoder: Transcoder<'a>,
     framer: Framer<'a>,
     chunks: Chunks,
@@ -234,13 +273,20 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn new(file: &'a File, form: Form, origin: &'a Origin, options: &'a InputOptions) -> Self {
+    fn new(
+        file: &'a File,
+        form: Form,
+        limits: Limits,
+        origin: &'a Origin,
+        options: &'a InputOptions,
+    ) -> Self {
         Self {
             file,
             form,
+            limits,
             transcoder: Transcoder::new(&origin.name, options),
             framer: Framer::new(origin, options),
-            chunks: Chunks::bounded(ROWS_BYTES_MAX),
+            chunks: Chunks::bounded(limits.rows_bytes),
             parser: Parser::new(form, file.key.clone(), file.warnings.clone()),
             text: Vec::new(),
             records_bytes: 0,
@@ -270,7 +316,7 @@ impl<'a> Reader<'a> {
     fn read(&mut self, content: &Content, sink: &mut impl Sink) -> Result<End, ReadError> {
         let mut length = 0;
         for step in content.rest.chunks(STEP_BYTES) {
-            if self.records_bytes >= RECORDS_BYTES {
+            if self.records_bytes >= self.limits.records_bytes {
                 return Ok(End::Part);
             }
             self.push(step, false, sink)?;

@@ -23,7 +23,7 @@ fn read_in(length: usize, name: &str, bytes: &[u8]) -> Result<Vec<(u64, Vec<u8>)
         let mut sink = |record: Parsed<'_>, line, _: &[u8]| {
             records.push((line, record.value.unwrap_or_default().into_owned()));
         };
-        let Some(next) = file.read(&part, cursor, &mut sink)?.next else {
+        let Some(next) = file.read(&part, cursor, Limits::MAX, &mut sink)?.next else {
             return Ok(records);
         };
         (cursor, head, position) = (
