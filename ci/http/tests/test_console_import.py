@@ -6,7 +6,7 @@ import json
 import random
 
 import pytest
-from brokers import cluster, known_to_all
+from brokers import cluster, eventually, known_to_all, values
 from browser import console_of, log_in, nginx
 from playwright.sync_api import expect
 
@@ -76,3 +76,59 @@ def test_imports(tmp_path, size):
         noise = random.Random(1).randbytes(1_200_000).hex("\n", 1000)
         choose(console, "people", "noise.txt.gz", gzip.compress(noise.encode()))
         console.sees("A proxy has rejected a request" if is_secured else "Preview: 1,200 records")
+
+
+def test_a_preview_repeats_a_part_a_few_times(tmp_path):
+    def reject(route):
+        rejected.append(route.request.url)
+        route.fulfill(status=503, json={"detail": "the node is busy"})
+
+    rejected = []
+    with cluster(tmp_path) as [node], console_of(node.url, "import-busy") as console:
+        node.create("busy")
+        console.page.route("**/preview?*cursor=*", reject, times=1)
+        choose(console, "busy", "a.txt", (b"x" * 999 + b"\n") * 600)
+        expect(console.page.get_by_text("Preview: 600 records").or_(console.page.get_by_text("Read again"))).to_be_visible()
+        assert console.page.get_by_text("Read again").count() == 0
+        console.submit("Cancel")
+        console.page.route("**/preview?*", reject)
+        choose(console, "busy", "a.txt", b"x")
+        console.sees("The node is busy")
+        assert len(rejected) == 1 + 5
+
+
+@pytest.mark.parametrize("size", [1, 3])
+def test_an_interrupted_import_without_keys_stores_each_record_once(tmp_path, size):
+    def lose_response(route):
+        route.fetch()
+        route.abort()
+
+    with cluster(tmp_path, size) as nodes, console_of(nodes[0].url, f"import-resumed-{size}") as console:
+        node = nodes[0]
+        path = node.create("resumed", 3)
+        known_to_all(nodes, "resumed")
+        choose(console, "resumed", "a.txt", b"a\nb\nc")
+        console.page.route("**/records?format=*", lose_response, times=1)
+        console.press("Import")
+        console.sees("Import continues there")
+        console.submit("Import")
+        assert values(node.read(path)) == ["a", "b", "c"]
+        if size > 1:
+            an_import_continues_once_its_partition_has_a_leader(console, nodes)
+
+
+def an_import_continues_once_its_partition_has_a_leader(console, nodes):
+    node = nodes[0]
+    path = node.create("single", 3, replication_factor=1)
+    known_to_all(nodes, "single")
+    # Each of the three requests goes to another partition.
+    lines = [f"{number:0150000}" for number in range(3)]
+    choose(console, "single", "a.txt", "\n".join(lines).encode())
+    console.sees("Preview: 3 records")
+    nodes[2].kill()
+    console.press("Import")
+    console.sees("Import continues there")
+    nodes[2].start().ready()
+    eventually("the partition", lambda: node.send("GET", f"/v1/{path}").status == 200)
+    console.submit("Import")
+    assert sorted(values(node.read(path))) == lines

@@ -1,15 +1,36 @@
 // Has the broker read the files that users choose, with the code of `laminarmq produce`.
 
-import { hasStatus, path, request, withQuery } from "./api.js";
+import { hasStatus, isTemporary, path, request, withQuery } from "./api.js";
+import { sleep } from "./dom.js";
 import { bytes } from "./format.js";
 
 /** With the head of the file, such a part passes nginx, whose default limit is 1 MiB. */
 const PART_BYTES = 512 << 10;
 const PROXY_BYTES_MAX = 1 << 20;
 const BODY_BYTES_MAX = 3 << 20;
+const RETRY_PAUSES_MS = [250, 500, 1000, 2000];
 
 /** @param {string} text */
 export const textLines = (text) => text.split(/\r\n?|\n/).filter((line) => line.trim());
+
+/**
+ * A preview stores nothing, so it can be repeated while the node is busy.
+ * @param {string} target
+ * @param {ArrayBuffer} body
+ * @param {AbortSignal} signal
+ */
+async function postPart(target, body, signal) {
+  const post = () => request(target, { method: "POST", body, signal });
+  for (const pause of RETRY_PAUSES_MS) {
+    try {
+      return await post();
+    } catch (error) {
+      if (!isTemporary(error)) throw error;
+      await sleep(pause);
+    }
+  }
+  return post();
+}
 
 /**
  * A compressed file, or a large record, needs a larger part.
@@ -25,7 +46,7 @@ async function readPart(target, file, { head, position }, signal) {
     const end = position + Math.max(length, 0);
     const body = new Blob([file.slice(0, head), file.slice(position, end)]);
     try {
-      return await request(target, { method: "POST", body: await bytesOf(body), signal });
+      return await postPart(target, await bytesOf(body), signal);
     } catch (error) {
       if (!hasStatus(error, 413)) throw error;
       failure = explainSize(/** @type {Error} */ (error), body.size);

@@ -121,6 +121,8 @@ function* batches(lines) {
 /** The import of one file. After an error, it continues where it was. */
 class Upload {
   stored = 0;
+  /** Counts requests, so that those without keys go to the partitions in turn. */
+  #sequence = 0;
   #producer = `console-${crypto.getRandomValues(new BigUint64Array(1))}`;
 
   /**
@@ -128,10 +130,9 @@ class Upload {
    * @param {FileContent} content
    * @param {{lines: string[], query: Query}} prepared
    */
-  constructor(topic, { format, records }, { lines, query }) {
+  constructor(topic, { records }, { lines, query }) {
     this.target = path`topics/${topic}/records`;
     this.records = records;
-    this.hasKeys = format === "records" || records.some(({ record }) => record.key !== null);
     this.lines = lines;
     this.query = query;
   }
@@ -143,13 +144,14 @@ class Upload {
   async run(stopped, onProgress) {
     for (const batch of batches(this.lines.slice(this.stored))) {
       if (stopped.aborted) return;
-      // Records with keys go to several partitions, of which only some may store them at first.
-      const once = this.hasKeys ? { producer: this.#producer, sequence: this.stored } : {};
+      // A request that has failed may be stored all the same, in all or some of its partitions.
+      const once = { producer: this.#producer, sequence: this.#sequence };
       const target = withQuery(this.target, { ...this.query, ...once });
       await request(target, { method: "POST", body: batch.join("\n") }).catch((error) => {
         throw new Error(this.#explain(error));
       });
       this.stored += batch.length;
+      this.#sequence += 1;
       onProgress();
     }
   }
