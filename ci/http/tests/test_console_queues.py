@@ -188,3 +188,20 @@ def test_dead_letters_single_jobs_and_a_pause(tmp_path, size):
             console.go("queues")
             console.errors.clear()
             a_reader_is_told_which_right_is_missing(console, queue)
+
+
+def test_a_position_finds_the_letter_of_its_job(tmp_path):
+    with cluster(tmp_path) as [node], console_of(node.url, "positions") as console:
+        queue = Queue.create([node], "mails", partitions=1)
+        for value, outcome in [("to ada", "accept"), ("to grace", "reject"), ("to alan", "reject")]:
+            queue.send(value)
+            queue.finish_all(queue.take(1), outcome)
+        queue.reaches(dead=2)
+        letters = console.page.get_by_role("row").filter(has=console.page.get_by_role("button", name="Redrive"))
+        console.go("queues/mails?job=0-1")
+        expect(letters).to_contain_text(["to grace"])
+        expect(letters).to_have_count(1)
+        console.go("queues/mails?job=0-0")
+        console.sees("Nothing with this position, id or key was found in dlq.mails")
+        console.go("queues/dlq.mails?job=0-1")
+        expect(letters).to_contain_text(["to alan"])

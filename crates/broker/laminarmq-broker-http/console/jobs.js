@@ -28,6 +28,7 @@ const OLDEST_MAX = 500;
 const MATCHES_MAX = 10;
 const ID_HEADER = "laminarmq-id";
 const ID_BYTES_MAX = 255;
+const ORIGIN_HEADER_PREFIX = "__dlq.errors.";
 
 /** @typedef {(jobs: Job[], empty: string) => Child} JobTable */
 
@@ -188,15 +189,17 @@ async function jobAt(queue, selector, signal) {
  * @param {string} queue
  * @param {Values} filter
  * @param {AbortSignal} signal
+ * @param {(record: LogRecord) => boolean} isWanted
  */
-async function scan(queue, filter, signal) {
+async function scan(queue, filter, signal, isWanted = () => true) {
   const reading = new Reading(queue, { kind: "end", ...filter });
   const deadline = withDeadline(signal);
   /** @type {LogRecord[]} */
   const found = [];
   try {
     while (reading.remaining > 0 && found.length < MATCHES_MAX) {
-      found.push(...(await reading.next(MATCHES_MAX - found.length, deadline)));
+      const records = await reading.next(MATCHES_MAX - found.length, deadline);
+      found.push(...records.filter(isWanted));
     }
   } catch (error) {
     if (signal.aborted || !deadline.aborted) throw error;
@@ -207,19 +210,40 @@ async function scan(queue, filter, signal) {
 }
 
 /**
+ * A letter has a position of its own, and that of its job in its headers.
+ * @param {string} queue of dead letters
+ * @param {string} source the queue of the job
+ * @param {string} position of the job
+ * @param {AbortSignal} signal
+ */
+function lettersOf(queue, source, position, signal) {
+  const [partition, offset] = position.split("-").map(Number);
+  const origin = Object.entries({ topic: source, partition, offset });
+  /** @param {LogRecord} letter */
+  const isWanted = ({ headers }) =>
+    origin.every(
+      ([name, value]) =>
+        headers.findLast(({ key }) => key === ORIGIN_HEADER_PREFIX + name)?.value === String(value),
+    );
+  return scan(queue, { header: `${ORIGIN_HEADER_PREFIX}offset=${offset}` }, signal, isWanted);
+}
+
+/**
  * The queue knows an id at once, but only within its id window. Later, the header has it.
  * @param {string} queue
  * @param {string} text
+ * @param {string} source
  * @param {AbortSignal} signal
  */
-async function search(queue, text, signal) {
+async function search(queue, text, source, signal) {
   const mayBeId = new TextEncoder().encode(text).length <= ID_BYTES_MAX;
   /** @param {string} selector */
   const lookUp = async (selector) => ({ found: await jobAt(queue, selector, signal), gaps: [] });
   /** @param {unknown} error */
   const failed = (error) => ({ found: [], gaps: [messageOf(error)] });
   const searches = [
-    /^\d{1,9}-\d{1,15}$/.test(text) && lookUp(text),
+    /^\d{1,9}-\d{1,15}$/.test(text) &&
+      (source === queue ? lookUp(text) : lettersOf(queue, source, text, signal)),
     mayBeId && lookUp(`id:${text}`),
     mayBeId && scan(queue, { header: `${ID_HEADER}=${text}` }, signal),
     scan(queue, { key: text }, signal),
@@ -237,9 +261,10 @@ async function search(queue, text, signal) {
  * @param {string} queue
  * @param {JobTable} show
  * @param {string} text a position, an id or a key
+ * @param {string} source to which a position refers: this queue, or one whose letters it has
  */
-export function foundJobs(signal, queue, show, text) {
-  const searched = search(queue, text, signal);
+export function foundJobs(signal, queue, show, text, source) {
+  const searched = search(queue, text, source, signal);
   async function load() {
     const { positions, gaps } = await searched;
     const jobs = await Promise.all(positions.map((position) => jobAt(queue, position, signal)));

@@ -128,7 +128,7 @@ function lists(visit, queue, onChange) {
    * @param {string} empty
    */
   const list = (from, show, empty) =>
-    text ? foundJobs(signal, from, show, text) : oldestJobs(signal, from, show, empty);
+    text ? foundJobs(signal, from, show, text, name) : oldestJobs(signal, from, show, empty);
   const jobs =
     destination !== null && list(name, jobTable(name, onChange), "There are no jobs to show.");
   const letterCard = card(heading("h2", "Dead letters", redriveAllButton(letters)));
