@@ -149,3 +149,28 @@ def test_charts_stuck_groups_and_nodes(tmp_path, size):
         node_page(console)
         if size > 1:
             lost_node(console, nodes)
+
+
+def test_groups_beyond_the_watched_partitions_are_unknown(tmp_path):
+    with cluster(tmp_path, flags=["--memory", "128MiB"]) as [node], console_of(node.url, "unwatched") as console:
+        node.append(node.create("wide", 64), [{"value": "x", "partition": number} for number in range(64)])
+        for number in range(128):
+            commit(node, f"old-{number}", "wide", 0)
+
+        def stuck():
+            return node.get("groups", stuck="true", stuck_after=0, limit=1000)
+
+        eventually("a full table", lambda: len(stuck()["groups"]) == 128)
+        commit(node, "late", "wide", 0)
+        eventually("the overflow", lambda: not stuck()["is_progress_known"])
+        assert {group["name"] for group in stuck()["groups"]} == {f"old-{number}" for number in range(128)}
+        assert [node.get(f"groups/{name}")["is_progress_known"] for name in ["late", "old-99"]] == [False, True]
+        console.go("groups?search=late")
+        console.sees("It is unknown whether some groups are stuck")
+        console.sees("progress unknown")
+        console.check("groups")
+        console.press("late", "link")
+        console.sees("It is unknown whether this group is stuck")
+        node.call("DELETE", "groups/old-0")
+        eventually("its turn", lambda: node.get("groups/late", stuck_after=0)["stuck"])
+        assert stuck()["is_progress_known"]

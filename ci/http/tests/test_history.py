@@ -1,7 +1,10 @@
 """The history of topics, queues, groups and nodes, the resources of a node, and groups by their lag."""
 
+from contextlib import closing
+
 import pytest
-from brokers import cluster, eventually, known_to_all
+from brokers import cluster, eventually, kafka_settings, known_to_all
+from confluent_kafka import Consumer
 from queues import Queue
 
 
@@ -146,3 +149,25 @@ def test_a_history_needs_the_right_to_describe_its_subject(tmp_path):
         assert statuses(*paths) == [200, 200, 200]
         sampled(node, queue.path, dead=0)
         assert {sample["dead"] for sample in node.get(paths[1], login=shop)["samples"]} == {None}
+
+
+@pytest.mark.long
+def test_a_group_without_a_commit_is_stuck_for_those_who_may_describe_its_topic(tmp_path):
+    with cluster(tmp_path, logins=True) as [node]:
+        shop = ("shop", "secret")
+        node.call("PUT", "users/shop", {"password": "secret"})
+        node.call("POST", "acls", {"principal": "User:shop", "operation": "describe", "resource_type": "group", "name": "new"})
+        node.append(node.create("orders"), [{"value": "x"}] * 5)
+        settings = {"group.id": "new", "enable.auto.commit": False, "auto.offset.reset": "earliest"}
+        with closing(Consumer(kafka_settings(node) | settings)) as consumer:
+            consumer.subscribe(["orders"])
+            assert consumer.poll(30)
+            assigned = node.get("groups/new/history")["to"] + 20_000
+
+            def views(**login):
+                return [node.get("groups/new", stuck_after=1, **login), *node.get("groups", stuck_after=1, **login)["groups"]]
+
+            eventually("the stall", lambda: [group["stuck"] for group in views()] == ["not_advancing"] * 2)
+            assert [(group["stalled_seconds"], group["unread"]) for group in views(login=shop)] == [(None, 0)] * 2
+            eventually("a later sample", lambda: any(sample["time"] >= assigned for sample in samples(node, "cluster")))
+            assert [sample for sample in samples(node, "groups/new") if sample["time"] >= assigned] == []

@@ -83,6 +83,7 @@ interface Move {
 interface GroupProgress {
   stalled_seconds: number | null;
   stuck: "no_members" | "not_advancing" | null;
+  is_progress_known: boolean;
 }
 interface GroupSummary extends GroupProgress {
   name: string;
@@ -97,6 +98,7 @@ interface Coordinated {
 }
 interface GroupPage extends Coordinated {
   groups: GroupSummary[];
+  is_progress_known: boolean;
   next: string | null;
 }
 interface GroupPartition {

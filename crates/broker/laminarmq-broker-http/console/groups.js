@@ -25,13 +25,16 @@ import { needing } from "./permissions.js";
 /** In seconds. The default is that of the API. */
 const STUCK_AFTER = { default: 300, choices: [10, 60, 300, 1800, 7200] };
 const NAMED_PARTITIONS_MAX = 3;
+const UNKNOWN_PROGRESS =
+  "A coordinator cannot tell just after its start, during an upgrade, or if too many partitions " +
+  "have unread records. If this lasts, delete unused groups or raise --memory.";
 
 /** @param {Visit} visit */
 const stuckAfter = ({ query }) => Number(query.get("stuck_after") ?? STUCK_AFTER.default);
 
 /** @param {GroupProgress} group */
 function progress({ stuck, stalled_seconds: seconds }) {
-  if (!stuck) return null;
+  if (!stuck) return badge("progress unknown", "muted");
   const cause = stuck === "no_members" ? "no members" : "no commits";
   return [badge("stuck", "bad"), ` ${duration(seconds ?? 0)}, ${cause}`];
 }
@@ -57,12 +60,14 @@ const gaps = ({ silent_nodes: nodes, leaderless_partitions: partitions }, topic)
  */
 export const groupTable = (page, empty, query = {}) => [
   gaps(page, "__consumer_offsets"),
+  !page.is_progress_known &&
+    hint(`It is unknown whether some groups are stuck. ${UNKNOWN_PROGRESS}`),
   table("Groups", page.groups, empty, [
     [
       "Name",
       (group) => [
-        link(withQuery(path`#/groups/${group.name}`, query), group.name || "(empty)"),
-        group.stuck && h("p", {}, progress(group)),
+        h("div", {}, link(withQuery(path`#/groups/${group.name}`, query), group.name || "(empty)")),
+        (group.stuck || !group.is_progress_known) && h("p", {}, progress(group)),
       ],
       "wrap",
     ],
@@ -100,7 +105,7 @@ export function groupsPage(visit) {
       return { ...(await get(withQuery("groups", position), signal)), fallback: error.message };
     });
   const none = view.stuck
-    ? "No group is stuck."
+    ? "No group is known to be stuck."
     : "There are no groups yet. A consumer with a group id creates one.";
   const groups = searchable(visit, "Search groups", load, (page, search) => [
     page.fallback && hint(`These are all groups by name. ${page.fallback}.`),
@@ -166,6 +171,9 @@ export function groupPage(visit) {
     return [
       heading("h1", name, actions(group, reload)),
       group.stuck && problem(diagnosis(group, after)),
+      !group.stuck &&
+        !group.is_progress_known &&
+        hint(`It is unknown whether this group is stuck. ${UNKNOWN_PROGRESS}`),
       facts({
         State: state(group.state),
         Members: group.members.length,

@@ -41,9 +41,9 @@ pub enum UsageRequest {
     FreedBy(Vec<Deletion>),
     /// Returns the [`Recording`] of a subject. From level 24.
     Recording(HistorySubject, HistoryRange),
-    /// Returns the first [`GroupUsage`]s that match. From level 24.
+    /// Returns a [`GroupReport`]. From level 24.
     SortedGroups(GroupQuery),
-    /// Returns the [`StalledPartition`]s of a group. From level 24.
+    /// Returns the [`GroupStalls`] of a group that the node coordinates. From level 24.
     Stalls(String),
     /// Returns the [`Resources`] of the node. From level 24.
     Resources,
@@ -157,6 +157,26 @@ pub struct GroupUsage {
     /// The longest [`StalledPartition::seconds`]. `None` if no partition is stalled, and from earlier versions.
     #[serde(default)]
     pub stalled_seconds: Option<u64>,
+    /// See [`GroupStalls::is_complete`]. False from earlier versions.
+    #[serde(default)]
+    pub is_progress_known: bool,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct GroupReport {
+    /// The first groups that match.
+    pub groups: Vec<GroupUsage>,
+    /// Whether the progress of all groups with a matching name is known, also of those that are left out.
+    pub is_progress_known: bool,
+}
+
+impl From<Vec<GroupUsage>> for GroupReport {
+    fn from(groups: Vec<GroupUsage>) -> Self {
+        Self {
+            is_progress_known: groups.iter().all(|group| group.is_progress_known),
+            groups,
+        }
+    }
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -184,6 +204,13 @@ impl GroupOrder {
         let unread = unread.filter(|_| self == Self::Lag);
         (Reverse(unread.unwrap_or(0)), name)
     }
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct GroupStalls {
+    pub partitions: Vec<StalledPartition>,
+    /// False if the coordinator does not watch all partitions in which the group has unread records.
+    pub is_complete: bool,
 }
 
 /// A partition in which a group has had unread records and the same committed offset for some time.

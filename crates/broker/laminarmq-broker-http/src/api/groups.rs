@@ -11,7 +11,7 @@ use super::problem::Problem;
 use axum::http::StatusCode;
 use laminarmq_broker_node::cluster::control::Request;
 use laminarmq_broker_node::cluster::control::usage::{
-    GroupOrder, GroupQuery, GroupUsage, StalledPartition, UsageRequest,
+    GroupOrder, GroupQuery, GroupReport, GroupStalls, GroupUsage, UsageRequest,
 };
 use laminarmq_broker_node::limits::api::{LISTED_MAX, STUCK_AFTER};
 use laminarmq_broker_services::monitoring::usage::first_groups;
@@ -26,6 +26,7 @@ use laminarmq_kafka::messages::{
     ShareGroupDescribeRequest,
 };
 use schemars::JsonSchema;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -38,6 +39,8 @@ pub(super) struct GroupPage {
     silent_nodes: Vec<i32>,
     /// The partitions of `__consumer_offsets` that have no leader. Their groups are missing.
     leaderless_partitions: Vec<i32>,
+    /// False if it is false for a group. With `stuck=true`, stuck groups may then be missing.
+    is_progress_known: bool,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -53,6 +56,8 @@ struct GroupSummary {
     stalled_seconds: Option<u64>,
     /// Null unless that time has reached `stuck_after`.
     stuck: Option<Stuck>,
+    /// False if the coordinator has not reported on all partitions with unread records. The group may then be stuck although `stuck` is null.
+    is_progress_known: bool,
 }
 
 /// Why a group does not read on.
@@ -128,17 +133,17 @@ pub(super) async fn list(
         stalled_seconds_min: listing.stuck.then_some(stuck_after),
         limit: page_size(listing.limit) + 1,
     };
-    let request = if query.order == GroupOrder::Name && !listing.stuck {
-        UsageRequest::Groups {
+    if query.order == GroupOrder::Name && !listing.stuck {
+        let request = UsageRequest::Groups {
             after: listing.after,
             search: query.search.clone(),
             limit: query.limit,
-        }
-    } else {
-        check_level(&call, "a list by lag or of stuck groups")?;
-        UsageRequest::SortedGroups(query.clone())
-    };
-    Ok(Json(page(&call, request, &query, stuck_after).await))
+        };
+        return Ok(page::<Vec<GroupUsage>>(&call, request, &query, stuck_after).await);
+    }
+    check_level(&call, "a list by lag or of stuck groups")?;
+    let request = UsageRequest::SortedGroups(query.clone());
+    Ok(page::<GroupReport>(&call, request, &query, stuck_after).await)
 }
 
 pub(super) async fn of_topic(
@@ -158,33 +163,26 @@ pub(super) async fn of_topic(
         ..GroupQuery::default()
     };
     let request = UsageRequest::GroupsOfTopic(topic);
-    Ok(Json(
-        page(&call, request, &query, STUCK_AFTER.as_secs()).await,
-    ))
+    Ok(page::<Vec<GroupUsage>>(&call, request, &query, STUCK_AFTER.as_secs()).await)
 }
 
 /// The query asks for one group more than the page has, to learn whether another page follows.
-async fn page(
+async fn page<Response: DeserializeOwned + Into<GroupReport> + Send>(
     call: &Call,
     request: UsageRequest,
     query: &GroupQuery,
     stuck_after: u64,
-) -> GroupPage {
-    let reports = call
-        .control_all::<Vec<GroupUsage>>(Request::Usage(request))
-        .await;
+) -> Json<GroupPage> {
+    let reports = call.control_all::<Response>(Request::Usage(request)).await;
     let silent_nodes = reports
         .iter()
         .filter(|(_, report)| report.is_err())
         .map(|(node, _)| *node)
         .collect();
-    let all = BTreeMap::from_iter(
-        reports
-            .into_values()
-            .flatten()
-            .flatten()
-            .map(|group| (group.name.clone(), group)),
-    );
+    let reports: Vec<GroupReport> = reports.into_values().flatten().map(Into::into).collect();
+    let is_progress_known = reports.iter().all(|report| report.is_progress_known);
+    let all = reports.into_iter().flat_map(|report| report.groups);
+    let all = BTreeMap::from_iter(all.map(|group| (group.name.clone(), group)));
     let (all, limit) = (
         first_groups(all.into_values().collect(), query),
         query.limit - 1,
@@ -197,18 +195,20 @@ async fn page(
     let groups = all.into_iter().take(limit).map(|group| GroupSummary {
         stalled_seconds: group.stalled_seconds,
         stuck: Stuck::of(group.stalled_seconds, stuck_after, group.members),
+        is_progress_known: group.is_progress_known,
         name: group.name,
         state: group.state,
         members: group.members,
         lag: group.lag,
         unread: group.unread,
     });
-    GroupPage {
+    Json(GroupPage {
         groups: groups.collect(),
         next,
         silent_nodes,
         leaderless_partitions: leaderless_partitions(call, GROUPS_TOPIC),
-    }
+        is_progress_known,
+    })
 }
 
 /// A node lists only what it coordinates, so no response shows that these partitions of an internal topic are missing.
@@ -224,6 +224,7 @@ pub(super) fn leaderless_partitions(call: &Call, topic: &str) -> Vec<i32> {
 }
 
 #[derive(Serialize, JsonSchema)]
+#[cfg_attr(test, derive(Default))]
 pub(super) struct Group {
     name: String,
     state: String,
@@ -241,6 +242,8 @@ pub(super) struct Group {
     stalled_seconds: Option<u64>,
     /// Null unless that time has reached `stuck_after`.
     stuck: Option<Stuck>,
+    /// False if the coordinator has not reported on all partitions with unread records. The group may then be stuck although `stuck` is null.
+    is_progress_known: bool,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -297,17 +300,21 @@ pub(super) async fn describe(
         described => described,
     };
     let mut group = group?;
-    if has_level(&call) {
-        add_stalls(&call, &mut group, stuck_after.into()).await;
+    if has_level(&call) && group.protocol_type != SHARE_PROTOCOL {
+        let request = Request::Usage(UsageRequest::Stalls(group.name.clone()));
+        let stalls = briefly(call.control(group.coordinator, &request)).await;
+        add_stalls(&mut group, stalls.ok(), stuck_after.into());
     }
     Ok(Json(group))
 }
 
-/// The description is of use without them, so a failure is ignored.
-async fn add_stalls(call: &Call, group: &mut Group, stuck_after: u64) {
-    let request = Request::Usage(UsageRequest::Stalls(group.name.clone()));
-    let stalls = briefly(call.control::<Vec<StalledPartition>>(group.coordinator, &request)).await;
-    let stalls = stalls.unwrap_or_default().into_iter();
+/// The description is of use without the stalls, so a failure to get them only leaves the progress unknown.
+fn add_stalls(group: &mut Group, stalls: Option<GroupStalls>, stuck_after: u64) {
+    let Some(stalls) = stalls else {
+        return;
+    };
+    group.is_progress_known = stalls.is_complete;
+    let stalls = stalls.partitions.into_iter();
     let stalls =
         BTreeMap::from_iter(stalls.map(|stall| ((stall.topic, stall.partition), stall.seconds)));
     for row in &mut group.partitions {
@@ -350,6 +357,7 @@ async fn consumer_group(call: &Call, name: String) -> Result<Group, Problem> {
         members: members.collect(),
         stalled_seconds: None,
         stuck: None,
+        is_progress_known: false,
         partitions,
     })
 }
@@ -384,6 +392,8 @@ async fn share_group(call: &Call, name: String) -> Result<Group, Problem> {
         members: members.collect(),
         stalled_seconds: None,
         stuck: None,
+        // A share group is never stuck.
+        is_progress_known: true,
         partitions,
     })
 }
@@ -503,4 +513,24 @@ pub(super) async fn delete(call: Call, OfGroup { group }: OfGroup, (): ()) -> Re
         async { Problem::check(only(asking.await?.results)?.error_code, None) }
     })
     .await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn progress_is_unknown_unless_the_coordinator_reports_on_all_partitions() {
+        let is_known = |is_complete: Option<bool>| {
+            let mut group = Group::default();
+            let stalls = is_complete.map(|is_complete| GroupStalls {
+                partitions: Vec::new(),
+                is_complete,
+            });
+            add_stalls(&mut group, stalls, 1);
+            group.is_progress_known
+        };
+        let responses = [None, Some(false), Some(true)];
+        assert_eq!(responses.map(is_known), [false, false, true]);
+    }
 }

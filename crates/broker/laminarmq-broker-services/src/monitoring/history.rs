@@ -6,8 +6,7 @@ use super::state::{History, Recorded};
 use crate::{NodeContext, RequestContext, groups};
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::cluster::control::usage::{
-    HistoryRange, HistorySubject, LagHistory, Point, Recording, Resolution, Sample,
-    StalledPartition,
+    GroupStalls, HistoryRange, HistorySubject, LagHistory, Point, Recording, Resolution, Sample,
 };
 use laminarmq_broker_node::limits::GROUP_METRICS_WAIT_MAX;
 use laminarmq_broker_node::limits::api::{
@@ -36,7 +35,13 @@ impl History {
                 traffic[at].saturating_sub(before[at])
             }));
             replicas.observe(context, now);
-            let groups = lags(context).await;
+            let mut groups = lags(context).await;
+            if let Some(groups) = &mut groups {
+                self.observe_stalls(node, groups);
+                if node.config.is_secured() {
+                    groups.retain_mut(hide_assigned_topics);
+                }
+            }
             for resolution in Resolution::ALL {
                 if time_ms % resolution.interval_ms() == 0 {
                     replicas.end_interval(resolution, now);
@@ -60,8 +65,7 @@ impl History {
         groups: Option<&[GroupLag]>,
     ) {
         let (node, image) = (context.node, context.node.image());
-        let mebibytes = (node.config.limits.memory >> 20).min(HISTORY_MEBIBYTES_MAX);
-        let mebibytes = usize::try_from(mebibytes).expect("it was limited");
+        let mebibytes = mebibytes(node);
         let own = readings::node(context, traffic, groups);
         let (topics, queues) = (replicas.topics(&image), replicas.queues(node, &image));
         let lags = readings::groups(groups.unwrap_or_default());
@@ -83,12 +87,16 @@ impl History {
             .insert(slot, &lags, mebibytes.max(HISTORY_GROUPS_MIN));
         if slot.resolution == Resolution::Fine {
             recorded.rates = replicas.records_per_second();
-            recorded.stalls.has_transactions = image.topic(TRANSACTIONS_TOPIC).is_some();
-            if let Some(groups) = groups {
-                let limit = mebibytes * HISTORY_STALLS_PER_MEBIBYTE;
-                recorded.stalls.observe(groups, node.env.monotonic(), limit);
-            }
         }
+    }
+
+    /// It takes all topics. Those that a caller may not describe are left out when the stalls are read.
+    fn observe_stalls(&self, node: &NodeContext, groups: &[GroupLag]) {
+        let has_transactions = node.image().topic(TRANSACTIONS_TOPIC).is_some();
+        let limit = mebibytes(node) * HISTORY_STALLS_PER_MEBIBYTE;
+        let stalls = &mut self.lock().stalls;
+        stalls.has_transactions = has_transactions;
+        stalls.observe(groups, node.env.monotonic(), limit);
     }
 
     pub(super) fn recording(
@@ -140,7 +148,7 @@ impl History {
         rate.map_or(0.0, f64::from)
     }
 
-    pub(super) fn stalls(&self, group: &GroupLag, now: Duration) -> Vec<StalledPartition> {
+    pub(super) fn stalls(&self, group: &GroupLag, now: Duration) -> GroupStalls {
         self.lock().stalls.of(group, now)
     }
 
@@ -165,12 +173,21 @@ async fn next_sample(node: &NodeContext) -> i64 {
 /// `None` if the coordinators do not respond.
 async fn lags(context: RequestContext<'_>) -> Option<Vec<GroupLag>> {
     let asking = groups::lag(context, &context.node.monitoring.end_offsets);
-    let mut groups = timeout(GROUP_METRICS_WAIT_MAX, asking).await.ok()?.ok()?;
-    // The right to describe a group is enough to read its history.
-    for group in &mut groups {
-        group.retain_assigned(|_| !context.node.config.is_secured());
-    }
-    Some(groups)
+    timeout(GROUP_METRICS_WAIT_MAX, asking).await.ok()?.ok()
+}
+
+/// The right to describe a group is enough to read its history, and a member can name any topic in an assignment.
+/// Returns false if that hides all topics of the group: its lag is then unknown, not zero.
+fn hide_assigned_topics(group: &mut GroupLag) -> bool {
+    let had_topics = !group.topics.is_empty();
+    group.retain_assigned(|_| false);
+    !had_topics || !group.topics.is_empty()
+}
+
+/// The memory that the limits of the history follow.
+fn mebibytes(node: &NodeContext) -> usize {
+    let mebibytes = (node.config.limits.memory >> 20).min(HISTORY_MEBIBYTES_MAX);
+    usize::try_from(mebibytes).expect("it was limited")
 }
 
 fn recording<K: Ord + Clone, const N: usize>(

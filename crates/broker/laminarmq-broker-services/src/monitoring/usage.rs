@@ -2,14 +2,16 @@
 
 use super::resources;
 use crate::disks::freed_space;
-use crate::security::access::{Cluster, Denied, Group, Topic, op};
+use crate::security::access::{Cluster, Denied, Group, Permit, Topic, op};
 use crate::{NodeContext, RequestContext, groups};
+use laminarmq_broker_node::cluster::LogBound;
 use laminarmq_broker_node::cluster::control::ControlError;
 use laminarmq_broker_node::cluster::control::usage::{
-    GroupQuery, GroupUsage, HistorySubject, LogUsage, NodeUsage, StalledPartition, UsageRequest,
+    GroupQuery, GroupReport, GroupStalls, GroupUsage, HistorySubject, LogUsage, NodeUsage,
+    UsageRequest,
 };
 use laminarmq_broker_node::limits::api::LISTED_MAX;
-use laminarmq_core::groups::GroupLag;
+use laminarmq_core::groups::{Answer, GroupError, GroupLag, GroupOverview, Request};
 use laminarmq_core::metadata::TopicImage;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -33,7 +35,7 @@ pub(crate) async fn handle(
             permit_history(context, &subject)?;
             json!(history.recording(node, &subject, range))
         }
-        UsageRequest::Stalls(group) => json!(stalls(context, &group).await?),
+        UsageRequest::Stalls(group) => json!(stalls(context, group).await?),
         UsageRequest::Topics {
             first,
             last,
@@ -61,7 +63,7 @@ pub(crate) async fn handle(
                 limit,
                 ..GroupQuery::default()
             };
-            json!(of_groups(context, &query, None).await?)
+            json!(of_groups(context, &query, None).await?.groups)
         }
         UsageRequest::SortedGroups(query) => json!(of_groups(context, &query, None).await?),
         UsageRequest::GroupsOfTopic(topic) => {
@@ -70,7 +72,7 @@ pub(crate) async fn handle(
                 limit: LISTED_MAX + 1,
                 ..GroupQuery::default()
             };
-            json!(of_groups(context, &query, Some(&topic)).await?)
+            json!(of_groups(context, &query, Some(&topic)).await?.groups)
         }
         UsageRequest::FreedBy(deletions) => json!(freed_space::preview(context, deletions).await?),
         UsageRequest::GroupHistory(group) => {
@@ -171,15 +173,34 @@ async fn visible_lags(context: RequestContext<'_>) -> Result<Vec<GroupLag>, Cont
     Ok(lags)
 }
 
-async fn stalls(
+/// Asks the coordinator about this group only, so the cost does not depend on the number of groups.
+async fn lag_of(
     context: RequestContext<'_>,
-    group: &str,
-) -> Result<Vec<StalledPartition>, ControlError> {
-    context.permit(op::Describe, Group(group))?;
-    let lags = visible_lags(context).await?;
-    let Some(mut lag) = lags.into_iter().find(|lag| lag.group == group) else {
-        return Ok(Vec::new());
+    permit: Permit<op::Describe, Group<String>>,
+    group: String,
+) -> Result<GroupLag, GroupError> {
+    let description = groups::describe(context, permit.clone()).await?;
+    let offsets = match groups::send(context, permit, Request::Fetch { keys: None }).await {
+        Answer::Fetch(offsets) => offsets?.into_iter(),
+        other => groups::mismatch(&other),
     };
+    let offsets = offsets.filter_map(|(key, committed)| Some((key, committed?.offset)));
+    let overview = GroupOverview {
+        group,
+        description,
+        offsets: offsets.collect(),
+    };
+    let ends = &context.node.monitoring.end_offsets;
+    Ok(GroupLag::of(overview, &context.node.image(), |partition| {
+        [LogBound::Start, LogBound::End].map(|bound| ends.of(context, partition, bound))
+    }))
+}
+
+async fn stalls(context: RequestContext<'_>, group: String) -> Result<GroupStalls, ControlError> {
+    let permit = context.permit(op::Describe, Group(group.clone()))?;
+    let mut lag = lag_of(context, permit, group)
+        .await
+        .map_err(ControlError::unavailable)?;
     lag.topics
         .retain(|name, _| context.may(op::Describe, Topic(name)).is_some());
     let node = context.node;
@@ -190,7 +211,7 @@ async fn of_groups(
     context: RequestContext<'_>,
     query: &GroupQuery,
     topic: Option<&str>,
-) -> Result<Vec<GroupUsage>, ControlError> {
+) -> Result<GroupReport, ControlError> {
     let mut listed = groups::list(context)
         .await
         .map_err(ControlError::unavailable)?;
@@ -210,17 +231,20 @@ async fn of_groups(
     );
     let usage = listed.into_iter().map(|listing| {
         let lag = lags.get(&listing.group);
-        let stalls = lag.into_iter().flat_map(|lag| history.stalls(lag, now));
+        let stalls = lag.map(|lag| history.stalls(lag, now)).unwrap_or_default();
         GroupUsage {
             state: listing.state.as_str().to_owned(),
             members: lag.map_or(0, |lag| lag.members),
             lag: lag.and_then(|lag| lag.after_commits()),
             unread: lag.and_then(|lag| lag.unread()),
-            stalled_seconds: stalls.map(|stall| stall.seconds).max(),
+            stalled_seconds: stalls.partitions.iter().map(|stall| stall.seconds).max(),
+            is_progress_known: stalls.is_complete,
             name: listing.group,
         }
     });
-    Ok(first_groups(usage.collect(), query))
+    let mut report = GroupReport::from(Vec::from_iter(usage));
+    report.groups = first_groups(report.groups, query);
+    Ok(report)
 }
 
 /// The first groups that follow the previous page and are stalled for long enough, in the order of the query.
