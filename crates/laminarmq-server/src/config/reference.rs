@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn the_page_of_kafka_settings_matches_their_table() {
-        let head = "| Kafka's setting | is | |\n|---|---|---|\n";
+        let head = "| Kafka's setting | treatment | details |\n|---|---|---|\n";
         check("docs/reference/kafka-properties.md", |page| {
             let (introduction, _) = page.split_once(head).expect("a table at the end");
             format!(

@@ -116,8 +116,8 @@ pub(crate) static SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "http-api",
-        help: "Serve the API and the console on the HTTP port; by default only with logins, or on loopback for a data directory \
-               that a version with the API has created",
+        help: "Serve the API and the console on the HTTP port; by default they are served with logins, and on loopback unless the \
+               data directory is older than the API",
         kind: Kind::Switch(|s, on| s.broker.http_api.enabled = Some(on)),
         get: |s| s.broker.http_api.enabled.map(|it| it.to_string()),
     },
@@ -161,7 +161,7 @@ pub(crate) static SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "join",
-        help: "Join the cluster of this node, at its address for clients or for nodes; several may be named",
+        help: "Nodes of the cluster to join, each by its address for clients or for nodes",
         kind: Kind::Brokers(|s, contacts| s.cluster.contacts = contacts),
         get: |s| {
             let all: Vec<_> = s.cluster.contacts.iter().map(HostPort::to_string).collect();
@@ -170,8 +170,8 @@ pub(crate) static SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "cluster",
-        help: "The nodes that begin a cluster together, including this one, with their ids and their addresses for each other; \
-               later, the nodes to contact",
+        help: "Ids and cluster addresses of all nodes that begin a cluster together, including this one; later starts contact \
+               these nodes",
         kind: Kind::Nodes(|s, nodes| s.cluster.nodes = Some(nodes)),
         get: |s| s.cluster.nodes.as_deref().map(cluster::write_nodes),
     },
@@ -369,13 +369,13 @@ pub(crate) static SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "open-http",
-        help: "Serve HTTP requests without a login or without TLS as those of User:ANONYMOUS, while their clients get logins",
+        help: "Serve HTTP requests without a login or without TLS as User:ANONYMOUS, while you move their clients to logins",
         kind: Kind::Switch(|s, on| s.broker.security.open_http = on),
         get: |s| Some(s.broker.security.open_http.to_string()),
     },
     Setting {
         name: "end-logins",
-        help: "Start although clients that had to log in at the last start need no login with these settings",
+        help: "Confirm that this start turns off logins that the last start required",
         kind: Kind::Switch(|s, on| s.broker.security.end_logins = on),
         get: |s| Some(s.broker.security.end_logins.to_string()),
     },

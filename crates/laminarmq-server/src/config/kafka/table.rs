@@ -80,7 +80,7 @@ pub(crate) static TABLE: &[Row] = &[
         "node.id broker.id",
         "node-id",
         Combined,
-        "all ids rise by 1 if one is 0; a single node has the id 1",
+        "if any id is 0, all are increased by 1; a single node has the id 1",
     ),
     translated(
         "cluster.id kraft.cluster.id",
@@ -182,7 +182,7 @@ pub(crate) static TABLE: &[Row] = &[
         "opts",
         "security",
         Combined,
-        "only `java.security.auth.login.config` counts, for the users in that file",
+        "only the users in the file of `java.security.auth.login.config` are read",
     ),
     translated(
         "sasl.enabled.mechanisms listener.name.*.sasl.enabled.mechanisms",
