@@ -151,6 +151,16 @@ def test_a_history_needs_the_right_to_describe_its_subject(tmp_path):
         assert {sample["dead"] for sample in node.get(paths[1], login=shop)["samples"]} == {None}
 
 
+def test_the_list_of_groups_leaves_out_the_lag_in_hidden_topics(tmp_path):
+    with cluster(tmp_path, logins=True) as [node]:
+        node.call("PUT", "users/shop", {"password": "secret"})
+        node.call("POST", "acls", {"principal": "User:shop", "operation": "describe", "resource_type": "group", "name": "g"})
+        node.append(node.create("hidden"), [{"value": "x"}] * 7)
+        node.call("POST", "groups/g/offsets", {"offsets": [{"topic": "hidden", "partition": 0, "offset": 0}]})
+        eventually("the lag", lambda: [group["unread"] for group in node.get("groups")["groups"]] == [7])
+        assert [group["unread"] for group in node.get("groups", login=("shop", "secret"))["groups"]] == [0]
+
+
 @pytest.mark.long
 def test_a_group_without_a_commit_is_stuck_for_those_who_may_describe_its_topic(tmp_path):
     with cluster(tmp_path, logins=True) as [node]:

@@ -162,13 +162,14 @@ fn of_partitions<'a>(
         })
 }
 
-/// Without the topics that members only name, unless the caller may describe them.
+/// Only in the topics that the caller may describe, as in OffsetFetch.
 async fn visible_lags(context: RequestContext<'_>) -> Result<Vec<GroupLag>, ControlError> {
     let mut lags = groups::lag(context, &context.node.monitoring.end_offsets)
         .await
         .map_err(ControlError::unavailable)?;
     for lag in &mut lags {
-        lag.retain_assigned(|name| context.may(op::Describe, Topic(name)).is_some());
+        lag.topics
+            .retain(|name, _| context.may(op::Describe, Topic(name)).is_some());
     }
     Ok(lags)
 }

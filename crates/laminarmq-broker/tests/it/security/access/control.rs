@@ -41,13 +41,6 @@ fn needs(request: &Request) -> Needs {
         | Request::Backup(BackupRequest::AwaitPoint(_))
         | Request::Connections { .. }
         | Request::Explain(ExplainRequest::StoredFlaws | ExplainRequest::Flaw(_))
-        | Request::Usage(
-            UsageRequest::Node
-            | UsageRequest::History
-            | UsageRequest::Resources
-            | UsageRequest::Replicas(_)
-            | UsageRequest::Recording(HistorySubject::Node, _),
-        )
         | Request::Token(TokenRequest::List | TokenRequest::Adoption)
         | Request::Explain(ExplainRequest::Decision(Question {
             principal: Some(_), ..
@@ -86,26 +79,8 @@ fn needs(request: &Request) -> Needs {
             | QueueAction::Purge => return Needs::TopicAndGroup(Read),
         },
         Request::Discard { .. } => (Delete, Topic),
-        Request::Usage(
-            UsageRequest::Partitions(_)
-            | UsageRequest::GroupsOfTopic(_)
-            | UsageRequest::Recording(HistorySubject::Topic(_), _),
-        ) => (Describe, Topic),
-        Request::Usage(UsageRequest::Recording(HistorySubject::Queue(_), _)) => {
-            return Needs::TopicAndGroup(Describe);
-        }
-        Request::Usage(
-            UsageRequest::GroupHistory(_)
-            | UsageRequest::Stalls(_)
-            | UsageRequest::Recording(HistorySubject::Group(_), _),
-        ) => (Describe, Group),
-        Request::Usage(
-            UsageRequest::Topics { .. }
-            | UsageRequest::Groups { .. }
-            | UsageRequest::SortedGroups(_)
-            | UsageRequest::FreedBy(_),
-        )
-        | Request::EndSession { .. }
+        Request::Usage(request) => return needs_for_usage(request),
+        Request::EndSession { .. }
         | Request::ApiAddress
         | Request::Backup(BackupRequest::SuspendedTopics)
         | Request::Queue(QueueRequest::List { .. })
@@ -118,6 +93,27 @@ fn needs(request: &Request) -> Needs {
             return Needs::NodeKey;
         }
     })
+}
+
+fn needs_for_usage(request: &UsageRequest) -> Needs {
+    match request {
+        UsageRequest::Node
+        | UsageRequest::History
+        | UsageRequest::Resources
+        | UsageRequest::Replicas(_)
+        | UsageRequest::Recording(HistorySubject::Node, _) => Needs::Right((Describe, Cluster)),
+        UsageRequest::Partitions(_)
+        | UsageRequest::GroupsOfTopic(_)
+        | UsageRequest::Recording(HistorySubject::Topic(_), _) => Needs::Right((Describe, Topic)),
+        UsageRequest::Recording(HistorySubject::Queue(_), _) => Needs::TopicAndGroup(Describe),
+        UsageRequest::GroupHistory(_)
+        | UsageRequest::Stalls(_)
+        | UsageRequest::Recording(HistorySubject::Group(_), _) => Needs::Right((Describe, Group)),
+        UsageRequest::Topics { .. }
+        | UsageRequest::Groups { .. }
+        | UsageRequest::SortedGroups(_)
+        | UsageRequest::FreedBy(_) => Needs::Login,
+    }
 }
 
 fn history_requests() -> [Request; 8] {
