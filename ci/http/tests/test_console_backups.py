@@ -43,7 +43,7 @@ def restore_the_planned_point(console, node):
     console.press("Restore a topic")
     console.enter("Topic or queue", "orders")
     console.press("Show plan")
-    console.sees("choose a new name")
+    console.sees("choose a new name in “New name”")
     console.errors.clear()
     console.enter("New name", "planned")
     console.check("restore-request")
@@ -149,6 +149,8 @@ def see_a_failure(console, backup):
     console.sees("No complete restore point was written")
     console.sees("The backup is failing")
     console.check("backups-failing")
+    console.go("overview")
+    console.press("failing", "link")
     moved.rename(backup.directory)
     console.press("Back up now")
     console.sees("The backup works")
@@ -200,3 +202,24 @@ def test_without_a_backup_the_page_says_how_to_turn_it_on(node):
         console.sees("--backup s3://BUCKET/PREFIX")
         expect(console.page.get_by_role("button", name="Back up now")).to_have_count(0)
         console.check("backups-off")
+
+
+def test_the_dead_letters_of_a_queue_are_restored_as_its_plan_says(tmp_path):
+    with cluster(tmp_path, flags=Backup(tmp_path).flags()) as [node], console_of(node.url, "default") as console:
+        node.call("POST", "queues", {"name": "mails"})
+        node.append("topics/dlq.mails/records", [{"value": "letter"}])
+        write_point(node)
+        node.call("DELETE", "queues/mails")
+        write_point(node)
+        console.go("backups")
+        console.press("Restore mails")
+        show_plan(console)
+        expect(console.page.get_by_text("starts empty")).to_contain_text("dlq.mails starts empty")
+        console.sees("first restore dlq.mails from point")
+        console.submit("Cancel")
+        for topic in "dlq.mails", "mails":
+            console.press(f"Restore {topic}")
+            show_plan(console)
+            expect(console.page.get_by_text("starts empty")).to_have_count(0)
+            console.submit("Restore")
+            expect(restore_of(console, topic)).to_contain_text("restored")

@@ -132,3 +132,61 @@ def an_import_continues_once_its_partition_has_a_leader(console, nodes):
     eventually("the partition", lambda: node.send("GET", f"/v1/{path}").status == 200)
     console.submit("Import")
     assert sorted(values(node.read(path))) == lines
+
+
+def test_a_preview_rejects_what_the_topic_would_reject(tmp_path):
+    with cluster(tmp_path) as [node], console_of(node.url, "import-limits") as console:
+        node.create("small", configs={"max.message.bytes": 2000})
+        node.create("compacted", configs={"cleanup.policy": "compact"})
+        node.create("wide", configs={"max.message.bytes": 8 << 20})
+        for topic, data, words in [
+            ("small", b"a\nb\n" + b"x" * 2000, "line 3 cannot be imported: it needs 2,070 bytes"),
+            ("compacted", b'{"key":"a","value":"b"}\n{"key":null,"value":"c"}', "line 2 cannot be imported: it has no key"),
+            ("wide", b"a\nx" + b'"' * 1_600_000, "a request has at most"),
+        ]:
+            choose(console, topic, "a.jsonl" if topic == "compacted" else "a.txt", data)
+            console.sees(words)
+            expect(import_button(console)).to_be_disabled()
+            console.submit("Cancel")
+
+
+def test_the_requests_of_an_import_fit_the_batches_of_the_topic(tmp_path):
+    with cluster(tmp_path) as [node], console_of(node.url, "import-batches") as console:
+        path = node.create("small", configs={"max.message.bytes": 2000})
+        lines = [f"{number:0500}" for number in range(10)] + ["x" * 1930]
+        choose(console, "small", "a.txt", "\n".join(lines).encode())
+        console.submit("Import")
+        assert values(node.read(path)) == lines
+
+
+def test_another_file_after_a_partial_import_can_skip_the_stored_records(tmp_path):
+    with cluster(tmp_path) as [node], console_of(node.url, "import-repaired") as console:
+        path = node.create("repaired")
+        lines = [f"{number:0150000}" for number in range(3)]
+        console.page.route("**/records?*sequence=2", lambda route: route.fulfill(status=422, json={"detail": "no"}), times=1)
+        choose(console, "repaired", "a.txt", "\n".join(lines).encode())
+        console.press("Import")
+        console.sees("The first 2 records are stored.")
+        repaired = {"name": "b.txt", "mimeType": "text/plain", "buffer": "\n".join([*lines[:2], "c"]).encode()}
+        console.page.get_by_label("File", exact=True).set_input_files(repaired)
+        console.sees("The first 2 records are stored from the earlier attempt")
+        for stale in ["Imported 2 of 3", "records are stored."]:
+            expect(console.page.get_by_text(stale)).to_have_count(0)
+        console.page.get_by_label("Skip the first 2 records").check()
+        console.errors.clear()
+        console.check("import")
+        console.submit("Import")
+        assert values(node.read(path)) == [*lines[:2], "c"]
+
+
+def test_a_preview_notices_tabs_and_keeps_the_name_of_the_file(tmp_path):
+    with cluster(tmp_path) as [node], console_of(node.url, "import-tabs") as console:
+        node.create("tabs")
+        choose(console, "tabs", "a.txt", "id\tname\r\n1\tZoë\r\n".encode("utf-16"))
+        console.sees("If this is a table")
+        console.enter("Content", "csv")
+        console.sees("Read as CSV with tabs")
+        for name in ["sheet.xlsx", "sheet"]:
+            console.submit("Cancel")
+            choose(console, "tabs", name, b"PK\x03\x04....")
+            expect(console.page.get_by_text("cannot be read")).to_contain_text(f"{name} is")

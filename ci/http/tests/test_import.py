@@ -39,7 +39,7 @@ def test_a_preview_describes_the_file_and_stores_nothing(node):
     [part] = parts_of(node, "people.csv", TITLED.encode("utf-16"), key_field="id")
     assert (part["format"], part["encoding"], list(part["warnings"])) == ("csv", "UTF-16LE", ["title"])
     assert part["csv"] == {"separator": ",", "header_line": 2, "columns": ["id", "name"]}
-    assert part["records"][0] == {"line": 3, "record": {"key": "1", "value": '{"id":"1","name":"Zoë"}'}}
+    assert part["records"][0] == {"line": 3, "batch_bytes": 93, "record": {"key": "1", "value": '{"id":"1","name":"Zoë"}'}}
     assert node.send("GET", "/v1/topics/people").status == 404
 
 
@@ -137,3 +137,13 @@ def test_a_preview_shares_the_memory_of_a_small_node_with_an_append(tmp_path):
 def test_rows_may_be_far_larger_than_their_text(node):
     data = b"n" * 1000 + b"\n1" * 3000
     assert len(records_of(parts_of(node, "a.csv", data))) == 3000
+
+
+def test_a_preview_has_the_limits_of_an_append(node):
+    path = node.create("import-limits", configs={"max.message.bytes": 2000, "cleanup.policy": "compact"})
+    for length, size, is_stored in [(1925, 2000, True), (1926, 2001, False)]:
+        line = json.dumps({"key": "k", "value": "x" * length, "headers": [{"key": "a", "value": "b"}]}).encode()
+        part = node.call("POST", "topics/import-limits/preview", line)
+        assert part["limits"] == {"batch_bytes": 2000, "request_bytes": 3 << 20, "needs_keys": True}
+        assert part["records"][0]["batch_bytes"] == size
+        assert (node.send("POST", f"/v1/{path}", line, LINES).status < 300) == is_stored

@@ -1,12 +1,14 @@
 // Requests to the API. All addresses are relative, so that a proxy can serve them under any path.
 
+import { capitalized } from "./format.js";
+
 export class Problem extends Error {
   /**
    * @param {number} status
    * @param {string} detail
    */
   constructor(status, detail) {
-    super(detail.charAt(0).toUpperCase() + detail.slice(1));
+    super(capitalized(detail));
     this.status = status;
   }
 }

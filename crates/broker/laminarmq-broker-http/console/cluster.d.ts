@@ -5,7 +5,7 @@ interface Health {
   healthy: boolean;
   problems: { summary: string; next_step: string }[];
   reminders: { summary: string; next_step: string }[];
-  backup: { location: string; age_ms: number | null } | null;
+  backup: { location: string; age_ms: number | null; last_error: string | null } | null;
   nodes: number;
   partitions: number;
 }

@@ -1,6 +1,13 @@
 interface FileRecord {
   line: number;
+  batch_bytes: number;
   record: LogRecord;
+}
+
+interface AppendLimits {
+  batch_bytes: number;
+  request_bytes: number;
+  needs_keys: boolean;
 }
 
 interface FileContent {
@@ -8,6 +15,7 @@ interface FileContent {
   encoding: string;
   csv: { separator: string; header_line: number | null; columns: string[] } | null;
   warnings: Values;
+  limits: AppendLimits | null;
   records: FileRecord[];
 }
 

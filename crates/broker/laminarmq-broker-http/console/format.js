@@ -21,6 +21,21 @@ export const short = (value) => (value === null ? UNKNOWN : SHORT.format(value))
  */
 export const plural = (value, noun) => `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
 
+/** A message may begin with the name of a file, a topic or a config, whose case matters. */
+const FIRST_WORD =
+  /^((it|there|this|that|nothing|none) |[a-z]+[,:;]? (?!(is|has|looks|starts|ends|needs|lacks) ))/;
+
+/** @param {string} text */
+export const capitalized = (text) =>
+  FIRST_WORD.test(text) ? text.charAt(0).toUpperCase() + text.slice(1) : text;
+
+/**
+ * @param {string} text
+ * @param {[RegExp, string][]} replacements applied in this order
+ */
+export const reworded = (text, replacements) =>
+  replacements.reduce((result, [pattern, words]) => result.replace(pattern, words), text);
+
 /** @param {number | null} value */
 export function bytes(value) {
   if (value === null) return UNKNOWN;

@@ -2,12 +2,24 @@
 
 import { isTemporary, path, request, withQuery } from "./api.js";
 import { keyOf } from "./content.js";
-import { button, h, hint, messageOf, notify, pair, problem, sleep, stack, update } from "./dom.js";
+import {
+  button,
+  h,
+  hint,
+  messageOf,
+  notify,
+  pair,
+  problem,
+  sleep,
+  stack,
+  update,
+  warning,
+} from "./dom.js";
 import { readParts } from "./files.js";
 import { count, plural } from "./format.js";
-import { ask, choice, controlOf, field } from "./forms.js";
+import { ask, checkbox, choice, controlOf, field } from "./forms.js";
 import { jsonParts, tryParse } from "./json.js";
-import { KINDS, forDialog, previewOf } from "./preview.js";
+import { KINDS, checkRecords, forDialog, previewOf } from "./preview.js";
 import { acceptsIds, encodedParts, exactJson, latestSchema } from "./write.js";
 
 /** Even with three bytes for a character, a request fits into a batch and passes nginx. */
@@ -96,31 +108,11 @@ function bytesOrJson(part, isEncoded) {
   return { value: part.value, value_base64: part.value_base64 };
 }
 
-/**
- * @param {string[]} lines
- * @returns {Generator<string[]>}
- */
-function* batches(lines) {
-  let batch = [];
-  let chars = 0;
-  for (const line of lines) {
-    if (
-      batch.length === REQUEST_LINES ||
-      (batch.length > 0 && chars + line.length > REQUEST_CHARS)
-    ) {
-      yield batch;
-      batch = [];
-      chars = 0;
-    }
-    batch.push(line);
-    chars += line.length;
-  }
-  if (batch.length > 0) yield batch;
-}
-
 /** The import of one file. After an error, it continues where it was. */
 class Upload {
   stored = 0;
+  /** Whether the request after the stored records may have been stored too. */
+  isUncertain = false;
   /** Counts requests, so that those without keys go to the partitions in turn. */
   #sequence = 0;
   #producer = `console-${crypto.getRandomValues(new BigUint64Array(1))}`;
@@ -130,9 +122,10 @@ class Upload {
    * @param {FileContent} content
    * @param {{lines: string[], query: Query}} prepared
    */
-  constructor(topic, { records }, { lines, query }) {
+  constructor(topic, { records, limits }, { lines, query }) {
     this.target = path`topics/${topic}/records`;
     this.records = records;
+    this.batchBytesMax = limits?.batch_bytes ?? Infinity;
     this.lines = lines;
     this.query = query;
   }
@@ -142,18 +135,41 @@ class Upload {
    * @param {() => void} onProgress
    */
   async run(stopped, onProgress) {
-    for (const batch of batches(this.lines.slice(this.stored))) {
-      if (stopped.aborted) return;
+    while (this.stored < this.lines.length && !stopped.aborted) {
+      const batch = this.#nextBatch();
+      this.isUncertain = true;
       // A request that has failed may be stored all the same, in all or some of its partitions.
       const once = { producer: this.#producer, sequence: this.#sequence };
       const target = withQuery(this.target, { ...this.query, ...once });
       await request(target, { method: "POST", body: batch.join("\n") }).catch((error) => {
+        this.isUncertain = isTemporary(error);
         throw new Error(this.#explain(error));
       });
+      this.isUncertain = false;
       this.stored += batch.length;
       this.#sequence += 1;
       onProgress();
     }
+  }
+
+  /** All of its records may go to the same partition. */
+  #nextBatch() {
+    const batch = this.lines.slice(this.stored, this.stored + REQUEST_LINES);
+    let [chars, size] = [0, 0];
+    const excess = batch.findIndex((line, index) => {
+      chars += line.length;
+      size += this.records[this.stored + index].batch_bytes;
+      return index > 0 && (chars > REQUEST_CHARS || size > this.batchBytesMax);
+    });
+    return excess < 0 ? batch : batch.slice(0, excess);
+  }
+
+  /** Says which records are in the topic. */
+  outcome() {
+    if (this.stored === 0)
+      return `${this.isUncertain ? "Some records may be" : "Nothing is"} stored`;
+    const first = this.stored === 1 ? "record is" : `${count(this.stored)} records are`;
+    return `The first ${first} stored${this.isUncertain ? ", and maybe some of the next" : ""}`;
   }
 
   /** @param {Error} error */
@@ -162,9 +178,20 @@ class Upload {
       /^Nothing was stored, because of line (\d+)/,
       (_, line) => `Line ${this.records[this.stored + Number(line) - 1].line} of the file`,
     );
-    const rest = isTemporary(error) ? ", and maybe some of the next. Import continues there." : ".";
-    return `${cause}. The first ${count(this.stored)} records are stored${rest}`;
+    return `${cause}. ${this.outcome()}.${this.isUncertain ? " Import continues there." : ""}`;
   }
+}
+
+/**
+ * Another file or other options start a new import, which would repeat the stored records.
+ * @param {Upload} earlier
+ */
+function leftovers(earlier) {
+  const skip = checkbox(`Skip the first ${plural(earlier.stored, "record")}`, "skip_stored", false);
+  return [
+    warning(`${earlier.outcome()} from the earlier attempt. A new import starts at the beginning.`),
+    earlier.stored > 0 && skip,
+  ];
 }
 
 /** The names of these fields are parameters of the API. */
@@ -213,6 +240,7 @@ async function collect(parts, show) {
   /** @type {FileContent | null} */
   let content = null;
   for await (const part of parts) {
+    checkRecords(part);
     if (content) {
       for (const record of part.records) content.records.push(record);
       content.warnings = { ...part.warnings, ...content.warnings };
@@ -232,13 +260,26 @@ export function importFile(topic, onWritten) {
   const options = stack(optionFields());
   const columns = h("datalist", { id: "import-columns" });
   const preview = h("div", { class: "stack", "aria-live": "polite" });
-  const state = hint("Records get the present time, and the schema of the topic if it has one.");
+  const usual = hint("Records get the present time, and the schema of the topic if it has one.");
+  const state = stack(usual);
   const fields = h("div", { class: "stack", input: read }, input, options, columns);
   let reading = new AbortController();
   /** @type {FileContent | null} */
   let content = null;
   /** @type {Upload | null} */
   let upload = null;
+  /** @type {Upload | null} */
+  let earlier = null;
+  let running = new AbortController();
+
+  function abandonUpload() {
+    running.abort();
+    running = new AbortController();
+    if (upload && (upload.stored > 0 || upload.isUncertain)) earlier = upload;
+    if (upload) update(state, usual, earlier && leftovers(earlier));
+    upload = null;
+    fields.closest("form")?.querySelector(":scope > .problem")?.replaceChildren();
+  }
 
   /** @param {boolean} isReady whether the preview has all records, and all are valid */
   const offerImport = (isReady) =>
@@ -249,7 +290,7 @@ export function importFile(topic, onWritten) {
     reading = new AbortController();
     const { signal } = reading;
     const [file] = controlOf(input).files ?? [];
-    upload = null;
+    abandonUpload();
     offerImport(false);
     update(preview, file && hint("Reading…"));
     if (!file) return;
@@ -277,14 +318,21 @@ export function importFile(topic, onWritten) {
   ask(
     { title: `Import into ${topic}`, action: "Import" },
     [fields, preview, state],
-    async (_, closed) => {
+    async (values, closed) => {
       if (!content) return;
-      const chosen = reading;
+      const changed = running.signal;
       const current = upload ?? new Upload(topic, content, await prepare(topic, content));
-      if (chosen === reading) upload = current;
+      if (!upload && earlier && values.skip_stored === "true") {
+        current.stored = Math.min(earlier.stored, current.lines.length);
+      }
       const progress = () =>
         `Imported ${count(current.stored)} of ${plural(current.lines.length, "record")}.`;
-      await current.run(closed, () => update(state, progress()));
+      const show = () => changed.aborted || update(state, hint(progress()));
+      if (!changed.aborted) upload = current;
+      show();
+      await current.run(AbortSignal.any([closed, changed]), show);
+      if (changed.aborted)
+        throw new Error("The import has stopped, because its input has changed.");
       notify(progress());
       onWritten();
     },

@@ -3,7 +3,7 @@
 import { accessPage } from "./access.js";
 import { credentials } from "./api.js";
 import { backupsPage } from "./backups.js";
-import { button, h, links, problem, update } from "./dom.js";
+import { button, h, links, problem, update, warning } from "./dom.js";
 import { splitOnce } from "./format.js";
 import { groupPage, groupsPage } from "./groups.js";
 import { currentSession, logOut, loginForm, loginMethods } from "./login.js";
@@ -97,7 +97,11 @@ function showPage(session, signal) {
   document.title = `${path[1] ?? section.title} · laminarmq`;
 
   const root = h("div", {});
+  const denied = !named && SECTIONS.find(({ title }) => title.toLowerCase() === path[0]);
   main.replaceChildren(root);
+  if (denied) {
+    main.prepend(warning(`The page ${denied.title} needs the right Describe on the cluster.`));
+  }
   main.focus({ preventScroll: true });
   const page = (path[1] && named?.item) || section.list;
   return page({ root, signal, path, query: new URLSearchParams(query), session, reload: route });

@@ -2,7 +2,7 @@
 
 import { get, path, withQuery } from "./api.js";
 import { badge, card, facts, h, heading, hint, link, stack, table, update } from "./dom.js";
-import { count, duration, plural } from "./format.js";
+import { capitalized, count, duration, plural } from "./format.js";
 import { live, searchable } from "./live.js";
 import { asBlocksOnPhones, mirrorStateName } from "./traits.js";
 
@@ -36,7 +36,7 @@ function lastReport({ state, report_age_ms: ms }) {
  * @param {string} text
  */
 const sentence = (text) =>
-  `${text.charAt(0).toUpperCase()}${text.slice(1)}.`
+  `${capitalized(text)}.`
     .split("`")
     .map((part, index) => (index % 2 === 1 ? h("code", {}, part) : part));
 

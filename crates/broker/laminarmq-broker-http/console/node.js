@@ -19,6 +19,7 @@ import {
 import { bytes, count, plural } from "./format.js";
 import { historyCharts } from "./history.js";
 import { live, searchable } from "./live.js";
+import { noneYet } from "./permissions.js";
 
 /** @type {Values} */
 const SHARES = {
@@ -186,16 +187,25 @@ function replicas(visit, id) {
     return link(path`#/nodes/${leader}`, leader);
   }
   return searchable(visit, "Search topics", load, (page, search) =>
-    table("Replicas", page.replicas, search ? "No topic has such a name." : "There are none.", [
+    table(
+      "Replicas",
+      page.replicas,
+      search ? "No topic has such a name." : noneYet("topics on this node"),
       [
-        "Partition",
-        ({ topic, partition }) => link(path`#/topics/${topic}/partitions`, `${topic}/${partition}`),
-        "wrap",
+        [
+          "Partition",
+          ({ topic, partition }) =>
+            link(path`#/topics/${topic}/partitions`, `${topic}/${partition}`),
+          "wrap",
+        ],
+        [
+          "State",
+          (row) => (row.is_in_sync ? badge("in sync", "good") : badge("out of sync", "bad")),
+        ],
+        ["Leader", leader, "number"],
+        ["Size", (row) => bytes(row.bytes), "number"],
       ],
-      ["State", (row) => (row.is_in_sync ? badge("in sync", "good") : badge("out of sync", "bad"))],
-      ["Leader", leader, "number"],
-      ["Size", (row) => bytes(row.bytes), "number"],
-    ]),
+    ),
   );
 }
 

@@ -1,7 +1,7 @@
 // Health, throughput, nodes and moves.
 
 import { get } from "./api.js";
-import { card, facts, h, hint, update, warning } from "./dom.js";
+import { badge, card, facts, h, hint, link, update, warning } from "./dom.js";
 import { count, duration } from "./format.js";
 import { historyCharts } from "./history.js";
 import { live } from "./live.js";
@@ -17,7 +17,10 @@ export function overviewPage({ root, signal, session }) {
     h("h1", {}, "Overview"),
     live(signal, loadHealth, ([state, topics]) => [
       health(state, topics),
-      topics === 0 && firstRecord(session),
+      topics === 0 && state.partitions === 0 && firstRecord(session),
+      topics === 0 &&
+        state.partitions > 0 &&
+        hint("The cluster has topics, but this user lacks the right Describe on them."),
     ]),
     historyCharts(signal, "cluster"),
     card("Nodes", nodeList(signal)),
@@ -48,11 +51,13 @@ function health(state, topics) {
       Nodes: state.nodes,
       Topics: count(topics),
       Partitions: count(state.partitions),
-      Backup: backupAge(state.backup),
+      Backup: [backupAge(state.backup), state.backup?.last_error ? backupFailure() : null],
       Cluster: state.cluster_id,
     }),
   );
 }
+
+const backupFailure = () => [" ", link("#/backups", badge("failing", "bad"))];
 
 /** @param {Health["backup"]} backup */
 function backupAge(backup) {

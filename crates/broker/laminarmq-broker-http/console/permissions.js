@@ -34,6 +34,15 @@ export function checkRightsOf(session) {
   lookups.clear();
 }
 
+/**
+ * A list leaves out what the user may not describe.
+ * @param {string} things such as "topics"
+ */
+export const noneYet = (things) =>
+  hasLogins
+    ? `There are no ${things} yet, or this user lacks the right Describe on them.`
+    : `There are no ${things} yet.`;
+
 addEventListener("hashchange", () => lookups.clear());
 
 async function askForWaiting() {

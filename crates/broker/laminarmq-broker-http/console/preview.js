@@ -1,10 +1,12 @@
 // Shows the records of a file before they are imported.
 
 import { h, hint, table, warning } from "./dom.js";
-import { plural } from "./format.js";
+import { capitalized, count, plural, reworded } from "./format.js";
 
 const SHOWN_RECORDS = 5;
 const SHOWN_CHARS = 200;
+/** No part of a record, not even an empty header, grows by more than this factor as JSON. */
+const JSON_GROWTH_MAX = 16;
 export const KINDS = {
   records: "records with keys, as exported",
   events: "JSON values",
@@ -24,12 +26,16 @@ const ADVICE = [
   [/: --from-line .*/, ": remove it from the file"],
   [/: -D .*/, ": save it with other line ends"],
   [/--skip-lines N skips exactly N lines, also 0/, "“Lines to skip” sets their number"],
-  [/--skip-lines (\w+) --columns a,b,c/, "$1 in “Lines to skip” with “Column names”"],
+  [
+    /--skip-lines \w+ --columns a,b,c/,
+    "“Column names”, with the header among the “Lines to skip”,",
+  ],
   [/--skip-lines N/, "“Lines to skip”"],
   [/--skip-lines (\d+)/, "$1 in “Lines to skip”"],
   [/--columns( a,b,c)?/g, "“Column names”"],
   [/--csv-separator '([^']+)'/, "$1 in “Separator”"],
   [/--csv-spaces (keep|trim)/g, "“$1” in “Spaces”"],
+  [/e\.g\. --encoding /g, "such as "],
   [/--encoding ((?:utf|windows)-\w+)/g, "$1 in “Encoding”"],
   [/--encoding/g, "“Encoding”"],
   [/--input json-values/g, "“JSON values” in “Content”"],
@@ -38,8 +44,55 @@ const ADVICE = [
 
 /** @param {string} message */
 export function forDialog(message) {
-  const text = ADVICE.reduce((result, [flag, field]) => result.replace(flag, field), message);
-  return `${text.charAt(0).toUpperCase()}${text.slice(1).replace(/\.$/, "")}.`;
+  return `${capitalized(reworded(message, ADVICE)).replace(/\.$/, "")}.`;
+}
+
+/**
+ * Why an append would reject the record, if it would.
+ * @param {FileRecord} found
+ * @param {AppendLimits} limits
+ */
+function flawOf({ record, batch_bytes: size }, limits) {
+  const { key, key_base64, value, value_base64, headers } = record;
+  if (limits.needs_keys && (key ?? key_base64 ?? null) === null) {
+    return "it has no key, which a compacted topic needs. Fill in “Key from the field”";
+  }
+  if (size > limits.batch_bytes) {
+    return (
+      `it needs ${count(size)} bytes, and max.message.bytes of the topic is ` +
+      `${count(limits.batch_bytes)}. Shorten it, or raise that config`
+    );
+  }
+  if (size * JSON_GROWTH_MAX <= limits.request_bytes) return null;
+  const sent = new Blob([JSON.stringify({ key, key_base64, value, value_base64, headers })]).size;
+  if (sent <= limits.request_bytes) return null;
+  return (
+    `it needs ${count(sent)} bytes as JSON, and a request has at most ` +
+    `${count(limits.request_bytes)}. Shorten it, or use \`laminarmq produce\``
+  );
+}
+
+/**
+ * Throws for the first record that the topic would reject.
+ * @param {FileContent} part
+ */
+export function checkRecords({ records, limits }) {
+  if (!limits) return;
+  for (const found of records) {
+    const flaw = flawOf(found, limits);
+    if (flaw) throw new Error(`The record in line ${found.line} cannot be imported: ${flaw}.`);
+  }
+}
+
+/**
+ * Spreadsheets save tables with tabs under the extension .txt.
+ * @param {FileContent} content
+ */
+function looksLikeTable({ format, records }) {
+  const widths = records
+    .slice(0, SHOWN_RECORDS)
+    .map(({ record }) => record.value?.split("\t").length ?? 0);
+  return format === "lines" && widths[0] > 1 && widths.every((width) => width === widths[0]);
 }
 
 /**
@@ -72,6 +125,11 @@ export function previewOf(content, isComplete) {
     h("strong", {}, isComplete ? `Preview: ${total}` : `Reading… ${total} so far`),
     hint(describe(content)),
     Object.values(content.warnings).map((text) => warning(forDialog(text))),
+    looksLikeTable(content) &&
+      warning(
+        "The lines have tabs, and each becomes one record, also a header. " +
+          "If this is a table, choose “CSV” in “Content”.",
+      ),
     table("The first records", first, "The file has no records.", [
       ["Line", ({ line }) => line],
       ["Key", ({ record }) => cell(record.key, record.key_base64, "none")],

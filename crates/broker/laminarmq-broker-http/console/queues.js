@@ -5,7 +5,7 @@ import { badge, button, h, heading, hint, link, pair, table, update } from "./do
 import { count, duration } from "./format.js";
 import { ask, choice, field } from "./forms.js";
 import { searchable } from "./live.js";
-import { needing } from "./permissions.js";
+import { needing, noneYet } from "./permissions.js";
 import { asBlocksOnPhones } from "./traits.js";
 
 /** @type {Column<JobCounts>[]} */
@@ -28,6 +28,7 @@ function status(queue) {
     !lacksLeader && problems.length > 0 && badge("Problem", "bad"),
     paused && badge("Paused", "bad"),
     deadCount(queue) ? badge("Dead letters", "bad") : false,
+    !lacksLeader && deadCount(queue) === null && badge("Dead letters unknown", "muted"),
     estimated && badge("Estimated", "muted"),
   ];
   const shown = badges.some(Boolean) ? badges : badge("OK", "good");
@@ -49,7 +50,7 @@ export const unfinishedCount = ({ ready, held, delayed, failed }) =>
 export function queuesPage(visit) {
   /** @type {(query: Query) => Promise<{queues: Queue[], next: string | null}>} */
   const load = (query) => get(withQuery("queues", query), visit.signal);
-  const none = "There are no queues yet. A queue gives each job to one worker, and retries it.";
+  const none = `${noneYet("queues")} A queue gives each job to one worker, and retries it.`;
   const list = searchable(visit, "Search queues", load, (page, search) =>
     asBlocksOnPhones(
       table("Queues", page.queues, search ? "No queue has such a name." : none, [

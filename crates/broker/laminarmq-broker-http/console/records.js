@@ -84,7 +84,11 @@ export function recordsCard(visit, topic) {
       button("Import", () => importFile(topic.name, onWritten)),
       right,
     ),
-    !isLive && button("Export", () => exportRecords(topic.name, values)),
+    !isLive &&
+      needing(
+        button("Export", () => exportRecords(topic.name, values)),
+        ["Read", "topic", topic.name],
+      ),
     needing(
       button("Write record", () => writeRecord(topic.name, onWritten), "primary"),
       right,
@@ -136,7 +140,9 @@ function searchForm({ reload }, topic, values) {
     field("Key", "key", { value: values.key, placeholder: "as it is shown" }),
     checkbox("Ignore case", "ignore_case", values.ignore_case === "true"),
     h("button", {}, "Search"),
-    button(isLive ? "Stop tail" : "Live tail", toggleTail),
+    isLive
+      ? button("Stop tail", toggleTail)
+      : needing(button("Live tail", toggleTail), ["Read", "topic", topic.name]),
   );
   const element = form("stack tight", [usual, moreFilters(values)], null, go);
   return element;

@@ -15,7 +15,7 @@ import {
   stack,
   warning,
 } from "./dom.js";
-import { bytes, count, parseTime, plural, time } from "./format.js";
+import { bytes, capitalized, count, parseTime, plural, reworded, time } from "./format.js";
 import { ask, checkbox, choice, field, withDependent } from "./forms.js";
 import { live } from "./live.js";
 import { needing } from "./permissions.js";
@@ -28,8 +28,29 @@ const KINDS = [
   ["point", "a point with this number"],
 ];
 
+/**
+ * The broker advises the flags of `laminarmq topic restore`. These are their fields in the dialog.
+ * @type {[RegExp, string][]}
+ */
+const ADVICE = [
+  [
+    /delete that topic, and run `laminarmq topic restore (\S+) --point (\d+) --as (\S+)`/,
+    "first restore $1 from point $2, with $3 in “New name”",
+  ],
+  [/\(--as\)/, "in “New name”"],
+  [/\(--at\)/, "in “From”"],
+  [/\(--(allow-partial|history)\)/g, "under “More options”"],
+  [/ \(--groups\)/, ""],
+];
+
 /** @param {string} text */
-const sentence = (text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
+const sentence = (text) => `${capitalized(reworded(text, ADVICE))}.`;
+
+/** @param {object} wanted */
+const requestRestore = (wanted) =>
+  send("POST", "restores", wanted).catch((error) => {
+    throw new Error(sentence(error.message));
+  });
 
 /** @param {Values} values */
 const restoreFields = (values) => [
@@ -72,14 +93,14 @@ export function restoreTopic(values, onStart) {
       allow_partial: entered.partial === "true",
       groups: entered.groups === "true",
     };
-    const plan = await send("POST", "restores", { ...wanted, dry_run: true });
+    const plan = await requestRestore({ ...wanted, dry_run: true });
     if (closed.aborted) return;
     const goBack = () => restoreTopic(entered, onStart);
     const view = planView(plan, wanted, goBack);
     ask({ title: "Plan of the restore", action: "Restore" }, view, async () => {
       // A newer point may have been written since the plan.
       const exact = { ...wanted, history: plan.history, point: plan.point, at_ms: undefined };
-      await send("POST", "restores", exact);
+      await requestRestore(exact);
       notify(`Started the restore of ${plan.topic}.`);
       onStart();
     });
@@ -209,7 +230,7 @@ function copying({ partitions, progress }) {
  * @param {() => unknown} reload
  */
 function unfinishedButtons({ topic, progress }, reload) {
-  const retry = () => send("POST", "restores", { topic, ...progress?.origin }).then(reload);
+  const retry = () => requestRestore({ topic, ...progress?.origin }).then(reload);
   return [
     progress?.failure && needing(button("Try again", retry, "small"), ["Alter", "cluster"]),
     needing(

@@ -7,7 +7,7 @@ import { FORMATS } from "./format.js";
 import { choice, form } from "./forms.js";
 import { prettyJson } from "./json.js";
 import { searchable } from "./live.js";
-import { needing } from "./permissions.js";
+import { needing, noneYet } from "./permissions.js";
 import { levelOf, registerSchema, schemaText, setLevel, subjectAddress } from "./register.js";
 
 const PAGE = 100;
@@ -70,7 +70,7 @@ const subjectTable = (rows) =>
   ]);
 
 const firstSchema = () => [
-  h("p", {}, "There are no schemas yet. Serializers register theirs with this setting:"),
+  h("p", {}, `${noneYet("schemas")} Serializers register theirs with this setting:`),
   h("pre", {}, `schema.registry.url=${BASE.href.slice(0, -1)}`),
   h("p", {}, "So does the command line:"),
   h("pre", {}, "laminarmq schema register orders-value order.avsc"),

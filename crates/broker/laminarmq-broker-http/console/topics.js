@@ -5,7 +5,7 @@ import { button, card, h, heading, hint, link, pair, table, update } from "./dom
 import { bytes, count, plural, short } from "./format.js";
 import { ask, choice, field } from "./forms.js";
 import { searchable } from "./live.js";
-import { needing } from "./permissions.js";
+import { needing, noneYet } from "./permissions.js";
 import {
   asBlocksOnPhones,
   healthBadges,
@@ -153,7 +153,7 @@ export function firstRecord(session) {
   const login = session.has_logins ? "-u USER " : "";
   return card(
     "Write the first record",
-    h("p", {}, "There are no topics yet. This creates one, with a record:"),
+    h("p", {}, `${noneYet("topics")} This creates one, with a record:`),
     h("pre", {}, `curl ${login}--json '{"hello": "world"}' ${BASE}v1/topics/greetings/records`),
     h("p", {}, "So does the command line, or any Kafka client:"),
     h("pre", {}, "echo hello | laminarmq produce greetings"),

@@ -56,6 +56,8 @@ struct BackupState {
     location: String,
     /// The age of the last complete restore point, or null if none is known.
     age_ms: Option<u64>,
+    /// Why the last attempt has written no complete point. It becomes a problem only when it lasts.
+    last_error: Option<String>,
 }
 
 pub(super) async fn check(call: Call, _: NoParameters, (): ()) -> Result<Json<Health>, Problem> {
@@ -76,6 +78,7 @@ pub(super) async fn check(call: Call, _: NoParameters, (): ()) -> Result<Json<He
         backup: found.backups.best().map(|(_, report)| BackupState {
             location: report.settings.location.clone(),
             age_ms: report.age_ms,
+            last_error: report.error.clone(),
         }),
         nodes: seen.nodes.len(),
         partitions: of_users.map(|topic| topic.topic.partitions.len()).sum(),

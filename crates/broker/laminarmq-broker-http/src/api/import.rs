@@ -12,6 +12,7 @@ use laminarmq_input::part::{Cursor, File, Limits};
 use laminarmq_input::record::{Form, Key, Parsed};
 use laminarmq_input::warnings::Warnings;
 use laminarmq_input::{base64, encoding};
+use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord};
 use laminarmq_query::field_path::FieldPath;
 use laminarmq_query::json;
 use schemars::{JsonSchema, SchemaGenerator};
@@ -161,8 +162,32 @@ pub(super) struct FilePreview {
     /// By their kinds. They name the flags of `laminarmq produce`.
     warnings: BTreeMap<&'static str, String>,
     records: Vec<FileRecord>,
+    /// Null if the topic does not exist.
+    limits: Option<AppendLimits>,
     /// Null at the end of the file.
     next: Option<NextPart>,
+}
+
+/// What an append to the topic accepts. Its errors tell a writer the same.
+#[derive(Clone, Copy, Serialize, JsonSchema)]
+struct AppendLimits {
+    /// The config `max.message.bytes`, which limits the records of a request for one partition.
+    batch_bytes: usize,
+    request_bytes: usize,
+    /// Whether the topic is compacted.
+    needs_keys: bool,
+}
+
+impl AppendLimits {
+    fn of(call: &Call, topic: &str) -> Option<Self> {
+        let image = call.node().image();
+        let settings = &image.topic(topic)?.settings;
+        Some(Self {
+            batch_bytes: settings.max_message_bytes as usize,
+            request_bytes: APPEND_BYTES_MAX,
+            needs_keys: settings.cleanup.compacts(),
+        })
+    }
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -185,6 +210,8 @@ struct NextPart {
 struct FileRecord {
     /// The line in which it starts. Records that share a line have consecutive numbers.
     line: u64,
+    /// The size of a batch with only this record, before a schema encodes it.
+    batch_bytes: usize,
     /// A line for an append with `format=records`.
     #[schemars(with = "Value")]
     record: Box<RawValue>,
@@ -246,6 +273,17 @@ impl<'a> ValueField<'a> {
     }
 }
 
+fn batch_bytes(parsed: &Parsed<'_>) -> usize {
+    let headers = parsed.headers.iter();
+    let headers = Vec::from_iter(headers.map(|(name, value)| (&**name, value.as_deref())));
+    BatchBuilder::new(Compression::None).estimated_size_with(&NewRecord {
+        timestamp: 0,
+        key: parsed.key.as_deref(),
+        value: parsed.value.as_deref(),
+        headers: &headers,
+    })
+}
+
 impl FileRecord {
     /// `source` is the text from which the record was parsed.
     fn new(parsed: &Parsed<'_>, line: u64, source: &[u8]) -> Self {
@@ -269,6 +307,7 @@ impl FileRecord {
         };
         Self {
             line,
+            batch_bytes: batch_bytes(parsed),
             record: serde_json::value::to_raw_value(&record).expect("plain fields"),
         }
     }
@@ -300,7 +339,11 @@ pub(super) async fn preview(
             Cause::Input | Cause::Options => Problem::invalid(error.to_string()),
         })
     });
-    reading.await.map(Json)
+    let found = reading.await?;
+    Ok(Json(FilePreview {
+        limits: AppendLimits::of(&call, &parameters.topic),
+        ..found
+    }))
 }
 
 fn read(
@@ -325,6 +368,7 @@ fn read(
         csv: summary.heading.map(layout),
         warnings: file.warnings.by_kind(),
         records,
+        limits: None,
         next: summary.next.map(|next| NextPart {
             cursor: next.cursor.to_text(),
             head: next.head,
