@@ -223,3 +223,13 @@ def test_each_of_three_nodes_serves_the_routes(tmp_path):
         nodes[2].kill()
         state = nodes[0].get("backup")
         assert state["silent_nodes"] == [3] and state["backup"]["last_point"]
+
+
+def test_the_backup_is_not_healthy_without_a_quorum(tmp_path):
+    with cluster(tmp_path, 3, Backup(tmp_path).flags()) as nodes:
+        write_point(nodes[0])
+        for node in nodes[1:]:
+            node.kill()
+        [problem] = eventually("a problem", lambda: nodes[0].get("backup")["problems"])
+        assert "leads the metadata" in problem["summary"]
+        assert not nodes[0].get("backup")["healthy"]

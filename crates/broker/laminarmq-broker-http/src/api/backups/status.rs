@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 pub(in crate::api) struct BackupStatus {
     /// Whether there is a backup, it has no problem, and its last attempt has written a complete point.
     healthy: bool,
-    /// As in `/v1/cluster`, but only those of the backup.
+    /// As in `/v1/cluster`, but only those of the backup, and the lack of a leader to write it.
     #[schemars(with = "Vec<BTreeMap<String, String>>")]
     problems: Vec<health::Problem>,
     /// As in `/v1/cluster`.
@@ -92,6 +92,16 @@ impl From<BackupReport> for BackupDetails {
     }
 }
 
+/// The leader of the metadata writes the points, so without it no node reports a failed attempt.
+fn lack_of_leader(found: &Findings, silent_nodes: &[i32]) -> Option<health::Problem> {
+    let (_, report) = found.backups.best()?;
+    (!report.is_leader && !silent_nodes.is_empty()).then(|| health::Problem {
+        kind: health::Kind::Backup,
+        summary: "No node that responds leads the metadata, which restore points need.".to_owned(),
+        next_step: "Start the nodes that are down. The backup then continues by itself.".to_owned(),
+    })
+}
+
 pub(in crate::api) async fn describe(
     call: Call,
     _: NoParameters,
@@ -112,9 +122,10 @@ pub(in crate::api) async fn describe(
         ));
     }
     let found = Findings::of(&seen);
+    let stop = lack_of_leader(&found, &silent_nodes);
     Ok(Json(BackupStatus {
-        healthy: found.has_healthy_backup(),
-        problems: found.backup_problems(),
+        healthy: found.has_healthy_backup() && stop.is_none(),
+        problems: stop.into_iter().chain(found.backup_problems()).collect(),
         reminders: found.reminders(),
         backup: found
             .backups
