@@ -190,3 +190,16 @@ def test_a_preview_notices_tabs_and_keeps_the_name_of_the_file(tmp_path):
             console.submit("Cancel")
             choose(console, "tabs", name, b"PK\x03\x04....")
             expect(console.page.get_by_text("cannot be read")).to_contain_text(f"{name} is")
+
+
+def test_a_full_disk_is_named_instead_of_the_registry(tmp_path):
+    with cluster(tmp_path) as [node], console_of(node.url, "import-full") as console:
+        node.create("full")
+        nodes = [{**found, "accepts_writes": False} for found in node.get("nodes")["nodes"]]
+        console.page.route("**/v1/nodes", lambda route: route.fulfill(json={"nodes": nodes}))
+        console.page.route("**/versions/latest", lambda route: route.fulfill(status=500, json={"message": "no log"}))
+        console.go("topics")
+        console.sees("is full, so it rejects writes")
+        choose(console, "full", "a.txt", b"a")
+        console.press("Import")
+        expect(console.page.get_by_role("dialog")).to_contain_text("is full, so it rejects writes")

@@ -141,3 +141,9 @@ def test_forbidden_buttons_name_the_missing_right(tmp_path):
         expect(control(console, "New version")).to_be_enabled()
         console.press("New version")
         console.sees("Register schema")
+
+
+def test_a_name_of_dots_gets_a_reason(node):
+    with console_of(node.url, "default") as console:
+        console.go("groups/..")
+        console.sees("A browser cannot address the names")

@@ -38,3 +38,16 @@ def test_a_mirror_follows_stops_and_is_promoted(tmp_path, size, logins):
         both.promote()
         console.sees("This is an ordinary topic now")
         expect(console.page.locator(".bad")).to_have_count(0)
+
+
+def test_a_mirrored_queue_offers_its_actions_only_after_the_promotion(tmp_path):
+    with mirrored(tmp_path) as (both, [node]), console_of(node.url, "mirrors-queue") as console:
+        both.source.call("POST", "queues", {"name": "mails"})
+        both.source.append("topics/mails/records", [{"value": "job"}])
+        with both.running():
+            both.await_ends("orders", "payments", "mails")
+            console.go("queues/mails")
+            console.sees("This queue is a mirror")
+            expect(console.page.get_by_role("main").get_by_role("button")).to_have_count(0)
+        both.promote("--force")
+        console.sees("Send job")

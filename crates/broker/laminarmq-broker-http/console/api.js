@@ -58,6 +58,10 @@ export function withQuery(base, query) {
  * @returns {Promise<any>}
  */
 export async function request(target, options) {
+  // A browser would resolve such a name as a step in the path, and address something else.
+  if (/\/\.\.?(\/|$)/.test(target.split("?")[0])) {
+    throw new Problem(400, "a browser cannot address the names . and ..; use the command line");
+  }
   // With this header, the browser opens no dialog of its own for a password.
   const headers = new Headers({ ...options.headers, "x-requested-with": "laminarmq-console" });
   if (credentials.authorization) headers.set("authorization", credentials.authorization);

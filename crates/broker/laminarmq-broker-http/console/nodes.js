@@ -159,3 +159,16 @@ async function rebalance() {
     send("POST", "cluster/rebalance", {}),
   );
 }
+
+/**
+ * Empty unless a disk is known to be full, which needs Describe on the cluster.
+ * @param {AbortSignal} [signal]
+ */
+export async function fullDisks(signal) {
+  /** @type {ClusterNode[]} */
+  const nodes = await loadNodes(signal).catch(() => []);
+  return nodes
+    .filter((node) => node.accepts_writes === false)
+    .map(({ id }) => `The disk of node ${id} is full, so it rejects writes. Free some space there.`)
+    .join(" ");
+}

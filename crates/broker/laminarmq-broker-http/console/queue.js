@@ -27,19 +27,43 @@ import { live } from "./live.js";
 import { needing } from "./permissions.js";
 import { COUNT_COLUMNS, deadCount, oldestAge, unfinishedCount } from "./queues.js";
 
+/**
+ * @param {string} name
+ * @param {AbortSignal} signal
+ * @returns {Promise<boolean>}
+ */
+const isMirror = async (name, signal) =>
+  (await get(path`topics/${name}`, signal)).traits.includes("mirror");
+
+/**
+ * It has no actions, because a job that is removed here would be missing after a promotion.
+ * @param {Queue} queue
+ */
+const mirrorSummary = (queue) => [
+  heading("h1", queue.name),
+  warning(
+    "This queue is a mirror: it delivers no jobs until it is promoted. " +
+      "Change its jobs in the source cluster.",
+  ),
+  queue.problems.map(problem),
+  facts({ Unfinished: count(unfinishedCount(queue)), Oldest: oldestAge(queue) }),
+  h("p", {}, link(path`#/topics/${queue.name}`, "See its records and the state of the mirror")),
+];
+
 /** @param {Visit} visit */
 export function queuePage(visit) {
   const { root, signal } = visit;
   const [, name] = visit.path;
-  /** @type {() => Promise<Queue>} */
-  const load = () => get(path`queues/${name}`, signal);
+  /** @type {() => Promise<[Queue, boolean]>} */
+  const load = async () => [await get(path`queues/${name}`, signal), await isMirror(name, signal)];
   const contents = stack();
   const partitions = stack();
   /** @type {ReturnType<typeof lists> | undefined} */
   let shown;
   /** @type {() => unknown} */
   const refresh = () => Promise.all([state.refresh(), shown?.refresh()]);
-  const state = live(signal, load, (queue) => {
+  const state = live(signal, load, ([queue, mirrored]) => {
+    if (mirrored) return mirrorSummary(queue);
     if (!shown) {
       shown = lists(visit, queue, refresh);
       update(contents, shown.content, historyCharts(signal, "queues", name), partitions);

@@ -1,10 +1,11 @@
 // The list of topics.
 
 import { BASE, get, path, send, withQuery } from "./api.js";
-import { button, card, h, heading, hint, link, pair, table, update } from "./dom.js";
+import { button, card, h, heading, hint, link, pair, table, update, warning } from "./dom.js";
 import { bytes, count, plural, short } from "./format.js";
 import { ask, choice, field } from "./forms.js";
-import { searchable } from "./live.js";
+import { live, searchable } from "./live.js";
+import { fullDisks } from "./nodes.js";
 import { needing, noneYet } from "./permissions.js";
 import {
   asBlocksOnPhones,
@@ -73,7 +74,22 @@ export function topicsPage(visit) {
     ];
   });
   const creation = needing(button("Create topic", create, "primary"), ["Create", "topic"]);
-  update(visit.root, heading("h1", "Topics", creation), list);
+  const disks = visit.session.may_describe_cluster && diskWarning(visit.signal);
+  update(visit.root, heading("h1", "Topics", creation), disks, list);
+}
+
+/** @param {AbortSignal} signal */
+function diskWarning(signal) {
+  const element = live(
+    signal,
+    () => fullDisks(signal),
+    (text) => {
+      element.hidden = !text;
+      return warning(text);
+    },
+  );
+  element.hidden = true;
+  return element;
 }
 
 /**

@@ -5,6 +5,7 @@ import { NUMBER_FORMS, asNumber, isNumberForm, keyOf, numberToBase64 } from "./c
 import { hint, messageOf, notify, pair, update } from "./dom.js";
 import { FORMATS, splitOnce } from "./format.js";
 import { area, ask, choice, controlOf, field } from "./forms.js";
+import { fullDisks } from "./nodes.js";
 import { partitionList, placement, storedKey } from "./tombstone.js";
 
 const AUTOMATIC = "auto";
@@ -26,6 +27,9 @@ export async function latestSchema(topic, part) {
   } catch (error) {
     // The registry is off before its feature level.
     if (hasStatus(error, 404, 422)) return null;
+    // On a full disk, the registry cannot create its log.
+    const cause = hasStatus(error, 500, 503) && (await fullDisks());
+    if (cause) throw new Error(cause, { cause: error });
     throw error;
   }
 }
