@@ -183,6 +183,8 @@ def test_queue_is_promoted_only_without_jobs(both):
     both.source.run("queue", "send", "jobs", input="old\n")
     with both.running():
         both.await_ends("jobs")
+        for command in [("purge", "jobs", "--yes"), ("cancel", "jobs", "0-0")]:
+            assert "is a mirror" in both.target.run("queue", *command, status=1).stderr
         assert "`jobs` has unfinished jobs" in both.promote(status=1).stderr
         healthy([both.target])
         both.source.run("queue", "work", "jobs", "--until-empty", "--", "true")

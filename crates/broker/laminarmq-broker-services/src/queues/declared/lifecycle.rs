@@ -396,6 +396,7 @@ async fn alter_configs(
 pub async fn purge(context: RequestContext<'_>, name: &str) -> Result<Counts, QueueError> {
     let queue = &Queue::open(context, op::Read, name)?;
     context.permit(op::DeleteRecords, Topic(name))?;
+    queue.check_not_mirror()?;
     let clock = &context.node.env;
     let reports = progress(queue, clock.monotonic() + NODE_WAIT_MAX).await;
     let counts = total(&reports)

@@ -11,6 +11,7 @@ use laminarmq_core::features::Feature;
 use laminarmq_core::metadata::{Image, TopicImage};
 use laminarmq_core::queues::Policy;
 use laminarmq_core::queues::limits::LEASE_MAX;
+use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::Uuid;
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -90,6 +91,14 @@ impl<'a, O: Op> Queue<'a, O> {
             .has_job_control
             .then_some(())
             .ok_or(QueueError::NoJobControl)
+    }
+
+    /// A mirror cannot copy jobs again that were removed here, so its promotion would lose them.
+    pub(super) fn check_not_mirror(&self) -> Result<(), QueueError> {
+        match self.topic.settings.is_mirror() {
+            true => Err(QueueError::Invalid(ShardError::Mirror.to_string())),
+            false => Ok(()),
+        }
     }
 
     /// Validates the duration of a lease, or returns the default.

@@ -29,6 +29,9 @@ pub(super) async fn act(
     action: JobAction,
 ) -> Result<JobReport, QueueError> {
     queue.check_job_control()?;
+    if action != JobAction::Show {
+        queue.check_not_mirror()?;
+    }
     let JobId { partition, offset } = match job {
         JobSelector::At(id) => *id,
         JobSelector::SentAs(id) => find_in(queue, queue.partitions(), id).await?,
