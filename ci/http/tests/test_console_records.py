@@ -228,3 +228,14 @@ def test_a_tombstone_spares_keys_that_look_similar(tmp_path):
             console.submit("Write")
             _, old, _, tombstone = node.read(path)
             assert [tombstone.get(name) for name in ["key", "key_base64"]] == [old.get(name) for name in ["key", "key_base64"]]
+
+
+def test_a_live_tail_says_when_it_is_behind(node):
+    path = node.create("burst")
+    with console_of(node.url, "default") as console:
+        console.go("topics/burst?kind=live")
+        console.sees("Live. New records")
+        node.append(path, [{"value": str(number)} for number in range(1500)])
+        console.sees("The tail is behind")
+        expect(console.page.get_by_text("The tail is behind")).to_have_count(0)
+        console.sees("1499")

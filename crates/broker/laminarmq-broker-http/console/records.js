@@ -281,8 +281,10 @@ async function follow(view) {
     while (body.children.length > LIVE_ROWS) body.lastElementChild?.remove();
     setText(state, `Live. New records appear at the top; the last ${LIVE_ROWS} stay.`);
     const skipped = hasSkipped ? ["Records came too fast, so some were skipped."] : [];
-    setText(gaps, [...reading.gaps, ...skipped].join(" "));
-    if (records.length === LIVE_ROWS && reading.remaining > LIVE_LAG_MAX) {
+    const isBehind = records.length === LIVE_ROWS && reading.remaining > 0;
+    const behind = isBehind ? ["The tail is behind the newest records."] : [];
+    setText(gaps, [...reading.gaps, ...skipped, ...behind].join(" "));
+    if (isBehind && reading.remaining > LIVE_LAG_MAX) {
       reading = new Reading(topic, values);
       hasSkipped = true;
     }
