@@ -20,7 +20,7 @@ import { checkbox, choice, confirmDanger, controlOf } from "./forms.js";
 import { historyCharts } from "./history.js";
 import { live, searchable } from "./live.js";
 import { deleteOffsets, resetOffsets, skipRecords } from "./offsets.js";
-import { needing } from "./permissions.js";
+import { needing, noneYet } from "./permissions.js";
 
 /** In seconds. The default is that of the API. */
 const STUCK_AFTER = { default: 300, choices: [10, 60, 300, 1800, 7200] };
@@ -106,7 +106,7 @@ export function groupsPage(visit) {
     });
   const none = view.stuck
     ? "No group is known to be stuck."
-    : "There are no groups yet. A consumer with a group id creates one.";
+    : `${noneYet("groups")} A consumer with a group id creates one.`;
   const groups = searchable(visit, "Search groups", load, (page, search) => [
     page.fallback && hint(`These are all groups by name. ${page.fallback}.`),
     groupTable(page, search && !view.stuck ? "No group has such a name." : none, {
