@@ -94,6 +94,8 @@ def run(steps: list[Step], home: Path, wheels: Path) -> None:
     (home / "script").write_text(f"set -o pipefail\nip link set lo up\n{script}")
     variables = {name: value for name, value in os.environ.items() if not name.startswith("LAMINARMQ_")}
     variables |= {"PATH": f"{home}/bin:{os.environ['PATH']}:/usr/sbin", "XDG_CONFIG_HOME": str(home)}
+    # A secured broker tells local commands how to log in at its port, which the other page uses too.
+    variables["XDG_STATE_HOME"] = str(home)
     variables |= {"PIP_NO_INDEX": "1", "PIP_FIND_LINKS": str(wheels), "no_proxy": "*"}
     unshare = ["unshare", *(["--map-root-user"] if os.getuid() else []), "--net", "--pid", "--mount-proc", "--kill-child"]
     command = ["timeout", "--signal=KILL", str(LIMIT_SECONDS), *unshare, "bash", "../script"]
