@@ -210,7 +210,7 @@ pub(super) async fn describe(
         ))
         .map(|(partition, state)| Partition {
             partition,
-            leader: (state.leader.ok().map(|(node, _)| node)).filter(|node| !down.contains(*node)),
+            leader: state.leader.ok().map(|(node, _)| node),
             replicas: state.replicas,
             in_sync: Vec::from_iter(
                 state
