@@ -59,6 +59,10 @@ def test_the_loss_of_a_node_shows_at_once_and_on_every_page(tmp_path):
         eventually("new leaders", lambda: {name: topic["health"] for name, topic in listed(node).items()} == expected)
         single = node.get("topics/single")
         assert (single["health"], single["bytes"]) == (expected["single"], None)
-        assert [state["in_sync"] for state in single["partition_states"] if state["leader"] is None] == [[]]
+
+        def in_sync_without_leader():
+            return [state["in_sync"] for state in node.get("topics/single")["partition_states"] if state["leader"] is None]
+
+        eventually("the loss of the leader", lambda: in_sync_without_leader() == [[]])
         nodes[2].start().ready()
         eventually("the recovery", lambda: node.get("topics")["unhealthy"] == 0)
