@@ -26,7 +26,7 @@ use super::{base64, stream};
 
 /// Maximum size of a file, after decompression. It bounds the time for skipping to a part of a compressed one.
 pub const FILE_BYTES_MAX: usize = 64 << 20;
-/// A part ends at the latest once its records have this many bytes, each with [`RECORD_OVERHEAD_BYTES`].
+/// A part ends at the latest once its records have this many bytes, each with `RECORD_OVERHEAD_BYTES`.
 const RECORDS_BYTES: usize = 2 << 20;
 const RECORD_OVERHEAD_BYTES: usize = 100;
 /// Maximum size of the CSV rows that one step completes.
