@@ -224,7 +224,7 @@ pub struct StalledPartition {
 /// Lag by milliseconds since 1970.
 pub type LagHistory = BTreeMap<i64, u64>;
 
-/// Each variant lists the [`Point::values`] in their order. Later versions may append values. Rates are per second.
+/// Each variant lists the [`Point::values`] by position. Later versions may append values. Rates are per second.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum HistorySubject {
     /// Records in, bytes in, bytes out, lag, used disk space, resident memory, connections.

@@ -16,7 +16,7 @@ use crate::error::ReadError;
 /// The format is chosen after the first line, or after this many bytes of it.
 const HEAD_BYTES_MAX: usize = 64 * 1024;
 
-/// The state of a framer between two records, apart from what it has learned from the start of the file. Its numbers are
+/// The state of a framer between two records, without the layout that it has detected at the start of the file. Its numbers are
 /// narrow, so that counting on from those of a client cannot overflow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Boundary {

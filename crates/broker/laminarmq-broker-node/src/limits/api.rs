@@ -55,9 +55,9 @@ pub const TAIL_POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub const HISTORY_SAMPLES: usize = 360;
 /// The history grows with the memory of the node up to this many MiB. The tenth that no share has covers it.
 pub const HISTORY_MEBIBYTES_MAX: u64 = 4096;
-/// For each MiB, a node records one topic (12 KiB) and one group (3 KiB), and for so many one queue (15 KiB).
+/// For each MiB, a node records one topic (12 KiB) and one group (3 KiB), and for this number of MiB one queue (15 KiB).
 pub const HISTORY_MEBIBYTES_PER_QUEUE: usize = 4;
-/// For each MiB, a node watches so many partitions in which a group has unread records.
+/// For each MiB, a node watches this number of partitions in which a group has unread records.
 pub const HISTORY_STALLS_PER_MEBIBYTE: usize = 64;
 /// The history outlives a group, so the limits of the coordinator do not cover its name.
 pub const HISTORY_NAME_BYTES_MAX: usize = 1000;
