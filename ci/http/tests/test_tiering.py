@@ -19,6 +19,7 @@ SMALL_SEGMENTS = {"segment.bytes": str(MIB)}
 TIERED = {"remote.storage.enable": "true", **SMALL_SEGMENTS}
 EVICTED = {**TIERED, "local.retention.bytes": "1"}
 HOUR_MS = 3_600_000
+WIDE_PARTITIONS = 100
 
 
 @contextlib.contextmanager
@@ -260,33 +261,58 @@ def test_a_batch_of_20_mib_is_read_from_the_tier(node):
     assert read_values(node, "large") == written
 
 
+def write_to_all(producer):
+    """Returns the number of partitions of `wide` that have accepted a record of 10 kB."""
+    errors = []
+    for partition in range(WIDE_PARTITIONS):
+        producer.produce("wide", random.randbytes(10_000), partition=partition, on_delivery=lambda error, _: errors.append(error))
+    assert producer.flush(60) == 0
+    return sum(error is None for error in errors)
+
+
+def write_until_full(node):
+    """Blocks that are allocated ahead can fill the disk for a moment. So a rejection counts only once each partition has the
+    128 KiB that the manual asks for, and that another program must leave to the broker."""
+    producer, accepted = Producer(kafka_settings(node) | {"retries": 0}), []
+
+    def is_full():
+        accepted.append(write_to_all(producer))
+        return sum(accepted) >= 13 * WIDE_PARTITIONS and accepted[-1] < WIDE_PARTITIONS
+
+    eventually("a full disk", is_full)
+    return producer
+
+
+def assert_space_is_freed(node, producer):
+    eventually("a point", lambda: node.run("backup", "now", status=None).returncode == 0)
+    # More than the disk can hold.
+    for _ in range(25):
+        eventually("free space", lambda: write_to_all(producer) == WIDE_PARTITIONS, seconds=180)
+
+
 @pytest.mark.parametrize("takes_the_rest", ["nobody", "another program"])
 def test_many_partitions_free_a_disk_that_has_filled_during_an_outage(tmp_path, takes_the_rest):
-    def write_to_all():
-        errors = []
-        for partition in range(100):
-            producer.produce(
-                "wide", random.randbytes(10_000), partition=partition, on_delivery=lambda error, _: errors.append(error)
-            )
-        assert producer.flush(60) == 0
-        return not any(errors)
-
     backup, away = Backup(tmp_path), tmp_path / "away"
     (tmp_path / "disk").mkdir()
-    with small_disk(tmp_path / "disk") as disk, cluster(disk, flags=backup.flags()) as [node]:
-        node.create("wide", partitions=100, configs={"remote.storage.enable": "true"})
+    with small_disk(tmp_path / "disk", "size=24m") as disk, cluster(disk, flags=backup.flags()) as [node]:
+        node.create("wide", partitions=WIDE_PARTITIONS, configs={"remote.storage.enable": "true"})
         node.run("backup", "now")
         backup.directory.rename(away)
-        producer = Producer(kafka_settings(node) | {"retries": 0})
-        while write_to_all():
-            pass
+        producer = write_until_full(node)
         if takes_the_rest == "another program":
             fill(disk)
         away.rename(backup.directory)
-        eventually("a point", lambda: node.run("backup", "now", status=None).returncode == 0)
-        # More than the disk can hold.
-        for _ in range(20):
-            eventually("free space", write_to_all)
+        assert_space_is_freed(node, producer)
+
+
+def test_many_partitions_free_a_disk_that_was_full_before_they_had_a_tier(tmp_path):
+    (tmp_path / "disk").mkdir()
+    with small_disk(tmp_path / "disk", "size=24m") as disk, cluster(disk, flags=Backup(tmp_path).flags()) as [node]:
+        node.create("wide", partitions=WIDE_PARTITIONS)
+        producer = write_until_full(node)
+        fill(disk)
+        node.run("topic", "alter-config", "wide", "-c", "remote.storage.enable=true")
+        assert_space_is_freed(node, producer)
 
 
 def test_a_joining_node_copies_no_records_of_the_tier(own_node, tmp_path):

@@ -290,6 +290,11 @@ impl Host for SimulatedHost {
         FreeSpace {
             free,
             total: DISK_BYTES,
+            evictions_max: if view.is_short_of_space {
+                2
+            } else {
+                usize::MAX
+            },
         }
     }
 

@@ -63,8 +63,8 @@ pub enum ShardRequest {
     ChangeTiers(Vec<(GroupId, TierChange)>),
     /// The last restore point has these tiers.
     SecureTiers(BTreeMap<GroupId, SecuredTier>),
-    /// Has the leaders evict records of the partitions that this node has.
-    Evict(NodeId, Eviction),
+    /// Has the leaders of these partitions evict records, to free space on this node.
+    Evict(NodeId, Eviction, BTreeSet<GroupId>),
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -52,6 +52,8 @@ pub type AttachedFiles = BTreeMap<String, String>;
 pub struct FreeSpace {
     pub free: u64,
     pub total: u64,
+    /// The number of partitions that can evict at the same time. Each writes before it frees space.
+    pub evictions_max: usize,
 }
 
 /// What a `read_committed` consumer gets from the local log.

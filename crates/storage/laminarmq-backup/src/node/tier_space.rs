@@ -10,7 +10,8 @@ use laminarmq_core::metadata::BackupCommand;
 use laminarmq_core::shard::backup::ShardRequest;
 use laminarmq_core::shard::tier::{Eviction, TierReport};
 use laminarmq_replica::{GroupId, TierChange};
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 
 /// The oldest records are evicted while less than this part of the disk is free, and all below the next one.
@@ -47,12 +48,9 @@ pub async fn run_tiers(agent: &Agent) -> Infallible {
         clear_disabled(agent, &layout, &reports).await;
         let space = agent.host.free_space();
         if let Some(eviction) = eviction(space) {
-            agent
-                .send_to_shards(
-                    &agent.nodes(),
-                    ShardRequest::Evict(agent.host.id(), eviction),
-                )
-                .await;
+            let groups = most_evictable(&reports, space.evictions_max);
+            let request = ShardRequest::Evict(agent.host.id(), eviction, groups);
+            agent.send_to_shards(&agent.nodes(), request).await;
         }
         if demand.is_none() && !is_served && needs_point(agent, &layout, &reports, space) {
             demand = Some(await_point(agent).boxed());
@@ -60,12 +58,20 @@ pub async fn run_tiers(agent: &Agent) -> Infallible {
     }
 }
 
-fn eviction(FreeSpace { free, total }: FreeSpace) -> Option<Eviction> {
+fn eviction(FreeSpace { free, total, .. }: FreeSpace) -> Option<Eviction> {
     if free < total / FREE_PART_URGENT {
         Some(Eviction::All)
     } else {
         (free < total / FREE_PART_MIN).then_some(Eviction::Oldest)
     }
+}
+
+/// A partition stays among these until its eviction has freed its space, so no more than `count` of them write at a time.
+fn most_evictable(reports: &Reports, count: usize) -> BTreeSet<GroupId> {
+    let mut largest = Vec::from_iter(reports);
+    largest.sort_by_key(|(_, report)| Reverse((report.evictable_bytes, report.pinned_bytes)));
+    let groups = largest.into_iter().map(|(group, _)| *group);
+    groups.take(count).collect()
 }
 
 /// A round also returns its tier to a log that has lost it.

@@ -329,6 +329,7 @@ impl Host for Node {
         FreeSpace {
             free: u64::MAX,
             total: u64::MAX,
+            evictions_max: usize::MAX,
         }
     }
 

@@ -10,8 +10,7 @@
 //! - The reserve is a preallocated file. When a write finds no space, the keeper shrinks this file and
 //!   the replicas retry their writes.
 //! - Batches also leave room for a copy of one segment, which frees the space of trimmed records, and for the entries
-//!   with which tiered partitions evict theirs. Another program may take that room, so the second half of the reserve
-//!   has as much again for those entries.
+//!   with which tiered partitions evict theirs.
 //! - When space is available again, the reserve is refilled first. Then produce requests are accepted.
 //!
 //! Margin and reserve are proportional to the size of the disk, within limits.
@@ -58,7 +57,7 @@ impl Measure {
         })
     }
 
-    /// Size of the full reserve without its room for tiers, in bytes. The margin has the same size.
+    /// Size of the full reserve, in bytes. The margin has the same size.
     fn reserve(self) -> u64 {
         let part = self.total / RESERVE_PART;
         part.clamp(RESERVE_BYTES_MIN, RESERVE_BYTES_MAX)
@@ -265,30 +264,27 @@ impl Space {
         self.copy_room.store(room, Ordering::Relaxed);
     }
 
-    /// Keeps the space that this number of tiered partitions needs to evict their records. They all write before any of them frees
-    /// space, so a reserve of a fixed size would be used up first.
+    /// Keeps batches from using the space that this number of tiered partitions needs to evict their records at the same time.
     pub fn keep_room_for_tiers(&self, replicas: usize) {
-        self.tiered_replicas
-            .store(replicas as u64, Ordering::Relaxed);
-        let mut state = lock(&self.state);
-        let wanted = self.full_reserve(state.measure);
-        state.reserve.shrink_to(wanted);
-    }
-
-    /// The size of the reserve in bytes while batches are accepted.
-    fn full_reserve(&self, measure: Measure) -> u64 {
-        measure.reserve() + self.room_for_tiers(measure)
-    }
-
-    /// The size in bytes of the second half of the reserve, which batches never get.
-    fn upkeep_reserve(&self, measure: Measure) -> u64 {
-        measure.reserve() / 2 + self.room_for_tiers(measure)
+        let replicas = replicas as u64;
+        if self.tiered_replicas.swap(replicas, Ordering::Relaxed) < replicas {
+            // The keeper lowers the budget of the batches.
+            self.wake.notify_one();
+        }
     }
 
     /// The size of that room in bytes.
     pub fn room_for_tiers(&self, measure: Measure) -> u64 {
         let replicas = self.tiered_replicas.load(Ordering::Relaxed);
         (replicas * EVICTION_BYTES).min(measure.total / EVICTION_ROOM_PART_MAX)
+    }
+
+    /// The number of evictions for which there is space now, at least one. Another program may have taken their room, or the disk
+    /// was full before the partitions became tiered. Half of the space is left for checkpoints and deletions.
+    pub fn evictions_max(&self) -> usize {
+        let state = lock(&self.state);
+        let usable = state.measure.free.saturating_add(state.reserve.bytes()) / 2;
+        usize::try_from(usable / EVICTION_BYTES).map_or(usize::MAX, |count| count.max(1))
     }
 
     /// Takes the room for one file of this size that frees more space afterwards, if it fits. It may get most of the reserve.
@@ -437,8 +433,7 @@ impl Space {
             Level::Open => {
                 state.inodes.refill();
                 let margin = state.measure.reserve();
-                let wanted = self.full_reserve(state.measure);
-                let missing = wanted.saturating_sub(state.reserve.bytes());
+                let missing = margin.saturating_sub(state.reserve.bytes());
                 if missing > 0 && state.measure.free >= 2 * margin + missing {
                     let before = state.reserve.bytes();
                     state.reserve.grow(missing);
@@ -489,7 +484,7 @@ impl Space {
     /// Shrinks the reserve for writes that found no space.
     fn release(&self, state: &mut State, is_upkeep: bool) {
         state.inodes.release();
-        let (bytes, half) = (state.reserve.bytes(), self.upkeep_reserve(state.measure));
+        let (bytes, half) = (state.reserve.bytes(), state.measure.reserve() / 2);
         if bytes > half {
             state.reserve.shrink_to(half);
         } else if is_upkeep && bytes > 0 {
@@ -501,14 +496,13 @@ impl Space {
 
     /// Refills the reserve, then accepts produce requests again if there is enough free space left.
     fn recover(&self, state: &mut State, rejected: u64) {
-        let margin = state.measure.reserve();
-        let wanted = self.full_reserve(state.measure);
+        let wanted = state.measure.reserve();
         let missing = wanted.saturating_sub(state.reserve.bytes());
-        let spare = state.measure.free.saturating_sub(margin / 2);
+        let spare = state.measure.free.saturating_sub(wanted / 2);
         if missing > 0 && spare > 0 {
             state.reserve.grow(missing.min(spare));
         }
-        let half = self.upkeep_reserve(state.measure);
+        let half = wanted / 2;
         if state.reserve.is_full(half) && self.level() == Level::Exhausted {
             self.set_level(Level::Stopped);
         }
@@ -517,10 +511,10 @@ impl Space {
         }
         let free = state.measure.free.saturating_sub(missing);
         let kept = self.kept_bytes(state.measure);
-        if free < kept + margin + rejected || self.lacks_inodes() {
+        if free < kept + wanted + rejected || self.lacks_inodes() {
             return;
         }
-        if state.was_refused && !state.reserve.can_grow(margin) {
+        if state.was_refused && !state.reserve.can_grow(wanted) {
             return;
         }
         state.was_refused = false;

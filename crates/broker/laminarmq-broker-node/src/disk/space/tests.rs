@@ -74,32 +74,12 @@ fn batches_are_rejected_below_margin_until_space_is_free() {
 fn batches_leave_room_for_the_evictions_of_tiers() {
     let bench = Bench::new(10 * MB);
     bench.space.keep_room_for_tiers(64);
-    assert_eq!(bench.check_free_space(10 * MB), Level::Open);
     assert_eq!(bench.check_free_space(3 * MB), Level::Open);
     assert!(bench.space.is_nearly_full());
     assert_eq!(bench.check_free_space(2 * MB), Level::Stopped);
-    // The room is at most a quarter of the disk.
+    // Three quarters of the disk stay usable.
     bench.space.keep_room_for_tiers(10_000);
-    assert_eq!(bench.check_free_space(7 * MB), Level::Open);
-}
-
-#[test]
-fn reserve_has_room_for_evictions_that_batches_never_get() {
-    let bench = Bench::new(10 * MB);
-    let space = &bench.space;
-    space.keep_room_for_tiers(64);
-    assert_eq!(bench.check_free_space(10 * MB), Level::Open);
-    assert_eq!(bench.reserve(), RESERVE + 2 * MB);
-
-    space.is_short(Need::Data);
-    assert_eq!(bench.check_free_space(0), Level::Stopped);
-    assert_eq!(bench.reserve(), RESERVE / 2 + 2 * MB);
-    space.is_short(Need::Upkeep);
-    assert_eq!(bench.check_free_space(0), Level::Exhausted);
-    assert!((MB..2 * MB).contains(&bench.reserve()));
-
-    space.keep_room_for_tiers(0);
-    assert_eq!(bench.reserve(), RESERVE);
+    assert_eq!(bench.check_free_space(5 * MB), Level::Open);
 }
 
 #[test]

@@ -248,6 +248,7 @@ impl Host for NodeHost {
         FreeSpace {
             free: disk.free.saturating_sub(space.room_for_tiers(disk)),
             total: disk.total,
+            evictions_max: space.evictions_max(),
         }
     }
 

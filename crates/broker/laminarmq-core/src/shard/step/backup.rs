@@ -76,9 +76,12 @@ impl<O: ShardTypeConfig> Shard<O> {
                     secured.is_some_and(|secured| partition.secure_tier(*secured))
                 });
             }
-            ShardRequest::Evict(node, eviction) => {
+            ShardRequest::Evict(node, eviction, groups) => {
                 let mut token = self.token;
-                self.each_partition(|partition| partition.evict_for(*node, *eviction, &mut token));
+                self.each_partition(|partition| {
+                    groups.contains(&partition.replica().group())
+                        && partition.evict_for(*node, *eviction, &mut token)
+                });
                 self.token = token;
             }
         }
