@@ -56,6 +56,8 @@ def stuck_groups(console, nodes):
     console.sees("Start its consumers")
     commit(node, "billing", "orders", 1000, 901)
     assert node.get("groups/billing", stuck_after=10)["stuck"] is None
+    commit(node, "billing", "orders", 1000, 5000)
+    console.sees("offset beyond the end")
 
 
 def charts(console, queue):
@@ -64,6 +66,7 @@ def charts(console, queue):
         ("overview", "", "Lag of all groups"),
         ("topic", "topics/orders/history", "Size over time"),
         ("queue", queue.path, "Jobs over time"),
+        ("dead-letters", queue.path.replace("/", "/dlq."), "Dead letters over time"),
     ]:
         console.go(address)
         console.enter("Range", "15m")

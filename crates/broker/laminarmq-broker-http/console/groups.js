@@ -213,6 +213,12 @@ function actions(group, reload) {
 const isStuck = (row, after) => row.stalled_seconds !== null && row.stalled_seconds >= after;
 
 /**
+ * Its lag is 0, although the group will miss the records up to its offset.
+ * @param {GroupPartition} row
+ */
+const isBeyondEnd = ({ committed, end_offset: end }) => end !== null && (committed ?? 0) > end;
+
+/**
  * @param {Group} group
  * @param {number} after seconds
  */
@@ -251,6 +257,7 @@ const partitions = (group, reload, after) =>
         link(nextRecords(row), row.topic),
         " ",
         isStuck(row, after) && badge("stuck", "bad"),
+        isBeyondEnd(row) && badge("offset beyond the end", "bad"),
       ],
       "wrap",
     ],

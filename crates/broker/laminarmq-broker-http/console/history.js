@@ -50,6 +50,14 @@ const LAYOUTS = {
   ],
 };
 
+/**
+ * The ready jobs of a queue of dead letters are its dead letters.
+ * @type {ChartLayout[]}
+ */
+export const DEAD_LETTER_LAYOUTS = [
+  { title: "Dead letters over time", lines: { Dead: "ready" }, unit: UNITS.count },
+];
+
 /** The choice lasts from one page to the next. */
 let range = "1h";
 
@@ -57,11 +65,12 @@ let range = "1h";
  * @param {AbortSignal} signal
  * @param {HistoryKind} kind
  * @param {string} [name] none for the cluster
+ * @param {ChartLayout[]} layouts
  */
-export function historyCharts(signal, kind, name) {
+export function historyCharts(signal, kind, name, layouts = LAYOUTS[kind]) {
   const source = name === undefined ? path`${kind}/history` : path`${kind}/${name}/history`;
   const load = () => get(withQuery(source, { range }), signal);
-  const charts = live(signal, load, (history) => show(history, kind));
+  const charts = live(signal, load, (history) => show(history, kind, layouts));
   const ranges = choice("Range", "range", RANGES, range);
   ranges.addEventListener("change", () => {
     range = controlOf(ranges).value;
@@ -73,8 +82,9 @@ export function historyCharts(signal, kind, name) {
 /**
  * @param {Recording} history
  * @param {HistoryKind} kind
+ * @param {ChartLayout[]} layouts
  */
-function show(history, kind) {
+function show(history, kind, layouts) {
   const { samples, silent_nodes: silent } = history;
   if (!history.is_recorded) {
     return warning(
@@ -91,7 +101,7 @@ function show(history, kind) {
     const interval = duration(history.interval_ms / 1000);
     return lost || hint(`There are no samples yet. In this range, one is taken every ${interval}.`);
   }
-  const charts = LAYOUTS[kind].map((layout) => chart(history, layout));
+  const charts = layouts.map((layout) => chart(history, layout));
   return [
     lost,
     h("div", { class: "charts" }, charts),

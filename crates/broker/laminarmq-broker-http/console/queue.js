@@ -20,20 +20,12 @@ import {
 } from "./dom.js";
 import { bytes, count, duration, plural } from "./format.js";
 import { area, ask, checkbox, confirmDanger, field, form } from "./forms.js";
-import { historyCharts } from "./history.js";
+import { DEAD_LETTER_LAYOUTS, historyCharts } from "./history.js";
 import { foundJobs, jobTable, oldestJobs, workerRights } from "./jobs.js";
 import { letterTable, redriveAllButton } from "./letters.js";
 import { live } from "./live.js";
 import { needing } from "./permissions.js";
 import { COUNT_COLUMNS, deadCount, oldestAge, unfinishedCount } from "./queues.js";
-
-/**
- * @param {string} name
- * @param {AbortSignal} signal
- * @returns {Promise<boolean>}
- */
-const isMirror = async (name, signal) =>
-  (await get(path`topics/${name}`, signal)).traits.includes("mirror");
 
 /**
  * It has no actions, because a job that is removed here would be missing after a promotion.
@@ -54,19 +46,20 @@ const mirrorSummary = (queue) => [
 export function queuePage(visit) {
   const { root, signal } = visit;
   const [, name] = visit.path;
-  /** @type {() => Promise<[Queue, boolean]>} */
-  const load = async () => [await get(path`queues/${name}`, signal), await isMirror(name, signal)];
+  /** @type {() => Promise<Queue>} */
+  const load = () => get(path`queues/${name}`, signal);
   const contents = stack();
   const partitions = stack();
   /** @type {ReturnType<typeof lists> | undefined} */
   let shown;
   /** @type {() => unknown} */
   const refresh = () => Promise.all([state.refresh(), shown?.refresh()]);
-  const state = live(signal, load, ([queue, mirrored]) => {
-    if (mirrored) return mirrorSummary(queue);
+  const state = live(signal, load, (queue) => {
+    if (queue.mirrored) return mirrorSummary(queue);
     if (!shown) {
       shown = lists(visit, queue, refresh);
-      update(contents, shown.content, historyCharts(signal, "queues", name), partitions);
+      const layouts = queue.dead_letter_queue === null ? DEAD_LETTER_LAYOUTS : undefined;
+      update(contents, shown.content, historyCharts(signal, "queues", name, layouts), partitions);
     }
     shown.reveal(queue);
     update(partitions, queue.partitions > 1 && card("Partitions", partitionTable(queue)));

@@ -6,7 +6,7 @@ import { count, duration } from "./format.js";
 import { ask, choice, field } from "./forms.js";
 import { searchable } from "./live.js";
 import { needing, noneYet } from "./permissions.js";
-import { asBlocksOnPhones } from "./traits.js";
+import { asBlocksOnPhones, mirrorStateName } from "./traits.js";
 
 /** @type {Column<JobCounts>[]} */
 export const COUNT_COLUMNS = [
@@ -20,13 +20,16 @@ export const oldestAge = ({ oldest_age: age }) => (age === null ? count(null) : 
 
 /** @param {Queue} queue */
 function status(queue) {
-  const { problems, paused, estimated, partition_states: states } = queue;
+  const { problems, paused, estimated, mirrored, mirror, partition_states: states } = queue;
   const lacksLeader = states.some((state) => state.start_offset === null);
   /** @type {Child[]} */
   const badges = [
     lacksLeader && badge("No leader", "bad"),
     !lacksLeader && problems.length > 0 && badge("Problem", "bad"),
     paused && badge("Paused", "bad"),
+    mirror?.healthy === false
+      ? badge(`Mirror ${mirrorStateName(mirror)}`, "bad")
+      : mirrored && badge("Mirror", "muted"),
     deadCount(queue) ? badge("Dead letters", "bad") : false,
     !lacksLeader && deadCount(queue) === null && badge("Dead letters unknown", "muted"),
     estimated && badge("Estimated", "muted"),

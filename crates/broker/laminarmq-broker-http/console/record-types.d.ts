@@ -57,6 +57,8 @@ interface Queue extends JobCounts {
   dead_letter_queue: string | null;
   dead_letters_of?: string[];
   paused: boolean;
+  mirrored: boolean;
+  mirror: MirrorState | null;
   partition_states: (JobCounts & { partition: number; start_offset: number | null })[];
 }
 interface DeadLetter {

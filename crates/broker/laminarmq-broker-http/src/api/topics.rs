@@ -1,6 +1,6 @@
 //! Lists, describes, creates, changes and deletes topics.
 
-mod traits;
+pub(super) mod traits;
 
 use self::traits::{NodesDown, TopicHealth, TopicMirror, TopicRetention, TopicTrait};
 use super::call::{Call, partitions};

@@ -35,7 +35,8 @@ pub fn partitions(caller: RequestContext<'_>, wanted: Visibility) -> Vec<Partiti
         .collect()
 }
 
-fn partitions_of<'a>(
+/// The caller must have checked the right to describe the topic.
+pub fn partitions_of<'a>(
     node: &'a NodeContext,
     image: &'a TopicImage,
 ) -> impl Iterator<Item = PartitionView> {

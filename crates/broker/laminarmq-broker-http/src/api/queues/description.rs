@@ -5,6 +5,7 @@ use crate::api::operation::Json;
 use crate::api::parameters::OfQueue;
 use crate::api::problem::Problem;
 use crate::api::seconds::Seconds;
+use crate::api::topics::traits::TopicMirror;
 use laminarmq_broker_services::queues::declared;
 use laminarmq_broker_services::security::access::{Topic, op};
 use laminarmq_control::queues::{Counts, Order, QueueDescription};
@@ -52,6 +53,10 @@ pub(in crate::api) struct Queue {
     /// The hash of keys that senders must use, once the queue has one.
     partitioner: Option<String>,
     paused: bool,
+    /// Whether it follows another cluster. It then delivers no jobs.
+    mirrored: bool,
+    /// Null if it is no mirror, or the user may not describe the cluster.
+    mirror: Option<TopicMirror>,
     partition_states: Vec<QueuePartition>,
 }
 
@@ -88,8 +93,10 @@ struct QueuePartition {
     counts: JobCounts,
 }
 
-impl From<QueueDescription> for Queue {
-    fn from(queue: QueueDescription) -> Self {
+impl Queue {
+    fn of(call: &Call, queue: QueueDescription) -> Self {
+        let image = call.node().image();
+        let topic = image.topic(&queue.name);
         let states = (0..)
             .zip(&queue.partitions)
             .map(|(partition, progress)| QueuePartition {
@@ -120,6 +127,8 @@ impl From<QueueDescription> for Queue {
             id_window: policy.id_window_ms.map(Seconds::from_millis),
             partitioner: policy.partitioner,
             paused: policy.is_paused,
+            mirrored: topic.is_some_and(|topic| topic.settings.is_mirror()),
+            mirror: topic.and_then(|topic| TopicMirror::of(call.context(), topic)),
             dead_letter_queue: policy.dead_letter_topic,
             dead_letters_of: None,
             partition_states: states.collect(),
@@ -156,7 +165,11 @@ pub(in crate::api) async fn list(
     )
     .await?;
     Ok(Json(QueuePage {
-        queues: page.queues.into_iter().map(Queue::from).collect(),
+        queues: page
+            .queues
+            .into_iter()
+            .map(|queue| Queue::of(&call, queue))
+            .collect(),
         next: page.next,
     }))
 }
@@ -166,7 +179,10 @@ pub(in crate::api) async fn describe(
     OfQueue { queue }: OfQueue,
     (): (),
 ) -> Result<Json<Queue>, Problem> {
-    let mut described = Queue::from(declared::describe(call.checked_context()?, &queue).await?);
+    let mut described = Queue::of(
+        &call,
+        declared::describe(call.checked_context()?, &queue).await?,
+    );
     if described.dead_letter_queue.is_none() {
         described.dead_letters_of = Some(sources(&call, &queue));
     }

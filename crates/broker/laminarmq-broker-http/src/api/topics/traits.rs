@@ -1,9 +1,9 @@
 //! The health, the retention and the special roles of a topic. They come from the state of this node, without a request to another.
 
-use laminarmq_broker_services::metadata::{describe_partitions, unreachable_nodes};
+use laminarmq_broker_services::metadata::unreachable_nodes;
+use laminarmq_broker_services::monitoring::health::partitions_of;
 use laminarmq_broker_services::security::access::{Cluster, Permit, Topic, op};
 use laminarmq_broker_services::{RequestContext, mirrors};
-use laminarmq_control::health::PartitionView;
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::topics::TopicSettings;
 use schemars::JsonSchema;
@@ -53,18 +53,9 @@ impl TopicHealth {
         down: &NodesDown,
     ) -> Self {
         let image = permit.resource().0;
-        let partitions = &image.topic.partitions;
         let is_up = |node: &i32| !down.contains(*node);
         let mut health = Self::default();
-        let states = describe_partitions(context, permit, 0..partitions.len());
-        for (placed, state) in partitions.iter().zip(states) {
-            let view = PartitionView {
-                leader: state.leader.ok().map(|(node, _)| node),
-                replicas: state.replicas,
-                in_sync: state.in_sync,
-                wanted: placed.source_nodes().len().min(placed.target_nodes().len()),
-                ..PartitionView::default()
-            };
+        for view in partitions_of(context.node, image) {
             let in_sync = view.in_sync.iter().filter(|node| is_up(node)).count();
             let needed = image.settings.min_in_sync(view.wanted) as usize;
             health.leaderless += usize::from(view.is_leaderless(is_up));
@@ -153,14 +144,14 @@ impl TopicTrait {
 }
 
 #[derive(Serialize, JsonSchema)]
-pub(super) struct TopicMirror {
+pub(in crate::api) struct TopicMirror {
     /// As in `/v1/mirrors`.
     state: &'static str,
     pub(super) healthy: bool,
 }
 
 impl TopicMirror {
-    pub(super) fn of(context: RequestContext<'_>, topic: &TopicImage) -> Option<Self> {
+    pub(in crate::api) fn of(context: RequestContext<'_>, topic: &TopicImage) -> Option<Self> {
         topic.settings.mirror.as_ref()?;
         let permit = context.may(op::Describe, Cluster)?;
         let view = mirrors::describe(context.node, permit, topic)?;
