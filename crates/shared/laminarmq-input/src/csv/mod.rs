@@ -187,6 +187,7 @@ impl<'a> Csv<'a> {
         if !self.options.columns.is_empty() {
             let table = Table::new(
                 ByteRecord::from(&self.options.columns[..]),
+                0,
                 converter.name,
                 self.warnings,
             );
@@ -256,7 +257,7 @@ impl Converter<'_> {
                 let table = row.map_err(String::from).and_then(|row| {
                     let mut header = row.fields.clone();
                     header.extend(self.layout.has_trailing_separator.then_some(""));
-                    Table::new(header, name, self.warnings)
+                    Table::new(header, number, name, self.warnings)
                 });
                 match table {
                     Ok(table) => (self.table, self.header_line) = (Some(table), Some(number)),

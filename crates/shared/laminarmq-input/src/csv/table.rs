@@ -43,9 +43,10 @@ pub(super) struct Table<'a> {
 }
 
 impl<'a> Table<'a> {
-    /// An error describes the problem with the header.
+    /// An error describes the problem with the header. Its line is 0 if the user has given the names.
     pub(super) fn new(
         header: ByteRecord,
+        header_line: u64,
         name: &'a str,
         warnings: &'a Warnings,
     ) -> Result<Self, String> {
@@ -66,7 +67,7 @@ impl<'a> Table<'a> {
         if !renamed.is_empty() {
             warnings.once("names", format_args!(
                 "{name} has several columns of the same name, and the later ones are written as {renamed}: \
-                 --skip-lines 1 --columns a,b,c gives other names"
+                 --skip-lines {header_line} --columns a,b,c gives other names"
             ));
         }
         let columns = pairs().enumerate().map(|(at, (name, unique))| Column {
