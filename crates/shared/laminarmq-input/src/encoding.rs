@@ -157,15 +157,23 @@ pub fn decode_file(bytes: &[u8]) -> Result<String, String> {
     decode(&bytes[mark..], encoding).map_err(|why| format!("{why}; save the file as UTF-8"))
 }
 
-/// Converts a complete text without a byte-order mark to UTF-8. An error names the line.
-pub fn decode(bytes: &[u8], encoding: Encoding) -> Result<String, String> {
+/// A text has bytes that its encoding does not allow.
+#[derive(Debug, thiserror::Error)]
+#[error("line {line} is not {}", encoding.name())]
+pub struct InvalidText {
+    line: usize,
+    encoding: Encoding,
+}
+
+/// Converts a complete text without a byte-order mark to UTF-8.
+pub fn decode(bytes: &[u8], encoding: Encoding) -> Result<String, InvalidText> {
     let mut text = String::new();
     match Decoder::new(encoding).decode(bytes, true, &mut text) {
         Ok(()) => Ok(text),
-        Err(Malformed) => {
-            let (line, name) = (text.matches('\n').count() + 1, encoding.name());
-            Err(format!("line {line} is not {name}"))
-        }
+        Err(Malformed) => Err(InvalidText {
+            line: text.matches('\n').count() + 1,
+            encoding,
+        }),
     }
 }
 

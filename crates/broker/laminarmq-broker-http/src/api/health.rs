@@ -33,7 +33,7 @@ pub(super) struct Health {
 }
 
 #[derive(Serialize, JsonSchema)]
-struct Finding {
+pub(super) struct Finding {
     /// Such as `node_down` or `full_disk`.
     #[schemars(with = "String")]
     kind: Kind,

@@ -7,11 +7,11 @@ use axum::extract::Request;
 use laminarmq_broker_node::limits::api::APPEND_BYTES_MAX;
 use laminarmq_broker_services::security::access::{Topic, op};
 use laminarmq_input::csv::{self, CsvOptions, Heading};
+use laminarmq_input::encoding;
 use laminarmq_input::error::{Cause, ReadError};
 use laminarmq_input::part::{Cursor, File, Limits};
 use laminarmq_input::record::{Form, Key, Parsed};
 use laminarmq_input::warnings::Warnings;
-use laminarmq_input::{base64, encoding};
 use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord};
 use laminarmq_query::field_path::FieldPath;
 use laminarmq_query::json;
@@ -24,6 +24,7 @@ use super::body::{self, Received};
 use super::call::Call;
 use super::operation::{Input, Json};
 use super::problem::Problem;
+use super::read::{KeyField, ValueField};
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -92,26 +93,29 @@ impl From<Form> for Format {
 }
 
 impl Parameters {
-    fn file(&self, body_bytes: usize) -> Result<File, String> {
+    fn file(&self, body_bytes: usize) -> Result<File, Problem> {
         let path = self.key_field.as_deref().map(|path| {
-            FieldPath::parse_bare(path.trim())
-                .ok_or("key_field names no field; write it as in customer.id")
+            FieldPath::parse_bare(path.trim()).ok_or_else(|| {
+                Problem::invalid("key_field names no field; write it as in customer.id")
+            })
         });
+        let encoding = self.encoding.as_deref().map(encoding::parse);
         Ok(File {
             name: self.name.as_deref().unwrap_or("the file").to_owned(),
             size: self.size.unwrap_or(body_bytes),
             form: self.format.map(Form::from),
-            encoding: self.encoding.as_deref().map(encoding::parse).transpose()?,
+            encoding: encoding.transpose().map_err(Problem::invalid)?,
             csv: self.csv()?,
             key: path.transpose()?.map_or(Key::None, Key::Field),
             warnings: Warnings::default(),
         })
     }
 
-    fn csv(&self) -> Result<CsvOptions, String> {
+    fn csv(&self) -> Result<CsvOptions, Problem> {
         let separator = self.csv_separator.as_deref().map(|text| {
-            csv::separator(text.as_bytes())
-                .ok_or("csv_separator must be one ASCII character, such as a semicolon")
+            csv::separator(text.as_bytes()).ok_or_else(|| {
+                Problem::invalid("csv_separator must be one ASCII character, such as a semicolon")
+            })
         });
         let names = self.columns.iter().flat_map(|names| names.split(','));
         Ok(CsvOptions {
@@ -237,40 +241,10 @@ struct AppendLine<'a> {
 }
 
 #[derive(Serialize)]
-#[serde(rename_all = "snake_case")]
-enum KeyField<'a> {
-    Key(Option<&'a str>),
-    KeyBase64(String),
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "snake_case")]
-enum ValueField<'a> {
-    Value(Option<&'a str>),
-    ValueBase64(String),
-}
-
-#[derive(Serialize)]
 struct Header<'a> {
     key: &'a str,
     #[serde(flatten)]
     value: ValueField<'a>,
-}
-
-/// The error has the bytes in base64, which is also shorter for control characters.
-fn text_of(bytes: Option<&[u8]>) -> Result<Option<&str>, String> {
-    let Some(bytes) = bytes else { return Ok(None) };
-    let is_control = |byte: &u8| *byte < b' ' && !byte.is_ascii_whitespace();
-    let text = str::from_utf8(bytes)
-        .ok()
-        .filter(|_| !bytes.iter().any(is_control));
-    text.map(Some).ok_or_else(|| base64::encode(bytes))
-}
-
-impl<'a> ValueField<'a> {
-    fn of(bytes: Option<&'a [u8]>) -> Self {
-        text_of(bytes).map_or_else(Self::ValueBase64, Self::Value)
-    }
 }
 
 fn batch_bytes(parsed: &Parsed<'_>) -> usize {
@@ -297,7 +271,7 @@ impl FileRecord {
             value: ValueField::of(value.as_deref()),
         });
         let record = AppendLine {
-            key: text_of(parsed.key.as_deref()).map_or_else(KeyField::KeyBase64, KeyField::Key),
+            key: KeyField::of(parsed.key.as_deref()),
             value: ValueField::of(parsed.value.as_deref()),
             headers: headers.collect(),
             partition: parsed.partition,
@@ -319,9 +293,7 @@ pub(super) async fn preview(
     Part(mut part): Part,
 ) -> Result<Json<FilePreview>, Problem> {
     call.context().permit(op::Write, Topic(&parameters.topic))?;
-    let file = parameters
-        .file(part.bytes.len())
-        .map_err(Problem::invalid)?;
+    let file = parameters.file(part.bytes.len())?;
     let cursor = parameters.cursor()?;
     let reading = body::unpack(&call, move |budget| {
         let usual = Limits::usual(&part.bytes);

@@ -29,65 +29,66 @@ pub fn taken(semaphore: &Semaphore, limit: u32) -> u64 {
 
 /// The shares that are limited in bytes, without those of features that are off.
 fn shares(node: &NodeContext) -> Vec<MemoryShare> {
-    let (limits, memory, metrics) = (&node.config.limits, &node.memory, &node.metrics);
-    let (budgets, catalog, tiers) = (
-        &node.budgets,
-        &node.schemas.catalog,
-        node.tiering.counters(),
-    );
-    let budget = |semaphore: &Semaphore, limit| (taken(semaphore, limit), u64::from(limit));
-    let partitions = |count: usize| count as u64 * PARTITION_MEMORY_BYTES;
-    let replicas = node
-        .router
-        .shards()
-        .iter()
-        .map(|shard| shard.partitions)
-        .sum();
-    let schema_bytes = catalog.read().bytes() as u64;
-    let counted = [
-        (
-            "requests",
-            budget(&budgets.frame_bytes, limits.bytes_in_flight),
-        ),
-        (
-            "fetch_responses",
-            budget(&budgets.fetch_bytes, limits.fetch_bytes_in_flight),
-        ),
-        (
-            "fetch_sessions",
-            budget(&budgets.session_bytes, memory.session_bytes),
-        ),
-        (
-            "partitions",
-            (partitions(replicas), partitions(limits.partitions)),
-        ),
-        ("groups", metrics.group_memory.usage()),
-        ("producers", metrics.producer_memory.usage()),
-        ("transactions", metrics.transaction_memory.usage()),
-        ("schemas", (schema_bytes, catalog.bytes_max() as u64)),
-        ("tier_cache", (tiers.cache_bytes, tiers.cache_bytes_max)),
-    ];
-    let uncounted = [
-        ("program", MEMORY_FIXED_BYTES),
-        ("queues", Memory::of_queues(&node.config)),
-        ("tail_cache", limits.tail_cache_bytes),
-        (
-            "index_cache",
-            Memory::caches_of_shard(&node.config, 1).index_bytes,
-        ),
-        ("journal", Memory::of_pieces(&node.config) as u64),
-        ("compaction", memory.compaction_bytes),
-        ("backup", memory.backup_bytes as u64),
-    ];
-    let share = |name: &str, used_bytes, limit_bytes| MemoryShare {
+    let all = measured_shares(node)
+        .into_iter()
+        .chain(planned_shares(node));
+    all.filter(|share| share.limit_bytes > 0).collect()
+}
+
+/// The shares whose use is counted.
+fn measured_shares(node: &NodeContext) -> Vec<MemoryShare> {
+    let share = |name: &str, (used_bytes, limit_bytes)| MemoryShare {
         name: name.to_owned(),
         limit_bytes,
-        used_bytes,
+        used_bytes: Some(used_bytes),
     };
-    let counted = counted.map(|(name, (used, limit))| share(name, Some(used), limit));
-    let uncounted = uncounted.map(|(name, limit)| share(name, None, limit));
-    let all = counted.into_iter().chain(uncounted);
-    all.filter(|share| share.limit_bytes > 0).collect()
+    let budget = |semaphore: &Semaphore, limit| (taken(semaphore, limit), u64::from(limit));
+    let (limits, budgets) = (&node.config.limits, &node.budgets);
+    let requests = budget(&budgets.frame_bytes, limits.bytes_in_flight);
+    let fetch_responses = budget(&budgets.fetch_bytes, limits.fetch_bytes_in_flight);
+    let fetch_sessions = budget(&budgets.session_bytes, node.memory.session_bytes);
+    let shards = node.router.shards();
+    let replicas = shards.iter().map(|shard| shard.partitions).sum();
+    let bytes_of = |partitions: usize| partitions as u64 * PARTITION_MEMORY_BYTES;
+    let catalog = &node.schemas.catalog;
+    let schemas = (catalog.read().bytes() as u64, catalog.bytes_max() as u64);
+    let tiers = node.tiering.counters();
+    vec![
+        share("requests", requests),
+        share("fetch_responses", fetch_responses),
+        share("fetch_sessions", fetch_sessions),
+        share(
+            "partitions",
+            (bytes_of(replicas), bytes_of(limits.partitions)),
+        ),
+        share("groups", node.metrics.group_memory.usage()),
+        share("producers", node.metrics.producer_memory.usage()),
+        share("transactions", node.metrics.transaction_memory.usage()),
+        share("schemas", schemas),
+        share("tier_cache", (tiers.cache_bytes, tiers.cache_bytes_max)),
+    ]
+}
+
+/// The shares of which only the limit is known.
+fn planned_shares(node: &NodeContext) -> Vec<MemoryShare> {
+    let share = |name: &str, limit_bytes| MemoryShare {
+        name: name.to_owned(),
+        limit_bytes,
+        used_bytes: None,
+    };
+    let config = &node.config;
+    vec![
+        share("program", MEMORY_FIXED_BYTES),
+        share("queues", Memory::of_queues(config)),
+        share("tail_cache", config.limits.tail_cache_bytes),
+        share(
+            "index_cache",
+            Memory::caches_of_shard(config, 1).index_bytes,
+        ),
+        share("journal", Memory::of_pieces(config) as u64),
+        share("compaction", node.memory.compaction_bytes),
+        share("backup", node.memory.backup_bytes as u64),
+    ]
 }
 
 /// The replicas that the metadata places on a node, by topic and partition. Only of topics that the caller may describe.

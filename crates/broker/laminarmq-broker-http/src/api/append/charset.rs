@@ -1,7 +1,7 @@
 //! Converts a body in UTF-16 to UTF-8 before it is divided into records.
 
 use axum::http::{HeaderMap, header};
-use laminarmq_input::encoding::{self, Encoding, Start};
+use laminarmq_input::encoding::{self, Encoding, InvalidText, Start};
 
 use crate::api::body::{COPIES, Received};
 use crate::api::budget::Budget;
@@ -15,20 +15,37 @@ pub(super) enum Syntax {
     Lines,
 }
 
+/// Why the encoding of a body is not accepted.
+#[derive(Debug, thiserror::Error)]
+enum CharsetError {
+    #[error("the body is UTF-32; send UTF-8")]
+    Utf32,
+    #[error(
+        "the body looks like {0} without a byte order mark; add charset={0} to its Content-Type, or send UTF-8"
+    )]
+    Undeclared(String),
+    #[error(transparent)]
+    Invalid(#[from] InvalidText),
+}
+
+impl From<CharsetError> for Problem {
+    fn from(error: CharsetError) -> Self {
+        Self::invalid(format!("nothing was stored, because {error}"))
+    }
+}
+
 pub(super) fn convert(
     budget: &Budget,
     body: &mut Received,
     headers: &HeaderMap,
     syntax: Syntax,
 ) -> Result<(), Problem> {
-    let rejected = |why| Problem::invalid(format!("nothing was stored, because {why}"));
-    let found = utf_16_of(&body.bytes, declared(headers), syntax).map_err(rejected)?;
-    let Some((encoding, mark)) = found else {
+    let Some((encoding, mark)) = utf_16_of(&body.bytes, declared(headers), syntax)? else {
         return Ok(());
     };
     // Two bytes become at most three.
     body.reserve(budget, COPIES * body.bytes.len().div_ceil(2) * 3)?;
-    let text = encoding::decode(&body.bytes[mark..], encoding).map_err(rejected)?;
+    let text = encoding::decode(&body.bytes[mark..], encoding).map_err(CharsetError::from)?;
     body.bytes = text.into_bytes();
     Ok(())
 }
@@ -38,18 +55,15 @@ fn utf_16_of(
     bytes: &[u8],
     declared: Option<Encoding>,
     syntax: Syntax,
-) -> Result<Option<(Encoding, usize)>, String> {
+) -> Result<Option<(Encoding, usize)>, CharsetError> {
     match (encoding::detect(bytes, true), declared) {
         (Start::Marked { encoding, mark }, _) => {
             Ok(encoding::is_utf_16(encoding).then_some((encoding, mark)))
         }
-        (Start::Utf32, _) => Err(String::from("the body is UTF-32; send UTF-8")),
-        (Start::Likely(encoding), None) if syntax == Syntax::Lines => {
-            let name = encoding.name().to_ascii_lowercase();
-            Err(format!(
-                "the body looks like {name} without a byte order mark; add charset={name} to its Content-Type, or send UTF-8"
-            ))
-        }
+        (Start::Utf32, _) => Err(CharsetError::Utf32),
+        (Start::Likely(encoding), None) if syntax == Syntax::Lines => Err(
+            CharsetError::Undeclared(encoding.name().to_ascii_lowercase()),
+        ),
         (Start::Likely(encoding), _) => Ok(Some((encoding, 0))),
         // Text in UTF-16 has a zero byte in each line end and each ASCII character, so the label is wrong.
         _ if declared.is_none() || (!bytes.contains(&0) && str::from_utf8(bytes).is_ok()) => {

@@ -2,6 +2,7 @@
 
 use super::points::RestorePoint;
 use crate::api::call::Call;
+use crate::api::health::Finding;
 use crate::api::operation::{Json, NoParameters};
 use crate::api::problem::Problem;
 use laminarmq_broker_node::cluster::control::{DiskReport, Request};
@@ -10,18 +11,15 @@ use laminarmq_control::backups::{BackupReport, TopicSample};
 use laminarmq_control::health::{self, Findings, Observation};
 use schemars::JsonSchema;
 use serde::Serialize;
-use std::collections::BTreeMap;
 
 #[derive(Serialize, JsonSchema)]
 pub(in crate::api) struct BackupStatus {
     /// Whether there is a backup, it has no problem, and its last attempt has written a complete point.
     healthy: bool,
     /// As in `/v1/cluster`, but only those of the backup, and the lack of a leader to write it.
-    #[schemars(with = "Vec<BTreeMap<String, String>>")]
-    problems: Vec<health::Problem>,
+    problems: Vec<Finding>,
     /// As in `/v1/cluster`.
-    #[schemars(with = "Vec<BTreeMap<String, String>>")]
-    reminders: Vec<health::Problem>,
+    reminders: Vec<Finding>,
     /// Null if no node that responds has one.
     backup: Option<BackupDetails>,
     unfinished_restores: SomeTopics,
@@ -125,8 +123,12 @@ pub(in crate::api) async fn describe(
     let stop = lack_of_leader(&found, &silent_nodes);
     Ok(Json(BackupStatus {
         healthy: found.has_healthy_backup() && stop.is_none(),
-        problems: stop.into_iter().chain(found.backup_problems()).collect(),
-        reminders: found.reminders(),
+        problems: stop
+            .into_iter()
+            .chain(found.backup_problems())
+            .map(Finding::from)
+            .collect(),
+        reminders: found.reminders().into_iter().map(Finding::from).collect(),
         backup: found
             .backups
             .best()

@@ -12,7 +12,7 @@ mod record;
 mod stream;
 mod tails;
 
-pub(super) use self::record::RecordView;
+pub(super) use self::record::{KeyField, RecordView, ValueField};
 pub(crate) use self::stream::{keep_reconnecting, wants_events};
 
 use self::fetch::{Source, Wanted};
@@ -127,7 +127,7 @@ pub(super) async fn records(
     call.leader_wait = parameters.leader_wait();
     let cursor = parameters.cursor(&topic, headers.last_event.as_deref())?;
     let source = parameters.source(topic);
-    let filter = parameters.filter().map_err(Problem::invalid)?;
+    let filter = parameters.filter()?;
     let reader = Reader::open(call, source, cursor, filter, parameters.beginning()).await?;
     if headers.wants_events {
         return Ok(Read(stream::events(reader), PhantomData));

@@ -145,17 +145,19 @@ impl Parameters {
         }
     }
 
-    fn keys(&self) -> Result<Keys, String> {
+    fn keys(&self) -> Result<Keys, Problem> {
         let key = self.key.clone().map(String::into_bytes);
-        let exact = either("key", key, self.key_base64.as_deref())?;
+        let exact = either("key", key, self.key_base64.as_deref()).map_err(Problem::invalid)?;
         match (exact, &self.key_text) {
             (exact, None) => Ok(Keys::from_iter(exact)),
             (None, Some(text)) => Ok(Keys::shown_as(text)),
-            (Some(_), Some(_)) => Err("send only one of key, key_base64 and key_text".to_owned()),
+            (Some(_), Some(_)) => Err(Problem::invalid(
+                "send only one of key, key_base64 and key_text",
+            )),
         }
     }
 
-    pub(super) fn filter(&self) -> Result<Filter, String> {
+    pub(super) fn filter(&self) -> Result<Filter, Problem> {
         let case = if self.ignore_case == Some(true) {
             Case::Ignore
         } else {
@@ -165,7 +167,8 @@ impl Parameters {
             .map(|given| given.as_deref().filter(|text| !text.is_empty()));
         let field = field
             .map(|field| FieldCondition::parse(field, case))
-            .transpose()?;
+            .transpose()
+            .map_err(Problem::invalid)?;
         Ok(Filter {
             keys: self.keys()?,
             patterns: Vec::new(),

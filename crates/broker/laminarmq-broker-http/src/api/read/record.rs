@@ -16,12 +16,10 @@ pub(in crate::api) struct RecordView<'a> {
     partition: i32,
     offset: i64,
     timestamp: i64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key: Text<'a>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key_base64: Option<String>,
     #[serde(flatten)]
-    value: Value<'a>,
+    key: KeyField<'a>,
+    #[serde(flatten)]
+    value: ValueField<'a>,
     headers: Vec<RecordHeader<'a>>,
     /// With `decode=true`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -34,7 +32,7 @@ pub(in crate::api) struct RecordView<'a> {
 type Text<'a> = Option<Option<&'a str>>;
 
 #[derive(Serialize, JsonSchema)]
-struct Value<'a> {
+pub(in crate::api) struct ValueField<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     value: Text<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -42,14 +40,22 @@ struct Value<'a> {
 }
 
 #[derive(Serialize, JsonSchema)]
+pub(in crate::api) struct KeyField<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key: Text<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_base64: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
 struct RecordHeader<'a> {
     key: Cow<'a, str>,
     #[serde(flatten)]
-    value: Value<'a>,
+    value: ValueField<'a>,
 }
 
-impl<'a> Value<'a> {
-    fn of(bytes: Option<&'a [u8]>) -> Self {
+impl<'a> ValueField<'a> {
+    pub(in crate::api) fn of(bytes: Option<&'a [u8]>) -> Self {
         // JSON needs six bytes for a control character.
         let is_text = |text: &&str| {
             text.bytes()
@@ -73,6 +79,16 @@ impl<'a> Value<'a> {
     }
 }
 
+impl<'a> KeyField<'a> {
+    pub(in crate::api) fn of(bytes: Option<&'a [u8]>) -> Self {
+        let field = ValueField::of(bytes);
+        Self {
+            key: field.value,
+            key_base64: field.value_base64,
+        }
+    }
+}
+
 impl<'a> RecordView<'a> {
     pub(super) fn of(partition: i32, record: &'a Found) -> Self {
         Self {
@@ -84,25 +100,20 @@ impl<'a> RecordView<'a> {
 
     /// Without what schemas decode.
     pub(in crate::api) fn plain(partition: i32, record: &'a Record) -> Self {
-        let Value {
-            value: key,
-            value_base64: key_base64,
-        } = Value::of(record.key.as_deref());
         let headers = record
             .headers
             .iter()
             .map(|header| RecordHeader {
                 key: header.key_text(),
-                value: Value::of(header.value.as_deref()),
+                value: ValueField::of(header.value.as_deref()),
             })
             .collect();
         Self {
             partition,
             offset: record.offset,
             timestamp: record.timestamp,
-            key,
-            key_base64,
-            value: Value::of(record.value.as_deref()),
+            key: KeyField::of(record.key.as_deref()),
+            value: ValueField::of(record.value.as_deref()),
             headers,
             key_decoded: None,
             value_decoded: None,
