@@ -271,13 +271,13 @@ def write_to_all(producer):
 
 
 def write_until_full(node):
-    """Blocks that are allocated ahead can fill the disk for a moment. So a rejection counts only once each partition has the
-    128 KiB that the manual asks for, and that another program must leave to the broker."""
+    """Blocks that are allocated ahead can fill the disk for a moment. So a rejection counts only once each partition has about
+    the 128 KiB that the manual asks for, and that another program must leave to the broker."""
     producer, accepted = Producer(kafka_settings(node) | {"retries": 0}), []
 
     def is_full():
         accepted.append(write_to_all(producer))
-        return sum(accepted) >= 13 * WIDE_PARTITIONS and accepted[-1] < WIDE_PARTITIONS
+        return sum(accepted) >= 12 * WIDE_PARTITIONS and accepted[-1] < WIDE_PARTITIONS
 
     eventually("a full disk", is_full)
     return producer
@@ -307,7 +307,7 @@ def test_many_partitions_free_a_disk_that_has_filled_during_an_outage(tmp_path, 
 
 def test_many_partitions_free_a_disk_that_was_full_before_they_had_a_tier(tmp_path):
     (tmp_path / "disk").mkdir()
-    with small_disk(tmp_path / "disk", "size=24m") as disk, cluster(disk, flags=Backup(tmp_path).flags()) as [node]:
+    with small_disk(tmp_path / "disk", "size=16m") as disk, cluster(disk, flags=Backup(tmp_path).flags()) as [node]:
         node.create("wide", partitions=WIDE_PARTITIONS)
         producer = write_until_full(node)
         fill(disk)

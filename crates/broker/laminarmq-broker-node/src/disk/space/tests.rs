@@ -71,6 +71,18 @@ fn batches_are_rejected_below_margin_until_space_is_free() {
 }
 
 #[test]
+fn evictions_get_half_of_the_space_that_is_left() {
+    let bench = Bench::new(10 * MB);
+    for free in [10 * MB, MB, 0] {
+        bench.check_free_space(free);
+        let needed = bench.space.evictions_max() as u64 * EVICTION_BYTES;
+        assert_eq!(needed, (free + RESERVE) / 2);
+    }
+    while bench.space.release_step() {}
+    assert_eq!(bench.space.evictions_max(), 1);
+}
+
+#[test]
 fn batches_leave_room_for_the_evictions_of_tiers() {
     let bench = Bench::new(10 * MB);
     bench.space.keep_room_for_tiers(64);
