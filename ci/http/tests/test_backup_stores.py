@@ -262,7 +262,7 @@ def test_the_plan_of_a_restore_does_not_grow_with_the_points(tmp_path, store, ba
 
     with cluster(tmp_path, flags=backup.flags()) as [node]:
         node.append(node.create("t"), [{"value": "v" * 1000}])
-        node.call("POST", "/subjects/t-value/versions", {"schema": '"string"'})
+        assert node.send("POST", "/subjects/t-value/versions", {"schema": '"string"'}).status == 200
         assert max(requests_of_a_plan(points) for points in [119, 600, 1463]) < 150
 
 

@@ -91,7 +91,7 @@ def test_data_with_a_field_named_value_stays_whole(node):
         (b"a\n1\n", {"size": 65 << 20}, 413, "64 MiB"),
         (b"a\n1", {"size": 1000}, 413, "too large for one request"),
         (b",".join(b"n%01000d" % at for at in range(60)) + (b"\na" + b",b" * 59) * 99, {}, 413, "too large as JSON"),
-        (b"a\n1\n", {"cursor": "e30="}, 400, "invalid cursor"),
+        (b"a\n1\n", {"cursor": "e30="}, 422, "invalid cursor"),
     ],
     ids=range(10),
 )

@@ -132,7 +132,7 @@ impl Parameters {
     fn cursor(&self) -> Result<Option<Cursor>, Problem> {
         let parse = |text| {
             Cursor::parse(text).ok_or_else(|| {
-                Problem::malformed("invalid cursor; use that of the previous response")
+                Problem::invalid("invalid cursor; use that of the previous response")
             })
         };
         self.cursor.as_deref().map(parse).transpose()
