@@ -127,10 +127,12 @@ public final class ShareCalls {
         send("slow");
         try (var slow = subscribe(EXPLICIT); var other = subscribe(EXPLICIT)) {
             var held = poll(slow);
-            note("after the lock has expired", work(other, 1, record -> AcknowledgeType.RENEW));
+            var again = work(other, 1, record -> AcknowledgeType.RENEW);
+            // The slow member may have fetched the record once more in advance, so its delivery count varies.
+            note("after the lock has expired", again.stream().map(text -> text.replaceAll("delivery [2-9]", "delivered again")).toList());
             held.forEach(slow::acknowledge);
             note("late acknowledgement", slow.commitSync());
-            note("after a renewal", accept(other, 1));
+            note("a renewal is no further delivery", accept(other, 1).equals(again));
         }
     }
 
