@@ -117,7 +117,8 @@ def prepare(nodes):
 def follow_advice(node, put_back):
     """Takes one step that the node names. Returns whether it has discarded records, or None if nothing is wrong."""
     if node.process.poll() is not None:
-        put_back((node.directory / "log").read_text().splitlines()[-1])
+        # Other threads may log after the final error.
+        put_back(re.findall(r"^error: .*", (node.directory / "log").read_text(), re.MULTILINE)[-1])
         node.start()
         return False
     # Only a read finds some of the damage at once.
