@@ -17,8 +17,8 @@ pub mod stream;
 #[cfg(feature = "test-util")]
 pub mod test_util;
 
-// Programs that were written before `engine` existed name its items at the root.
-#[doc(hidden)]
+// Programs that were written before `engine` existed name its items at the root. Hiding them would take them out of the public API.
+#[doc(no_inline)]
 pub use engine::*;
 pub use log::Log;
 pub use record::Record;
