@@ -72,6 +72,9 @@ pub enum OpenError {
     /// The entries that skip lost offsets cannot be written.
     #[error("skipping the lost offsets: {0}")]
     Skip(AppendError),
+    /// The write segment is corrupt. It is inspected only once another segment follows it.
+    #[error("creating a segment after the corrupt last one: {0}")]
+    Seal(AppendError),
     /// The Raft module rejected the state.
     #[error("{0}")]
     Consensus(String),

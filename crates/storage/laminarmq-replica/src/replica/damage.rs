@@ -18,7 +18,7 @@ use crate::jobs::{Outcome, Work};
 use crate::kind::Effect;
 use crate::replica::Replica;
 use crate::replica::lost_markers::{LostAbort, LostMarkers};
-use crate::replica::reopen::Change;
+use crate::replica::reopen::{Change, Halt};
 use crate::replica::repair::Repair;
 use crate::{
     DiskJob, Effects, EntryKind, Fatal, FetchError, JobDone, LogIndex, Offset, OpenTransaction,
@@ -314,7 +314,8 @@ impl<E: LogEnv> Replica<E> {
 
     /// Continues inspections, repairs and a halt.
     pub(super) fn tend_damage(&mut self, effects: &mut Effects<E>) -> Result<(), Fatal> {
-        let is_inspected = self.halt.as_ref().is_none_or(|it| it.cause.is_some());
+        self.retry_halt();
+        let is_inspected = self.halt.as_ref().is_none_or(Halt::needs_inspection);
         if is_inspected && !self.consensus.store_mut().suspects.get_mut().is_empty() {
             self.inspect_next();
         }

@@ -67,19 +67,21 @@ impl<E: LogEnv> Replica<E> {
     }
 
     fn seal(&mut self, segment: u64) -> Result<(), Fatal> {
+        if self.is_log_replaced_soon() {
+            self.continue_inspection(None);
+            return Ok(());
+        }
         let log = self.consensus.store_mut().log_mut();
-        let is_write = log
-            .segments()
-            .last()
-            .is_some_and(|it| it.base_index == segment);
-        let rolled = if is_write {
+        let rolled = if is_write_segment(log, segment) {
             poll_ready(log.roll())
         } else {
             Ok(())
         };
         let work = match rolled {
-            // The next read of the segment reports it again.
-            Err(error) if error.is_out_of_room() => None,
+            Err(error) if error.is_out_of_room() => {
+                self.postpone_inspection(segment);
+                return Ok(());
+            }
             Err(error) => return Err(error.into()),
             Ok(())
                 if !log
@@ -97,6 +99,22 @@ impl<E: LogEnv> Replica<E> {
         Ok(())
     }
 
+    /// A snapshot is about to replace all segments. A reset that a full disk has interrupted allows neither a roll nor a reopening.
+    fn is_log_replaced_soon(&self) -> bool {
+        self.waits_for_snapshot() && self.halt.is_none()
+    }
+
+    /// A replica that has halted for the segment waits for disk space. In any other, the next read of the segment reports it again.
+    fn postpone_inspection(&mut self, segment: u64) {
+        match self.halt.as_mut().filter(|halt| halt.cause.is_some()) {
+            Some(halt) => {
+                halt.wait_for_room();
+                self.inspect_again(segment);
+            }
+            None => self.continue_inspection(None),
+        }
+    }
+
     pub(super) fn sealed(&mut self, segment: u64, done: SyncDone) -> Result<(), Fatal> {
         self.consensus.store_mut().log_mut().complete(done)?;
         self.seal(segment)
@@ -105,6 +123,9 @@ impl<E: LogEnv> Replica<E> {
     pub(super) fn surveyed(&mut self, segment: u64, result: Result<SurveyedSegment, ReadError>) {
         let group = self.config.group;
         self.continue_inspection(None);
+        if self.is_log_replaced_soon() {
+            return;
+        }
         let surveyed = match result {
             Ok(surveyed) if is_news(self.log(), segment, &surveyed) => surveyed,
             Ok(_) => return,
@@ -120,6 +141,11 @@ impl<E: LogEnv> Replica<E> {
     }
 }
 
+fn is_write_segment<E: LogEnv>(log: &Log<E>, segment: u64) -> bool {
+    let last = log.segments().last();
+    last.is_some_and(|last| last.base_index == segment)
+}
+
 fn is_news<E: LogEnv>(log: &Log<E>, segment: u64, surveyed: &SurveyedSegment) -> bool {
     let mut known = log.damaged_segments();
     !known.any(|(info, lost)| info.base_index == segment && lost == surveyed.lost())
@@ -131,13 +157,8 @@ pub(super) fn inspect_now<E: LogEnv>(
     found: Corruption,
 ) -> Result<bool, OpenError> {
     let segment = found.segment;
-    if log
-        .segments()
-        .last()
-        .is_some_and(|it| it.base_index == segment)
-        && poll_ready(log.roll()).is_err()
-    {
-        return Ok(false);
+    if is_write_segment(log, segment) {
+        poll_ready(log.roll()).map_err(OpenError::Seal)?;
     }
     poll_ready(log.sync())?;
     let Some(survey) = log.survey(segment) else {

@@ -373,9 +373,7 @@ impl<E: LogEnv> Replica<E> {
     /// Whether something is waiting for free disk space: writing entries or the group's state, or deleting files. It is
     /// retried after [`Replica::retry`].
     pub fn waits_for_room(&self) -> bool {
-        self.consensus.store().unwritten().is_some()
-            || self.persisting.waits_for_room()
-            || self.start_waits
+        self.consensus.store().unwritten().is_some() || self.upkeep_waits_for_room()
     }
 
     /// Whether record batches are among the entries that wait for free disk space.
@@ -405,6 +403,7 @@ impl<E: LogEnv> Replica<E> {
         let has_unwritten = self.consensus.store().unwritten().is_some();
         self.persisting.waits_for_room()
             || self.start_waits
+            || self.halt.as_ref().is_some_and(Halt::waits_for_room)
             || (has_unwritten && !self.has_unwritten_records())
     }
 

@@ -44,13 +44,21 @@ impl<E: LogEnv> Replica<E> {
     /// first state before it takes part in the group.
     ///
     /// The log may have [damaged segments](Log::damaged_segments), which the replica then repairs.
+    #[expect(clippy::needless_pass_by_value, reason = "each attempt takes a copy")]
     pub fn open(
         config: ReplicaConfig,
-        log: Log<E>,
+        mut log: Log<E>,
         saved: Option<GroupState>,
         random: Box<dyn RandomSource + Send>,
     ) -> Result<Self, OpenError> {
-        Self::open_or_resume(config, log, saved, random, None)
+        config.validate()?;
+        let uninitialized = (saved.is_none() || config.discards_log)
+            && !config.members.is_sole_voter(config.replica);
+        let recovered = recover(&config, &mut log, saved.as_ref(), None)?;
+        let mut replica = Self::of_recovered(config, log, recovered, random)?;
+        replica.uninitialized = uninitialized;
+        replica.begin_with_damage();
+        Ok(replica)
     }
 
     /// The state with which a sole voter would continue that has no saved one, with the last term of its log.
@@ -89,28 +97,18 @@ impl<E: LogEnv> Replica<E> {
         })
     }
 
-    #[expect(clippy::needless_pass_by_value, reason = "each attempt takes a copy")]
-    pub(super) fn open_or_resume(
+    /// Call [`Self::begin_with_damage`] before the replica is used.
+    pub(super) fn of_recovered(
         config: ReplicaConfig,
-        mut log: Log<E>,
-        saved: Option<GroupState>,
+        log: Log<E>,
+        (start, facts): (Start, LogFacts),
         random: Box<dyn RandomSource + Send>,
-        resumed: Option<&Resumed>,
     ) -> Result<Self, OpenError> {
-        config.validate()?;
-        let uninitialized = (saved.is_none() || config.discards_log)
-            && !config.members.is_sole_voter(config.replica);
-        let (start, facts) = recover(&config, &mut log, saved.as_ref(), resumed)?;
         let mut replica = Self::assemble(config, log, start, facts, random)?;
-        replica.uninitialized = uninitialized;
         replica.derived.settle(replica.visible);
         // After a snapshot, the start may be inside a batch that is not known to be committed.
         let committed = replica.offset_after(replica.visible)?;
         replica.high_watermark = committed.max(replica.start.offset);
-        if let Some(resumed) = resumed {
-            replica.resume(resumed);
-        }
-        replica.begin_with_damage();
         Ok(replica)
     }
 
@@ -193,7 +191,7 @@ impl<E: LogEnv> Replica<E> {
 }
 
 /// Brings the log in line with the saved state, and reads it. Segments that turn out to be corrupt are inspected on the way.
-fn recover<E: LogEnv>(
+pub(super) fn recover<E: LogEnv>(
     config: &ReplicaConfig,
     log: &mut Log<E>,
     saved: Option<&GroupState>,
@@ -213,7 +211,7 @@ fn recover<E: LogEnv>(
 }
 
 /// The state with which a replica starts.
-struct Start {
+pub(super) struct Start {
     state: GroupState,
     /// Within the log.
     commit: LogIndex,

@@ -10,16 +10,19 @@
 //! reopen   the caller replaces it with a replica that is opened from them
 //! ```
 //!
+//! A corrupt write segment is inspected only once another segment follows it. On a full disk, the replica stays halted until that fits.
+//!
 //! Unlike a restart, it keeps its high watermark, and does not return commands again.
 
 use laminarmq::{Log, LogEnv, poll_ready};
 
 use crate::membership::MembershipAt;
 use crate::replica::Replica;
+use crate::replica::open::recover;
 use crate::state::LogStart;
 use crate::{
     DropReason, Effects, Fatal, GroupState, Leadership, LogIndex, LogPoint, Offset, OpenError,
-    ReplicaId, Term,
+    ReplicaConfig, ReplicaId, Term,
 };
 
 pub(super) struct Halt {
@@ -44,6 +47,8 @@ pub(super) enum Change {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Step {
+    /// There was no space for the segment after a corrupt one.
+    NoRoom,
     Unsaved,
     Saving,
     Saved,
@@ -58,6 +63,18 @@ impl Halt {
 
     pub(super) fn was_refused(&mut self) {
         self.step = Step::Unsaved;
+    }
+
+    pub(super) fn wait_for_room(&mut self) {
+        self.step = Step::NoRoom;
+    }
+
+    pub(super) fn waits_for_room(&self) -> bool {
+        self.step == Step::NoRoom
+    }
+
+    pub(super) fn needs_inspection(&self) -> bool {
+        self.cause.is_some() && !self.waits_for_room()
     }
 }
 
@@ -160,6 +177,16 @@ impl<E: LogEnv> Replica<E> {
         Ok(())
     }
 
+    /// Lets a halt that waits for disk space continue after [`Replica::retry`].
+    pub(super) fn retry_halt(&mut self) {
+        if let Some(halt) = self.halt.as_mut().filter(|halt| halt.waits_for_room())
+            && self.retries.take().is_some()
+        {
+            halt.step = Step::Unsaved;
+            self.persisting.state_waits = false;
+        }
+    }
+
     /// Takes the next step towards reopening a halted replica. `is_quiet`: nothing is inspected or written.
     pub(super) fn continue_halt(
         &mut self,
@@ -167,7 +194,11 @@ impl<E: LogEnv> Replica<E> {
         effects: &mut Effects<E>,
     ) -> Result<(), Fatal> {
         self.drop_proposals(effects);
-        let Some(halt) = self.halt.as_mut().filter(|_| is_quiet) else {
+        let Some(halt) = self
+            .halt
+            .as_mut()
+            .filter(|halt| is_quiet && !halt.waits_for_room())
+        else {
             return Ok(());
         };
         if let Some(cause) = halt.cause.take() {
@@ -209,9 +240,47 @@ impl<E: LogEnv> Replica<E> {
     }
 
     /// Opens the replica again, after [`Effects::must_reopen`]. It reads the log as [`Replica::open`] does. Call
-    /// [`Replica::advance`] next.
-    pub fn reopen(self) -> Result<Self, OpenError> {
-        let (state, store) = (self.closing_state(), self.consensus.store());
+    /// [`Replica::advance`] next. The result may still be halted, and [wait for disk space](Replica::waits_for_room).
+    pub fn reopen(mut self) -> Result<Self, OpenError> {
+        let (state, resumed) = (self.closing_state(), self.resumed());
+        let config = ReplicaConfig {
+            possible_data_loss: false,
+            discards_log: false,
+            campaigns_first: false,
+            ..self.config.clone()
+        };
+        let halt = self.halt.as_mut().expect("it has halted");
+        let cut = match halt.change {
+            Change::Cut(from) => Some(from.get()),
+            Change::Withdraw(_) => Some(self.applied.get() + 1),
+            Change::None | Change::Start(..) => None,
+        };
+        // After the other changes, the log lacks entries that the halted replica would offer to readers.
+        let may_wait = matches!(halt.change, Change::None | Change::Withdraw(_));
+        let log = self.consensus.store_mut().log_mut();
+        if let Some(from) = cut {
+            match poll_ready(log.truncate_suffix(from.clamp(log.start_index(), log.end_index()))) {
+                // A cut in a sealed segment needs room for a copy. The entries stay, as after a restart.
+                Err(error) if error.is_out_of_room() && resumed.withdrawn.is_some() => {}
+                result => result?,
+            }
+        }
+        let recovered = match recover(&config, log, Some(&state), Some(&resumed)) {
+            Err(OpenError::Seal(error)) if may_wait && error.is_out_of_room() => {
+                halt.wait_for_room();
+                return Ok(self);
+            }
+            recovered => recovered?,
+        };
+        let (log, random) = self.consensus.into_parts();
+        let mut replica = Self::of_recovered(config, log, recovered, random)?;
+        replica.resume(&resumed);
+        replica.begin_with_damage();
+        Ok(replica)
+    }
+
+    fn resumed(&self) -> Resumed {
+        let store = self.consensus.store();
         let halt = self
             .halt
             .as_ref()
@@ -219,7 +288,8 @@ impl<E: LogEnv> Replica<E> {
         // An append may have been interrupted, or may wait for disk space.
         let is_written =
             store.unwritten().is_none() && store.terms().end().get() == self.log().end_index();
-        let resumed = Resumed {
+        let term = self.consensus.vote_state().term;
+        Resumed {
             applied: self.applied,
             visible: self.visible,
             delivered: self.delivered.max(self.applied),
@@ -228,37 +298,17 @@ impl<E: LogEnv> Replica<E> {
             told: self.told,
             successor: halt
                 .successor
-                .map(|it| (state.term, it))
+                .map(|successor| (term, successor))
                 .or(self.damage.successor),
             is_reluctant: self.is_reluctant,
             withdrawn: match halt.change {
                 Change::Withdraw(last) => Some(last),
                 _ => None,
             },
-        };
-        let cut = match halt.change {
-            Change::Cut(from) => Some(from.get()),
-            Change::Withdraw(_) => Some(self.applied.get() + 1),
-            _ => None,
-        };
-        let mut config = self.config;
-        (
-            config.possible_data_loss,
-            config.discards_log,
-            config.campaigns_first,
-        ) = (false, false, false);
-        let (mut log, random) = self.consensus.into_parts();
-        if let Some(from) = cut {
-            match poll_ready(log.truncate_suffix(from.clamp(log.start_index(), log.end_index()))) {
-                // A cut in a sealed segment needs room for a copy. The entries stay, as after a restart.
-                Err(error) if error.is_out_of_room() && resumed.withdrawn.is_some() => {}
-                result => result?,
-            }
         }
-        Self::open_or_resume(config, log, Some(state), random, Some(&resumed))
     }
 
-    pub(super) fn resume(&mut self, resumed: &Resumed) {
+    fn resume(&mut self, resumed: &Resumed) {
         self.high_watermark = self
             .high_watermark
             .max(resumed.high_watermark.min(self.end_offset));

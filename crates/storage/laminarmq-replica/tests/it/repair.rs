@@ -121,6 +121,33 @@ fn a_corrupt_leader_hands_over_and_is_repaired() {
 }
 
 #[test]
+fn corrupt_write_segment_on_a_full_disk_is_repaired_once_there_is_room() {
+    let mut group = filled(&[1, 2, 3]);
+    let values = group.node(1).values(0);
+    let follower = group.node(2);
+    let written = follower.replica.log().segments().last().unwrap();
+    (written.base_index..written.end_index).for_each(|index| flip(follower, index, 9));
+    follower.replica.release_spare_blocks().unwrap();
+    follower.disk.set_capacity(Some(0));
+    group.node(1).propose(BATCHES, 2);
+    group.settle();
+    // It drops the batch that it cannot write, and reads its log again.
+    ticks_without(&mut group, &[2]);
+    let follower = group.node(2);
+    assert!(follower.replica.upkeep_waits_for_room());
+    follower.replica.retry_upkeep();
+    follower.settle();
+    assert!(follower.replica.upkeep_waits_for_room());
+
+    follower.disk.set_capacity(None);
+    follower.replica.retry();
+    ticks(&mut group);
+    let with_last_batch = group.node(1).values(0);
+    assert_eq!(with_last_batch.len(), values.len() + 2);
+    assert_whole(&mut group, &with_last_batch);
+}
+
+#[test]
 fn three_damaged_replicas_become_whole_after_a_restart_of_all() {
     let mut group = filled(&[1, 2, 3]);
     let values = group.node(1).values(0);

@@ -4,12 +4,12 @@
 use std::ops::Range;
 
 use crate::common::{self, Group, Node, config};
-use laminarmq::MemEnv;
+use laminarmq::{MemEnv, Part, poll_ready};
 use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
 use laminarmq_replica::{
-    EntryKind, GroupState, LogIndex, LogPoint, Membership, MembershipAt, Offset, Payload, PeerBody,
-    PeerEntry, PeerMessage, PersistJob, Proposed, Replica, ReplicaConfig, ReplicaId, Term, Token,
-    TrimTo,
+    Corruption, EntryKind, GroupState, LogIndex, LogPoint, Membership, MembershipAt, Offset,
+    Payload, PeerBody, PeerEntry, PeerMessage, PersistJob, Proposed, Replica, ReplicaConfig,
+    ReplicaId, Term, Token, TrimTo,
 };
 
 /// Returns a group without one of its followers, the leader's id, and that follower, which has only the first `seen`
@@ -451,6 +451,27 @@ fn reset_on_full_disk_discards_unwritten_entries() {
         assert!(!told.replica.waits_for_room());
     }
     assert!(interrupted > 10, "{interrupted} resets were interrupted");
+}
+
+#[test]
+fn corruption_is_ignored_in_a_log_whose_reset_waits_for_room() {
+    for capacity in (0..600).step_by(20) {
+        let mut told = Told::new(3);
+        let position = poll_ready(told.replica.log().entry(2)).unwrap().position;
+        let position = usize::try_from(position).unwrap();
+        told.disk.flip_bits(1, Part::Store, position + 9, 1);
+        let error = poll_ready(told.replica.log().read(2)).unwrap_err();
+        told.hear_snapshot_and_save();
+        told.disk.set_capacity(Some(capacity));
+        told.settle(false);
+        told.replica
+            .report_corruption(Corruption::of(&error).unwrap());
+        told.settle(false);
+        told.disk.set_capacity(None);
+        told.replica.retry();
+        told.settle(false);
+        assert_eq!(stands(&told.replica).0, 6, "capacity {capacity}");
+    }
 }
 
 /// Until the snapshot is installed, other messages are rejected as busy. An older snapshot is ignored.
