@@ -50,6 +50,8 @@ pub(super) struct Member {
     pub(super) waits_until: Time,
     /// No coordinator removes it before this time.
     pub(super) session_end: Time,
+    /// Whether a suspension may have used up the time of a rebalance that it has not completed yet.
+    pub(super) may_be_overdue: bool,
 }
 
 impl Member {
@@ -90,6 +92,14 @@ impl Member {
         match self.is_classic() {
             true => self.stage == Stage::Stable,
             false => self.is_known && !self.must_acknowledge && self.owned == self.assignment,
+        }
+    }
+
+    /// A heartbeat does not restart the timeout of a rebalance.
+    pub(super) fn renew_session(&mut self, end: Time) {
+        self.may_be_overdue &= !self.is_settled();
+        if !self.may_be_overdue {
+            self.session_end = self.session_end.max(end);
         }
     }
 

@@ -63,9 +63,9 @@ impl Consumers {
     /// A node was suspended, so its timers expire early.
     pub(super) fn end_sessions(&mut self) {
         self.suspended_at = self.serial;
-        self.members
-            .iter_mut()
-            .for_each(|it| it.session_end = Time::default());
+        for member in &mut self.members {
+            (member.session_end, member.may_be_overdue) = (Time::default(), true);
+        }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -209,7 +209,7 @@ impl World {
         }
         let before = it.owned.clone();
         if it.on_response(answer, now)? && call.number > self.consumers.suspended_at {
-            it.session_end = it.session_end.max(call.session_end.unwrap_or_default());
+            it.renew_session(call.session_end.unwrap_or_default());
         }
         self.counts.granted_partitions += it.owned.difference(&before).count() as u64;
         checker::single_owners(&self.consumers.members, now)
