@@ -16,6 +16,8 @@ use super::world::{Event, Local, World};
 use crate::checkers::Broken;
 use crate::disk::Disk;
 
+const PIECE_DELAY: Duration = Duration::from_millis(750);
+
 impl World {
     /// Replays the journal of the last process, and returns a new one. Its parts are so small that they often fill up.
     pub(super) fn open_journal(
@@ -46,7 +48,7 @@ impl World {
             copy_bytes: self.random.pick(&[350, 350, 4_000]),
             pieces: PieceLimits {
                 bytes: 2_000,
-                delay: Duration::from_millis(750),
+                delay: PIECE_DELAY,
                 total_bytes: 3_000,
             },
         };
@@ -56,6 +58,14 @@ impl World {
     /// The memory for the appends that wait for their write. In some processes it suffices for only two logs.
     pub(super) fn write_behind(&mut self) -> WriteBehind {
         WriteBehind::new(self.random.pick(&[8 << 10, 1 << 20, 1 << 20]), |_| true)
+    }
+
+    /// Writes the acknowledged entries that only the journal has, as the pause before the copy of a running node lets it do.
+    pub(super) fn write_pieces(&mut self, id: NodeId) {
+        let now = Duration::from_micros(self.clock.now().0);
+        let journal = &mut self.running(id).journal;
+        journal.pieces().update(now);
+        write_due_pieces(journal, now + PIECE_DELAY);
     }
 
     /// Runs the job of a group to its end. In most cases the journal first takes what it can of all jobs. Errors are in the results.
@@ -118,12 +128,16 @@ impl World {
 /// The background work of a journal besides its checkpoints.
 fn tend(journal: &mut Journal<Disk, Disk>, now: Duration) -> Result<(), StateWriteError> {
     journal.pieces().update(now);
-    if let Some(pieces) = journal.pieces().take_due(now) {
-        // No fault of the simulator lets a write to allocated blocks fail, not even a full disk.
-        pieces.run().expect("the disk has space for the pieces");
-    }
+    write_due_pieces(journal, now);
     match journal.take_extension()? {
         Some(extension) => journal.extended(extension.run()),
         None => Ok(()),
+    }
+}
+
+fn write_due_pieces(journal: &mut Journal<Disk, Disk>, now: Duration) {
+    if let Some(pieces) = journal.pieces().take_due(now) {
+        // No fault of the simulator lets a write to allocated blocks fail, not even a full disk.
+        pieces.run().expect("the disk has space for the pieces");
     }
 }

@@ -120,6 +120,9 @@ impl World {
     fn begin_backup(&mut self) {
         self.note("a backup begins");
         self.transactions.backup_begins();
+        for id in self.ids.clone() {
+            self.write_pieces(id);
+        }
         self.restores().uncopied = self.nodes[&self.ids[0]]
             .directory
             .partitions
