@@ -394,10 +394,9 @@ impl World {
             );
         first.for_each(|event| self.within(500, event));
         self.clock.at(self.calm_at, Event::CheckSettled);
-        while let Some(event) = self
-            .clock
-            .advance(self.calm_at.after_millis(plan.settle_millis))
-        {
+        // Producers stop when the faults do, so the tiers cannot grow for ever.
+        let settle_end = self.calm_at.after_millis(plan.settle_millis);
+        while let Some(event) = self.clock.advance(settle_end.max(self.catch_up_end())) {
             if matches!(event, Event::CheckSettled)
                 && (self.last_hang == LastHang::InProgress || self.unsettled().is_none())
                 && self.passes_last_hang()

@@ -13,6 +13,7 @@
 //! keys        a compacted topic, with its producer and its group
 //! rivals      a second cluster on the same prefix
 //! tiers       tiered topics, in a scenario of their own
+//! tier_growth tells a slow upload of tiers from one that is stuck
 //! ```
 
 mod agents;
@@ -26,6 +27,7 @@ mod recovery;
 mod restored;
 mod rivals;
 mod store;
+mod tier_growth;
 mod tiers;
 
 use std::collections::BTreeMap;
@@ -42,13 +44,18 @@ pub(super) use self::keys::{Compaction, KEYS};
 use self::points::Points;
 use self::rivals::{Author, Rival};
 use self::store::{ObjectStore, StoreRequest};
+use self::tier_growth::TierGrowth;
 use self::tiers::TierEvent;
 pub(super) use self::tiers::Tiers;
 use super::transactions::TransactionClients;
 use super::world::{Changes, Event, World};
 use crate::checkers::Broken;
+use crate::clock::Time;
 use crate::random::Random;
 use crate::scenario::Plan;
+
+/// The time for the points that follow the last growth of a tier.
+const CATCH_UP_MILLIS: u64 = 60_000;
 
 /// What exists once, beside the original cluster.
 pub(super) struct Backups {
@@ -56,6 +63,7 @@ pub(super) struct Backups {
     plan: Plan,
     store: ObjectStore,
     points: Points,
+    tier_growth: TierGrowth,
     acknowledged: Acknowledgements,
     /// The greatest log start offset of any replica.
     log_starts: BTreeMap<GroupId, u64>,
@@ -125,6 +133,7 @@ impl World {
             plan,
             store: ObjectStore::new(random.pick(&[0, 10, 60])),
             points: Points::default(),
+            tier_growth: TierGrowth::default(),
             acknowledged: Acknowledgements::default(),
             log_starts: BTreeMap::new(),
             keys_end: 0,
@@ -214,6 +223,15 @@ impl World {
             let known = backups.log_starts.entry(group).or_default();
             *known = start.max(*known);
         }
+    }
+
+    /// The time until which the backup may still be catching up with the records of tiered topics.
+    pub(super) fn catch_up_end(&self) -> Time {
+        let growth = self
+            .backups
+            .as_ref()
+            .map(|backups| backups.tier_growth.last);
+        growth.map_or(Time::default(), |last| last.after_millis(CATCH_UP_MILLIS))
     }
 
     /// Returns the reason unless a complete point has followed the last fault.

@@ -102,6 +102,8 @@ impl Points {
 
 impl World {
     pub(super) fn check_creation(&mut self, path: &str) -> Result<(), Broken> {
+        let now = self.clock.now();
+        self.backups().tier_growth.on_creation(path, now);
         let Some(id @ (history, number)) = point_at(path) else {
             return Ok(());
         };
