@@ -305,13 +305,14 @@ def test_many_partitions_free_a_disk_that_has_filled_during_an_outage(tmp_path, 
         assert_space_is_freed(node, producer)
 
 
-def test_many_partitions_free_a_disk_that_was_full_before_they_had_a_tier(tmp_path):
+@pytest.mark.parametrize("limits", [[], ["-c", "local.retention.ms=1"]], ids=["as much as fits", "local retention"])
+def test_many_partitions_free_a_disk_that_was_full_before_they_had_a_tier(tmp_path, limits):
     (tmp_path / "disk").mkdir()
     with small_disk(tmp_path / "disk", "size=16m") as disk, cluster(disk, flags=Backup(tmp_path).flags()) as [node]:
         node.create("wide", partitions=WIDE_PARTITIONS)
         producer = write_until_full(node)
         fill(disk)
-        node.run("topic", "alter-config", "wide", "-c", "remote.storage.enable=true")
+        node.run("topic", "alter-config", "wide", "-c", "remote.storage.enable=true", *limits)
         assert_space_is_freed(node, producer)
 
 

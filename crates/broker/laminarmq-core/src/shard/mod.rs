@@ -32,6 +32,8 @@ mod watched_trims;
 #[cfg(test)]
 mod cache_tests;
 #[cfg(test)]
+mod eviction_tests;
+#[cfg(test)]
 mod failover_tests;
 #[cfg(test)]
 mod fencing_tests;

@@ -83,6 +83,8 @@ pub struct TierReport {
     pub tier: Arc<Tier>,
     /// Whether the replica leads, and knows what is committed.
     pub leads: bool,
+    /// Whether the replica knows a leader. Without one, nothing can be evicted.
+    pub has_leader: bool,
     /// The first offset that the tier lacks.
     pub next_offset: Offset,
     pub last_stable_offset: Offset,

@@ -50,6 +50,7 @@ pub type AttachedFiles = BTreeMap<String, String>;
 /// The data directory's file system, in bytes.
 #[derive(Debug, Clone, Copy)]
 pub struct FreeSpace {
+    /// Zero while the node rejects records for lack of space.
     pub free: u64,
     pub total: u64,
     /// The number of partitions that can evict at the same time. Each writes before it frees space.

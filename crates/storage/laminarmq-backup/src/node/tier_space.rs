@@ -68,7 +68,7 @@ fn eviction(FreeSpace { free, total, .. }: FreeSpace) -> Option<Eviction> {
 
 /// A partition stays among these until its eviction has freed its space, so no more than `count` of them write at a time.
 fn most_evictable(reports: &Reports, count: usize) -> BTreeSet<GroupId> {
-    let mut largest = Vec::from_iter(reports);
+    let mut largest = Vec::from_iter(reports.iter().filter(|(_, report)| report.has_leader));
     largest.sort_by_key(|(_, report)| Reverse((report.evictable_bytes, report.pinned_bytes)));
     let groups = largest.into_iter().map(|(group, _)| *group);
     groups.take(count).collect()
@@ -136,4 +136,24 @@ async fn clear_disabled(agent: &Agent, layout: &Layout, reports: &Reports) {
         );
     }
     agent.change_tiers(changes).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::tier_upload::tests::report;
+
+    #[test]
+    fn partition_without_a_leader_takes_no_place_for_an_eviction() {
+        let partitions = [(1, 900, false), (2, 10, true), (3, 50, true)];
+        let reports = Reports::from(partitions.map(|(group, evictable_bytes, has_leader)| {
+            let report = TierReport {
+                has_leader,
+                evictable_bytes,
+                ..report()
+            };
+            (GroupId(group), report)
+        }));
+        assert_eq!(most_evictable(&reports, 1), BTreeSet::from([GroupId(3)]));
+    }
 }

@@ -131,6 +131,16 @@ impl Agent {
     }
 }
 
+/// The order of a pass. A partition with a long backlog must not use up the time of all others in each round.
+fn smallest_first(
+    due: &BTreeSet<GroupId>,
+    reports: &BTreeMap<GroupId, TierReport>,
+) -> Vec<GroupId> {
+    let mut groups = Vec::from_iter(due.iter().copied());
+    groups.sort_by_key(|group| reports[group].pending_bytes);
+    groups
+}
+
 impl TierUpload<'_> {
     fn owner(&self, group: GroupId) -> TierOwner {
         TierOwner {
@@ -221,9 +231,9 @@ impl TierUpload<'_> {
         );
         while !due.is_empty() && self.may_continue() {
             let mut unfinished = BTreeSet::new();
-            for group in &due {
-                if !self.may_continue() || !self.copy(*group).await {
-                    unfinished.insert(*group);
+            for group in smallest_first(&due, &self.reports) {
+                if !self.may_continue() || !self.copy(group).await {
+                    unfinished.insert(group);
                 }
             }
             let config = &self.agent.config;
@@ -405,5 +415,39 @@ impl TierUpload<'_> {
             store_error: error.map(StoreError::of_upload),
             ..Uploaded::default()
         }
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    /// Of a leader without records.
+    pub(in crate::node) fn report() -> TierReport {
+        TierReport {
+            tier: Arc::default(),
+            leads: true,
+            has_leader: true,
+            next_offset: Offset(0),
+            last_stable_offset: Offset(0),
+            pending_bytes: 0,
+            has_pending_segment: false,
+            evictable_bytes: 0,
+            pinned_bytes: 0,
+        }
+    }
+
+    #[test]
+    fn longest_backlog_is_uploaded_last() {
+        let backlogs = [(1, 9_000), (2, 20), (3, 10)];
+        let reports = BTreeMap::from(backlogs.map(|(group, pending_bytes)| {
+            let report = TierReport {
+                pending_bytes,
+                ..report()
+            };
+            (GroupId(group), report)
+        }));
+        let due = BTreeSet::from_iter(reports.keys().copied());
+        assert_eq!(smallest_first(&due, &reports), [3, 2, 1].map(GroupId));
     }
 }

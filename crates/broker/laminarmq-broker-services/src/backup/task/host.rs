@@ -244,9 +244,12 @@ impl Host for NodeHost {
 
     fn free_space(&self) -> FreeSpace {
         let space = &self.node.disk.space;
-        let disk = space.numbers().measure;
+        let numbers = space.numbers();
+        let disk = numbers.measure;
+        let free = disk.free.saturating_sub(space.room_for_tiers(disk));
         FreeSpace {
-            free: disk.free.saturating_sub(space.room_for_tiers(disk)),
+            // A quota can stop the writes while the file system reports free space.
+            free: if numbers.is_open { free } else { 0 },
             total: disk.total,
             evictions_max: space.evictions_max(),
         }

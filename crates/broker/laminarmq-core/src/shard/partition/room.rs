@@ -69,6 +69,12 @@ impl<O: ShardTypeConfig> Partition<O> {
         self.replica.members().has_quorum(|id| has_room(id, &full))
     }
 
+    pub(super) fn all_replicas_have_room(&self) -> bool {
+        let (members, full) = (self.replica.members(), self.space.full_nodes());
+        let mut replicas = members.voters.iter().chain(&members.learners);
+        self.space.level() == Level::Open && replicas.all(|id| has_room(*id, &full))
+    }
+
     /// Whether a message contains batches, other than markers, that would use the space reserved for deletions. Such a message
     /// is dropped, and the leader sends it again.
     pub(super) fn has_no_room_for(&self, message: &PeerMessage) -> bool {

@@ -116,6 +116,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             leads: replica.leads_in_full()
                 && replica.is_watermark_known()
                 && !replica.may_lack_tier(),
+            has_leader: replica.leader().is_some(),
             next_offset,
             last_stable_offset: replica.last_stable_offset(),
             pending_bytes: bytes.saturating_sub(self.bytes_before(first_pending)),
@@ -196,7 +197,8 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
     }
 
-    /// Evicts the segments that exceed the local limits.
+    /// Evicts the segments that exceed the local limits. An eviction writes to all replicas, so it is left to a node with a full disk,
+    /// which asks only as many partitions as it has space for.
     pub(super) fn apply_local_retention(
         &mut self,
         segments: &[SegmentInfo],
@@ -205,7 +207,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         token: &mut Token,
     ) {
         let local = self.local_retention();
-        if !local.has_limits() || !self.replica.is_leader() {
+        if !local.has_limits() || !self.replica.is_leader() || !self.all_replicas_have_room() {
             return;
         }
         let rules = Retention {

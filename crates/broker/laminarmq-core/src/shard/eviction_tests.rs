@@ -1,0 +1,112 @@
+//! Evictions of the records that a tier has too.
+
+use super::backup::{BackupInput, ShardRequest};
+use super::test_cluster::TestCluster;
+use super::tests::{ONE, QUORUM};
+use super::tier::{Eviction, LocalRetention};
+use super::*;
+use crate::ids::NodeId;
+use crate::space::Level;
+use laminarmq_replica::{
+    BatchSummary, Offset, PageRef, TierChange, TierExtension, TierOwner, TierSource,
+};
+use std::time::Duration;
+
+const END: Offset = Offset(3);
+
+fn ask_leader(cluster: &mut TestCluster, request: ShardRequest) {
+    let input = BackupInput::Ask(Arc::new(request), Box::new(drop));
+    cluster.input(1, Input::Backup(input));
+}
+
+/// A restore point has all records in the tier.
+fn tiered_cluster() -> TestCluster {
+    let mut cluster = TestCluster::new();
+    for number in 0..3 {
+        cluster.append(1, number, QUORUM, 0);
+    }
+    let summary = BatchSummary {
+        offsets: Offset(0)..END,
+        bytes: 100,
+        max_timestamp: 1,
+        dated_ms: 1,
+    };
+    let owner = TierOwner {
+        history: 1,
+        topic: [1; 16],
+        partition: 0,
+        generation: 0,
+    };
+    let change = TierChange::Extend(TierExtension {
+        from: Offset(0),
+        pages: vec![PageRef {
+            level: 1,
+            point: 1,
+            random: 1,
+            summary,
+        }],
+        source: TierSource {
+            owner,
+            key_id: None,
+            end: END,
+        },
+        secured_end: Offset(0),
+    });
+    ask_leader(&mut cluster, ShardRequest::ChangeTiers(vec![(ONE, change)]));
+    let secured = tier::SecuredTier::of(cluster.replica(1).tier().unwrap());
+    ask_leader(
+        &mut cluster,
+        ShardRequest::SecureTiers([(ONE, secured)].into()),
+    );
+    cluster
+}
+
+/// Lets all local records exceed their age, and returns the first one that is left.
+fn local_start_after_retention(cluster: &mut TestCluster) -> Offset {
+    let local = LocalRetention {
+        is_tiered: true,
+        age_ms: Some(1),
+        bytes: None,
+    };
+    for hours in 0..2 {
+        let input = Input::Retain {
+            group: ONE,
+            retention: Retention {
+                local,
+                ..Retention::default()
+            },
+            queue: None,
+            now_ms: 1 << 50,
+            latest_ms: 1 << 50,
+            steady: Duration::from_hours(hours),
+            reply: 0,
+        };
+        cluster.input(1, input);
+    }
+    cluster.replica(1).local_start_offset()
+}
+
+fn node(number: i32) -> NodeId {
+    NodeId::new(number).unwrap()
+}
+
+#[test]
+fn local_retention_leaves_evictions_to_a_full_replica() {
+    let mut cluster = tiered_cluster();
+    cluster.space(1).set_full_nodes([node(2)].into());
+    assert_eq!(local_start_after_retention(&mut cluster), Offset(0));
+    // No other node can take the leadership.
+    cluster.space(1).set_full_nodes([node(2), node(3)].into());
+    cluster.space(1).set_level(Level::Stopped);
+    assert_eq!(local_start_after_retention(&mut cluster), Offset(0));
+    let request = ShardRequest::Evict(node(1), Eviction::All, [ONE].into());
+    ask_leader(&mut cluster, request);
+    assert_eq!(cluster.replica(1).local_start_offset(), END);
+}
+
+#[test]
+fn local_retention_ignores_a_full_node_without_a_replica() {
+    let mut cluster = tiered_cluster();
+    cluster.space(1).set_full_nodes([node(4)].into());
+    assert_eq!(local_start_after_retention(&mut cluster), END);
+}
