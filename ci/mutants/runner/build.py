@@ -39,7 +39,8 @@ class Builder:
     def __init__(self, workspace: Workspace) -> None:
         self.workspace = workspace
         directory = workspace.target_directory / "mutants"
-        self.tree = directory / "tree"
+        # Cargo reports the paths of sources without symbolic links.
+        self.tree = (directory / "tree").resolve()
         # A separate target directory, because cargo could confuse the artifacts of a mutant with those of the workspace.
         self.target = directory / "target"
         self.tree.mkdir(parents=True, exist_ok=True)
