@@ -47,7 +47,9 @@ fn batch_with_acks_1_is_written_before_its_response() {
     // A new batch, and a duplicate of the one that waits.
     for number in [2, 1] {
         let disk = MemEnv::new();
-        let seen = with_buffered_batch(&disk).step([produce(7, 0, number, Ack::Leader, 3)]);
+        // It must outlive the check, because a log writes its buffer when it is dropped.
+        let mut bench = with_buffered_batch(&disk);
+        let seen = bench.step([produce(7, 0, number, Ack::Leader, 3)]);
         let offset = u64::try_from(number).unwrap();
         assert_eq!(seen, [Seen::Appended(3, Ok(offset))]);
         assert_eq!(written_batches(&disk), offset + 1);

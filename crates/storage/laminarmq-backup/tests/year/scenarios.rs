@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use laminarmq_backup::{ExpiryMode, Selection};
+use bytes::Bytes;
+use laminarmq_backup::{BackupError, Bucket, ExpiryMode, HistoryId, Selection};
+use laminarmq_replica::{Offset, Tier, TierOwner, TierSource};
 
 use crate::faults::Fault;
 use crate::node::{VALUE_BYTES, wall_ms};
@@ -212,9 +214,58 @@ fn point_that_the_store_cannot_read_is_reported_and_expires() {
     let path = year.point_path(3);
     lock(&year.store.state).rotten = Some(path.clone());
     assert!(year.maintenance_error().unwrap().contains(&path));
+    let bucket = Bucket {
+        store: year.store.clone(),
+        cipher: None,
+    };
+    let history = bucket.history(year.history().id);
+    let loaded = complete(history.load(3));
+    assert!(matches!(loaded, Err(BackupError::Unreadable { .. })));
     for _ in 0..36 {
         year.run_for(HOUR);
     }
     assert!(!lock(&year.store.objects).contains_key(&path));
     assert_eq!(year.maintenance_error(), None);
+}
+
+#[test]
+fn expiry_keeps_the_objects_that_another_history_has_borrowed() {
+    let mut year = Year::new(0);
+    year.config.retention = None;
+    year.restart();
+    year.run_for(DAY / 2);
+    let lender = year.history();
+    // Three runs of a tiered topic that only the first point has had.
+    let runs = [0, 10, 20].map(|first| {
+        let (topic, end, random) = ("07".repeat(16), first + 10, "ab".repeat(8));
+        let name = format!("{topic}-0-0-{first:020}-{end:020}-0-{:012}-{random}", 1);
+        format!("{}/tier/{name}", lender.id)
+    });
+    lock(&year.store.objects).extend(runs.clone().map(|path| (path, Bytes::new())));
+    let source = TierSource {
+        owner: TierOwner {
+            history: lender.id.0,
+            topic: [7; 16],
+            partition: 0,
+            generation: 0,
+        },
+        key_id: None,
+        end: Offset(20),
+    };
+    let borrowed = Tier {
+        start: Offset(19),
+        end: source.end,
+        sources: vec![source],
+        ..Tier::default()
+    };
+    let bucket = Bucket {
+        store: year.store.direct(),
+        cipher: None,
+    };
+    let borrower = bucket.history(HistoryId(!lender.id.0));
+    complete(borrower.mark_borrowed(1, 1, [&borrowed])).unwrap();
+
+    complete(lender.expire(wall_ms(10 * HOUR), ExpiryMode::Delete)).unwrap();
+    let exists = runs.map(|path| lock(&year.store.objects).contains_key(&path));
+    assert_eq!(exists, [false, true, false]);
 }

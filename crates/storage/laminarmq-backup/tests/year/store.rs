@@ -276,7 +276,10 @@ impl Store for DirectStore {
     }
 
     fn folders(&self) -> BoxFuture<'_, Result<Vec<String>, StoreError>> {
-        unreachable!("the history is known")
+        let objects = lock(&self.objects);
+        let folders = objects.keys().filter_map(|path| path.split('/').next());
+        let folders = BTreeSet::from_iter(folders.map(str::to_owned));
+        ready(Ok(Vec::from_iter(folders))).boxed()
     }
 
     fn delete<'a>(&'a self, paths: &'a [String]) -> BoxFuture<'a, Result<(), StoreError>> {
