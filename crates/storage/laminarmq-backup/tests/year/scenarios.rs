@@ -236,9 +236,12 @@ fn expiry_keeps_the_objects_that_another_history_has_borrowed() {
     year.run_for(DAY / 2);
     let lender = year.history();
     // Three runs of a tiered topic that only the first point has had.
+    let topic = "07".repeat(16);
+    let random = "ab".repeat(8);
+    let point = 1;
     let runs = [0, 10, 20].map(|first| {
-        let (topic, end, random) = ("07".repeat(16), first + 10, "ab".repeat(8));
-        let name = format!("{topic}-0-0-{first:020}-{end:020}-0-{:012}-{random}", 1);
+        let end = first + 10;
+        let name = format!("{topic}-0-0-{first:020}-{end:020}-0-{point:012}-{random}");
         format!("{}/tier/{name}", lender.id)
     });
     lock(&year.store.objects).extend(runs.clone().map(|path| (path, Bytes::new())));
