@@ -38,9 +38,8 @@ def local_bytes(directory, topic):
 
 def evict(node, topic):
     def is_evicted():
-        # With less than 32 GiB free, an eviction does not wait for the backup, and can make one point partial.
-        is_complete = node.run("backup", "now", status=None).returncode == 0
-        return is_complete and local_bytes(node.directory / "data", topic) < COUNT * RECORD_BYTES / 2
+        node.run("backup", "now")
+        return local_bytes(node.directory / "data", topic) < COUNT * RECORD_BYTES / 2
 
     eventually("the eviction", is_evicted)
 

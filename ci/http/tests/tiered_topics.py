@@ -16,9 +16,7 @@ def create_evicted_topic(node, name, login_flags=()):
         eventually("a write", lambda record=record: node.try_append(f"topics/{name}/records", record) is not None)
 
     def is_evicted():
-        # With less than 32 GiB free, an eviction does not wait for the backup, and can make one point partial.
-        if node.run("backup", "now", *login_flags, status=None).returncode != 0:
-            return False
+        node.run("backup", "now", *login_flags)
         [state] = node.get(f"topics/{name}")["partition_states"]
         return state["local_start_offset"] == RECORDS
 

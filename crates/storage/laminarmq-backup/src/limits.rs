@@ -97,6 +97,9 @@ pub(crate) const TRIM_TIME_MAX: Duration = Duration::from_secs(10);
 /// Number of consecutive rounds that may end with a change of the leader before that counts as a failure.
 pub(crate) const REPLACED_ROUNDS_MAX: u32 = 4;
 
+/// Number of consecutive rounds that may fail to read a log before the callers that wait for a point learn of it.
+pub(crate) const UNREADABLE_ROUNDS_MAX: u32 = 3;
+
 /// Size in bytes of the batches in a block of a tier. It is the least that a reader downloads.
 pub(crate) const TIER_BLOCK_BYTES: usize = 256 << 10;
 

@@ -1,7 +1,7 @@
 //! The leader of the metadata starts a round at each interval and on demand, and announces its result.
 
 use super::agent::{Agent, Demands, wait_for};
-use super::error::RoundError;
+use super::error::{RoundError, Shortfall};
 use super::host::until;
 use super::maintenance::{Findings, Maintenance, Report, own_history};
 use super::messages::{Announcement, ErrorSubject, Request, Status};
@@ -14,6 +14,7 @@ use crate::format::names::{HistoryId, Suspect};
 use crate::history::expiry::ExpiryMode;
 use crate::limits::{
     CHECK_INTERVAL, FULL_STORE_DRAFT_WAIT, FULL_STORE_WAIT, REPLACED_ROUNDS_MAX, RETRY_PAUSE,
+    UNREADABLE_ROUNDS_MAX,
 };
 use futures_util::future::join;
 use laminarmq_replica::GroupId;
@@ -68,6 +69,8 @@ struct Leader<'a> {
     retry_pause: Duration,
     /// Whether the last round has written a complete point. Other rounds, and earlier leaders, may leave unused objects.
     was_complete: bool,
+    /// The number of consecutive rounds whose points are partial because a log could not be read.
+    unreadable_rounds: u32,
     /// The number of entries that the last round has left, if it was catching up.
     backlog: Option<u64>,
     /// The monotonic time since which the store has had no room for any point.
@@ -91,6 +94,7 @@ impl<'a> Leader<'a> {
             is_short_of_space: false,
             retry_pause: RETRY_PAUSE,
             was_complete: false,
+            unreadable_rounds: 0,
             backlog: None,
             full_since: None,
         }
@@ -105,16 +109,8 @@ impl<'a> Leader<'a> {
             let due = self.next_round(began, &result);
             self.set_error(&result);
             self.announce().await;
-            let point = self.status.last_point.clone();
             let was_demanded = issued > demands.borrow().served;
-            demands.send_modify(|demands| {
-                demands.served = issued;
-                demands.result = result
-                    .as_ref()
-                    .map(|_| point)
-                    .map_err(RoundError::to_string)
-                    .transpose();
-            });
+            self.serve_demands(issued, &result);
             self.request_maintenance(was_demanded);
             if was_demanded {
                 self.look_for_suspects().await;
@@ -122,6 +118,28 @@ impl<'a> Leader<'a> {
             self.clean_up(&result).await;
             self.wait_until(due).await;
         }
+    }
+
+    /// Gives the result to the tickets up to `issued`. An eviction, a trim or the deletion of a topic can remove entries between the cut
+    /// and their upload. The next cut does without them, so the tickets then stay pending, which starts the next round at once.
+    fn serve_demands(&mut self, issued: u64, result: &RoundResult) {
+        self.unreadable_rounds = match result {
+            Ok(Completeness::Partial(Shortfall::Unreadable { .. })) => {
+                self.unreadable_rounds.saturating_add(1)
+            }
+            _ => 0,
+        };
+        if (1..=UNREADABLE_ROUNDS_MAX).contains(&self.unreadable_rounds) {
+            return;
+        }
+        self.agent.demands.send_modify(|demands| {
+            demands.served = issued;
+            demands.result = result
+                .as_ref()
+                .map(|_| self.status.last_point.clone())
+                .map_err(RoundError::to_string)
+                .transpose();
+        });
     }
 
     /// A change of the leader is no failure, unless it keeps happening while this node leads.

@@ -58,6 +58,8 @@ pub(crate) struct State {
     pub(crate) appended_entries: u64,
     /// For each log, the times at which its start has moved, with the new starts. A deleted log starts after all entries.
     pub(crate) deletions: BTreeMap<GroupId, Vec<(Duration, u64)>>,
+    /// The next read of this log finds all its entries deleted.
+    pub(crate) trimmed_at_next_read: Option<GroupId>,
     /// The bounds of the logs in each cut, by its time.
     pub(crate) cuts: BTreeMap<i64, BTreeMap<GroupId, Log>>,
 }
@@ -101,6 +103,7 @@ impl Node {
             hold_start_ms: None,
             appended_entries: 0,
             deletions: BTreeMap::new(),
+            trimmed_at_next_read: None,
             cuts: BTreeMap::new(),
         };
         Self {
@@ -313,7 +316,13 @@ impl Host for Node {
             prev_term: Term(1),
             rewrites: Rewrites::default(),
         };
-        ready(lock(&self.state).read(export).map(exported)).boxed()
+        let mut state = lock(&self.state);
+        let trimmed = &mut state.trimmed_at_next_read;
+        if let Some(group) = trimmed.take_if(|group| *group == export.group) {
+            let end = state.logs[&group].end;
+            state.trim(group, end, self.clock.now());
+        }
+        ready(state.read(export).map(exported)).boxed()
     }
 
     fn read_stable(

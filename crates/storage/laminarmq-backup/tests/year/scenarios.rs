@@ -38,6 +38,19 @@ impl Year {
         self.agent.status().maintenance_error
     }
 
+    /// Whether the point that `backup now` gets is complete.
+    fn gets_a_complete_point(&mut self) -> bool {
+        let agent = Arc::clone(&self.agent);
+        let mut request = Task::new(agent.request_point());
+        for _ in 0..100 {
+            if let Some(point) = request.run() {
+                return point.unwrap().is_complete();
+            }
+            self.run_for(Duration::from_millis(100));
+        }
+        panic!("the request has no result after ten seconds");
+    }
+
     fn point_path(&self, number: u64) -> String {
         format!("{}/points/{number:012}", self.history().id)
     }
@@ -86,6 +99,32 @@ fn compacted_log_that_does_not_fit_is_tried_rarely_and_on_demand() {
     assert!(Task::new(agent.demand_point()).run().is_some());
     year.run_for(HOUR / 60);
     assert_eq!(year.agent.status().error, None);
+}
+
+#[test]
+fn demanded_point_is_complete_although_entries_are_deleted_after_the_cut() {
+    let mut year = Year::new(0);
+    let topic = lock(&year.node.state).create_topic(10);
+    year.run_for(HOUR / 60);
+    for _ in 0..10 {
+        lock(&year.node.state).append(topic, 10);
+        lock(&year.node.state).trimmed_at_next_read = Some(topic);
+        assert!(year.gets_a_complete_point());
+        assert_eq!(lock(&year.node.state).trimmed_at_next_read, None);
+    }
+}
+
+#[test]
+fn demanded_point_is_partial_if_an_entry_stays_unreadable() {
+    let mut year = Year::new(0);
+    year.run_for(HOUR / 60);
+    let topic = lock(&year.node.state).create_topic(10);
+    lock(&year.node.state)
+        .logs
+        .get_mut(&topic)
+        .unwrap()
+        .corrupt_entry = Some(5);
+    assert!(!year.gets_a_complete_point());
 }
 
 #[test]
