@@ -1,6 +1,7 @@
 """The routes of the backup and of restores."""
 
 import json
+import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -225,11 +226,18 @@ def test_each_of_three_nodes_serves_the_routes(tmp_path):
         assert state["silent_nodes"] == [3] and state["backup"]["last_point"]
 
 
-def test_the_backup_is_not_healthy_without_a_quorum(tmp_path):
+@pytest.mark.parametrize("role", ["leader", "follower"])
+def test_the_backup_is_not_healthy_without_a_quorum(tmp_path, role):
     with cluster(tmp_path, 3, Backup(tmp_path).flags()) as nodes:
         write_point(nodes[0])
-        for node in nodes[1:]:
-            node.kill()
-        [problem] = eventually("a problem", lambda: nodes[0].get("backup")["problems"])
-        assert "leads the metadata" in problem["summary"]
-        assert not nodes[0].get("backup")["healthy"]
+        quorum = nodes[0].run("kafka-metadata-quorum", "describe", "--status").stdout
+        leader = int(re.search(r"LeaderId:\s*(\d)", quorum)[1]) - 1
+        survivor = nodes[leader if role == "leader" else leader - 1]
+        for node in nodes:
+            if node is not survivor:
+                node.kill()
+        eventually("the cause", lambda: "most nodes are down" in (survivor.get("backup")["backup"]["last_error"] or ""))
+        state = survivor.get("backup")
+        assert "leads the metadata" in state["problems"][0]["summary"]
+        assert not state["healthy"]
+        survivor.run("backup", "status", status=1)

@@ -243,6 +243,13 @@ pub fn report(context: RequestContext<'_>) -> Option<BackupReport> {
     // The clock that gives points their times.
     let now_ms = node.time.for_queues().wall_ms;
     let since = |time_ms| millis(health::age(time_ms, now_ms));
+    // Without a quorum no round ends, and no election replaces the known leader.
+    let has_lost_quorum = node.cluster.has_lost_quorum();
+    let error = if has_lost_quorum {
+        Some("most nodes are down or unreachable; see `laminarmq cluster health`".to_owned())
+    } else {
+        visible_error(context, &status)
+    };
     Some(BackupReport {
         settings: BackupSettings {
             location: backup.location.to_string(),
@@ -254,13 +261,14 @@ pub fn report(context: RequestContext<'_>) -> Option<BackupReport> {
             interval_ms: millis(node.config.backup.interval),
             retention_ms: node.config.backup.retention.map(millis),
         },
-        is_leader: node.cluster.leaders.node(METADATA_GROUP) == Some(node.cluster.me),
+        is_leader: !has_lost_quorum
+            && node.cluster.leaders.node(METADATA_GROUP) == Some(node.cluster.me),
         awaits_upgrade: !node.image().level().has(Feature::Backups),
         uptime_ms: agent.map_or(0, |it| millis(it.uptime())),
         history,
         last_point: status.last_point.as_ref().filter(|_| is_current).map(view),
         age_ms: status.last_complete_ms.filter(|_| is_current).map(since),
-        error: visible_error(context, &status),
+        error,
         stored_bytes: status.stored_bytes.filter(|_| is_current),
         failing_ms: status.failing_since_ms.map_or(0, since),
         upkeep_error: status.maintenance_error,
