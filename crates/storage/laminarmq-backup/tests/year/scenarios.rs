@@ -44,7 +44,7 @@ impl Year {
         let mut request = Task::new(agent.request_point());
         for _ in 0..100 {
             if let Some(point) = request.run() {
-                return point.unwrap().is_complete();
+                return point.expect("a point is stored").is_complete();
             }
             self.run_for(Duration::from_millis(100));
         }
