@@ -51,8 +51,8 @@ pub async fn run(context: Arc<NodeContext>) {
                 batches,
                 bytes,
                 bytes_max,
-                "rejected batches of new idempotent producers, because active ones fill their share of the memory; clients \
-                 retry until others are idle. Reuse producers in the applications, or raise --memory; each KiB of the disk, as of the start of the node, allows one at most"
+                "rejected batches of new idempotent producers, because the node has as many as its memory and disk allow; \
+                 clients retry until others are idle. Reuse producers in the applications, or add memory or disk space"
             );
         }
     }
