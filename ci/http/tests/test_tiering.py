@@ -6,6 +6,7 @@ import itertools
 import random
 import shutil
 import time
+from pathlib import Path
 
 import pytest
 import wire
@@ -309,16 +310,22 @@ def test_verify_repairs_a_local_object_behind_an_evicted_one_that_health_names(r
     roomy_node.run("cluster", "health", status=1)
 
 
+def evictable_bytes(node, topic):
+    lines = node.send("GET", "/metrics").body.decode().splitlines()
+    return [int(line.split()[-1]) for line in lines if line.startswith("laminarmq_partition_evictable_bytes") and topic in line]
+
+
 def check_nothing_is_evicted(node, topic):
     before = offset(node, topic, EARLIEST_LOCAL)
+    eventually("the doubt about the store", lambda: evictable_bytes(node, topic) == [0])
     node.run("topic", "alter-config", topic, "-c", "local.retention.bytes=1")
     for restarts in False, True:
         if restarts:
             node.kill()
             node.start().ready()
         node.run("backup", "now", status=None)
-        # This includes a check of the retention.
-        time.sleep(3)
+        eventually("the status of the partition", lambda: evictable_bytes(node, topic))
+        assert evictable_bytes(node, topic) == [0]
         assert offset(node, topic, EARLIEST_LOCAL) == before
 
 
@@ -351,6 +358,10 @@ def test_a_read_of_a_missing_object_saves_the_local_records_of_others(roomy_node
     eventually("a new upload", lambda: roomy_node.run("backup", "now", status=None) and runs_of(roomy_node))
 
 
+def has_found_a_loss(node):
+    return "with tiered records" in node.run("backup", "status", status=None).stdout
+
+
 @pytest.mark.long
 def test_evictions_continue_after_more_lost_objects_than_a_check_lists(roomy_node):
     roomy_node.create("aged", configs=EVICTED)
@@ -367,26 +378,63 @@ def test_evictions_continue_after_more_lost_objects_than_a_check_lists(roomy_nod
     for run in lost:
         run.unlink()
     eventually("the failed read", lambda: fetch_error(roomy_node, "aged", 0) == KAFKA_STORAGE_ERROR)
-    eventually("the check", lambda: "LOCAL-START" in roomy_node.run("cluster", "health", status=None).stdout)
+    eventually("the check", lambda: has_found_a_loss(roomy_node))
     roomy_node.run("topic", "alter-config", "aged", "-c", "local.retention.bytes=1")
     evict(roomy_node, "aged", 110 + 128)
 
 
-def test_local_rest_of_a_lost_upload_stays_until_a_trim_saves_it(roomy_node):
-    roomy_node.create("rest", configs=TIERED | {"local.retention.bytes": str(2 * MIB)})
-    written = write(roomy_node, "rest", 256)
-    evict(roomy_node, "rest", 0)
-    roomy_node.run("topic", "alter-config", "rest", "-c", "local.retention.bytes=-2")
+def partly_evicted(node, topic):
+    """Two uploads, of which the second one has the local start. Returns the values and that offset."""
+    node.create(topic, configs=TIERED)
+    written = write(node, topic, 64)
+    node.run("backup", "now")
+    written += write(node, topic, 256)
+    node.run("backup", "now")
+    node.run("topic", "alter-config", topic, "-c", f"local.retention.bytes={2 * MIB}")
+    evict(node, topic, 64)
+    node.run("topic", "alter-config", topic, "-c", "local.retention.bytes=-2")
+    return written, offset(node, topic, EARLIEST_LOCAL)
+
+
+def evict_after_the_repair(node, topic, beyond):
+    eventually("the check", lambda: node.run("backup", "now", status=None) and has_found_a_loss(node))
+    node.run("topic", "alter-config", topic, "-c", "local.retention.bytes=1")
+    eventually("the eviction", lambda: node.run("backup", "now") and offset(node, topic, EARLIEST_LOCAL) > beyond)
+
+
+@pytest.mark.parametrize(("level", "damage"), [(0, Path.unlink), (0, alter), (1, Path.unlink)], ids=["run", "altered run", "page"])
+def test_local_rest_of_a_damaged_upload_is_uploaded_again_and_no_record_is_deleted(roomy_node, level, damage):
+    def has_local_start(path):
+        *_, first, end, its_level, _, _ = path.name.split("-")
+        return int(its_level) == level and int(first) < local_start < int(end)
+
+    written, local_start = partly_evicted(roomy_node, "rest")
+    [damaged] = filter(has_local_start, roomy_node.backup.directory.glob("*/tier/*"))
+    original = damaged.read_bytes()
+    damage(damaged)
+    assert "is marked" in verify(roomy_node, "--repair").stderr
+    evict_after_the_repair(roomy_node, "rest", local_start)
+    assert f"before offset {local_start} " in roomy_node.run("cluster", "health", status=1).stdout
+    assert [fetch_error(roomy_node, "rest", position) for position in (0, local_start)] == [0, 0]
+
+    damaged.write_bytes(original)
+    roomy_node.kill()
+    roomy_node.start().ready()
+    assert read_values(roomy_node, "rest") == written
+    assert verify(roomy_node).returncode == 0
+    healthy([roomy_node])
+
+
+def test_a_trim_of_the_evicted_records_ends_the_loss_of_a_store(roomy_node):
+    written, local_start = partly_evicted(roomy_node, "rest")
     for tier in roomy_node.backup.directory.glob("*/tier"):
         shutil.rmtree(tier)
     roomy_node.run("backup", "restart", "--yes")
-    roomy_node.run("backup", "now")
-    eventually("the advice", lambda: "LOCAL-START" in roomy_node.run("cluster", "health", status=None).stdout)
-    check_nothing_is_evicted(roomy_node, "rest")
-    start = offset(roomy_node, "rest", EARLIEST_LOCAL)
-    roomy_node.run("topic", "trim", "rest", "--to", str(start))
-    eventually("the eviction", lambda: roomy_node.run("backup", "now") and offset(roomy_node, "rest", EARLIEST_LOCAL) > start)
-    assert read_values(roomy_node, "rest") == written[start:]
+    eventually("the failed read", lambda: fetch_error(roomy_node, "rest", local_start - 1) == KAFKA_STORAGE_ERROR)
+    evict_after_the_repair(roomy_node, "rest", local_start)
+    roomy_node.run("topic", "trim", "rest", "--to", str(local_start))
+    eventually("health", lambda: roomy_node.run("backup", "now") and roomy_node.get("cluster")["healthy"])
+    assert read_values(roomy_node, "rest") == written[local_start:]
 
 
 def test_a_mark_fails_health_without_a_request_and_after_a_new_history(tmp_path):

@@ -74,6 +74,15 @@ impl BackupError {
         self.damaged_name().is_some()
     }
 
+    /// Leaves the records from the local start on out of the damage of a tier, so that no advice deletes them.
+    #[must_use]
+    pub fn before_local_start(mut self, local_start: Offset) -> Self {
+        if let Self::TierDamaged { end, .. } = &mut self {
+            *end = local_start.min(*end);
+        }
+        self
+    }
+
     /// The name of that object, without its folder.
     pub(crate) fn damaged_name(&self) -> Option<&str> {
         match self {

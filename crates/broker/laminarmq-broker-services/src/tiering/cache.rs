@@ -449,8 +449,13 @@ impl Cache {
 
     /// The offset at which a download from `position` should end, because the later records are local or in another entry.
     pub(super) fn limit_after(&self, position: Position) -> Option<Offset> {
-        let local = self.entries.get(&position)?.source.end;
+        let local = self.local_start(position)?;
         Some(self.next_located(position).unwrap_or(local).min(local))
+    }
+
+    /// As the last reader of the entry at this position has seen it.
+    pub(super) fn local_start(&self, position: Position) -> Option<Offset> {
+        Some(self.entries.get(&position)?.source.end)
     }
 
     fn next_located(&self, position: Position) -> Option<Offset> {
@@ -537,6 +542,8 @@ impl Cache {
             Some(end) if !entry.is_located() => end.max(entry.end),
             Some(_) | None => entry.end,
         };
+        // A repair replaces the local records in a damaged object, so a trim up to them must end the failure.
+        let end = end.min(entry.source.end).max(position.offset.next());
         self.failures.insert(Failure {
             group: position.group,
             offsets: position.offset..end,

@@ -27,7 +27,10 @@ pub(crate) async fn search(
         let reader = tiering.reader();
         let reader = reader.map_err(|error| ShardError::TierUnavailable(error.to_string()))?;
         let tier = Arc::clone(&query.tier);
-        let failed = |error| tiering.fail_search(group, &tier, &error);
+        let local_start = query.local_start;
+        let failed = |error: BackupError| {
+            tiering.fail_search(group, &tier, &error.before_local_start(local_start))
+        };
         let mut search = TimeSearch::new(query, local);
         while let Some(extent) = search.next_extent(&reader).await.map_err(failed)? {
             let blocks = tiering.blocks(group, &tier, extent.offsets()).await?;

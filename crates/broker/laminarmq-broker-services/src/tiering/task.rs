@@ -157,7 +157,7 @@ impl<'a> Downloader<'a> {
         };
         let mut extent = match self.request(0, attempt).await {
             Ok(extent) => extent,
-            Err(error) => return self.fail(position, &error),
+            Err(error) => return self.fail(position, error),
         };
         let mut cache = self.tiering.cache();
         if let Some(limit) = cache.limit_after(position) {
@@ -188,7 +188,7 @@ impl<'a> Downloader<'a> {
                 tiering.cache().downloaded(position, blocks.into(), now);
                 tiering.wake(position.group, extent.offsets());
             }
-            Err(error) => self.fail(position, &error),
+            Err(error) => self.fail(position, error),
         }
     }
 
@@ -226,8 +226,13 @@ impl<'a> Downloader<'a> {
         })
     }
 
-    fn fail(&self, position: Position, error: &RequestError) {
+    fn fail(&self, position: Position, error: RequestError) {
         let tiering = self.tiering;
+        let local_start = tiering.cache().local_start(position);
+        let error = match (error, local_start) {
+            (RequestError::Backup(error), Some(start)) => error.before_local_start(start).into(),
+            (error, _) => error,
+        };
         tiering.errors.fetch_add(1, Ordering::Relaxed);
         let reason = error.to_string();
         let now = tiering.env.monotonic();

@@ -1,7 +1,7 @@
 //! Evictions of the records that a tier has too.
 
 use super::backup::{BackupInput, ShardRequest};
-use super::test_cluster::TestCluster;
+use super::test_cluster::{LONG, TestCluster};
 use super::tests::{ONE, QUORUM};
 use super::tier::{CheckedTiers, Eviction, LocalRetention, TierCheck};
 use super::*;
@@ -44,11 +44,13 @@ fn tiered_cluster() -> TestCluster {
             point: 1,
             random: 1,
             summary,
+            written_end: None,
         }],
         source: TierSource {
             owner,
             key_id: None,
             end: END,
+            clip: None,
         },
         secured_end: Offset(0),
     });
@@ -130,6 +132,18 @@ fn records_that_the_store_may_have_lost_are_not_evicted() {
     assert_eq!(local_start_after(TierCheck::Done(lost)), Offset(0));
     assert_eq!(local_start_after(TierCheck::Done(unchecked)), Offset(0));
     assert_eq!(local_start_after(TierCheck::passed()), END);
+}
+
+#[test]
+fn idle_partition_publishes_what_a_check_allows_it_to_evict() {
+    let mut cluster = tiered_cluster();
+    let mut evictable_after = |check| {
+        cluster.ticks(LONG);
+        ask_leader(&mut cluster, ShardRequest::LimitEvictions(check));
+        cluster.status(1).evictable_bytes
+    };
+    assert_eq!(evictable_after(TierCheck::Needed), 0);
+    assert!(evictable_after(TierCheck::passed()) > 0);
 }
 
 #[test]

@@ -133,6 +133,9 @@ pub struct TierReport {
     pub leads: bool,
     /// Whether the replica knows a leader. Without one, nothing can be evicted.
     pub has_leader: bool,
+    /// The first offset on the disk.
+    #[serde(default)]
+    pub local_start: Offset,
     /// The first offset that the tier lacks.
     pub next_offset: Offset,
     pub last_stable_offset: Offset,

@@ -45,7 +45,7 @@ impl TierObject {
     pub(crate) fn of_page(owner: TierOwner, page: &PageRef) -> Self {
         Self {
             owner,
-            offsets: page.summary.offsets.clone(),
+            offsets: page.written_offsets(),
             level: page.level,
             id: ObjectId {
                 point: page.point,
@@ -119,7 +119,30 @@ pub(crate) fn summarize<'a>(
     all
 }
 
+impl TierRun {
+    /// The blocks that have offsets before `end`.
+    pub(crate) fn blocks_before(&self, end: Offset) -> &[BatchSummary] {
+        let count = self
+            .blocks
+            .partition_point(|block| block.offsets.start < end);
+        &self.blocks[..count]
+    }
+}
+
 impl Page {
+    /// Whether it is the page that this reference describes. A clipped one has only its offsets in common with it.
+    pub(crate) fn matches(&self, reference: &PageRef) -> bool {
+        self.describe().is_some_and(|(level, summary)| {
+            level == reference.level
+                && summary.offsets == reference.written_offsets()
+                && reference
+                    .written_end
+                    .map_or(summary == reference.summary, |end| {
+                        end > reference.summary.offsets.end
+                    })
+        })
+    }
+
     /// The level and the summary that a reference to it has. `None`: it is invalid.
     pub(crate) fn describe(&self) -> Option<(u8, BatchSummary)> {
         match self {
@@ -145,6 +168,18 @@ impl Page {
             Self::Pages(pages) => size_of_val(&pages[..]),
         }
     }
+}
+
+/// The pages that have offsets before `end`, which is then the end of the last one. Its size is unknown if that clips it.
+pub(crate) fn pages_before(pages: &[PageRef], end: Offset) -> Vec<PageRef> {
+    let before = pages
+        .iter()
+        .take_while(|page| page.summary.offsets.start < end);
+    let clip = |page: &PageRef| match page.summary.offsets.end > end {
+        true => page.clipped(end, 0),
+        false => page.clone(),
+    };
+    before.map(clip).collect()
 }
 
 pub(crate) fn encode_block(batches: &[Payload], aborted: &[AbortedTransaction], out: &mut Vec<u8>) {
@@ -196,6 +231,26 @@ pub(crate) fn decode_block(
     })
 }
 
+/// Drops the batches after `end`. A restored partition may have other records at their offsets.
+pub(crate) fn clip_block(mut block: TierBlock, end: Offset) -> TierBlock {
+    if block.offsets.end <= end {
+        return block;
+    }
+    let next_offset = |batch: &Bytes| {
+        let header = BatchHeader::parse(batch).expect("it was decoded");
+        Offset(header.next_offset().unsigned_abs())
+    };
+    block.batches.retain(|batch| next_offset(batch) <= end);
+    block.aborted.retain(|abort| abort.first_offset < end);
+    // A block ends with a batch, which moves consumers past a gap.
+    if block.batches.last().map(next_offset) != Some(end) {
+        let empty = BatchHeader::empty_batch((end.get() - 1).cast_signed(), 0, 0);
+        block.batches.push(Bytes::copy_from_slice(&empty));
+    }
+    block.offsets.end = end;
+    block
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -232,6 +287,27 @@ mod tests {
         for length in 0..content.len() {
             assert_eq!(decode(&content[..length]), None);
         }
+    }
+
+    #[test]
+    fn clipped_block_ends_with_a_batch_at_its_end() {
+        let block = TierBlock {
+            offsets: Offset(5)..Offset(10),
+            batches: Vec::from([5, 6, 9].map(|offset| batch(offset).joined())),
+            aborted: Vec::new(),
+        };
+        let records_before = |end| {
+            let clipped = clip_block(block.clone(), Offset(end));
+            let headers = clipped
+                .batches
+                .iter()
+                .map(|batch| BatchHeader::parse(batch).unwrap());
+            assert_eq!(clipped.offsets.end, Offset(end.min(10)));
+            Vec::from_iter(headers.map(|header| (header.base_offset, header.record_count)))
+        };
+        assert_eq!(records_before(6), [(5, 1)]);
+        assert_eq!(records_before(9), [(5, 1), (6, 1), (8, 0)]);
+        assert_eq!(records_before(20), [(5, 1), (6, 1), (9, 1)]);
     }
 
     #[test]

@@ -12,14 +12,14 @@ use crate::format::tier::{Page, RUN_LEVEL, TierObject};
 use crate::limits::{AGENT_PAGE_CACHE_BYTES, TIER_LOSSES_MAX, TIER_OVERLAPS_MAX};
 use crate::tier::reader::TierReader;
 use futures_util::TryStreamExt;
-use laminarmq_replica::{Offset, PageRef, Tier, TierChange, TierOwner};
+use laminarmq_replica::{Offset, Tier, TierOwner};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 pub(crate) struct TierInventory<'a> {
     history: &'a History,
     catalog: &'a Catalog,
-    reader: TierReader,
+    pub(crate) reader: TierReader,
     /// By owner and level.
     coverage: BTreeMap<(TierOwner, u8), Coverage>,
     /// The history, and those from which its tiers borrow. It is empty without tiers.
@@ -30,10 +30,26 @@ pub(crate) struct TierInventory<'a> {
 
 pub(crate) struct TierLoss {
     pub(crate) error: BackupError,
-    /// The offset after the last record that may be lost.
-    pub(crate) end: Offset,
-    /// It has no effect unless the partition still has the records.
-    pub(crate) repair: TierChange,
+    /// The records that may be lost.
+    pub(crate) offsets: Range<Offset>,
+}
+
+impl TierLoss {
+    /// Describes the failed read of an offset. A failure of the store is no loss.
+    fn of_read(tier: &Tier, offset: Offset, error: BackupError) -> Result<Self, BackupError> {
+        let offsets = match error {
+            BackupError::Store(_) => return Err(error),
+            BackupError::TierDamaged { end, .. } if end > offset => offset..end,
+            // A missing key affects the whole source.
+            _ => {
+                let mut ends = tier.sources.iter().map(|source| source.end);
+                let start = ends.clone().rfind(|end| *end <= offset);
+                let end = ends.find(|end| *end > offset);
+                start.unwrap_or(tier.start)..end.unwrap_or(tier.end)
+            }
+        };
+        Ok(Self { error, offsets })
+    }
 }
 
 /// The offsets of some objects.
@@ -116,9 +132,9 @@ impl<'a> TierInventory<'a> {
             && let Some(mut loss) = self.first_loss(tier, from).await?
         {
             if losses.len() + 1 == TIER_LOSSES_MAX {
-                loss.end = self.end_of_losses(tier, loss.end).await?;
+                loss.offsets.end = self.end_of_losses(tier, loss.offsets.end).await?;
             }
-            from = loss.end;
+            from = loss.offsets.end;
             losses.push(loss);
         }
         Ok(losses)
@@ -130,7 +146,7 @@ impl<'a> TierInventory<'a> {
         while from < intact {
             let middle = Offset(from.get().midpoint(intact.get()));
             match self.first_loss(tier, middle).await? {
-                Some(loss) => from = loss.end,
+                Some(loss) => from = loss.offsets.end,
                 None => intact = middle,
             }
         }
@@ -139,9 +155,12 @@ impl<'a> TierInventory<'a> {
 
     async fn first_loss(&self, tier: &Tier, from: Offset) -> Result<Option<TierLoss>, BackupError> {
         let key_id = self.history.bucket().key_id();
-        let other_keys = tier.sources.iter().filter(|source| source.key_id != key_id);
-        let mut doubtful =
-            BTreeSet::from_iter(other_keys.map(|source| Offset(source.end.get() - 1)));
+        // A list shows no missing key, and the abandoned pages of a clipped source hide the loss of those that replaced them.
+        let unlisted = tier
+            .sources
+            .iter()
+            .filter(|source| source.key_id != key_id || source.clip.is_some());
+        let mut doubtful = BTreeSet::from_iter(unlisted.map(|source| Offset(source.end.get() - 1)));
         for page in &tier.pages {
             let offsets = &page.summary.offsets;
             let gaps = (RUN_LEVEL..=page.level)
@@ -151,7 +170,7 @@ impl<'a> TierInventory<'a> {
         // A list may be wrong, so reads decide.
         for offset in doubtful.range(from..) {
             if let Err(error) = self.reader.probe(tier, *offset).await {
-                return self.loss(tier, *offset, error).await.map(Some);
+                return TierLoss::of_read(tier, *offset, error).map(Some);
             }
         }
         Ok(None)
@@ -172,45 +191,7 @@ impl<'a> TierInventory<'a> {
         }
         match self.reader.verify_run(tier, offset).await {
             Ok(()) => Ok(None),
-            Err(error) => self.loss(tier, offset, error).await.map(Some),
-        }
-    }
-
-    /// Describes the failed read of an offset. A failure of the store is no loss.
-    async fn loss(
-        &self,
-        tier: &Tier,
-        offset: Offset,
-        error: BackupError,
-    ) -> Result<TierLoss, BackupError> {
-        if matches!(error, BackupError::Store(_)) {
-            return Err(error);
-        }
-        let repair = TierChange::Truncate {
-            generation: tier.generation,
-            pages: self.pages_before(tier, offset).await,
-        };
-        let end = match error {
-            BackupError::TierDamaged { end, .. } if end > offset => end,
-            _ => tier
-                .source_of(Offset(offset.get() + 1))
-                .map_or(tier.end, |source| source.end),
-        };
-        Ok(TierLoss { error, end, repair })
-    }
-
-    /// The pages before the leaf that has this offset, or before a page above that which cannot be read.
-    async fn pages_before(&self, tier: &Tier, offset: Offset) -> Vec<PageRef> {
-        let mut before = Vec::new();
-        let mut pages = tier.pages.clone();
-        loop {
-            let count = pages.partition_point(|page| page.summary.offsets.end <= offset);
-            before.extend_from_slice(&pages[..count]);
-            let loaded = self.reader.load(tier, &pages[count]).await;
-            match loaded.as_ref().map(|(_, page)| &**page) {
-                Ok(Page::Pages(lower)) => pages.clone_from(lower),
-                Ok(Page::Runs(_)) | Err(_) => return before,
-            }
+            Err(error) => TierLoss::of_read(tier, offset, error).map(Some),
         }
     }
 

@@ -376,7 +376,7 @@ impl<'a> Leader<'a> {
         self.is_short_of_space = shortages.into_values().any(|is_short| is_short);
     }
 
-    /// A new history needs its first run, and so do unchecked tiers. An error may have ended if the store works again, or if an operator asks for a point.
+    /// A new history needs its first run, and so do unchecked and repaired tiers. An error may have ended if the store works again, or if an operator asks for a point.
     fn request_maintenance(&self, was_demanded: bool) {
         let Some(writer) = &self.writer else {
             return;
@@ -393,7 +393,8 @@ impl<'a> Leader<'a> {
                 tiers.unchecked.iter().any(is_in_point)
             }
         };
-        if is_new
+        if self.maintenance.tier_trust.take_repair()
+            || is_new
             || has_unchecked_tiers
             || (self.status.maintenance_error.is_some() && (was_demanded || has_recovered))
         {

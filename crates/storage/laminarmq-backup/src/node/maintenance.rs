@@ -6,9 +6,10 @@ use super::host::until;
 use super::messages::Request;
 use super::plan::BASE_AGE_FACTOR;
 use super::point_checks::PointChecks;
+use super::tier_round::reports_of_leaders;
 use super::tier_trust::{BegunCheck, TierTrust};
 use super::writer::newest_head;
-use crate::error::BackupError;
+use crate::error::{BackupError, TierDamage};
 use crate::format::catalog::Catalog;
 use crate::format::names::{HistoryId, ObjectId, POINTS, parse_point};
 use crate::history::expiry::{ExpiryMode, expiry_horizon};
@@ -17,13 +18,14 @@ use crate::history::inventory::Inventory;
 use crate::history::points::{Partial, Point, Selection};
 use crate::history::tier_inventory::{TierInventory, TierLoss};
 use crate::limits::{MAINTENANCE_INTERVAL_MAX, RETRY_PAUSE};
+use crate::tier::repair;
 use futures_util::TryStreamExt;
 use laminarmq_core::metadata::BackupCommand;
 use laminarmq_core::shard::backup::ShardRequest;
 use laminarmq_core::shard::tier::CheckedTiers;
 use laminarmq_core::time::millis;
 use laminarmq_replica::GroupId;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -33,6 +35,9 @@ use tokio::sync::watch;
 const EXPIRIES_PER_RETENTION: u32 = 4;
 /// After an error, it runs again within this number of intervals between points.
 const RETRY_INTERVALS_MAX: u32 = 10;
+
+/// Each list has at least one.
+type TierLosses = BTreeMap<GroupId, Vec<TierLoss>>;
 
 /// Connects the maintenance and the rounds of one leadership.
 pub(super) struct Maintenance {
@@ -91,10 +96,12 @@ enum MaintenanceError {
     )]
     OldPacks,
     /// The object's name has the id of its topic. The name of the topic is not for everyone who may see this error.
-    #[error(
-        "{0}; if the disks still have its records, wait instead: they are uploaded again; if the error stays, evictions wait too, and a trim up to the LOCAL-START of `laminarmq topic describe` saves the local records"
-    )]
+    #[error(transparent)]
     Tier(BackupError),
+    #[error(
+        "the object {0} with tiered records {1}; wait for the next point, which uploads the records that the disks still have"
+    )]
+    TierUnderRepair(String, TierDamage),
 }
 
 impl Maintenance {
@@ -341,25 +348,67 @@ impl Check<'_> {
         let mut losses = self.check_tier_suspects(&inventory).await?;
         for (group, log) in &catalog.logs {
             if let Some(tier) = &log.tier {
-                let missing = inventory.check(tier).await?;
-                losses.extend(missing.into_iter().map(|loss| (*group, loss)));
+                for loss in inventory.check(tier).await? {
+                    losses.entry(*group).or_default().push(loss);
+                }
             }
         }
         self.announce_tiers(self.describe_tiers(catalog, &losses))
             .await;
-        if let Some(error) = losses.first().map(|(_, loss)| loss.error.clone()) {
-            let repairs = losses.into_iter().map(|(group, loss)| (group, loss.repair));
-            let request = ShardRequest::ChangeTiers(repairs.collect());
-            self.agent
-                .send_to_shards(&self.agent.nodes(), request)
-                .await;
-            return Err(MaintenanceError::Tier(error));
-        }
+        self.repair_tiers(&inventory, catalog, &losses).await?;
         if self.agent.config.retention.is_some() {
             let objects = inventory.remove_unnamed().await?;
             tracing::debug!(objects, "deleted the objects of failed uploads of tiers");
         }
         Ok(())
+    }
+
+    /// Has the lost records uploaded again that the disks still have. It fails if there is any loss, and names one that may need a repair first,
+    /// because the advice for the others could delete local records.
+    async fn repair_tiers(
+        &self,
+        inventory: &TierInventory<'_>,
+        catalog: &Catalog,
+        losses: &TierLosses,
+    ) -> Result<(), MaintenanceError> {
+        let Some(first) = losses.values().flatten().next() else {
+            return Ok(());
+        };
+        let reports = reports_of_leaders(self.agent, losses.keys().copied().collect()).await;
+        let (mut repairs, mut awaited) = (Vec::new(), None);
+        for (group, losses) in losses {
+            // Without a leader, the next check tries again.
+            let (Some(tier), Some(report)) = (catalog.tier_of(*group), reports.get(group)) else {
+                awaited = awaited.or(losses.first());
+                continue;
+            };
+            let local = losses
+                .iter()
+                .filter(|loss| loss.offsets.end > report.local_start);
+            if let Some(loss) = local.min_by_key(|loss| loss.offsets.start) {
+                let change = repair::plan(
+                    &inventory.reader,
+                    tier,
+                    loss.offsets.start,
+                    report.local_start,
+                );
+                repairs.push((*group, change.await?));
+                awaited.get_or_insert(loss);
+            }
+        }
+        if !repairs.is_empty() {
+            let request = ShardRequest::ChangeTiers(repairs);
+            self.agent
+                .send_to_shards(&self.agent.nodes(), request)
+                .await;
+            self.tier_trust.note_repair();
+        }
+        Err(match awaited.map(|loss| loss.error.clone()) {
+            Some(BackupError::TierDamaged { path, damage, .. }) => {
+                MaintenanceError::TierUnderRepair(path, damage)
+            }
+            other => MaintenanceError::Tier(other.unwrap_or_else(|| first.error.clone())),
+        })
     }
 
     async fn announce_tiers(&self, tiers: CheckedTiers) {
@@ -375,11 +424,11 @@ impl Check<'_> {
         }
     }
 
-    fn describe_tiers(&self, catalog: &Catalog, losses: &[(GroupId, TierLoss)]) -> CheckedTiers {
+    fn describe_tiers(&self, catalog: &Catalog, losses: &TierLosses) -> CheckedTiers {
         let mut tiers = CheckedTiers::default();
-        for (group, loss) in losses {
-            let end = tiers.lost_ends.entry(*group).or_default();
-            *end = loss.end.max(*end);
+        for (group, losses) in losses {
+            let end = losses.iter().map(|loss| loss.offsets.end).max();
+            tiers.lost_ends.extend(end.map(|end| (*group, end)));
         }
         let tiered = self.agent.host.layout().tiers.into_keys();
         tiers
@@ -392,12 +441,12 @@ impl Check<'_> {
     async fn check_tier_suspects(
         &self,
         inventory: &TierInventory<'_>,
-    ) -> Result<Vec<(GroupId, TierLoss)>, BackupError> {
-        let (mut losses, mut stale_marks) = (Vec::new(), Vec::new());
+    ) -> Result<TierLosses, BackupError> {
+        let (mut losses, mut stale_marks) = (TierLosses::new(), Vec::new());
         for &id in &inventory.histories {
             for suspect in self.history.bucket().history(id).tier_suspects().await? {
                 match inventory.check_suspect(suspect).await? {
-                    Some(loss) => losses.push((suspect.group, loss)),
+                    Some(loss) => losses.entry(suspect.group).or_default().push(loss),
                     None if id == self.history.id => stale_marks.push(id.tier_suspect(suspect)),
                     // A cluster changes no other history.
                     None => {}

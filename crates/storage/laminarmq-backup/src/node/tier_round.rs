@@ -13,6 +13,7 @@ use crate::tier::reader::TierReader;
 use futures_util::future::join_all;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::shard::backup::{ShardAnswer, ShardRequest};
+use laminarmq_core::shard::tier::TierReport;
 use laminarmq_replica::{GroupId, Offset, TierChange};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -73,14 +74,12 @@ pub(super) async fn upload(agent: &Agent, writer: &Writer<'_>) -> TierUploads {
     uploads
 }
 
-/// Tiers are read from the location of the backup, so a new one must have their objects. This reads the ends of each source.
-pub(super) async fn check_new_location(agent: &Agent) -> Result<(), RoundError> {
-    let layout = agent.host.layout();
-    let groups = BTreeSet::from_iter(layout.tiers.keys().copied());
-    if groups.is_empty() {
-        return Ok(());
-    }
-    let request = Request::Shards(ShardRequest::Tiers(groups.clone()));
+/// Asks all nodes for these tiers, and for all others that have records. A partition without a leader has no report.
+pub(super) async fn reports_of_leaders(
+    agent: &Agent,
+    groups: BTreeSet<GroupId>,
+) -> BTreeMap<GroupId, TierReport> {
+    let request = Request::Shards(ShardRequest::Tiers(groups));
     let answers = agent
         .ask_all::<Vec<ShardAnswer>>(&agent.nodes(), &request)
         .await;
@@ -88,13 +87,25 @@ pub(super) async fn check_new_location(agent: &Agent) -> Result<(), RoundError> 
         .into_values()
         .flatten()
         .flat_map(|answer| answer.tiers);
-    let reports = BTreeMap::from_iter(reports.filter(|(_, report)| report.leads));
+    reports.filter(|(_, report)| report.leads).collect()
+}
+
+/// Tiers are read from the location of the backup, so a new one must have their objects. This reads the ends of each source.
+pub(super) async fn check_new_location(agent: &Agent) -> Result<(), RoundError> {
+    let layout = agent.host.layout();
+    let groups = BTreeSet::from_iter(layout.tiers.keys().copied());
+    if groups.is_empty() {
+        return Ok(());
+    }
+    let reports = reports_of_leaders(agent, groups.clone()).await;
     let reader = TierReader::new(agent.bucket.clone(), AGENT_PAGE_CACHE_BYTES);
     for group in groups {
         let tier = &reports.get(&group).ok_or(RoundError::TiersUnknown)?.tier;
         let mut first = tier.start;
         for source in &tier.sources {
-            for offset in [first, Offset(source.end.get() - 1)] {
+            // An empty source has only a page above the end of the previous one.
+            let last = Offset(source.end.get() - 1);
+            for offset in [first.min(last), last] {
                 reader
                     .probe(tier, offset)
                     .await

@@ -11,6 +11,8 @@ struct State {
     /// Whether no point was written since the last doubt. The newest one may then lack a part of the tiers.
     awaits_point: bool,
     doubts: u64,
+    /// Whether a check has begun a repair. Evictions wait until another one has seen its result in a point.
+    has_repair: bool,
 }
 
 /// A check that has begun after this number of doubts, and after a point that followed them.
@@ -23,6 +25,7 @@ impl TierTrust {
         Self(Mutex::new(State {
             awaits_point: check == TierCheck::Needed,
             doubts: 0,
+            has_repair: false,
             check,
         }))
     }
@@ -48,6 +51,15 @@ impl TierTrust {
 
     pub(super) fn note_point(&self) {
         self.state().awaits_point = false;
+    }
+
+    pub(super) fn note_repair(&self) {
+        self.state().has_repair = true;
+    }
+
+    /// Returns whether a repair has begun since the last call.
+    pub(super) fn take_repair(&self) -> bool {
+        std::mem::take(&mut self.state().has_repair)
     }
 
     /// Call it after a point of a cluster without tiered topics, which has nothing to check.

@@ -207,7 +207,9 @@ impl TierUpload<'_> {
         while let Some((group, plan)) = plans.next().await {
             match plan {
                 Ok(change) => changes.extend(change.map(|change| (group, change))),
-                Err(error) => errors.push(error),
+                Err(error) => {
+                    errors.push(error.before_local_start(self.reports[&group].local_start))
+                }
             }
             // In an outage, each further read would wait for its own timeouts.
             let transient = errors
@@ -428,6 +430,7 @@ pub(super) mod tests {
             tier: Arc::default(),
             leads: true,
             has_leader: true,
+            local_start: Offset(0),
             next_offset: Offset(0),
             last_stable_offset: Offset(0),
             pending_bytes: 0,

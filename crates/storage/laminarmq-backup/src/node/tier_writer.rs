@@ -237,6 +237,7 @@ impl TierWriter {
                 point,
                 random: agent.host.random(),
                 summary,
+                written_end: None,
             };
             let path = TierObject::of_page(self.owner, &reference).to_string();
             history.create(&path, document::encode(&page)).await?;
@@ -258,6 +259,7 @@ impl TierWriter {
                 owner: self.owner,
                 key_id: history.bucket().key_id(),
                 end: self.end(),
+                clip: None,
             },
             secured_end: Offset(0),
         });

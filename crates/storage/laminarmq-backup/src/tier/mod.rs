@@ -2,5 +2,6 @@
 
 mod page_cache;
 pub(crate) mod reader;
+pub(crate) mod repair;
 pub(crate) mod retention;
 pub(crate) mod time_search;

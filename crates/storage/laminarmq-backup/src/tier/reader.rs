@@ -4,7 +4,7 @@ use super::page_cache::PageCache;
 use crate::error::{BackupError, TierDamage};
 use crate::format::block::{self, Cipher};
 use crate::format::document;
-use crate::format::tier::{Page, TierObject, TierRun, decode_block};
+use crate::format::tier::{Page, TierObject, TierRun, clip_block, decode_block, pages_before};
 use crate::history::folder::{Bucket, with_retries};
 use crate::limits::{OBJECT_BYTES_MAX, TIER_OBJECT_BYTES_MAX};
 use bytes::Bytes;
@@ -46,7 +46,8 @@ impl Extent {
     }
 
     pub fn offsets(&self) -> Range<Offset> {
-        self.blocks[0].offsets.start..self.blocks[self.blocks.len() - 1].offsets.end
+        let last = &self.blocks[self.blocks.len() - 1];
+        self.blocks[0].offsets.start..last.offsets.end.min(self.source.end)
     }
 
     /// The size of its download.
@@ -80,10 +81,10 @@ fn bytes_of(blocks: &[BatchSummary]) -> u64 {
         .fold(0, u64::saturating_add)
 }
 
-fn damaged(object: &TierObject, damage: TierDamage) -> BackupError {
+fn damaged(object: &TierObject, source: &TierSource, damage: TierDamage) -> BackupError {
     BackupError::TierDamaged {
         path: object.to_string(),
-        end: object.offsets.end,
+        end: object.offsets.end.min(source.end),
         damage,
     }
 }
@@ -139,56 +140,62 @@ impl TierReader {
                 Page::Runs(runs) => runs,
             };
             for run in runs {
-                if let Some(first) = run.blocks.iter().position(&mut is_wanted) {
-                    return Ok(Some(Extent::new(
-                        tier,
-                        source,
-                        run,
-                        first..run.blocks.len(),
-                    )));
+                let blocks = run.blocks_before(source.end);
+                if let Some(first) = blocks.iter().position(&mut is_wanted) {
+                    return Ok(Some(Extent::new(tier, source, run, first..blocks.len())));
                 }
             }
         }
         Ok(None)
     }
 
-    /// Reads a page that ends after the start of the tier.
+    /// Reads a page that ends after the start of the tier. If it is clipped, so are the pages that it lists. Its runs stay whole, because
+    /// their names have their offsets; the tier uses them up to the end of the source.
     pub(crate) async fn load(
         &self,
         tier: &Tier,
         reference: &PageRef,
     ) -> Result<(TierSource, Arc<Page>), BackupError> {
-        let source = tier.source_of(reference.summary.offsets.end);
-        let source = *source.expect("the last source ends with the tier");
+        let source = tier.source_of_page(reference).or(tier.sources.last());
+        let source = *source.expect("a tier with pages has a source");
         let object = TierObject::of_page(source.owner, reference);
         let path = object.to_string();
+        let altered = || damaged(&object, &source, TierDamage::Altered);
         let cached = self.cache().get(&path);
         let page = match cached {
             Some(page) => page,
             None => {
-                let sealed = self.read(&object, 0..OBJECT_BYTES_MAX as u64).await?;
+                let sealed = self
+                    .read(&object, &source, 0..OBJECT_BYTES_MAX as u64)
+                    .await?;
                 let content = self.open(&object, &source, sealed, 0)?;
-                let page = document::decode(&content)
-                    .ok_or_else(|| damaged(&object, TierDamage::Altered))?;
-                Arc::new(page)
+                Arc::new(document::decode(&content).ok_or_else(altered)?)
             }
         };
-        if page.describe() != Some((reference.level, reference.summary.clone())) {
-            return Err(damaged(&object, TierDamage::Altered));
+        if !page.matches(reference) {
+            return Err(altered());
         }
         self.cache().insert(&path, &page);
-        Ok((source, page))
+        match &*page {
+            Page::Pages(pages) if reference.written_end.is_some() => {
+                let used = pages_before(pages, reference.summary.offsets.end);
+                Ok((source, Arc::new(Page::Pages(used))))
+            }
+            Page::Pages(_) | Page::Runs(_) => Ok((source, page)),
+        }
     }
 
     /// Makes one request. Each block has its own buffer.
     pub async fn download(&self, extent: &Extent) -> Result<Vec<TierBlock>, BackupError> {
-        let altered = || damaged(&extent.run, TierDamage::Altered);
+        let altered = || damaged(&extent.run, &extent.source, TierDamage::Altered);
         let mut position = extent.position;
         let end = position.saturating_add(extent.bytes());
         if end > TIER_OBJECT_BYTES_MAX as u64 {
             return Err(altered());
         }
-        let downloaded = self.read(&extent.run, position..end).await?;
+        let downloaded = self
+            .read(&extent.run, &extent.source, position..end)
+            .await?;
         let mut rest = &downloaded[..];
         let mut blocks = Vec::with_capacity(extent.blocks.len());
         for summary in &extent.blocks {
@@ -200,7 +207,7 @@ impl TierReader {
             };
             let content = self.open(&extent.run, &extent.source, sealed, position)?;
             let block = decode_block(content, summary.offsets.clone(), extent.foreign_end);
-            blocks.push(block.ok_or_else(altered)?);
+            blocks.push(clip_block(block.ok_or_else(altered)?, extent.source.end));
             position += summary.bytes;
         }
         Ok(blocks)
@@ -235,17 +242,24 @@ impl TierReader {
     pub(crate) async fn probe(&self, tier: &Tier, offset: Offset) -> Result<(), BackupError> {
         let extent = self.locate(tier, offset, u64::MAX).await?;
         let end = extent.position.saturating_add(extent.bytes());
-        let last = self.read(&extent.run, end.saturating_sub(1)..end).await?;
+        let last = self
+            .read(&extent.run, &extent.source, end.saturating_sub(1)..end)
+            .await?;
         match last.is_empty() {
-            true => Err(damaged(&extent.run, TierDamage::Altered)),
+            true => Err(damaged(&extent.run, &extent.source, TierDamage::Altered)),
             false => Ok(()),
         }
     }
 
-    async fn read(&self, object: &TierObject, range: Range<u64>) -> Result<Bytes, BackupError> {
+    async fn read(
+        &self,
+        object: &TierObject,
+        source: &TierSource,
+        range: Range<u64>,
+    ) -> Result<Bytes, BackupError> {
         let path = object.to_string();
         match with_retries(|| self.bucket.store.read(&path, range.clone())).await {
-            Ok(found) => found.ok_or_else(|| damaged(object, TierDamage::Missing)),
+            Ok(found) => found.ok_or_else(|| damaged(object, source, TierDamage::Missing)),
             Err(error) => Err(error.of_object(&path).into()),
         }
     }
@@ -267,7 +281,7 @@ impl TierReader {
         };
         block::open(cipher, &path, sealed, position).map_err(|error| match error {
             BackupError::Newer(_) => error,
-            _ => damaged(object, TierDamage::Altered),
+            _ => damaged(object, source, TierDamage::Altered),
         })
     }
 

@@ -63,7 +63,7 @@ impl TimeSearch {
                 Page::Runs(runs) => runs,
             };
             for run in runs {
-                for (number, block) in run.blocks.iter().enumerate() {
+                for (number, block) in run.blocks_before(source.end).iter().enumerate() {
                     if let Some(rank) = self.rank_of(block) {
                         let extent = Extent::new(&self.query.tier, source, run, number..number + 1);
                         self.candidates.insert(rank, Candidate::Block(extent));

@@ -293,6 +293,7 @@ fn expiry_keeps_the_objects_that_another_history_has_borrowed() {
         },
         key_id: None,
         end: Offset(20),
+        clip: None,
     };
     let borrowed = Tier {
         start: Offset(19),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{FirstBlock, PageRef, Tier, TierSource};
+use super::{FirstBlock, PageRef, SourceClip, Tier, TierSource};
 use crate::Offset;
 
 /// What the backup asks the leader of a partition to commit.
@@ -30,7 +30,7 @@ pub enum TierChange {
     Truncate {
         /// That of the tier whose pages were read.
         generation: u64,
-        /// The intact pages before the loss.
+        /// The pages before the loss. The last one is clipped at the local start if the log has only a part of its records.
         pages: Vec<PageRef>,
     },
     /// Takes the tier of a restore point, if that has a later revision.
@@ -120,9 +120,20 @@ impl Tier {
             pages: pages.to_vec(),
             ..self.clone()
         };
-        let last = tier.sources.partition_point(|source| source.end < end);
-        tier.sources.truncate(last + 1);
-        tier.sources[last].end = end;
+        if let Some(last_page) = pages.last() {
+            let last = self
+                .sources
+                .iter()
+                .position(|source| source.reaches(last_page))?;
+            tier.sources.truncate(last + 1);
+            for source in tier.sources.iter_mut().filter(|source| source.end > end) {
+                source.clip = last_page.written_end.map(|_| SourceClip {
+                    level: last_page.level,
+                    written_end: source.end,
+                });
+                source.end = end;
+            }
+        }
         Some(tier.trimmed(tier.start)).filter(Self::is_valid)
     }
 

@@ -2,9 +2,15 @@
 
 use bytes::BufMut;
 
-use super::{BatchSummary, FirstBlock, PageRef, TIER_PARTS_MAX, Tier, TierOwner, TierSource};
+use super::{
+    BatchSummary, FirstBlock, PAGE_LEVEL_MAX, PageRef, SourceClip, TIER_PARTS_MAX, Tier, TierOwner,
+    TierSource,
+};
 use crate::Offset;
 use crate::wire::{Cursor, Decode};
+
+/// Added to the level of a page, or to the byte before the key of a source, if it is clipped. Further fields then follow the others.
+const CLIPPED: u8 = PAGE_LEVEL_MAX + 1;
 
 impl Tier {
     /// The tier in the payload of the checkpoint at `index`. `None`: it has none, or is invalid.
@@ -40,7 +46,7 @@ impl Tier {
             end: offset(cursor)?,
             secured_end: offset(cursor)?,
             foreign_end: offset(cursor)?,
-            first_block: optional(cursor, FirstBlock::decode)?,
+            first_block: optional(cursor.u8().ok()?, || FirstBlock::decode(cursor))?,
             pages: decode_list(cursor, PageRef::decode)?,
             sources: decode_list(cursor, TierSource::decode)?,
         };
@@ -60,7 +66,7 @@ impl FirstBlock {
 
 impl PageRef {
     fn encode(&self, out: &mut Vec<u8>) {
-        out.put_u8(self.level);
+        out.put_u8(self.level | flag_of(self.written_end.as_ref()));
         out.put_u64_le(self.point);
         out.put_u64_le(self.random);
         out.put_u64_le(self.summary.offsets.start.get());
@@ -68,11 +74,15 @@ impl PageRef {
         out.put_u64_le(self.summary.bytes);
         out.put_i64_le(self.summary.max_timestamp);
         out.put_i64_le(self.summary.dated_ms);
+        if let Some(end) = self.written_end {
+            out.put_u64_le(end.get());
+        }
     }
 
     fn decode(cursor: &mut Cursor<'_>) -> Option<Self> {
+        let flagged_level = cursor.u8().ok()?;
         Some(Self {
-            level: cursor.u8().ok()?,
+            level: flagged_level & !CLIPPED,
             point: cursor.u64().ok()?,
             random: cursor.u64().ok()?,
             summary: BatchSummary {
@@ -81,6 +91,7 @@ impl PageRef {
                 max_timestamp: cursor.i64().ok()?,
                 dated_ms: cursor.i64().ok()?,
             },
+            written_end: optional(flagged_level / CLIPPED, || offset(cursor))?,
         })
     }
 }
@@ -91,25 +102,45 @@ impl TierSource {
         out.put_slice(&self.owner.topic);
         out.put_u32_le(self.owner.partition);
         out.put_u64_le(self.owner.generation);
-        out.put_u8(self.key_id.is_some().into());
+        out.put_u8(u8::from(self.key_id.is_some()) | flag_of(self.clip.as_ref()));
         if let Some(key_id) = self.key_id {
             out.put_slice(&key_id);
         }
         out.put_u64_le(self.end.get());
+        if let Some(clip) = self.clip {
+            out.put_u8(clip.level);
+            out.put_u64_le(clip.written_end.get());
+        }
     }
 
     fn decode(cursor: &mut Cursor<'_>) -> Option<Self> {
+        let owner = TierOwner {
+            history: cursor.u64().ok()?,
+            topic: cursor.array().ok()?,
+            partition: cursor.u32().ok()?,
+            generation: cursor.u64().ok()?,
+        };
+        let flags = cursor.u8().ok()?;
         Some(Self {
-            owner: TierOwner {
-                history: cursor.u64().ok()?,
-                topic: cursor.array().ok()?,
-                partition: cursor.u32().ok()?,
-                generation: cursor.u64().ok()?,
-            },
-            key_id: optional(cursor, |cursor| cursor.array().ok())?,
+            owner,
+            key_id: optional(flags & !CLIPPED, || cursor.array().ok())?,
             end: offset(cursor)?,
+            clip: optional(flags / CLIPPED, || SourceClip::decode(cursor))?,
         })
     }
+}
+
+impl SourceClip {
+    fn decode(cursor: &mut Cursor<'_>) -> Option<Self> {
+        Some(Self {
+            level: cursor.u8().ok()?,
+            written_end: offset(cursor)?,
+        })
+    }
+}
+
+fn flag_of<T>(clip: Option<&T>) -> u8 {
+    clip.map_or(0, |_| CLIPPED)
 }
 
 /// A number that can still be incremented.
@@ -121,14 +152,11 @@ fn offset(cursor: &mut Cursor<'_>) -> Option<Offset> {
     counter(cursor).map(Offset)
 }
 
-/// The outer `None` stands for invalid input.
-fn optional<T>(
-    cursor: &mut Cursor<'_>,
-    decode: impl FnOnce(&mut Cursor<'_>) -> Option<T>,
-) -> Option<Option<T>> {
-    match cursor.u8().ok()? {
+/// Decodes a field if `count` is 1. The outer `None` stands for invalid input.
+fn optional<T>(count: u8, decode: impl FnOnce() -> Option<T>) -> Option<Option<T>> {
+    match count {
         0 => Some(None),
-        1 => decode(cursor).map(Some),
+        1 => decode().map(Some),
         _ => None,
     }
 }

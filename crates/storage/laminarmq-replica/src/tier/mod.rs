@@ -6,12 +6,16 @@
 //! each page ends within one source
 //! ```
 //!
+//! A repair may *clip* a page: the tier then uses only its first batches, and has the others from a later upload.
+//!
 //! The replica only stores where the records are. `laminarmq-backup` writes and reads them.
 
 mod change;
 mod derive;
 mod format;
 mod read;
+#[cfg(test)]
+mod repair_tests;
 #[cfg(test)]
 mod tests;
 
@@ -28,8 +32,11 @@ pub use read::{TierBlock, TierQuery, TierRead};
 /// Maximum number of pages without a parent, and of sources. A petabyte has fewer than 200 such pages.
 pub const TIER_PARTS_MAX: usize = 2048;
 
+/// Maximum level of a page. Its encoding shares a byte with a flag.
+const PAGE_LEVEL_MAX: u8 = 127;
+
 /// Maximum size in bytes of an encoded tier: its fields, and a page and a source for each part.
-pub(crate) const CHECKPOINT_PART_BYTES_MAX: usize = 77 + TIER_PARTS_MAX * (57 + 53);
+pub(crate) const CHECKPOINT_PART_BYTES_MAX: usize = 77 + TIER_PARTS_MAX * (65 + 62);
 
 /// One state of a tier.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,8 +95,11 @@ pub struct PageRef {
     pub point: u64,
     /// Makes its name unique.
     pub random: u64,
-    /// Its batches.
+    /// Its batches. If it is clipped, the size may be too low and the times too late.
     pub summary: BatchSummary,
+    /// Set if it is clipped: the offset after its last batch as it was written. Its name has that offset.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub written_end: Option<Offset>,
 }
 
 /// The cluster and the partition that have written a part of a tier. The names of its objects begin with them.
@@ -105,15 +115,73 @@ pub struct TierOwner {
     pub generation: u64,
 }
 
-/// A part of a tier with one owner. It begins at the end of the previous one.
+/// A part of a tier with one owner. It begins at the end of the previous one. It is empty if its owner has only written a clipped page
+/// above those of earlier sources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TierSource {
     /// Who has written it.
     pub owner: TierOwner,
     /// The id of the key of its objects. `None`: they are not encrypted.
     pub key_id: Option<[u8; 8]>,
-    /// The offset after its last batch.
+    /// The offset after its last batch. Its objects may have later ones, which the tier does not use.
     pub end: Offset,
+    /// Set if it was shortened because a repair has clipped a page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clip: Option<SourceClip>,
+}
+
+/// Tells which of the clipped pages at its end a source has written. Such pages lie above each other, and have the same end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SourceClip {
+    /// That of the page that the repair has clipped. A page above it was written after the repair, so by a later source.
+    pub level: u8,
+    /// The end of the source before the repair.
+    pub written_end: Offset,
+}
+
+impl PageRef {
+    /// The offsets of the page as it was written.
+    #[must_use]
+    pub fn written_offsets(&self) -> Range<Offset> {
+        let offsets = &self.summary.offsets;
+        offsets.start..self.written_end.unwrap_or(offsets.end)
+    }
+
+    /// The reference to its batches before `end`, which have at least this size.
+    ///
+    /// # Panics
+    /// Unless it has offsets before `end`, and others from there on.
+    #[must_use]
+    pub fn clipped(&self, end: Offset, bytes: u64) -> Self {
+        let offsets = &self.summary.offsets;
+        assert!(
+            offsets.start < end && end < offsets.end,
+            "a page is clipped within its offsets"
+        );
+        Self {
+            summary: BatchSummary {
+                offsets: offsets.start..end,
+                bytes,
+                ..self.summary
+            },
+            written_end: Some(self.written_offsets().end),
+            ..*self
+        }
+    }
+}
+
+impl TierSource {
+    /// Whether the page is from this source or from an earlier one.
+    fn reaches(&self, page: &PageRef) -> bool {
+        let end = page.summary.offsets.end;
+        match (page.written_end, self.clip) {
+            (Some(written_end), Some(clip)) if self.end == end => {
+                page.level <= clip.level && written_end <= clip.written_end
+            }
+            (Some(written_end), None) => written_end <= self.end,
+            (None, _) | (Some(_), Some(_)) => end <= self.end,
+        }
+    }
 }
 
 impl BatchSummary {
@@ -141,10 +209,16 @@ impl Tier {
         sizes.fold(0, u64::saturating_add).saturating_sub(deleted)
     }
 
-    /// The source of the page or the block that ends at this offset.
+    /// The source of the batches that end at this offset.
     #[must_use]
     pub fn source_of(&self, end: Offset) -> Option<&TierSource> {
         self.sources.iter().find(|source| source.end >= end)
+    }
+
+    /// The source that has written this page.
+    #[must_use]
+    pub fn source_of_page(&self, page: &PageRef) -> Option<&TierSource> {
+        self.sources.iter().find(|source| source.reaches(page))
     }
 
     /// Whether it has records, and a log with this start continues it. Only a requested trim, or a lost checkpoint, leaves a gap.
@@ -165,13 +239,16 @@ impl Tier {
         });
         are_consecutive
             && self.pages.len().max(self.sources.len()) <= TIER_PARTS_MAX
-            && self.pages.iter().all(|page| page.level > 0)
+            && self
+                .pages
+                .iter()
+                .all(|page| (1..=PAGE_LEVEL_MAX).contains(&page.level))
             && first.summary.offsets.contains(&self.start)
             && last.summary.offsets.end == self.end
             && self.secured_end <= self.end
             && self
                 .sources
-                .is_sorted_by(|source, next| source.end < next.end)
+                .is_sorted_by(|source, next| (source.end, source.clip) < (next.end, next.clip))
             && self
                 .sources
                 .last()

@@ -5,7 +5,7 @@ use crate::LogIndex;
 use crate::derived_state::DerivedState;
 use crate::wire::Cursor;
 
-fn page(offsets: Range<u64>) -> PageRef {
+pub(super) fn page(offsets: Range<u64>) -> PageRef {
     PageRef {
         level: 1,
         point: 3,
@@ -16,10 +16,11 @@ fn page(offsets: Range<u64>) -> PageRef {
             max_timestamp: -1,
             dated_ms: 5,
         },
+        written_end: None,
     }
 }
 
-fn extension(tier: &Tier, history: u64, offsets: Range<u64>) -> TierExtension {
+pub(super) fn extension(tier: &Tier, history: u64, offsets: Range<u64>) -> TierExtension {
     TierExtension {
         from: Offset(offsets.start),
         source: TierSource {
@@ -31,6 +32,7 @@ fn extension(tier: &Tier, history: u64, offsets: Range<u64>) -> TierExtension {
             },
             key_id: (history > 1).then_some([9; 8]),
             end: Offset(offsets.end),
+            clip: None,
         },
         pages: [&tier.pages[..], &[page(offsets)]].concat(),
         secured_end: Offset(u64::MAX),
@@ -47,6 +49,20 @@ fn example() -> Tier {
     tier
 }
 
+/// As [`example`] with one page above all others, which a repair has clipped at the offset 15.
+fn clipped_example() -> Tier {
+    let parent = PageRef {
+        level: 2,
+        ..page(0..30)
+    };
+    let clipped = parent.clipped(Offset(15), 0);
+    let tier = Tier {
+        pages: vec![parent],
+        ..example()
+    };
+    tier.truncated(&[clipped], Offset(15)).unwrap()
+}
+
 #[test]
 fn tier_is_decoded_only_if_complete() {
     let first_block = Some(FirstBlock {
@@ -58,7 +74,7 @@ fn tier_is_decoded_only_if_complete() {
         first_block,
         ..example()
     };
-    for tier in [measured, example().cleared()] {
+    for tier in [measured, example().cleared(), clipped_example()] {
         let mut bytes = Vec::new();
         tier.encode(&mut bytes);
         assert_eq!(Tier::decode(&mut Cursor::new(&bytes)), Some(tier));

@@ -48,11 +48,13 @@ fn try_extend(node: &mut Node) -> bool {
             point: 1,
             random: 1,
             summary,
+            written_end: None,
         }],
         source: TierSource {
             owner,
             key_id: None,
             end: TIER_END,
+            clip: None,
         },
         secured_end: Offset(0),
     });

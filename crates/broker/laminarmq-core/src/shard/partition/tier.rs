@@ -135,6 +135,7 @@ impl<O: ShardTypeConfig> Partition<O> {
                 && replica.is_watermark_known()
                 && !replica.may_lack_tier(),
             has_leader: replica.leader().is_some(),
+            local_start: replica.local_start_offset(),
             next_offset,
             last_stable_offset: replica.last_stable_offset(),
             pending_bytes: bytes.saturating_sub(self.bytes_before(first_pending)),
