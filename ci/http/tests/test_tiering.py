@@ -250,7 +250,7 @@ def runs_of(node):
 
 def alter(path):
     content = bytearray(path.read_bytes())
-    content[1000] ^= 1
+    content[min(1000, len(content) // 2)] ^= 1
     path.write_bytes(content)
 
 
@@ -402,7 +402,7 @@ def evict_after_the_repair(node, topic, beyond):
     eventually("the eviction", lambda: node.run("backup", "now") and offset(node, topic, EARLIEST_LOCAL) > beyond)
 
 
-@pytest.mark.parametrize(("level", "damage"), [(0, Path.unlink), (0, alter), (1, Path.unlink)], ids=["run", "altered run", "page"])
+@pytest.mark.parametrize(("level", "damage"), [(0, Path.unlink), (0, alter), (1, alter)], ids=["missing run", "altered run", "page"])
 def test_local_rest_of_a_damaged_upload_is_uploaded_again_and_no_record_is_deleted(roomy_node, level, damage):
     def has_local_start(path):
         *_, first, end, its_level, _, _ = path.name.split("-")
@@ -412,7 +412,8 @@ def test_local_rest_of_a_damaged_upload_is_uploaded_again_and_no_record_is_delet
     [damaged] = filter(has_local_start, roomy_node.backup.directory.glob("*/tier/*"))
     original = damaged.read_bytes()
     damage(damaged)
-    assert "is marked" in verify(roomy_node, "--repair").stderr
+    first = int(damaged.name.split("-")[-5])
+    eventually("the failed read", lambda: fetch_error(roomy_node, "rest", first) == KAFKA_STORAGE_ERROR)
     evict_after_the_repair(roomy_node, "rest", local_start)
     assert f"before offset {local_start} " in roomy_node.run("cluster", "health", status=1).stdout
     assert [fetch_error(roomy_node, "rest", position) for position in (0, local_start)] == [0, 0]

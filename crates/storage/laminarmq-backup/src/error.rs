@@ -40,6 +40,8 @@ pub enum BackupError {
     )]
     TierDamaged {
         path: String,
+        /// The first offset that it has, which may be before the start of the tier.
+        start: Offset,
         /// The offset after its records.
         end: Offset,
         damage: TierDamage,

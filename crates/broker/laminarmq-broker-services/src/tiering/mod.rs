@@ -4,6 +4,7 @@
 //! wakes the fetches that watch the partition. So a download outlives its fetch, and local partitions never wait for the store.
 
 mod cache;
+mod damage;
 mod disk_room;
 mod failures;
 mod limits;
@@ -19,6 +20,7 @@ pub use limits::SEARCHES_MAX;
 pub(crate) use search::search;
 
 use cache::{Blocks, Cache, Found, Source};
+use damage::DamageReports;
 use failures::Failure;
 use laminarmq::FileEnv;
 use laminarmq_backup::TierReader;
@@ -98,6 +100,7 @@ pub struct Tiering {
     changed: Notify,
     /// It is opened by the first read, since most nodes with a backup never need its threads.
     reader: Mutex<Option<Arc<TierReader>>>,
+    damage: DamageReports,
     searches: Semaphore,
     downloaded_bytes: AtomicU64,
     requests: AtomicU64,
@@ -130,6 +133,7 @@ impl Tiering {
             cache: Mutex::new(Cache::new(block_bytes)),
             changed: Notify::new(),
             reader: Mutex::new(None),
+            damage: DamageReports::default(),
             searches: Semaphore::new(SEARCHES_MAX),
             downloaded_bytes: AtomicU64::new(0),
             requests: AtomicU64::new(0),
@@ -229,7 +233,8 @@ impl Tiering {
         Found::Failed(NO_BACKUP.to_owned())
     }
 
-    fn record_failure(&self, failure: Failure) {
+    /// Returns whether its cause is new.
+    fn record_failure(&self, failure: Failure) -> bool {
         self.errors.fetch_add(1, Ordering::Relaxed);
         let position = Position {
             group: failure.group,
@@ -241,6 +246,7 @@ impl Tiering {
             self.log_failure(position, &reason);
         }
         self.changed.notify_one();
+        is_new
     }
 
     /// Waits until the cache has the block with `position`, or its download has failed.

@@ -77,7 +77,7 @@ impl Tiering {
         };
         // Only the end of a damaged page is known.
         let offset = Offset(end.get().saturating_sub(1));
-        self.record_failure(Failure {
+        let is_new = self.record_failure(Failure {
             group,
             offsets: offset..end,
             reason: error.to_string(),
@@ -85,6 +85,9 @@ impl Tiering {
             source: self.source(Position { group, offset }, tier),
             tried_at: self.env.monotonic(),
         });
+        if is_new && is_damage {
+            self.damage.add(group, error.clone());
+        }
         unavailable(&error.to_string())
     }
 }

@@ -6,7 +6,7 @@ use super::limits::{
     REQUEST_TIME_PER_MIB, TICK,
 };
 use super::{OpenReaderError, Position, TOO_SLOW, Tiering, disk_room};
-use crate::{NodeContext, backup};
+use crate::NodeContext;
 use futures_util::StreamExt;
 use futures_util::future::Either;
 use futures_util::stream::FuturesUnordered;
@@ -20,7 +20,7 @@ use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
-use tokio::sync::{Notify, Semaphore, SemaphorePermit};
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 #[inline(never)]
@@ -32,18 +32,9 @@ pub fn run(node: Arc<NodeContext>) -> Work {
             _ = stopping.wait_for(|stop| *stop) => {}
             never = downloader.run() => match never {},
             never = disk_room::keep(&node) => match never {},
-            never = report_damage(&node, &downloader.damage) => match never {},
+            never = node.tiering.damage.run(&node) => match never {},
         }
     })
-}
-
-async fn report_damage(node: &NodeContext, damage: &Notify) -> Infallible {
-    loop {
-        damage.notified().await;
-        if let Ok(agent) = backup::agent(node) {
-            agent.report_tier_damage().await;
-        }
-    }
 }
 
 /// Why a request has failed.
@@ -77,8 +68,6 @@ struct Downloader<'a> {
     /// The moving average of the duration of downloads.
     latency: Mutex<Duration>,
     repeats: Semaphore,
-    /// Notified when a further object is found damaged.
-    damage: Notify,
 }
 
 /// The right to repeat a request, with the memory for its result.
@@ -101,7 +90,6 @@ impl<'a> Downloader<'a> {
             extents: Mutex::default(),
             latency: Mutex::new(LATENCY_AT_START),
             repeats: Semaphore::new(REPEATS_MAX),
-            damage: Notify::new(),
         }
     }
 
@@ -242,8 +230,10 @@ impl<'a> Downloader<'a> {
                 .failed(position, reason.clone(), error.damage_end(position), now);
         if is_new {
             tiering.log_failure(position, &reason);
-            if error.damage_end(position).is_some() {
-                self.damage.notify_one();
+            if error.damage_end(position).is_some()
+                && let RequestError::Backup(error) = error
+            {
+                tiering.damage.add(position.group, error);
             }
         }
         tiering.wake(position.group, position.offset..);

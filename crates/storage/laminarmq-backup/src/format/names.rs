@@ -77,7 +77,7 @@ impl Suspect {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TierSuspect {
     pub group: GroupId,
-    /// The first offset of the run that the tier has.
+    /// The first offset of that object, or the start of the tier if that is greater.
     pub offset: Offset,
 }
 

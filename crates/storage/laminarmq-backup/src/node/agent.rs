@@ -19,7 +19,7 @@ use laminarmq_core::shard::tier::SecuredTier;
 use laminarmq_replica::{GroupId, LogIndex, Offset};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -36,6 +36,8 @@ pub struct Agent {
     pub(super) demands: watch::Sender<Demands>,
     /// Each change asks for a run of the maintenance now, if this node leads.
     pub(super) maintenance_requests: watch::Sender<u64>,
+    /// The damaged pages that the retention has met in the last round, and has reported.
+    pub(super) retention_damage: Mutex<BTreeMap<GroupId, BackupError>>,
 }
 
 /// The sum of the announcements.
@@ -89,6 +91,7 @@ impl Agent {
             work: watch::Sender::default(),
             demands: watch::Sender::default(),
             maintenance_requests: watch::Sender::default(),
+            retention_damage: Mutex::default(),
             host,
             bucket,
             config,
@@ -151,16 +154,6 @@ impl Agent {
                 .await
         {
             self.demand_point().await;
-        }
-    }
-
-    /// Reports that a read has found an object of a tier damaged. Others may be lost too, whose records are still local.
-    pub async fn report_tier_damage(&self) {
-        // After an error, the maintenance repeats its checks anyway.
-        if self.status().maintenance_error.is_none()
-            && let Some(leader) = self.host.metadata_leader()
-        {
-            self.ask::<()>(leader, &Request::CheckTiers).await;
         }
     }
 

@@ -165,10 +165,6 @@ impl<'a> Leader<'a> {
             Scope::All => tier_round::upload(self.agent, &writer).await,
             Scope::Metadata => TierUploads::default(),
         };
-        // The retention reads pages, which may be lost.
-        if tiers.retention_error.is_some() && self.retention_error.is_none() {
-            self.agent.request_maintenance();
-        }
         self.retention_error.clone_from(&tiers.retention_error);
         let cut = cut::find(self.agent, &self.offline).await?;
         self.offline.clone_from(&cut.offline);

@@ -23,6 +23,7 @@ mod plan;
 mod point_checks;
 mod round;
 mod setbacks;
+mod tier_damage;
 mod tier_round;
 mod tier_space;
 mod tier_trust;

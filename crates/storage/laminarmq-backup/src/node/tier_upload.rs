@@ -202,13 +202,16 @@ impl TierUpload<'_> {
             }
         }
         let mut changes = Vec::new();
-        let mut errors = Vec::new();
+        let (mut errors, mut damaged) = (Vec::new(), Vec::new());
         let mut plans = stream::iter(plans).buffered(TIER_PAGE_REQUESTS_MAX);
         while let Some((group, plan)) = plans.next().await {
             match plan {
                 Ok(change) => changes.extend(change.map(|change| (group, change))),
                 Err(error) => {
-                    errors.push(error.before_local_start(self.reports[&group].local_start))
+                    if !matches!(error, BackupError::Store(_)) {
+                        damaged.push((group, error.clone()));
+                    }
+                    errors.push(error.before_local_start(self.reports[&group].local_start));
                 }
             }
             // In an outage, each further read would wait for its own timeouts.
@@ -220,6 +223,7 @@ impl TierUpload<'_> {
             }
         }
         self.agent.change_tiers(changes).await;
+        self.agent.report_retention_damage(damaged).await;
         errors.into_iter().next()
     }
 

@@ -84,6 +84,7 @@ fn bytes_of(blocks: &[BatchSummary]) -> u64 {
 fn damaged(object: &TierObject, source: &TierSource, damage: TierDamage) -> BackupError {
     BackupError::TierDamaged {
         path: object.to_string(),
+        start: object.offsets.start,
         end: object.offsets.end.min(source.end),
         damage,
     }

@@ -1,0 +1,57 @@
+//! Has the maintenance check the tiers once a read has found a damaged object. The disks may still have records of that object, or of
+//! others that are lost too, and only a check keeps those from being evicted.
+
+use super::agent::Agent;
+use super::maintenance::own_history;
+use super::messages::Request;
+use crate::error::{BackupError, TierDamage};
+use crate::format::names::TierSuspect;
+use laminarmq_replica::GroupId;
+use std::collections::BTreeMap;
+use std::sync::MutexGuard;
+
+impl Agent {
+    /// Returns whether a check will follow. Each call causes one, so repeat it for an object only if it has failed.
+    pub async fn report_tier_damage(&self, group: GroupId, error: &BackupError) -> bool {
+        // The check finds missing objects in a list, but needs a mark for an altered one.
+        if let &BackupError::TierDamaged {
+            start: offset,
+            damage: TierDamage::Altered,
+            ..
+        } = error
+            && !self.mark_tier_suspect(TierSuspect { group, offset }).await
+        {
+            return false;
+        }
+        match self.host.metadata_leader() {
+            Some(leader) => self.ask::<()>(leader, &Request::CheckTiers).await.is_some(),
+            None => false,
+        }
+    }
+
+    /// Reports those errors of the retention that the last round did not have.
+    pub(super) async fn report_retention_damage(&self, errors: Vec<(GroupId, BackupError)>) {
+        let known = std::mem::take(&mut *self.retention_damage());
+        for (group, error) in errors {
+            if known.get(&group) == Some(&error) || self.report_tier_damage(group, &error).await {
+                self.retention_damage().insert(group, error);
+            }
+        }
+    }
+
+    fn retention_damage(&self) -> MutexGuard<'_, BTreeMap<GroupId, BackupError>> {
+        self.retention_damage.lock().expect("no holder panics")
+    }
+
+    /// Returns `false` if the store fails, or the cluster has no history yet.
+    async fn mark_tier_suspect(&self, suspect: TierSuspect) -> bool {
+        let Ok(Some((history, _))) = own_history(self).await else {
+            return false;
+        };
+        let marked = history.mark_tier_suspect(suspect).await;
+        if let Err(error) = &marked {
+            tracing::warn!(%error, "cannot mark an altered object with tiered records for its repair; retrying");
+        }
+        marked.is_ok()
+    }
+}
