@@ -226,6 +226,8 @@ counts! {
     evictions: "evictions",
     /// Tiers with a page above their leaf pages, counted in each point.
     higher_pages: "tiers with higher pages",
+    /// Tiers with a page that a repair has clipped at the local start, counted in each point.
+    clipped_pages: "tiers with clipped pages",
     /// Fetches below the local start that were compared with the model.
     tier_reads: "tier reads",
     /// Those that announced aborted transactions.
@@ -530,6 +532,7 @@ impl Counts {
         absent(&[
             (self.evictions, "evictions"),
             (self.higher_pages, "tiers with higher pages"),
+            (self.clipped_pages, "tiers with clipped pages"),
             (self.tier_reads_with_aborts, "tier reads with aborts"),
             (self.tier_searches, "tier searches"),
             (self.tier_retentions, "retentions of evicted records"),

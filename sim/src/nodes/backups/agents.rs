@@ -5,14 +5,16 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use futures_util::future::join4;
-use laminarmq_backup::{Agent, Bucket, Config, run_holds, run_leader, run_tiers, run_uploads};
+use laminarmq_backup::{
+    Agent, BackupError, Bucket, Config, run_holds, run_leader, run_tiers, run_uploads,
+};
 use laminarmq_core::features::Feature;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::metadata::Command;
 use laminarmq_core::shard::Input;
 use laminarmq_core::shard::backup::{BackupInput, ShardRequest};
 use laminarmq_core::time::millis;
-use laminarmq_replica::LogIndex;
+use laminarmq_replica::{GroupId, LogIndex};
 use tokio::sync::oneshot::Sender;
 
 use super::BackupEvent;
@@ -123,6 +125,12 @@ impl Process {
     pub(super) fn restart_history(&mut self) {
         let agent = Arc::clone(&self.agent);
         self.executor.spawn(async move { agent.restart().await });
+    }
+
+    pub(super) fn report_tier_damage(&mut self, group: GroupId, error: BackupError) {
+        let agent = Arc::clone(&self.agent);
+        self.executor
+            .spawn(async move { agent.report_tier_damage(group, &error).await });
     }
 
     pub(in crate::nodes) fn on_committed(&mut self, command: u64, index: LogIndex) {

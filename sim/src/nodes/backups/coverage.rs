@@ -28,8 +28,9 @@ impl Coverage {
         counts.paged_points += u64::from(read_in("/data/") > 0);
         counts.points_after_deletions += u64::from(!point.summary.deleted_topics.is_empty());
         for (group, log) in &point.catalog.logs {
-            let mut pages = log.tier.iter().flat_map(|tier| &tier.pages);
-            counts.higher_pages += u64::from(pages.any(|page| page.level > 1));
+            let pages = || log.tier.iter().flat_map(|tier| &tier.pages);
+            counts.higher_pages += u64::from(pages().any(|page| page.level > 1));
+            counts.clipped_pages += u64::from(pages().any(|page| page.written_end.is_some()));
             let log = json!(log);
             let (head, runs) = (&log["head"], log["runs"].as_array().expect("a list"));
             for run in runs

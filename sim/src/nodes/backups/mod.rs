@@ -200,6 +200,7 @@ impl World {
                 ));
                 self.agents().crowded_until.insert(id, until);
             }
+            60..85 if self.tiers.is_some() => self.lose_tier_object(until),
             _ => {}
         }
     }

@@ -27,6 +27,9 @@ pub(super) struct ObjectStore {
     objects: Objects,
     faults_per_mille: u64,
     pub(super) down_until: Time,
+    /// Objects that the store has lost, each with the time at which an operator puts it back. Only the agents miss them, so the checks
+    /// still demand every record.
+    pub(super) lost_until: BTreeMap<String, Time>,
 }
 
 #[derive(Clone)]
@@ -84,6 +87,7 @@ impl ObjectStore {
             objects: Objects::default(),
             faults_per_mille,
             down_until: Time::default(),
+            lost_until: BTreeMap::new(),
         }
     }
 
@@ -101,10 +105,15 @@ impl ObjectStore {
             .map_or(Response::Absent, Response::Found)
     }
 
+    fn is_lost(&self, path: &str) -> bool {
+        self.lost_until.contains_key(path)
+    }
+
     fn list(&self, prefix: &str) -> Response {
         let objects = lock(&self.objects);
         let below = objects
             .range(prefix.to_owned()..)
+            .filter(|(path, _)| !self.is_lost(path))
             .map_while(|(path, object)| {
                 Some((
                     path.strip_prefix(prefix)?.split('/').next()?.to_owned(),
@@ -160,6 +169,11 @@ impl World {
         &mut self,
         StoreRequest { operation, reply }: StoreRequest,
     ) -> Result<(), Broken> {
+        let now = self.clock.now();
+        self.backups()
+            .store
+            .lost_until
+            .retain(|_, until| now < *until);
         let response = match operation {
             // No request is in flight for as long as a real retention.
             Operation::Create(path, _)
@@ -168,6 +182,7 @@ impl World {
                 return Ok(());
             }
             Operation::Create(path, content) => self.create_object(&path, content)?,
+            Operation::Read(path) if self.backups().store.is_lost(&path) => Response::Absent,
             Operation::Read(path) => self.backups().store.read(&path),
             Operation::List(prefix) => self.backups().store.list(&prefix),
             Operation::Delete(paths) => {

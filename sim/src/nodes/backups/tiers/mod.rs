@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! workload    the configs of the topics, and a producer for retention
+//! losses      objects that the store loses for a while
 //! model       a partition without a tier
 //! remote      reads tiers from the store
 //! checks      the starts of each replica, and the objects that it needs
@@ -9,6 +10,7 @@
 //! ```
 
 mod checks;
+mod losses;
 mod model;
 mod reads;
 mod remote;
