@@ -22,7 +22,8 @@ Examples:
   laminarmq topic discard-corrupt orders -p 2 --yes
 
 This is for corrupt segments of which no replica has a copy; `laminarmq cluster health` names them. Consumers skip the
-discarded offsets, and all other records keep theirs. To keep the records, restore the files from a backup instead.";
+discarded offsets, and all other records keep theirs. To keep the records, use `laminarmq topic restore`, or restore
+the files from a backup.";
 
 /// Time for which the replicas get to elect a leader and to look for copies, before the records are listed.
 const LIST_WAIT_MAX: Duration = Duration::from_secs(10);

@@ -447,7 +447,8 @@ pub fn corrupt_step(replica: &CorruptReplica) -> String {
         )
     } else {
         format!(
-            "no replica has a copy; restore the partition's files from a backup and create the file `restored` in the data directory, or discard these records with \
+            "no replica has a copy; use `laminarmq topic restore` if the cluster has restore points, or restore the partition's \
+             files from a backup and create the file `restored` in the data directory, or discard these records with \
              `laminarmq topic discard-corrupt {} -p {}`",
             replica.topic, replica.partition
         )
@@ -467,6 +468,7 @@ mod tests {
                 ..CorruptReplica::default()
             })
         };
+        assert!(step(false, true).contains("topic restore"));
         assert!(step(false, true).contains("discard-corrupt"));
         assert!(
             step(true, true).contains("backup") && !step(true, true).contains("discard-corrupt")
