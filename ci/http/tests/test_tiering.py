@@ -402,7 +402,7 @@ def evict_after_the_repair(node, topic, beyond):
     eventually("the eviction", lambda: node.run("backup", "now") and offset(node, topic, EARLIEST_LOCAL) > beyond)
 
 
-@pytest.mark.parametrize(("level", "damage"), [(0, Path.unlink), (0, alter), (1, alter)], ids=["missing run", "altered run", "page"])
+@pytest.mark.parametrize(("level", "damage"), [(0, Path.unlink), (0, alter), (1, alter)], ids=["run", "altered run", "page"])
 def test_local_rest_of_a_damaged_upload_is_uploaded_again_and_no_record_is_deleted(roomy_node, level, damage):
     def has_local_start(path):
         *_, first, end, its_level, _, _ = path.name.split("-")

@@ -135,7 +135,7 @@ fn records_that_the_store_may_have_lost_are_not_evicted() {
 }
 
 #[test]
-fn idle_partition_publishes_what_a_check_allows_it_to_evict() {
+fn idle_partition_publishes_evictable_bytes_after_a_check() {
     let mut cluster = tiered_cluster();
     let mut evictable_after = |check| {
         cluster.ticks(LONG);
