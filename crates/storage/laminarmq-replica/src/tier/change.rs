@@ -120,7 +120,8 @@ impl Tier {
             pages: pages.to_vec(),
             ..self.clone()
         };
-        if let Some(last_page) = pages.last() {
+        // A trim has dropped the source of a page that ends before the start.
+        if let Some(last_page) = pages.last().filter(|_| end > self.start) {
             let last = self
                 .sources
                 .iter()

@@ -18,6 +18,8 @@ enum Step {
     Evict {
         records: u64,
     },
+    /// Deletes the evicted records.
+    Trim,
     /// The loss of the page of this level that has the record at this distance from the local start.
     Lose {
         distance: u64,
@@ -27,9 +29,10 @@ enum Step {
 
 fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
-        4 => (1..3_u64, 1..6_u64).prop_map(|(history, records)| Step::Upload { history, records }),
-        1 => (1..4_u64).prop_map(|records| Step::Evict { records }),
-        2 => (0..8_u64, 1..5_u8).prop_map(|(distance, level)| Step::Lose { distance, level }),
+        6 => (1..3_u64, 1..6_u64).prop_map(|(history, records)| Step::Upload { history, records }),
+        2 => (1..4_u64).prop_map(|records| Step::Evict { records }),
+        1 => Just(Step::Trim),
+        3 => (0..8_u64, 1..5_u8).prop_map(|(distance, level)| Step::Lose { distance, level }),
     ]
 }
 
@@ -58,7 +61,8 @@ impl Model {
     }
 
     fn upload(&mut self, history: u64, records: u64) {
-        let offsets = self.tier.end.get()..self.tier.end.get() + records;
+        let from = self.tier.end.max(self.local_start).get();
+        let offsets = from..from + records;
         let mut next = extension(&self.tier, history, offsets.clone());
         let owner = next.source.owner;
         let mut new = next.pages.pop().unwrap();
@@ -113,17 +117,21 @@ impl Model {
         match step {
             Step::Upload { history, records } => self.upload(history, records),
             Step::Evict { records } => {
-                self.local_start = after_local_start(records).min(self.tier.end);
+                self.local_start = after_local_start(records)
+                    .min(self.tier.end)
+                    .max(self.local_start);
             }
             Step::Lose { distance, level } if after_local_start(distance) < self.tier.end => {
                 self.repair(after_local_start(distance), level);
             }
             Step::Lose { .. } => {}
+            Step::Trim => self.tier = self.tier.trimmed(self.local_start),
         }
     }
 
     fn check(&self, pages: &[PageRef]) {
-        for page in pages {
+        let is_used = |page: &&PageRef| page.summary.offsets.end > self.tier.start;
+        for page in pages.iter().filter(is_used) {
             let source = self.tier.source_of_page(page).unwrap();
             assert_eq!(source.owner, self.stored(page).owner, "{page:?}");
             if page.level == 1 {
