@@ -521,6 +521,12 @@ impl Cache {
         self.make_space(0, now);
     }
 
+    /// Damage that such a download finds is no failure yet, because the blocks before the damaged one can be read.
+    pub(super) fn is_wide_download(&self, position: Position) -> bool {
+        let entry = self.entries.get(&position);
+        entry.is_some_and(|entry| entry.is_located() && entry.is_wide)
+    }
+
     /// Records that a request has failed. `damage_end` is the end of the object, if that is the cause. Returns whether the failure is
     /// new, and should be logged.
     pub(super) fn failed(
@@ -533,9 +539,10 @@ impl Cache {
         if !self.entries.get(&position).is_some_and(Entry::has_request) {
             return false;
         }
+        let is_wide = self.is_wide_download(position);
         let entry = self.entries.remove(&position).expect("it was just found");
         let end = match damage_end {
-            Some(_) if entry.is_located() && entry.is_wide => {
+            Some(_) if is_wide => {
                 remember(&mut self.suspects, position..position.at(entry.end));
                 return false;
             }

@@ -224,17 +224,20 @@ impl<'a> Downloader<'a> {
         tiering.errors.fetch_add(1, Ordering::Relaxed);
         let reason = error.to_string();
         let now = tiering.env.monotonic();
-        let is_new =
-            tiering
-                .cache()
-                .failed(position, reason.clone(), error.damage_end(position), now);
+        let damage_end = error.damage_end(position);
+        let is_wide = tiering.cache().is_wide_download(position);
+        let is_new = tiering
+            .cache()
+            .failed(position, reason.clone(), damage_end, now);
         if is_new {
             tiering.log_failure(position, &reason);
-            if error.damage_end(position).is_some()
-                && let RequestError::Backup(error) = error
-            {
-                tiering.damage.add(position.group, error);
-            }
+        }
+        // The reader of a wide download may stop before it reaches the damaged block.
+        if (is_new || is_wide)
+            && damage_end.is_some()
+            && let RequestError::Backup(error) = error
+        {
+            tiering.damage.add(position.group, error);
         }
         tiering.wake(position.group, position.offset..);
     }

@@ -220,7 +220,7 @@ impl<'a> TierInventory<'a> {
         for (object, tier) in self.overlapping_objects().await? {
             let has_expired =
                 points.last() > Some(&object.id.point) && !points.contains(&object.id.point);
-            if has_expired && !self.names(tier, &object).await? {
+            if has_expired && !self.names_or_mark(tier, &object).await? {
                 unnamed.push(object);
             }
         }
@@ -268,6 +268,23 @@ impl<'a> TierInventory<'a> {
             }
         }
         Ok(found)
+    }
+
+    /// As [`Self::names`], but it marks a damaged page for the next check, because no list shows an altered one.
+    async fn names_or_mark(&self, tier: &Tier, object: &TierObject) -> Result<bool, BackupError> {
+        let result = self.names(tier, object).await;
+        if let Err(BackupError::TierDamaged { start: offset, .. }) = result {
+            let tiers = self.catalog.tiers_by_group();
+            let groups = Vec::from_iter(
+                tiers.filter_map(|(group, other)| (**other == *tier).then_some(group)),
+            );
+            for group in groups {
+                self.history
+                    .mark_tier_suspect(TierSuspect { group, offset })
+                    .await?;
+            }
+        }
+        result
     }
 
     /// Whether the object is on the path to its last offset, which the tier has.

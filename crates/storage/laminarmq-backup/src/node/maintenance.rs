@@ -104,6 +104,17 @@ enum MaintenanceError {
     TierUnderRepair(String, TierDamage),
 }
 
+impl MaintenanceError {
+    /// For a tier whose damaged records may still be local, so that a trim would be the wrong advice.
+    fn under_repair(error: BackupError) -> Self {
+        match error {
+            BackupError::TierDamaged { path, damage, .. } => Self::TierUnderRepair(path, damage),
+            BackupError::Store(_) => error.into(),
+            _ => Self::Tier(error),
+        }
+    }
+}
+
 impl Maintenance {
     pub(super) fn new(agent: &Agent) -> Self {
         Self {
@@ -357,7 +368,10 @@ impl Check<'_> {
             .await;
         self.repair_tiers(&inventory, catalog, &losses).await?;
         if self.agent.config.retention.is_some() {
-            let objects = inventory.remove_unnamed().await?;
+            let objects = inventory
+                .remove_unnamed()
+                .await
+                .map_err(MaintenanceError::under_repair)?;
             tracing::debug!(objects, "deleted the objects of failed uploads of tiers");
         }
         Ok(())
@@ -403,11 +417,9 @@ impl Check<'_> {
                 .await;
             self.tier_trust.note_repair();
         }
-        Err(match awaited.map(|loss| loss.error.clone()) {
-            Some(BackupError::TierDamaged { path, damage, .. }) => {
-                MaintenanceError::TierUnderRepair(path, damage)
-            }
-            other => MaintenanceError::Tier(other.unwrap_or_else(|| first.error.clone())),
+        Err(match awaited {
+            Some(loss) => MaintenanceError::under_repair(loss.error.clone()),
+            None => MaintenanceError::Tier(first.error.clone()),
         })
     }
 

@@ -32,10 +32,16 @@ impl Agent {
     /// Reports those errors of the retention that the last round did not have.
     pub(super) async fn report_retention_damage(&self, errors: Vec<(GroupId, BackupError)>) {
         let known = std::mem::take(&mut *self.retention_damage());
+        let mut has_failed = false;
         for (group, error) in errors {
-            if known.get(&group) == Some(&error) || self.report_tier_damage(group, &error).await {
-                self.retention_damage().insert(group, error);
+            if known.get(&group) != Some(&error) {
+                // After a failure, each further report would delay the round by its own timeouts.
+                has_failed = has_failed || !self.report_tier_damage(group, &error).await;
+                if has_failed {
+                    continue;
+                }
             }
+            self.retention_damage().insert(group, error);
         }
     }
 

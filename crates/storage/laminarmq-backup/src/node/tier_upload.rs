@@ -182,6 +182,15 @@ impl TierUpload<'_> {
         *self.writers = writers;
     }
 
+    /// Whether the maintenance would meet the cause of this error. It reads the tiers of the newest point.
+    fn can_be_checked(&self, group: GroupId, error: &BackupError) -> bool {
+        match error {
+            BackupError::Store(_) => false,
+            BackupError::TierDamaged { end, .. } => *end <= self.secured_end(group),
+            _ => true,
+        }
+    }
+
     /// Returns the first error.
     async fn apply_retention(&mut self) -> Option<BackupError> {
         let reader = &TierReader::new(self.agent.bucket.clone(), AGENT_PAGE_CACHE_BYTES);
@@ -208,7 +217,7 @@ impl TierUpload<'_> {
             match plan {
                 Ok(change) => changes.extend(change.map(|change| (group, change))),
                 Err(error) => {
-                    if !matches!(error, BackupError::Store(_)) {
+                    if self.can_be_checked(group, &error) {
                         damaged.push((group, error.clone()));
                     }
                     errors.push(error.before_local_start(self.reports[&group].local_start));
