@@ -1,11 +1,9 @@
-//! Tells the backup about the damaged objects that reads have found, so that it saves the records that are still local.
+//! The damaged objects that reads have found. The backup must hear of them, so that it saves the records that are still local.
 
 use super::limits::{FAILURE_TIME, REMEMBERED_MAX};
-use crate::{NodeContext, backup};
 use laminarmq_backup::BackupError;
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_replica::GroupId;
-use std::convert::Infallible;
 use std::sync::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
@@ -22,27 +20,18 @@ impl DamageReports {
         self.added.notify_one();
     }
 
-    pub(super) async fn run(&self, node: &NodeContext) -> Infallible {
-        loop {
-            let has_failed = !self.pending().is_empty();
-            tokio::select! {
-                () = self.added.notified() => {}
-                () = pause(FAILURE_TIME), if has_failed => {}
-            }
-            let reports = std::mem::take(&mut *self.pending());
-            for (group, error) in reports {
-                let is_noted = match backup::agent(node) {
-                    Ok(agent) => agent.report_tier_damage(group, &error).await,
-                    Err(_) => false,
-                };
-                if !is_noted {
-                    self.keep(group, error);
-                }
-            }
+    /// Waits for a new report, or until the failed ones are due again, and returns all.
+    pub(super) async fn take(&self) -> Vec<(GroupId, BackupError)> {
+        let has_failed = !self.pending().is_empty();
+        tokio::select! {
+            () = self.added.notified() => {}
+            () = pause(FAILURE_TIME), if has_failed => {}
         }
+        std::mem::take(&mut *self.pending())
     }
 
-    fn keep(&self, group: GroupId, error: BackupError) {
+    /// Keeps a report that has failed for a later attempt.
+    pub(super) fn keep(&self, group: GroupId, error: BackupError) {
         let mut pending = self.pending();
         if pending.len() < REMEMBERED_MAX {
             pending.push((group, error));

@@ -6,7 +6,7 @@ use super::limits::{
     REQUEST_TIME_PER_MIB, TICK,
 };
 use super::{OpenReaderError, Position, TOO_SLOW, Tiering, disk_room};
-use crate::NodeContext;
+use crate::{NodeContext, backup};
 use futures_util::StreamExt;
 use futures_util::future::Either;
 use futures_util::stream::FuturesUnordered;
@@ -32,9 +32,24 @@ pub fn run(node: Arc<NodeContext>) -> Work {
             _ = stopping.wait_for(|stop| *stop) => {}
             never = downloader.run() => match never {},
             never = disk_room::keep(&node) => match never {},
-            never = node.tiering.damage.run(&node) => match never {},
+            never = report_damage(&node) => match never {},
         }
     })
+}
+
+async fn report_damage(node: &NodeContext) -> Infallible {
+    let reports = &node.tiering.damage;
+    loop {
+        for (group, error) in reports.take().await {
+            let is_noted = match backup::agent(node) {
+                Ok(agent) => agent.report_tier_damage(group, &error).await,
+                Err(_) => false,
+            };
+            if !is_noted {
+                reports.keep(group, error);
+            }
+        }
+    }
 }
 
 /// Why a request has failed.
