@@ -1,4 +1,4 @@
-//! The damaged objects that reads have found. The backup must hear of them, so that it saves the records that are still local.
+//! Queues the reports of damaged objects for the backup, which uploads the records again that are still local.
 
 use super::limits::{FAILURE_TIME, REMEMBERED_MAX};
 use laminarmq_backup::BackupError;
