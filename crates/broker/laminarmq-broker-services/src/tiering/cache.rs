@@ -56,6 +56,15 @@ pub(super) enum Request {
     Download(Position),
 }
 
+/// What a failed request has shown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Finding {
+    Known,
+    New,
+    /// One of several blocks is damaged. That is no failure yet, because the earlier ones can be read, and the reader may stop before it.
+    Suspect,
+}
+
 enum State {
     /// Only the first offset is known.
     New,
@@ -244,7 +253,7 @@ impl Cache {
         turn: Option<u64>,
         now: Duration,
     ) {
-        let is_suspect = self.failures.at(position).is_some()
+        let is_suspect = self.failures.may_include(position)
             || self.suspects.iter().any(|range| range.contains(&position));
         let bytes = if is_suspect {
             0
@@ -521,44 +530,37 @@ impl Cache {
         self.make_space(0, now);
     }
 
-    /// Damage that such a download finds is no failure yet, because the blocks before the damaged one can be read.
-    pub(super) fn is_wide_download(&self, position: Position) -> bool {
-        let entry = self.entries.get(&position);
-        entry.is_some_and(|entry| entry.is_located() && entry.is_wide)
-    }
-
-    /// Records that a request has failed. `damage_end` is the end of the object, if that is the cause. Returns whether the failure is
-    /// new, and should be logged.
+    /// Records that a request has failed. `damage_end` is the end of the object, if that is the cause.
     pub(super) fn failed(
         &mut self,
         position: Position,
         reason: String,
         damage_end: Option<Offset>,
         now: Duration,
-    ) -> bool {
+    ) -> Finding {
         if !self.entries.get(&position).is_some_and(Entry::has_request) {
-            return false;
+            return Finding::Known;
         }
-        let is_wide = self.is_wide_download(position);
         let entry = self.entries.remove(&position).expect("it was just found");
         let end = match damage_end {
-            Some(_) if is_wide => {
+            Some(_) if entry.is_located() && entry.is_wide => {
                 remember(&mut self.suspects, position..position.at(entry.end));
-                return false;
+                return Finding::Suspect;
             }
             Some(end) if !entry.is_located() => end.max(entry.end),
             Some(_) | None => entry.end,
         };
         // A repair replaces the local records in a damaged object, so a trim up to them must end the failure.
         let end = end.min(entry.source.end).max(position.offset.next());
-        self.failures.insert(Failure {
+        let is_new = self.failures.insert(Failure {
             group: position.group,
             offsets: position.offset..end,
             reason,
             is_damage: damage_end.is_some(),
             source: entry.source,
             tried_at: now,
-        })
+        });
+        if is_new { Finding::New } else { Finding::Known }
     }
 
     /// Drops what is idle. Returns the partitions whose fetches must ask again, to keep their turn or to retry. `start_of` returns the

@@ -4,6 +4,7 @@ use super::cache::Source;
 use super::limits::{FAILURE_TIME, REMEMBERED_MAX, RETRY_DELAY};
 use super::position::Position;
 use laminarmq_replica::{GroupId, Offset};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -41,10 +42,19 @@ impl Failure {
     }
 }
 
+/// Covers the damage of a partition for which the list had no room. Its readers retry, and each new failure would cause a check of all tiers.
+struct Overflow {
+    /// They may include intact records.
+    offsets: Range<Offset>,
+    /// The last time at which the list has dropped such a failure.
+    dropped_at: Duration,
+}
+
 #[derive(Default)]
 pub(super) struct Failures {
     /// The oldest first. Their offsets do not overlap.
     list: Vec<Failure>,
+    overflows: BTreeMap<GroupId, Overflow>,
     /// The time of the last successful download, which has ended any earlier outage.
     succeeded_at: Option<Duration>,
 }
@@ -56,9 +66,21 @@ impl Failures {
         })
     }
 
+    /// Whether the last download of this position may have failed.
+    pub(super) fn may_include(&self, position: Position) -> bool {
+        let offsets = position.offset..position.offset.next();
+        self.at(position).is_some() || self.has_overflowed(position.group, &offsets)
+    }
+
+    fn has_overflowed(&self, group: GroupId, offsets: &Range<Offset>) -> bool {
+        let known = self.overflows.get(&group).map(|overflow| &overflow.offsets);
+        known.is_some_and(|known| known.start <= offsets.start && offsets.end <= known.end)
+    }
+
     /// Returns whether its cause is new, and should be logged.
     pub(super) fn insert(&mut self, new: Failure) -> bool {
-        let is_new = !self.list.iter().any(|known| known.has_cause_of(&new));
+        let is_known = self.list.iter().any(|known| known.has_cause_of(&new))
+            || (new.is_damage && self.has_overflowed(new.group, &new.offsets));
         // An outage does not show that a damaged object was repaired.
         let damage = self
             .list
@@ -71,11 +93,28 @@ impl Failures {
         self.list
             .retain(|known| !known.overlaps(new.group, &new.offsets));
         if self.list.len() == REMEMBERED_MAX {
-            let outage = self.list.iter().position(|known| !known.is_damage);
-            self.list.remove(outage.unwrap_or(0));
+            self.make_room(new.tried_at);
         }
         self.list.push(new);
-        is_new
+        !is_known
+    }
+
+    /// Drops the oldest outage, or else the oldest damage.
+    fn make_room(&mut self, now: Duration) {
+        let outage = self.list.iter().position(|known| !known.is_damage);
+        let dropped = self.list.remove(outage.unwrap_or(0));
+        if dropped.is_damage {
+            // Damage of records that are evicted later is new.
+            let mut offsets = dropped.offsets.start..dropped.offsets.end.min(dropped.source.end);
+            if let Some(Overflow { offsets: known, .. }) = self.overflows.get(&dropped.group) {
+                offsets = offsets.start.min(known.start)..offsets.end.max(known.end);
+            }
+            let overflow = Overflow {
+                offsets,
+                dropped_at: now,
+            };
+            self.overflows.insert(dropped.group, overflow);
+        }
     }
 
     pub(super) fn record_success(
@@ -90,6 +129,8 @@ impl Failures {
 
     /// Forgets old outages, and failures of records that no longer exist. `start_of` returns the start offset of a local partition.
     pub(super) fn expire(&mut self, now: Duration, start_of: impl Fn(GroupId) -> Option<Offset>) {
+        self.overflows
+            .retain(|_, overflow| now < overflow.dropped_at + FAILURE_TIME);
         self.list.retain_mut(|failure| {
             let Some(start) = start_of(failure.group) else {
                 return false;
@@ -139,6 +180,6 @@ impl Failures {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.list.is_empty()
+        self.list.is_empty() && self.overflows.is_empty()
     }
 }

@@ -77,16 +77,17 @@ impl Tiering {
         };
         // Only the end of a damaged page is known.
         let offset = Offset(end.get().saturating_sub(1));
+        let position = Position { group, offset };
         let is_new = self.record_failure(Failure {
             group,
             offsets: offset..end,
             reason: error.to_string(),
             is_damage,
-            source: self.source(Position { group, offset }, tier),
+            source: self.source(position, tier),
             tried_at: self.env.monotonic(),
         });
         if is_new && is_damage {
-            self.damage.add(group, error.clone());
+            self.damage.add(position, error.clone());
         }
         unavailable(&error.to_string())
     }

@@ -1,6 +1,6 @@
 //! Makes the requests that the cache asks for. It has a thread of its own, because it also decrypts the blocks.
 
-use super::cache::Request;
+use super::cache::{Finding, Request};
 use super::limits::{
     LATENCY_AT_START, REPEAT_DELAY_MIN, REPEAT_FACTOR, REPEATS_MAX, REQUEST_TIME_MAX,
     REQUEST_TIME_PER_MIB, TICK,
@@ -40,13 +40,13 @@ pub fn run(node: Arc<NodeContext>) -> Work {
 async fn report_damage(node: &NodeContext) -> Infallible {
     let reports = &node.tiering.damage;
     loop {
-        for (group, error) in reports.take().await {
+        for (position, error) in reports.take().await {
             let is_noted = match backup::agent(node) {
-                Ok(agent) => agent.report_tier_damage(group, &error).await,
+                Ok(agent) => agent.report_tier_damage(position.group, &error).await,
                 Err(_) => false,
             };
             if !is_noted {
-                reports.keep(group, error);
+                reports.keep(position, error);
             }
         }
     }
@@ -240,19 +240,17 @@ impl<'a> Downloader<'a> {
         let reason = error.to_string();
         let now = tiering.env.monotonic();
         let damage_end = error.damage_end(position);
-        let is_wide = tiering.cache().is_wide_download(position);
-        let is_new = tiering
+        let finding = tiering
             .cache()
             .failed(position, reason.clone(), damage_end, now);
-        if is_new {
+        if finding == Finding::New {
             tiering.log_failure(position, &reason);
         }
-        // The reader of a wide download may stop before it reaches the damaged block.
-        if (is_new || is_wide)
+        if finding != Finding::Known
             && damage_end.is_some()
             && let RequestError::Backup(error) = error
         {
-            tiering.damage.add(position.group, error);
+            tiering.damage.add(position, error);
         }
         tiering.wake(position.group, position.offset..);
     }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use laminarmq_backup::{BackupError, Bucket, ExpiryMode, HistoryId, Selection};
-use laminarmq_replica::{Offset, Tier, TierOwner, TierSource};
+use laminarmq_backup::{BackupError, Bucket, ExpiryMode, HistoryId, Selection, TierDamage};
+use laminarmq_replica::{GroupId, Offset, Tier, TierOwner, TierSource};
 
 use crate::faults::Fault;
 use crate::node::{VALUE_BYTES, wall_ms};
@@ -135,6 +135,27 @@ fn new_leader_finds_the_damage_of_an_old_point_at_once() {
     year.run_for(HOUR / 60);
     let error = year.agent.status().maintenance_error;
     assert!(error.is_some_and(|error| error.contains(&path)));
+}
+
+#[test]
+fn each_report_of_a_lost_object_starts_a_check_although_the_last_one_has_failed() {
+    let mut year = Year::with_a_point_each_minute();
+    year.lose_object_of_a_topic(HOUR + HOUR / 6);
+    assert!(year.maintenance_error().is_some());
+    year.run_for(HOUR / 120);
+    let agent = Arc::clone(&year.agent);
+    for start in [0, 10, 20] {
+        let error = BackupError::TierDamaged {
+            path: format!("run from {start}"),
+            start: Offset(start),
+            end: Offset(start + 10),
+            damage: TierDamage::Missing,
+        };
+        let requests = lock(&year.store.state).requests;
+        assert!(complete(agent.report_tier_damage(GroupId(1), &error)));
+        year.run_for(Duration::from_millis(100));
+        assert!(lock(&year.store.state).requests > requests);
+    }
 }
 
 #[test]

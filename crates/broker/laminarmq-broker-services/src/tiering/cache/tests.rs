@@ -100,9 +100,16 @@ impl Bench {
         waits
     }
 
-    fn fail(&mut self, position: Position, damage_end: Option<Offset>) -> bool {
-        self.cache
-            .failed(position, "broken".to_owned(), damage_end, self.now)
+    fn fail(&mut self, position: Position, damage_end: Option<Offset>) -> Finding {
+        let reason = format!("{position:?} is broken");
+        self.cache.failed(position, reason, damage_end, self.now)
+    }
+
+    /// Asks for a block that is a damaged object.
+    fn read_damaged(&mut self, position: Position) -> Finding {
+        self.find(position);
+        assert_eq!(self.begin(), [position]);
+        self.fail(position, Some(Offset(position.offset.get() + OFFSETS)))
     }
 }
 
@@ -249,9 +256,9 @@ fn more_partitions_than_blocks_download_nothing_twice() {
 fn outage_is_retried_after_a_delay_and_logged_once() {
     let mut bench = Bench::with_blocks(8);
     bench.find(at(1, 0));
-    for is_first in [true, false] {
+    for finding in [Finding::New, Finding::Known] {
         assert_eq!(bench.begin(), [at(1, 0)]);
-        assert_eq!(bench.fail(at(1, 0), None), is_first);
+        assert_eq!(bench.fail(at(1, 0), None), finding);
         assert!(matches!(bench.find(at(1, 0)), Found::Failed(_)));
         assert_eq!(bench.begin(), []);
         bench.now += RETRY_DELAY;
@@ -286,6 +293,43 @@ fn blocks_before_a_damaged_one_are_served() {
         }
     }
     assert_eq!(position, damaged);
+}
+
+#[test]
+fn read_ahead_finds_damage_before_a_reader_waits_for_it() {
+    let mut bench = Bench::with_blocks(256);
+    bench.read(1, 0..50);
+    let mut position = at(1, 50 * OFFSETS);
+    let ahead = loop {
+        assert!(bench.has(position));
+        bench.serve(position);
+        position.offset.0 += OFFSETS;
+        if let Some(ahead) = bench.begin().pop() {
+            break ahead;
+        }
+    };
+    assert_eq!(bench.fail(ahead, Some(END)), Finding::Suspect);
+    assert_eq!(bench.cache.failures.report(), []);
+}
+
+#[test]
+fn retries_find_nothing_new_in_more_damage_than_is_remembered() {
+    let mut bench = Bench::with_blocks(8);
+    let blocks = REMEMBERED_MAX as u64 / 2 + 10;
+    for finding in [Finding::New, Finding::Known, Finding::Known] {
+        for block in 0..blocks {
+            for group in [1, 2] {
+                assert_eq!(bench.read_damaged(at(group, block * OFFSETS)), finding);
+            }
+        }
+        bench.now += RETRY_DELAY;
+    }
+    // These may have local records.
+    for position in [at(1, blocks * OFFSETS), at(3, 0)] {
+        assert_eq!(bench.read_damaged(position), Finding::New);
+    }
+    bench.cache.expire(bench.now + FAILURE_TIME, |_| None);
+    assert!(bench.cache.is_empty());
 }
 
 #[test]
