@@ -228,6 +228,8 @@ counts! {
     higher_pages: "tiers with higher pages",
     /// Tiers with a page that a repair has clipped at the local start, counted in each point.
     clipped_pages: "tiers with clipped pages",
+    /// Reads of a log that have failed while a repair uploaded its records again.
+    corrupt_repair_reads: "corrupt reads in repairs",
     /// Fetches below the local start that were compared with the model.
     tier_reads: "tier reads",
     /// Those that announced aborted transactions.
@@ -533,6 +535,7 @@ impl Counts {
             (self.evictions, "evictions"),
             (self.higher_pages, "tiers with higher pages"),
             (self.clipped_pages, "tiers with clipped pages"),
+            (self.corrupt_repair_reads, "corrupt reads in repairs"),
             (self.tier_reads_with_aborts, "tier reads with aborts"),
             (self.tier_searches, "tier searches"),
             (self.tier_retentions, "retentions of evicted records"),

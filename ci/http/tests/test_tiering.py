@@ -396,6 +396,14 @@ def partly_evicted(node, topic):
     return written, offset(node, topic, EARLIEST_LOCAL)
 
 
+def objects_with(node, level, position):
+    def has_it(path):
+        *_, first, end, its_level, _, _ = path.name.split("-")
+        return int(its_level) == level and int(first) <= position < int(end)
+
+    return list(filter(has_it, node.backup.directory.glob("*/tier/*")))
+
+
 def evict_after_the_repair(node, topic, beyond):
     eventually("the check", lambda: node.run("backup", "now", status=None) and has_found_a_loss(node))
     node.run("topic", "alter-config", topic, "-c", "local.retention.bytes=1")
@@ -404,12 +412,8 @@ def evict_after_the_repair(node, topic, beyond):
 
 @pytest.mark.parametrize(("level", "damage"), [(0, Path.unlink), (0, alter), (1, alter)], ids=["run", "altered run", "page"])
 def test_local_rest_of_a_damaged_upload_is_uploaded_again_and_no_record_is_deleted(roomy_node, level, damage):
-    def has_local_start(path):
-        *_, first, end, its_level, _, _ = path.name.split("-")
-        return int(its_level) == level and int(first) < local_start < int(end)
-
     written, local_start = partly_evicted(roomy_node, "rest")
-    [damaged] = filter(has_local_start, roomy_node.backup.directory.glob("*/tier/*"))
+    [damaged] = objects_with(roomy_node, level, local_start)
     original = damaged.read_bytes()
     damage(damaged)
     first = int(damaged.name.split("-")[-5])
@@ -424,6 +428,68 @@ def test_local_rest_of_a_damaged_upload_is_uploaded_again_and_no_record_is_delet
     assert read_values(roomy_node, "rest") == written
     assert verify(roomy_node).returncode == 0
     healthy([roomy_node])
+
+
+def corrupt_records(node, topic, records):
+    """The node must be stopped."""
+    for segment in node.directory.glob(f"data/topics/{topic}-0/*.log"):
+        content = bytearray(segment.read_bytes())
+        for position in filter(lambda position: position >= 0, map(content.find, records)):
+            content[position] ^= 1
+        segment.write_bytes(content)
+
+
+@pytest.mark.parametrize("corrupt", [slice(100, 101), slice(0, 100)], ids=["one record", "the first records"])
+@pytest.mark.parametrize("lost_run", ["partly evicted", "local"])
+def test_a_repair_takes_corrupt_local_records_from_the_objects_that_it_replaces(roomy_node, lost_run, corrupt):
+    if lost_run == "local":
+        roomy_node.create("rest", configs=TIERED)
+        written, local_start = write(roomy_node, "rest", 64), 0
+        roomy_node.run("backup", "now")
+    else:
+        written, local_start = partly_evicted(roomy_node, "rest")
+    later = write(roomy_node, "rest", 256)
+    roomy_node.run("backup", "now")
+    roomy_node.stop()
+    corrupt_records(roomy_node, "rest", later[corrupt])
+    [lost] = objects_with(roomy_node, 0, local_start)
+    original = lost.read_bytes()
+    lost.unlink()
+    roomy_node.start().ready()
+
+    written += later + write(roomy_node, "rest", 128)
+    beyond = len(written) - 128
+    eventually("the eviction", lambda: roomy_node.run("backup", "now", status=None) and offset(roomy_node, "rest", EARLIEST_LOCAL) > beyond)
+    if local_start > 0:
+        lost.write_bytes(original)
+    assert read_values(roomy_node, "rest") == written
+    eventually("health", lambda: roomy_node.run("backup", "now") and roomy_node.get("cluster")["healthy"])
+
+
+def is_marked(node):
+    node.run("backup", "now", status=None)
+    return list(node.backup.directory.glob("*/suspects/*"))
+
+
+def test_the_retention_marks_an_altered_page(roomy_node):
+    filled(roomy_node, "sized")
+    [page] = objects_with(roomy_node, 1, 0)
+    alter(page)
+    roomy_node.run("topic", "alter-config", "sized", "-c", f"retention.bytes={2 * MIB}")
+    eventually("the mark", lambda: is_marked(roomy_node))
+
+
+def test_the_search_for_failed_uploads_marks_an_altered_page(roomy_node):
+    filled(roomy_node, "twice")
+    [run], [page] = (objects_with(roomy_node, level, 0) for level in (0, 1))
+    # A failed upload has left this copy, for a point that has expired.
+    name, point, _ = run.name.rsplit("-", 2)
+    shutil.copy(run, run.with_name(f"{name}-{point}-{1:016x}"))
+    roomy_node.stop()
+    alter(page)
+    roomy_node.flags = [*roomy_node.backup.flags("1s"), "--backup-retention", "1s"]
+    roomy_node.start().ready()
+    eventually("the mark", lambda: is_marked(roomy_node))
 
 
 def test_a_trim_of_the_evicted_records_ends_the_loss_of_a_store(roomy_node):

@@ -331,7 +331,9 @@ impl World {
                 }
             }
             AgentEvent::ReadStable(id, lifetime, read) => {
-                if self.is_running(id, lifetime) {
+                if self.meets_corruption(&read) {
+                    read.fail_as_corrupt();
+                } else if self.is_running(id, lifetime) {
                     self.running(id).inputs.push(read.into_input());
                 }
             }

@@ -46,12 +46,18 @@ pub(super) enum HostRequest {
 }
 
 pub(in crate::nodes) struct StableRead {
-    group: GroupId,
-    query: FetchQuery,
+    pub(super) group: GroupId,
+    pub(super) query: FetchQuery,
     reply: Sender<Result<FetchPlan<Disk>, ShardError>>,
 }
 
 impl StableRead {
+    pub(super) fn fail_as_corrupt(self) {
+        let error = ShardError::Unreadable("a checksum differs".to_owned());
+        // The task may have ended.
+        let _ = self.reply.send(Err(error));
+    }
+
     pub(super) fn into_input(self) -> Input<Simulated> {
         let read = Read {
             group: self.group,

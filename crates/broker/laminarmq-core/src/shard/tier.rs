@@ -63,6 +63,11 @@ impl SecuredTier {
         tier.secured_end.max(end.unwrap_or_default())
     }
 
+    /// Whether it ends after this offset. Only a tier of the same generation still has its records.
+    pub fn extends_beyond(&self, offset: Offset) -> bool {
+        self.end > offset
+    }
+
     /// Whether a log whose tier has this revision has lost a later one, and must take that of the point.
     pub fn is_lost_in(&self, revision: u64) -> bool {
         self.revision > revision

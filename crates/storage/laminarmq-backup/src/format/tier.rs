@@ -231,15 +231,17 @@ pub(crate) fn decode_block(
     })
 }
 
+/// The offset after a batch of a decoded block.
+pub(crate) fn next_offset(batch: &Bytes) -> Offset {
+    let header = BatchHeader::parse(batch).expect("it was decoded");
+    Offset(header.next_offset().unsigned_abs())
+}
+
 /// Drops the batches after `end`. A restored partition may have other records at their offsets.
 pub(crate) fn clip_block(mut block: TierBlock, end: Offset) -> TierBlock {
     if block.offsets.end <= end {
         return block;
     }
-    let next_offset = |batch: &Bytes| {
-        let header = BatchHeader::parse(batch).expect("it was decoded");
-        Offset(header.next_offset().unsigned_abs())
-    };
     block.batches.retain(|batch| next_offset(batch) <= end);
     block.aborted.retain(|abort| abort.first_offset < end);
     // A block ends with a batch, which moves consumers past a gap.

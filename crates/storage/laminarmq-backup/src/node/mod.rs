@@ -24,6 +24,7 @@ mod point_checks;
 mod round;
 mod setbacks;
 mod tier_damage;
+mod tier_records;
 mod tier_round;
 mod tier_space;
 mod tier_trust;

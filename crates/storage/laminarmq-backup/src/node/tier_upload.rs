@@ -8,6 +8,7 @@ use super::host::TierRules;
 use super::messages::{Upload, Uploaded};
 use super::objects::Objects;
 use super::pace::Pace;
+use super::tier_records::TierRecords;
 use super::tier_writer::TierWriter;
 use crate::error::BackupError;
 use crate::history::folder::History;
@@ -56,6 +57,7 @@ struct TierUpload<'a> {
     /// Of the partitions that this node leads.
     reports: BTreeMap<GroupId, TierReport>,
     writers: &'a mut TierWriters,
+    records: TierRecords<'a>,
     objects: Objects<'a>,
     copied: BTreeMap<GroupId, Copied>,
     /// The partitions whose pages could not be written or committed.
@@ -91,6 +93,7 @@ pub(super) async fn run(
         rules,
         reports: BTreeMap::new(),
         writers,
+        records: TierRecords::new(agent, history, upload.point.saturating_sub(1), secured),
         objects: Objects::new(agent, history, point, pace),
         copied: BTreeMap::new(),
         stalled: BTreeSet::new(),
@@ -315,7 +318,13 @@ impl TierUpload<'_> {
         let writer = writer.or_insert_with(|| TierWriter::new(group, owner, report.next_offset));
         let (from, end) = (writer.end(), report.last_stable_offset);
         let result = writer
-            .copy(self.agent, &mut self.objects, end, self.deadline)
+            .copy(
+                self.agent,
+                &mut self.records,
+                &mut self.objects,
+                end,
+                self.deadline,
+            )
             .await;
         let copied = self.copied.entry(group).or_default();
         copied.last_pass_bytes = *result.as_ref().unwrap_or(&0);

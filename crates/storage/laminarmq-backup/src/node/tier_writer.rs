@@ -3,6 +3,7 @@
 use super::agent::Agent;
 use super::host::{Config, StableBatches};
 use super::objects::Objects;
+use super::tier_records::TierRecords;
 use crate::error::BackupError;
 use crate::format::block::TRAILER_BYTES_MAX;
 use crate::format::document;
@@ -116,6 +117,7 @@ impl TierWriter {
     pub(super) async fn copy(
         &mut self,
         agent: &Agent,
+        records: &mut TierRecords<'_>,
         objects: &mut Objects<'_>,
         end: Offset,
         deadline: Duration,
@@ -131,7 +133,9 @@ impl TierWriter {
                 content: objects.take_buffer(),
                 blocks: Vec::new(),
             };
-            let filled = self.fill(agent, &mut run, objects.block_bytes(), end).await;
+            let filled = self
+                .fill(agent, records, &mut run, objects.block_bytes(), end)
+                .await;
             bytes += run.content.len() as u64;
             is_exhausted = run.blocks.is_empty() || agent.host.now().mono >= deadline;
             if !run.blocks.is_empty() {
@@ -145,6 +149,7 @@ impl TierWriter {
     async fn fill(
         &self,
         agent: &Agent,
+        records: &mut TierRecords<'_>,
         run: &mut OpenRun,
         run_bytes: usize,
         end: Offset,
@@ -153,10 +158,7 @@ impl TierWriter {
         let mut next = self.end();
         while next < end && (run.blocks.is_empty() || run.content.len() + block_bytes <= run_bytes)
         {
-            let read = agent
-                .host
-                .read_stable(self.group, next, block_bytes as u64)
-                .await?;
+            let read = records.read(self.group, next, block_bytes as u64).await?;
             let Some(mut block) = summarize(&read, next, agent.host.now().wall_ms) else {
                 break;
             };

@@ -4,6 +4,7 @@ use laminarmq_backup::{BackupError, TierDamage};
 use laminarmq_replica::Offset;
 
 use crate::clock::Time;
+use crate::nodes::backups::host::StableRead;
 use crate::nodes::world::World;
 
 impl World {
@@ -45,5 +46,19 @@ impl World {
                 .pick(&[TierDamage::Missing, TierDamage::Altered]),
         };
         self.process(id).report_tier_damage(*group, error);
+        if let Some(tiers) = &mut self.tiers {
+            tiers.repaired_ends.insert(*group, tier.end);
+        }
+    }
+
+    /// Some reads of the records that a repair uploads again fail, so that the agent takes them from the earlier objects.
+    pub(in crate::nodes::backups) fn meets_corruption(&mut self, read: &StableRead) -> bool {
+        let tiers = self.tiers.as_ref();
+        let end = tiers.and_then(|tiers| tiers.repaired_ends.get(&read.group));
+        let is_corrupt = end.is_some_and(|end| read.query.offset < *end)
+            && !self.is_calm()
+            && self.random.per_mille(300);
+        self.counts.corrupt_repair_reads += u64::from(is_corrupt);
+        is_corrupt
     }
 }

@@ -23,7 +23,7 @@ use std::time::Duration;
 use laminarmq_backup::Catalog;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::Topic;
-use laminarmq_replica::{FetchPlan, GroupId};
+use laminarmq_replica::{FetchPlan, GroupId, Offset};
 
 use self::checks::Seen;
 use self::model::Model;
@@ -43,6 +43,8 @@ pub(in crate::nodes) struct Tiers {
     partitions: BTreeMap<PartitionKey, Followed>,
     /// The topics whose deletion was requested.
     deleted: BTreeSet<TopicId>,
+    /// The end of each tier when it last lost an object.
+    repaired_ends: BTreeMap<GroupId, Offset>,
     /// The latest time that any node may have used for retention.
     latest_ms: i64,
     /// Whether the store must keep its objects. Nothing protects those of a copy of the data directories.
@@ -108,6 +110,7 @@ impl Tiers {
             remote: Remote { store },
             partitions: BTreeMap::new(),
             deleted: BTreeSet::new(),
+            repaired_ends: BTreeMap::new(),
             latest_ms: 0,
             is_protected: true,
         }
