@@ -7,9 +7,7 @@ use laminarmq::{LogEnv, ReadError, poll_ready};
 use crate::derived::newest_checkpoint;
 use crate::kind::Effect;
 use crate::replica::{Replica, TrimProposed};
-use crate::{
-    LogIndex, LogStart, Offset, ProposeError, Term, Tier, TierChange, Token, TrimError, TrimTo,
-};
+use crate::{LogIndex, LogStart, Offset, ProposeError, Tier, TierChange, Token, TrimError, TrimTo};
 
 /// The committed tier of a partition, and how its log continues it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,18 +76,30 @@ impl<E: LogEnv> Replica<E> {
         latest.map_or_else(Arc::default, |tier| self.without_gap(tier))
     }
 
-    /// The position after the last local batch that begins before `end`.
+    /// The position after the last local batch that begins before `end`, or before lost entries that may have later records.
     fn position_after_tier(&self, end: Offset) -> Result<LogStart, ReadError> {
         if end <= self.start.offset {
             return Ok(self.start);
         }
-        let last = poll_ready(self.log().last_with_key_at_most(end.get() - 1))?;
-        let last = last.filter(|entry| entry.index >= self.start.index.get());
-        Ok(last.map_or(self.start, |entry| LogStart {
-            index: LogIndex(entry.index + 1),
-            prev_term: Term(entry.term),
+        let Some(last) = poll_ready(self.log().last_with_key_at_most(end.get() - 1))? else {
+            return Ok(self.start);
+        };
+        let store = self.consensus.store();
+        // Lost entries may have the key of the entry before them, and no term.
+        let lost = store.losses.range_at(last.index);
+        let index = match lost.filter(|lost| end < lost.offsets.end) {
+            Some(lost) => LogIndex(lost.entries.start),
+            None => LogIndex(last.index + 1),
+        };
+        if index <= self.start.index {
+            return Ok(self.start);
+        }
+        let prev_term = store.terms().get(LogIndex(index.get() - 1));
+        Ok(LogStart {
+            index,
+            prev_term: prev_term.expect("the log has the entry"),
             offset: end,
-        }))
+        })
     }
 
     /// As leader: proposes a change, unless the tier is not in the state that it expects. Returns whether it did. `token` is returned in

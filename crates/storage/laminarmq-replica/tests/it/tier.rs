@@ -1,6 +1,7 @@
 //! The two starts of a log with a tier: evictions, trims and crashes.
 
 use crate::common::{Group, Node, config};
+use laminarmq::{Part, poll_ready};
 use laminarmq_replica::{
     BatchSummary, FetchError, Flush, LogIndex, Offset, PageRef, ReplicaConfig, SEGMENT_BYTES_MIN,
     TierBlock, TierChange, TierExtension, TierOwner, TierSource, Token, TrimProposed, TrimTo,
@@ -179,6 +180,29 @@ fn log_that_has_lost_its_tier_takes_it_from_a_point() {
         assert_eq!(starts(&node), expected);
         assert!(!node.replica.change_tier(&change, Token(904)).unwrap());
     }
+}
+
+#[test]
+fn copy_beside_the_tier_needs_lost_entries_that_may_follow_it() {
+    let mut node = filled(Flush::Sync);
+    extend(&mut node);
+    node.settle();
+    let rest = |node: &Node| node.replica.committed_tier().unwrap().unwrap().rest;
+    let whole = rest(&node);
+    let log = node.replica.log();
+    let segment = log
+        .segments()
+        .find(|segment| whole.index.get() < segment.end_index)
+        .unwrap();
+    assert!(!segment.is_write);
+    assert!(poll_ready(log.entry(segment.base_index)).unwrap().key < TIER_END.get());
+    for part in [Part::Store, Part::Index] {
+        node.disk.set_file(segment.base_index, part, None);
+    }
+    node.restart_damaged();
+    node.settle();
+    assert_eq!(rest(&node).index, LogIndex(segment.base_index));
+    assert_eq!(rest(&node).prev_term, whole.prev_term);
 }
 
 #[test]
