@@ -1,32 +1,53 @@
 //! Queues the reports of damaged objects for the backup, which uploads the records again that are still local.
 
-use super::limits::{FAILURE_TIME, REMEMBERED_MAX};
-use super::position::Position;
-use laminarmq_backup::BackupError;
+use super::limits::{FAILURE_TIME, REPORTS_MAX};
+use futures_util::{StreamExt, stream};
+use laminarmq_backup::{Agent, BackupError};
 use laminarmq_broker_node::base::env::pause;
-use laminarmq_replica::Offset;
+use laminarmq_replica::{GroupId, Offset};
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::sync::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
-/// The errors of reads, by their positions.
-type Reports = BTreeMap<Position, BackupError>;
+pub(super) struct DamageReport {
+    /// The offset up to which the object is known to be unreadable.
+    pub(super) end: Offset,
+    pub(super) error: BackupError,
+}
+
+/// A partition has only the report that ends last, because earlier objects have no local records.
+type Reports = BTreeMap<GroupId, DamageReport>;
 
 #[derive(Default)]
-pub(super) struct DamageReports {
-    /// The errors that the backup has not taken note of yet.
+pub(crate) struct DamageReports {
+    /// Those that the backup has not taken note of yet.
     pending: Mutex<Reports>,
     added: Notify,
 }
 
 impl DamageReports {
-    pub(super) fn add(&self, position: Position, error: BackupError) {
-        self.keep(position, error);
+    pub(super) fn add(&self, group: GroupId, report: DamageReport) {
+        self.keep(group, report);
         self.added.notify_one();
     }
 
+    /// Passes the reports to the backup. It must not share a thread with the downloads, because the retries of many readers would delay
+    /// it while evictions continue.
+    pub(crate) async fn send(&self, agent: &Agent) -> Infallible {
+        let send_one = |(group, report): (GroupId, DamageReport)| async move {
+            if !agent.report_tier_damage(group, &report.error).await {
+                self.keep(group, report);
+            }
+        };
+        loop {
+            let reports = stream::iter(self.take().await);
+            reports.for_each_concurrent(REPORTS_MAX, send_one).await;
+        }
+    }
+
     /// Waits for a new report, or until the failed ones are due again, and returns all.
-    pub(super) async fn take(&self) -> Reports {
+    async fn take(&self) -> Reports {
         let has_failed = !self.pending().is_empty();
         tokio::select! {
             () = self.added.notified() => {}
@@ -35,17 +56,14 @@ impl DamageReports {
         std::mem::take(&mut *self.pending())
     }
 
-    /// Keeps a report that has failed for a later attempt. Beyond the limit, a partition still keeps its last one, because only that
-    /// object can also have local records.
-    pub(super) fn keep(&self, position: Position, error: BackupError) {
+    /// Keeps a report that has failed for a later attempt.
+    fn keep(&self, group: GroupId, report: DamageReport) {
         let mut pending = self.pending();
-        pending.insert(position, error);
-        let mut of_partition =
-            pending.range(position.at(Offset(0))..=position.at(Offset(u64::MAX)));
-        if pending.len() > REMEMBERED_MAX
-            && let (Some((&first, _)), Some(_)) = (of_partition.next(), of_partition.next())
+        if pending
+            .get(&group)
+            .is_none_or(|known| known.end <= report.end)
         {
-            pending.remove(&first);
+            pending.insert(group, report);
         }
     }
 
@@ -57,22 +75,18 @@ impl DamageReports {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use laminarmq_replica::GroupId;
 
     #[test]
-    fn full_queue_keeps_the_last_report_of_each_partition() {
-        let at = |group, offset| Position {
-            group: GroupId(group),
-            offset: Offset(offset),
-        };
+    fn each_partition_keeps_the_report_that_ends_last() {
         let reports = DamageReports::default();
-        let many = (0..2 * REMEMBERED_MAX as u64).map(|offset| at(1, offset));
-        for position in many.chain([at(2, 10), at(2, 30), at(2, 20)]) {
-            reports.add(position, BackupError::Missing(String::new()));
+        for (group, end) in [(1, 50), (2, 10), (2, 30), (2, 20)] {
+            let report = DamageReport {
+                end: Offset(end),
+                error: BackupError::Missing(String::new()),
+            };
+            reports.add(GroupId(group), report);
         }
-        let pending = reports.pending();
-        assert_eq!(pending.len(), REMEMBERED_MAX + 1);
-        let last = Vec::from_iter(pending.keys().rev().take(2).copied());
-        assert_eq!(last, [at(2, 30), at(1, 2 * REMEMBERED_MAX as u64 - 1)]);
+        let ends = Vec::from_iter(reports.pending().values().map(|report| report.end.get()));
+        assert_eq!(ends, [50, 30]);
     }
 }

@@ -42,7 +42,8 @@ impl Failure {
     }
 }
 
-/// Covers the damage of a partition for which the list had no room. Its readers retry, and each new failure would cause a check of all tiers.
+/// Covers failures of one partition for which the list had no room. Their readers retry, and each new failure would be logged, or cause a
+/// check of all tiers.
 struct Overflow {
     /// They may include intact records.
     offsets: Range<Offset>,
@@ -54,7 +55,8 @@ struct Overflow {
 pub(super) struct Failures {
     /// The oldest first. Their offsets do not overlap.
     list: Vec<Failure>,
-    overflows: BTreeMap<GroupId, Overflow>,
+    /// By partition, and by [`Failure::is_damage`].
+    overflows: BTreeMap<(GroupId, bool), Overflow>,
     /// The time of the last successful download, which has ended any earlier outage.
     succeeded_at: Option<Duration>,
 }
@@ -66,21 +68,24 @@ impl Failures {
         })
     }
 
-    /// Whether the last download of this position may have failed.
+    /// Whether the last download of this position has failed, or may have found damage.
     pub(super) fn may_include(&self, position: Position) -> bool {
-        let offsets = position.offset..position.offset.next();
-        self.at(position).is_some() || self.has_overflowed(position.group, &offsets)
+        let damage = self.overflows.get(&(position.group, true));
+        self.at(position).is_some()
+            || damage.is_some_and(|damage| damage.offsets.contains(&position.offset))
     }
 
-    fn has_overflowed(&self, group: GroupId, offsets: &Range<Offset>) -> bool {
-        let known = self.overflows.get(&group).map(|overflow| &overflow.offsets);
-        known.is_some_and(|known| known.start <= offsets.start && offsets.end <= known.end)
+    fn has_dropped(&self, failure: &Failure) -> bool {
+        let overflow = self.overflows.get(&(failure.group, failure.is_damage));
+        overflow.is_some_and(|Overflow { offsets, .. }| {
+            offsets.start <= failure.offsets.start && failure.offsets.end <= offsets.end
+        })
     }
 
     /// Returns whether its cause is new, and should be logged.
     pub(super) fn insert(&mut self, new: Failure) -> bool {
-        let is_known = self.list.iter().any(|known| known.has_cause_of(&new))
-            || (new.is_damage && self.has_overflowed(new.group, &new.offsets));
+        let is_known =
+            self.list.iter().any(|known| known.has_cause_of(&new)) || self.has_dropped(&new);
         // An outage does not show that a damaged object was repaired.
         let damage = self
             .list
@@ -103,18 +108,16 @@ impl Failures {
     fn make_room(&mut self, now: Duration) {
         let outage = self.list.iter().position(|known| !known.is_damage);
         let dropped = self.list.remove(outage.unwrap_or(0));
-        if dropped.is_damage {
-            // Damage of records that are evicted later is new.
-            let mut offsets = dropped.offsets.start..dropped.offsets.end.min(dropped.source.end);
-            if let Some(Overflow { offsets: known, .. }) = self.overflows.get(&dropped.group) {
-                offsets = offsets.start.min(known.start)..offsets.end.max(known.end);
-            }
-            let overflow = Overflow {
-                offsets,
-                dropped_at: now,
-            };
-            self.overflows.insert(dropped.group, overflow);
-        }
+        // Damage of records that are evicted later is new.
+        let offsets = dropped.offsets.start..dropped.offsets.end.min(dropped.source.end);
+        let overflow = self.overflows.entry((dropped.group, dropped.is_damage));
+        let overflow = overflow.or_insert_with(|| Overflow {
+            offsets: offsets.clone(),
+            dropped_at: now,
+        });
+        overflow.offsets.start = overflow.offsets.start.min(offsets.start);
+        overflow.offsets.end = overflow.offsets.end.max(offsets.end);
+        overflow.dropped_at = now;
     }
 
     pub(super) fn record_success(

@@ -9,6 +9,9 @@ pub(super) const REQUESTS_MAX: usize = 16;
 /// Maximum number of slow requests that are repeated at the same time.
 pub(super) const REPEATS_MAX: usize = 3;
 
+/// Maximum number of concurrent reports of damaged objects. Each makes one request at a time, with a descriptor of the backup.
+pub(super) const REPORTS_MAX: usize = 4;
+
 /// Maximum number of concurrent searches by time.
 pub const SEARCHES_MAX: usize = 8;
 const _: () = assert!(REQUESTS_MAX + REPEATS_MAX + SEARCHES_MAX <= TIER_DESCRIPTORS);

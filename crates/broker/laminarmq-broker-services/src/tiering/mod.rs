@@ -100,7 +100,7 @@ pub struct Tiering {
     changed: Notify,
     /// It is opened by the first read, since most nodes with a backup never need its threads.
     reader: Mutex<Option<Arc<TierReader>>>,
-    damage: DamageReports,
+    pub(crate) damage: DamageReports,
     searches: Semaphore,
     downloaded_bytes: AtomicU64,
     requests: AtomicU64,

@@ -1,5 +1,6 @@
 //! Searches a tier by time. The blocks go through the cache, where the fetch that usually follows finds them.
 
+use super::damage::DamageReport;
 use super::failures::Failure;
 use super::{Position, TOO_SLOW, Tiering, blocks_from, unavailable};
 use crate::NodeContext;
@@ -77,17 +78,17 @@ impl Tiering {
         };
         // Only the end of a damaged page is known.
         let offset = Offset(end.get().saturating_sub(1));
-        let position = Position { group, offset };
         let is_new = self.record_failure(Failure {
             group,
             offsets: offset..end,
             reason: error.to_string(),
             is_damage,
-            source: self.source(position, tier),
+            source: self.source(Position { group, offset }, tier),
             tried_at: self.env.monotonic(),
         });
         if is_new && is_damage {
-            self.damage.add(position, error.clone());
+            let error = error.clone();
+            self.damage.add(group, DamageReport { end, error });
         }
         unavailable(&error.to_string())
     }

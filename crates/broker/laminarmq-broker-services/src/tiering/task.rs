@@ -1,12 +1,13 @@
 //! Makes the requests that the cache asks for. It has a thread of its own, because it also decrypts the blocks.
 
 use super::cache::{Finding, Request};
+use super::damage::DamageReport;
 use super::limits::{
     LATENCY_AT_START, REPEAT_DELAY_MIN, REPEAT_FACTOR, REPEATS_MAX, REQUEST_TIME_MAX,
     REQUEST_TIME_PER_MIB, TICK,
 };
 use super::{OpenReaderError, Position, TOO_SLOW, Tiering, disk_room};
-use crate::{NodeContext, backup};
+use crate::NodeContext;
 use futures_util::StreamExt;
 use futures_util::future::Either;
 use futures_util::stream::FuturesUnordered;
@@ -32,24 +33,8 @@ pub fn run(node: Arc<NodeContext>) -> Work {
             _ = stopping.wait_for(|stop| *stop) => {}
             never = downloader.run() => match never {},
             never = disk_room::keep(&node) => match never {},
-            never = report_damage(&node) => match never {},
         }
     })
-}
-
-async fn report_damage(node: &NodeContext) -> Infallible {
-    let reports = &node.tiering.damage;
-    loop {
-        for (position, error) in reports.take().await {
-            let is_noted = match backup::agent(node) {
-                Ok(agent) => agent.report_tier_damage(position.group, &error).await,
-                Err(_) => false,
-            };
-            if !is_noted {
-                reports.keep(position, error);
-            }
-        }
-    }
 }
 
 /// Why a request has failed.
@@ -247,10 +232,12 @@ impl<'a> Downloader<'a> {
             tiering.log_failure(position, &reason);
         }
         if finding != Finding::Known
-            && damage_end.is_some()
+            && let Some(end) = damage_end
             && let RequestError::Backup(error) = error
         {
-            tiering.damage.add(position, error);
+            tiering
+                .damage
+                .add(position.group, DamageReport { end, error });
         }
         tiering.wake(position.group, position.offset..);
     }

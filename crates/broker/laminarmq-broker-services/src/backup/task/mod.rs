@@ -108,6 +108,7 @@ async fn take_part(node: &NodeContext, agent: &Arc<Agent>) {
         never = run_holds(agent) => match never {},
         never = follow_delay(node, &backup.disk, agent) => match never {},
         never = deletions::report(node, agent) => match never {},
+        never = node.tiering.damage.send(agent) => match never {},
         never = run_tiers(agent) => match never {},
         never = run_leader(agent) => match never {},
         never = run_uploads(agent) => match never {},

@@ -324,9 +324,18 @@ fn retries_find_nothing_new_in_more_damage_than_is_remembered() {
         }
         bench.now += RETRY_DELAY;
     }
+    assert!(bench.cache.failures.at(at(1, 0)).is_none());
+    assert!(bench.cache.failures.may_include(at(1, 0)));
     // These may have local records.
     for position in [at(1, blocks * OFFSETS), at(3, 0)] {
         assert_eq!(bench.read_damaged(position), Finding::New);
+    }
+    for finding in [Finding::New, Finding::Known] {
+        for position in [at(4, 0), at(5, 0)] {
+            bench.find(position);
+            bench.begin();
+            assert_eq!(bench.fail(position, None), finding);
+        }
     }
     bench.cache.expire(bench.now + FAILURE_TIME, |_| None);
     assert!(bench.cache.is_empty());
