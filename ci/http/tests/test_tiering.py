@@ -430,18 +430,40 @@ def test_local_rest_of_a_damaged_upload_is_uploaded_again_and_no_record_is_delet
     healthy([roomy_node])
 
 
+def local_start_after_a_round(node, topic):
+    node.run("backup", "now", status=None)
+    return offset(node, topic, EARLIEST_LOCAL)
+
+
+def segments_of(node, topic):
+    return sorted(node.directory.glob(f"data/topics/{topic}-0/*.log"))
+
+
 def corrupt_records(node, topic, records):
-    """The node must be stopped."""
-    for segment in node.directory.glob(f"data/topics/{topic}-0/*.log"):
+    for segment in segments_of(node, topic):
         content = bytearray(segment.read_bytes())
         for position in filter(lambda position: position >= 0, map(content.find, records)):
             content[position] ^= 1
         segment.write_bytes(content)
 
 
-@pytest.mark.parametrize("corrupt", [slice(100, 101), slice(0, 100)], ids=["one record", "the first records"])
-@pytest.mark.parametrize("lost_run", ["partly evicted", "local"])
-def test_a_repair_takes_corrupt_local_records_from_the_objects_that_it_replaces(roomy_node, lost_run, corrupt):
+def erase_segment(node, topic, records):
+    """Without its headers and its index, even the number of its batches is unknown."""
+    [segment] = (path for path in segments_of(node, topic) if records[0] in path.read_bytes())
+    for path in segment.parent.glob(f"{segment.stem}.*"):
+        path.write_bytes(bytes(path.stat().st_size))
+
+
+@pytest.mark.parametrize(
+    ("lost_run", "corrupt", "records", "config"),
+    [
+        ("partly evicted", corrupt_records, slice(100, 101), "remote.log.copy.disable=false"),
+        ("partly evicted", erase_segment, slice(100, 101), "remote.log.copy.disable=true"),
+        ("local", corrupt_records, slice(0, 100), "remote.log.copy.disable=false"),
+    ],
+    ids=["one record", "a segment without uploads", "the first records"],
+)
+def test_a_repair_takes_corrupt_local_records_from_the_objects_that_it_replaces(roomy_node, lost_run, corrupt, records, config):
     if lost_run == "local":
         roomy_node.create("rest", configs=TIERED)
         written, local_start = write(roomy_node, "rest", 64), 0
@@ -450,20 +472,38 @@ def test_a_repair_takes_corrupt_local_records_from_the_objects_that_it_replaces(
         written, local_start = partly_evicted(roomy_node, "rest")
     later = write(roomy_node, "rest", 256)
     roomy_node.run("backup", "now")
+    roomy_node.run("topic", "alter-config", "rest", "-c", config)
     roomy_node.stop()
-    corrupt_records(roomy_node, "rest", later[corrupt])
+    corrupt(roomy_node, "rest", later[records])
     [lost] = objects_with(roomy_node, 0, local_start)
     original = lost.read_bytes()
     lost.unlink()
     roomy_node.start().ready()
 
-    written += later + write(roomy_node, "rest", 128)
-    beyond = len(written) - 128
-    eventually("the eviction", lambda: roomy_node.run("backup", "now", status=None) and offset(roomy_node, "rest", EARLIEST_LOCAL) > beyond)
+    # The corruption causes the eviction.
+    beyond = len(written) + records.stop
+    eventually("the eviction", lambda: local_start_after_a_round(roomy_node, "rest") > beyond)
     if local_start > 0:
         lost.write_bytes(original)
-    assert read_values(roomy_node, "rest") == written
+    assert read_values(roomy_node, "rest") == written + later
     eventually("health", lambda: roomy_node.run("backup", "now") and roomy_node.get("cluster")["healthy"])
+
+
+def test_a_repair_that_lacks_both_copies_of_a_record_ends_once_its_object_is_back(roomy_node):
+    written, local_start = partly_evicted(roomy_node, "rest")
+    roomy_node.stop()
+    corrupt_records(roomy_node, "rest", [written[local_start + 10]])
+    [lost] = objects_with(roomy_node, 0, local_start + 10)
+    original = lost.read_bytes()
+    lost.unlink()
+    roomy_node.start().ready()
+    eventually("the repair", lambda: "is under repair" in roomy_node.run("backup", "now", status=None).stderr)
+    assert "discard-corrupt" in roomy_node.run("cluster", "health", status=1).stdout
+    assert "is under repair" in roomy_node.run("backup", "restart", "--yes", status=1).stderr
+
+    lost.write_bytes(original)
+    eventually("health", lambda: roomy_node.run("backup", "now", status=None) and roomy_node.get("cluster")["healthy"])
+    assert read_values(roomy_node, "rest") == written
 
 
 def is_marked(node):
@@ -537,15 +577,23 @@ def test_a_missing_local_object_is_uploaded_again_behind_an_evicted_one(roomy_no
     eventually("a new upload", lambda: roomy_node.run("backup", "now", status=None) and runs_of(roomy_node) - known)
 
 
-def test_a_corrupt_local_batch_is_read_from_the_tier(roomy_node):
-    roomy_node.create("corrupt", configs=TIERED)
-    written = write(roomy_node, "corrupt", 256)
-    roomy_node.run("backup", "now")
-    roomy_node.stop()
-    alter(sorted(roomy_node.directory.glob("data/topics/corrupt-0/*.log"))[1])
-    roomy_node.start().ready()
-    assert read_values(roomy_node, "corrupt") == written
-    healthy([roomy_node])
+@pytest.mark.parametrize("size", [1, 3])
+def test_a_batch_that_is_corrupt_on_all_disks_is_read_from_the_tier(tmp_path, size):
+    (tmp_path / "disk").mkdir()
+    with small_disk(tmp_path / "disk", "size=512m") as disk, cluster(disk, size, Backup(tmp_path).flags()) as nodes:
+        nodes[0].create("corrupt", configs=TIERED)
+        written = write(nodes[0], "corrupt", 256)
+        healthy(nodes)
+        nodes[0].run("backup", "now")
+        for node in nodes:
+            node.kill()
+        for node in nodes:
+            corrupt_records(node, "corrupt", [written[100]])
+            node.start()
+        for node in nodes:
+            node.ready()
+        assert read_values(nodes[0], "corrupt") == written
+        healthy(nodes)
 
 
 def test_a_batch_of_20_mib_is_read_from_the_tier(node):

@@ -102,7 +102,9 @@ fn plan(listed: &[Listed]) -> Page {
             Loss::Majority => {
                 "most replicas have lost files, and the latest records may be missing"
             }
-            Loss::End => "the latest records may be missing, and the others are kept",
+            Loss::End => {
+                "the latest records may be missing, and the others are kept, except those of damaged objects in a tier"
+            }
         };
         let noun = match lost.partitions.len() {
             1 => "partition",

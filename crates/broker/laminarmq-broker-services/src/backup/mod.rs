@@ -142,6 +142,11 @@ async fn restart(
                 "the backup has not moved to this location yet, and does so by itself if the location has the objects of the tiered topics; see `laminarmq backup status`",
             ));
         }
+        _ if agent.has_unfinished_repair().await => {
+            return Err(ControlError::refused(
+                "a tier is under repair, and may need records from the present history; run `laminarmq backup now` first",
+            ));
+        }
         _ => agent
             .restart()
             .await

@@ -2,13 +2,13 @@
 
 use super::backup::{BackupInput, ShardRequest};
 use super::test_cluster::{LONG, TestCluster};
-use super::tests::{ONE, QUORUM};
+use super::tests::{ONE, QUORUM, read};
 use super::tier::{CheckedTiers, Eviction, LocalRetention, TierCheck};
 use super::*;
 use crate::ids::NodeId;
 use crate::space::Level;
 use laminarmq_replica::{
-    BatchSummary, Offset, PageRef, TierChange, TierExtension, TierOwner, TierSource,
+    BatchSummary, Offset, PageRef, Tier, TierChange, TierExtension, TierOwner, TierSource,
 };
 use std::time::Duration;
 
@@ -144,6 +144,27 @@ fn idle_partition_publishes_evictable_bytes_after_a_check() {
     };
     assert_eq!(evictable_after(TierCheck::Needed), 0);
     assert!(evictable_after(TierCheck::passed()) > 0);
+}
+
+#[test]
+fn log_that_has_lost_its_tier_serves_only_later_offsets() {
+    let mut cluster = tiered_cluster();
+    let present = cluster.replica(1).tier().unwrap();
+    let later = tier::SecuredTier::of(&Tier {
+        revision: present.revision + 1,
+        end: Offset(50),
+        ..Tier::default()
+    });
+    ask_leader(
+        &mut cluster,
+        ShardRequest::SecureTiers([(ONE, later)].into()),
+    );
+    cluster.input(1, read(ONE, 49, None, 1));
+    cluster.input(1, read(ONE, 50, None, 2));
+    assert!(matches!(
+        cluster.answers[..],
+        [(1, Err(ShardError::NotAvailable)), (2, Ok(1..))]
+    ));
 }
 
 #[test]

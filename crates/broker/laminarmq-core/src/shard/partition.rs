@@ -270,6 +270,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         self.queue_capacity = queue
             .map(|name| Box::new(QueueCapacity::new(name, rules.bytes, budget, &self.replica)));
         self.set_local_retention(rules.local);
+        self.evict_if_corrupt(token);
         if self.replica.is_damaged() && !self.replica.is_only_member() {
             // The timestamps of lost records are unknown until they are repaired.
             let result = Ok(self.replica.start_offset());
@@ -277,7 +278,6 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
         let segments: Vec<_> = self.replica.log().segments().collect();
         let since = self.observed.update(&segments, time.steady);
-        self.evict_if_corrupt(token);
         self.apply_local_retention(&segments, time, since, token);
         // Outcomes must not push records out.
         let outcome_bytes = self.replica.outcome_bytes_from(self.replica.start_index());
@@ -360,7 +360,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             {
                 replica.fetch(read.query).map_err(|_| ShardError::NotLeader)
             }
-            Ok(()) if !is_local => {
+            Ok(()) if !is_local || self.has_lost_tier_with(read.query.offset) => {
                 self.check_tier_is_known()?;
                 Ok(replica.fetch(read.query)?)
             }

@@ -3,6 +3,7 @@
 use laminarmq_replica::{GroupId, Offset, Tier};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// The limits for the local records of a tiered partition. `None`: only the free space limits them.
@@ -63,9 +64,14 @@ impl SecuredTier {
         tier.secured_end.max(end.unwrap_or_default())
     }
 
-    /// Whether it ends after this offset. Only a tier of the same generation still has its records.
-    pub fn extends_beyond(&self, offset: Offset) -> bool {
+    pub(super) fn extends_beyond(&self, offset: Offset) -> bool {
         self.end > offset
+    }
+
+    /// Its end, if a repair has dropped records before that from the present tier. `untiered` are the offsets of the log that follow
+    /// the present tier.
+    pub fn repair_end(&self, untiered: Range<Offset>) -> Option<Offset> {
+        (untiered.start < self.end && self.end <= untiered.end).then_some(self.end)
     }
 
     /// Whether a log whose tier has this revision has lost a later one, and must take that of the point.
@@ -155,4 +161,11 @@ pub struct TierReport {
     /// Whether the [`TierCheck`] allows no eviction.
     #[serde(default)]
     pub has_only_copy: bool,
+}
+
+impl TierReport {
+    /// The offsets that the tier can take.
+    pub fn untiered(&self) -> Range<Offset> {
+        self.next_offset..self.last_stable_offset
+    }
 }

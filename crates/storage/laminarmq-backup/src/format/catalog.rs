@@ -190,6 +190,14 @@ impl Catalog {
             .map(|(group, tier)| (*group, tier))
     }
 
+    /// With the detached ones.
+    pub(crate) fn into_tiers(self) -> BTreeMap<GroupId, Arc<Tier>> {
+        let tiers = self.tiers_by_group();
+        tiers
+            .map(|(group, tier)| (group, Arc::clone(tier)))
+            .collect()
+    }
+
     /// The topic id and the number of each partition, with its log unless that is missing.
     pub(crate) fn partitions(&self) -> impl Iterator<Item = (([u8; 16], u32), Option<&Log>)> {
         self.topics.values().flat_map(move |topic| {

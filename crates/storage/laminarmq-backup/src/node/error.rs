@@ -65,6 +65,10 @@ pub(super) enum Shortfall {
         "the tier of {0} has not taken its new records, because its leader has changed or cannot commit; see `laminarmq cluster health`"
     )]
     TierBehind(LogName),
+    #[error(
+        "the tier of {0} is under repair, and has not taken its records again; if this lasts, see `laminarmq cluster health` for corrupt segments"
+    )]
+    TierUnderRepair(LogName),
     #[error("node {0} has stopped or was unreachable during its upload")]
     NodeLost(NodeId),
     #[error("node {node} cannot upload: {error}")]
@@ -111,6 +115,7 @@ impl Shortfall {
                 ..
             }
             | Self::TierBehind(LogName::Partition { topic, .. })
+            | Self::TierUnderRepair(LogName::Partition { topic, .. })
             | Self::NoLeader(LogName::Partition { topic, .. }) => {
                 ErrorSubject::Topic(topic.clone())
             }

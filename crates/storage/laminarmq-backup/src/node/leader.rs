@@ -70,7 +70,7 @@ struct Leader<'a> {
     retry_pause: Duration,
     /// Whether the last round has written a complete point. Other rounds, and earlier leaders, may leave unused objects.
     was_complete: bool,
-    /// The number of consecutive rounds whose points are partial because a log could not be read.
+    /// The number of consecutive rounds whose points are partial because a log could not be read, or its tier was under repair.
     unreadable_rounds: u32,
     /// The number of entries that the last round has left, if it was catching up.
     backlog: Option<u64>,
@@ -123,12 +123,13 @@ impl<'a> Leader<'a> {
     }
 
     /// Gives the result to the tickets up to `issued`. An eviction, a trim or the deletion of a topic can remove entries between the cut
-    /// and their upload. The next cut does without them, so the tickets then stay pending, which starts the next round at once.
+    /// and their upload, and a repair can begin just before the cut. The next round gets past that, so the tickets then stay pending, which
+    /// starts it at once.
     fn serve_demands(&mut self, issued: u64, result: &RoundResult) {
         self.unreadable_rounds = match result {
-            Ok(Completeness::Partial(Shortfall::Unreadable { .. })) => {
-                self.unreadable_rounds.saturating_add(1)
-            }
+            Ok(Completeness::Partial(
+                Shortfall::Unreadable { .. } | Shortfall::TierUnderRepair(_),
+            )) => self.unreadable_rounds.saturating_add(1),
             _ => 0,
         };
         if (1..=UNREADABLE_ROUNDS_MAX).contains(&self.unreadable_rounds) {

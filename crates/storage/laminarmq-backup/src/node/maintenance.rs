@@ -391,8 +391,11 @@ impl Check<'_> {
         let reports = reports_of_leaders(self.agent, losses.keys().copied().collect()).await;
         let (mut repairs, mut awaited) = (Vec::new(), None);
         for (group, losses) in losses {
-            // Without a leader, the next check tries again.
-            let (Some(tier), Some(report)) = (catalog.tier_of(*group), reports.get(group)) else {
+            // The next check tries again if the log has no leader, or must first get its tier back.
+            let tiers = catalog.tier_of(*group).zip(reports.get(group));
+            let Some((tier, report)) =
+                tiers.filter(|(tier, report)| tier.revision <= report.tier.revision)
+            else {
                 awaited = awaited.or(losses.first());
                 continue;
             };

@@ -4,10 +4,12 @@
 use super::agent::Agent;
 use super::maintenance::own_history;
 use super::messages::Request;
+use super::tier_round::reports_of_leaders;
 use crate::error::{BackupError, TierDamage};
 use crate::format::names::TierSuspect;
+use laminarmq_core::shard::tier::TierCheck;
 use laminarmq_replica::GroupId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::MutexGuard;
 
 impl Agent {
@@ -27,6 +29,21 @@ impl Agent {
             Some(leader) => self.ask::<()>(leader, &Request::CheckTiers).await.is_some(),
             None => false,
         }
+    }
+
+    /// Whether a repair may need a tier of the last point, which a new history would lack. It is false while the store is in doubt,
+    /// because only a new history may end that.
+    pub async fn has_unfinished_repair(&self) -> bool {
+        let groups = BTreeSet::from_iter(self.host.layout().tiers.into_keys());
+        if groups.is_empty() || self.status().tier_check == TierCheck::Needed {
+            return false;
+        }
+        let reports = reports_of_leaders(self, groups.clone()).await;
+        let heard = self.heard.borrow();
+        groups.iter().any(|group| {
+            let tiers = heard.tiers.get(group).zip(reports.get(group));
+            tiers.is_some_and(|(secured, report)| secured.repair_end(report.untiered()).is_some())
+        })
     }
 
     /// Reports those errors of the retention that the last round did not have.

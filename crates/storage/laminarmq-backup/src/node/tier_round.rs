@@ -12,10 +12,11 @@ use crate::limits::AGENT_PAGE_CACHE_BYTES;
 use crate::tier::reader::TierReader;
 use futures_util::future::join_all;
 use laminarmq_core::ids::NodeId;
-use laminarmq_core::shard::backup::{ShardAnswer, ShardRequest};
-use laminarmq_core::shard::tier::TierReport;
-use laminarmq_replica::{GroupId, Offset, TierChange};
+use laminarmq_core::shard::backup::{Bounds, ShardAnswer, ShardRequest};
+use laminarmq_core::shard::tier::{SecuredTier, TierReport};
+use laminarmq_replica::{GroupId, Offset, Tier, TierChange};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The backup copies up to this number of runs of a log whose tier has failed to take them.
 const DUPLICATED_RUNS_MAX: u64 = 4;
@@ -121,7 +122,8 @@ pub(super) async fn check_new_location(agent: &Agent) -> Result<(), RoundError> 
 }
 
 impl TierUploads {
-    /// A log waits if its tier will take most of its new records. So does one that has lost its tier, which gets that of the catalog.
+    /// A log waits if its tier will take most of its new records, or is under repair. So does one that has lost its tier, which gets
+    /// that of the catalog.
     pub(super) async fn postpone(
         mut self,
         agent: &Agent,
@@ -132,33 +134,33 @@ impl TierUploads {
         let mut recoveries = BTreeMap::<NodeId, Vec<_>>::new();
         for (group, (node, report)) in &cut.reports {
             let revision = report.tier.as_ref().map_or(0, |tier| tier.revision);
-            let known = catalog.tier_of(*group).cloned();
-            let is_copied = cut
-                .layout
-                .tiers
-                .get(group)
-                .is_some_and(|rules| rules.is_copied);
+            let (known, rules) = (catalog.tier_of(*group), cut.layout.tiers.get(group));
             let is_large =
                 report.bounds.bytes > DUPLICATED_RUNS_MAX * agent.config.block_bytes as u64;
-            if let Some(known) = known.filter(|known| known.revision > revision) {
+            let is_behind = rules.is_some_and(|rules| rules.is_copied)
+                && is_large
+                && !self.current.contains(group);
+            let cause = if let Some(known) = known.filter(|known| known.revision > revision) {
                 tracing::warn!(
                     partition = %cut.layout.name_of(*group),
                     "a partition has lost the list of its tiered records; taking it from the last restore point"
                 );
-                recoveries
-                    .entry(*node)
-                    .or_default()
-                    .push((*group, TierChange::Recover(known)));
-            } else if !is_copied || !is_large || self.current.contains(group) {
+                let recovery = (*group, TierChange::Recover(Arc::clone(known)));
+                recoveries.entry(*node).or_default().push(recovery);
+                Shortfall::TierBehind
+            } else if rules.is_some()
+                && known.is_some_and(|known| is_under_repair(known, &report.bounds))
+            {
+                Shortfall::TierUnderRepair
+            } else if is_behind {
+                Shortfall::TierBehind
+            } else {
                 continue;
-            }
-            postponed.groups.insert(*group);
-            let behind = || {
-                (!self.growing.contains(group))
-                    .then(|| Shortfall::TierBehind(cut.layout.name_of(*group)))
             };
+            postponed.groups.insert(*group);
+            let own = || (!self.growing.contains(group)).then(|| cause(cut.layout.name_of(*group)));
             if !postponed.shortfalls.contains_key(node) {
-                let shortfall = self.shortfalls.remove(node).or_else(behind);
+                let shortfall = self.shortfalls.remove(node).or_else(own);
                 postponed
                     .shortfalls
                     .extend(shortfall.map(|shortfall| (*node, shortfall)));
@@ -172,4 +174,10 @@ impl TierUploads {
         }
         postponed
     }
+}
+
+/// Whether the tier of the log lacks records of the `known` one. That must stay in the points, because the log may be corrupt there.
+fn is_under_repair(known: &Tier, bounds: &Bounds) -> bool {
+    let untiered = bounds.start.offset..bounds.end.offset;
+    SecuredTier::of(known).repair_end(untiered).is_some()
 }

@@ -93,7 +93,7 @@ pub(super) async fn run(
         rules,
         reports: BTreeMap::new(),
         writers,
-        records: TierRecords::new(agent, history, upload.point.saturating_sub(1), secured),
+        records: TierRecords::new(agent, history, upload.point.saturating_sub(1)),
         objects: Objects::new(agent, history, point, pace),
         copied: BTreeMap::new(),
         stalled: BTreeSet::new(),
@@ -162,6 +162,19 @@ impl TierUpload<'_> {
         self.secured.get(&group).copied().unwrap_or_default()
     }
 
+    /// The offset up to which a tier takes records. One that must not grow still gets back what a repair has dropped.
+    fn upload_end(&self, group: GroupId) -> Offset {
+        match self.rules[&group].is_copied {
+            true => self.reports[&group].last_stable_offset,
+            false => self
+                .records
+                .repair_ends
+                .get(&group)
+                .copied()
+                .unwrap_or_default(),
+        }
+    }
+
     /// Asks the shards again, and forgets the uploads that were committed or no longer fit.
     async fn refresh(&mut self) {
         let mut reports = self
@@ -173,14 +186,17 @@ impl TierUpload<'_> {
             let is_lost = self.secured(*group).is_lost_in(report.tier.revision);
             report.leads && !is_lost && self.rules.contains_key(group)
         });
+        let repair_ends = reports.iter().filter_map(|(group, report)| {
+            Some((*group, self.secured(*group).repair_end(report.untiered())?))
+        });
+        self.records.repair_ends = repair_ends.collect();
         self.reports = reports;
         let mut writers = std::mem::take(self.writers);
         writers.retain(|group, writer| {
-            let report = self
-                .reports
-                .get(group)
-                .filter(|_| self.rules[group].is_copied);
-            report.is_some_and(|report| writer.continues(self.owner(*group), report))
+            self.reports.get(group).is_some_and(|report| {
+                self.upload_end(*group) > report.next_offset
+                    && writer.continues(self.owner(*group), report)
+            })
         });
         *self.writers = writers;
     }
@@ -284,7 +300,7 @@ impl TierUpload<'_> {
             &self.rules[&group],
             &self.reports[&group],
         );
-        if !rules.is_copied || report.last_stable_offset <= report.next_offset {
+        if self.upload_end(group) <= report.next_offset {
             return false;
         }
         let bytes_min = match self.upload.is_demanded {
@@ -309,14 +325,16 @@ impl TierUpload<'_> {
             || report.has_pending_segment
             || report.tier.pages.last().is_none_or(is_old)
             || self.writers.contains_key(&group)
+            || self.records.repair_ends.contains_key(&group)
     }
 
     /// Uploads the stable records of a partition. Returns false if it has stopped before their end, and can continue.
     async fn copy(&mut self, group: GroupId) -> bool {
         let (owner, report) = (self.owner(group), &self.reports[&group]);
+        let end = self.upload_end(group);
         let writer = self.writers.entry(group);
         let writer = writer.or_insert_with(|| TierWriter::new(group, owner, report.next_offset));
-        let (from, end) = (writer.end(), report.last_stable_offset);
+        let from = writer.end();
         let result = writer
             .copy(
                 self.agent,
@@ -354,7 +372,7 @@ impl TierUpload<'_> {
             .writers
             .get(&group)
             .map_or(report.next_offset, TierWriter::end);
-        let offsets = report.last_stable_offset.get().saturating_sub(next.get());
+        let offsets = self.upload_end(group).get().saturating_sub(next.get());
         let bytes = offsets.saturating_mul(copied.bytes) / copied.offsets.max(1);
         let is_shrinking = bytes < copied.last_pass_bytes / 4 * 3;
         bytes >= (config.run_bytes_min() as u64).max(copied.bytes / NEGLIGIBLE_PART)

@@ -123,12 +123,7 @@ impl<'a> Writer<'a> {
         let earlier = (1..self.head.summary.number).rev().take(CHAIN_POINTS_MAX);
         for number in earlier.filter(|_| self.agent.host.has_tiered_topics()) {
             match self.history.load(number).await {
-                Ok(point) => {
-                    let tiers = point.catalog.tiers_by_group();
-                    return Ok(tiers
-                        .map(|(group, tier)| (group, Arc::clone(tier)))
-                        .collect());
-                }
+                Ok(point) => return Ok(point.catalog.into_tiers()),
                 Err(error) if error.is_damage() => {}
                 Err(error) => return Err(error),
             }

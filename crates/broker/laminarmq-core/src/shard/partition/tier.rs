@@ -11,7 +11,7 @@ use crate::shard::tier::{
 use crate::shard::watched_trims::TrimCause;
 use crate::shard::{Retention, ShardError, ShardTypeConfig};
 use laminarmq::SegmentInfo;
-use laminarmq_replica::{LogIndex, Offset, TierChange, Token, TrimProposed, TrimTo};
+use laminarmq_replica::{Damage, LogIndex, Offset, TierChange, Token, TrimProposed, TrimTo};
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// Returns whether that is news.
@@ -67,6 +67,12 @@ impl<O: ShardTypeConfig> Partition<O> {
             return Err(ShardError::NotAvailable);
         }
         Ok(())
+    }
+
+    /// Whether the log has lost a tier that the last point has for this offset. It may then have a gap in the place of those records.
+    pub(super) fn has_lost_tier_with(&self, offset: Offset) -> bool {
+        let secured = self.secured();
+        secured.extends_beyond(offset) && secured.is_lost_in(self.replica.tier_revision())
     }
 
     /// The first entry that must stay on the disk. `None`: nothing may be evicted.
@@ -238,7 +244,8 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     /// Lets consumers read the tier in place of corrupt local records, which no other replica can repair.
     pub(super) fn evict_if_corrupt(&mut self, token: &mut Token) {
-        if self.replica.is_damaged() && self.replica.is_only_member() {
+        let has_no_copy = |damage: Damage| damage.has_no_copy || self.replica.is_only_member();
+        if self.replica.damage().is_some_and(has_no_copy) {
             self.evict_before(LogIndex(u64::MAX), token);
         }
     }
