@@ -431,8 +431,10 @@ def test_local_rest_of_a_damaged_upload_is_uploaded_again_and_no_record_is_delet
 
 
 def local_start_after_a_round(node, topic):
+    """It is -1 while a corrupt replica is opened again."""
     node.run("backup", "now", status=None)
-    return offset(node, topic, EARLIEST_LOCAL)
+    error, found = wire.Connection(node, None).list_offset(topic, EARLIEST_LOCAL)
+    return -1 if error else found
 
 
 def segments_of(node, topic):
@@ -440,11 +442,14 @@ def segments_of(node, topic):
 
 
 def corrupt_records(node, topic, records):
+    count = 0
     for segment in segments_of(node, topic):
         content = bytearray(segment.read_bytes())
         for position in filter(lambda position: position >= 0, map(content.find, records)):
             content[position] ^= 1
+            count += 1
         segment.write_bytes(content)
+    assert count == len(records)
 
 
 def erase_segment(node, topic, records):
@@ -498,7 +503,7 @@ def test_a_repair_that_lacks_both_copies_of_a_record_ends_once_its_object_is_bac
     lost.unlink()
     roomy_node.start().ready()
     eventually("the repair", lambda: "is under repair" in roomy_node.run("backup", "now", status=None).stderr)
-    assert "discard-corrupt" in roomy_node.run("cluster", "health", status=1).stdout
+    eventually("the advice", lambda: "discard-corrupt" in roomy_node.run("cluster", "health", status=1).stdout)
     assert "is under repair" in roomy_node.run("backup", "restart", "--yes", status=1).stderr
 
     lost.write_bytes(original)
@@ -586,7 +591,7 @@ def test_a_batch_that_is_corrupt_on_all_disks_is_read_from_the_tier(tmp_path, si
         healthy(nodes)
         nodes[0].run("backup", "now")
         for node in nodes:
-            node.kill()
+            node.stop()
         for node in nodes:
             corrupt_records(node, "corrupt", [written[100]])
             node.start()

@@ -144,7 +144,7 @@ async fn restart(
         }
         _ if agent.has_unfinished_repair().await => {
             return Err(ControlError::refused(
-                "a tier is under repair, and may need records from the present history; run `laminarmq backup now` first",
+                "a tier is under repair, or its leader does not respond, and it may need records from the present history; run `laminarmq backup now` first",
             ));
         }
         _ => agent

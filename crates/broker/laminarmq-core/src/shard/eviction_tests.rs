@@ -165,6 +165,10 @@ fn log_that_has_lost_its_tier_serves_only_later_offsets() {
         cluster.answers[..],
         [(1, Err(ShardError::NotAvailable)), (2, Ok(1..))]
     ));
+    // A new history has no tier to give back.
+    ask_leader(&mut cluster, ShardRequest::SecureTiers([].into()));
+    cluster.input(1, read(ONE, 49, None, 3));
+    assert!(matches!(cluster.answers[2..], [(3, Ok(1..))]));
 }
 
 #[test]

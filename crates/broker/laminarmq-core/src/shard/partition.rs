@@ -346,8 +346,9 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     pub(super) fn read(&self, read: &Read) -> Result<FetchPlan<O::Env>, ShardError> {
         let replica = &self.replica;
-        let is_local =
-            read.query.offset >= replica.local_start_offset() || replica.has_state_machine();
+        let offset = read.query.offset;
+        let is_local = (offset >= replica.local_start_offset() && !self.has_lost_tier_with(offset))
+            || replica.has_state_machine();
         let follows = || {
             replica.leader().is_some()
                 && replica.members().is_voter(replica.id())
@@ -360,7 +361,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             {
                 replica.fetch(read.query).map_err(|_| ShardError::NotLeader)
             }
-            Ok(()) if !is_local || self.has_lost_tier_with(read.query.offset) => {
+            Ok(()) if !is_local => {
                 self.check_tier_is_known()?;
                 Ok(replica.fetch(read.query)?)
             }

@@ -170,18 +170,6 @@ impl Page {
     }
 }
 
-/// The pages that have offsets before `end`, which is then the end of the last one. Its size is unknown if that clips it.
-pub(crate) fn pages_before(pages: &[PageRef], end: Offset) -> Vec<PageRef> {
-    let before = pages
-        .iter()
-        .take_while(|page| page.summary.offsets.start < end);
-    let clip = |page: &PageRef| match page.summary.offsets.end > end {
-        true => page.clipped(end, 0),
-        false => page.clone(),
-    };
-    before.map(clip).collect()
-}
-
 pub(crate) fn encode_block(batches: &[Payload], aborted: &[AbortedTransaction], out: &mut Vec<u8>) {
     out.put_u32_le(u32::try_from(aborted.len()).expect("a block has few transactions"));
     for abort in aborted {

@@ -55,11 +55,9 @@ impl Agent {
         let limits = ShardRequest::LimitEvictions(self.status().tier_check);
         self.host.ask_shards(Arc::new(limits)).await;
         let tiers = self.heard.borrow().tiers.clone();
-        if !tiers.is_empty() {
-            self.host
-                .ask_shards(Arc::new(ShardRequest::SecureTiers(tiers)))
-                .await;
-        }
+        self.host
+            .ask_shards(Arc::new(ShardRequest::SecureTiers(tiers)))
+            .await;
     }
 
     /// Whether retention and compaction wait for the next point.

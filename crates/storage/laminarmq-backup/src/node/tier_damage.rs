@@ -41,8 +41,11 @@ impl Agent {
         let reports = reports_of_leaders(self, groups.clone()).await;
         let heard = self.heard.borrow();
         groups.iter().any(|group| {
-            let tiers = heard.tiers.get(group).zip(reports.get(group));
-            tiers.is_some_and(|(secured, report)| secured.repair_end(report.untiered()).is_some())
+            // A replica that has just found corruption makes no report.
+            heard.tiers.get(group).is_some_and(|secured| {
+                let report = reports.get(group);
+                report.is_none_or(|report| secured.repair_end(report.untiered()).is_some())
+            })
         })
     }
 

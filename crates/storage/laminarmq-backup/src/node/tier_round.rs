@@ -12,7 +12,7 @@ use crate::limits::AGENT_PAGE_CACHE_BYTES;
 use crate::tier::reader::TierReader;
 use futures_util::future::join_all;
 use laminarmq_core::ids::NodeId;
-use laminarmq_core::shard::backup::{Bounds, ShardAnswer, ShardRequest};
+use laminarmq_core::shard::backup::{LeaderReport, ShardAnswer, ShardRequest};
 use laminarmq_core::shard::tier::{SecuredTier, TierReport};
 use laminarmq_replica::{GroupId, Offset, Tier, TierChange};
 use std::collections::{BTreeMap, BTreeSet};
@@ -148,9 +148,7 @@ impl TierUploads {
                 let recovery = (*group, TierChange::Recover(Arc::clone(known)));
                 recoveries.entry(*node).or_default().push(recovery);
                 Shortfall::TierBehind
-            } else if rules.is_some()
-                && known.is_some_and(|known| is_under_repair(known, &report.bounds))
-            {
+            } else if rules.is_some() && known.is_some_and(|known| is_under_repair(known, report)) {
                 Shortfall::TierUnderRepair
             } else if is_behind {
                 Shortfall::TierBehind
@@ -177,7 +175,12 @@ impl TierUploads {
 }
 
 /// Whether the tier of the log lacks records of the `known` one. That must stay in the points, because the log may be corrupt there.
-fn is_under_repair(known: &Tier, bounds: &Bounds) -> bool {
-    let untiered = bounds.start.offset..bounds.end.offset;
+fn is_under_repair(known: &Tier, report: &LeaderReport) -> bool {
+    let tier_end = report
+        .tier
+        .as_ref()
+        .map(|tier| tier.end)
+        .unwrap_or_default();
+    let untiered = report.bounds.start.offset.max(tier_end)..report.bounds.end.offset;
     SecuredTier::of(known).repair_end(untiered).is_some()
 }

@@ -162,7 +162,7 @@ impl TierUpload<'_> {
         self.secured.get(&group).copied().unwrap_or_default()
     }
 
-    /// The offset up to which a tier takes records. One that must not grow still gets back what a repair has dropped.
+    /// The offset up to which a tier takes records, though its last block may end later. One that must not grow still gets back what a repair has dropped.
     fn upload_end(&self, group: GroupId) -> Offset {
         match self.rules[&group].is_copied {
             true => self.reports[&group].last_stable_offset,

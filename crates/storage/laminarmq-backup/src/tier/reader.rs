@@ -4,7 +4,7 @@ use super::page_cache::PageCache;
 use crate::error::{BackupError, TierDamage};
 use crate::format::block::{self, Cipher};
 use crate::format::document;
-use crate::format::tier::{Page, TierObject, TierRun, clip_block, decode_block, pages_before};
+use crate::format::tier::{Page, TierObject, TierRun, clip_block, decode_block};
 use crate::history::folder::{Bucket, with_retries};
 use crate::limits::{OBJECT_BYTES_MAX, TIER_OBJECT_BYTES_MAX};
 use bytes::Bytes;
@@ -179,7 +179,7 @@ impl TierReader {
         self.cache().insert(&path, &page);
         match &*page {
             Page::Pages(pages) if reference.written_end.is_some() => {
-                let used = pages_before(pages, reference.summary.offsets.end);
+                let used = PageRef::all_before(pages, reference.summary.offsets.end);
                 Ok((source, Arc::new(Page::Pages(used))))
             }
             Page::Pages(_) | Page::Runs(_) => Ok((source, page)),

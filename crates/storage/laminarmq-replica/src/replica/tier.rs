@@ -7,7 +7,9 @@ use laminarmq::{LogEnv, ReadError, poll_ready};
 use crate::derived::newest_checkpoint;
 use crate::kind::Effect;
 use crate::replica::{Replica, TrimProposed};
-use crate::{LogIndex, LogStart, Offset, ProposeError, Tier, TierChange, Token, TrimError, TrimTo};
+use crate::{
+    LogIndex, LogStart, Offset, PageRef, ProposeError, Tier, TierChange, Token, TrimError, TrimTo,
+};
 
 /// The committed tier of a partition, and how its log continues it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,10 +87,14 @@ impl<E: LogEnv> Replica<E> {
             return Ok(self.start);
         };
         let store = self.consensus.store();
-        // Lost entries may have the key of the entry before them, and no term.
+        // Entries of which nothing is left have the key of the entry before them, and no term.
+        let unknown = store
+            .losses
+            .run_at(last.index)
+            .filter(|run| run.kind.is_none());
         let lost = store.losses.range_at(last.index);
-        let index = match lost.filter(|lost| end < lost.offsets.end) {
-            Some(lost) => LogIndex(lost.entries.start),
+        let index = match unknown.filter(|_| lost.is_some_and(|lost| end < lost.offsets.end)) {
+            Some(run) => LogIndex(run.records.start),
             None => LogIndex(last.index + 1),
         };
         if index <= self.start.index {
@@ -146,7 +152,10 @@ impl<E: LogEnv> Replica<E> {
             TierChange::Recover(known) if known.revision > tier.revision && known.is_valid() => {
                 let mut recovered = tier.replaced_by(known);
                 if !self.continues(known) {
-                    recovered = recovered.cleared();
+                    // The evicted records stay, although the log has lost later ones, and will use their offsets again.
+                    let pages = PageRef::all_before(&known.pages, self.start.offset);
+                    let evicted = recovered.truncated(&pages, self.start.offset);
+                    recovered = evicted.unwrap_or_else(|| recovered.cleared());
                 }
                 let end = recovered.end;
                 self.propose_tier(recovered)?;

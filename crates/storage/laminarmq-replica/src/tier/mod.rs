@@ -168,6 +168,19 @@ impl PageRef {
             ..*self
         }
     }
+
+    /// The pages that have offsets before `end`, which is then the end of the last one. Its size is unknown if that clips it.
+    #[must_use]
+    pub fn all_before(pages: &[Self], end: Offset) -> Vec<Self> {
+        let before = pages
+            .iter()
+            .take_while(|page| page.summary.offsets.start < end);
+        let clip = |page: &Self| match page.summary.offsets.end > end {
+            true => page.clipped(end, 0),
+            false => page.clone(),
+        };
+        before.map(clip).collect()
+    }
 }
 
 impl TierSource {

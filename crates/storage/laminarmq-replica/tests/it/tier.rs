@@ -4,7 +4,7 @@ use crate::common::{Group, Node, config};
 use laminarmq::{Part, poll_ready};
 use laminarmq_replica::{
     BatchSummary, FetchError, Flush, LogIndex, Offset, PageRef, ReplicaConfig, SEGMENT_BYTES_MIN,
-    TierBlock, TierChange, TierExtension, TierOwner, TierSource, Token, TrimProposed, TrimTo,
+    Tier, TierBlock, TierChange, TierExtension, TierOwner, TierSource, Token, TrimProposed, TrimTo,
 };
 use std::sync::Arc;
 
@@ -180,6 +180,26 @@ fn log_that_has_lost_its_tier_takes_it_from_a_point() {
         assert_eq!(starts(&node), expected);
         assert!(!node.replica.change_tier(&change, Token(904)).unwrap());
     }
+}
+
+#[test]
+fn log_that_has_lost_its_end_gets_back_the_evicted_part_of_its_tier() {
+    let mut node = filled(Flush::Sync);
+    extend(&mut node);
+    node.settle();
+    evict(&mut node, Offset(100));
+    node.settle();
+    let mut known = Tier::clone(node.replica.tier().unwrap());
+    known.revision += 1;
+    known.end = Offset(400);
+    known.pages[0].summary.offsets.end = known.end;
+    known.sources[0].end = known.end;
+    let change = TierChange::Recover(Arc::new(known));
+    assert!(node.replica.change_tier(&change, Token(903)).unwrap());
+    node.settle();
+    assert_eq!(starts(&node), (0, 100));
+    let tier = node.replica.tier().unwrap();
+    assert_eq!((tier.end, tier.generation), (Offset(100), 1));
 }
 
 #[test]

@@ -16,6 +16,9 @@ use laminarmq_replica::{Damage, LogIndex, Offset, TierChange, Token, TrimPropose
 impl<O: ShardTypeConfig> Partition<O> {
     /// Returns whether that is news.
     pub(in crate::shard) fn secure_tier(&mut self, secured: SecuredTier) -> bool {
+        if self.tiering.is_none() && secured == SecuredTier::default() {
+            return false;
+        }
         let tiering = self.tiering.get_or_insert_default();
         tiering.evictable = None;
         std::mem::replace(&mut tiering.secured, secured) != secured

@@ -73,7 +73,7 @@ impl<O: ShardTypeConfig> Shard<O> {
                 self.secured_tiers.clone_from(tiers);
                 self.each_partition(|partition| {
                     let secured = tiers.get(&partition.replica().group());
-                    secured.is_some_and(|secured| partition.secure_tier(*secured))
+                    partition.secure_tier(secured.copied().unwrap_or_default())
                 });
             }
             ShardRequest::LimitEvictions(check) => {
