@@ -1,6 +1,5 @@
 """Tiered topics, with a backup in a directory. Most have one partition."""
 
-import contextlib
 import functools
 import itertools
 import random
@@ -12,26 +11,42 @@ import pytest
 import wire
 from backups import Backup
 from brokers import Node, cluster, eventually, fill, healthy, kafka_settings, small_disk, values, wait_for_log
-from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from confluent_kafka import KafkaError, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
+from tiered_topics import (
+    EARLIEST,
+    EARLIEST_LOCAL,
+    EARLIEST_PENDING_UPLOAD,
+    KAFKA_STORAGE_ERROR,
+    LATEST,
+    LATEST_TIERED,
+    MIB,
+    NEWEST_TIME,
+    OFFSET_OUT_OF_RANGE,
+    RECORD_BYTES,
+    SMALL_SEGMENTS,
+    TIERED,
+    alter,
+    begin_history,
+    consumer_of,
+    corrupt_records,
+    erase_segment,
+    evict,
+    fetch_error,
+    now_ms,
+    objects_with,
+    offset,
+    partly_evicted,
+    read,
+    read_values,
+    rest_of,
+    tiered_node,
+    write,
+)
 
-LATEST, EARLIEST, NEWEST_TIME, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING_UPLOAD = range(-1, -7, -1)
-OFFSET_OUT_OF_RANGE, KAFKA_STORAGE_ERROR = 1, 56
-MIB = 1 << 20
-RECORD_BYTES = 16 << 10
-SMALL_SEGMENTS = {"segment.bytes": str(MIB)}
-TIERED = {"remote.storage.enable": "true", **SMALL_SEGMENTS}
 EVICTED = {**TIERED, "local.retention.bytes": "1"}
 HOUR_MS = 3_600_000
 WIDE_PARTITIONS = 100
-
-
-@contextlib.contextmanager
-def tiered_node(directory):
-    backup = Backup(directory, encrypted=True)
-    with cluster(directory, flags=[*backup.flags(), "--memory", "256MiB"]) as [node]:
-        node.backup = backup
-        yield node
 
 
 @pytest.fixture(scope="module")
@@ -53,66 +68,11 @@ def roomy_node(tmp_path):
         yield node
 
 
-def now_ms():
-    return time.time_ns() // 10**6
-
-
-def write(node, topic, count, size=RECORD_BYTES, timestamp=0):
-    """Returns the values. 256 records of the usual size fill four segments."""
-    producer = Producer(kafka_settings(node) | {"batch.size": 64 << 10, "message.max.bytes": 32 * MIB})
-    written, errors = [random.randbytes(size) for _ in range(count)], []
-    for value in written:
-        producer.produce(topic, value, timestamp=timestamp, on_delivery=lambda error, _: errors.append(error))
-    assert producer.flush(60) == 0 and not any(errors)
-    return written
-
-
-def offset(node, topic, timestamp):
-    error, found = wire.Connection(node, None).list_offset(topic, timestamp)
-    assert error == 0
-    return found
-
-
-def fetch_error(node, topic, position):
-    connection = wire.Connection(node, None)
-    connection.send_fetch(topic, position, wait_ms=500)
-    return connection.fetched(topic)[0]
-
-
-def evict(node, topic, beyond):
-    node.run("backup", "now")
-    eventually("the eviction", lambda: offset(node, topic, EARLIEST_LOCAL) > beyond)
-
-
 def filled(node, topic, count=256):
     node.create(topic, configs=EVICTED)
     written = write(node, topic, count)
     evict(node, topic, count // 2)
     return written
-
-
-def consumer_of(node, topic, isolation="read_committed"):
-    settings = {"group.id": "reader", "enable.auto.commit": False, "enable.partition.eof": True, "auto.offset.reset": "error"}
-    consumer = Consumer(kafka_settings(node) | settings | {"isolation.level": isolation, "fetch.wait.max.ms": 20})
-    consumer.assign([TopicPartition(topic, 0, EARLIEST)])
-    return contextlib.closing(consumer)
-
-
-def rest_of(consumer):
-    records = []
-    while not (message := consumer.poll(60)).error():
-        records.append((message.offset(), message.timestamp(), message.key(), message.value()))
-    assert message.error().code() == KafkaError._PARTITION_EOF
-    return records
-
-
-def read(node, topic, isolation="read_committed"):
-    with consumer_of(node, topic, isolation) as consumer:
-        return rest_of(consumer)
-
-
-def read_values(node, topic):
-    return [value for *_, value in read(node, topic)]
 
 
 def write_overlapping_transactions(node, topics, first_ms):
@@ -248,12 +208,6 @@ def runs_of(node):
     return {path for path in node.backup.directory.glob("*/tier/*") if path.stat().st_size > MIB // 4}
 
 
-def alter(path):
-    content = bytearray(path.read_bytes())
-    content[min(1000, len(content) // 2)] ^= 1
-    path.write_bytes(content)
-
-
 @pytest.mark.parametrize("damage", [lambda path: path.unlink(), alter], ids=["missing", "altered"])
 def test_a_damaged_object_is_named_and_no_record_is_skipped(own_node, damage):
     written = filled(own_node, "damaged")
@@ -383,27 +337,6 @@ def test_evictions_continue_after_more_lost_objects_than_a_check_lists(roomy_nod
     evict(roomy_node, "aged", 110 + 128)
 
 
-def partly_evicted(node, topic):
-    """Two uploads, of which the second one has the local start. Returns the values and that offset."""
-    node.create(topic, configs=TIERED)
-    written = write(node, topic, 64)
-    node.run("backup", "now")
-    written += write(node, topic, 256)
-    node.run("backup", "now")
-    node.run("topic", "alter-config", topic, "-c", f"local.retention.bytes={2 * MIB}")
-    evict(node, topic, 64)
-    node.run("topic", "alter-config", topic, "-c", "local.retention.bytes=-2")
-    return written, offset(node, topic, EARLIEST_LOCAL)
-
-
-def objects_with(node, level, position):
-    def has_it(path):
-        *_, first, end, its_level, _, _ = path.name.split("-")
-        return int(its_level) == level and int(first) <= position < int(end)
-
-    return list(filter(has_it, node.backup.directory.glob("*/tier/*")))
-
-
 def evict_after_the_repair(node, topic, beyond):
     eventually("the check", lambda: node.run("backup", "now", status=None) and has_found_a_loss(node))
     node.run("topic", "alter-config", topic, "-c", "local.retention.bytes=1")
@@ -435,28 +368,6 @@ def local_start_after_a_round(node, topic):
     node.run("backup", "now", status=None)
     error, found = wire.Connection(node, None).list_offset(topic, EARLIEST_LOCAL)
     return -1 if error else found
-
-
-def segments_of(node, topic):
-    return sorted(node.directory.glob(f"data/topics/{topic}-0/*.log"))
-
-
-def corrupt_records(node, topic, records):
-    count = 0
-    for segment in segments_of(node, topic):
-        content = bytearray(segment.read_bytes())
-        for position in filter(lambda position: position >= 0, map(content.find, records)):
-            content[position] ^= 1
-            count += 1
-        segment.write_bytes(content)
-    assert count == len(records)
-
-
-def erase_segment(node, topic, records):
-    """Without its headers and its index, even the number of its batches is unknown."""
-    [segment] = (path for path in segments_of(node, topic) if records[0] in path.read_bytes())
-    for path in segment.parent.glob(f"{segment.stem}.*"):
-        path.write_bytes(bytes(path.stat().st_size))
 
 
 @pytest.mark.parametrize(
@@ -541,7 +452,7 @@ def test_a_trim_of_the_evicted_records_ends_the_loss_of_a_store(roomy_node):
     written, local_start = partly_evicted(roomy_node, "rest")
     for tier in roomy_node.backup.directory.glob("*/tier"):
         shutil.rmtree(tier)
-    roomy_node.run("backup", "restart", "--yes")
+    begin_history(roomy_node)
     eventually("the failed read", lambda: fetch_error(roomy_node, "rest", local_start - 1) == KAFKA_STORAGE_ERROR)
     evict_after_the_repair(roomy_node, "rest", local_start)
     roomy_node.run("topic", "trim", "rest", "--to", str(local_start))
@@ -561,7 +472,7 @@ def test_a_mark_fails_health_without_a_request_and_after_a_new_history(tmp_path)
         alter(run)
         assert "is marked" in verify(node, "--repair").stderr
         eventually("the failure of health", names_the_object)
-        node.run("backup", "restart", "--yes")
+        begin_history(node)
         node.stop()
         node.start().ready()
         eventually("the failure of health", names_the_object)
