@@ -102,9 +102,7 @@ fn plan(listed: &[Listed]) -> Page {
             Loss::Majority => {
                 "most replicas have lost files, and the latest records may be missing"
             }
-            Loss::End => {
-                "the latest records may be missing, and the others are kept, except those of damaged objects in a tier"
-            }
+            Loss::End => "the latest records may be missing, and the others are kept",
         };
         let noun = match lost.partitions.len() {
             1 => "partition",

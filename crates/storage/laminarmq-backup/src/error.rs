@@ -76,11 +76,11 @@ impl BackupError {
         self.damaged_name().is_some()
     }
 
-    /// Leaves the records from the local start on out of the damage of a tier, so that no advice deletes them.
+    /// Leaves the records from this offset on out of the damage of a tier. With the local start, no advice deletes local records.
     #[must_use]
-    pub fn before_local_start(mut self, local_start: Offset) -> Self {
+    pub fn ending_before(mut self, offset: Offset) -> Self {
         if let Self::TierDamaged { end, .. } = &mut self {
-            *end = local_start.min(*end);
+            *end = offset.min(*end);
         }
         self
     }

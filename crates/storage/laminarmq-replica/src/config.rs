@@ -100,6 +100,8 @@ pub struct ReplicaConfig {
     /// Maximum size in bytes of one batch or command. At most [`ENTRY_BYTES_CEILING`]; default 1
     /// MiB + 12, like Kafka's `max.message.bytes`.
     pub entry_bytes_max: u32,
+    /// Whether a restore point may have records of the log in a [tier](crate::Tier), even if the log has none. Default false.
+    pub is_tiered: bool,
     /// Maximum size in bytes of uncommitted entries. Further proposals are rejected with
     /// [`ProposeError::Full`](crate::ProposeError::Full). One entry is always accepted. Default 32
     /// MiB.
@@ -153,6 +155,8 @@ pub struct Tuning {
     pub segment_bytes: u64,
     /// Maximum size in bytes of one batch or command.
     pub entry_bytes_max: u32,
+    /// Whether its topic is tiered.
+    pub is_tiered: bool,
 }
 
 /// An invalid setting.
@@ -197,6 +201,7 @@ impl ReplicaConfig {
             has_copies: false,
             segment_bytes: 1 << 30,
             entry_bytes_max: (1 << 20) + 12,
+            is_tiered: false,
             uncommitted_bytes_max: 32 << 20,
             inflight_bytes_max: 16 << 20,
             catch_up_bytes: 256 << 10,
@@ -219,7 +224,9 @@ impl ReplicaConfig {
             flush,
             segment_bytes,
             entry_bytes_max,
+            is_tiered,
         } = tuning;
+        self.is_tiered = is_tiered;
         self.flush = flush;
         self.segment_bytes = segment_bytes;
         self.entry_bytes_max = entry_bytes_max;

@@ -83,9 +83,9 @@ pub use persist_job::{PersistDone, PersistId, PersistJob, PersistStep};
 pub use producers::{PRODUCER_BYTES_MAX, PRODUCERS_BYTES_MAX, PRODUCERS_MAX};
 pub use replica::{
     CommittedTier, Damage, DoubtOutcome, EarlyTrim, FetchPlan, FetchQuery, FileRange, FoundOffset,
-    Isolation, OFFSETS_PER_COMMAND, OffsetAnswer, OffsetQuery, OffsetSearch, PeerProgress, Piece,
-    ProducerDescription, Proposed, Replica, ReplicaDescription, Sendable, TimeTarget, TrimProposed,
-    command_offsets,
+    Isolation, OFFSETS_PER_COMMAND, OffsetAfterLoss, OffsetAnswer, OffsetQuery, OffsetSearch,
+    PeerProgress, Piece, ProducerDescription, Proposed, Replica, ReplicaDescription, Sendable,
+    TimeTarget, TrimProposed, command_offsets,
 };
 pub use state::{
     GroupState, LogStart, RaftStateFile, StateDir, StateError, StateFs, StateRecovery,

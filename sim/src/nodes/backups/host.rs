@@ -63,7 +63,7 @@ impl StableRead {
             group: self.group,
             query: self.query,
             epoch: None,
-            from: ReadFrom::Leader,
+            from: ReadFrom::LeaderLog,
         };
         Input::Read {
             reads: vec![read],

@@ -273,7 +273,7 @@ impl Tiering {
 
     fn source(&self, position: Position, tier: &Arc<Tier>) -> Source {
         let route = self.router.route(position.group);
-        let local_start = route.map(|route| route.watch.status().local_start_offset);
+        let local_start = route.map(|route| route.watch.status().first_local_read);
         // The status may be older than the plan.
         let end = local_start.filter(|start| *start > position.offset);
         Source {

@@ -30,7 +30,7 @@ pub(crate) async fn search(
         let tier = Arc::clone(&query.tier);
         let local_start = query.local_start;
         let failed = |error: BackupError| {
-            tiering.fail_search(group, &tier, &error.before_local_start(local_start))
+            tiering.fail_search(group, &tier, &error.ending_before(local_start))
         };
         let mut search = TimeSearch::new(query, local);
         while let Some(extent) = search.next_extent(&reader).await.map_err(failed)? {

@@ -218,7 +218,7 @@ impl<'a> Downloader<'a> {
         let tiering = self.tiering;
         let local_start = tiering.cache().local_start(position);
         let error = match (error, local_start) {
-            (RequestError::Backup(error), Some(start)) => error.before_local_start(start).into(),
+            (RequestError::Backup(error), Some(start)) => error.ending_before(start).into(),
             (error, _) => error,
         };
         tiering.errors.fetch_add(1, Ordering::Relaxed);

@@ -262,5 +262,6 @@ pub fn tuning(settings: &TopicSettings, disk_bytes: u64) -> Tuning {
             true => BATCH_BYTES_MAX,
             false => settings.max_message_bytes,
         },
+        is_tiered: settings.tiering.is_enabled,
     }
 }

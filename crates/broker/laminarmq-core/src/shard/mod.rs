@@ -462,6 +462,8 @@ pub enum ReadFrom {
     Leader,
     /// A follower returns committed records, but may not have the latest ones.
     AnyVoter,
+    /// The leader, for the upload to the tier. It does not wait for the tier where the log has lost records.
+    LeaderLog,
 }
 
 /// An offset lookup in one partition.
@@ -480,8 +482,10 @@ pub struct Lookup {
 pub struct PartitionStatus {
     /// The log start offset, which may be in the tier.
     pub start_offset: Offset,
-    /// The first offset that is read from the local log.
+    /// The first offset of the local log.
     pub local_start_offset: Offset,
+    /// The first offset that consumers read from there.
+    pub first_local_read: Offset,
     /// The offset after the records in the tier; 0 if there are none.
     pub tier_end: Offset,
     /// Their size in the bucket, in bytes.

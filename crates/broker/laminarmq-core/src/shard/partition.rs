@@ -41,6 +41,7 @@ use super::{
 use crate::envelope::Envelope;
 use crate::ids::NodeId;
 use crate::moves::Target;
+use crate::restore::offset_after_loss;
 use crate::space::DiskSpace;
 use bytes::Bytes;
 use laminarmq_replica::{
@@ -95,6 +96,8 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     hold: BackupHold,
     /// Set once the topic is tiered.
     tiering: Option<Box<Tiering>>,
+    /// Whether the node has heard the tiers of the last point since its start.
+    has_heard_tiers: bool,
     /// The store may have lost records of the tier before this offset.
     doubtful_tier_end: Offset,
     watched_trims: Option<Box<WatchedTrims>>,
@@ -173,6 +176,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             observed: Observed::default(),
             hold: BackupHold::default(),
             tiering: None,
+            has_heard_tiers: false,
             doubtful_tier_end: Offset(0),
             watched_trims: None,
             announcement_ticks: 0,
@@ -270,7 +274,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         self.queue_capacity = queue
             .map(|name| Box::new(QueueCapacity::new(name, rules.bytes, budget, &self.replica)));
         self.set_local_retention(rules.local);
-        self.evict_if_corrupt(token);
+        self.evict_if_damaged(token);
         if self.replica.is_damaged() && !self.replica.is_only_member() {
             // The timestamps of lost records are unknown until they are repaired.
             let result = Ok(self.replica.start_offset());
@@ -337,6 +341,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             let what = error.to_string();
             out.push(Output::Misbehaved { group, from, what });
         }
+        self.replica.continue_after_election(offset_after_loss);
     }
 
     pub(super) fn persisted(&mut self, done: PersistDone) -> Result<(), Fatal> {
@@ -347,7 +352,7 @@ impl<O: ShardTypeConfig> Partition<O> {
     pub(super) fn read(&self, read: &Read) -> Result<FetchPlan<O::Env>, ShardError> {
         let replica = &self.replica;
         let offset = read.query.offset;
-        let is_local = (offset >= replica.local_start_offset() && !self.has_lost_tier_with(offset))
+        let is_local = (offset >= replica.first_local_read() && !self.awaits_tier_at(offset))
             || replica.has_state_machine();
         let follows = || {
             replica.leader().is_some()
@@ -361,7 +366,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             {
                 replica.fetch(read.query).map_err(|_| ShardError::NotLeader)
             }
-            Ok(()) if !is_local => {
+            Ok(()) if !is_local && read.from != ReadFrom::LeaderLog => {
                 self.check_tier_is_known()?;
                 Ok(replica.fetch(read.query)?)
             }

@@ -39,8 +39,8 @@ pub struct Shard<O: ShardTypeConfig> {
     pause: Option<Pause<O>>,
     /// Whether new partitions keep their entries for a backup.
     has_holds: bool,
-    /// For new partitions.
-    secured_tiers: BTreeMap<GroupId, SecuredTier>,
+    /// For new partitions. `None` until the node has heard them.
+    secured_tiers: Option<BTreeMap<GroupId, SecuredTier>>,
     tier_check: TierCheck,
     state: State<O>,
 }
@@ -83,7 +83,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             }),
             pause: None,
             has_holds: false,
-            secured_tiers: BTreeMap::new(),
+            secured_tiers: None,
             tier_check: TierCheck::Pending,
             state: State::Open,
         }
@@ -427,8 +427,8 @@ impl<O: ShardTypeConfig> Shard<O> {
         );
         partition.set_slow_nodes(&self.slow_nodes);
         partition.set_hold(self.has_holds.then_some(LogIndex(0)), &mut self.token);
-        if let Some(secured) = self.secured_tiers.get(&group) {
-            partition.secure_tier(*secured);
+        if let Some(tiers) = &self.secured_tiers {
+            partition.secure_tier(tiers.get(&group).copied().unwrap_or_default());
         }
         partition.limit_evictions(&self.tier_check);
         let before = self.partitions.insert(group, Box::new(partition));

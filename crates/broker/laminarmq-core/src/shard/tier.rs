@@ -64,8 +64,8 @@ impl SecuredTier {
         tier.secured_end.max(end.unwrap_or_default())
     }
 
-    pub(super) fn extends_beyond(&self, offset: Offset) -> bool {
-        self.end > offset
+    pub(super) fn end(&self) -> Offset {
+        self.end
     }
 
     /// Its end, if a repair has dropped records before that from the present tier. `untiered` are the offsets of the log that follow
@@ -167,5 +167,10 @@ impl TierReport {
     /// The offsets that the tier can take.
     pub fn untiered(&self) -> Range<Offset> {
         self.next_offset..self.last_stable_offset
+    }
+
+    /// Whether the log may have gaps after the tier, where it has lost records.
+    pub fn has_untiered_loss(&self) -> bool {
+        self.next_offset < self.tier.loss_end
     }
 }

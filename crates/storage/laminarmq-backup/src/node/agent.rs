@@ -45,12 +45,19 @@ pub struct Agent {
 pub(super) struct Heard {
     status: Status,
     pub(super) ends: BTreeMap<GroupId, (LogIndex, Offset)>,
-    pub(super) tiers: BTreeMap<GroupId, SecuredTier>,
+    /// Those of the last point. `None`: no point was announced since the start of this process.
+    pub(super) tiers: Option<BTreeMap<GroupId, SecuredTier>>,
     /// The time of the last complete point, in milliseconds since 1970. Without one, that at which this node began to wait for it.
     pub(super) hold_start_ms: i64,
     /// Whether a round has ended since the start of this process.
     pub(super) has_round: bool,
     pub(super) is_short_of_space: bool,
+}
+
+impl Heard {
+    pub(super) fn tier_of(&self, group: GroupId) -> Option<SecuredTier> {
+        self.tiers.as_ref()?.get(&group).copied()
+    }
 }
 
 /// The last round in which this node has taken part.
@@ -276,7 +283,7 @@ impl Agent {
             heard.is_short_of_space = announcement.is_short_of_space;
             if let Some(ends) = announcement.ends {
                 heard.ends = ends;
-                heard.tiers = announcement.tiers;
+                heard.tiers = Some(announcement.tiers);
             }
         });
     }

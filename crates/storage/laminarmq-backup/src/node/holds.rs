@@ -55,9 +55,10 @@ impl Agent {
         let limits = ShardRequest::LimitEvictions(self.status().tier_check);
         self.host.ask_shards(Arc::new(limits)).await;
         let tiers = self.heard.borrow().tiers.clone();
-        self.host
-            .ask_shards(Arc::new(ShardRequest::SecureTiers(tiers)))
-            .await;
+        if let Some(tiers) = tiers {
+            let request = ShardRequest::SecureTiers(tiers);
+            self.host.ask_shards(Arc::new(request)).await;
+        }
     }
 
     /// Whether retention and compaction wait for the next point.

@@ -7,7 +7,7 @@ use super::messages::Request;
 use super::tier_round::reports_of_leaders;
 use crate::error::{BackupError, TierDamage};
 use crate::format::names::TierSuspect;
-use laminarmq_core::shard::tier::TierCheck;
+use laminarmq_core::shard::tier::{TierCheck, TierReport};
 use laminarmq_replica::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::MutexGuard;
@@ -41,11 +41,15 @@ impl Agent {
         let reports = reports_of_leaders(self, groups.clone()).await;
         let heard = self.heard.borrow();
         groups.iter().any(|group| {
-            // A replica that has just found corruption makes no report.
-            heard.tiers.get(group).is_some_and(|secured| {
-                let report = reports.get(group);
-                report.is_none_or(|report| secured.repair_end(report.untiered()).is_some())
-            })
+            let report = reports.get(group);
+            match heard.tier_of(*group) {
+                // A replica that has just found corruption makes no report.
+                Some(secured) => report.is_none_or(|report| {
+                    secured.is_lost_in(report.tier.revision)
+                        || secured.repair_end(report.untiered()).is_some()
+                }),
+                None => heard.tiers.is_none() && report.is_some_and(TierReport::has_untiered_loss),
+            }
         })
     }
 

@@ -1,29 +1,40 @@
-//! Reads the records that the tiers take: from the logs, or from the last point if they are corrupt there.
+//! Reads the records that the tiers take: from the logs, or from the last point if they are lost there.
 //!
 //! A repair drops all objects after a lost one from a tier, and they may have the only intact copy of a record. So the points keep the
-//! earlier tier until the new one has reached its end.
+//! earlier tier until the new one has reached its end. Where the log has continued after a loss, it has gaps that no read notices, so
+//! the earlier tier comes first there.
 
 use super::agent::Agent;
 use super::host::StableBatches;
 use crate::error::BackupError;
-use crate::format::tier::next_offset;
+use crate::format::tier::{clip_block, next_offset};
 use crate::history::folder::History;
 use crate::limits::AGENT_PAGE_CACHE_BYTES;
 use crate::tier::reader::TierReader;
+use bytes::Bytes;
 use laminarmq_core::shard::ShardError;
+use laminarmq_kafka::batch::BatchHeader;
 use laminarmq_replica::{GroupId, Offset, Payload, Tier, TierBlock};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 type Tiers = BTreeMap<GroupId, Arc<Tier>>;
+
+/// A tier that lacks records of the one in the last point.
+pub(super) struct Repair {
+    /// That of the tier in the point.
+    pub(super) end: Offset,
+    /// See [`Tier::loss_end`].
+    pub(super) loss_end: Offset,
+}
 
 /// It lasts for one round.
 pub(super) struct TierRecords<'a> {
     agent: &'a Agent,
     history: &'a History,
     last_point: u64,
-    /// The tiers under repair, each with its end in that point.
-    pub(super) repair_ends: BTreeMap<GroupId, Offset>,
+    pub(super) repairs: BTreeMap<GroupId, Repair>,
     /// Those of the point. They are loaded at the first need, and a failure is not repeated.
     earlier_tiers: Option<Result<Tiers, BackupError>>,
     reader: TierReader,
@@ -35,7 +46,7 @@ impl<'a> TierRecords<'a> {
             agent,
             history,
             last_point,
-            repair_ends: BTreeMap::new(),
+            repairs: BTreeMap::new(),
             earlier_tiers: None,
             reader: TierReader::new(agent.bucket.clone(), AGENT_PAGE_CACHE_BYTES),
         }
@@ -49,27 +60,41 @@ impl<'a> TierRecords<'a> {
         max_bytes: u64,
     ) -> Result<StableBatches, ShardError> {
         let local = self.agent.host.read_stable(group, offset, max_bytes).await;
-        if !matches!(local, Err(ShardError::Unreadable(_)))
-            || !self.repair_ends.contains_key(&group)
-        {
+        let is_corrupt = matches!(local, Err(ShardError::Unreadable(_)));
+        let needs_copy = |repair: &Repair| is_corrupt || offset < repair.loss_end;
+        if !self.repairs.get(&group).is_some_and(needs_copy) {
             return local;
         }
+        let host = &self.agent.host;
+        let name = || host.layout().name_of(group);
         match self.download(group, offset).await {
             Ok(Some(block)) => Ok(batches_from(block, offset)),
             Ok(None) => local,
+            Err(BackupError::TierDamaged { path, end, .. }) if !is_corrupt => {
+                let block = block_before(local?, offset..end);
+                if block.batches.iter().any(has_no_records) {
+                    tracing::warn!(
+                        partition = %name(),
+                        offsets = ?block.offsets,
+                        object = path,
+                        "the object is damaged, so the records that the disks have lost at these offsets stay discarded"
+                    );
+                }
+                Ok(batches_from(block, offset))
+            }
             Err(error) => {
                 tracing::warn!(
-                    partition = %self.agent.host.layout().name_of(group),
+                    partition = %name(),
                     %offset,
                     %error,
-                    "cannot replace corrupt records with their copy in the tier, retrying in the next round"
+                    "cannot replace lost records with their copy in the tier, retrying in the next round"
                 );
-                local
+                local.and(Err(ShardError::TierUnavailable(error.to_string())))
             }
         }
     }
 
-    /// The block with this offset. `None`: the tier of the point does not have it.
+    /// The block with this offset. `None`: the tier of the point does not have it. The error for a damaged run ends with that block.
     async fn download(
         &mut self,
         group: GroupId,
@@ -88,7 +113,10 @@ impl<'a> TierRecords<'a> {
             return Ok(None);
         };
         let extent = self.reader.locate(tier, offset, 0).await?;
-        Ok(self.reader.download(&extent).await?.pop())
+        match self.reader.download(&extent).await {
+            Ok(mut blocks) => Ok(blocks.pop()),
+            Err(error) => Err(error.ending_before(extent.offsets().end)),
+        }
     }
 }
 
@@ -98,5 +126,66 @@ fn batches_from(mut block: TierBlock, offset: Offset) -> StableBatches {
     StableBatches {
         batches: block.batches.into_iter().map(Payload::whole).collect(),
         aborted: block.aborted,
+    }
+}
+
+/// The part of a read of the log within these offsets. A gap may go beyond them, where the tier has the records again.
+fn block_before(read: StableBatches, offsets: Range<Offset>) -> TierBlock {
+    let batches = Vec::from_iter(read.batches.into_iter().map(Payload::joined));
+    let block = TierBlock {
+        offsets: offsets.start..batches.last().map_or(offsets.start, next_offset),
+        batches,
+        aborted: read.aborted,
+    };
+    clip_block(block, offsets.end)
+}
+
+fn has_no_records(batch: &Bytes) -> bool {
+    BatchHeader::parse(batch).is_ok_and(|header| header.record_count == 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn gap(offsets: Range<i64>) -> Bytes {
+        let delta = i32::try_from(offsets.end - offsets.start - 1).unwrap();
+        Bytes::copy_from_slice(&BatchHeader::empty_batch(offsets.start, delta, 0))
+    }
+
+    fn ends(read: &StableBatches) -> Vec<u64> {
+        Vec::from_iter(
+            read.batches
+                .iter()
+                .map(|batch| next_offset(&batch.clone().joined()).get()),
+        )
+    }
+
+    #[test]
+    fn earlier_block_gives_no_batch_before_the_offset() {
+        let block = TierBlock {
+            offsets: Offset(0)..Offset(30),
+            batches: vec![gap(0..10), gap(10..20), gap(20..30)],
+            aborted: Vec::new(),
+        };
+        assert_eq!(ends(&batches_from(block.clone(), Offset(10))), [20, 30]);
+        assert_eq!(ends(&batches_from(block, Offset(9))), [10, 20, 30]);
+    }
+
+    #[test]
+    fn gap_of_the_log_ends_with_the_damaged_block() {
+        let ends_before = |end| {
+            let read = StableBatches {
+                batches: vec![Payload::whole(gap(0..10)), Payload::whole(gap(999..1000))],
+                aborted: Vec::new(),
+            };
+            ends(&batches_from(
+                block_before(read, Offset(0)..Offset(end)),
+                Offset(0),
+            ))
+        };
+        assert_eq!(ends_before(10), [10]);
+        assert_eq!(ends_before(50), [10, 50]);
+        assert_eq!(ends_before(2000), [10, 1000]);
     }
 }

@@ -15,6 +15,7 @@ use laminarmq_core::ids::NodeId;
 use laminarmq_core::shard::backup::{LeaderReport, ShardAnswer, ShardRequest};
 use laminarmq_core::shard::tier::{SecuredTier, TierReport};
 use laminarmq_replica::{GroupId, Offset, Tier, TierChange};
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -131,47 +132,58 @@ impl TierUploads {
         cut: &Cut,
     ) -> Postponed {
         let mut postponed = Postponed::default();
-        let mut recoveries = BTreeMap::<NodeId, Vec<_>>::new();
         for (group, (node, report)) in &cut.reports {
-            let revision = report.tier.as_ref().map_or(0, |tier| tier.revision);
             let (known, rules) = (catalog.tier_of(*group), cut.layout.tiers.get(group));
-            let is_large =
-                report.bounds.bytes > DUPLICATED_RUNS_MAX * agent.config.block_bytes as u64;
             let is_behind = rules.is_some_and(|rules| rules.is_copied)
-                && is_large
+                && report.bounds.bytes > DUPLICATED_RUNS_MAX * agent.config.block_bytes as u64
                 && !self.current.contains(group);
-            let cause = if let Some(known) = known.filter(|known| known.revision > revision) {
-                tracing::warn!(
-                    partition = %cut.layout.name_of(*group),
-                    "a partition has lost the list of its tiered records; taking it from the last restore point"
-                );
-                let recovery = (*group, TierChange::Recover(Arc::clone(known)));
-                recoveries.entry(*node).or_default().push(recovery);
-                Shortfall::TierBehind
-            } else if rules.is_some() && known.is_some_and(|known| is_under_repair(known, report)) {
-                Shortfall::TierUnderRepair
-            } else if is_behind {
-                Shortfall::TierBehind
-            } else {
-                continue;
+            let cause = match known {
+                Some(known) if is_lost(known, report) => Shortfall::TierBehind,
+                Some(known) if rules.is_some() && is_under_repair(known, report) => {
+                    Shortfall::TierUnderRepair
+                }
+                _ if is_behind => Shortfall::TierBehind,
+                _ => continue,
             };
             postponed.groups.insert(*group);
             let own = || (!self.growing.contains(group)).then(|| cause(cut.layout.name_of(*group)));
-            if !postponed.shortfalls.contains_key(node) {
-                let shortfall = self.shortfalls.remove(node).or_else(own);
-                postponed
-                    .shortfalls
-                    .extend(shortfall.map(|shortfall| (*node, shortfall)));
+            if let Entry::Vacant(first) = postponed.shortfalls.entry(*node)
+                && let Some(shortfall) = self.shortfalls.remove(node).or_else(own)
+            {
+                first.insert(shortfall);
             }
         }
-        for (node, changes) in recoveries {
-            // The next round repeats it if that is needed.
-            agent
-                .send_to_shards(&[node], ShardRequest::ChangeTiers(changes))
-                .await;
-        }
+        return_lost_tiers(agent, catalog, cut).await;
         postponed
     }
+}
+
+/// The next round repeats it if that is needed.
+async fn return_lost_tiers(agent: &Agent, catalog: &Catalog, cut: &Cut) {
+    let mut recoveries = BTreeMap::<NodeId, Vec<_>>::new();
+    for (group, (node, report)) in &cut.reports {
+        if let Some(known) = catalog
+            .tier_of(*group)
+            .filter(|known| is_lost(known, report))
+        {
+            tracing::warn!(
+                partition = %cut.layout.name_of(*group),
+                "a partition has lost the list of its tiered records; taking it from the last restore point"
+            );
+            let recovery = (*group, TierChange::Recover(Arc::clone(known)));
+            recoveries.entry(*node).or_default().push(recovery);
+        }
+    }
+    for (node, changes) in recoveries {
+        agent
+            .send_to_shards(&[node], ShardRequest::ChangeTiers(changes))
+            .await;
+    }
+}
+
+fn is_lost(known: &Tier, report: &LeaderReport) -> bool {
+    let revision = report.tier.as_ref().map_or(0, |tier| tier.revision);
+    SecuredTier::of(known).is_lost_in(revision)
 }
 
 /// Whether the tier of the log lacks records of the `known` one. That must stay in the points, because the log may be corrupt there.

@@ -106,15 +106,19 @@ fn most_evictable(reports: &Reports, count: usize) -> BTreeSet<GroupId> {
     groups.take(count).collect()
 }
 
-/// A round also returns its tier to a log that has lost it, and tells a node that has started what it may evict.
+/// A round also returns its tier to a log that has lost it or its records, and tells a node that has started what it may evict.
 fn needs_point(agent: &Agent, layout: &Layout, reports: &Reports, space: FreeSpace) -> bool {
     let heard = agent.heard.borrow();
     let (mut pinned, mut available) = (0, space.free);
     let mut awaits_check = false;
     for (group, report) in reports {
-        let secured = heard.tiers.get(group).copied().unwrap_or_default();
-        let awaits_round = !heard.has_round && !report.tier.is_empty() && !agent.leads();
-        if report.leads && (awaits_round || secured.is_lost_in(report.tier.revision)) {
+        let secured = heard.tier_of(*group).unwrap_or_default();
+        let has_loss = report.has_untiered_loss();
+        let awaits_round =
+            !heard.has_round && (has_loss || !report.tier.is_empty()) && !agent.leads();
+        let awaits_records = secured.is_lost_in(report.tier.revision)
+            || (has_loss && secured.repair_end(report.untiered()).is_some());
+        if report.leads && (awaits_round || awaits_records) {
             return true;
         }
         let is_copied = layout.tiers.get(group).is_some_and(|rules| rules.is_copied);

@@ -8,7 +8,7 @@ use super::host::TierRules;
 use super::messages::{Upload, Uploaded};
 use super::objects::Objects;
 use super::pace::Pace;
-use super::tier_records::TierRecords;
+use super::tier_records::{Repair, TierRecords};
 use super::tier_writer::TierWriter;
 use crate::error::BackupError;
 use crate::history::folder::History;
@@ -162,17 +162,14 @@ impl TierUpload<'_> {
         self.secured.get(&group).copied().unwrap_or_default()
     }
 
-    /// The offset up to which a tier takes records, though its last block may end later. One that must not grow still gets back what a repair has dropped.
+    /// The offset up to which a tier takes records. Its last block may end later.
     fn upload_end(&self, group: GroupId) -> Offset {
-        match self.rules[&group].is_copied {
-            true => self.reports[&group].last_stable_offset,
-            false => self
-                .records
-                .repair_ends
-                .get(&group)
-                .copied()
-                .unwrap_or_default(),
+        if self.rules[&group].is_copied {
+            return self.reports[&group].last_stable_offset;
         }
+        // A tier that must not grow still gets back what a repair has dropped.
+        let repair = self.records.repairs.get(&group);
+        repair.map_or(Offset(0), |repair| repair.end)
     }
 
     /// Asks the shards again, and forgets the uploads that were committed or no longer fit.
@@ -186,10 +183,14 @@ impl TierUpload<'_> {
             let is_lost = self.secured(*group).is_lost_in(report.tier.revision);
             report.leads && !is_lost && self.rules.contains_key(group)
         });
-        let repair_ends = reports.iter().filter_map(|(group, report)| {
-            Some((*group, self.secured(*group).repair_end(report.untiered())?))
+        let repairs = reports.iter().filter_map(|(group, report)| {
+            let repair = Repair {
+                end: self.secured(*group).repair_end(report.untiered())?,
+                loss_end: report.tier.loss_end,
+            };
+            Some((*group, repair))
         });
-        self.records.repair_ends = repair_ends.collect();
+        self.records.repairs = repairs.collect();
         self.reports = reports;
         let mut writers = std::mem::take(self.writers);
         writers.retain(|group, writer| {
@@ -239,7 +240,7 @@ impl TierUpload<'_> {
                     if self.can_be_checked(group, &error) {
                         damaged.push((group, error.clone()));
                     }
-                    errors.push(error.before_local_start(self.reports[&group].local_start));
+                    errors.push(error.ending_before(self.reports[&group].local_start));
                 }
             }
             // In an outage, each further read would wait for its own timeouts.
@@ -323,9 +324,10 @@ impl TierUpload<'_> {
         };
         report.pending_bytes >= local.bytes.unwrap_or(u64::MAX).min(bytes_min)
             || report.has_pending_segment
+            || report.has_untiered_loss()
             || report.tier.pages.last().is_none_or(is_old)
             || self.writers.contains_key(&group)
-            || self.records.repair_ends.contains_key(&group)
+            || self.records.repairs.contains_key(&group)
     }
 
     /// Uploads the stable records of a partition. Returns false if it has stopped before their end, and can continue.

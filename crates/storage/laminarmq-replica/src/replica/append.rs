@@ -177,11 +177,10 @@ impl<E: LogEnv> Replica<E> {
                 )
             }
             Waiting::Imported(batch) => {
-                assert_eq!(
-                    batch.offsets().start,
-                    base_offset,
-                    "an import continues the log"
-                );
+                // A filler precedes a batch that skips offsets.
+                let stated = batch.offsets().start;
+                assert!(stated >= base_offset, "an import continues the log");
+                base_offset = stated;
                 let (payload, records) = (batch.payload(at.term), batch.offset_count());
                 (EntryKind::Data, roll, payload, Some(batch.header), records)
             }

@@ -60,6 +60,12 @@ impl<E: LogEnv> Replica<E> {
         if let Some(abort) = self.lost_aborts().find(|it| !it.has_replacement) {
             return Err(DiscardError::CannotAbort(abort.offsets.end));
         }
+        let lost_end = damage.lost.iter().map(|lost| lost.end).max();
+        if let Some(end) = lost_end.filter(|_| self.config.is_tiered)
+            && !self.store_loss(end).map_err(|_| DiscardError::NotLeader)?
+        {
+            return Ok(());
+        }
         if let Some(repair) = &mut self.damage.repair {
             repair.discard_lost();
         }

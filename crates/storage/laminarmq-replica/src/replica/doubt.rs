@@ -138,6 +138,9 @@ impl<E: LogEnv> Replica<E> {
                 if self.members.members.contains(from) {
                     self.askers.insert(from, nonce);
                     self.consensus.lost(from, last.index);
+                    if !self.is_leader() {
+                        self.doubters.insert(from);
+                    }
                     if let Some(doubt) = &mut self.doubt {
                         doubt.others.insert(from);
                     }
@@ -153,6 +156,9 @@ impl<E: LogEnv> Replica<E> {
                     }
                 }
                 return true;
+            }
+            PeerBody::Append { .. } | PeerBody::Heartbeat { .. } if !self.doubters.is_empty() => {
+                self.doubters.clear();
             }
             _ => {}
         }

@@ -433,10 +433,13 @@ impl<E: LogEnv> Replica<E> {
         if offset >= end {
             return Ok((plan, 0..0));
         }
-        if let Some(tier) = self.tier().filter(|_| offset < self.start.offset) {
+        let first_local = self.first_local_read();
+        let tier = self.tier().filter(|_| offset < first_local);
+        // The log may begin before the tier until its trim is committed.
+        if let Some(tier) = tier.filter(|tier| tier.start <= offset) {
             plan.pieces.push(Piece::Tier(Box::new(TierRead {
                 tier: Arc::clone(tier),
-                offsets: offset..end.min(self.start.offset),
+                offsets: offset..end.min(first_local),
                 max_bytes: query.max_bytes,
                 at_least_one: query.at_least_one,
                 isolation: query.isolation,

@@ -47,10 +47,11 @@ mod repair;
 mod repair_source;
 mod snapshot;
 mod tier;
+mod tier_losses;
 mod transactions;
 mod trim;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use laminarmq::{Log, LogEnv, poll_ready};
@@ -91,6 +92,7 @@ use persisting::Persisting;
 use quiesce::{HeartbeatKind, Quiescence};
 use reopen::Halt;
 use snapshot::SnapshotInstall;
+pub use tier_losses::OffsetAfterLoss;
 
 /// An entry that is in the log and not committed yet.
 #[derive(Clone, Copy, Debug)]
@@ -166,6 +168,8 @@ pub struct Replica<E: LogEnv> {
     /// Set while the replica may be missing acknowledged entries.
     doubt: Option<Doubt>,
     doubt_outcome: DoubtOutcome,
+    /// The members that were in doubt since the last message of a leader.
+    doubters: BTreeSet<ReplicaId>,
     askers: Askers,
     compaction: CompactionProgress,
     damage: DamageState<E>,

@@ -339,12 +339,13 @@ impl<E: LogEnv> Replica<E> {
     fn search(&self, target: TimeTarget) -> Result<OffsetAnswer<E>, FetchError> {
         self.must_know_tier()?;
         let local = self.search_local(target);
-        let Some(tier) = self.tier().filter(|tier| tier.start < self.start.offset) else {
+        let local_start = self.first_local_read();
+        let Some(tier) = self.tier().filter(|tier| tier.start < local_start) else {
             return Ok(local);
         };
         let query = TierQuery {
             tier: Arc::clone(tier),
-            local_start: self.start.offset,
+            local_start,
             target,
             last_stable_offset: self.last_stable_offset(),
         };

@@ -19,6 +19,7 @@ use crate::replica::persisting::Persisting;
 use crate::replica::quiesce::Quiescence;
 use crate::replica::reopen::Resumed;
 use crate::replica::snapshot::is_snapshot;
+use crate::replica::tier_losses::checkpoint_of_loss;
 use crate::replica::trim::{drop_prefix, drop_segments_before};
 use crate::state::LogStart;
 use crate::tail_cache::TailCache;
@@ -78,7 +79,12 @@ impl<E: LogEnv> Replica<E> {
     ) -> Result<GroupState, OpenError> {
         let (Start { state, .. }, facts) = recover(config, log, Some(saved), None)?;
         let term = state.term.max(facts.terms.last());
-        for entry in FinalEntry::gap(facts.end_offset..next(facts.end_offset), term) {
+        let end = next(facts.end_offset);
+        let mut entries = FinalEntry::gap(facts.end_offset..end, term);
+        if config.is_tiered {
+            entries.extend(checkpoint_of_loss(facts, end));
+        }
+        for entry in entries {
             let record = Append {
                 term: term.get(),
                 kind: entry.kind.as_u8(),
@@ -144,6 +150,7 @@ impl<E: LogEnv> Replica<E> {
         let mut consensus =
             Consensus::open(&config, saved, log, random).map_err(OpenError::Consensus)?;
         Ok(Self {
+            doubters: in_doubt.then_some(config.replica).into_iter().collect(),
             tail_cache: TailCache::new(config.tail_cache_bytes),
             first_campaign_ticks: config.election_ticks * u32::from(config.campaigns_first),
             doubt: in_doubt.then(|| Doubt::new(consensus.draw())),

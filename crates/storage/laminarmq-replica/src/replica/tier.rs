@@ -8,7 +8,7 @@ use crate::derived::newest_checkpoint;
 use crate::kind::Effect;
 use crate::replica::{Replica, TrimProposed};
 use crate::{
-    LogIndex, LogStart, Offset, PageRef, ProposeError, Tier, TierChange, Token, TrimError, TrimTo,
+    EntryKind, LogIndex, LogStart, Offset, ProposeError, Tier, TierChange, Token, TrimError, TrimTo,
 };
 
 /// The committed tier of a partition, and how its log continues it.
@@ -73,7 +73,7 @@ impl<E: LogEnv> Replica<E> {
         Arc::new(tier.cleared())
     }
 
-    fn latest_tier(&self) -> Arc<Tier> {
+    pub(super) fn latest_tier(&self) -> Arc<Tier> {
         let latest = self.derived.tiers.latest();
         latest.map_or_else(Arc::default, |tier| self.without_gap(tier))
     }
@@ -95,6 +95,8 @@ impl<E: LogEnv> Replica<E> {
         let lost = store.losses.range_at(last.index);
         let index = match unknown.filter(|_| lost.is_some_and(|lost| end < lost.offsets.end)) {
             Some(run) => LogIndex(run.records.start),
+            // A recovered tier may end within a gap, which begins with this entry.
+            None if last.kind == EntryKind::Filler.as_u8() => LogIndex(last.index),
             None => LogIndex(last.index + 1),
         };
         if index <= self.start.index {
@@ -150,17 +152,7 @@ impl<E: LogEnv> Replica<E> {
                 self.propose_tier(truncated)?;
             }
             TierChange::Recover(known) if known.revision > tier.revision && known.is_valid() => {
-                let mut recovered = tier.replaced_by(known);
-                if !self.continues(known) {
-                    // The evicted records stay, although the log has lost later ones, and will use their offsets again.
-                    let pages = PageRef::all_before(&known.pages, self.start.offset);
-                    let evicted = recovered.truncated(&pages, self.start.offset);
-                    recovered = evicted.unwrap_or_else(|| recovered.cleared());
-                }
-                let end = recovered.end;
-                self.propose_tier(recovered)?;
-                // A log that was lost as a whole has a gap in the place of these records.
-                self.trim_local_log(end, token)?;
+                self.recover_tier(known, token)?;
             }
             TierChange::Expire { .. }
             | TierChange::Clear { .. }
@@ -177,13 +169,10 @@ impl<E: LogEnv> Replica<E> {
         self.applied < self.last_index() || !self.queue.is_empty()
     }
 
-    fn continues(&self, tier: &Tier) -> bool {
-        tier.reaches(self.start.offset) && tier.end <= self.high_watermark
-    }
-
     /// Proposes to use the tier of another topic, whose offsets this log continues.
     pub(super) fn borrow_tier(&mut self, other: &Tier) -> Result<(), ProposeError> {
-        if !other.is_valid() || !self.continues(other) {
+        let is_continued = other.reaches(self.start.offset) && other.end <= self.high_watermark;
+        if !other.is_valid() || !is_continued {
             return Err(ProposeError::Unsettled);
         }
         self.propose_tier(Tier {
@@ -205,33 +194,40 @@ impl<E: LogEnv> Replica<E> {
         Ok(self.tier().is_some_and(|committed| start > committed.start))
     }
 
-    fn propose_tier(&mut self, mut tier: Tier) -> Result<(), ProposeError> {
+    pub(super) fn propose_tier(&mut self, mut tier: Tier) -> Result<(), ProposeError> {
+        tier.revision += 1;
+        self.propose_same_revision(tier)
+    }
+
+    pub(super) fn propose_same_revision(&mut self, tier: Tier) -> Result<(), ProposeError> {
         assert!(tier.is_valid(), "a change keeps the invariants: {tier:?}");
         if !self.propose_checkpoint() {
             return Err(ProposeError::HandingOver);
         }
-        tier.revision += 1;
         self.derived.tiers.propose(tier);
         Ok(())
     }
 
-    fn trim_local_log(&mut self, offset: Offset, token: Token) -> Result<(), TrimError> {
+    pub(super) fn trim_local_log(&mut self, offset: Offset, token: Token) -> Result<(), TrimError> {
         if offset > self.start.offset {
             self.propose_trim_entry(self.resolve_visible(TrimTo::Offset(offset))?, token)?;
         }
         Ok(())
     }
 
-    /// The first entry that must stay in the local log. A restore point has had the tier up to `secured_end`. `None`: the partition has
+    /// The offset before which records may be evicted. A restore point has had the tier up to `secured_end`. `None`: the partition has
     /// no tier, or that is being cleared.
+    fn evictable_end(&self, secured_end: Offset) -> Option<Offset> {
+        let is_current = |tier: &&Arc<Tier>| self.latest_tier().generation == tier.generation;
+        let tier = self.tier().filter(is_current)?;
+        Some(tier.secured_end.max(secured_end).min(tier.end))
+    }
+
+    /// The first entry that must stay in the local log, if a restore point has had the tier up to `secured_end`. `None`: all must.
     pub fn eviction_limit(&self, secured_end: Offset) -> Result<Option<LogIndex>, TrimError> {
-        let Some(tier) = self.tier() else {
+        let Some(end) = self.evictable_end(secured_end) else {
             return Ok(None);
         };
-        if self.latest_tier().generation != tier.generation {
-            return Ok(None);
-        }
-        let end = tier.secured_end.max(secured_end).min(tier.end);
         let first = self.resolve_visible(TrimTo::Offset(end))?.first;
         let first = self
             .end_of_spent_segment()?
@@ -266,10 +262,15 @@ impl<E: LogEnv> Replica<E> {
         secured_end: Offset,
         token: Token,
     ) -> Result<TrimProposed, TrimError> {
-        let Some(limit) = self.eviction_limit(secured_end)? else {
+        let end = self.evictable_end(secured_end);
+        let Some((limit, end)) = self.eviction_limit(secured_end)?.zip(end) else {
             return Ok(TrimProposed::Already);
         };
-        let trim = self.resolve_visible(TrimTo::Index(first.min(limit)))?;
+        let mut trim = self.resolve_visible(TrimTo::Index(first.min(limit)))?;
+        // If the tier ends within a gap, the entry of that gap stays, and only the offset moves on.
+        if trim.offset < end && self.resolve_visible(TrimTo::Offset(end))?.first == trim.first {
+            trim.offset = end;
+        }
         // Each eviction adds entries, which alone must not cause the next one, unless that deletes their segment.
         if trim.offset <= self.start.offset && self.end_of_spent_segment()? != Some(trim.first) {
             return Ok(TrimProposed::Already);

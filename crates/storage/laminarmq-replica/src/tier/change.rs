@@ -33,7 +33,7 @@ pub enum TierChange {
         /// The pages before the loss. The last one is clipped at the local start if the log has only a part of its records.
         pages: Vec<PageRef>,
     },
-    /// Takes the tier of a restore point, if that has a later revision.
+    /// Takes the tier of a restore point as far as the log may lack its records, if that has a later revision.
     Recover(Arc<Tier>),
 }
 
@@ -57,6 +57,7 @@ impl Tier {
         Self {
             revision: self.revision,
             generation: self.generation + u64::from(!self.is_empty()),
+            loss_end: self.loss_end,
             ..Self::default()
         }
     }
@@ -145,7 +146,29 @@ impl Tier {
             revision: self.revision.max(other.revision),
             generation: self.generation.max(other.generation),
             secured_end: other.end,
+            loss_end: self.loss_end,
             ..other.clone()
+        }
+    }
+
+    /// Its successor with the records of `known` that a log with this start may lack. The log has all later ones, which may be new
+    /// records with the same offsets, so they are uploaded again.
+    #[must_use]
+    pub(crate) fn recovered(&self, known: &Self, local_start: Offset) -> Self {
+        let whole = self.replaced_by(known);
+        let end = self.loss_end.max(local_start);
+        if whole.reaches(local_start) && whole.end <= end {
+            return whole;
+        }
+        let part = whole.truncated(&PageRef::all_before(&known.pages, end), local_start);
+        part.unwrap_or_else(|| whole.cleared())
+    }
+
+    #[must_use]
+    pub(crate) fn with_loss(&self, loss_end: Offset) -> Self {
+        Self {
+            loss_end,
+            ..self.clone()
         }
     }
 }

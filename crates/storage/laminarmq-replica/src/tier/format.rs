@@ -24,7 +24,8 @@ impl Tier {
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.put_u64_le(self.revision);
         out.put_u64_le(self.generation);
-        for offset in [self.start, self.end, self.secured_end, self.foreign_end] {
+        let ends = [self.end, self.secured_end, self.foreign_end, self.loss_end];
+        for offset in [self.start].into_iter().chain(ends) {
             out.put_u64_le(offset.get());
         }
         out.put_u8(self.first_block.is_some().into());
@@ -46,6 +47,7 @@ impl Tier {
             end: offset(cursor)?,
             secured_end: offset(cursor)?,
             foreign_end: offset(cursor)?,
+            loss_end: offset(cursor)?,
             first_block: optional(cursor.u8().ok()?, || FirstBlock::decode(cursor))?,
             pages: decode_list(cursor, PageRef::decode)?,
             sources: decode_list(cursor, TierSource::decode)?,

@@ -36,7 +36,7 @@ pub const TIER_PARTS_MAX: usize = 2048;
 const PAGE_LEVEL_MAX: u8 = 127;
 
 /// Maximum size in bytes of an encoded tier: its fields, and a page and a source for each part.
-pub(crate) const CHECKPOINT_PART_BYTES_MAX: usize = 77 + TIER_PARTS_MAX * (65 + 62);
+pub(crate) const CHECKPOINT_PART_BYTES_MAX: usize = 85 + TIER_PARTS_MAX * (65 + 62);
 
 /// One state of a tier.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,6 +53,10 @@ pub struct Tier {
     pub secured_end: Offset,
     /// The batches before this offset are from another topic, so their leader epochs mean nothing here.
     pub foreign_end: Offset,
+    /// The log continues without some records before this offset, which it has lost. Consumers read the tier there, also above the local
+    /// start. A change of it is no new revision, so that the later revision of a restore point still replaces this one.
+    #[serde(default)]
+    pub loss_end: Offset,
     /// `None` if the start has moved since the block that has it was looked up.
     pub first_block: Option<FirstBlock>,
     /// The pages without a parent, the oldest first.

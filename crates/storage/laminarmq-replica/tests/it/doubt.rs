@@ -200,6 +200,7 @@ fn where_all_lost_their_end_the_furthest_log_wins_and_needs_all() {
         flush,
         segment_bytes: 1 << 30,
         entry_bytes_max: 1 << 20,
+        is_tiered: false,
     };
     let saves = |group: &mut Group, flush| group.node(saver).replica.tune(tuning(flush)).unwrap();
     saves(&mut group, Flush::Sync);

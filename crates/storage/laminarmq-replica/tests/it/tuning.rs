@@ -19,6 +19,7 @@ fn tuning() -> Tuning {
         flush: Flush::Sync,
         segment_bytes: 1 << 30,
         entry_bytes_max: 1 << 20,
+        is_tiered: false,
     }
 }
 

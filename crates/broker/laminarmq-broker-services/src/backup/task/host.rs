@@ -236,7 +236,7 @@ impl Host for NodeHost {
         self.fetch(Read {
             group,
             query,
-            from: ReadFrom::Leader,
+            from: ReadFrom::LeaderLog,
             epoch: None,
         })
         .boxed()

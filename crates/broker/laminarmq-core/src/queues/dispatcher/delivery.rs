@@ -219,7 +219,7 @@ impl Dispatcher {
         bytes_max: u64,
         replica: &Replica<E>,
     ) -> Result<(FetchPlan<E>, Offset, u64), FetchError> {
-        if offsets.start >= replica.local_start_offset() {
+        if offsets.start >= replica.first_local_read() {
             let (plan, covered) = replica.fetch_range(offsets, bytes_max)?;
             let bytes = plan.bytes;
             return Ok((plan, covered, bytes));

@@ -22,6 +22,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         let mut status = PartitionStatus {
             start_offset: self.replica.start_offset(),
             local_start_offset: self.replica.local_start_offset(),
+            first_local_read: self.replica.first_local_read(),
             tier_end: tier.map(|tier| tier.end).unwrap_or_default(),
             tier_bytes: tier.map_or(0, |tier| tier.bytes()),
             evictable_bytes,

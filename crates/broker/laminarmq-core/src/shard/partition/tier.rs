@@ -16,12 +16,14 @@ use laminarmq_replica::{Damage, LogIndex, Offset, TierChange, Token, TrimPropose
 impl<O: ShardTypeConfig> Partition<O> {
     /// Returns whether that is news.
     pub(in crate::shard) fn secure_tier(&mut self, secured: SecuredTier) -> bool {
+        let is_first = !std::mem::replace(&mut self.has_heard_tiers, true);
+        let ends_wait = is_first && self.replica.loss_end() > Offset(0);
         if self.tiering.is_none() && secured == SecuredTier::default() {
-            return false;
+            return ends_wait;
         }
         let tiering = self.tiering.get_or_insert_default();
         tiering.evictable = None;
-        std::mem::replace(&mut tiering.secured, secured) != secured
+        std::mem::replace(&mut tiering.secured, secured) != secured || ends_wait
     }
 
     /// Returns whether the status of the partition may have changed. The retention reads the evictable bytes from that.
@@ -63,19 +65,33 @@ impl<O: ShardTypeConfig> Partition<O> {
             .unwrap_or_default()
     }
 
-    /// Offsets below the local start must not count as deleted while a corrupt checkpoint, or the last point, may have them in its tier.
+    /// Offsets must not count as deleted or lost while a corrupt checkpoint, or the last point, may have them in its tier.
     pub(super) fn check_tier_is_known(&self) -> Result<(), ShardError> {
         let is_corrupt = self.local_retention().is_tiered && self.replica.may_lack_tier();
-        if is_corrupt || self.secured().is_lost_in(self.replica.tier_revision()) {
+        let is_lost = self.secured().is_lost_in(self.replica.tier_revision());
+        if is_corrupt || is_lost || self.awaits_tier_at(Offset(0)) {
             return Err(ShardError::NotAvailable);
         }
         Ok(())
     }
 
-    /// Whether the log has lost a tier that the last point has for this offset. It may then have a gap in the place of those records.
-    pub(super) fn has_lost_tier_with(&self, offset: Offset) -> bool {
-        let secured = self.secured();
-        secured.extends_beyond(offset) && secured.is_lost_in(self.replica.tier_revision())
+    /// Whether the last point may have records from this offset on that both the log and its tier lack.
+    pub(super) fn awaits_tier_at(&self, offset: Offset) -> bool {
+        let (secured, loss_end) = (self.secured(), self.replica.loss_end());
+        if secured.is_lost_in(self.replica.tier_revision()) {
+            return offset < secured.end();
+        }
+        if offset >= loss_end {
+            return false;
+        }
+        let tier_end = self.replica.tier().map(|tier| tier.end).unwrap_or_default();
+        match self.has_heard_tiers {
+            true => {
+                let first_untiered = tier_end.max(self.replica.local_start_offset());
+                first_untiered.max(offset) < secured.end().min(loss_end)
+            }
+            false => tier_end < loss_end,
+        }
     }
 
     /// The first entry that must stay on the disk. `None`: nothing may be evicted.
@@ -245,10 +261,13 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
     }
 
-    /// Lets consumers read the tier in place of corrupt local records, which no other replica can repair.
-    pub(super) fn evict_if_corrupt(&mut self, token: &mut Token) {
+    /// Lets consumers read the tier in place of corrupt local records, which no other replica can repair. It also evicts a log that has
+    /// continued after a loss, because a repair of the tier would take its gaps for the records of a lost object.
+    pub(super) fn evict_if_damaged(&mut self, token: &mut Token) {
         let has_no_copy = |damage: Damage| damage.has_no_copy || self.replica.is_only_member();
-        if self.replica.damage().is_some_and(has_no_copy) {
+        let has_gaps =
+            self.replica.is_leader() && self.replica.local_start_offset() < self.replica.loss_end();
+        if has_gaps || self.replica.damage().is_some_and(has_no_copy) {
             self.evict_before(LogIndex(u64::MAX), token);
         }
     }

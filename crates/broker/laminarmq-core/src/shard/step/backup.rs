@@ -70,7 +70,7 @@ impl<O: ShardTypeConfig> Shard<O> {
                 }
             }
             ShardRequest::SecureTiers(tiers) => {
-                self.secured_tiers.clone_from(tiers);
+                self.secured_tiers = Some(tiers.clone());
                 self.each_partition(|partition| {
                     let secured = tiers.get(&partition.replica().group());
                     partition.secure_tier(secured.copied().unwrap_or_default())
