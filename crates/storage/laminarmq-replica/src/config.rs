@@ -100,8 +100,8 @@ pub struct ReplicaConfig {
     /// Maximum size in bytes of one batch or command. At most [`ENTRY_BYTES_CEILING`]; default 1
     /// MiB + 12, like Kafka's `max.message.bytes`.
     pub entry_bytes_max: u32,
-    /// Whether a restore point may have records of the log in a [tier](crate::Tier), even if the log has none. Default false.
-    pub is_tiered: bool,
+    /// Whether a restore point may have records of the log in a [tier](crate::Tier), even if the log has none. Default: no.
+    pub tier_use: TierUse,
     /// Maximum size in bytes of uncommitted entries. Further proposals are rejected with
     /// [`ProposeError::Full`](crate::ProposeError::Full). One entry is always accepted. Default 32
     /// MiB.
@@ -146,6 +146,17 @@ pub struct ReplicaConfig {
     pub possible_data_loss: bool,
 }
 
+/// Whether a topic is tiered, and what its logs do about the offsets of lost records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TierUse {
+    /// It is not tiered.
+    Off,
+    /// Its logs assign the offsets, and skip those of lost records.
+    OwnOffsets,
+    /// It is a mirror, or is being restored, so it copies lost records again at the same offsets.
+    SourceOffsets,
+}
+
 /// The settings that can change while a replica is open; see [`ReplicaConfig`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tuning {
@@ -156,7 +167,7 @@ pub struct Tuning {
     /// Maximum size in bytes of one batch or command.
     pub entry_bytes_max: u32,
     /// Whether its topic is tiered.
-    pub is_tiered: bool,
+    pub tier_use: TierUse,
 }
 
 /// An invalid setting.
@@ -201,7 +212,7 @@ impl ReplicaConfig {
             has_copies: false,
             segment_bytes: 1 << 30,
             entry_bytes_max: (1 << 20) + 12,
-            is_tiered: false,
+            tier_use: TierUse::Off,
             uncommitted_bytes_max: 32 << 20,
             inflight_bytes_max: 16 << 20,
             catch_up_bytes: 256 << 10,
@@ -224,9 +235,9 @@ impl ReplicaConfig {
             flush,
             segment_bytes,
             entry_bytes_max,
-            is_tiered,
+            tier_use,
         } = tuning;
-        self.is_tiered = is_tiered;
+        self.tier_use = tier_use;
         self.flush = flush;
         self.segment_bytes = segment_bytes;
         self.entry_bytes_max = entry_bytes_max;

@@ -332,6 +332,9 @@ pub enum DiscardError {
         "the records of a transaction whose marker is lost cannot be marked as aborted; delete the records before offset {0}, or restore the segment's files from a backup"
     )]
     CannotAbort(Offset),
+    /// The partition is tiered, and cannot write the checkpoint that precedes a discard.
+    #[error("the partition cannot store the loss: {0}")]
+    CannotStore(ProposeError),
 }
 
 /// Why a fetch or an offset lookup failed.

@@ -60,7 +60,7 @@ pub mod wire;
 
 pub use config::{
     ConfigError, ELECTION_TICKS, ELECTION_TICKS_MAX, ENTRY_BYTES_CEILING, Flush, Jobs, Removal,
-    ReplicaConfig, SEGMENT_BYTES_MIN, Tuning,
+    ReplicaConfig, SEGMENT_BYTES_MIN, TierUse, Tuning,
 };
 pub use consensus::Role;
 pub use directory::{DirectoryEpoch, DirectoryOrigin, DirectoryState, EpochReply};

@@ -273,9 +273,9 @@ impl Tiering {
 
     fn source(&self, position: Position, tier: &Arc<Tier>) -> Source {
         let route = self.router.route(position.group);
-        let local_start = route.map(|route| route.watch.status().first_local_read);
+        let first_local = route.map(|route| route.watch.status().first_local_read);
         // The status may be older than the plan.
-        let end = local_start.filter(|start| *start > position.offset);
+        let end = first_local.filter(|start| *start > position.offset);
         Source {
             tier: Arc::clone(tier),
             end: end.map_or(tier.end, |end| end.min(tier.end)),

@@ -11,7 +11,7 @@ use crate::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, TopicSettings, is_internal
 use laminarmq::{Log, LogEnv, LogOptions, Recovery, poll_ready};
 use laminarmq_replica::{
     Flush, GroupId, GroupState, Jobs, LogIndex, Membership, MembershipAt, PRODUCERS_BYTES_MAX,
-    Removal, ReplicaConfig, ReplicaId, Tuning,
+    Removal, ReplicaConfig, ReplicaId, TierUse, Tuning,
 };
 
 /// Maximum length of a record in the log of any partition.
@@ -262,6 +262,12 @@ pub fn tuning(settings: &TopicSettings, disk_bytes: u64) -> Tuning {
             true => BATCH_BYTES_MAX,
             false => settings.max_message_bytes,
         },
-        is_tiered: settings.tiering.is_enabled,
+        tier_use: match settings.tiering.is_enabled {
+            false => TierUse::Off,
+            true if settings.follows_source() || settings.restore.is_some() => {
+                TierUse::SourceOffsets
+            }
+            true => TierUse::OwnOffsets,
+        },
     }
 }

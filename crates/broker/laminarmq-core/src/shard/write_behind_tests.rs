@@ -34,7 +34,7 @@ fn tune(flush: Flush) -> Input<Test> {
         flush,
         segment_bytes: 1 << 30,
         entry_bytes_max: 1 << 20,
-        is_tiered: false,
+        tier_use: laminarmq_replica::TierUse::Off,
     };
     Input::Tune {
         group: ONE,

@@ -14,27 +14,22 @@ use crate::tier::reader::TierReader;
 use bytes::Bytes;
 use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::batch::BatchHeader;
-use laminarmq_replica::{GroupId, Offset, Payload, Tier, TierBlock};
+use laminarmq_replica::{AbortedTransaction, GroupId, Offset, Payload, Tier, TierBlock};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 type Tiers = BTreeMap<GroupId, Arc<Tier>>;
 
-/// A tier that lacks records of the one in the last point.
-pub(super) struct Repair {
-    /// That of the tier in the point.
-    pub(super) end: Offset,
-    /// See [`Tier::loss_end`].
-    pub(super) loss_end: Offset,
-}
-
 /// It lasts for one round.
 pub(super) struct TierRecords<'a> {
     agent: &'a Agent,
     history: &'a History,
     last_point: u64,
-    pub(super) repairs: BTreeMap<GroupId, Repair>,
+    /// The tiers under repair, each with its end in that point.
+    pub(super) repair_ends: BTreeMap<GroupId, Offset>,
+    /// See [`Tier::loss_end`].
+    pub(super) loss_ends: BTreeMap<GroupId, Offset>,
     /// Those of the point. They are loaded at the first need, and a failure is not repeated.
     earlier_tiers: Option<Result<Tiers, BackupError>>,
     reader: TierReader,
@@ -46,7 +41,8 @@ impl<'a> TierRecords<'a> {
             agent,
             history,
             last_point,
-            repairs: BTreeMap::new(),
+            repair_ends: BTreeMap::new(),
+            loss_ends: BTreeMap::new(),
             earlier_tiers: None,
             reader: TierReader::new(agent.bucket.clone(), AGENT_PAGE_CACHE_BYTES),
         }
@@ -59,18 +55,31 @@ impl<'a> TierRecords<'a> {
         offset: Offset,
         max_bytes: u64,
     ) -> Result<StableBatches, ShardError> {
-        let local = self.agent.host.read_stable(group, offset, max_bytes).await;
-        let is_corrupt = matches!(local, Err(ShardError::Unreadable(_)));
-        let needs_copy = |repair: &Repair| is_corrupt || offset < repair.loss_end;
-        if !self.repairs.get(&group).is_some_and(needs_copy) {
-            return local;
+        let loss_end = self.loss_ends.get(&group).copied().unwrap_or_default();
+        let mut local = self.agent.host.read_stable(group, offset, max_bytes).await;
+        if let Ok(read) = &mut local {
+            confine_aborts(&mut read.aborted, offset, loss_end);
         }
+        let is_corrupt = matches!(local, Err(ShardError::Unreadable(_)));
+        if self.repair_ends.contains_key(&group) && (is_corrupt || offset < loss_end) {
+            return self.prefer_earlier_tier(group, offset, local).await;
+        }
+        local
+    }
+
+    /// `local` is the result of the read of the log.
+    async fn prefer_earlier_tier(
+        &mut self,
+        group: GroupId,
+        offset: Offset,
+        local: Result<StableBatches, ShardError>,
+    ) -> Result<StableBatches, ShardError> {
         let host = &self.agent.host;
         let name = || host.layout().name_of(group);
         match self.download(group, offset).await {
             Ok(Some(block)) => Ok(batches_from(block, offset)),
             Ok(None) => local,
-            Err(BackupError::TierDamaged { path, end, .. }) if !is_corrupt => {
+            Err(BackupError::TierDamaged { path, end, .. }) if local.is_ok() => {
                 let block = block_before(local?, offset..end);
                 if block.batches.iter().any(has_no_records) {
                     tracing::warn!(
@@ -116,6 +125,15 @@ impl<'a> TierRecords<'a> {
         match self.reader.download(&extent).await {
             Ok(mut blocks) => Ok(blocks.pop()),
             Err(error) => Err(error.ending_before(extent.offsets().end)),
+        }
+    }
+}
+
+/// The log may abort a transaction because it has lost its marker. Earlier blocks have the true outcome, so this one must not reach them.
+fn confine_aborts(aborted: &mut [AbortedTransaction], first: Offset, loss_end: Offset) {
+    for abort in aborted {
+        if (abort.first_offset.next()..=abort.marker_offset).contains(&loss_end) {
+            abort.first_offset = abort.first_offset.max(first);
         }
     }
 }
@@ -170,6 +188,23 @@ mod tests {
         };
         assert_eq!(ends(&batches_from(block.clone(), Offset(10))), [20, 30]);
         assert_eq!(ends(&batches_from(block, Offset(9))), [10, 20, 30]);
+    }
+
+    #[test]
+    fn only_an_abort_after_a_loss_is_confined_to_its_block() {
+        let first_offset_with = |loss_end| {
+            let mut aborted = [AbortedTransaction {
+                producer_id: 1,
+                first_offset: Offset(10),
+                marker_offset: Offset(50),
+            }];
+            confine_aborts(&mut aborted, Offset(30), Offset(loss_end));
+            aborted[0].first_offset.get()
+        };
+        assert_eq!(
+            [0, 10, 11, 50, 51].map(first_offset_with),
+            [10, 10, 30, 30, 10]
+        );
     }
 
     #[test]

@@ -8,7 +8,7 @@ use super::host::TierRules;
 use super::messages::{Upload, Uploaded};
 use super::objects::Objects;
 use super::pace::Pace;
-use super::tier_records::{Repair, TierRecords};
+use super::tier_records::TierRecords;
 use super::tier_writer::TierWriter;
 use crate::error::BackupError;
 use crate::history::folder::History;
@@ -168,8 +168,8 @@ impl TierUpload<'_> {
             return self.reports[&group].last_stable_offset;
         }
         // A tier that must not grow still gets back what a repair has dropped.
-        let repair = self.records.repairs.get(&group);
-        repair.map_or(Offset(0), |repair| repair.end)
+        let repair_end = self.records.repair_ends.get(&group);
+        repair_end.copied().unwrap_or_default()
     }
 
     /// Asks the shards again, and forgets the uploads that were committed or no longer fit.
@@ -183,14 +183,14 @@ impl TierUpload<'_> {
             let is_lost = self.secured(*group).is_lost_in(report.tier.revision);
             report.leads && !is_lost && self.rules.contains_key(group)
         });
-        let repairs = reports.iter().filter_map(|(group, report)| {
-            let repair = Repair {
-                end: self.secured(*group).repair_end(report.untiered())?,
-                loss_end: report.tier.loss_end,
-            };
-            Some((*group, repair))
+        let repair_ends = reports.iter().filter_map(|(group, report)| {
+            Some((*group, self.secured(*group).repair_end(report.untiered())?))
         });
-        self.records.repairs = repairs.collect();
+        self.records.repair_ends = repair_ends.collect();
+        let loss_ends = reports
+            .iter()
+            .map(|(group, report)| (*group, report.tier.loss_end));
+        self.records.loss_ends = loss_ends.collect();
         self.reports = reports;
         let mut writers = std::mem::take(self.writers);
         writers.retain(|group, writer| {
@@ -327,7 +327,7 @@ impl TierUpload<'_> {
             || report.has_untiered_loss()
             || report.tier.pages.last().is_none_or(is_old)
             || self.writers.contains_key(&group)
-            || self.records.repairs.contains_key(&group)
+            || self.records.repair_ends.contains_key(&group)
     }
 
     /// Uploads the stable records of a partition. Returns false if it has stopped before their end, and can continue.

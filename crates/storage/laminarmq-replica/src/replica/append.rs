@@ -322,7 +322,7 @@ impl<E: LogEnv> Replica<E> {
             from > self.applied && from > self.visible,
             "committed entries are never replaced"
         );
-        self.end_offset = self.base_offset_of(from)?;
+        self.end_offset = self.offset_after(LogIndex(from.get() - 1))?;
         let ready = self.persisting.seen();
         self.consensus.store_mut().truncate(from, ready)?;
         self.tail_cache.truncate(from);

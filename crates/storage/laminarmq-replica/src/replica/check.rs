@@ -249,14 +249,17 @@ impl<E: LogEnv> Replica<E> {
         if at.index < self.start.index {
             return at.index.get() > 0;
         }
+        self.kind_in_log(at.index)
+            .is_some_and(EntryKind::may_precede_gap)
+    }
+
+    /// The entry may be unwritten. `None`: it cannot be read.
+    pub(super) fn kind_in_log(&self, index: LogIndex) -> Option<EntryKind> {
         let unwritten = self.consensus.store().unwritten();
-        let kind = match unwritten.and_then(|it| it.get(at.index)) {
+        match unwritten.and_then(|entries| entries.get(index)) {
             Some(entry) => Some(entry.cached.kind),
-            None => poll_ready(self.log().entry(at.index.get()))
-                .ok()
-                .and_then(|entry| EntryKind::from_u8(entry.kind)),
-        };
-        kind.is_some_and(EntryKind::may_precede_gap)
+            None => EntryKind::from_u8(poll_ready(self.log().entry(index.get())).ok()?.kind),
+        }
     }
 
     /// The offset after an entry that is in the log or in the payload queue.

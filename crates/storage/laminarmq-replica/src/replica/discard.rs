@@ -61,10 +61,10 @@ impl<E: LogEnv> Replica<E> {
             return Err(DiscardError::CannotAbort(abort.offsets.end));
         }
         let lost_end = damage.lost.iter().map(|lost| lost.end).max();
-        if let Some(end) = lost_end.filter(|_| self.config.is_tiered)
-            && !self.store_loss(end).map_err(|_| DiscardError::NotLeader)?
+        if let Some(end) = lost_end.filter(|_| self.is_tiered())
+            && !self.has_committed_loss(end)
         {
-            return Ok(());
+            return self.propose_loss(end).map_err(DiscardError::CannotStore);
         }
         if let Some(repair) = &mut self.damage.repair {
             repair.discard_lost();

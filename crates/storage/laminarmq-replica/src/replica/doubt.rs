@@ -157,7 +157,7 @@ impl<E: LogEnv> Replica<E> {
                 }
                 return true;
             }
-            PeerBody::Append { .. } | PeerBody::Heartbeat { .. } if !self.doubters.is_empty() => {
+            PeerBody::Heartbeat { .. } | PeerBody::Quiesce { .. } if !self.doubters.is_empty() => {
                 self.doubters.clear();
             }
             _ => {}

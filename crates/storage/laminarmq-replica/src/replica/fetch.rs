@@ -317,8 +317,9 @@ impl<E: LogEnv> FetchPlan<E> {
             aborted.retain(|abort| {
                 abort.marker_offset >= read.offsets.start && abort.first_offset < next
             });
+            // After a loss, each block lets a transaction begin at its own start. The first of them stays.
             aborted.sort_by_key(|abort| abort.marker_offset);
-            aborted.dedup();
+            aborted.dedup_by_key(|abort| (abort.producer_id, abort.marker_offset));
             self.aborted = Aborted::Known(aborted);
         }
         next

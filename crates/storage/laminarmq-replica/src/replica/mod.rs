@@ -168,7 +168,7 @@ pub struct Replica<E: LogEnv> {
     /// Set while the replica may be missing acknowledged entries.
     doubt: Option<Doubt>,
     doubt_outcome: DoubtOutcome,
-    /// The members that were in doubt since the last message of a leader.
+    /// The members that were in doubt since the last heartbeat of a leader. That follows the entries with which it skips offsets.
     doubters: BTreeSet<ReplicaId>,
     askers: Askers,
     compaction: CompactionProgress,
@@ -486,7 +486,7 @@ impl<E: LogEnv> Replica<E> {
         self.tier().map_or(local, |tier| tier.start.min(local))
     }
 
-    /// The first offset that is read from the local log.
+    /// The first offset of the local log.
     pub fn local_start_offset(&self) -> Offset {
         self.start.offset
     }
@@ -595,6 +595,9 @@ impl<E: LogEnv> Replica<E> {
     fn offset_after(&self, index: LogIndex) -> Result<Offset, laminarmq::ReadError> {
         if index >= self.last_index() {
             return Ok(self.end_offset);
+        }
+        if self.begins_uncommitted_gap(index) {
+            return self.base_offset_of(index);
         }
         // Keys are base offsets; the key of an internal entry is the offset of the next record.
         self.base_offset_of(LogIndex(index.get() + 1))

@@ -305,8 +305,8 @@ impl<E: LogEnv> Replica<E> {
         let (epoch, next) = terms.up_to(asked);
         let mut readable = self.readable_offsets();
         if !self.config.state_machine {
-            // The tier has no terms. The local start is never before the position of its readers, so they do not go back.
-            readable.start = self.start.offset;
+            // The tier has no terms. Its readers are before the local start or the end of a loss, so they do not go back.
+            readable.start = self.loss_end().min(readable.end).max(self.start.offset);
         }
         let end = match (epoch, next) {
             // Unlike its first offset, the first entry of a log of commands moves.
@@ -339,13 +339,13 @@ impl<E: LogEnv> Replica<E> {
     fn search(&self, target: TimeTarget) -> Result<OffsetAnswer<E>, FetchError> {
         self.must_know_tier()?;
         let local = self.search_local(target);
-        let local_start = self.first_local_read();
-        let Some(tier) = self.tier().filter(|tier| tier.start < local_start) else {
+        let first_local = self.first_local_read();
+        let Some(tier) = self.tier().filter(|tier| tier.start < first_local) else {
             return Ok(local);
         };
         let query = TierQuery {
             tier: Arc::clone(tier),
-            local_start,
+            local_start: first_local,
             target,
             last_stable_offset: self.last_stable_offset(),
         };

@@ -25,7 +25,7 @@ use crate::state::LogStart;
 use crate::tail_cache::TailCache;
 use crate::{
     FinalEntry, GroupId, GroupState, Leadership, LogIndex, Offset, OpenError, RandomSource,
-    Removal, ReplicaConfig, Role, Term,
+    Removal, ReplicaConfig, Role, Term, TierUse,
 };
 
 impl<E: LogEnv> Replica<E> {
@@ -81,7 +81,7 @@ impl<E: LogEnv> Replica<E> {
         let term = state.term.max(facts.terms.last());
         let end = next(facts.end_offset);
         let mut entries = FinalEntry::gap(facts.end_offset..end, term);
-        if config.is_tiered {
+        if config.tier_use != TierUse::Off {
             entries.extend(checkpoint_of_loss(facts, end));
         }
         for entry in entries {

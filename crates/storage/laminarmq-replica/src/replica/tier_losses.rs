@@ -10,7 +10,9 @@ use crate::import::ImportedBatch;
 use crate::payload_queue::Waiting;
 use crate::replica::Replica;
 use crate::replica::log_facts::LogFacts;
-use crate::{EntryKind, FinalEntry, Offset, Payload, ProposeError, Tier, Token, TrimError};
+use crate::{
+    EntryKind, FinalEntry, LogIndex, Offset, Payload, ProposeError, Tier, TierUse, Token, TrimError,
+};
 
 /// Returns the offset of the next record after a loss. It gets the end of the log, and the time in milliseconds since 1970.
 pub type OffsetAfterLoss = fn(Offset, i64) -> Offset;
@@ -20,7 +22,7 @@ impl<E: LogEnv> Replica<E> {
     #[inline]
     pub fn loss_end(&self) -> Offset {
         let tier = self.derived.tiers.latest();
-        let tier = tier.filter(|_| self.config.is_tiered);
+        let tier = tier.filter(|_| self.is_tiered());
         tier.map_or(Offset(0), |tier| tier.loss_end)
     }
 
@@ -31,15 +33,23 @@ impl<E: LogEnv> Replica<E> {
         replaced_end.unwrap_or_default().max(self.start.offset)
     }
 
-    /// Proposes to store a loss before this offset, unless one is stored already. Returns whether that is committed.
-    pub(super) fn store_loss(&mut self, end: Offset) -> Result<bool, ProposeError> {
-        if self.loss_end() < end {
-            self.may_propose(0)?;
-            let loss_end = end.max(self.end_offset);
-            self.propose_same_revision(self.latest_tier().with_loss(loss_end))?;
-        }
+    pub(super) fn is_tiered(&self) -> bool {
+        self.config.tier_use != TierUse::Off
+    }
+
+    pub(super) fn has_committed_loss(&self, end: Offset) -> bool {
         let committed = self.derived.tiers.committed();
-        Ok(committed.is_some_and(|tier| tier.loss_end >= end))
+        committed.is_some_and(|tier| tier.loss_end >= end)
+    }
+
+    /// Proposes to store a loss before this offset, unless one is stored or proposed already.
+    pub(super) fn propose_loss(&mut self, end: Offset) -> Result<(), ProposeError> {
+        if self.loss_end() >= end {
+            return Ok(());
+        }
+        self.may_propose(0)?;
+        let loss_end = end.max(self.end_offset);
+        self.propose_same_revision(self.latest_tier().with_loss(loss_end))
     }
 
     /// Call it after each message, before any proposal. A leader that a majority in doubt has just elected then skips offsets.
@@ -48,44 +58,48 @@ impl<E: LogEnv> Replica<E> {
         if self.doubters.is_empty() || !self.is_leader() {
             return;
         }
-        let doubters = std::mem::take(&mut self.doubters);
-        let is_majority = (self.members.members).has_quorum(|id| doubters.contains(&id));
-        // With `Flush::Os`, each power loss causes a doubt, but the entries up to a checkpoint with a tier are synced.
-        let may_lack_tier =
-            self.config.flush == Flush::Sync || self.derived.tiers.latest().is_none();
-        if is_majority
-            && may_lack_tier
-            && self.config.is_tiered
-            && let Err(error) = self.skip_offsets(next)
-        {
+        let must_skip = self.config.tier_use == TierUse::OwnOffsets && self.may_end_before_tier();
+        self.doubters.clear();
+        if must_skip && let Err(error) = self.skip_offsets(next) {
             let group = self.config.group.get();
             tracing::warn!(group, %error, "cannot skip the offsets of lost records, so the tier will keep only its evicted records");
         }
     }
 
+    /// Whether the tier of a restore point may have later records than the log of this new leader.
+    fn may_end_before_tier(&self) -> bool {
+        let was_in_doubt = |id| self.doubters.contains(&id);
+        // With `Flush::Os`, each power loss causes a doubt, but the entries up to a checkpoint with a tier are synced.
+        let has_lost_files =
+            was_in_doubt(self.config.replica) && self.log().recovery().lacks_last_segment;
+        self.members.members.has_quorum(was_in_doubt)
+            && (self.config.flush == Flush::Sync || has_lost_files)
+    }
+
+    /// Proposes the entries of [`FinalEntry::gap`], and then the loss.
     fn skip_offsets(&mut self, next: OffsetAfterLoss) -> Result<(), ProposeError> {
         self.may_propose(0)?;
         let start = self.end_offset;
-        // A mirror has the offsets of its source, from which it copies the lost records again.
-        if self.is_mirror() {
-            return self.store_loss(start).map(drop);
-        }
         let end = next(start, self.log().env().now_ms());
         let last = ImportedBatch::gap(Offset(end.get() - 1)..end).expect("it has one offset");
         let filler = Waiting::Own(EntryKind::Filler, Payload::default());
-        let entries = [
+        let batch = Waiting::Imported(Box::new(last));
+        let skipped = end.get() - start.get();
+        for (kind, offsets, waiting) in [
             (EntryKind::Filler, 0, filler),
-            (
-                EntryKind::Data,
-                end.get() - start.get(),
-                Waiting::Imported(Box::new(last)),
-            ),
-        ];
-        for (kind, offsets, waiting) in entries {
+            (EntryKind::Data, skipped, batch),
+        ] {
             let index = self.consensus.propose(kind, self.queue.next_number())?;
             self.enqueue(index, offsets, None, waiting);
         }
-        self.store_loss(end).map(drop)
+        self.propose_loss(end)
+    }
+
+    /// Whether this entry may begin a gap whose batch is not committed. Another leader can then continue before that gap.
+    pub(super) fn begins_uncommitted_gap(&self, index: LogIndex) -> bool {
+        self.is_tiered()
+            && index >= self.visible.max(self.start.index)
+            && self.kind_in_log(index) == Some(EntryKind::Filler)
     }
 
     /// Proposes to take the tier of a restore point, because the log has lost that revision.

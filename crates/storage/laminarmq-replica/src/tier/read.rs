@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::Tier;
 use crate::{AbortedTransaction, Isolation, Offset, TimeTarget};
 
-/// The part of a fetch that is below the local start. See [`FetchPlan::fill_from_tier`](crate::FetchPlan::fill_from_tier).
+/// The part of a fetch that the local log does not serve. See [`FetchPlan::fill_from_tier`](crate::FetchPlan::fill_from_tier).
 #[derive(Clone, Debug)]
 pub struct TierRead {
     /// The tier when the fetch was planned.
@@ -23,7 +23,7 @@ pub struct TierRead {
     pub isolation: Isolation,
 }
 
-/// The part of a search by time that is below the local start.
+/// The part of a search by time that the local log does not serve.
 #[derive(Clone, Debug)]
 pub struct TierQuery {
     /// The tier at the time of the query.

@@ -72,6 +72,7 @@ fn tier_is_decoded_only_if_complete() {
     });
     let measured = Tier {
         first_block,
+        loss_end: Offset(40),
         ..example()
     };
     for tier in [measured, example().cleared(), clipped_example()] {

@@ -5,7 +5,8 @@ use crate::common::{self, Group, Node, config};
 use laminarmq::{Log, MemEnv, poll_ready};
 use laminarmq_replica::{
     EntryKind, Flush, LogIndex, LogPoint, Offset, Payload, PeerBody, PeerEntry, PeerError,
-    PeerMessage, ReplicaConfig, ReplicaId, Role, Term, Token, TrimProposed, TrimTo, Tuning,
+    PeerMessage, ReplicaConfig, ReplicaId, Role, Term, TierUse, Token, TrimProposed, TrimTo,
+    Tuning,
 };
 
 const VOTERS: [u64; 3] = [1, 2, 3];
@@ -200,7 +201,7 @@ fn where_all_lost_their_end_the_furthest_log_wins_and_needs_all() {
         flush,
         segment_bytes: 1 << 30,
         entry_bytes_max: 1 << 20,
-        is_tiered: false,
+        tier_use: TierUse::Off,
     };
     let saves = |group: &mut Group, flush| group.node(saver).replica.tune(tuning(flush)).unwrap();
     saves(&mut group, Flush::Sync);

@@ -21,6 +21,7 @@ mod rules;
 mod single;
 mod snapshot;
 mod tier;
+mod tier_losses;
 mod times;
 mod transactions;
 mod trim;

@@ -4,17 +4,19 @@ use crate::common::{Group, Node, config};
 use laminarmq::{Part, poll_ready};
 use laminarmq_replica::{
     BatchSummary, FetchError, Flush, LogIndex, Offset, PageRef, ReplicaConfig, SEGMENT_BYTES_MIN,
-    Tier, TierBlock, TierChange, TierExtension, TierOwner, TierSource, Token, TrimProposed, TrimTo,
+    Tier, TierBlock, TierChange, TierExtension, TierOwner, TierSource, TierUse, Token,
+    TrimProposed, TrimTo,
 };
 use std::sync::Arc;
 
-const TIER_END: Offset = Offset(200);
+pub(crate) const TIER_END: Offset = Offset(200);
 
 /// Thirty batches of ten records each.
-fn filled(flush: Flush) -> Node {
+pub(crate) fn filled(flush: Flush) -> Node {
     let mut node = Node::new(ReplicaConfig {
         segment_bytes: SEGMENT_BYTES_MIN,
         flush,
+        tier_use: TierUse::OwnOffsets,
         ..config(1, &[1])
     });
     node.settle();
@@ -25,7 +27,7 @@ fn filled(flush: Flush) -> Node {
     node
 }
 
-fn extend(node: &mut Node) {
+pub(crate) fn extend(node: &mut Node) {
     assert!(try_extend(node));
 }
 
@@ -62,13 +64,13 @@ fn try_extend(node: &mut Node) -> bool {
     node.replica.change_tier(&change, Token(900)).unwrap()
 }
 
-fn evict(node: &mut Node, secured_end: Offset) -> TrimProposed {
+pub(crate) fn evict(node: &mut Node, secured_end: Offset) -> TrimProposed {
     node.replica
         .propose_eviction(LogIndex(u64::MAX), secured_end, Token(901))
         .unwrap()
 }
 
-fn evicted(flush: Flush) -> Node {
+pub(crate) fn evicted(flush: Flush) -> Node {
     let mut node = filled(flush);
     extend(&mut node);
     node.settle();
@@ -77,7 +79,7 @@ fn evicted(flush: Flush) -> Node {
     node
 }
 
-fn starts(node: &Node) -> (u64, u64) {
+pub(crate) fn starts(node: &Node) -> (u64, u64) {
     (
         node.replica.start_offset().get(),
         node.replica.local_start_offset().get(),
@@ -168,7 +170,7 @@ fn filled_plan_has_the_batches_of_the_local_one() {
 #[test]
 fn log_that_has_lost_its_tier_takes_it_from_a_point() {
     let known = Arc::clone(evicted(Flush::Sync).replica.tier().unwrap());
-    for (local_start, expected) in [(150, (0, 200)), (250, (250, 250))] {
+    for (local_start, expected) in [(150, (0, 150)), (250, (250, 250))] {
         let mut node = filled(Flush::Sync);
         node.replica
             .propose_trim(TrimTo::Offset(Offset(local_start)), Token(902))
@@ -178,6 +180,12 @@ fn log_that_has_lost_its_tier_takes_it_from_a_point() {
         assert!(node.replica.change_tier(&change, Token(903)).unwrap());
         node.settle();
         assert_eq!(starts(&node), expected);
+        // The later local records may be new ones with the offsets of those in the tier.
+        assert!(
+            node.replica
+                .tier()
+                .is_none_or(|tier| tier.end == Offset(local_start))
+        );
         assert!(!node.replica.change_tier(&change, Token(904)).unwrap());
     }
 }

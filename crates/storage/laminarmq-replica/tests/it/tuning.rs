@@ -5,7 +5,7 @@ use bytes::Bytes;
 use laminarmq_kafka::batch::BatchLimits;
 use laminarmq_replica::{
     ConfigError, Flush, Offset, OffsetQuery, ProposeError, ReplicaConfig, SEGMENT_BYTES_MIN, Term,
-    Token, TrimTo, Tuning,
+    TierUse, Token, TrimTo, Tuning,
 };
 
 fn started(config: ReplicaConfig) -> Node {
@@ -19,7 +19,7 @@ fn tuning() -> Tuning {
         flush: Flush::Sync,
         segment_bytes: 1 << 30,
         entry_bytes_max: 1 << 20,
-        is_tiered: false,
+        tier_use: TierUse::Off,
     }
 }
 

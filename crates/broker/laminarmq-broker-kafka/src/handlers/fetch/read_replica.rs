@@ -34,8 +34,8 @@ pub(super) fn redirect(
     let is_current =
         wanted.current_leader_epoch < 0 || wanted.current_leader_epoch == leader.1.leader_epoch();
     // Only the leader reads the tier.
-    let local_start = status.first_local_read.0.cast_signed();
-    (is_current && (local_start..=end).contains(&wanted.fetch_offset)).then(|| PartitionData {
+    let first_local = status.first_local_read.0.cast_signed();
+    (is_current && (first_local..=end).contains(&wanted.fetch_offset)).then(|| PartitionData {
         high_watermark: end,
         last_stable_offset: end,
         log_start_offset: start,

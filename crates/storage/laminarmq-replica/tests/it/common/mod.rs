@@ -31,6 +31,10 @@ pub(crate) fn batch(name: &str, records: u32, time: i64) -> CheckedBatch {
     checked(builder.build())
 }
 
+pub(crate) fn offset_after_loss(end: Offset, _: i64) -> Offset {
+    Offset(end.get() + 1_000_000)
+}
+
 pub(crate) fn checked(bytes: Bytes) -> CheckedBatch {
     validate(bytes, &BatchLimits::default()).unwrap()
 }
@@ -303,6 +307,7 @@ impl Group {
                     Ok(()) | Err(PeerError::NotMember(_) | PeerError::Busy) => {}
                     Err(error) => panic!("{from} to {to}: {error}"),
                 }
+                node.replica.continue_after_election(offset_after_loss);
                 self.settle_node(to.get());
             }
         }

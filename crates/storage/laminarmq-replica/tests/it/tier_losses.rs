@@ -1,0 +1,245 @@
+//! Logs of tiered topics that continue after they have lost records.
+
+use crate::common::{self, Group, Node, config, offset_after_loss};
+use crate::tier::{TIER_END, evict, evicted, extend, filled, starts};
+use laminarmq::{MemEnv, Part, poll_ready};
+use laminarmq_replica::{
+    Flush, LogIndex, Offset, OffsetAnswer, OffsetQuery, PeerBody, Replica, ReplicaConfig,
+    ReplicaId, Tier, TierChange, TierUse, Token, TrimProposed,
+};
+use std::sync::Arc;
+
+const VOTERS: [u64; 3] = [1, 2, 3];
+
+fn tier_of_point() -> Arc<Tier> {
+    Arc::clone(evicted(Flush::Sync).replica.tier().unwrap())
+}
+
+fn recover(node: &mut Node) {
+    let change = TierChange::Recover(tier_of_point());
+    assert!(node.replica.change_tier(&change, Token(903)).unwrap());
+}
+
+/// A sole voter that has kept this number of batches of ten records, and has skipped the later offsets.
+fn continued_after(batches: u64) -> Node {
+    let mut node = filled(Flush::Sync);
+    let mut log = common::log(&node.disk);
+    // The first entry is no batch.
+    poll_ready(log.truncate_suffix(batches + 2)).unwrap();
+    let state = node.saved.as_ref().unwrap();
+    let next = |end| offset_after_loss(end, 0);
+    node.saved = Some(Replica::skip_lost_offsets(&node.config, &mut log, state, next).unwrap());
+    drop(log);
+    node.restart(true);
+    node.settle();
+    node
+}
+
+fn is_read_from_tier(node: &Node, offset: u64) -> bool {
+    let plan = node.replica.fetch(node.query(offset, 1)).unwrap();
+    plan.tier_read().is_some()
+}
+
+#[test]
+fn local_records_stay_beside_a_recovered_tier_that_replaces_their_gap() {
+    let mut node = continued_after(12);
+    assert_eq!(node.replica.loss_end(), Offset(1_000_120));
+    assert_eq!(node.replica.tier_revision(), 0);
+    recover(&mut node);
+    node.settle();
+    assert_eq!(starts(&node), (0, 0));
+    assert!(is_read_from_tier(&node, 110) && is_read_from_tier(&node, 199));
+    assert!(!is_read_from_tier(&node, 200));
+
+    assert_eq!(evict(&mut node, TIER_END), TrimProposed::Queued);
+    node.settle();
+    node.restart(true);
+    node.settle();
+    assert_eq!(starts(&node), (0, 200));
+}
+
+#[test]
+fn log_without_records_begins_after_its_recovered_tier() {
+    let mut node = continued_after(0);
+    recover(&mut node);
+    node.settle();
+    assert_eq!(starts(&node), (0, 200));
+}
+
+#[test]
+fn copy_beside_a_tier_that_ends_within_a_gap_begins_with_that_gap() {
+    let mut node = continued_after(12);
+    recover(&mut node);
+    node.settle();
+    let rest = node.replica.committed_tier().unwrap().unwrap().rest;
+    assert_eq!((rest.index, rest.offset), (LogIndex(14), TIER_END));
+}
+
+#[test]
+fn loss_is_stored_before_corrupt_records_are_discarded() {
+    let mut node = filled(Flush::Sync);
+    extend(&mut node);
+    node.settle();
+    for part in [Part::Store, Part::Index] {
+        let second = node.replica.log().segments().nth(1).unwrap();
+        node.disk.set_file(second.base_index, part, None);
+    }
+    node.restart_damaged();
+    node.settle();
+    let lost = node.replica.damage().unwrap().lost;
+    node.replica.discard_lost(&lost).unwrap();
+    node.settle();
+    assert!(node.replica.damage().is_some());
+    assert!(is_read_from_tier(&node, lost[0].start.get()));
+    while let Some(damage) = node.replica.damage() {
+        node.replica.discard_lost(&damage.lost).unwrap();
+        node.settle();
+    }
+    assert!(is_read_from_tier(&node, lost[0].start.get()));
+}
+
+/// Three replicas with the thirty batches. Returns their leader too.
+fn replicated(flush: Flush, tier_use: TierUse) -> (Group, u64) {
+    let tiered = |id| ReplicaConfig {
+        flush,
+        tier_use,
+        // A follower can then get a gap in parts.
+        joined_append_bytes: 0,
+        ..config(id, &VOTERS)
+    };
+    let mut group = Group::new(VOTERS.map(|id| Node::new(tiered(id))));
+    let leader = group.elect();
+    for token in 0..30 {
+        group.node(leader).propose(token, 10);
+        group.settle();
+    }
+    extend(group.node(leader));
+    group.settle();
+    group.tick();
+    (group, leader)
+}
+
+fn lose_log(node: &mut Node) {
+    node.disk = MemEnv::new();
+    node.config.possible_data_loss = true;
+    node.restart(false);
+    node.config.possible_data_loss = false;
+}
+
+fn ends(group: &mut Group) -> Vec<u64> {
+    (0..100).for_each(|_| group.tick());
+    let replicas = group.nodes.values().map(|node| &node.replica);
+    Vec::from_iter(replicas.map(|replica| replica.high_watermark().get()))
+}
+
+#[test]
+fn only_a_majority_that_has_lost_its_logs_makes_the_next_leader_skip_offsets() {
+    // The replicas that lose their logs, counted from the leader.
+    for (losers, end) in [
+        (&[0][..], 300),
+        (&[1], 300),
+        (&[1, 2], 300),
+        (&[0, 1], 1_000_300),
+        (&[0, 1, 2], 1_000_000),
+    ] {
+        let (mut group, leader) = replicated(Flush::Sync, TierUse::OwnOffsets);
+        for distance in losers {
+            lose_log(group.node((leader - 1 + distance) % 3 + 1));
+        }
+        assert_eq!(ends(&mut group), [end; 3], "{losers:?}");
+        let next = group.elect();
+        group
+            .node(next)
+            .replica
+            .transfer_leadership(ReplicaId(next % 3 + 1));
+        assert_eq!(ends(&mut group), [end; 3], "{losers:?}");
+    }
+}
+
+#[test]
+fn copy_of_a_source_skips_no_offsets() {
+    let (mut group, _) = replicated(Flush::Sync, TierUse::SourceOffsets);
+    group.nodes.values_mut().for_each(lose_log);
+    assert_eq!(ends(&mut group), [0; 3]);
+}
+
+#[test]
+fn consumer_of_lost_offsets_is_told_of_no_truncation() {
+    let (mut group, leader) = replicated(Flush::Sync, TierUse::OwnOffsets);
+    let query = OffsetQuery::EndOfEpoch(group.node(leader).replica.leader_epoch());
+    group.nodes.values_mut().for_each(lose_log);
+    ends(&mut group);
+    let leader = group.elect();
+    let answer = group.node(leader).replica.offset_for(query).unwrap();
+    assert!(matches!(answer, OffsetAnswer::Found(found) if found.offset == Offset(1_000_000)));
+}
+
+#[test]
+fn next_leader_skips_the_offsets_if_it_has_only_a_part_of_the_gap() {
+    // The no-op, the filler and the batch of the first leader.
+    for last_received in 1..=3 {
+        let (mut group, _) = replicated(Flush::Sync, TierUse::OwnOffsets);
+        group.nodes.values_mut().for_each(lose_log);
+        let mut first = None;
+        for _ in 0..200 {
+            for node in group.nodes.values_mut() {
+                node.replica.tick();
+            }
+            let is_cut_off = first.is_some();
+            group.settle_without(|from, to, message| match &message.body {
+                _ if is_cut_off => [from, to].map(Some).contains(&first),
+                PeerBody::Append { entries, .. } => {
+                    first = Some(from);
+                    entries
+                        .iter()
+                        .any(|entry| entry.index.get() > last_received)
+                }
+                _ => false,
+            });
+        }
+        ends(&mut group);
+        let leader = group.elect();
+        group.node(leader).propose(0, 1);
+        let ends = ends(&mut group);
+        assert!(
+            ends[0] > 1_000_000 && ends == [ends[0]; 3],
+            "{last_received}: {ends:?}"
+        );
+    }
+}
+
+#[test]
+fn power_loss_without_syncs_skips_no_offsets() {
+    let (mut group, _) = replicated(Flush::Os, TierUse::OwnOffsets);
+    for node in group.nodes.values_mut() {
+        node.config.possible_data_loss = true;
+        node.restart(true);
+    }
+    assert_eq!(ends(&mut group), [300; 3]);
+}
+
+#[test]
+fn replicas_that_have_lost_their_logs_get_their_tier_back_although_an_append_is_lost() {
+    for dropped in 0..12 {
+        let (mut group, _) = replicated(Flush::Sync, TierUse::OwnOffsets);
+        group.nodes.values_mut().for_each(lose_log);
+        let appends = std::cell::Cell::new(0);
+        for _ in 0..100 {
+            for node in group.nodes.values_mut() {
+                node.replica.tick();
+            }
+            group.settle_without(|_, _, message| {
+                matches!(message.body, PeerBody::Append { .. })
+                    && appends.replace(appends.get() + 1) == dropped
+            });
+        }
+        let leader = group.elect();
+        recover(group.node(leader));
+        assert_eq!(ends(&mut group), [1_000_000; 3]);
+        for node in group.nodes.values_mut() {
+            node.restart(true);
+        }
+        assert_eq!(ends(&mut group), [1_000_000; 3]);
+        assert!(group.nodes.values().all(|node| starts(node) == (0, 200)));
+    }
+}
