@@ -124,6 +124,21 @@ def test_no_consumer_skips_lost_offsets_while_the_store_is_away(node, lose):
     await_health(node)
 
 
+def test_no_offset_is_used_again_after_several_losses(node):
+    node.create(TOPIC, configs=TIERED)
+    written = []
+    for lose in lose_last_segments, lose_last_segments, lose_directory, lose_directory:
+        written += write(node, TOPIC, 200)
+        node.run("backup", "now")
+        end = offset(node, TOPIC, LATEST)
+        node.stop()
+        lose(node)
+        follow_advice(node.start(), "cluster", "discard-lost")
+        assert offset(node, TOPIC, LATEST) > end
+        await_eviction(node, end)
+    assert read_values(node, TOPIC) == written
+
+
 def test_a_partition_continues_after_the_loss_of_its_end_and_of_the_store(node):
     node.create(TOPIC, configs=TIERED)
     written = write(node, TOPIC, 256)
@@ -139,7 +154,8 @@ def test_a_partition_continues_after_the_loss_of_its_end_and_of_the_store(node):
     await_health(node)
 
 
-def test_a_transaction_whose_marker_is_only_in_the_tier_stays_committed(node):
+@pytest.mark.parametrize("end", [Producer.commit_transaction, Producer.abort_transaction], ids=["commit", "abort"])
+def test_a_transaction_whose_marker_is_only_in_the_tier_keeps_its_outcome(node, end):
     node.create(TOPIC, configs=TIERED)
     producer = Producer(kafka_settings(node) | {"transactional.id": "long", "log_level": 0})
     producer.init_transactions(60)
@@ -147,8 +163,11 @@ def test_a_transaction_whose_marker_is_only_in_the_tier_stays_committed(node):
     producer.produce(TOPIC, "in the transaction", timestamp=now_ms() - 1000)
     assert producer.flush(60) == 0
     write(node, TOPIC, 256)
+    end(producer, 60)
+    producer.begin_transaction()
+    producer.produce(TOPIC, "in the next one")
     producer.commit_transaction(60)
-    eventually("the marker", lambda: offset(node, TOPIC, LATEST) == 258)
+    eventually("the markers", lambda: offset(node, TOPIC, LATEST) == 260)
     node.run("backup", "now")
     records = read(node, TOPIC)
     last_time = records[-1][1][1]
@@ -156,8 +175,10 @@ def test_a_transaction_whose_marker_is_only_in_the_tier_stays_committed(node):
     node.stop()
     lose_last_segments(node)
     follow_advice(node.start(), "cluster", "discard-lost")
-    await_eviction(node, 258)
-    assert read(node, TOPIC) == records
+    # The log ends the transaction again, and the tier gets that marker with these records.
+    later = write(node, TOPIC, 1)
+    await_eviction(node, offset(node, TOPIC, LATEST))
+    assert read(node, TOPIC)[:-1] == records and read_values(node, TOPIC)[-1:] == later
     assert offset(node, TOPIC, last_time) == found
 
 

@@ -48,8 +48,12 @@ pub fn skipped_offsets(known_ms: i64, wall_ms: i64) -> u64 {
 
 /// The offset with which a partition continues after it has lost records of unknown offsets and times. `known` is the end of the rest.
 pub fn offset_after_loss(known: Offset, wall_ms: i64) -> Offset {
-    let by_clock = elapsed_ms(wall_ms) * RECOVERED_OFFSETS_PER_MS;
-    Offset(known.get().max(by_clock) + RECOVERED_OFFSETS)
+    let by_clock = elapsed_ms(wall_ms) * RECOVERED_OFFSETS_PER_MS + RECOVERED_OFFSETS;
+    // A partition that ran ahead of the clock would use offsets again if it lost its whole log next.
+    match known.get() < by_clock && elapsed_ms(wall_ms) > 0 {
+        true => Offset(by_clock),
+        false => Offset(known.get() + RECOVERED_OFFSETS),
+    }
 }
 
 /// Allocates the blocks of producer ids for one process. Each start may follow a restore that nobody has noticed.
@@ -98,6 +102,10 @@ impl ProducerIdAllocator {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::features::FeatureLevel;
+    use crate::metadata::Applied;
+
+    const NOW_MS: i64 = ORIGIN_MS + 400 * 86_400_000;
 
     #[test]
     fn offsets_after_a_loss_are_above_those_after_an_earlier_one() {
@@ -108,10 +116,14 @@ mod tests {
         assert!(offset_after_loss(known, ORIGIN_MS + 2 * day_ms) > used);
         assert!(offset_after_loss(used, 0) > used, "with a wrong clock");
     }
-    use crate::features::FeatureLevel;
-    use crate::metadata::Applied;
 
-    const NOW_MS: i64 = ORIGIN_MS + 400 * 86_400_000;
+    #[test]
+    fn whole_log_can_be_lost_a_minute_after_its_end() {
+        let first = offset_after_loss(Offset(7), NOW_MS);
+        let second = offset_after_loss(first, NOW_MS + 60_000);
+        let third = offset_after_loss(Offset(0), NOW_MS + 120_000);
+        assert!(first < second && second < third);
+    }
 
     fn backup(level: FeatureLevel, count: u64) -> MetadataState {
         let mut state = MetadataState::new();

@@ -14,7 +14,7 @@ use crate::tier::reader::TierReader;
 use bytes::Bytes;
 use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::batch::BatchHeader;
-use laminarmq_replica::{AbortedTransaction, GroupId, Offset, Payload, Tier, TierBlock};
+use laminarmq_replica::{GroupId, Offset, Payload, Tier, TierBlock};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -56,28 +56,32 @@ impl<'a> TierRecords<'a> {
         max_bytes: u64,
     ) -> Result<StableBatches, ShardError> {
         let loss_end = self.loss_ends.get(&group).copied().unwrap_or_default();
-        let mut local = self.agent.host.read_stable(group, offset, max_bytes).await;
-        if let Ok(read) = &mut local {
-            confine_aborts(&mut read.aborted, offset, loss_end);
-        }
+        let local = self.agent.host.read_stable(group, offset, max_bytes).await;
         let is_corrupt = matches!(local, Err(ShardError::Unreadable(_)));
         if self.repair_ends.contains_key(&group) && (is_corrupt || offset < loss_end) {
-            return self.prefer_earlier_tier(group, offset, local).await;
+            // The intact records after a loss are new, even if the earlier tier has their offsets.
+            let end = if is_corrupt {
+                Offset(u64::MAX)
+            } else {
+                loss_end
+            };
+            return self.prefer_earlier_tier(group, offset..end, local).await;
         }
         local
     }
 
-    /// `local` is the result of the read of the log.
+    /// Reads the first of these offsets from the point. `local` is the result of the same read of the log.
     async fn prefer_earlier_tier(
         &mut self,
         group: GroupId,
-        offset: Offset,
+        offsets: Range<Offset>,
         local: Result<StableBatches, ShardError>,
     ) -> Result<StableBatches, ShardError> {
+        let offset = offsets.start;
         let host = &self.agent.host;
         let name = || host.layout().name_of(group);
         match self.download(group, offset).await {
-            Ok(Some(block)) => Ok(batches_from(block, offset)),
+            Ok(Some(block)) => Ok(batches_from(clip_block(block, offsets.end), offset)),
             Ok(None) => local,
             Err(BackupError::TierDamaged { path, end, .. }) if local.is_ok() => {
                 let block = block_before(local?, offset..end);
@@ -125,15 +129,6 @@ impl<'a> TierRecords<'a> {
         match self.reader.download(&extent).await {
             Ok(mut blocks) => Ok(blocks.pop()),
             Err(error) => Err(error.ending_before(extent.offsets().end)),
-        }
-    }
-}
-
-/// The log may abort a transaction because it has lost its marker. Earlier blocks have the true outcome, so this one must not reach them.
-fn confine_aborts(aborted: &mut [AbortedTransaction], first: Offset, loss_end: Offset) {
-    for abort in aborted {
-        if (abort.first_offset.next()..=abort.marker_offset).contains(&loss_end) {
-            abort.first_offset = abort.first_offset.max(first);
         }
     }
 }
@@ -188,23 +183,6 @@ mod tests {
         };
         assert_eq!(ends(&batches_from(block.clone(), Offset(10))), [20, 30]);
         assert_eq!(ends(&batches_from(block, Offset(9))), [10, 20, 30]);
-    }
-
-    #[test]
-    fn only_an_abort_after_a_loss_is_confined_to_its_block() {
-        let first_offset_with = |loss_end| {
-            let mut aborted = [AbortedTransaction {
-                producer_id: 1,
-                first_offset: Offset(10),
-                marker_offset: Offset(50),
-            }];
-            confine_aborts(&mut aborted, Offset(30), Offset(loss_end));
-            aborted[0].first_offset.get()
-        };
-        assert_eq!(
-            [0, 10, 11, 50, 51].map(first_offset_with),
-            [10, 10, 30, 30, 10]
-        );
     }
 
     #[test]

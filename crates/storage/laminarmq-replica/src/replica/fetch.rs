@@ -15,7 +15,8 @@ use std::sync::Arc;
 use crate::config::SENT_FROM_FILE_MIN;
 use crate::replica::Replica;
 use crate::{
-    Aborted, EntryKind, FetchError, GroupId, LogIndex, Offset, Payload, TierBlock, TierRead,
+    Aborted, AbortedTransaction, EntryKind, FetchError, GroupId, LogIndex, Offset, Payload,
+    TierBlock, TierRead,
 };
 
 /// The isolation level of a consumer.
@@ -293,10 +294,17 @@ impl<E: LogEnv> FetchPlan<E> {
         };
         let mut filling = Filling::new(read.max_bytes, read.at_least_one);
         let mut next = read.offsets.start;
-        let mut aborted = Vec::new();
+        let (mut aborted, mut previous) = (Vec::new(), None);
         'blocks: for block in blocks {
             assert!(block.offsets.start <= next, "the blocks are consecutive");
-            aborted.extend_from_slice(&block.aborted);
+            if previous
+                .replace(block)
+                .is_some_and(|previous| !block.agrees_with(previous))
+            {
+                break;
+            }
+            let has_begun = |abort: &&AbortedTransaction| abort.first_offset < block.offsets.end;
+            aborted.extend(block.aborted.iter().filter(has_begun).copied());
             for batch in &block.batches {
                 let header =
                     BatchHeader::parse(batch).expect("it was checked when it was downloaded");
@@ -317,9 +325,8 @@ impl<E: LogEnv> FetchPlan<E> {
             aborted.retain(|abort| {
                 abort.marker_offset >= read.offsets.start && abort.first_offset < next
             });
-            // After a loss, each block lets a transaction begin at its own start. The first of them stays.
             aborted.sort_by_key(|abort| abort.marker_offset);
-            aborted.dedup_by_key(|abort| (abort.producer_id, abort.marker_offset));
+            aborted.dedup();
             self.aborted = Aborted::Known(aborted);
         }
         next

@@ -1,5 +1,6 @@
 //! What a replica asks its caller to read from the bucket, and what it gets back.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -48,6 +49,19 @@ pub struct TierBlock {
 }
 
 impl TierBlock {
+    /// Whether it and the block before it list the same aborts across their boundary, so that one response may have both. A log that
+    /// has lost the marker of a transaction ends that again, at another offset and perhaps with another outcome.
+    pub(crate) fn agrees_with(&self, previous: &Self) -> bool {
+        let boundary = self.offsets.start;
+        let across = |block: &Self| {
+            let aborted = block.aborted.iter();
+            let open = aborted
+                .filter(|abort| abort.first_offset < boundary && boundary <= abort.marker_offset);
+            BTreeSet::from_iter(open.map(|abort| abort.marker_offset))
+        };
+        across(self) == across(previous)
+    }
+
     /// The memory that it holds, in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {

@@ -3,9 +3,9 @@
 use crate::common::{Group, Node, config};
 use laminarmq::{Part, poll_ready};
 use laminarmq_replica::{
-    BatchSummary, FetchError, Flush, LogIndex, Offset, PageRef, ReplicaConfig, SEGMENT_BYTES_MIN,
-    Tier, TierBlock, TierChange, TierExtension, TierOwner, TierSource, TierUse, Token,
-    TrimProposed, TrimTo,
+    AbortedTransaction, BatchSummary, FetchError, Flush, LogIndex, Offset, PageRef, ReplicaConfig,
+    SEGMENT_BYTES_MIN, Tier, TierBlock, TierChange, TierExtension, TierOwner, TierSource, TierUse,
+    Token, TrimProposed, TrimTo,
 };
 use std::sync::Arc;
 
@@ -165,6 +165,35 @@ fn filled_plan_has_the_batches_of_the_local_one() {
             .tier_read()
             .is_none()
     );
+}
+
+#[test]
+fn plan_ends_between_blocks_that_disagree_about_an_abort() {
+    let (local, node) = (filled(Flush::Sync), evicted(Flush::Sync));
+    let block = |first: u64, marker: Option<u64>| {
+        let plan = local.replica.fetch(local.query(first, 1)).unwrap();
+        let abort = |marker| AbortedTransaction {
+            producer_id: 1,
+            first_offset: Offset(5),
+            marker_offset: Offset(marker),
+        };
+        TierBlock {
+            offsets: Offset(first)..Offset(first + 10),
+            batches: vec![plan.read_whole().unwrap().remove(0).joined()],
+            aborted: Vec::from_iter(marker.map(abort)),
+        }
+    };
+    for (markers, end) in [
+        ([Some(15), Some(15)], 20),
+        ([Some(9), None], 20),
+        ([Some(9), Some(900)], 10),
+        ([None, Some(900)], 10),
+        ([Some(900), Some(15)], 10),
+    ] {
+        let mut plan = node.replica.fetch(node.query(0, u64::MAX)).unwrap();
+        let blocks = [block(0, markers[0]), block(10, markers[1])];
+        assert_eq!(plan.fill_from_tier(&blocks), Offset(end), "{markers:?}");
+    }
 }
 
 #[test]

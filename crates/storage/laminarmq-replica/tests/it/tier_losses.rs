@@ -164,7 +164,7 @@ fn copy_of_a_source_skips_no_offsets() {
 }
 
 #[test]
-fn consumer_of_lost_offsets_is_told_of_no_truncation() {
+fn end_of_an_earlier_epoch_is_after_the_lost_offsets() {
     let (mut group, leader) = replicated(Flush::Sync, TierUse::OwnOffsets);
     let query = OffsetQuery::EndOfEpoch(group.node(leader).replica.leader_epoch());
     group.nodes.values_mut().for_each(lose_log);
