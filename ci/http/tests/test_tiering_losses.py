@@ -7,7 +7,8 @@ import pytest
 import wire
 from backups import Backup
 from brokers import cluster, eventually, healthy, kafka_settings, small_disk
-from confluent_kafka import Producer
+from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
 from tiered_topics import (
     EARLIEST,
     KAFKA_STORAGE_ERROR,
@@ -120,10 +121,16 @@ def test_no_consumer_skips_lost_offsets_while_the_store_is_away(node, lose):
         errors = [fetch_error(node, TOPIC, position) for position in (0, local_start, len(written) - 1)]
         assert errors == [OFFSET_NOT_AVAILABLE] * 3
         assert wire.Connection(node, None).list_offset(TOPIC, EARLIEST)[0] != 0
+        assert "wait for those of the last restore point" in node.run("cluster", "health", status=1).stdout
+        assert "unknown" in node.run("topic", "alter-config", TOPIC, "-c", "remote.storage.enable=false", status=1).stdout
+        admin = AdminClient(kafka_settings(node))
+        [trim] = admin.delete_records([TopicPartition(TOPIC, 0, 500)], request_timeout=5).values()
+        assert trim.exception() is not None
     assert read_values(node, TOPIC) == written + later
     await_health(node)
 
 
+@pytest.mark.long
 def test_no_offset_is_used_again_after_several_losses(node):
     node.create(TOPIC, configs=TIERED)
     written = []

@@ -68,6 +68,7 @@ fn status(start: u64, end: u64, leads: bool) -> PartitionStatus {
         start_offset: Offset(start),
         local_start_offset: Offset(start),
         first_local_read: Offset(0),
+        awaits_tier: false,
         tier_end: Offset(0),
         tier_bytes: 0,
         evictable_bytes: 0,

@@ -2,7 +2,7 @@
 
 use super::logs::all_logs;
 use crate::security::access::{Topic, op};
-use crate::{RequestContext, backup};
+use crate::{NodeContext, RequestContext, backup};
 use laminarmq_broker_node::limits::TIER_FAILURES_NAMED;
 use laminarmq_control::health::TierTrouble;
 use laminarmq_core::metadata::Image;
@@ -10,10 +10,25 @@ use std::collections::BTreeMap;
 
 pub(super) fn troubles(context: RequestContext<'_>, image: &Image) -> Vec<TierTrouble> {
     if context.node.backup.is_some() {
-        return unreadable_partitions(context, image);
+        let mut troubles = unreadable_partitions(context, image);
+        troubles.extend(awaited_tiers(context.node, image));
+        return troubles;
     }
     let topics = backup::tiered_topics(context.node);
     Vec::from_iter((topics > 0).then_some(TierTrouble::NoBackup { topics }))
+}
+
+fn awaited_tiers(node: &NodeContext, image: &Image) -> Option<TierTrouble> {
+    let tiered = image
+        .topics()
+        .filter(|topic| topic.settings.tiering.is_enabled);
+    let placed = tiered.flat_map(|topic| &topic.topic.partitions);
+    let statuses =
+        placed.filter_map(|placed| Some(node.router.route(placed.group)?.watch.status()));
+    let partitions = statuses
+        .filter(|status| status.leads && status.awaits_tier)
+        .count();
+    (partitions > 0).then_some(TierTrouble::Awaited { partitions })
 }
 
 fn unreadable_partitions(context: RequestContext<'_>, image: &Image) -> Vec<TierTrouble> {

@@ -139,8 +139,9 @@ fn of_partitions<'a>(
     (0..)
         .zip(&topic.topic.partitions)
         .filter_map(|(number, partition)| {
-            let status =
-                Some(node.router.route(partition.group)?.watch.status()).filter(|it| it.leads)?;
+            let status = Some(node.router.route(partition.group)?.watch.status());
+            // The size of a tier that is still to come is unknown, and must not count as 0.
+            let status = status.filter(|status| status.leads && !status.awaits_tier)?;
             Some((
                 number,
                 LogUsage {

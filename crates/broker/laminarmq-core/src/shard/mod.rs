@@ -486,6 +486,8 @@ pub struct PartitionStatus {
     pub local_start_offset: Offset,
     /// The first offset that consumers read from there.
     pub first_local_read: Offset,
+    /// Whether consumers wait for the tier of the last restore point, because the log has lost records.
+    pub awaits_tier: bool,
     /// The offset after the records in the tier; 0 if there are none.
     pub tier_end: Offset,
     /// Their size in the bucket, in bytes.

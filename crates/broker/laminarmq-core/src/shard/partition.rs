@@ -241,6 +241,10 @@ impl<O: ShardTypeConfig> Partition<O> {
         token: &mut Token,
         out: &mut Outputs<O>,
     ) {
+        if cause == TrimCause::Request && self.would_undo(to) {
+            let result = Err(ShardError::NotAvailable);
+            return out.push(Output::Trimmed { reply, result });
+        }
         if self.holds_trim(to) {
             let result = Ok(self.replica.start_offset());
             return out.push(Output::Trimmed { reply, result });

@@ -16,6 +16,8 @@ pub enum TierTrouble {
     },
     /// The same for this number of further partitions.
     MoreUnreadable { partitions: usize },
+    /// This number of partitions have lost records, and do not have those of their tiers back yet.
+    Awaited { partitions: usize },
 }
 
 impl TierTrouble {
@@ -41,6 +43,12 @@ impl TierTrouble {
             Self::MoreUnreadable { partitions } => (
                 format!("node {node} cannot read {partitions} more partitions from tiered storage"),
                 "check the store and the log of the node",
+            ),
+            Self::Awaited { partitions } => (
+                format!(
+                    "node {node} leads tiered partitions that have lost records, and wait for those of the last restore point ({partitions} in all)"
+                ),
+                "consumers and trims of their earlier offsets wait too; run `laminarmq backup now`, and resolve its error if it fails",
             ),
         }
     }

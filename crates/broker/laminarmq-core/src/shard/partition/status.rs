@@ -3,6 +3,7 @@
 use super::{Outputs, Partition};
 use crate::shard::in_sync::InSync;
 use crate::shard::{Output, PartitionStatus, Readiness, ShardTypeConfig};
+use laminarmq_replica::Offset;
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// Publishes the changed status, and reports the partition as ready once the commit index is known.
@@ -23,6 +24,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             start_offset: self.replica.start_offset(),
             local_start_offset: self.replica.local_start_offset(),
             first_local_read: self.replica.first_local_read(),
+            awaits_tier: self.awaits_tier_at(Offset(0)),
             tier_end: tier.map(|tier| tier.end).unwrap_or_default(),
             tier_bytes: tier.map_or(0, |tier| tier.bytes()),
             evictable_bytes,

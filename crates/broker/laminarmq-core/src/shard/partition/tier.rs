@@ -93,6 +93,16 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
     }
 
+    /// Whether the tier of the last point may still replace the present one, and would bring back the records that this trim deletes.
+    pub(super) fn would_undo(&self, trim: TrimTo) -> bool {
+        let TrimTo::Offset(start) = trim else {
+            return false;
+        };
+        let is_lost = self.secured().is_lost_in(self.replica.tier_revision());
+        (is_lost || !self.has_heard_tiers)
+            && self.awaits_tier_at(Offset(start.get().saturating_sub(1)))
+    }
+
     /// The first entry that must stay on the disk. `None`: nothing may be evicted.
     fn eviction_limit(&self) -> Option<LogIndex> {
         if self.has_only_copy() {
