@@ -78,7 +78,7 @@ fn is_too_large(context: &NodeContext, topic: &TopicImage, group: GroupId) -> bo
         })
 }
 
-/// Whether this node leads the partition, and its local limits or a corrupt segment may evict records before the next regular check.
+/// Whether this node leads the partition, and its local limits, a corrupt segment or a loss may evict records before the next regular check.
 fn may_evict(context: &NodeContext, local: LocalRetention, group: GroupId) -> bool {
     let Some(route) = context.router.route(group).filter(|_| local.is_tiered) else {
         return false;
@@ -88,9 +88,9 @@ fn may_evict(context: &NodeContext, local: LocalRetention, group: GroupId) -> bo
     let is_short_lived = local
         .age_ms
         .is_some_and(|age_ms| age_ms < millis(context.config.retention_check));
-    status.leads
-        && status.evictable_bytes > 0
-        && (is_too_large || is_short_lived || status.corrupt_segments > 0)
+    let is_damaged =
+        status.corrupt_segments > 0 || status.first_local_read > status.local_start_offset;
+    status.leads && status.evictable_bytes > 0 && (is_too_large || is_short_lived || is_damaged)
 }
 
 /// The size in bytes of the smallest full disk of another node. An unknown size counts as 0.

@@ -7,6 +7,7 @@ use laminarmq_broker_node::cluster::control::usage::Resolution;
 use laminarmq_broker_node::limits::api::HISTORY_NAME_BYTES_MAX;
 use laminarmq_broker_node::metrics::resident_bytes;
 use laminarmq_core::groups::GroupLag;
+use laminarmq_core::limits::RECOVERED_OFFSETS;
 use laminarmq_core::metadata::{Image, TopicImage};
 use laminarmq_core::shard::PartitionStatus;
 use laminarmq_kafka::Uuid;
@@ -152,6 +153,10 @@ impl Replicas {
 fn growth(before: &PartitionStatus, now: &PartitionStatus) -> [u64; 2] {
     let end = |status: &PartitionStatus| status.readable_end.get();
     let records = end(now).saturating_sub(end(before));
+    if records >= RECOVERED_OFFSETS {
+        // The log has skipped the offsets of lost records.
+        return [0, 0];
+    }
     if now.local_start_offset == before.local_start_offset && now.log_bytes >= before.log_bytes {
         return [records, now.log_bytes - before.log_bytes];
     }
@@ -215,6 +220,18 @@ mod tests {
         assert_eq!(growth(&log(0, 10, 1000), &log(0, 15, 1700)), [5, 700]);
         assert_eq!(growth(&log(0, 10, 1000), &log(10, 15, 500)), [5, 500]);
         assert_eq!(growth(&log(0, 10, 1000), &log(10, 10, 0)), [0, 0]);
+    }
+
+    #[test]
+    fn skipped_offsets_are_no_growth() {
+        let ending_at = |end| PartitionStatus {
+            readable_end: Offset(end),
+            ..PartitionStatus::default()
+        };
+        assert_eq!(
+            growth(&ending_at(10), &ending_at(RECOVERED_OFFSETS + 10)),
+            [0, 0]
+        );
     }
 
     #[test]

@@ -395,7 +395,7 @@ fn loss_texts(loss: Loss) -> (&'static str, &'static str) {
         ),
         Loss::Majority => (
             "may have lost their latest records, because most of their replicas have lost files, such as the journal",
-            "new records get the offsets of lost ones, so check the producers and consumers; `laminarmq cluster discard-lost` \
+            "new records may get the offsets of lost ones, so check the producers and consumers; `laminarmq cluster discard-lost` \
              accepts the loss",
         ),
         Loss::End => (

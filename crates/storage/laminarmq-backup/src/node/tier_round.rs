@@ -138,7 +138,7 @@ impl TierUploads {
                 && report.bounds.bytes > DUPLICATED_RUNS_MAX * agent.config.block_bytes as u64
                 && !self.current.contains(group);
             let cause = match known {
-                Some(known) if is_lost(known, report) => Shortfall::TierBehind,
+                Some(known) if is_lost(known, report) => Shortfall::TierUnderRepair,
                 Some(known) if rules.is_some() && is_under_repair(known, report) => {
                     Shortfall::TierUnderRepair
                 }
