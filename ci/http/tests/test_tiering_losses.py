@@ -126,6 +126,7 @@ def test_no_consumer_skips_lost_offsets_while_the_store_is_away(node, lose):
         admin = AdminClient(kafka_settings(node))
         [trim] = admin.delete_records([TopicPartition(TOPIC, 0, 500)], request_timeout=5).values()
         assert trim.exception() is not None
+    node.run("backup", "now", status=None)
     assert read_values(node, TOPIC) == written + later
     await_health(node)
 
@@ -143,6 +144,19 @@ def test_no_offset_is_used_again_after_several_losses(node):
         follow_advice(node.start(), "cluster", "discard-lost")
         assert offset(node, TOPIC, LATEST) > end
         await_eviction(node, end)
+    assert read_values(node, TOPIC) == written
+
+
+def test_a_restored_topic_gets_a_point_for_its_tier_at_once(node):
+    node.create("original", configs=TIERED)
+    written = write(node, "original", 64)
+    node.run("backup", "now")
+    node.run("topic", "restore", "original", "--as", TOPIC)
+    verify = ["backup", "verify", *node.backup.key_flags]
+    eventually("a point with both tiers", lambda: "2.0 MiB in tiers" in node.run(*verify).stdout)
+    node.kill()
+    lose_directory(node)
+    follow_advice(node.start(), "cluster", "discard-lost")
     assert read_values(node, TOPIC) == written
 
 
@@ -184,13 +198,21 @@ def test_a_transaction_whose_marker_is_only_in_the_tier_keeps_its_outcome(node, 
     follow_advice(node.start(), "cluster", "discard-lost")
     # The log ends the transaction again, and the tier gets that marker with these records.
     later = write(node, TOPIC, 1)
+    node.run("topic", "alter-config", TOPIC, "-c", "local.retention.bytes=1")
     await_eviction(node, offset(node, TOPIC, LATEST))
-    assert read(node, TOPIC)[:-1] == records and read_values(node, TOPIC)[-1:] == later
+    # Only a read from the cache gets many blocks in one response.
+    for _ in range(2):
+        *earlier, (*_, last) = read(node, TOPIC)
+        assert earlier == records and [last] == later
     assert offset(node, TOPIC, last_time) == found
 
 
 @pytest.mark.parametrize("corrupt", [corrupt_records, erase_segment])
 def test_a_discard_takes_only_the_records_that_the_tier_lacks_too(node, corrupt):
+    def has_discarded():
+        result = node.run("topic", "discard-corrupt", TOPIC, "--yes", status=None)
+        return result.returncode == 0 and "has lost offsets" in result.stdout
+
     written, local_start = with_three_uploads(node)
     node.stop()
     lost_twice = written[local_start + 10]
@@ -202,7 +224,7 @@ def test_a_discard_takes_only_the_records_that_the_tier_lacks_too(node, corrupt)
     eventually("the repair", lambda: "is under repair" in node.run("backup", "now", status=None).stderr)
     # A read finds the second corruption, which the command must list too.
     eventually("the failed read", lambda: fetch_error(node, TOPIC, 420) == KAFKA_STORAGE_ERROR)
-    eventually("the discard", lambda: node.run("topic", "discard-corrupt", TOPIC, "--yes", status=None).returncode == 0)
+    eventually("the discard", has_discarded)
 
     kept = values_from(node, local_start)
     # A batch has at most four records.
@@ -235,9 +257,11 @@ def test_the_tier_outlasts_the_loss_of_files_on_most_replicas(tmp_path, losers, 
         for node in nodes[:losers]:
             lose(node)
         with without(backup.directory):
-            for node in nodes:
+            for node in reversed(nodes):
                 node.start()
+                eventually("the start", lambda node=node: node.send("GET", "/livez").status == 200)
             written += write(first.ready(), TOPIC, 400)
+        first.run("backup", "now", status=None)
         assert read_values(first, TOPIC) == written
         follow_advice(first, "cluster", "discard-lost")
         await_health(first)

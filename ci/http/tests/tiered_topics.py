@@ -148,12 +148,11 @@ def erase_segment(node, topic, records):
 
 
 def begin_history(node):
-    """The command is rejected while a tier is under repair, which the next point ends."""
+    """The command is rejected while a tier has no leader or is under repair, which the next point ends."""
 
     def is_accepted():
         result = node.run("backup", "restart", "--yes", status=None)
         if result.returncode != 0:
-            assert "is under repair" in result.stderr
             node.run("backup", "now", status=None)
         return result.returncode == 0
 

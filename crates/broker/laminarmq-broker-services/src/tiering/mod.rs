@@ -23,7 +23,7 @@ use cache::{Blocks, Cache, Found, Source};
 use damage::DamageReports;
 use failures::Failure;
 use laminarmq::FileEnv;
-use laminarmq_backup::TierReader;
+use laminarmq_backup::{BackupError, TierReader};
 use laminarmq_broker_node::base::env::Env;
 use laminarmq_broker_node::base::routing::{Router, Waiter};
 use laminarmq_broker_node::config::{BackupConfig, Memory};
@@ -231,6 +231,18 @@ impl Tiering {
             tried_at: self.env.monotonic(),
         });
         Found::Failed(NO_BACKUP.to_owned())
+    }
+
+    /// The text of a failed read. After a loss, the tier also serves local records, which the advice to trim must spare.
+    fn describe_failure(&self, group: GroupId, error: &BackupError) -> String {
+        let status = self.router.route(group).map(|route| route.watch.status());
+        match status.filter(|status| status.local_start_offset < status.first_local_read) {
+            Some(status) => error
+                .clone()
+                .ending_before(status.local_start_offset)
+                .to_string(),
+            None => error.to_string(),
+        }
     }
 
     /// Returns whether its cause is new.

@@ -78,10 +78,11 @@ impl Tiering {
         };
         // Only the end of a damaged page is known.
         let offset = Offset(end.get().saturating_sub(1));
+        let reason = self.describe_failure(group, error);
         let is_new = self.record_failure(Failure {
             group,
             offsets: offset..end,
-            reason: error.to_string(),
+            reason: reason.clone(),
             is_damage,
             source: self.source(Position { group, offset }, tier),
             tried_at: self.env.monotonic(),
@@ -90,6 +91,6 @@ impl Tiering {
             let error = error.clone();
             self.damage.add(group, DamageReport { end, error });
         }
-        unavailable(&error.to_string())
+        unavailable(&reason)
     }
 }

@@ -222,7 +222,10 @@ impl<'a> Downloader<'a> {
             (error, _) => error,
         };
         tiering.errors.fetch_add(1, Ordering::Relaxed);
-        let reason = error.to_string();
+        let reason = match &error {
+            RequestError::Backup(error) => tiering.describe_failure(position.group, error),
+            RequestError::Open(_) | RequestError::Timeout => error.to_string(),
+        };
         let now = tiering.env.monotonic();
         let damage_end = error.damage_end(position);
         let finding = tiering

@@ -1,7 +1,7 @@
 //! Uses the disk of this node as a cache for its tiers: evicts records when space is short, and asks for a point while that would let
 //! many more be evicted. Also clears the tiers of topics that are no longer tiered. Only the point needs the bucket.
 
-use super::agent::Agent;
+use super::agent::{Agent, Heard};
 use super::host::{FreeSpace, Layout, until};
 use crate::limits::{CHECK_INTERVAL, TIER_DEMAND_CHECKS_MAX, TIER_DEMAND_PAUSE, TIER_IDLE_CHECKS};
 use futures_util::FutureExt;
@@ -106,19 +106,30 @@ fn most_evictable(reports: &Reports, count: usize) -> BTreeSet<GroupId> {
     groups.take(count).collect()
 }
 
-/// A round also returns its tier to a log that has lost it or its records, and tells a node that has started what it may evict.
+/// Whether a tier needs a round for another reason than space.
+fn awaits_round(agent: &Agent, heard: &Heard, group: GroupId, report: &TierReport) -> bool {
+    let has_loss = report.has_untiered_loss();
+    if !heard.has_round {
+        // A round tells a node that has started what it may evict, and what it has lost.
+        return (has_loss || !report.tier.is_empty()) && !agent.leads();
+    }
+    match heard.tier_of(group) {
+        Some(secured) => {
+            secured.is_lost_in(report.tier.revision)
+                || (has_loss && secured.repair_end(report.untiered()).is_some())
+        }
+        // Without a point, a restored topic would lose its borrowed tier together with its disks.
+        None => heard.tiers.is_some() && report.tier.foreign_end > report.tier.start,
+    }
+}
+
 fn needs_point(agent: &Agent, layout: &Layout, reports: &Reports, space: FreeSpace) -> bool {
     let heard = agent.heard.borrow();
     let (mut pinned, mut available) = (0, space.free);
     let mut awaits_check = false;
     for (group, report) in reports {
         let secured = heard.tier_of(*group).unwrap_or_default();
-        let has_loss = report.has_untiered_loss();
-        let awaits_round =
-            !heard.has_round && (has_loss || !report.tier.is_empty()) && !agent.leads();
-        let awaits_records = secured.is_lost_in(report.tier.revision)
-            || (has_loss && secured.repair_end(report.untiered()).is_some());
-        if report.leads && (awaits_round || awaits_records) {
+        if report.leads && awaits_round(agent, &heard, *group, report) {
             return true;
         }
         let is_copied = layout.tiers.get(group).is_some_and(|rules| rules.is_copied);

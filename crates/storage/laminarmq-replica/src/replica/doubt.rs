@@ -142,7 +142,8 @@ impl<E: LogEnv> Replica<E> {
                         self.doubters.insert(from);
                     }
                     if let Some(doubt) = &mut self.doubt {
-                        doubt.others.insert(from);
+                        // The reply lets that replica vote, so the candidate must hear of this doubt by then.
+                        doubt.asks |= doubt.others.insert(from);
                     }
                 }
                 return true;
