@@ -174,38 +174,47 @@ fn end_of_an_earlier_epoch_is_after_the_lost_offsets() {
     assert!(matches!(answer, OffsetAnswer::Found(found) if found.offset == Offset(1_000_000)));
 }
 
+/// All replicas lose their logs. Their first leader reaches the others for these further ticks, but only with the entries up to
+/// `last_received`. Returns the ends once it is back, and its successor has appended a record.
+fn ends_after_a_brief_leader(last_received: u64, ticks: u32) -> Vec<u64> {
+    let (mut group, _) = replicated(Flush::Sync, TierUse::OwnOffsets);
+    group.nodes.values_mut().for_each(lose_log);
+    let (mut first, mut ticks_led) = (None, 0);
+    for _ in 0..200 {
+        for node in group.nodes.values_mut() {
+            node.replica.tick();
+        }
+        ticks_led += u32::from(first.is_some());
+        group.settle_without(|from, to, message| match &message.body {
+            _ if ticks_led > ticks => [from, to].map(Some).contains(&first),
+            PeerBody::Append { entries, .. } => {
+                first = Some(from);
+                entries
+                    .iter()
+                    .any(|entry| entry.index.get() > last_received)
+            }
+            _ => false,
+        });
+    }
+    ends(&mut group);
+    let leader = group.elect();
+    group.node(leader).propose(0, 1);
+    ends(&mut group)
+}
+
 #[test]
 fn next_leader_skips_the_offsets_if_it_has_only_a_part_of_the_gap() {
     // The no-op, the filler and the batch of the first leader.
     for last_received in 1..=3 {
-        let (mut group, _) = replicated(Flush::Sync, TierUse::OwnOffsets);
-        group.nodes.values_mut().for_each(lose_log);
-        let mut first = None;
-        for _ in 0..200 {
-            for node in group.nodes.values_mut() {
-                node.replica.tick();
-            }
-            let is_cut_off = first.is_some();
-            group.settle_without(|from, to, message| match &message.body {
-                _ if is_cut_off => [from, to].map(Some).contains(&first),
-                PeerBody::Append { entries, .. } => {
-                    first = Some(from);
-                    entries
-                        .iter()
-                        .any(|entry| entry.index.get() > last_received)
-                }
-                _ => false,
-            });
-        }
-        ends(&mut group);
-        let leader = group.elect();
-        group.node(leader).propose(0, 1);
-        let ends = ends(&mut group);
-        assert!(
-            ends[0] > 1_000_000 && ends == [ends[0]; 3],
-            "{last_received}: {ends:?}"
-        );
+        let ends = ends_after_a_brief_leader(last_received, 0);
+        assert!(ends[0] > 1_000_000 && ends == [ends[0]; 3], "{ends:?}");
     }
+}
+
+#[test]
+fn log_continues_before_a_gap_whose_batch_is_replaced() {
+    // After a heartbeat, the next leader skips nothing.
+    assert_eq!(ends_after_a_brief_leader(2, 4), [1; 3]);
 }
 
 #[test]
