@@ -78,7 +78,7 @@ fn is_too_large(context: &NodeContext, topic: &TopicImage, group: GroupId) -> bo
         })
 }
 
-/// Whether this node leads the partition, and its local limits, a corrupt segment or a loss may evict records before the next regular check.
+/// Whether this node leads the partition, and its local limits or damage to its log may evict records before the next regular check.
 fn may_evict(context: &NodeContext, local: LocalRetention, group: GroupId) -> bool {
     let Some(route) = context.router.route(group).filter(|_| local.is_tiered) else {
         return false;

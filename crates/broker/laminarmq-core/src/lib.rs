@@ -18,6 +18,7 @@ pub mod limits;
 pub mod metadata;
 pub mod mirrors;
 pub mod moves;
+mod offset_floors;
 pub mod participant;
 pub mod queues;
 pub mod restore;

@@ -41,7 +41,7 @@ use super::{
 use crate::envelope::Envelope;
 use crate::ids::NodeId;
 use crate::moves::Target;
-use crate::restore::offset_after_loss;
+use crate::offset_floors::offset_after_loss;
 use crate::space::DiskSpace;
 use bytes::Bytes;
 use laminarmq_replica::{

@@ -129,7 +129,11 @@ fn needs_point(agent: &Agent, layout: &Layout, reports: &Reports, space: FreeSpa
     let mut awaits_check = false;
     for (group, report) in reports {
         let secured = heard.tier_of(*group).unwrap_or_default();
-        if report.leads && awaits_round(agent, &heard, *group, report) {
+        // No point has a topic that is still being restored.
+        if report.leads
+            && !layout.exempt.contains(group)
+            && awaits_round(agent, &heard, *group, report)
+        {
             return true;
         }
         let is_copied = layout.tiers.get(group).is_some_and(|rules| rules.is_copied);
