@@ -96,7 +96,7 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     hold: BackupHold,
     /// Set once the topic is tiered.
     tiering: Option<Box<Tiering>>,
-    /// Whether the node has heard the tiers of the last point since its start.
+    /// Whether the node has received the tiers of the last point since its start.
     has_heard_tiers: bool,
     /// The store may have lost records of the tier before this offset.
     doubtful_tier_end: Offset,

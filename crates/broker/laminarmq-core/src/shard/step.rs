@@ -39,7 +39,7 @@ pub struct Shard<O: ShardTypeConfig> {
     pause: Option<Pause<O>>,
     /// Whether new partitions keep their entries for a backup.
     has_holds: bool,
-    /// For new partitions. `None` until the node has heard them.
+    /// For new partitions. `None` until the node has received them.
     secured_tiers: Option<BTreeMap<GroupId, SecuredTier>>,
     tier_check: TierCheck,
     state: State<O>,

@@ -106,11 +106,11 @@ fn most_evictable(reports: &Reports, count: usize) -> BTreeSet<GroupId> {
     groups.take(count).collect()
 }
 
-/// Whether a tier needs a round for another reason than space.
+/// Whether a tier needs a round for a reason other than space.
 fn awaits_round(agent: &Agent, heard: &Heard, group: GroupId, report: &TierReport) -> bool {
     let has_loss = report.has_untiered_loss();
     if !heard.has_round {
-        // A round tells a node that has started what it may evict, and what it has lost.
+        // After a start, evictions and reads of lost offsets wait for the announcement of a round.
         return (has_loss || !report.tier.is_empty()) && !agent.leads();
     }
     match heard.tier_of(group) {

@@ -142,7 +142,7 @@ impl<E: LogEnv> Replica<E> {
                         self.doubters.insert(from);
                     }
                     if let Some(doubt) = &mut self.doubt {
-                        // The reply lets that replica vote, so the candidate must hear of this doubt by then.
+                        // The reply allows that replica to vote, so the request of this one must reach the candidate first.
                         doubt.asks |= doubt.others.insert(from);
                     }
                 }
