@@ -184,7 +184,7 @@ pub(crate) fn describe(message: &PeerMessage) -> String {
         PeerBody::CompactionReply { compacted } => {
             format!("t{term} all have compacted to {compacted}")
         }
-        PeerBody::LogStatusRequest { nonce, last } => {
+        PeerBody::LogStatusRequest { nonce, last, .. } => {
             format!("t{term} doubt {nonce:x} has {}.{}", last.index, last.term)
         }
         PeerBody::RepairRequest(request) => format!("{request:?}"),

@@ -58,7 +58,7 @@ def files_in(directory):
 
 
 @contextlib.contextmanager
-def restored(backup, directory, *flags, size=1, settings=()):
+def restored(backup, directory, *flags, size=1, settings=(), is_awaited=True):
     """Yields the running nodes, and the first partition of each topic in the report."""
     ids = ["--nodes", ",".join(str(it + 1) for it in range(size))] if size > 1 else []
     report = json.loads(recover(backup, directory / "new", "--yes", "--json", *ids, *flags).stdout)
@@ -71,7 +71,9 @@ def restored(backup, directory, *flags, size=1, settings=()):
             if size > 1:
                 node.flags += ["--cluster", members, "--node-id", str(new["node"]), "--cluster-id", report["cluster_id"]]
             node.start()
-        healthy([node.ready() for node in nodes])
+        ready = [node.ready() for node in nodes]
+        if is_awaited:
+            healthy(ready)
         yield nodes, {it["topic"]: it for it in report["partitions"] if it["partition"] == 0}
     finally:
         for node in nodes:

@@ -1,19 +1,24 @@
 """Tiered partitions that continue after their disks have lost records. What the disks or the tier have must remain."""
 
 import contextlib
+import re
 import shutil
 
 import pytest
 import wire
-from backups import Backup
+from backups import Backup, use_s3
 from brokers import cluster, eventually, healthy, kafka_settings, small_disk
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
+from faulty_s3 import error, faulty_s3
+from mirrors import Pair
+from test_cluster_restore import restored
 from tiered_topics import (
     EARLIEST,
     KAFKA_STORAGE_ERROR,
     LATEST,
     OFFSET_NOT_AVAILABLE,
+    SMALL_SEGMENTS,
     TIERED,
     begin_history,
     consumer_of,
@@ -33,6 +38,7 @@ from tiered_topics import (
 )
 
 TOPIC = "events"
+PARTITION = f"data/topics/{TOPIC}-0"
 
 
 @pytest.fixture
@@ -57,7 +63,7 @@ def lose_last_segments(node):
 
 
 def lose_directory(node):
-    shutil.rmtree(node.directory / f"data/topics/{TOPIC}-0")
+    shutil.rmtree(node.directory / PARTITION)
 
 
 @contextlib.contextmanager
@@ -234,35 +240,152 @@ def test_a_discard_takes_only_the_records_that_the_tier_lacks_too(node, corrupt)
     assert values_from(node, local_start) == kept
 
 
-@pytest.mark.parametrize(
-    ("losers", "lose"),
-    [(3, lose_directory), pytest.param(3, lose_last_segments, marks=pytest.mark.long), (2, lose_directory)],
-)
-def test_the_tier_outlasts_the_loss_of_files_on_most_replicas(tmp_path, losers, lose):
+@contextlib.contextmanager
+def stopped_cluster(tmp_path, losers, flush):
+    """Yields three nodes and the values. The first nodes have all of those and a tier; the others have only the first 64."""
     (tmp_path / "disk").mkdir()
     backup = Backup(tmp_path)
     with small_disk(tmp_path / "disk", "size=512m") as disk, cluster(disk, 3, backup.flags()) as nodes:
         first = nodes[0]
-        first.create(TOPIC, configs={**TIERED, "local.retention.bytes": str(3 << 20)})
-        written = write(first, TOPIC, 64)
+        first.backup = backup
+        first.create(TOPIC, configs={**TIERED, "local.retention.bytes": str(3 << 20), "flush": flush})
         healthy(nodes)
+        written = write(first, TOPIC, 64)
+        for node in nodes:
+            eventually("the replica", lambda node=node: any(written[-1] in path.read_bytes() for path in segments_of(node, TOPIC)))
+            shutil.copytree(node.directory / PARTITION, node.directory / "older")
         for node in nodes[losers:]:
-            # It keeps its files, but lacks the later records.
             node.stop()
         written += write(first, TOPIC, 320)
         eventually("a point", lambda: first.run("backup", "now", status=None).returncode == 0)
         eventually("the eviction", lambda: local_start_of(first) > 64)
         for node in nodes[:losers]:
             node.kill()
+        yield nodes, written
+
+
+def write_before_the_recovery(nodes, count):
+    with without(nodes[0].backup.directory):
+        for node in reversed(nodes):
+            node.start()
+            eventually("the start", lambda node=node: node.send("GET", "/livez").status == 200)
+        written = write(nodes[0].ready(), TOPIC, count)
+    nodes[0].run("backup", "now", status=None)
+    return written
+
+
+@pytest.mark.parametrize(
+    ("losers", "lose", "flush"),
+    [
+        (3, lose_directory, "sync"),
+        pytest.param(3, lose_last_segments, "sync", marks=pytest.mark.long),
+        pytest.param(2, lose_directory, "sync", marks=pytest.mark.long),
+        (2, lose_directory, "os"),
+    ],
+)
+def test_the_tier_outlasts_the_loss_of_files_on_most_replicas(tmp_path, losers, lose, flush):
+    with stopped_cluster(tmp_path, losers, flush) as (nodes, written):
         for node in nodes[:losers]:
             lose(node)
-        with without(backup.directory):
-            for node in reversed(nodes):
-                node.start()
-                eventually("the start", lambda node=node: node.send("GET", "/livez").status == 200)
-            written += write(first.ready(), TOPIC, 400)
-        first.run("backup", "now", status=None)
-        assert read_values(first, TOPIC) == written
+        written += write_before_the_recovery(nodes, 400)
+        assert read_values(nodes[0], TOPIC) == written
+        if flush == "sync":
+            follow_advice(nodes[0], "cluster", "discard-lost")
+        await_health(nodes[0])
+        assert read_values(nodes[0], TOPIC) == written
+
+
+def put_back_older_copy(node):
+    """With `flush=os`, the replica cannot distinguish that from a power loss."""
+    lose_directory(node)
+    (node.directory / "older").rename(node.directory / PARTITION)
+
+
+def test_records_that_a_tier_drops_are_reported_and_kept(tmp_path):
+    with stopped_cluster(tmp_path, 2, "os") as (nodes, written):
+        first = nodes[0]
+        for node in nodes[:2]:
+            put_back_older_copy(node)
+        later = write_before_the_recovery(nodes, 4)
+        eventually("the report", lambda: "have dropped tiered records" in first.run("cluster", "health", status=None).stdout)
+        kept = read_values(first, TOPIC)
+        assert 64 < len(kept) < len(written) and kept == written[: len(kept) - 4] + later
+        eventually("a point", lambda: first.run("backup", "now", status=None).returncode == 0)
+        first.run("backup", "prune", "--older-than", "1ms", "--yes")
+
+        plan = first.run("cluster", "discard-lost", "--dry-run").stdout
+        restore, release = (command.split() for command in re.findall("`laminarmq (.*?)`", plan))
+        first.run(*restore)
+        assert read_values(first, "NEW") == written
         follow_advice(first, "cluster", "discard-lost")
+        first.run(*release)
         await_health(first)
-        assert read_values(first, TOPIC) == written
+        assert not first.backup.objects("kept")
+
+
+@pytest.mark.parametrize("lose", [lose_directory, pytest.param(lose_last_segments, marks=pytest.mark.long)])
+def test_a_mirror_keeps_the_records_that_its_source_has_deleted(node, tmp_path_factory, lose):
+    with cluster(tmp_path_factory.mktemp("source")) as [source]:
+        both = Pair(source, node, ["--topics", TOPIC])
+        source.create(TOPIC, configs=SMALL_SEGMENTS)
+        written = write(source, TOPIC, 1)
+        with both.running():
+            both.await_ends(TOPIC)
+            node.run("topic", "alter-config", TOPIC, "-c", "remote.storage.enable=true")
+            written += write(source, TOPIC, 255)
+            both.await_ends(TOPIC)
+        node.run("backup", "now")
+        node.kill()
+        lose(node)
+        written += write(source, TOPIC, 8)
+        source.run("topic", "trim", TOPIC, "--to", "250")
+        with contextlib.ExitStack() as stack:
+            with without(node.backup.directory):
+                follow_advice(node.start(), "cluster", "discard-lost")
+                stack.enter_context(both.running())
+                both.await_remark(f"{TOPIC}/0")
+            eventually("a point", lambda: node.run("backup", "now", status=None).returncode == 0)
+            both.await_ends(TOPIC)
+        assert read_values(node, TOPIC) == written
+
+
+@contextlib.contextmanager
+def after_topic_restore(node, _):
+    node.run("topic", "delete", TOPIC, "--yes")
+    node.run("topic", "restore", TOPIC)
+    yield node
+
+
+@contextlib.contextmanager
+def after_cluster_restore(node, directory):
+    node.kill()
+    with restored(node.backup, directory, settings=node.backup.flags(), is_awaited=False) as ([new], _):
+        yield new
+
+
+@contextlib.contextmanager
+def after_backup_restart(node, _):
+    node.run("backup", "restart", "--yes")
+    yield node
+
+
+@pytest.mark.parametrize("take_over", [after_topic_restore, after_cluster_restore, after_backup_restart])
+def test_a_tier_outlasts_a_loss_before_its_first_point(tmp_path, monkeypatch, take_over):
+    backup = Backup(tmp_path, encrypted=True, url="s3://bucket/prefix")
+    with faulty_s3() as server:
+        use_s3(monkeypatch, server.server_port)
+        with cluster(tmp_path, flags=backup.flags()) as [old]:
+            old.backup = backup
+            old.create(TOPIC, configs=TIERED)
+            written = write(old, TOPIC, 64)
+            old.run("backup", "now")
+            server.fault = lambda method, key: error(403, "AccessDenied") if method == "PUT" and "/points/" in key else None
+            with take_over(old, tmp_path) as node:
+                eventually("the leader", lambda: fetch_error(node, TOPIC, 0) == 0)
+                node.kill()
+                lose_directory(node)
+                server.fault = lambda *_: None
+                follow_advice(node.start(), "cluster", "discard-lost")
+                written += write(node, TOPIC, 4)
+                assert read_values(node, TOPIC) == written
+                await_health(node)

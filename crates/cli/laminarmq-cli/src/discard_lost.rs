@@ -21,7 +21,8 @@ Examples:
 This is for partitions with one replica whose directory, last segment or journal is missing; `laminarmq cluster health`
 names them. They keep the records that are left, and continue at much higher offsets, so that consumers skip no new record.
 To keep the records of a missing directory, put it back and restart the node instead.
-Partitions of which most replicas have lost files continue by themselves; the command only ends that report.";
+Partitions of which most replicas have lost files continue by themselves; the command only ends that report.
+The same holds for tiers that have dropped records, for which it names the restore point that has them.";
 
 /// The number of partitions in one request. Each is opened and synced before the response.
 const REQUEST_PARTITIONS_MAX: usize = 64;
@@ -102,6 +103,7 @@ fn plan(listed: &[Listed]) -> Page {
             Loss::Majority => {
                 "most replicas have lost files, and the latest records may be missing"
             }
+            Loss::Tier => &dropped_records(lost),
             Loss::End => "the latest records may be missing, and the others are kept",
         };
         let noun = match lost.partitions.len() {
@@ -117,8 +119,23 @@ fn plan(listed: &[Listed]) -> Page {
     plan
 }
 
+fn dropped_records(lost: &LostPartitions) -> String {
+    let place = match lost.point {
+        Some(point) => format!(
+            "`laminarmq topic restore {} --as NEW --point {point} --allow-partial` copies them, until you run `laminarmq backup keep --undo --point {point}`",
+            lost.topic
+        ),
+        None => "an earlier history of the backup has them".to_owned(),
+    };
+    format!("new records have taken the offsets of tiered ones; {place}")
+}
+
 fn lost_json((node, lost): &Listed) -> Value {
-    json!({ "node": node.id, "topic": lost.topic, "partitions": lost.partitions, "loss": lost.loss })
+    let mut json = json!({ "node": node.id, "topic": lost.topic, "partitions": lost.partitions, "loss": lost.loss });
+    if let Some(point) = lost.point {
+        json["point"] = point.into();
+    }
+    json
 }
 
 async fn discard(client: &Client, listed: &[Listed]) -> Result<(), Failure> {
@@ -129,6 +146,7 @@ async fn discard(client: &Client, listed: &[Listed]) -> Result<(), Failure> {
         for partitions in lost.partitions.chunks(REQUEST_PARTITIONS_MAX) {
             let request = Request::DiscardLost {
                 topic: lost.topic.clone(),
+                loss: Some(lost.loss),
                 partitions: partitions.iter().copied().collect(),
             };
             let result = control::call::<()>(client, &node.address, &request).await;

@@ -84,6 +84,9 @@ pub enum Request {
     /// Lets partitions that the node reports as [`LostPartitions`] continue at higher offsets. Returns nothing.
     DiscardLost {
         topic: String,
+        /// The one that the operator has seen. Only [`Loss::Tier`] ends the report of dropped records, which may follow another loss.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        loss: Option<Loss>,
         partitions: BTreeSet<u32>,
     },
     /// Returns a [`ConnectionPage`] of the node that responds, at any feature level. A single node responds too.
@@ -233,6 +236,9 @@ pub struct LostPartitions {
     pub topic: String,
     pub partitions: Vec<u32>,
     pub loss: Loss,
+    /// For [`Loss::Tier`]: the number of the restore point that has the dropped records, if that is in the present history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub point: Option<u64>,
 }
 
 impl LostPartitions {

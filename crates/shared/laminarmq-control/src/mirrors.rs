@@ -63,6 +63,9 @@ pub struct PartitionState {
     pub mark: Option<Mark>,
     /// Whether the end and the mark are committed.
     pub is_committed: bool,
+    /// After a loss, the partition has got back the records before this offset from its tier, but not their marks.
+    #[serde(default)]
+    pub loss_end: i64,
 }
 
 /// It has an effect only in this term and at this end.

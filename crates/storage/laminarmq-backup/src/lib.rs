@@ -27,6 +27,7 @@
 //! | draft | a point whose entries are uploaded, and that is not stored yet |
 //! | claim | the entry in the metadata by which a cluster recognises its own points |
 //! | hold | the entry of a log before which retention and compaction wait for the next point |
+//! | origin | a tier that a restore or a new history has taken over, and that no point has yet |
 //! | ticket | the number of a request for a point |
 
 #![expect(
@@ -55,9 +56,11 @@ pub use history::damage::Damage;
 pub use history::download::Download;
 pub use history::expiry::{Expiry, ExpiryMode, expiry_horizon};
 pub use history::folder::{Bucket, History};
+pub use history::origins::TiersByGroup;
 pub use history::points::{Listing, ListingPart, Partial, Point, Selection};
 pub use history::removal::{Removal, TierUse};
 pub use node::agent::Agent;
+pub use node::error::RestartError;
 pub use node::host::{
     AttachedFiles, AttachmentError, Config, FreeSpace, Host, Layout, StableBatches,
 };

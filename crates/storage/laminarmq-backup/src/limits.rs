@@ -142,7 +142,7 @@ pub(crate) const TIER_IDLE_CHECKS: u32 = 30;
 /// Maximum number of overlapping objects of tiers that one run of the maintenance examines.
 pub(crate) const TIER_OVERLAPS_MAX: usize = 1000;
 
-/// Maximum number of borrowed parts in one mark. Each takes less than 300 bytes.
+/// Maximum number of borrowed parts in one mark, and of pages and sources in one list of origins. Each takes less than 400 bytes.
 pub(crate) const MARK_PARTS_MAX: usize = 32 << 10;
 
 /// Attempts to read all marks, which may expire meanwhile.

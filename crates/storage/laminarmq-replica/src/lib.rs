@@ -92,8 +92,8 @@ pub use state::{
     StateWriteError,
 };
 pub use tier::{
-    BatchSummary, FirstBlock, PageRef, SourceClip, TIER_PARTS_MAX, Tier, TierBlock, TierChange,
-    TierExtension, TierOwner, TierQuery, TierRead, TierSource,
+    BatchSummary, FirstBlock, PageRef, PointRef, SourceClip, TIER_PARTS_MAX, Tier, TierBlock,
+    TierChange, TierExtension, TierOwner, TierQuery, TierRead, TierRecovery, TierSource,
 };
 pub use transactions::{
     AbortSearch, Aborted, AbortedTransaction, Ending, OPEN_TRANSACTIONS_MAX, OpenTransaction,

@@ -376,7 +376,9 @@ impl Opener {
         saved.remove(&state.group);
         let what = match loss {
             Loss::Directory => "its directory is missing",
-            Loss::End | Loss::Majority => "its last segment or the journal is missing or damaged",
+            Loss::End | Loss::Majority | Loss::Tier => {
+                "its last segment or the journal is missing or damaged"
+            }
         };
         tracing::error!(
             partition = %name,

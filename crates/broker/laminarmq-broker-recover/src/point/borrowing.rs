@@ -4,7 +4,7 @@
 //! it sees the mark, or the check fails.
 
 use super::{PointError, PointRecovery, PointRequest};
-use laminarmq_backup::HistoryId;
+use laminarmq_backup::{HistoryId, TiersByGroup};
 use laminarmq_replica::Tier;
 
 impl PointRecovery {
@@ -21,6 +21,17 @@ impl PointRecovery {
     fn tiers(&self) -> impl Iterator<Item = &Tier> {
         let tiers = self.logs.iter().filter_map(|log| log.tier.as_deref());
         tiers.filter(|tier| !tier.is_empty())
+    }
+
+    /// By the groups of the new cluster.
+    fn origins(&self) -> TiersByGroup {
+        let logs = self.partitions.iter().zip(&self.logs);
+        let origins = logs.filter_map(|(partition, log)| {
+            let tier = log.tier.clone().filter(|tier| !tier.is_empty())?;
+            let topic = self.metadata.topic(&partition.topic)?;
+            Some((topic.partitions[partition.partition as usize].group, tier))
+        });
+        origins.collect()
     }
 
     /// Call it before the new directories can be used.
@@ -41,6 +52,10 @@ impl PointRecovery {
         if !self.is_read_only {
             history
                 .mark_borrowed(1, env.next_u64(), self.tiers())
+                .await
+                .map_err(PointError::Mark)?;
+            history
+                .write_origins(1, env.next_u64(), self.origins())
                 .await
                 .map_err(PointError::Mark)?;
         }

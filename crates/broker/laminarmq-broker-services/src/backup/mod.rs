@@ -10,7 +10,7 @@ use crate::monitoring::health;
 use crate::security::access::{Cluster, Permit, Topic, op};
 use crate::{NodeContext, RequestContext};
 pub use laminarmq_backup::HistoryId;
-use laminarmq_backup::{Agent, ErrorSubject, Progress, Status, Summary, Ticket};
+use laminarmq_backup::{Agent, ErrorSubject, Progress, RestartError, Status, Summary, Ticket};
 use laminarmq_broker_node::cluster::control::ControlError;
 use laminarmq_broker_node::limits::PROPOSE_WAIT_MAX;
 use laminarmq_control::backups::{
@@ -150,7 +150,10 @@ async fn restart(
         _ => agent
             .restart()
             .await
-            .map_err(ControlError::unavailable)?
+            .map_err(|error| match error {
+                RestartError::Origins(_) => ControlError::refused(error),
+                RestartError::Commit(_) => ControlError::unavailable(error),
+            })?
             .to_string(),
     };
     // Otherwise the history would stay empty for an interval. A new leader begins with a point anyway.

@@ -163,9 +163,13 @@ async fn handle(
             partition,
             fingerprint,
         } => discard_corrupt(context, &topic, partition, fingerprint).await?,
-        Request::DiscardLost { topic, partitions } => {
+        Request::DiscardLost {
+            topic,
+            partitions,
+            loss,
+        } => {
             let permit = alter(format!("topic={topic} partitions={}", partitions.len()))?;
-            json!(disks::discard_partitions(context, permit, topic, partitions).await?)
+            json!(disks::discard_partitions(context, permit, topic, partitions, loss).await?)
         }
         Request::Connections { before } => json!(connections::list(context, describe()?, before)),
         Request::Token(request) => tokens::handle(context, request).await?,

@@ -1,14 +1,16 @@
 //! Lists the partitions that have lost records on this node, which no other replica can restore, and lets an operator discard those.
 
 use crate::security::access::{Cluster, Permit, op};
-use crate::{NodeContext, RequestContext, reconciliation};
+use crate::{NodeContext, RequestContext, backup, reconciliation};
 use laminarmq_broker_engine::controller::DiscardLostError;
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_control::messages::{ControlError, Loss, LostPartitions};
 use laminarmq_core::features::Feature;
 use laminarmq_core::groups::{EndOffsets, OffsetKey};
 use laminarmq_core::metadata::{Image, Topic};
+use laminarmq_core::shard::ShardError;
 use laminarmq_core::topics::{METADATA_TOPIC, is_internal};
+use laminarmq_replica::{GroupId, PointRef};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -19,15 +21,20 @@ pub(super) fn report(context: RequestContext<'_>, image: &Image) -> Vec<LostPart
     let may_discard = context.may_in(image, op::Alter, Cluster).is_some();
     let leaders = &node.cluster.leaders;
     let suspects = node.disk.majority_losses.groups().clone();
-    let mut found = BTreeMap::<(bool, &str, Loss), Vec<u32>>::new();
+    let mut found = BTreeMap::<(bool, &str, Loss, Option<u64>), Vec<u32>>::new();
     for (topic, number, group) in super::logs::all_logs(image) {
         let offline = leaders.offline.lost(group).map(|lost| lost.loss);
-        if let Some(loss) = offline.or(suspects.contains(&group).then_some(Loss::Majority)) {
-            let key = (is_internal(topic), topic, loss);
+        let of_files = offline.or(suspects.contains(&group).then_some(Loss::Majority));
+        let of_tier = reported_drop(node, group).map(|point| {
+            let is_present = point.history == image.backup().history && point.number > 0;
+            (Loss::Tier, is_present.then_some(point.number))
+        });
+        for (loss, point) in of_files.map(|loss| (loss, None)).into_iter().chain(of_tier) {
+            let key = (is_internal(topic), topic, loss, point);
             found.entry(key).or_default().push(number);
         }
     }
-    let describe = |((_, topic, loss), partitions): ((_, &str, _), _)| LostPartitions {
+    let describe = |((_, topic, loss, point), partitions): ((_, &str, _, _), _)| LostPartitions {
         topic: if may_discard {
             topic
         } else {
@@ -36,8 +43,15 @@ pub(super) fn report(context: RequestContext<'_>, image: &Image) -> Vec<LostPart
         .to_owned(),
         partitions,
         loss,
+        point,
     };
     found.into_iter().map(describe).collect()
+}
+
+/// Only the leader reports it, because only that can end the report.
+fn reported_drop(node: &NodeContext, group: GroupId) -> Option<PointRef> {
+    let status = node.router.route(group)?.watch.status();
+    status.tier_dropped_from.filter(|_| status.leads)
 }
 
 /// Partitions that are not lost stay as they are, so the request can be repeated.
@@ -46,17 +60,20 @@ pub(crate) async fn discard_partitions(
     _: Permit<op::Alter, Cluster>,
     topic: String,
     partitions: BTreeSet<u32>,
+    loss: Option<Loss>,
 ) -> Result<(), ControlError> {
     let image = context.node.image();
     if !image.level().has(Feature::LostPartitions) {
         return Err(ControlError::refused(super::NOT_FINALIZED));
     }
-    let losses = Arc::clone(&context.node.disk.majority_losses);
-    for (name, number, group) in super::logs::all_logs(&image) {
-        if name == topic && partitions.contains(&number) {
-            losses.groups().remove(&group);
-        }
+    let logs = super::logs::all_logs(&image).into_iter();
+    let chosen = logs.filter(|(name, number, _)| *name == topic && partitions.contains(number));
+    let groups = BTreeSet::from_iter(chosen.map(|(_, _, group)| group));
+    if loss == Some(Loss::Tier) {
+        return accept_drops(context.node, &groups).await;
     }
+    let losses = Arc::clone(&context.node.disk.majority_losses);
+    losses.groups().retain(|group| !groups.contains(group));
     blocking(move || losses.save()).await;
     // The metadata is never offline.
     if topic == METADATA_TOPIC {
@@ -75,6 +92,19 @@ pub(crate) async fn discard_partitions(
             ControlError::refused(error)
         }
     })
+}
+
+/// It fails if this node has ceased to lead one of the partitions.
+async fn accept_drops(node: &NodeContext, groups: &BTreeSet<GroupId>) -> Result<(), ControlError> {
+    let dropped_from = |group: &GroupId| {
+        let status = node.router.route(*group)?.watch.status();
+        Some((*group, status.tier_dropped_from?))
+    };
+    let drops = BTreeMap::from_iter(groups.iter().filter_map(dropped_from));
+    match backup::agent(node)?.accept_drops(&drops).await {
+        true => Ok(()),
+        false => Err(ControlError::unavailable(ShardError::Unconfirmed)),
+    }
 }
 
 /// A queue skips no offsets, so its consumer groups must return to what is left before it takes new jobs.

@@ -64,6 +64,7 @@ async fn describe_one(
                 bookmark: mark.bookmark.to_string(),
             }),
             is_committed: state.is_committed,
+            loss_end: state.loss_end.get().cast_signed(),
         })
     })
     .await

@@ -14,6 +14,8 @@ pub enum Loss {
     Directory,
     /// It has several replicas and continues, but a majority of them has lost files at the same time.
     Majority,
+    /// It has continued, and its tier has dropped the records whose offsets new ones have taken.
+    Tier,
     /// The end of its log may be missing, because a segment or the journal is.
     #[serde(other)]
     End,

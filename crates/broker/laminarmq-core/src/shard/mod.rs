@@ -81,7 +81,8 @@ use laminarmq_replica::import::Import;
 use laminarmq_replica::outcomes::BatchIds;
 use laminarmq_replica::{
     AbortSearch, Corruption, FetchQuery, GroupId, JobDone, LogIndex, Offset, OffsetQuery,
-    OpenTransaction, PersistDone, Replica, ReplicaDescription, ReplicaId, Term, TrimTo, Tuning,
+    OpenTransaction, PersistDone, PointRef, Replica, ReplicaDescription, ReplicaId, Term, TrimTo,
+    Tuning,
 };
 use std::ops::Range;
 use std::sync::Arc;
@@ -488,6 +489,8 @@ pub struct PartitionStatus {
     pub first_local_read: Offset,
     /// Whether consumers wait for the tier of the last restore point, because the log has lost records.
     pub awaits_tier: bool,
+    /// See [`Tier::dropped_from`](laminarmq_replica::Tier::dropped_from).
+    pub tier_dropped_from: Option<PointRef>,
     /// The offset after the records in the tier; 0 if there are none.
     pub tier_end: Offset,
     /// Their size in the bucket, in bytes.

@@ -390,7 +390,11 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     pub(super) fn describe(&self) -> ReplicaDescription {
-        self.replica.describe()
+        let mut description = self.replica.describe();
+        description
+            .mirror
+            .take_if(|state| self.may_regain_records(state.at.end));
+        description
     }
 
     pub(super) fn scrub(&self, index: u64) -> NextScrub<O::Env> {

@@ -45,7 +45,8 @@ pub(super) struct EvictableState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SecuredTier {
     revision: u64,
-    generation: u64,
+    /// `None`: no point has the tier yet, so it allows no eviction.
+    generation: Option<u64>,
     end: Offset,
 }
 
@@ -53,14 +54,22 @@ impl SecuredTier {
     pub fn of(tier: &Tier) -> Self {
         Self {
             revision: tier.revision,
-            generation: tier.generation,
+            generation: Some(tier.generation),
             end: tier.end,
+        }
+    }
+
+    /// For a tier that a restore or a new history has taken over.
+    pub fn of_origin(tier: &Tier) -> Self {
+        Self {
+            generation: None,
+            ..Self::of(tier)
         }
     }
 
     /// The offset up to which this point or an earlier one has had the present tier.
     pub fn end_in(&self, tier: &Tier) -> Offset {
-        let end = (self.generation == tier.generation).then_some(self.end);
+        let end = (self.generation == Some(tier.generation)).then_some(self.end);
         tier.secured_end.max(end.unwrap_or_default())
     }
 

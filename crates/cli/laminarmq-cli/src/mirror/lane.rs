@@ -284,9 +284,9 @@ async fn position_of(
                 && state
                     .mark
                     .as_ref()
-                    .is_some_and(|mark| state.end <= mark.until)
+                    .is_some_and(|mark| state.end <= mark.until.max(state.loss_end))
         }
-        (Stage::New, _) if state.end == 0 => true,
+        (Stage::New, _) if state.end <= state.loss_end => true,
         (Stage::New, Direction::Forward) => false,
         (Stage::New, Direction::Reverse) => {
             let leader = mirror

@@ -212,7 +212,11 @@ impl Findings {
         if !self.directories.is_empty() {
             "restart the node with the missing data directory (is its disk mounted?); if that is lost, `laminarmq cluster recover` \
              restores the cluster from the copies on the other nodes"
-        } else if self.lost.keys().any(|(_, loss)| *loss == Loss::Majority) {
+        } else if self
+            .lost
+            .keys()
+            .any(|(_, loss)| matches!(loss, Loss::Majority | Loss::Tier))
+        {
             "check the latest records of these partitions, then run `laminarmq cluster discard-lost`"
         } else if self.lost.keys().any(|(_, loss)| *loss == Loss::End) {
             "put back the missing files that you still have and restart the node; then `laminarmq cluster discard-lost` lets the \

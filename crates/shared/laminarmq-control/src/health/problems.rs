@@ -294,7 +294,9 @@ impl Findings {
         for ((node, loss), names) in &self.lost {
             let (what, step) = loss_texts(*loss);
             let title = match loss {
-                Loss::Majority => format!("according to node {node}, partitions that {what}"),
+                Loss::Majority | Loss::Tier => {
+                    format!("according to node {node}, partitions that {what}")
+                }
                 Loss::Directory | Loss::End => format!("partitions that {what} on node {node}"),
             };
             all.add_list(Kind::LostRecords, &title, names, step);
@@ -397,6 +399,11 @@ fn loss_texts(loss: Loss) -> (&'static str, &'static str) {
             "may have lost their latest records, because most of their replicas have lost files, such as the journal",
             "new records may get the offsets of lost ones, so check the producers and consumers; `laminarmq cluster discard-lost` \
              accepts the loss",
+        ),
+        Loss::Tier => (
+            "have dropped tiered records after a loss, because new records have taken their offsets",
+            "`laminarmq cluster discard-lost` names the restore point that has them, and asks before it accepts the loss; \
+             `laminarmq topic restore` copies them to a new topic",
         ),
         Loss::End => (
             "are offline because their only replica may have lost its latest records",

@@ -12,6 +12,7 @@ pub(crate) const PRUNED: &str = "pruned";
 pub(crate) const SUSPECTS: &str = "suspects";
 pub(crate) const TIER: &str = "tier";
 pub(crate) const BORROWED: &str = "borrowed";
+pub(crate) const ORIGINS: &str = "origins";
 
 /// The points of one cluster, and the name of their folder. It is random.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -122,6 +123,10 @@ impl HistoryId {
 
     pub(crate) fn borrowed(self, id: ObjectId) -> String {
         format!("{self}/{BORROWED}/{id}")
+    }
+
+    pub(crate) fn origin(self, id: ObjectId) -> String {
+        format!("{self}/{ORIGINS}/{id}")
     }
 
     pub(crate) fn suspect(self, suspect: Suspect) -> String {

@@ -8,6 +8,7 @@ pub(crate) mod expiry;
 pub(crate) mod folder;
 mod gaps;
 pub(crate) mod inventory;
+pub(crate) mod origins;
 pub(crate) mod points;
 pub(crate) mod removal;
 mod suspects;

@@ -6,7 +6,7 @@
 use super::expiry::ExpiryMode;
 use super::folder::History;
 use crate::error::BackupError;
-use crate::format::names::{BORROWED, DATA, KEPT, POINTS, PRUNED, SUSPECTS, TIER};
+use crate::format::names::{BORROWED, DATA, KEPT, ORIGINS, POINTS, PRUNED, SUSPECTS, TIER};
 use crate::limits::DELETIONS_MAX;
 use futures_util::TryStreamExt;
 
@@ -78,7 +78,7 @@ impl History {
         for _ in 0..passes {
             removal.points += self.empty_folder(POINTS, mode).await?;
         }
-        for folder in [KEPT, PRUNED, SUSPECTS, DATA, BORROWED] {
+        for folder in [KEPT, PRUNED, SUSPECTS, DATA, ORIGINS, BORROWED] {
             removal.objects += self.empty_folder(folder, mode).await?;
         }
         let borrowed = self.bucket().borrowed_except(Some(self.id)).await?;

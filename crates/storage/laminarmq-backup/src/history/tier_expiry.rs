@@ -93,7 +93,7 @@ impl History {
             .await
     }
 
-    /// Deletes the marks of points that are gone. A partial point may lack a tier, so later marks stay until a complete one follows.
+    /// Deletes the marks and origins of points that are gone. A partial point may lack a tier, so later ones stay until a complete one follows.
     pub(super) async fn expire_marks(
         &self,
         points: &BTreeSet<u64>,
@@ -102,7 +102,13 @@ impl History {
         let marks = self.marks().await?.into_iter();
         let is_stale =
             |mark: &ObjectId| mark.point < last_complete && !points.contains(&mark.point);
-        let paths = Vec::from_iter(marks.filter(is_stale).map(|mark| self.id.borrowed(mark)));
+        let mut paths = Vec::from_iter(marks.filter(is_stale).map(|mark| self.id.borrowed(mark)));
+        let origins = self.origins().await?.into_iter();
+        paths.extend(
+            origins
+                .filter(is_stale)
+                .map(|origin| self.id.origin(origin)),
+        );
         self.delete(&paths).await
     }
 

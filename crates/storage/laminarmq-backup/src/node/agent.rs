@@ -1,7 +1,9 @@
 //! The state that the tasks of a node share, and its requests to and from other nodes.
 
+use super::error::RestartError;
 use super::host::{Config, Host, until};
 use super::messages::{Announcement, Progress, Request, Status, Ticket, Upload, Uploaded};
+use super::tier_origins;
 use crate::error::BackupError;
 use crate::format::document;
 use crate::format::names::HistoryId;
@@ -13,7 +15,6 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::BackupCommand;
-use laminarmq_core::shard::ShardError;
 use laminarmq_core::shard::backup::ShardRequest;
 use laminarmq_core::shard::tier::SecuredTier;
 use laminarmq_replica::{GroupId, LogIndex, Offset};
@@ -169,10 +170,13 @@ impl Agent {
     }
 
     /// Begins a new history. The cluster never writes or deletes in the old one again.
-    pub async fn restart(&self) -> Result<HistoryId, ShardError> {
+    pub async fn restart(&self) -> Result<HistoryId, RestartError> {
+        let previous = self.host.claims().history;
+        let next = self.bucket.history(HistoryId(self.host.random().max(1)));
+        tier_origins::hand_over(self, &next).await?;
         let begin = BackupCommand::Begin {
-            previous: self.host.claims().history,
-            history: self.host.random().max(1),
+            previous,
+            history: next.id.0,
             location: self.config.location.clone(),
         };
         self.host.commit(begin).await?;

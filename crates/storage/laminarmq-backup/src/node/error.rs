@@ -1,4 +1,4 @@
-//! Why a round has written no point, or a partial one.
+//! Why a round has written no point or a partial one, and why no new history has begun.
 
 use super::host::{AttachmentError, LogName};
 use super::messages::ErrorSubject;
@@ -52,6 +52,23 @@ pub(super) enum RoundError {
     /// No point is of any use without the metadata.
     #[error(transparent)]
     MetadataUpload(Shortfall),
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum RestartError {
+    #[error("cannot write the list of the tiers into the new history: {0}")]
+    Origins(#[from] BackupError),
+    #[error(transparent)]
+    Commit(#[from] ShardError),
+}
+
+impl From<RestartError> for RoundError {
+    fn from(error: RestartError) -> Self {
+        match error {
+            RestartError::Origins(error) => error.into(),
+            RestartError::Commit(error) => error.into(),
+        }
+    }
 }
 
 /// Why a log has not reached its end in the cut.

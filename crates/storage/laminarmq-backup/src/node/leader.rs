@@ -162,6 +162,9 @@ impl<'a> Leader<'a> {
         let mut writer = self.open_writer().await?;
         self.take_report();
         writer.check_chain().await?;
+        if self.agent.host.has_tiered_topics() {
+            writer.find_origins(&self.agent.host.layout()).await?;
+        }
         let tiers = match self.scope {
             Scope::All => tier_round::upload(self.agent, &writer).await,
             Scope::Metadata => TierUploads::default(),
@@ -169,7 +172,9 @@ impl<'a> Leader<'a> {
         self.retention_error.clone_from(&tiers.retention_error);
         let cut = cut::find(self.agent, &self.offline).await?;
         self.offline.clone_from(&cut.offline);
-        let postponed = tiers.postpone(self.agent, &writer.catalog, &cut).await;
+        // The restore of a topic may have ended during the uploads.
+        writer.find_origins(&cut.layout).await?;
+        let postponed = tiers.postpone(self.agent, &writer, &cut).await;
         self.repair_catalog(&mut writer).await;
         let uploads = round::upload(self.agent, &writer, &cut, self.scope, postponed).await?;
         let completeness = uploads.completeness(self.agent, &cut)?;

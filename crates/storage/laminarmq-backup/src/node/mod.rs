@@ -10,7 +10,7 @@
 pub(crate) mod agent;
 mod attempt;
 mod cut;
-mod error;
+pub(crate) mod error;
 mod holds;
 pub(crate) mod host;
 mod leader;
@@ -24,6 +24,7 @@ mod point_checks;
 mod round;
 mod setbacks;
 mod tier_damage;
+mod tier_origins;
 mod tier_records;
 mod tier_round;
 mod tier_space;

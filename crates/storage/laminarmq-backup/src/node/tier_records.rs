@@ -9,17 +9,15 @@ use super::host::StableBatches;
 use crate::error::BackupError;
 use crate::format::tier::{clip_block, next_offset};
 use crate::history::folder::History;
+use crate::history::origins::TiersByGroup;
 use crate::limits::AGENT_PAGE_CACHE_BYTES;
 use crate::tier::reader::TierReader;
 use bytes::Bytes;
 use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::batch::BatchHeader;
-use laminarmq_replica::{GroupId, Offset, Payload, Tier, TierBlock};
+use laminarmq_replica::{GroupId, Offset, Payload, TierBlock};
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::Arc;
-
-type Tiers = BTreeMap<GroupId, Arc<Tier>>;
 
 /// It lasts for one round.
 pub(super) struct TierRecords<'a> {
@@ -31,7 +29,7 @@ pub(super) struct TierRecords<'a> {
     /// See [`Tier::loss_end`].
     pub(super) loss_ends: BTreeMap<GroupId, Offset>,
     /// Those of the point. They are loaded at the first need, and a failure is not repeated.
-    earlier_tiers: Option<Result<Tiers, BackupError>>,
+    earlier_tiers: Option<Result<TiersByGroup, BackupError>>,
     reader: TierReader,
 }
 

@@ -7,14 +7,14 @@ use super::messages::{Request, Upload};
 use super::round::await_upload;
 use super::writer::Writer;
 use crate::error::BackupError;
-use crate::format::catalog::Catalog;
 use crate::limits::AGENT_PAGE_CACHE_BYTES;
 use crate::tier::reader::TierReader;
 use futures_util::future::join_all;
 use laminarmq_core::ids::NodeId;
+use laminarmq_core::restore::offset_after_loss;
 use laminarmq_core::shard::backup::{LeaderReport, ShardAnswer, ShardRequest};
 use laminarmq_core::shard::tier::{SecuredTier, TierReport};
-use laminarmq_replica::{GroupId, Offset, Tier, TierChange};
+use laminarmq_replica::{GroupId, Offset, Tier, TierChange, TierRecovery};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -124,16 +124,16 @@ pub(super) async fn check_new_location(agent: &Agent) -> Result<(), RoundError> 
 
 impl TierUploads {
     /// A log waits if its tier will take most of its new records, or is under repair. So does one that has lost its tier, which gets
-    /// that of the catalog.
+    /// the known one.
     pub(super) async fn postpone(
         mut self,
         agent: &Agent,
-        catalog: &Catalog,
+        writer: &Writer<'_>,
         cut: &Cut,
     ) -> Postponed {
         let mut postponed = Postponed::default();
         for (group, (node, report)) in &cut.reports {
-            let (known, rules) = (catalog.tier_of(*group), cut.layout.tiers.get(group));
+            let (known, rules) = (writer.known_tier(*group), cut.layout.tiers.get(group));
             let is_behind = rules.is_some_and(|rules| rules.is_copied)
                 && report.bounds.bytes > DUPLICATED_RUNS_MAX * agent.config.block_bytes as u64
                 && !self.current.contains(group);
@@ -153,25 +153,32 @@ impl TierUploads {
                 first.insert(shortfall);
             }
         }
-        return_lost_tiers(agent, catalog, cut).await;
+        return_lost_tiers(agent, writer, cut).await;
         postponed
     }
 }
 
 /// The next round repeats it if that is needed.
-async fn return_lost_tiers(agent: &Agent, catalog: &Catalog, cut: &Cut) {
+async fn return_lost_tiers(agent: &Agent, writer: &Writer<'_>, cut: &Cut) {
     let mut recoveries = BTreeMap::<NodeId, Vec<_>>::new();
     for (group, (node, report)) in &cut.reports {
-        if let Some(known) = catalog
-            .tier_of(*group)
+        if let Some(known) = writer
+            .known_tier(*group)
             .filter(|known| is_lost(known, report))
         {
             tracing::warn!(
                 partition = %cut.layout.name_of(*group),
                 "a partition has lost the list of its tiered records; taking it from the last restore point"
             );
-            let recovery = (*group, TierChange::Recover(Arc::clone(known)));
-            recoveries.entry(*node).or_default().push(recovery);
+            let recovery = TierChange::Recover(TierRecovery {
+                tier: Arc::clone(known),
+                point: writer.newest_point(),
+                next_offset: offset_after_loss(known.end, agent.host.now().wall_ms),
+            });
+            recoveries
+                .entry(*node)
+                .or_default()
+                .push((*group, recovery));
         }
     }
     for (node, changes) in recoveries {

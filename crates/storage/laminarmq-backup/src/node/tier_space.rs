@@ -110,15 +110,15 @@ fn most_evictable(reports: &Reports, count: usize) -> BTreeSet<GroupId> {
 fn awaits_round(agent: &Agent, heard: &Heard, group: GroupId, report: &TierReport) -> bool {
     let has_loss = report.has_untiered_loss();
     if !heard.has_round {
-        // After a start, evictions and reads of lost offsets wait for the announcement of a round.
-        return (has_loss || !report.tier.is_empty()) && !agent.leads();
+        // After a start, evictions, empty mirrors and reads of lost offsets wait for the announcement of a round.
+        return !agent.leads();
     }
     match heard.tier_of(group) {
         Some(secured) => {
             secured.is_lost_in(report.tier.revision)
                 || (has_loss && secured.repair_end(report.untiered()).is_some())
         }
-        // Without a point, a restored topic would lose its borrowed tier together with its disks.
+        // A restored topic must know its tier from a round before it can lose its disks.
         None => heard.tiers.is_some() && report.tier.foreign_end > report.tier.start,
     }
 }

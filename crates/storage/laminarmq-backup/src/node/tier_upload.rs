@@ -23,7 +23,7 @@ use futures_util::{StreamExt, stream};
 use laminarmq_core::shard::backup::ShardRequest;
 use laminarmq_core::shard::tier::{SecuredTier, TierReport};
 use laminarmq_core::time::millis;
-use laminarmq_replica::{GroupId, Offset, PageRef, TierChange, TierExtension, TierOwner};
+use laminarmq_replica::{GroupId, Offset, PageRef, PointRef, TierChange, TierExtension, TierOwner};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -123,6 +123,28 @@ impl Agent {
             .into_iter()
             .flat_map(|answer| answer.tiers)
             .collect()
+    }
+
+    /// Ends the report that tiers which this node leads have dropped records of these points. Returns whether that is committed.
+    pub async fn accept_drops(&self, drops: &BTreeMap<GroupId, PointRef>) -> bool {
+        for poll in 0..TIER_COMMIT_POLLS_MAX {
+            let reports = self.tier_reports(drops.keys().copied().collect()).await;
+            let is_left = |(group, point): &(&GroupId, &PointRef)| {
+                let report = reports.get(group);
+                report.is_none_or(|report| report.tier.dropped_from == Some(**point))
+            };
+            let left = drops.iter().filter(is_left);
+            let changes =
+                Vec::from_iter(left.map(|(group, point)| (*group, TierChange::AcceptDrop(*point))));
+            if changes.is_empty() {
+                return true;
+            }
+            if poll % TIER_COMMIT_REPEAT_POLLS == 0 {
+                self.change_tiers(changes).await;
+            }
+            self.host.sleep(TIER_COMMIT_POLL).await;
+        }
+        false
     }
 
     pub(super) async fn change_tiers(&self, changes: Vec<(GroupId, TierChange)>) {

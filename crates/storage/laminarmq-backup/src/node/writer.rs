@@ -2,6 +2,8 @@
 
 use super::agent::Agent;
 use super::error::RoundError;
+use super::host::Layout;
+use super::tier_origins::TierOrigins;
 use super::tier_round;
 use crate::error::BackupError;
 use crate::format::catalog::{Catalog, Changes};
@@ -18,7 +20,7 @@ use laminarmq_core::metadata::{BackupClaims, BackupCommand};
 use laminarmq_core::shard::tier::SecuredTier;
 use laminarmq_core::time::millis;
 use laminarmq_core::topics::is_internal;
-use laminarmq_replica::{GroupId, Tier};
+use laminarmq_replica::{GroupId, PointRef, Tier};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -31,6 +33,7 @@ pub(super) struct Writer<'a> {
     pub(super) history: History,
     pub(super) head: Head,
     pub(super) catalog: Catalog,
+    origins: TierOrigins,
     /// Whether the store has the catalog, so that the next point can build on it.
     is_stored: bool,
 }
@@ -48,6 +51,8 @@ pub(super) struct Draft {
     borrowed: Option<(ObjectId, Vec<BorrowedPart>)>,
     /// Whether it is the first point with some of those parts.
     pub(super) has_new_borrowed_parts: bool,
+    /// The earlier points that must not expire, because it is the first one without some of their tiered records.
+    kept_points: BTreeSet<u64>,
     /// The size of all that it adds to the store.
     pub(super) bytes: u64,
 }
@@ -77,6 +82,7 @@ impl<'a> Writer<'a> {
             history,
             head,
             catalog: Catalog::default(),
+            origins: TierOrigins::default(),
             is_stored: false,
         };
         writer.write_label().await?;
@@ -132,10 +138,56 @@ impl<'a> Writer<'a> {
     }
 
     pub(super) fn secured_tiers(&self) -> BTreeMap<GroupId, SecuredTier> {
+        let origins = self.origins.iter();
+        let origins = origins.map(|(group, tier)| (group, SecuredTier::of_origin(tier)));
         let tiers = self.catalog.tiers_by_group();
-        tiers
-            .map(|(group, tier)| (group, SecuredTier::of(tier)))
+        origins
+            .chain(tiers.map(|(group, tier)| (group, SecuredTier::of(tier))))
             .collect()
+    }
+
+    /// Call it before the tiers of these topics are announced or compared.
+    pub(super) async fn find_origins(&mut self, layout: &Layout) -> Result<(), BackupError> {
+        (self.origins)
+            .update(&self.history, &self.catalog, layout)
+            .await
+    }
+
+    /// The tier that a partition gets if it has lost its own.
+    pub(super) fn known_tier(&self, group: GroupId) -> Option<&Arc<Tier>> {
+        self.catalog
+            .tier_of(group)
+            .or_else(|| self.origins.get(group))
+    }
+
+    pub(super) fn newest_point(&self) -> PointRef {
+        PointRef {
+            history: self.history.id.0,
+            number: self.head.summary.number,
+        }
+    }
+
+    /// The points of this history that have records which the tiers of the catalog have dropped.
+    fn points_with_dropped_records(&self) -> BTreeSet<u64> {
+        let tiers = self.catalog.tiers_by_group();
+        let points = tiers.filter_map(|(_, tier)| tier.dropped_from);
+        let own = points.filter(|point| point.history == self.history.id.0 && point.number > 0);
+        own.map(|point| point.number).collect()
+    }
+
+    /// A point that is gone or damaged must not stop all later ones.
+    async fn keep_for_dropped_records(&self, point: u64) -> Result<(), BackupError> {
+        match self.history.keep(point).await {
+            Ok(()) => tracing::warn!(
+                point,
+                "keeping a restore point, because a tier has dropped records that it has; `laminarmq backup keep --undo` lets it expire"
+            ),
+            Err(error @ BackupError::Store(_)) => return Err(error),
+            Err(error) => {
+                tracing::error!(point, %error, "cannot keep the restore point with the records that a tier has dropped");
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn next_number(&self) -> u64 {
@@ -153,6 +205,7 @@ impl<'a> Writer<'a> {
         let uploaded_bytes = changes.bytes() + self.added_tier_bytes(&changes);
         let difference = (!head.earlier.is_empty()).then(|| document::encode(&changes));
         let borrowed_before = self.borrowed_parts();
+        let kept_before = self.points_with_dropped_records();
         self.catalog.apply(changes);
         let borrowed = self.borrowed_parts();
         let has_new_borrowed_parts = !are_within(&borrowed, &borrowed_before);
@@ -184,6 +237,7 @@ impl<'a> Writer<'a> {
                 .collect(),
             borrowed: (needs_mark && !borrowed.is_empty()).then(|| (self.new_id(), borrowed)),
             has_new_borrowed_parts,
+            kept_points: &self.points_with_dropped_records() - &kept_before,
             bytes,
         }
     }
@@ -294,6 +348,9 @@ impl<'a> Writer<'a> {
         }
         if let Some((id, parts)) = &draft.borrowed {
             self.history.write_marks(*id, parts).await?;
+        }
+        for point in &draft.kept_points {
+            self.keep_for_dropped_records(*point).await?;
         }
         let head = &draft.head;
         self.claim(head).await?;

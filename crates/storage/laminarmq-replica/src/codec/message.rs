@@ -22,6 +22,7 @@
 //! 15 compaction report u64 compacted
 //! 16 compaction reply  u64 compacted
 //! 17, 18 repair request and reply: see `repair`
+//! 19 log status after a loss of files: as 13
 //!
 //! entry    u64 index, u32 term, u8 kind, u8 flags, u32 length, the payload
 //! ```
@@ -69,6 +70,7 @@ const COMPACTION_REPORT: u8 = 15;
 const COMPACTION_REPLY: u8 = 16;
 const REPAIR_REQUEST: u8 = 17;
 const REPAIR_REPLY: u8 = 18;
+const LOG_STATUS_AFTER_LOSS: u8 = 19;
 
 const MATCHED: u8 = 0;
 const REJECTED: u8 = 1;
@@ -169,8 +171,15 @@ impl PeerMessage {
                 out.u8(REPAIR_REPLY);
                 repair::encode_reply(reply, out)?;
             }
-            PeerBody::LogStatusRequest { nonce, last } => {
-                out.u8(LOG_STATUS_REQUEST);
+            PeerBody::LogStatusRequest {
+                nonce,
+                last,
+                has_lost_files,
+            } => {
+                out.u8(match has_lost_files {
+                    true => LOG_STATUS_AFTER_LOSS,
+                    false => LOG_STATUS_REQUEST,
+                });
                 out.u64(*nonce);
                 out.point(*last);
             }
@@ -237,9 +246,10 @@ fn decode_body(input: &mut Input<'_>) -> Result<PeerBody, CodecError> {
         TIMEOUT_NOW => PeerBody::TimeoutNow,
         REPAIR_REQUEST => PeerBody::RepairRequest(repair::decode_request(input)?),
         REPAIR_REPLY => PeerBody::RepairReply(Box::new(repair::decode_reply(input)?)),
-        LOG_STATUS_REQUEST => PeerBody::LogStatusRequest {
+        kind @ (LOG_STATUS_REQUEST | LOG_STATUS_AFTER_LOSS) => PeerBody::LogStatusRequest {
             nonce: input.u64()?,
             last: input.point()?,
+            has_lost_files: kind == LOG_STATUS_AFTER_LOSS,
         },
         LOG_STATUS_REPLY => PeerBody::LogStatusReply {
             nonce: input.u64()?,

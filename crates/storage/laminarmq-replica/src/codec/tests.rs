@@ -66,8 +66,13 @@ fn body() -> impl Strategy<Value = PeerBody> {
         index().prop_map(|commit| PeerBody::HeartbeatReply { commit }),
         index().prop_map(|commit| PeerBody::Quiesce { commit }),
         index().prop_map(|commit| PeerBody::QuiesceReply { commit }),
-        (any::<u64>(), point())
-            .prop_map(|(nonce, last)| PeerBody::LogStatusRequest { nonce, last }),
+        (any::<u64>(), point(), any::<bool>()).prop_map(|(nonce, last, has_lost_files)| {
+            PeerBody::LogStatusRequest {
+                nonce,
+                last,
+                has_lost_files,
+            }
+        }),
         (any::<u64>(), point(), any::<bool>())
             .prop_map(|(nonce, last, leads)| PeerBody::LogStatusReply { nonce, last, leads }),
         Just(PeerBody::TimeoutNow),

@@ -38,6 +38,8 @@ pub struct MirrorState {
     pub mark: Option<MirrorMark>,
     /// Whether the whole log is committed.
     pub is_committed: bool,
+    /// See [`Tier::loss_end`](crate::Tier::loss_end). The log has skipped to there without a mark.
+    pub loss_end: Offset,
 }
 
 /// A validated step, whose batches take all offsets from `from` to the end in its mark.

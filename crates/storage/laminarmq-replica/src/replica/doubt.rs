@@ -33,7 +33,7 @@ use laminarmq::LogEnv;
 use crate::config::Flush;
 use crate::replica::Replica;
 use crate::replica::persisting::EndOfDoubt;
-use crate::{Effects, LogIndex, LogPoint, PeerBody, PeerMessage, ReplicaId, Term};
+use crate::{Effects, LogIndex, LogPoint, PeerBody, PeerMessage, ReplicaConfig, ReplicaId, Term};
 
 /// What is known when a doubt has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,6 +87,12 @@ fn is_as_far(log: LogPoint, as_that: LogPoint) -> bool {
     (log.term, log.index) >= (as_that.term, as_that.index)
 }
 
+/// Whether a replica in doubt may have lost a checkpoint with a tier. With [`Flush::Os`], each power loss causes a doubt, but the entries
+/// up to such a checkpoint are synced.
+pub(super) fn may_lack_synced_entries(config: &ReplicaConfig, has_lost_files: bool) -> bool {
+    config.flush == Flush::Sync || has_lost_files
+}
+
 impl<E: LogEnv> Replica<E> {
     /// Whether the replica may be missing acknowledged entries that it has not recovered yet. It
     /// does not vote until it has.
@@ -134,12 +140,16 @@ impl<E: LogEnv> Replica<E> {
     /// message needs no further processing.
     pub(super) fn step_doubt(&mut self, from: ReplicaId, message: &PeerMessage) -> bool {
         match message.body {
-            PeerBody::LogStatusRequest { nonce, last } => {
+            PeerBody::LogStatusRequest {
+                nonce,
+                last,
+                has_lost_files,
+            } => {
                 if self.members.members.contains(from) {
                     self.askers.insert(from, nonce);
                     self.consensus.lost(from, last.index);
-                    if !self.is_leader() {
-                        self.doubters.insert(from);
+                    if !self.is_leader() && may_lack_synced_entries(&self.config, has_lost_files) {
+                        self.lossy_members.insert(from);
                     }
                     if let Some(doubt) = &mut self.doubt {
                         // The reply allows that replica to vote, so the request of this one must reach the candidate first.
@@ -158,8 +168,10 @@ impl<E: LogEnv> Replica<E> {
                 }
                 return true;
             }
-            PeerBody::Heartbeat { .. } | PeerBody::Quiesce { .. } if !self.doubters.is_empty() => {
-                self.doubters.clear();
+            PeerBody::Heartbeat { .. } | PeerBody::Quiesce { .. }
+                if !self.lossy_members.is_empty() =>
+            {
+                self.lossy_members.clear();
             }
             _ => {}
         }
@@ -249,12 +261,14 @@ impl<E: LogEnv> Replica<E> {
             effects.messages.push((to, PeerMessage { term, body }));
         }
         let others = self.other_voters();
+        let has_lost_files = self.is_tiered() && self.log().recovery().lacks_last_segment;
         if let Some(doubt) = self.doubt.as_mut().filter(|it| it.asks) {
             doubt.asks = false;
             doubt.since = 0;
             let body = PeerBody::LogStatusRequest {
                 nonce: doubt.nonce,
                 last,
+                has_lost_files,
             };
             let ask = |to| {
                 (

@@ -19,7 +19,7 @@ impl<E: LogEnv> Replica<E> {
         let is_known = self.is_leader() && self.is_watermark_known() && !self.awaits_ledgers();
         is_known.then(|| ImportPosition {
             term: self.leader_epoch(),
-            end: self.queue.last_offset().unwrap_or(self.end_offset),
+            end: self.proposed_end(),
         })
     }
 
@@ -39,6 +39,7 @@ impl<E: LogEnv> Replica<E> {
             at: self.import_position()?,
             mark: self.mirror_mark().cloned(),
             is_committed: self.visible == self.last_index(),
+            loss_end: self.loss_end(),
         })
     }
 

@@ -168,8 +168,9 @@ pub struct Replica<E: LogEnv> {
     /// Set while the replica may be missing acknowledged entries.
     doubt: Option<Doubt>,
     doubt_outcome: DoubtOutcome,
-    /// The members that were in doubt since the last heartbeat of a leader. That follows the entries with which it skips offsets.
-    doubters: BTreeSet<ReplicaId>,
+    /// The members that may have lost synced entries since the last heartbeat of a leader. That follows the entries with which it skips
+    /// offsets.
+    lossy_members: BTreeSet<ReplicaId>,
     askers: Askers,
     compaction: CompactionProgress,
     damage: DamageState<E>,

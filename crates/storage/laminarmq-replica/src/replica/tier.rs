@@ -151,13 +151,22 @@ impl<E: LogEnv> Replica<E> {
                 };
                 self.propose_tier(truncated)?;
             }
-            TierChange::Recover(known) if known.revision > tier.revision && known.is_valid() => {
-                self.recover_tier(known, token)?;
+            TierChange::Recover(recovery)
+                if recovery.tier.revision > tier.revision && recovery.tier.is_valid() =>
+            {
+                self.recover_tier(recovery, token)?;
+            }
+            TierChange::AcceptDrop(point) if tier.dropped_from == Some(*point) => {
+                self.propose_tier(Tier {
+                    dropped_from: None,
+                    ..Tier::clone(&tier)
+                })?;
             }
             TierChange::Expire { .. }
             | TierChange::Clear { .. }
             | TierChange::Truncate { .. }
-            | TierChange::Recover(_) => {
+            | TierChange::Recover(_)
+            | TierChange::AcceptDrop(_) => {
                 return Ok(false);
             }
         }
@@ -175,10 +184,7 @@ impl<E: LogEnv> Replica<E> {
         if !other.is_valid() || !is_continued {
             return Err(ProposeError::Unsettled);
         }
-        self.propose_tier(Tier {
-            foreign_end: other.end,
-            ..self.latest_tier().replaced_by(other)
-        })
+        self.propose_tier(self.latest_tier().replaced_by(&other.borrowed()))
     }
 
     /// Proposes to delete the records of the tier before this offset. Returns whether that is not committed yet.
@@ -196,6 +202,7 @@ impl<E: LogEnv> Replica<E> {
 
     pub(super) fn propose_tier(&mut self, mut tier: Tier) -> Result<(), ProposeError> {
         tier.revision += 1;
+        tier.term = self.leader_epoch();
         self.propose_same_revision(tier)
     }
 

@@ -2,16 +2,17 @@
 //!
 //! The log then has a gap, or batches without records, where a restore point may have the records in its tier. So it first stores
 //! [`Tier::loss_end`]. If it has lost its end, it also skips offsets, so that no new record gets one that such a tier has.
+//! That needs the replicas to notice the loss. If they have not, the recovery of the tier skips them, or sets [`Tier::dropped_from`].
 
 use laminarmq::{LogEnv, ReadError, poll_ready};
 
-use crate::config::Flush;
 use crate::import::ImportedBatch;
 use crate::payload_queue::Waiting;
 use crate::replica::Replica;
 use crate::replica::log_facts::LogFacts;
 use crate::{
-    EntryKind, FinalEntry, LogIndex, Offset, Payload, ProposeError, Tier, TierUse, Token, TrimError,
+    EntryKind, FinalEntry, LogIndex, Offset, Payload, PointRef, ProposeError, Tier, TierRecovery,
+    TierUse, Token, TrimError,
 };
 
 /// Returns the offset of the next record after a loss. It gets the end of the log, and the time in milliseconds since 1970.
@@ -33,7 +34,8 @@ impl<E: LogEnv> Replica<E> {
         replaced_end.unwrap_or_default().max(self.start.offset)
     }
 
-    pub(super) fn is_tiered(&self) -> bool {
+    /// Whether its topic is tiered.
+    pub fn is_tiered(&self) -> bool {
         self.config.tier_use != TierUse::Off
     }
 
@@ -52,35 +54,39 @@ impl<E: LogEnv> Replica<E> {
         self.propose_same_revision(self.latest_tier().with_loss(loss_end))
     }
 
-    /// Call it after each message, before any proposal. A leader that a majority in doubt has just elected then skips offsets.
+    /// The committed [`Tier::dropped_from`].
+    #[inline]
+    pub fn tier_dropped_from(&self) -> Option<PointRef> {
+        self.derived.tiers.committed()?.dropped_from
+    }
+
+    /// Call it after each message, before any proposal. A leader that was just elected after a loss on a majority then skips offsets.
     #[inline]
     pub fn continue_after_election(&mut self, next: OffsetAfterLoss) {
-        if self.doubters.is_empty() || !self.is_leader() {
+        if self.lossy_members.is_empty() || !self.is_leader() {
             return;
         }
-        let must_skip = self.config.tier_use == TierUse::OwnOffsets && self.may_end_before_tier();
-        self.doubters.clear();
-        if must_skip && let Err(error) = self.skip_offsets(next) {
+        let lossy = std::mem::take(&mut self.lossy_members);
+        let is_majority = self.members.members.has_quorum(|id| lossy.contains(&id));
+        if self.config.tier_use != TierUse::OwnOffsets || !is_majority {
+            return;
+        }
+        if let Err(error) = self.skip_offsets(next(self.proposed_end(), self.log().env().now_ms()))
+        {
             let group = self.config.group.get();
-            tracing::warn!(group, %error, "cannot skip the offsets of lost records, so the tier will keep only its evicted records");
+            tracing::warn!(group, %error, "cannot skip the offsets of lost records, so new ones may get those of records in the tier");
         }
     }
 
-    /// Whether the tier of a restore point may have later records than the log of this new leader.
-    fn may_end_before_tier(&self) -> bool {
-        let was_in_doubt = |id| self.doubters.contains(&id);
-        // With `Flush::Os`, each power loss causes a doubt, but the entries up to a checkpoint with a tier are synced.
-        let has_lost_files =
-            was_in_doubt(self.config.replica) && self.log().recovery().lacks_last_segment;
-        self.members.members.has_quorum(was_in_doubt)
-            && (self.config.flush == Flush::Sync || has_lost_files)
+    /// The offset after the last batch that is in the log or proposed.
+    pub(super) fn proposed_end(&self) -> Offset {
+        self.queue.last_offset().unwrap_or(self.end_offset)
     }
 
     /// Proposes the entries of [`FinalEntry::gap`], and then the loss.
-    fn skip_offsets(&mut self, next: OffsetAfterLoss) -> Result<(), ProposeError> {
+    fn skip_offsets(&mut self, end: Offset) -> Result<(), ProposeError> {
         self.may_propose(0)?;
-        let start = self.end_offset;
-        let end = next(start, self.log().env().now_ms());
+        let start = self.proposed_end();
         let last = ImportedBatch::gap(Offset(end.get() - 1)..end).expect("it has one offset");
         let filler = Waiting::Own(EntryKind::Filler, Payload::default());
         let batch = Waiting::Imported(Box::new(last));
@@ -102,9 +108,33 @@ impl<E: LogEnv> Replica<E> {
             && self.kind_in_log(index) == Some(EntryKind::Filler)
     }
 
-    /// Proposes to take the tier of a restore point, because the log has lost that revision.
-    pub(super) fn recover_tier(&mut self, known: &Tier, token: Token) -> Result<(), TrimError> {
-        let recovered = self.latest_tier().recovered(known, self.start.offset);
+    /// Proposes to take the tier of a restore point, because the log has lost that revision. A log that ends before it and has no new
+    /// records first skips offsets, and takes it at the next call.
+    pub(super) fn recover_tier(
+        &mut self,
+        recovery: &TierRecovery,
+        token: Token,
+    ) -> Result<(), TrimError> {
+        let known = &recovery.tier;
+        let first_new = self.first_offset_after(known)?;
+        if (self.proposed_end()..known.end).contains(&first_new) {
+            return Ok(self.skip_offsets(match self.config.tier_use {
+                TierUse::SourceOffsets => known.end,
+                TierUse::OwnOffsets | TierUse::Off => recovery.next_offset.max(known.end),
+            })?);
+        }
+        if first_new < known.end {
+            tracing::error!(
+                group = self.config.group.get(),
+                offsets = ?(first_new..known.end),
+                point = recovery.point.number,
+                "new records have taken offsets of the tier after a loss, so it drops its own from there on; \
+                 `laminarmq cluster health` names the partition"
+            );
+        }
+        let recovered = self
+            .latest_tier()
+            .recovered(recovery, self.start.offset, first_new);
         // Local records stay until they are evicted, because the store may have lost their objects.
         let first_kept = match self.has_records_before(recovered.end)? {
             true => recovered.start,
@@ -112,6 +142,20 @@ impl<E: LogEnv> Replica<E> {
         };
         self.propose_tier(recovered)?;
         self.trim_local_log(first_kept, token)
+    }
+
+    /// The offset from which the log may have records that were written after it had lost this tier. Without any, that is its end.
+    fn first_offset_after(&self, lost: &Tier) -> Result<Offset, ReadError> {
+        let first = match self.consensus.store().terms().up_to(lost.term) {
+            // A copy gets the same records at the same offsets again.
+            _ if self.config.tier_use == TierUse::SourceOffsets => self.proposed_end(),
+            (Some(_), Some(next_term)) => self.offset_after(LogIndex(next_term.get() - 1))?,
+            // Without a later term, the replicas have lost their terms too.
+            (None, _) | (_, None) => self.start.offset,
+        };
+        Ok(first
+            .max(self.latest_tier().loss_end)
+            .max(self.start.offset))
     }
 
     fn has_records_before(&self, end: Offset) -> Result<bool, ReadError> {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{FirstBlock, PageRef, SourceClip, Tier, TierSource};
-use crate::Offset;
+use super::{FirstBlock, PageRef, PointRef, SourceClip, Tier, TierSource};
+use crate::{Offset, Term};
 
 /// What the backup asks the leader of a partition to commit.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -33,8 +33,21 @@ pub enum TierChange {
         /// The pages before the loss. The last one is clipped at the local start if the log has only a part of its records.
         pages: Vec<PageRef>,
     },
-    /// Takes the tier of a restore point as far as the log may lack its records, if that has a later revision.
-    Recover(Arc<Tier>),
+    /// Takes the tier of a restore point as far as no new records have its offsets, if that has a later revision.
+    Recover(TierRecovery),
+    /// Clears [`Tier::dropped_from`] if it names this point.
+    AcceptDrop(PointRef),
+}
+
+/// Returns its tier to a log that has lost it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct TierRecovery {
+    /// The last known state.
+    pub tier: Arc<Tier>,
+    /// The newest point.
+    pub point: PointRef,
+    /// A log that ends before the tier continues here, above all offsets that it may have used.
+    pub next_offset: Offset,
 }
 
 /// A leaf page that continues a tier.
@@ -58,6 +71,7 @@ impl Tier {
             revision: self.revision,
             generation: self.generation + u64::from(!self.is_empty()),
             loss_end: self.loss_end,
+            dropped_from: self.dropped_from,
             ..Self::default()
         }
     }
@@ -151,12 +165,32 @@ impl Tier {
         }
     }
 
-    /// Its successor with the records of `known` that a log with this start may lack. The log has all later ones, which may be new
-    /// records with the same offsets, so they are uploaded again.
+    /// This tier as that of another topic, whose log has other terms.
     #[must_use]
-    pub(crate) fn recovered(&self, known: &Self, local_start: Offset) -> Self {
-        let whole = self.replaced_by(known);
-        let end = self.loss_end.max(local_start);
+    pub fn borrowed(&self) -> Self {
+        Self {
+            foreign_end: self.end,
+            term: Term(0),
+            dropped_from: None,
+            ..self.clone()
+        }
+    }
+
+    /// Its successor with the recovered records before `end`, for a log with this start. The log has new records from there on.
+    #[must_use]
+    pub(crate) fn recovered(
+        &self,
+        recovery: &TierRecovery,
+        local_start: Offset,
+        end: Offset,
+    ) -> Self {
+        let known = &*recovery.tier;
+        let dropped_from = (end < known.end).then_some(recovery.point);
+        let whole = Self {
+            loss_end: self.loss_end.max(end.min(known.end)),
+            dropped_from: dropped_from.or(known.dropped_from),
+            ..self.replaced_by(known)
+        };
         if whole.reaches(local_start) && whole.end <= end {
             return whole;
         }

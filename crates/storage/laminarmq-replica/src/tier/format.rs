@@ -3,11 +3,11 @@
 use bytes::BufMut;
 
 use super::{
-    BatchSummary, FirstBlock, PAGE_LEVEL_MAX, PageRef, SourceClip, TIER_PARTS_MAX, Tier, TierOwner,
-    TierSource,
+    BatchSummary, FirstBlock, PAGE_LEVEL_MAX, PageRef, PointRef, SourceClip, TIER_PARTS_MAX, Tier,
+    TierOwner, TierSource,
 };
-use crate::Offset;
 use crate::wire::{Cursor, Decode};
+use crate::{Offset, Term};
 
 /// Added to the level of a page, or to the byte before the key of a source, if it is clipped. Further fields then follow the others.
 const CLIPPED: u8 = PAGE_LEVEL_MAX + 1;
@@ -27,6 +27,12 @@ impl Tier {
         let ends = [self.end, self.secured_end, self.foreign_end, self.loss_end];
         for offset in [self.start].into_iter().chain(ends) {
             out.put_u64_le(offset.get());
+        }
+        out.put_u32_le(self.term.get());
+        out.put_u8(self.dropped_from.is_some().into());
+        if let Some(point) = self.dropped_from {
+            out.put_u64_le(point.history);
+            out.put_u64_le(point.number);
         }
         out.put_u8(self.first_block.is_some().into());
         if let Some(first) = self.first_block {
@@ -48,11 +54,22 @@ impl Tier {
             secured_end: offset(cursor)?,
             foreign_end: offset(cursor)?,
             loss_end: offset(cursor)?,
+            term: Term(cursor.u32().ok()?),
+            dropped_from: optional(cursor.u8().ok()?, || PointRef::decode(cursor))?,
             first_block: optional(cursor.u8().ok()?, || FirstBlock::decode(cursor))?,
             pages: decode_list(cursor, PageRef::decode)?,
             sources: decode_list(cursor, TierSource::decode)?,
         };
         tier.is_valid().then_some(tier)
+    }
+}
+
+impl PointRef {
+    fn decode(cursor: &mut Cursor<'_>) -> Option<Self> {
+        Some(Self {
+            history: cursor.u64().ok()?,
+            number: cursor.u64().ok()?,
+        })
     }
 }
 

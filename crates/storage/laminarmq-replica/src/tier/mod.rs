@@ -23,9 +23,9 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Offset;
+use crate::{Offset, Term};
 
-pub use change::{TierChange, TierExtension};
+pub use change::{TierChange, TierExtension, TierRecovery};
 pub(crate) use derive::Tiers;
 pub use read::{TierBlock, TierQuery, TierRead};
 
@@ -36,7 +36,7 @@ pub const TIER_PARTS_MAX: usize = 2048;
 const PAGE_LEVEL_MAX: u8 = 127;
 
 /// Maximum size in bytes of an encoded tier: its fields, and a page and a source for each part.
-pub(crate) const CHECKPOINT_PART_BYTES_MAX: usize = 85 + TIER_PARTS_MAX * (65 + 62);
+pub(crate) const CHECKPOINT_PART_BYTES_MAX: usize = 106 + TIER_PARTS_MAX * (65 + 62);
 
 /// One state of a tier.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,12 +57,27 @@ pub struct Tier {
     /// start. A change of it is no new revision, so that the later revision of a restore point still replaces this one.
     #[serde(default)]
     pub loss_end: Offset,
+    /// That of the leader which has proposed this revision. After a loss, the records of later terms are new ones.
+    #[serde(default)]
+    pub term: Term,
+    /// Set if a recovery has dropped records of this point, because new ones had their offsets. It stays until an operator accepts that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dropped_from: Option<PointRef>,
     /// `None` if the start has moved since the block that has it was looked up.
     pub first_block: Option<FirstBlock>,
     /// The pages without a parent, the oldest first.
     pub pages: Vec<PageRef>,
     /// Who has written the pages, the oldest first.
     pub sources: Vec<TierSource>,
+}
+
+/// Names a restore point.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct PointRef {
+    /// The id of its history.
+    pub history: u64,
+    /// 0 if the history has no point yet.
+    pub number: u64,
 }
 
 /// What retention needs to know of the start of a tier, so that it reads no page while nothing is due.

@@ -73,6 +73,11 @@ fn tier_is_decoded_only_if_complete() {
     let measured = Tier {
         first_block,
         loss_end: Offset(40),
+        term: Term(5),
+        dropped_from: Some(PointRef {
+            history: 6,
+            number: 7,
+        }),
         ..example()
     };
     for tier in [measured, example().cleared(), clipped_example()] {

@@ -405,6 +405,7 @@ impl Target {
             },
             Body::LogStatusRequest(last) => PeerBody::LogStatusRequest {
                 nonce: 7,
+                has_lost_files: false,
                 last: self.point(last),
             },
             Body::LogStatusReply(last, leads) => PeerBody::LogStatusReply {

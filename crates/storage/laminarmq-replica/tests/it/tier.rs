@@ -3,9 +3,9 @@
 use crate::common::{Group, Node, config};
 use laminarmq::{Part, poll_ready};
 use laminarmq_replica::{
-    AbortedTransaction, BatchSummary, FetchError, Flush, LogIndex, Offset, PageRef, ReplicaConfig,
-    SEGMENT_BYTES_MIN, Tier, TierBlock, TierChange, TierExtension, TierOwner, TierSource, TierUse,
-    Token, TrimProposed, TrimTo,
+    AbortedTransaction, BatchSummary, FetchError, Flush, LogIndex, Offset, PageRef, PointRef,
+    ReplicaConfig, SEGMENT_BYTES_MIN, Tier, TierBlock, TierChange, TierExtension, TierOwner,
+    TierRecovery, TierSource, TierUse, Token, TrimProposed, TrimTo,
 };
 use std::sync::Arc;
 
@@ -196,6 +196,19 @@ fn plan_ends_between_blocks_that_disagree_about_an_abort() {
     }
 }
 
+pub(crate) const POINT: PointRef = PointRef {
+    history: 3,
+    number: 4,
+};
+
+pub(crate) fn recovery_of(tier: Arc<Tier>) -> TierChange {
+    TierChange::Recover(TierRecovery {
+        tier,
+        point: POINT,
+        next_offset: Offset(5_000),
+    })
+}
+
 #[test]
 fn log_that_has_lost_its_tier_takes_it_from_a_point() {
     let known = Arc::clone(evicted(Flush::Sync).replica.tier().unwrap());
@@ -205,7 +218,7 @@ fn log_that_has_lost_its_tier_takes_it_from_a_point() {
             .propose_trim(TrimTo::Offset(Offset(local_start)), Token(902))
             .unwrap();
         node.settle();
-        let change = TierChange::Recover(Arc::clone(&known));
+        let change = recovery_of(Arc::clone(&known));
         assert!(node.replica.change_tier(&change, Token(903)).unwrap());
         node.settle();
         assert_eq!(starts(&node), expected);
@@ -231,7 +244,7 @@ fn log_that_has_lost_its_end_gets_back_the_evicted_part_of_its_tier() {
     known.end = Offset(400);
     known.pages[0].summary.offsets.end = known.end;
     known.sources[0].end = known.end;
-    let change = TierChange::Recover(Arc::new(known));
+    let change = recovery_of(Arc::new(known));
     assert!(node.replica.change_tier(&change, Token(903)).unwrap());
     node.settle();
     assert_eq!(starts(&node), (0, 100));

@@ -1,10 +1,10 @@
 //! Logs of tiered topics that continue after they have lost records.
 
 use crate::common::{self, Group, Node, config, offset_after_loss};
-use crate::tier::{TIER_END, evict, evicted, extend, filled, starts};
+use crate::tier::{POINT, TIER_END, evict, evicted, extend, filled, recovery_of, starts};
 use laminarmq::{MemEnv, Part, poll_ready};
 use laminarmq_replica::{
-    Flush, LogIndex, Offset, OffsetAnswer, OffsetQuery, PeerBody, Replica, ReplicaConfig,
+    Flush, LogIndex, Offset, OffsetAnswer, OffsetQuery, PeerBody, PointRef, Replica, ReplicaConfig,
     ReplicaId, Tier, TierChange, TierUse, Token, TrimProposed,
 };
 use std::sync::Arc;
@@ -16,7 +16,7 @@ fn tier_of_point() -> Arc<Tier> {
 }
 
 fn recover(node: &mut Node) {
-    let change = TierChange::Recover(tier_of_point());
+    let change = recovery_of(tier_of_point());
     assert!(node.replica.change_tier(&change, Token(903)).unwrap());
 }
 
@@ -250,5 +250,125 @@ fn replicas_that_have_lost_their_logs_get_their_tier_back_although_an_append_is_
         }
         assert_eq!(ends(&mut group), [1_000_000; 3]);
         assert!(group.nodes.values().all(|node| starts(node) == (0, 200)));
+    }
+}
+
+/// The leader and one follower lose their logs, after the third replica has got only this number of the thirty batches. That one leads
+/// next. Returns its id, and the tier that the others had.
+fn survivor_with(
+    batches: u64,
+    flush: Flush,
+    tier_use: TierUse,
+    lose: fn(&mut Node),
+) -> (Group, u64, Arc<Tier>) {
+    let tiered = |id| ReplicaConfig {
+        flush,
+        tier_use,
+        ..config(id, &VOTERS)
+    };
+    let mut group = Group::new(VOTERS.map(|id| Node::new(tiered(id))));
+    let leader = group.elect();
+    let survivor = leader % 3 + 1;
+    for token in 0..30 {
+        group.node(leader).propose(token, 10);
+        group.settle_without(|from, to, _| token >= batches && [from, to].contains(&survivor));
+    }
+    extend(group.node(leader));
+    group.settle_without(|from, to, _| [from, to].contains(&survivor));
+    let tier = Arc::clone(group.node(leader).replica.tier().unwrap());
+    for id in VOTERS.into_iter().filter(|id| *id != survivor) {
+        lose(group.node(id));
+    }
+    (group, survivor, tier)
+}
+
+/// The replica cannot distinguish this from a power loss.
+fn lose_batches(node: &mut Node) {
+    poll_ready(common::log(&node.disk).truncate_suffix(2)).unwrap();
+    node.config.possible_data_loss = true;
+    node.restart(true);
+    node.config.possible_data_loss = false;
+}
+
+/// Proposes the recovery as often as the rounds of the backup would. Returns the end of the log.
+fn recover_in(group: &mut Group, leader: u64, tier: &Arc<Tier>) -> u64 {
+    let change = recovery_of(Arc::clone(tier));
+    for _ in 0..2 {
+        group
+            .node(leader)
+            .replica
+            .change_tier(&change, Token(903))
+            .unwrap();
+        ends(group);
+    }
+    assert!(group.node(leader).replica.tier_revision() > tier.revision);
+    ends(group)[0]
+}
+
+fn tier_end_and_drop(node: &Node) -> (u64, Option<PointRef>) {
+    let end = node.replica.tier().map_or(0, |tier| tier.end.get());
+    (end, node.replica.tier_dropped_from())
+}
+
+#[test]
+fn intact_leader_skips_offsets_without_syncs_if_the_others_have_lost_files() {
+    let (mut group, ..) = survivor_with(5, Flush::Os, TierUse::OwnOffsets, lose_log);
+    assert_eq!(ends(&mut group), [1_000_050; 3]);
+}
+
+#[test]
+fn recovery_skips_offsets_if_the_election_has_not() {
+    let (mut group, leader, tier) = survivor_with(5, Flush::Os, TierUse::OwnOffsets, lose_batches);
+    assert_eq!(ends(&mut group), [50; 3]);
+    assert_eq!(recover_in(&mut group, leader, &tier), 5_000);
+    assert_eq!(tier_end_and_drop(group.node(leader)), (200, None));
+    assert!(is_read_from_tier(group.node(leader), 50));
+}
+
+#[test]
+fn new_records_after_the_tier_drop_nothing() {
+    let (mut group, leader, tier) = survivor_with(20, Flush::Os, TierUse::OwnOffsets, lose_batches);
+    ends(&mut group);
+    group.node(leader).propose(99, 1);
+    assert_eq!(recover_in(&mut group, leader, &tier), 201);
+    assert_eq!(tier_end_and_drop(group.node(leader)), (200, None));
+}
+
+#[test]
+fn new_records_keep_their_offsets_and_the_drop_is_stored_until_it_is_accepted() {
+    let (mut group, leader, tier) = survivor_with(5, Flush::Os, TierUse::OwnOffsets, lose_batches);
+    ends(&mut group);
+    group.node(leader).propose(99, 1);
+    assert_eq!(recover_in(&mut group, leader, &tier), 51);
+    assert!(!is_read_from_tier(group.node(leader), 50));
+    for node in group.nodes.values_mut() {
+        node.restart(true);
+    }
+    let leader = group.elect();
+    let other = PointRef { number: 9, ..POINT };
+    for (accepted, expected) in [(other, Some(POINT)), (POINT, None)] {
+        let change = TierChange::AcceptDrop(accepted);
+        group
+            .node(leader)
+            .replica
+            .change_tier(&change, Token(904))
+            .unwrap();
+        ends(&mut group);
+        for node in group.nodes.values() {
+            assert_eq!(tier_end_and_drop(node), (50, expected));
+        }
+    }
+}
+
+#[test]
+fn copy_of_a_source_continues_at_the_end_of_its_tier() {
+    for (copied_again, end) in [(1, 200), (160, 210)] {
+        let (mut group, leader, tier) =
+            survivor_with(5, Flush::Sync, TierUse::SourceOffsets, lose_log);
+        ends(&mut group);
+        group.node(leader).propose(99, copied_again);
+        assert_eq!(recover_in(&mut group, leader, &tier), end);
+        assert_eq!(tier_end_and_drop(group.node(leader)), (200, None));
+        assert_eq!(group.node(leader).replica.loss_end(), TIER_END);
     }
 }

@@ -150,6 +150,7 @@ async fn finish(
         }
         // The first mark may have ended with a later point, which lacks this topic.
         borrowing::mark(node, &archive).await?;
+        borrowing::write_origins(node, &topic.topic, &archive).await?;
     }
     let mut settings = topic.topic.settings.clone();
     settings.remove(RESTORE_SOURCE);

@@ -93,6 +93,13 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
     }
 
+    /// Whether a log with this end may still get records from the tier of the last point. A mirror would take an empty one for new,
+    /// and trim it to the start of its source.
+    pub(super) fn may_regain_records(&self, end: Offset) -> bool {
+        let is_unknown = end == Offset(0) && self.replica.is_tiered() && !self.has_heard_tiers;
+        is_unknown || self.secured().is_lost_in(self.replica.tier_revision())
+    }
+
     /// Whether the tier of the last point may still replace the present one, and would bring back the records that this trim deletes.
     pub(super) fn would_undo(&self, trim: TrimTo) -> bool {
         let TrimTo::Offset(start) = trim else {

@@ -216,6 +216,7 @@ fn disk_requests() -> Vec<Request> {
             fingerprint: 0,
         },
         Request::DiscardLost {
+            loss: None,
             topic: SECRET.to_owned(),
             partitions: [0].into(),
         },
