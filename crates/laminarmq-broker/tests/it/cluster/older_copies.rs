@@ -7,6 +7,7 @@ use laminarmq_kafka::messages::DescribeQuorumRequest;
 use laminarmq_kafka::messages::describe_quorum::{PartitionData, TopicData};
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::ErrorKind;
 use std::path::Path;
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
@@ -28,7 +29,11 @@ pub(crate) fn copy_of(dir: impl AsRef<Path>) -> TempDir {
                 fs::create_dir(&to).unwrap();
                 copy(&entry.path(), &to);
             } else if entry.file_name() != "reserve" {
-                fs::copy(entry.path(), to).unwrap();
+                match fs::copy(entry.path(), to) {
+                    // A running node renames the files with which it replaces others.
+                    Err(error) if error.kind() == ErrorKind::NotFound => {}
+                    result => drop(result.unwrap()),
+                }
             }
         }
     }
