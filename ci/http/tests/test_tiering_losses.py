@@ -240,6 +240,11 @@ def test_a_discard_takes_only_the_records_that_the_tier_lacks_too(node, corrupt)
     assert values_from(node, local_start) == kept
 
 
+def copy_unless_renamed(source, target):
+    with contextlib.suppress(FileNotFoundError):
+        shutil.copy(source, target)
+
+
 @contextlib.contextmanager
 def stopped_cluster(tmp_path, losers, flush):
     """Yields three nodes and the values. The first nodes have all of those and a tier; the others have only the first 64."""
@@ -253,7 +258,7 @@ def stopped_cluster(tmp_path, losers, flush):
         written = write(first, TOPIC, 64)
         for node in nodes:
             eventually("the replica", lambda node=node: any(written[-1] in path.read_bytes() for path in segments_of(node, TOPIC)))
-            shutil.copytree(node.directory / PARTITION, node.directory / "older")
+            shutil.copytree(node.directory / PARTITION, node.directory / "older", copy_function=copy_unless_renamed)
         for node in nodes[losers:]:
             node.stop()
         written += write(first, TOPIC, 320)

@@ -271,10 +271,12 @@ fn survivor_with(
     let survivor = leader % 3 + 1;
     for token in 0..30 {
         group.node(leader).propose(token, 10);
-        group.settle_without(|from, to, _| token >= batches && [from, to].contains(&survivor));
+        group.settle_without(|from, to, _| {
+            token >= batches && [from, to].contains(&ReplicaId(survivor))
+        });
     }
     extend(group.node(leader));
-    group.settle_without(|from, to, _| [from, to].contains(&survivor));
+    group.settle_without(|from, to, _| [from, to].contains(&ReplicaId(survivor)));
     let tier = Arc::clone(group.node(leader).replica.tier().unwrap());
     for id in VOTERS.into_iter().filter(|id| *id != survivor) {
         lose(group.node(id));
