@@ -348,7 +348,7 @@ def test_a_mirror_keeps_the_records_that_its_source_has_deleted(node, tmp_path_f
             with without(node.backup.directory):
                 follow_advice(node.start(), "cluster", "discard-lost")
                 stack.enter_context(both.running())
-                both.await_remark(f"{TOPIC}/0")
+                both.await_remark("waits for the last restore point" if lose is lose_directory else f"{TOPIC}/0")
             eventually("a point", lambda: node.run("backup", "now", status=None).returncode == 0)
             both.await_ends(TOPIC)
         assert read_values(node, TOPIC) == written

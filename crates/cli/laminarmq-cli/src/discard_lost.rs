@@ -125,7 +125,7 @@ fn dropped_records(lost: &LostPartitions) -> String {
             "`laminarmq topic restore {} --as NEW --point {point} --allow-partial` copies them, until you run `laminarmq backup keep --undo --point {point}`",
             lost.topic
         ),
-        None => "an earlier history of the backup has them".to_owned(),
+        None => "an earlier restore point has them, possibly in another history or under the name of another topic".to_owned(),
     };
     format!("new records have taken the offsets of tiered ones; {place}")
 }

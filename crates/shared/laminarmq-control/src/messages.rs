@@ -236,7 +236,7 @@ pub struct LostPartitions {
     pub topic: String,
     pub partitions: Vec<u32>,
     pub loss: Loss,
-    /// For [`Loss::Tier`]: the number of the restore point that has the dropped records, if that is in the present history.
+    /// For [`Loss::Tier`]: the number of the restore point that has the dropped records, if that is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub point: Option<u64>,
 }

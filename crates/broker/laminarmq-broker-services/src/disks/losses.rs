@@ -25,10 +25,8 @@ pub(super) fn report(context: RequestContext<'_>, image: &Image) -> Vec<LostPart
     for (topic, number, group) in super::logs::all_logs(image) {
         let offline = leaders.offline.lost(group).map(|lost| lost.loss);
         let of_files = offline.or(suspects.contains(&group).then_some(Loss::Majority));
-        let of_tier = reported_drop(node, group).map(|point| {
-            let is_present = point.history == image.backup().history && point.number > 0;
-            (Loss::Tier, is_present.then_some(point.number))
-        });
+        let of_tier = reported_drop(node, group)
+            .map(|point| (Loss::Tier, point.number_in(image.backup().history)));
         for (loss, point) in of_files.map(|loss| (loss, None)).into_iter().chain(of_tier) {
             let key = (is_internal(topic), topic, loss, point);
             found.entry(key).or_default().push(number);

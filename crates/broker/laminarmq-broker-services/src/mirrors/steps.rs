@@ -10,6 +10,7 @@ use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_control::messages::ControlError;
 use laminarmq_control::mirrors::{ITEMS_MAX, Mark, PartitionId, PartitionState, Step};
 use laminarmq_core::limits::BATCH_BYTES_MAX;
+use laminarmq_core::metadata::Topic;
 use laminarmq_core::shard::{Ack, Input, ShardError};
 use laminarmq_replica::import::{
     Import, ImportPosition, ImportStep, InvalidStep, MirrorMark, MirrorStep,
@@ -149,6 +150,11 @@ async fn append_one(
     {
         return Err(ControlError::unavailable("the topic is not a mirror"));
     }
+    if awaits_tier(service, &topic.topic, &step) {
+        return Err(ControlError::unavailable(
+            "the partition waits for the last restore point, which may have tiered records that it has lost; see `laminarmq backup status` of the destination",
+        ));
+    }
     in_time(async {
         let partition = topic
             .topic
@@ -179,6 +185,19 @@ async fn append_one(
         Ok(())
     })
     .await
+}
+
+/// The mirror would take a log that has lost its records for new, and trim its recovered tier to the start of the source. The steps of a
+/// forced promotion have no records, and need no store.
+fn awaits_tier(service: PartitionService<'_>, topic: &Topic, step: &Step) -> bool {
+    let partition = topic.partition(step.partition.number);
+    let route = partition.and_then(|partition| service.route(partition.group).ok());
+    route
+        .map(|route| route.watch.status())
+        .is_some_and(|status| {
+            (status.awaits_tier || status.may_have_lost_all)
+                && (step.bytes > 0 || step.start.unsigned_abs() > status.start_offset.get())
+        })
 }
 
 async fn in_time<T>(work: impl Future<Output = Result<T, ShardError>>) -> Result<T, ControlError> {

@@ -489,6 +489,8 @@ pub struct PartitionStatus {
     pub first_local_read: Offset,
     /// Whether consumers wait for the tier of the last restore point, because the log has lost records.
     pub awaits_tier: bool,
+    /// Whether its log is empty, and the last restore point, which may have a tier for it, is unknown.
+    pub may_have_lost_all: bool,
     /// See [`Tier::dropped_from`](laminarmq_replica::Tier::dropped_from).
     pub tier_dropped_from: Option<PointRef>,
     /// The offset after the records in the tier; 0 if there are none.

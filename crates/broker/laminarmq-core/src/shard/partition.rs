@@ -390,11 +390,7 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     pub(super) fn describe(&self) -> ReplicaDescription {
-        let mut description = self.replica.describe();
-        description
-            .mirror
-            .take_if(|state| self.may_regain_records(state.at.end));
-        description
+        self.replica.describe()
     }
 
     pub(super) fn scrub(&self, index: u64) -> NextScrub<O::Env> {

@@ -41,7 +41,7 @@ pub(super) struct EvictableState {
     pub(super) first_segment_bytes: Option<u64>,
 }
 
-/// The tier of a partition in the last restore point.
+/// The tier of a partition in the last restore point, or the one that it has taken over since.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SecuredTier {
     revision: u64,

@@ -33,12 +33,14 @@ pub enum TierUse {
 }
 
 impl History {
-    /// Whether it has marks or objects of tiers, and no point.
+    /// Whether it has marks, origins or objects of tiers, and no point.
     pub async fn keeps_only_tiers(&self) -> Result<bool, BackupError> {
         if self.objects_in(POINTS, 0).try_next().await?.is_some() {
             return Ok(false);
         }
-        Ok(!self.marks().await?.is_empty() || self.has_tier_objects().await?)
+        Ok(!self.marks().await?.is_empty()
+            || !self.origins().await?.is_empty()
+            || self.has_tier_objects().await?)
     }
 
     async fn has_tier_objects(&self) -> Result<bool, BackupError> {

@@ -46,7 +46,7 @@ pub struct Agent {
 pub(super) struct Heard {
     status: Status,
     pub(super) ends: BTreeMap<GroupId, (LogIndex, Offset)>,
-    /// Those of the last point. `None`: no point was announced since the start of this process.
+    /// Those of the last point, and the origins. `None`: no point was announced since the start of this process.
     pub(super) tiers: Option<BTreeMap<GroupId, SecuredTier>>,
     /// The time of the last complete point, in milliseconds since 1970. Without one, that at which this node began to wait for it.
     pub(super) hold_start_ms: i64,

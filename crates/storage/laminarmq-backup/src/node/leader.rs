@@ -174,6 +174,7 @@ impl<'a> Leader<'a> {
         self.offline.clone_from(&cut.offline);
         // The restore of a topic may have ended during the uploads.
         writer.find_origins(&cut.layout).await?;
+        writer.keep_dropped_records(&cut).await?;
         let postponed = tiers.postpone(self.agent, &writer, &cut).await;
         self.repair_catalog(&mut writer).await;
         let uploads = round::upload(self.agent, &writer, &cut, self.scope, postponed).await?;

@@ -48,7 +48,7 @@ impl Agent {
                     secured.is_lost_in(report.tier.revision)
                         || secured.repair_end(report.untiered()).is_some()
                 }),
-                None => heard.tiers.is_none() && report.is_some_and(TierReport::has_untiered_loss),
+                None => report.is_some_and(TierReport::has_untiered_loss),
             }
         })
     }

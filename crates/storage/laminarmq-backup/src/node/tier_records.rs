@@ -26,7 +26,7 @@ pub(super) struct TierRecords<'a> {
     last_point: u64,
     /// The tiers under repair, each with its end in that point.
     pub(super) repair_ends: BTreeMap<GroupId, Offset>,
-    /// See [`Tier::loss_end`].
+    /// See [`Tier::loss_end`](laminarmq_replica::Tier::loss_end).
     pub(super) loss_ends: BTreeMap<GroupId, Offset>,
     /// Those of the point. They are loaded at the first need, and a failure is not repeated.
     earlier_tiers: Option<Result<TiersByGroup, BackupError>>,

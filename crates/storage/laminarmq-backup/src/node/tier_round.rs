@@ -168,11 +168,11 @@ async fn return_lost_tiers(agent: &Agent, writer: &Writer<'_>, cut: &Cut) {
         {
             tracing::warn!(
                 partition = %cut.layout.name_of(*group),
-                "a partition has lost the list of its tiered records; taking it from the last restore point"
+                "a partition has lost the list of its tiered records; taking it from the backup"
             );
             let recovery = TierChange::Recover(TierRecovery {
                 tier: Arc::clone(known),
-                point: writer.newest_point(),
+                point: writer.point_with_tier(*group),
                 next_offset: offset_after_loss(known.end, agent.host.now().wall_ms),
             });
             recoveries

@@ -118,7 +118,7 @@ fn awaits_round(agent: &Agent, heard: &Heard, group: GroupId, report: &TierRepor
             secured.is_lost_in(report.tier.revision)
                 || (has_loss && secured.repair_end(report.untiered()).is_some())
         }
-        // A restored topic must know its tier from a round before it can lose its disks.
+        // Until a round has announced the tier of a restored topic, its consumers would not wait for it after a loss.
         None => heard.tiers.is_some() && report.tier.foreign_end > report.tier.start,
     }
 }

@@ -1,6 +1,7 @@
 //! The newest point of the cluster's history, and the creation of the next one.
 
 use super::agent::Agent;
+use super::cut::Cut;
 use super::error::RoundError;
 use super::host::Layout;
 use super::tier_origins::TierOrigins;
@@ -51,8 +52,6 @@ pub(super) struct Draft {
     borrowed: Option<(ObjectId, Vec<BorrowedPart>)>,
     /// Whether it is the first point with some of those parts.
     pub(super) has_new_borrowed_parts: bool,
-    /// The earlier points that must not expire, because it is the first one without some of their tiered records.
-    kept_points: BTreeSet<u64>,
     /// The size of all that it adds to the store.
     pub(super) bytes: u64,
 }
@@ -160,19 +159,31 @@ impl<'a> Writer<'a> {
             .or_else(|| self.origins.get(group))
     }
 
-    pub(super) fn newest_point(&self) -> PointRef {
+    /// The point from which an operator can restore [`Self::known_tier`].
+    pub(super) fn point_with_tier(&self, group: GroupId) -> PointRef {
+        let has_log = self.catalog.logs.contains_key(&group);
         PointRef {
             history: self.history.id.0,
-            number: self.head.summary.number,
+            number: if has_log { self.head.summary.number } else { 0 },
         }
     }
 
-    /// The points of this history that have records which the tiers of the catalog have dropped.
-    fn points_with_dropped_records(&self) -> BTreeSet<u64> {
-        let tiers = self.catalog.tiers_by_group();
-        let points = tiers.filter_map(|(_, tier)| tier.dropped_from);
-        let own = points.filter(|point| point.history == self.history.id.0 && point.number > 0);
-        own.map(|point| point.number).collect()
+    /// Keeps the points with the records that tiers have dropped since the last one.
+    pub(super) async fn keep_dropped_records(&self, cut: &Cut) -> Result<(), BackupError> {
+        let points = cut.reports.iter().filter_map(|(group, (_, report))| {
+            let point = report.tier.as_ref()?.dropped_from?;
+            let known = self
+                .catalog
+                .tier_of(*group)
+                .and_then(|tier| tier.dropped_from);
+            point
+                .number_in(self.history.id.0)
+                .filter(|_| known != Some(point))
+        });
+        for point in BTreeSet::from_iter(points) {
+            self.keep_for_dropped_records(point).await?;
+        }
+        Ok(())
     }
 
     /// A point that is gone or damaged must not stop all later ones.
@@ -205,7 +216,6 @@ impl<'a> Writer<'a> {
         let uploaded_bytes = changes.bytes() + self.added_tier_bytes(&changes);
         let difference = (!head.earlier.is_empty()).then(|| document::encode(&changes));
         let borrowed_before = self.borrowed_parts();
-        let kept_before = self.points_with_dropped_records();
         self.catalog.apply(changes);
         let borrowed = self.borrowed_parts();
         let has_new_borrowed_parts = !are_within(&borrowed, &borrowed_before);
@@ -237,7 +247,6 @@ impl<'a> Writer<'a> {
                 .collect(),
             borrowed: (needs_mark && !borrowed.is_empty()).then(|| (self.new_id(), borrowed)),
             has_new_borrowed_parts,
-            kept_points: &self.points_with_dropped_records() - &kept_before,
             bytes,
         }
     }
@@ -348,9 +357,6 @@ impl<'a> Writer<'a> {
         }
         if let Some((id, parts)) = &draft.borrowed {
             self.history.write_marks(*id, parts).await?;
-        }
-        for point in &draft.kept_points {
-            self.keep_for_dropped_records(*point).await?;
         }
         let head = &draft.head;
         self.claim(head).await?;

@@ -23,7 +23,7 @@ impl<E: LogEnv> Replica<E> {
         })
     }
 
-    fn mirror_mark(&self) -> Option<&MirrorMark> {
+    pub(super) fn mirror_mark(&self) -> Option<&MirrorMark> {
         self.derived.outcomes.table.mirror.as_deref()
     }
 

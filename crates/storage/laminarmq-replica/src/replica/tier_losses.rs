@@ -54,10 +54,11 @@ impl<E: LogEnv> Replica<E> {
         self.propose_same_revision(self.latest_tier().with_loss(loss_end))
     }
 
-    /// The committed [`Tier::dropped_from`].
+    /// The committed [`Tier::dropped_from`] of a tiered topic.
     #[inline]
     pub fn tier_dropped_from(&self) -> Option<PointRef> {
-        self.derived.tiers.committed()?.dropped_from
+        let tier = self.derived.tiers.committed().filter(|_| self.is_tiered());
+        tier?.dropped_from
     }
 
     /// Call it after each message, before any proposal. A leader that was just elected after a loss on a majority then skips offsets.
@@ -144,18 +145,27 @@ impl<E: LogEnv> Replica<E> {
         self.trim_local_log(first_kept, token)
     }
 
-    /// The offset from which the log may have records that were written after it had lost this tier. Without any, that is its end.
+    /// The offset from which the log may have other records than this lost tier. Without any, that is its end.
     fn first_offset_after(&self, lost: &Tier) -> Result<Offset, ReadError> {
-        let first = match self.consensus.store().terms().up_to(lost.term) {
-            // A copy gets the same records at the same offsets again.
-            _ if self.config.tier_use == TierUse::SourceOffsets => self.proposed_end(),
-            (Some(_), Some(next_term)) => self.offset_after(LogIndex(next_term.get() - 1))?,
-            // Without a later term, the replicas have lost their terms too.
-            (None, _) | (_, None) => self.start.offset,
-        };
-        Ok(first
-            .max(self.latest_tier().loss_end)
-            .max(self.start.offset))
+        // A copy gets the same records at the same offsets again, also if it was promoted since.
+        if self.config.tier_use == TierUse::SourceOffsets {
+            return Ok(self.proposed_end());
+        }
+        let mirrored_end = self
+            .mirror_mark()
+            .map(|mark| mark.until.min(self.proposed_end()));
+        let tier = self.latest_tier();
+        let known_end = mirrored_end
+            .unwrap_or_default()
+            .max(tier.loss_end)
+            .max(self.start.offset);
+        match self.consensus.store().terms().up_to(lost.term) {
+            // A log that has never had a tier may have begun again, with the same terms.
+            (Some(_), Some(next_term)) if tier.revision > 0 => Ok(self
+                .offset_after(LogIndex(next_term.get() - 1))?
+                .max(known_end)),
+            _ => Ok(known_end),
+        }
     }
 
     fn has_records_before(&self, end: Offset) -> Result<bool, ReadError> {

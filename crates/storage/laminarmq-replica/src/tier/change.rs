@@ -44,7 +44,7 @@ pub enum TierChange {
 pub struct TierRecovery {
     /// The last known state.
     pub tier: Arc<Tier>,
-    /// The newest point.
+    /// The point that has it.
     pub point: PointRef,
     /// A log that ends before the tier continues here, above all offsets that it may have used.
     pub next_offset: Offset,
@@ -189,6 +189,12 @@ impl Tier {
         let whole = Self {
             loss_end: self.loss_end.max(end.min(known.end)),
             dropped_from: dropped_from.or(known.dropped_from),
+            // Without a point, the local records stay until the next one.
+            secured_end: if recovery.point.number > 0 {
+                known.end
+            } else {
+                known.secured_end
+            },
             ..self.replaced_by(known)
         };
         if whole.reaches(local_start) && whole.end <= end {

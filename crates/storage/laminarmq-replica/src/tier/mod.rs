@@ -76,8 +76,16 @@ pub struct Tier {
 pub struct PointRef {
     /// The id of its history.
     pub history: u64,
-    /// 0 if the history has no point yet.
+    /// 0: the point is unknown, or in another history.
     pub number: u64,
+}
+
+impl PointRef {
+    /// `None` unless it is a known point of this history.
+    #[must_use]
+    pub fn number_in(self, history: u64) -> Option<u64> {
+        (self.history == history && self.number > 0).then_some(self.number)
+    }
 }
 
 /// What retention needs to know of the start of a tier, so that it reads no page while nothing is due.

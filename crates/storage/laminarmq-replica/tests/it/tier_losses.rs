@@ -269,6 +269,12 @@ fn survivor_with(
     let mut group = Group::new(VOTERS.map(|id| Node::new(tiered(id))));
     let leader = group.elect();
     let survivor = leader % 3 + 1;
+    let first_revision = TierChange::Clear { revision: 0 };
+    group
+        .node(leader)
+        .replica
+        .change_tier(&first_revision, Token(900))
+        .unwrap();
     for token in 0..30 {
         group.node(leader).propose(token, 10);
         group.settle_without(|from, to, _| {
@@ -360,6 +366,17 @@ fn new_records_keep_their_offsets_and_the_drop_is_stored_until_it_is_accepted() 
             assert_eq!(tier_end_and_drop(node), (50, expected));
         }
     }
+}
+
+#[test]
+fn records_of_a_log_that_has_begun_again_are_new_although_their_term_is_old() {
+    let mut node = filled(Flush::Sync);
+    node.restart(true);
+    node.settle();
+    assert!(node.replica.leader_epoch() > tier_of_point().term);
+    recover(&mut node);
+    node.settle();
+    assert_eq!(tier_end_and_drop(&node), (0, Some(POINT)));
 }
 
 #[test]

@@ -17,7 +17,7 @@ impl<O: ShardTypeConfig> Partition<O> {
     /// Returns whether that is news.
     pub(in crate::shard) fn secure_tier(&mut self, secured: SecuredTier) -> bool {
         let is_first = !std::mem::replace(&mut self.has_heard_tiers, true);
-        let ends_wait = is_first && self.replica.loss_end() > Offset(0);
+        let ends_wait = is_first && self.replica.is_tiered();
         if self.tiering.is_none() && secured == SecuredTier::default() {
             return ends_wait;
         }
@@ -68,8 +68,7 @@ impl<O: ShardTypeConfig> Partition<O> {
     /// Offsets must not count as deleted or lost while a corrupt checkpoint, or the last point, may have them in its tier.
     pub(super) fn check_tier_is_known(&self) -> Result<(), ShardError> {
         let is_corrupt = self.local_retention().is_tiered && self.replica.may_lack_tier();
-        let is_lost = self.secured().is_lost_in(self.replica.tier_revision());
-        if is_corrupt || is_lost || self.awaits_tier_at(Offset(0)) {
+        if is_corrupt || self.has_lost_tier() || self.awaits_tier_at(Offset(0)) {
             return Err(ShardError::NotAvailable);
         }
         Ok(())
@@ -78,7 +77,7 @@ impl<O: ShardTypeConfig> Partition<O> {
     /// Whether the last point may have records from this offset on that both the log and its tier lack.
     pub(super) fn awaits_tier_at(&self, offset: Offset) -> bool {
         let (secured, loss_end) = (self.secured(), self.replica.loss_end());
-        if secured.is_lost_in(self.replica.tier_revision()) {
+        if self.has_lost_tier() {
             return offset < secured.end();
         }
         if offset >= loss_end {
@@ -93,11 +92,16 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
     }
 
-    /// Whether a log with this end may still get records from the tier of the last point. A mirror would take an empty one for new,
-    /// and trim it to the start of its source.
-    pub(super) fn may_regain_records(&self, end: Offset) -> bool {
-        let is_unknown = end == Offset(0) && self.replica.is_tiered() && !self.has_heard_tiers;
-        is_unknown || self.secured().is_lost_in(self.replica.tier_revision())
+    /// Whether the log may be empty only because it has lost its files, and the last point has not been announced yet.
+    pub(super) fn may_have_lost_all(&self) -> bool {
+        !self.has_heard_tiers
+            && self.replica.is_tiered()
+            && self.replica.high_watermark() == Offset(0)
+    }
+
+    /// Whether the last point has a later revision of the tier than the log.
+    fn has_lost_tier(&self) -> bool {
+        self.secured().is_lost_in(self.replica.tier_revision())
     }
 
     /// Whether the tier of the last point may still replace the present one, and would bring back the records that this trim deletes.
@@ -105,8 +109,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         let TrimTo::Offset(start) = trim else {
             return false;
         };
-        let is_lost = self.secured().is_lost_in(self.replica.tier_revision());
-        (is_lost || !self.has_heard_tiers)
+        (self.has_lost_tier() || !self.has_heard_tiers)
             && self.awaits_tier_at(Offset(start.get().saturating_sub(1)))
     }
 
