@@ -122,7 +122,7 @@ fn replicated(flush: Flush, tier_use: TierUse) -> (Group, u64) {
 fn lose_log(node: &mut Node) {
     node.disk = MemEnv::new();
     node.config.possible_data_loss = true;
-    node.restart(false);
+    node.restart_damaged();
     node.config.possible_data_loss = false;
 }
 
