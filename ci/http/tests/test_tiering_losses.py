@@ -181,6 +181,35 @@ def test_a_partition_continues_after_the_loss_of_its_end_and_of_the_store(node):
     await_health(node)
 
 
+def test_no_records_return_once_tiering_is_turned_off_during_the_wait(node):
+    node.create(TOPIC, configs=TIERED)
+    write(node, TOPIC, 64)
+    node.run("backup", "now")
+    node.kill()
+    lose_directory(node)
+    with without(node.backup.directory):
+        follow_advice(node.start(), "cluster", "discard-lost")
+        node.run("topic", "alter-config", TOPIC, "-c", "remote.storage.enable=false", "--yes")
+        later = write(node, TOPIC, 1)
+    eventually("a point", lambda: node.run("backup", "now", status=None).returncode == 0)
+    assert read_values(node, TOPIC) == later
+
+
+def test_a_new_history_takes_over_the_tier_for_which_a_partition_waits(node):
+    node.create(TOPIC, configs=TIERED)
+    written = write(node, TOPIC, 64)
+    node.run("backup", "now")
+    node.kill()
+    lose_directory(node)
+    with without(node.backup.directory):
+        follow_advice(node.start(), "cluster", "discard-lost")
+        node.run("backup", "now", status=1)
+        node.run("backup", "restart", "--yes", status=1)
+    begin_history(node)
+    assert read_values(node, TOPIC) == written
+    await_health(node)
+
+
 @pytest.mark.parametrize("end", [Producer.commit_transaction, Producer.abort_transaction], ids=["commit", "abort"])
 def test_a_transaction_whose_marker_is_only_in_the_tier_keeps_its_outcome(node, end):
     node.create(TOPIC, configs=TIERED)
@@ -348,10 +377,31 @@ def test_a_mirror_keeps_the_records_that_its_source_has_deleted(node, tmp_path_f
             with without(node.backup.directory):
                 follow_advice(node.start(), "cluster", "discard-lost")
                 stack.enter_context(both.running())
-                both.await_remark("waits for the last restore point" if lose is lose_directory else f"{TOPIC}/0")
+                both.await_remark("waits for the last restore point")
+                assert fetch_error(node, TOPIC, 255) == OFFSET_NOT_AVAILABLE
             eventually("a point", lambda: node.run("backup", "now", status=None).returncode == 0)
             both.await_ends(TOPIC)
         assert read_values(node, TOPIC) == written
+
+
+def test_a_forced_promotion_during_the_wait_for_the_tier_drops_nothing(node, tmp_path_factory):
+    with cluster(tmp_path_factory.mktemp("source")) as [source]:
+        both = Pair(source, node, ["--topics", TOPIC])
+        source.create(TOPIC)
+        written = write(source, TOPIC, 64)
+        with both.running():
+            both.await_ends(TOPIC)
+    node.run("topic", "alter-config", TOPIC, "-c", "remote.storage.enable=true")
+    node.run("backup", "now")
+    node.kill()
+    lose_directory(node)
+    with without(node.backup.directory):
+        follow_advice(node.start(), "cluster", "discard-lost")
+        promotion = both.promote("--force")
+        assert "from their tier" in promotion.stdout + promotion.stderr
+        written += write(node, TOPIC, 4)
+    await_health(node)
+    assert read_values(node, TOPIC) == written
 
 
 @contextlib.contextmanager

@@ -1,5 +1,7 @@
 //! `laminarmq cluster discard-lost`: lets partitions continue whose only replica has lost records.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use laminarmq_client::{Client, Node};
 use laminarmq_control::messages::{ControlError, Loss, LostPartitions, Request};
@@ -65,8 +67,9 @@ pub(super) async fn run(args: &DiscardLostArgs) -> Result<(), Failure> {
         let lost: Vec<_> = listed.iter().map(lost_json).collect();
         out.json(&json!({ "discarded": decision.applies(), "lost": lost }))?;
     } else if decision.applies() {
-        let count = listed.iter().map(|(_, lost)| lost.partitions.len() as u64);
-        let partitions = human::plural(count.sum(), "partition");
+        // Each replica may report the same partition.
+        let names = BTreeSet::from_iter(listed.iter().flat_map(|(_, lost)| lost.names()));
+        let partitions = human::plural(names.len() as u64, "partition");
         out.line(format_args!("discarded the lost records of {partitions}"))?;
     }
     decision.finish("discard the lost records", &mut out)?;

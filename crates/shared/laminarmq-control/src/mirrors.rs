@@ -16,6 +16,9 @@ pub const CLIENT_ID: &str = "laminarmq-mirror";
 /// Maximum number of partitions or topics in a request.
 pub const ITEMS_MAX: usize = 100;
 
+/// Why a partition takes no records while [`PartitionState::awaits_tier`] is set.
+pub const AWAITS_TIER: &str = "the partition waits for the last restore point, which may have tiered records that it has lost; see `laminarmq backup status` of the destination";
+
 /// Maximum number of [`Remark`]s on a topic, and on a whole run.
 pub const REMARKS_MAX: usize = 10;
 
@@ -66,6 +69,9 @@ pub struct PartitionState {
     /// After a loss, the partition has got back the records before this offset from its tier, but not their marks.
     #[serde(default)]
     pub loss_end: i64,
+    /// Whether it may still get such records back. It takes no others until then.
+    #[serde(default)]
+    pub awaits_tier: bool,
 }
 
 /// It has an effect only in this term and at this end.

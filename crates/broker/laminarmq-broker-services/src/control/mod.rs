@@ -16,8 +16,10 @@ use futures_util::future::BoxFuture;
 use laminarmq_broker_node::cluster::control::{self, ControlError, Request};
 use laminarmq_control::shares::ShareRequest;
 use laminarmq_core::balance::Scope;
+use laminarmq_core::metadata::Loss;
 use laminarmq_core::metadata::Operation;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 /// Returns the response to a request without its length.
 // An `async fn` is compiled in each crate that awaits it. This one reaches most services.
@@ -167,10 +169,7 @@ async fn handle(
             topic,
             partitions,
             loss,
-        } => {
-            let permit = alter(format!("topic={topic} partitions={}", partitions.len()))?;
-            json!(disks::discard_partitions(context, permit, topic, partitions, loss).await?)
-        }
+        } => discard_lost(context, topic, partitions, loss).await?,
         Request::Connections { before } => json!(connections::list(context, describe()?, before)),
         Request::Token(request) => tokens::handle(context, request).await?,
         Request::Authority(request) => authorities::handle(context, request).await?,
@@ -193,6 +192,18 @@ async fn discard_corrupt(
     let detail = format!("partition={partition}");
     let permit = context.permit_for(op::DeleteRecords, Topic(topic), &detail)?;
     disks::discard(context, permit, partition, fingerprint).await?;
+    Ok(Value::Null)
+}
+
+async fn discard_lost(
+    context: RequestContext<'_>,
+    topic: String,
+    partitions: BTreeSet<u32>,
+    loss: Option<Loss>,
+) -> Result<Value, ControlError> {
+    let detail = format!("topic={topic} partitions={}", partitions.len());
+    let permit = context.permit_for(op::Alter, Cluster, &detail)?;
+    disks::discard_partitions(context, permit, topic, partitions, loss).await?;
     Ok(Value::Null)
 }
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_control::messages::ControlError;
-use laminarmq_control::mirrors::{ITEMS_MAX, Mark, PartitionId, PartitionState, Step};
+use laminarmq_control::mirrors::{AWAITS_TIER, ITEMS_MAX, Mark, PartitionId, PartitionState, Step};
 use laminarmq_core::limits::BATCH_BYTES_MAX;
 use laminarmq_core::metadata::Topic;
 use laminarmq_core::shard::{Ack, Input, ShardError};
@@ -48,15 +48,11 @@ async fn describe_one(
         let group = service.group(&topic.topic.name, id.number)?;
         let described = service.context.describe_replica(group).await?;
         let state = described.mirror.ok_or(ShardError::NotLeader)?;
+        let status = service.route(group)?.watch.status();
         Ok(PartitionState {
             term: state.at.term.get(),
-            start: service
-                .route(group)?
-                .watch
-                .status()
-                .start_offset
-                .get()
-                .cast_signed(),
+            start: status.start_offset.get().cast_signed(),
+            awaits_tier: status.may_regain_records(),
             end: state.at.end.get().cast_signed(),
             mark: state.mark.map(|mark| Mark {
                 generation: mark.generation,
@@ -151,9 +147,7 @@ async fn append_one(
         return Err(ControlError::unavailable("the topic is not a mirror"));
     }
     if awaits_tier(service, &topic.topic, &step) {
-        return Err(ControlError::unavailable(
-            "the partition waits for the last restore point, which may have tiered records that it has lost; see `laminarmq backup status` of the destination",
-        ));
+        return Err(ControlError::unavailable(AWAITS_TIER));
     }
     in_time(async {
         let partition = topic
@@ -187,7 +181,7 @@ async fn append_one(
     .await
 }
 
-/// The mirror would take a log that has lost its records for new, and trim its recovered tier to the start of the source. The steps of a
+/// An earlier version of the mirror would take a log that has lost its records for new, and trim its recovered tier to the start of the source. The steps of a
 /// forced promotion have no records, and need no store.
 fn awaits_tier(service: PartitionService<'_>, topic: &Topic, step: &Step) -> bool {
     let partition = topic.partition(step.partition.number);
@@ -195,7 +189,7 @@ fn awaits_tier(service: PartitionService<'_>, topic: &Topic, step: &Step) -> boo
     route
         .map(|route| route.watch.status())
         .is_some_and(|status| {
-            (status.awaits_tier || status.may_have_lost_all)
+            status.may_regain_records()
                 && (step.bytes > 0 || step.start.unsigned_abs() > status.start_offset.get())
         })
 }

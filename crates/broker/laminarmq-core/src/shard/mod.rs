@@ -489,8 +489,8 @@ pub struct PartitionStatus {
     pub first_local_read: Offset,
     /// Whether consumers wait for the tier of the last restore point, because the log has lost records.
     pub awaits_tier: bool,
-    /// Whether its log is empty, and the last restore point, which may have a tier for it, is unknown.
-    pub may_have_lost_all: bool,
+    /// Whether it is a mirror that may have lost its end, and the last restore point is unknown.
+    pub has_unknown_end: bool,
     /// See [`Tier::dropped_from`](laminarmq_replica::Tier::dropped_from).
     pub tier_dropped_from: Option<PointRef>,
     /// The offset after the records in the tier; 0 if there are none.
@@ -522,4 +522,11 @@ pub struct PartitionStatus {
     pub is_mirror: bool,
     /// Size of the local log in bytes. A change of this field alone is not published.
     pub log_bytes: u64,
+}
+
+impl PartitionStatus {
+    /// Whether the tier of the last restore point may have records that the partition has lost, and will get back.
+    pub fn may_regain_records(&self) -> bool {
+        self.awaits_tier || self.has_unknown_end
+    }
 }

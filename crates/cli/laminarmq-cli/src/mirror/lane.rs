@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use laminarmq_client::{Connection, Evidence, clock};
-use laminarmq_control::mirrors::{Direction, ITEMS_MAX, PartitionId, PartitionState};
+use laminarmq_control::mirrors::{AWAITS_TIER, Direction, ITEMS_MAX, PartitionId, PartitionState};
 use laminarmq_text::output;
 
 use super::bookmark::{Bookmark, History};
@@ -274,6 +274,9 @@ async fn position_of(
         return Err(Hold::Unavailable(
             "the target has not committed its last entries".to_owned(),
         ));
+    }
+    if state.awaits_tier {
+        return Err(Hold::Unavailable(AWAITS_TIER.to_owned()));
     }
     let source = &partition.topic.source;
     let mut position = Position::of(state, source.generation, mirror.now_ms())?;

@@ -15,8 +15,9 @@ const WAIT_MAX: Duration = Duration::from_secs(40);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Another trim would not help: the leader has inherited batches that may be acknowledged, so a majority must store them first.
-const STILL_BLOCKED_HINT: &str = "its leader has batches that a majority of the replicas cannot store; start the nodes that are \
-    down, or free other space on the full disks, and try again; `laminarmq cluster health` names them";
+const STILL_BLOCKED_HINT: &str = "either its leader has batches that a majority of the replicas cannot store, or it has lost records \
+    and waits for its tier; `laminarmq cluster health` names the cause: start the nodes that are down, or free other space on the \
+    full disks, or bring back the store of the backup, and try again";
 
 /// Stands for the end of a partition in DeleteRecords.
 const HIGH_WATERMARK: i64 = -1;

@@ -56,7 +56,7 @@ pub(super) enum RoundError {
 
 #[derive(Debug, thiserror::Error)]
 pub enum RestartError {
-    #[error("cannot write the list of the tiers into the new history: {0}")]
+    #[error("cannot pass the list of the tiers on to a new history: {0}")]
     Origins(#[from] BackupError),
     #[error(transparent)]
     Commit(#[from] ShardError),

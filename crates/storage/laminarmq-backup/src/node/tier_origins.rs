@@ -3,10 +3,13 @@
 use super::agent::Agent;
 use super::host::Layout;
 use super::tier_round::reports_of_leaders;
+use super::writer::newest_head;
 use crate::error::BackupError;
 use crate::format::catalog::Catalog;
+use crate::format::names::HistoryId;
 use crate::history::folder::History;
 use crate::history::origins::TiersByGroup;
+use laminarmq_core::shard::tier::TierReport;
 use laminarmq_replica::{GroupId, Tier};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -47,15 +50,54 @@ impl TierOrigins {
     }
 }
 
-/// Writes the present tiers into a history that is about to begin.
+/// Writes the tiers into a history that is about to begin. A partition that has lost its tier gets that of the present history.
 pub(super) async fn hand_over(agent: &Agent, next: &History) -> Result<(), BackupError> {
     if !agent.host.has_tiered_topics() {
         return Ok(());
     }
-    let reports = reports_of_leaders(agent, BTreeSet::new()).await;
-    let tiers = reports
-        .into_iter()
-        .map(|(group, report)| (group, report.tier));
-    let tiers = TiersByGroup::from_iter(tiers);
+    let layout = agent.host.layout();
+    let reports = reports_of_leaders(agent, layout.tiers.keys().copied().collect()).await;
+    let mut tiers = match tiers_of_present_history(agent).await {
+        Ok(tiers) => tiers,
+        Err(error @ BackupError::Store(_))
+            if reports.values().any(TierReport::has_untiered_loss) =>
+        {
+            return Err(error);
+        }
+        // An unusable history is the usual reason for a new one.
+        Err(_) => TiersByGroup::new(),
+    };
+    for (group, report) in reports {
+        if tiers
+            .get(&group)
+            .is_some_and(|known| known.revision > report.tier.revision)
+        {
+            continue;
+        }
+        if report.has_untiered_loss() {
+            tracing::warn!(
+                partition = %layout.name_of(group),
+                "a partition has lost records, and the backup has no later tier for it; the new history continues without them"
+            );
+        }
+        tiers.insert(group, report.tier);
+    }
+    tiers.retain(|group, tier| layout.tiers.contains_key(group) && !tier.is_empty());
     next.write_origins(1, agent.host.random(), tiers).await
+}
+
+/// It has none if another cluster has written the last point.
+async fn tiers_of_present_history(agent: &Agent) -> Result<TiersByGroup, BackupError> {
+    let claims = agent.host.claims();
+    let history = agent.bucket.history(HistoryId(claims.history));
+    let head = newest_head(&history, &claims).await?;
+    let number = head.summary.number;
+    if !claims.includes(number, head.id) {
+        return Ok(TiersByGroup::new());
+    }
+    let mut tiers = history.read_origins().await?;
+    if number > 0 {
+        tiers.extend(history.load(number).await?.catalog.into_tiers());
+    }
+    Ok(tiers)
 }

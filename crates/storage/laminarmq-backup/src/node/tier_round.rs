@@ -171,7 +171,11 @@ async fn return_lost_tiers(agent: &Agent, writer: &Writer<'_>, cut: &Cut) {
                 "a partition has lost the list of its tiered records; taking it from the backup"
             );
             let recovery = TierChange::Recover(TierRecovery {
-                tier: Arc::clone(known),
+                // Turning tiering off has deleted the remote records.
+                tier: match cut.layout.tiers.contains_key(group) {
+                    true => Arc::clone(known),
+                    false => Arc::new(known.cleared()),
+                },
                 point: writer.point_with_tier(*group),
                 next_offset: offset_after_loss(known.end, agent.host.now().wall_ms),
             });

@@ -136,6 +136,7 @@ impl<E: LogEnv> Replica<E> {
         }
         self.take_visible(effects)?;
         self.settle_doubt(effects);
+        self.settle_skip(effects);
         self.send_compaction_progress(effects);
         self.send_start(effects)?;
         if self.persisting.doubt == EndOfDoubt::Unsaved {

@@ -28,7 +28,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laminarmq::LogEnv;
+use laminarmq::{Log, LogEnv};
 
 use crate::config::Flush;
 use crate::replica::Replica;
@@ -85,6 +85,11 @@ pub(super) type Askers = BTreeMap<ReplicaId, u64>;
 /// then the longer log.
 fn is_as_far(log: LogPoint, as_that: LogPoint) -> bool {
     (log.term, log.index) >= (as_that.term, as_that.index)
+}
+
+/// Whether the log has lost more than a power loss can take. It is also true for a new log, which is not in doubt.
+pub(super) fn has_lost_files<E: LogEnv>(log: &Log<E>) -> bool {
+    log.recovery().lacks_last_segment
 }
 
 /// Whether a replica in doubt may have lost a checkpoint with a tier. With [`Flush::Os`], each power loss causes a doubt, but the entries
@@ -224,7 +229,7 @@ impl<E: LogEnv> Replica<E> {
         })
     }
 
-    fn point_at(&self, index: LogIndex) -> LogPoint {
+    pub(super) fn point_at(&self, index: LogIndex) -> LogPoint {
         let terms = self.consensus.store().terms();
         let term = terms.get(index).unwrap_or(self.start.prev_term);
         LogPoint { index, term }
@@ -261,7 +266,7 @@ impl<E: LogEnv> Replica<E> {
             effects.messages.push((to, PeerMessage { term, body }));
         }
         let others = self.other_voters();
-        let has_lost_files = self.is_tiered() && self.log().recovery().lacks_last_segment;
+        let has_lost_files = self.is_tiered() && has_lost_files(self.log());
         if let Some(doubt) = self.doubt.as_mut().filter(|it| it.asks) {
             doubt.asks = false;
             doubt.since = 0;

@@ -171,6 +171,8 @@ pub struct Replica<E: LogEnv> {
     /// The members that may have lost synced entries since the last heartbeat of a leader. That follows the entries with which it skips
     /// offsets.
     lossy_members: BTreeSet<ReplicaId>,
+    /// The saved state keeps the doubt until a leader has had the chance to skip offsets, so that a restart before that repeats the doubt.
+    awaits_skip: bool,
     askers: Askers,
     compaction: CompactionProgress,
     damage: DamageState<E>,
@@ -442,7 +444,7 @@ impl<E: LogEnv> Replica<E> {
             commit: self.applied.max(self.saved_commit),
             membership: self.members.clone(),
             start: self.start,
-            in_doubt: self.is_in_doubt(),
+            in_doubt: self.is_in_doubt() || self.awaits_skip,
         })
     }
 

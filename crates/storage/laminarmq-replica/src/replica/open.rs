@@ -12,7 +12,7 @@ use crate::payload_queue::PayloadQueue;
 use crate::replica::Replica;
 use crate::replica::compaction_progress::CompactionProgress;
 use crate::replica::damage::DamageState;
-use crate::replica::doubt::{Askers, Doubt, DoubtOutcome, may_lack_synced_entries};
+use crate::replica::doubt::{Askers, Doubt, DoubtOutcome, has_lost_files, may_lack_synced_entries};
 use crate::replica::inspection::inspect_now;
 use crate::replica::log_facts::LogFacts;
 use crate::replica::persisting::Persisting;
@@ -147,11 +147,11 @@ impl<E: LogEnv> Replica<E> {
             holds_back: !facts.losses.is_empty(),
             losses: facts.losses,
         };
-        let is_lossy =
-            in_doubt && may_lack_synced_entries(&config, log.recovery().lacks_last_segment);
+        let is_lossy = in_doubt && may_lack_synced_entries(&config, has_lost_files(&log));
         let mut consensus =
             Consensus::open(&config, saved, log, random).map_err(OpenError::Consensus)?;
         Ok(Self {
+            awaits_skip: is_lossy && config.tier_use != TierUse::Off,
             lossy_members: is_lossy.then_some(config.replica).into_iter().collect(),
             tail_cache: TailCache::new(config.tail_cache_bytes),
             first_campaign_ticks: config.election_ticks * u32::from(config.campaigns_first),

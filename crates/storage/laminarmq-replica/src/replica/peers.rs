@@ -65,10 +65,12 @@ impl<E: LogEnv> Replica<E> {
     }
 
     /// Whether a follower knows the current members, also after a restart. Its commit index alone does not tell: with a full disk,
-    /// it applies entries that are only in its memory.
+    /// it applies entries that are only in its memory. If a majority has lost the entry of the members, no follower can get it, and those
+    /// replicas know the members from their saved states.
     pub fn knows_members(&self, peer: ReplicaId) -> bool {
+        let is_entry_lost = self.members.index > self.last_index();
         self.progress(peer)
-            .is_some_and(|it| it.commit.min(it.matched) >= self.members.index)
+            .is_some_and(|it| is_entry_lost || it.commit.min(it.matched) >= self.members.index)
     }
 
     /// Whether a learner can become a voter: it is active, has nearly all committed entries, and

@@ -11,8 +11,8 @@ use crate::payload_queue::Waiting;
 use crate::replica::Replica;
 use crate::replica::log_facts::LogFacts;
 use crate::{
-    EntryKind, FinalEntry, LogIndex, Offset, Payload, PointRef, ProposeError, Tier, TierRecovery,
-    TierUse, Token, TrimError,
+    Effects, EntryKind, FinalEntry, LogIndex, Offset, Payload, PointRef, ProposeError, Tier,
+    TierRecovery, TierUse, Token, TrimError,
 };
 
 /// Returns the offset of the next record after a loss. It gets the end of the log, and the time in milliseconds since 1970.
@@ -39,6 +39,16 @@ impl<E: LogEnv> Replica<E> {
         self.config.tier_use != TierUse::Off
     }
 
+    /// Whether it may have lost the end of its tier without skipping offsets, as a copy of a source does. An empty log shows no loss.
+    pub fn may_end_before_tier(&self) -> bool {
+        if self.config.tier_use != TierUse::SourceOffsets {
+            return false;
+        }
+        let tiered_end = self.tier().map_or(self.start.offset, |tier| tier.end);
+        let loss_end = self.loss_end();
+        (loss_end > Offset(0) && tiered_end <= loss_end) || self.high_watermark == Offset(0)
+    }
+
     pub(super) fn has_committed_loss(&self, end: Offset) -> bool {
         let committed = self.derived.tiers.committed();
         committed.is_some_and(|tier| tier.loss_end >= end)
@@ -61,7 +71,8 @@ impl<E: LogEnv> Replica<E> {
         tier?.dropped_from
     }
 
-    /// Call it after each message, before any proposal. A leader that was just elected after a loss on a majority then skips offsets.
+    /// Call it after each message, before any proposal. A leader that was just elected after a loss on a majority then stores that, and skips
+    /// offsets unless it has those of a source.
     #[inline]
     pub fn continue_after_election(&mut self, next: OffsetAfterLoss) {
         if self.lossy_members.is_empty() || !self.is_leader() {
@@ -69,13 +80,33 @@ impl<E: LogEnv> Replica<E> {
         }
         let lossy = std::mem::take(&mut self.lossy_members);
         let is_majority = self.members.members.has_quorum(|id| lossy.contains(&id));
-        if self.config.tier_use != TierUse::OwnOffsets || !is_majority {
-            return;
-        }
-        if let Err(error) = self.skip_offsets(next(self.proposed_end(), self.log().env().now_ms()))
-        {
+        let end = self.proposed_end();
+        let proposed = match self.config.tier_use {
+            TierUse::OwnOffsets if is_majority => {
+                self.skip_offsets(next(end, self.log().env().now_ms()))
+            }
+            TierUse::SourceOffsets if is_majority => self.propose_loss(end),
+            TierUse::OwnOffsets | TierUse::SourceOffsets | TierUse::Off => Ok(()),
+        };
+        if let Err(error) = proposed {
             let group = self.config.group.get();
             tracing::warn!(group, %error, "cannot skip the offsets of lost records, so new ones may get those of records in the tier");
+        }
+    }
+
+    /// Saves the end of the doubt once the leader has committed in its term, and has committed the loss if it has proposed one.
+    #[inline]
+    pub(super) fn settle_skip(&mut self, effects: &mut Effects<E>) {
+        if !self.awaits_skip || self.is_in_doubt() || !self.lossy_members.is_empty() {
+            return;
+        }
+        let loss_end = self.loss_end();
+        if self.point_at(self.visible).term == self.leader_epoch()
+            && (loss_end == Offset(0) || self.has_committed_loss(loss_end))
+        {
+            self.awaits_skip = false;
+            self.persisting.save_state_now();
+            effects.more = true;
         }
     }
 
@@ -84,8 +115,13 @@ impl<E: LogEnv> Replica<E> {
         self.queue.last_offset().unwrap_or(self.end_offset)
     }
 
-    /// Proposes the entries of [`FinalEntry::gap`], and then the loss.
     fn skip_offsets(&mut self, end: Offset) -> Result<(), ProposeError> {
+        self.propose_gap(end)?;
+        self.propose_loss(end)
+    }
+
+    /// Proposes the entries of [`FinalEntry::gap`].
+    fn propose_gap(&mut self, end: Offset) -> Result<(), ProposeError> {
         self.may_propose(0)?;
         let start = self.proposed_end();
         let last = ImportedBatch::gap(Offset(end.get() - 1)..end).expect("it has one offset");
@@ -99,7 +135,7 @@ impl<E: LogEnv> Replica<E> {
             let index = self.consensus.propose(kind, self.queue.next_number())?;
             self.enqueue(index, offsets, None, waiting);
         }
-        self.propose_loss(end)
+        Ok(())
     }
 
     /// Whether this entry may begin a gap whose batch is not committed. Another leader can then continue before that gap.
@@ -118,10 +154,11 @@ impl<E: LogEnv> Replica<E> {
     ) -> Result<(), TrimError> {
         let known = &recovery.tier;
         let first_new = self.first_offset_after(known)?;
+        let next_offset = recovery.next_offset.max(known.end);
         if (self.proposed_end()..known.end).contains(&first_new) {
             return Ok(self.skip_offsets(match self.config.tier_use {
                 TierUse::SourceOffsets => known.end,
-                TierUse::OwnOffsets | TierUse::Off => recovery.next_offset.max(known.end),
+                TierUse::OwnOffsets | TierUse::Off => next_offset,
             })?);
         }
         if first_new < known.end {
@@ -142,6 +179,10 @@ impl<E: LogEnv> Replica<E> {
             false => recovered.end,
         };
         self.propose_tier(recovered)?;
+        if self.proposed_end() < known.end {
+            // Consumers that have read the dropped records would skip further new ones. A stored loss would prefer the dropped ones.
+            self.propose_gap(next_offset)?;
+        }
         self.trim_local_log(first_kept, token)
     }
 

@@ -66,7 +66,7 @@ pub struct TierExtension {
 impl Tier {
     /// Its successor without records.
     #[must_use]
-    pub(crate) fn cleared(&self) -> Self {
+    pub fn cleared(&self) -> Self {
         Self {
             revision: self.revision,
             generation: self.generation + u64::from(!self.is_empty()),

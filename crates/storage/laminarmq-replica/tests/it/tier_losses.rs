@@ -218,6 +218,41 @@ fn log_continues_before_a_gap_whose_batch_is_replaced() {
 }
 
 #[test]
+fn restart_between_the_doubt_and_the_election_skips_the_offsets_once() {
+    let (mut group, _) = replicated(Flush::Sync, TierUse::OwnOffsets);
+    group.nodes.values_mut().for_each(lose_log);
+    while group.nodes.values().any(|node| node.replica.is_in_doubt()) {
+        for node in group.nodes.values_mut() {
+            node.replica.tick();
+        }
+        group.settle_without(|_, _, message| matches!(message.body, PeerBody::PreVote { .. }));
+    }
+    for _ in 0..2 {
+        for node in group.nodes.values_mut() {
+            node.restart(true);
+        }
+        assert_eq!(ends(&mut group), [1_000_000; 3]);
+    }
+}
+
+#[test]
+fn followers_know_the_members_although_all_have_lost_their_entry() {
+    let (mut group, _) = replicated(Flush::Sync, TierUse::Off);
+    for node in group.nodes.values_mut() {
+        node.saved.as_mut().unwrap().membership.index = LogIndex(20);
+        lose_log(node);
+    }
+    ends(&mut group);
+    let leader = group.elect();
+    assert!(
+        group
+            .node(leader)
+            .replica
+            .knows_members(ReplicaId(leader % 3 + 1))
+    );
+}
+
+#[test]
 fn power_loss_without_syncs_skips_no_offsets() {
     let (mut group, _) = replicated(Flush::Os, TierUse::OwnOffsets);
     for node in group.nodes.values_mut() {
@@ -347,7 +382,7 @@ fn new_records_keep_their_offsets_and_the_drop_is_stored_until_it_is_accepted() 
     let (mut group, leader, tier) = survivor_with(5, Flush::Os, TierUse::OwnOffsets, lose_batches);
     ends(&mut group);
     group.node(leader).propose(99, 1);
-    assert_eq!(recover_in(&mut group, leader, &tier), 51);
+    assert_eq!(recover_in(&mut group, leader, &tier), 5_000);
     assert!(!is_read_from_tier(group.node(leader), 50));
     for node in group.nodes.values_mut() {
         node.restart(true);
@@ -385,6 +420,7 @@ fn copy_of_a_source_continues_at_the_end_of_its_tier() {
         let (mut group, leader, tier) =
             survivor_with(5, Flush::Sync, TierUse::SourceOffsets, lose_log);
         ends(&mut group);
+        assert!(group.node(leader).replica.may_end_before_tier());
         group.node(leader).propose(99, copied_again);
         assert_eq!(recover_in(&mut group, leader, &tier), end);
         assert_eq!(tier_end_and_drop(group.node(leader)), (200, None));

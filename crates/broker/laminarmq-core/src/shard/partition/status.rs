@@ -25,7 +25,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             local_start_offset: self.replica.local_start_offset(),
             first_local_read: self.replica.first_local_read(),
             awaits_tier: self.awaits_tier_at(Offset(0)),
-            may_have_lost_all: self.may_have_lost_all(),
+            has_unknown_end: self.has_unknown_end(),
             tier_dropped_from: self.replica.tier_dropped_from(),
             tier_end: tier.map(|tier| tier.end).unwrap_or_default(),
             tier_bytes: tier.map_or(0, |tier| tier.bytes()),

@@ -80,6 +80,10 @@ impl<O: ShardTypeConfig> Partition<O> {
         if self.has_lost_tier() {
             return offset < secured.end();
         }
+        if self.has_unknown_end() {
+            // An empty partition is more likely new, so only readers beyond its end wait.
+            return loss_end > Offset(0) || offset > Offset(0);
+        }
         if offset >= loss_end {
             return false;
         }
@@ -92,11 +96,9 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
     }
 
-    /// Whether the log may be empty only because it has lost its files, and the last point has not been announced yet.
-    pub(super) fn may_have_lost_all(&self) -> bool {
-        !self.has_heard_tiers
-            && self.replica.is_tiered()
-            && self.replica.high_watermark() == Offset(0)
+    /// Whether a mirror may lack any later offsets of the last point, which has not been announced yet.
+    pub(super) fn has_unknown_end(&self) -> bool {
+        !self.has_heard_tiers && self.replica.may_end_before_tier()
     }
 
     /// Whether the last point has a later revision of the tier than the log.

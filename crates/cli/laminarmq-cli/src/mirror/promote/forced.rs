@@ -20,6 +20,8 @@ const LOSS: &str = "the records in LAG are lost, and so is whatever else the sou
     transactions may be incomplete, and groups may read records again";
 const SKIP: &str = "share groups, and groups whose offsets were not mirrored yet, start as their auto.offset.reset says, which by \
     default skips all mirrored records; set their offsets before they start";
+const AWAITED: &str = "may still get lost records back from their tier; until `laminarmq backup now` succeeds, consumers can skip \
+    those, and without a gap new records take their offsets";
 const GAP: &str = "new records get much higher offsets, so that none has the offset of a lost one";
 
 pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
@@ -42,6 +44,12 @@ pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
     let mut warnings = Vec::from_iter(general.filter(|_| !views.is_empty()).map(str::to_owned));
     for view in &mut views {
         let described = patiently(async || steps::positions(&target, view).await).await?;
+        if described
+            .iter()
+            .any(|(partition, _)| partition.state.awaits_tier)
+        {
+            warnings.push(format!("partitions of `{}` {AWAITED}", view.topic));
+        }
         let positions = Vec::from_iter(described.into_iter().map(|(_, position)| position));
         add_stored_lag(view, &positions);
         if positions.iter().any(|position| {
