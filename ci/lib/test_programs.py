@@ -15,7 +15,7 @@ THREADS = max(4, CORES)
 LIMIT_SECONDS = 4 * 3600
 SUMMARY = re.compile(r"^test result: \w+\. (\d+) passed; (\d+) failed; (\d+) ignored", re.MULTILINE)
 PYTEST_SUMMARY = re.compile(r"^\d+ \w+(?:, \d+ \w+)* in [\d.]+s", re.MULTILINE)
-FAILED_TEST_PANIC = re.compile(r"^---- \S+ stdout ----$.*?^(thread [^\n]* panicked at [^\n]*\n[^\n]{0,500})", re.MULTILINE | re.DOTALL)
+FAILED_TEST_PANIC = re.compile(r"(?ms)^---- \S+ stdout ----$.*?^(thread [^\n]* panicked at [^\n]*\n[^\n]{0,500})")
 PRODUCT_TESTS = "cargo test --locked"
 # The packages that are no default members. Always together, because each selection has its own features, and so its own build.
 OTHER_PACKAGES = "--package laminarmq-e2e --package laminarmq-testkit --package laminarmq-bench"

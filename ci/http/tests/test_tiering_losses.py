@@ -2,6 +2,7 @@
 
 import contextlib
 import re
+import secrets
 import shutil
 
 import pytest
@@ -205,6 +206,15 @@ def test_a_new_history_takes_over_the_tier_for_which_a_partition_waits(node):
         follow_advice(node.start(), "cluster", "discard-lost")
         node.run("backup", "now", status=1)
         node.run("backup", "restart", "--yes", status=1)
+        node.kill()
+    key = node.backup.key_file.read_text()
+    node.backup.key_file.write_text(secrets.token_hex(32))
+    assert "key" in node.start().ready().run("backup", "now", status=1).stderr
+    assert "waits for its tier" in node.run("backup", "restart", "--yes", status=1).stderr
+    node.kill()
+    node.backup.key_file.write_text(key)
+    with without(node.backup.directory):
+        node.start().ready().run("backup", "now", status=1)
     begin_history(node)
     assert read_values(node, TOPIC) == written
     await_health(node)
@@ -269,6 +279,10 @@ def test_a_discard_takes_only_the_records_that_the_tier_lacks_too(node, corrupt)
     assert values_from(node, local_start) == kept
 
 
+def has_record(node, value):
+    return any(value in path.read_bytes() for path in segments_of(node, TOPIC))
+
+
 def copy_unless_renamed(source, target):
     with contextlib.suppress(FileNotFoundError):
         shutil.copy(source, target)
@@ -286,7 +300,7 @@ def stopped_cluster(tmp_path, losers, flush):
         healthy(nodes)
         written = write(first, TOPIC, 64)
         for node in nodes:
-            eventually("the replica", lambda node=node: any(written[-1] in path.read_bytes() for path in segments_of(node, TOPIC)))
+            eventually("the replica", lambda node=node: has_record(node, written[-1]))
             shutil.copytree(node.directory / PARTITION, node.directory / "older", copy_function=copy_unless_renamed)
         for node in nodes[losers:]:
             node.stop()
@@ -327,6 +341,21 @@ def test_the_tier_outlasts_the_loss_of_files_on_most_replicas(tmp_path, losers, 
             follow_advice(nodes[0], "cluster", "discard-lost")
         await_health(nodes[0])
         assert read_values(nodes[0], TOPIC) == written
+
+
+@pytest.mark.long
+def test_the_replicas_of_a_restored_cluster_are_in_sync_after_all_have_lost_their_logs(tmp_path):
+    with stopped_cluster(tmp_path, 3, "sync") as (old, written):
+        backup = old[0].backup
+    with restored(backup, tmp_path, size=3, settings=backup.flags()) as (nodes, _):
+        for new in nodes:
+            new.kill()
+        for new in nodes:
+            lose_directory(new)
+            new.start()
+        assert read_values(nodes[0].ready(), TOPIC) == written
+        follow_advice(nodes[0], "cluster", "discard-lost")
+        await_health(nodes[0])
 
 
 def put_back_older_copy(node):

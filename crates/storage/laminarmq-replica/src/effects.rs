@@ -40,7 +40,8 @@ pub struct Effects<E: LogEnv> {
     /// The new role, term and leader, if any of them changed.
     pub leadership: Option<Leadership>,
     /// The replica has recovered all entries that it may have been missing, and this is saved; see
-    /// [`ReplicaConfig::possible_data_loss`](crate::ReplicaConfig::possible_data_loss).
+    /// [`ReplicaConfig::possible_data_loss`](crate::ReplicaConfig::possible_data_loss). The saved state of a tiered partition keeps
+    /// the doubt a little longer, until a leader has committed.
     pub doubt_resolved: bool,
     /// More commands are ready: call `advance` again once these are applied.
     pub more: bool,

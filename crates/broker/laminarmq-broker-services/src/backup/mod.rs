@@ -151,7 +151,7 @@ async fn restart(
             .restart()
             .await
             .map_err(|error| match error {
-                RestartError::Origins(_) => ControlError::refused(error),
+                RestartError::Origins(_) | RestartError::Awaited => ControlError::refused(error),
                 RestartError::Commit(_) => ControlError::unavailable(error),
             })?
             .to_string(),

@@ -181,7 +181,7 @@ async fn append_one(
     .await
 }
 
-/// An earlier version of the mirror would take a log that has lost its records for new, and trim its recovered tier to the start of the source. The steps of a
+/// `mirror run` of an earlier version would take a log that has lost its records for new, and trim its recovered tier to the start of the source. The steps of a
 /// forced promotion have no records, and need no store.
 fn awaits_tier(service: PartitionService<'_>, topic: &Topic, step: &Step) -> bool {
     let partition = topic.partition(step.partition.number);

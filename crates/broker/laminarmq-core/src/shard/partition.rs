@@ -372,6 +372,9 @@ impl<O: ShardTypeConfig> Partition<O> {
             }
             Ok(()) if !is_local && read.from != ReadFrom::LeaderLog => {
                 self.check_tier_is_known()?;
+                if self.awaits_tier_at(offset) {
+                    return Err(ShardError::NotAvailable);
+                }
                 Ok(replica.fetch(read.query)?)
             }
             checked => checked.and_then(|()| Ok(replica.fetch(read.query)?)),

@@ -170,6 +170,9 @@ pub struct TierReport {
     /// Whether the [`TierCheck`] allows no eviction.
     #[serde(default)]
     pub has_only_copy: bool,
+    /// Whether consumers wait for the tier of the last point.
+    #[serde(default)]
+    pub awaits_tier: bool,
 }
 
 impl TierReport {

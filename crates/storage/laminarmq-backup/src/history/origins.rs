@@ -4,7 +4,7 @@ use super::folder::History;
 use crate::error::BackupError;
 use crate::format::document;
 use crate::format::names::{ORIGINS, ObjectId};
-use crate::limits::MARK_PARTS_MAX;
+use crate::limits::{CHAIN_POINTS_MAX, MARK_PARTS_MAX};
 use laminarmq_replica::{GroupId, Tier};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -46,6 +46,18 @@ impl History {
             }
         }
         Ok(tiers)
+    }
+
+    /// The tiers of the last point up to this one that can be loaded, at most one chain back.
+    pub(crate) async fn last_tiers(&self, newest: u64) -> Result<TiersByGroup, BackupError> {
+        for number in (1..=newest).rev().take(CHAIN_POINTS_MAX) {
+            match self.load(number).await {
+                Ok(point) => return Ok(point.catalog.into_tiers()),
+                Err(error) if error.is_damage() => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(TiersByGroup::new())
     }
 
     pub(super) async fn origins(&self) -> Result<BTreeSet<ObjectId>, BackupError> {

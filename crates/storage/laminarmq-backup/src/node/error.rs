@@ -34,6 +34,8 @@ pub(super) enum RoundError {
         "the backup cannot move to its new location while a partition of a tiered topic has no leader; see `laminarmq cluster health`"
     )]
     TiersUnknown,
+    #[error("{}", RestartError::Awaited)]
+    TierAwaited,
     #[error("{}", CheckError::Overwrites)]
     Overwrites,
     #[error(
@@ -58,6 +60,11 @@ pub(super) enum RoundError {
 pub enum RestartError {
     #[error("cannot pass the list of the tiers on to a new history: {0}")]
     Origins(#[from] BackupError),
+    #[error(
+        "no new history can begin, because a partition has lost records, and waits for its tier from the present one; \
+         return to the previous location and key until it has that, or turn off tiering for its topic, which discards those records"
+    )]
+    Awaited,
     #[error(transparent)]
     Commit(#[from] ShardError),
 }
@@ -67,6 +74,7 @@ impl From<RestartError> for RoundError {
         match error {
             RestartError::Origins(error) => error.into(),
             RestartError::Commit(error) => error.into(),
+            RestartError::Awaited => Self::TierAwaited,
         }
     }
 }

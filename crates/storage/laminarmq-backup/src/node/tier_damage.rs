@@ -7,7 +7,7 @@ use super::messages::Request;
 use super::tier_round::reports_of_leaders;
 use crate::error::{BackupError, TierDamage};
 use crate::format::names::TierSuspect;
-use laminarmq_core::shard::tier::{TierCheck, TierReport};
+use laminarmq_core::shard::tier::TierCheck;
 use laminarmq_replica::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::MutexGuard;
@@ -48,7 +48,9 @@ impl Agent {
                     secured.is_lost_in(report.tier.revision)
                         || secured.repair_end(report.untiered()).is_some()
                 }),
-                None => report.is_some_and(TierReport::has_untiered_loss),
+                None => {
+                    report.is_some_and(|report| report.awaits_tier || report.has_untiered_loss())
+                }
             }
         })
     }

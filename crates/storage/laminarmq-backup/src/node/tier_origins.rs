@@ -1,6 +1,7 @@
 //! Knows the tiers that no point of the history has yet, so that a partition can get its tier back from the first moment on.
 
 use super::agent::Agent;
+use super::error::RestartError;
 use super::host::Layout;
 use super::tier_round::reports_of_leaders;
 use super::writer::newest_head;
@@ -9,7 +10,6 @@ use crate::format::catalog::Catalog;
 use crate::format::names::HistoryId;
 use crate::history::folder::History;
 use crate::history::origins::TiersByGroup;
-use laminarmq_core::shard::tier::TierReport;
 use laminarmq_replica::{GroupId, Tier};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -51,21 +51,21 @@ impl TierOrigins {
 }
 
 /// Writes the tiers into a history that is about to begin. A partition that has lost its tier gets that of the present history.
-pub(super) async fn hand_over(agent: &Agent, next: &History) -> Result<(), BackupError> {
+pub(super) async fn hand_over(agent: &Agent, next: &History) -> Result<(), RestartError> {
     if !agent.host.has_tiered_topics() {
         return Ok(());
     }
     let layout = agent.host.layout();
     let reports = reports_of_leaders(agent, layout.tiers.keys().copied().collect()).await;
+    let is_awaited = reports.values().any(|report| report.awaits_tier);
+    // A move happens by itself, and a key may be a mistake. Only an operator abandons a history that the store lacks.
+    let is_move = agent.host.claims().location != agent.config.location;
     let mut tiers = match tiers_of_present_history(agent).await {
-        Ok(tiers) => tiers,
-        Err(error @ BackupError::Store(_))
-            if reports.values().any(TierReport::has_untiered_loss) =>
-        {
-            return Err(error);
-        }
-        // An unusable history is the usual reason for a new one.
-        Err(_) => TiersByGroup::new(),
+        Ok(Some(tiers)) => tiers,
+        Err(error @ BackupError::Store(_)) => return Err(error.into()),
+        Ok(None) if is_awaited && is_move => return Err(RestartError::Awaited),
+        Err(error) if is_awaited && !error.is_damage() => return Err(RestartError::Awaited),
+        Ok(None) | Err(_) => TiersByGroup::new(),
     };
     for (group, report) in reports {
         if tiers
@@ -74,7 +74,7 @@ pub(super) async fn hand_over(agent: &Agent, next: &History) -> Result<(), Backu
         {
             continue;
         }
-        if report.has_untiered_loss() {
+        if report.awaits_tier {
             tracing::warn!(
                 partition = %layout.name_of(group),
                 "a partition has lost records, and the backup has no later tier for it; the new history continues without them"
@@ -83,21 +83,19 @@ pub(super) async fn hand_over(agent: &Agent, next: &History) -> Result<(), Backu
         tiers.insert(group, report.tier);
     }
     tiers.retain(|group, tier| layout.tiers.contains_key(group) && !tier.is_empty());
-    next.write_origins(1, agent.host.random(), tiers).await
+    Ok(next.write_origins(1, agent.host.random(), tiers).await?)
 }
 
-/// It has none if another cluster has written the last point.
-async fn tiers_of_present_history(agent: &Agent) -> Result<TiersByGroup, BackupError> {
+/// `None`: the store lacks its last point, or another cluster has written that.
+async fn tiers_of_present_history(agent: &Agent) -> Result<Option<TiersByGroup>, BackupError> {
     let claims = agent.host.claims();
     let history = agent.bucket.history(HistoryId(claims.history));
     let head = newest_head(&history, &claims).await?;
     let number = head.summary.number;
     if !claims.includes(number, head.id) {
-        return Ok(TiersByGroup::new());
+        return Ok(None);
     }
     let mut tiers = history.read_origins().await?;
-    if number > 0 {
-        tiers.extend(history.load(number).await?.catalog.into_tiers());
-    }
-    Ok(tiers)
+    tiers.extend(history.last_tiers(number).await?);
+    Ok(Some(tiers))
 }

@@ -502,6 +502,7 @@ pub(super) mod tests {
             evictable_bytes: 0,
             pinned_bytes: 0,
             has_only_copy: false,
+            awaits_tier: false,
         }
     }
 

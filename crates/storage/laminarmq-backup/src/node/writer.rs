@@ -116,24 +116,16 @@ impl<'a> Writer<'a> {
             }
             Err(error) if error.is_damage() => {
                 tracing::error!(%error, "the last restore point is damaged; uploading all logs again");
-                self.catalog.detached_tiers = self.earlier_tiers().await?;
+                if self.agent.host.has_tiered_topics() {
+                    self.catalog.detached_tiers = self
+                        .history
+                        .last_tiers(self.head.summary.number - 1)
+                        .await?;
+                }
             }
             Err(error) => return Err(error),
         }
         Ok(())
-    }
-
-    /// Those of the last point that can be loaded, at most one chain back.
-    async fn earlier_tiers(&self) -> Result<BTreeMap<GroupId, Arc<Tier>>, BackupError> {
-        let earlier = (1..self.head.summary.number).rev().take(CHAIN_POINTS_MAX);
-        for number in earlier.filter(|_| self.agent.host.has_tiered_topics()) {
-            match self.history.load(number).await {
-                Ok(point) => return Ok(point.catalog.into_tiers()),
-                Err(error) if error.is_damage() => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(BTreeMap::new())
     }
 
     pub(super) fn secured_tiers(&self) -> BTreeMap<GroupId, SecuredTier> {

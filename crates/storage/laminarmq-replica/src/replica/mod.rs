@@ -172,6 +172,7 @@ pub struct Replica<E: LogEnv> {
     /// offsets.
     lossy_members: BTreeSet<ReplicaId>,
     /// The saved state keeps the doubt until a leader has had the chance to skip offsets, so that a restart before that repeats the doubt.
+    /// With [`Flush::Os`](crate::Flush::Os), that one then counts as a power loss.
     awaits_skip: bool,
     askers: Askers,
     compaction: CompactionProgress,

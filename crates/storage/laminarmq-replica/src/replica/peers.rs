@@ -65,12 +65,15 @@ impl<E: LogEnv> Replica<E> {
     }
 
     /// Whether a follower knows the current members, also after a restart. Its commit index alone does not tell: with a full disk,
-    /// it applies entries that are only in its memory. If a majority has lost the entry of the members, no follower can get it, and those
-    /// replicas know the members from their saved states.
+    /// it applies entries that are only in its memory.
     pub fn knows_members(&self, peer: ReplicaId) -> bool {
-        let is_entry_lost = self.members.index > self.last_index();
         self.progress(peer)
-            .is_some_and(|it| is_entry_lost || it.commit.min(it.matched) >= self.members.index)
+            .is_some_and(|it| it.commit.min(it.matched) >= self.members.index)
+    }
+
+    /// As leader: whether a majority has lost the entry of the current members. No follower can then show that it knows them.
+    pub fn lacks_members_entry(&self) -> bool {
+        self.members.index > self.last_index()
     }
 
     /// Whether a learner can become a voter: it is active, has nearly all committed entries, and

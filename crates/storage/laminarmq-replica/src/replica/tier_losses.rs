@@ -39,14 +39,9 @@ impl<E: LogEnv> Replica<E> {
         self.config.tier_use != TierUse::Off
     }
 
-    /// Whether it may have lost the end of its tier without skipping offsets, as a copy of a source does. An empty log shows no loss.
+    /// Whether it is a copy of a source that has added nothing since a loss. An empty log counts too, because it cannot store a loss.
     pub fn may_end_before_tier(&self) -> bool {
-        if self.config.tier_use != TierUse::SourceOffsets {
-            return false;
-        }
-        let tiered_end = self.tier().map_or(self.start.offset, |tier| tier.end);
-        let loss_end = self.loss_end();
-        (loss_end > Offset(0) && tiered_end <= loss_end) || self.high_watermark == Offset(0)
+        self.config.tier_use == TierUse::SourceOffsets && self.end_offset <= self.loss_end()
     }
 
     pub(super) fn has_committed_loss(&self, end: Offset) -> bool {
@@ -178,11 +173,11 @@ impl<E: LogEnv> Replica<E> {
             true => recovered.start,
             false => recovered.end,
         };
-        self.propose_tier(recovered)?;
         if self.proposed_end() < known.end {
             // Consumers that have read the dropped records would skip further new ones. A stored loss would prefer the dropped ones.
             self.propose_gap(next_offset)?;
         }
+        self.propose_tier(recovered)?;
         self.trim_local_log(first_kept, token)
     }
 

@@ -236,23 +236,6 @@ fn restart_between_the_doubt_and_the_election_skips_the_offsets_once() {
 }
 
 #[test]
-fn followers_know_the_members_although_all_have_lost_their_entry() {
-    let (mut group, _) = replicated(Flush::Sync, TierUse::Off);
-    for node in group.nodes.values_mut() {
-        node.saved.as_mut().unwrap().membership.index = LogIndex(20);
-        lose_log(node);
-    }
-    ends(&mut group);
-    let leader = group.elect();
-    assert!(
-        group
-            .node(leader)
-            .replica
-            .knows_members(ReplicaId(leader % 3 + 1))
-    );
-}
-
-#[test]
 fn power_loss_without_syncs_skips_no_offsets() {
     let (mut group, _) = replicated(Flush::Os, TierUse::OwnOffsets);
     for node in group.nodes.values_mut() {

@@ -96,7 +96,8 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
         // A replica that does not know the current membership might need a vote from a lost replica.
         let is_active = replica.progress(id).is_some_and(|it| it.active);
-        is_active && replica.knows_members(id) && !replica.is_behind(id)
+        let is_informed = replica.knows_members(id) || replica.lacks_members_entry();
+        is_active && is_informed && !replica.is_behind(id)
     }
 
     /// Acknowledges the delayed appends that enough replicas have persisted, and fails those whose outcome

@@ -189,6 +189,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             evictable_bytes,
             pinned_bytes: bytes.saturating_sub(evictable_bytes),
             has_only_copy: replica.tier().is_some() && self.has_only_copy(),
+            awaits_tier: self.awaits_tier_at(Offset(0)),
         })
     }
 
