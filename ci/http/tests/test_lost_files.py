@@ -9,8 +9,8 @@ import time
 from pathlib import Path
 
 import pytest
-from brokers import cluster, eventually, healthy, known_to_all
-from confluent_kafka import Consumer, TopicPartition
+from brokers import cluster, eventually, healthy, kafka_settings, known_to_all
+from confluent_kafka import Consumer, Producer, TopicPartition
 
 SMALL_FILES = ["LOCK", "meta.json", "meta.copy.json", "boot.json", "clock.json", "epoch.json", "nodes.json", "scrub.json"]
 PARTITION = "topics/t-0"
@@ -266,4 +266,35 @@ def test_sealed_segment_is_repaired_without_a_read(tmp_path, harm):
         size = path.stat().st_size
         harm(path)
         eventually("the repair", lambda: path.stat().st_size > size * 0.9, seconds=90)
+        healthy(nodes)
+
+
+def write_single_batches(node, topic, count):
+    producer = Producer(kafka_settings(node) | {"batch.num.messages": 1, "linger.ms": 0})
+    for _ in range(count):
+        producer.produce(topic, b"x")
+    assert producer.flush(120) == 0
+
+
+@pytest.mark.long
+def test_replicas_can_change_after_all_have_lost_their_last_change(tmp_path):
+    with cluster(tmp_path, 3) as nodes:
+        first = nodes[0]
+        first.create("t", replication_factor=1)
+        known_to_all(nodes, "t")
+        write_single_batches(first, "t", 10_000)
+        first.run("topic", "alter-replication", "t", "-r", "3")
+        healthy(nodes)
+        for node in nodes:
+            node.kill()
+        for node in nodes:
+            remove(node.directory / "data" / PARTITION)
+            node.start()
+        eventually("the report", lambda: b"discard-lost" in first.send("GET", "/v1/cluster").body)
+        first.run("cluster", "discard-lost", "--yes")
+        records = Records()
+        eventually("a write", lambda: records.write(first))
+        first.run("topic", "alter-replication", "t", "-r", "1", "--no-wait")
+        eventually("the move", lambda: sum((node.directory / "data" / PARTITION).exists() for node in nodes) == 1)
+        assert not records.missing(first)
         healthy(nodes)

@@ -8,7 +8,7 @@
 pub enum EntryKind {
     /// One Kafka record batch. The only kind that uses offsets.
     Data = 1,
-    /// The empty entry with which a leader starts its term.
+    /// The empty entry with which a leader starts its term, or [pads its log](crate::Replica::pad_to_members_entry).
     Noop = 2,
     /// A membership change ([`crate::MembershipChange`]).
     Membership = 3,

@@ -10,11 +10,15 @@
 use laminarmq::LogEnv;
 
 use crate::membership::MembershipAt;
+use crate::payload_queue::Waiting;
 use crate::replica::Replica;
-use crate::{Flush, LogIndex, ReplicaId};
+use crate::{EntryKind, Flush, LogIndex, Payload, ProposeError, ReplicaId};
 
 /// A peer that lacks at most this many committed entries counts as caught up.
 const CAUGHT_UP_ENTRIES: u64 = 64;
+
+/// The padding of a log waits while this many entries are not committed, so that one call takes only milliseconds.
+const PADDING_ENTRIES_MAX: u64 = 4096;
 
 /// The replication progress of a peer, as known to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,6 +78,20 @@ impl<E: LogEnv> Replica<E> {
     /// As leader: whether a majority has lost the entry of the current members. No follower can then show that it knows them.
     pub fn lacks_members_entry(&self) -> bool {
         self.members.index > self.last_index()
+    }
+
+    /// Proposes some of the no-ops that fill the log up to the [lost entry of the members](Self::lacks_members_entry). Until then the
+    /// members cannot change, because every replica skips the changes up to that index.
+    pub fn pad_to_members_entry(&mut self) -> Result<(), ProposeError> {
+        self.may_append(0)?;
+        let limit = LogIndex(self.consensus.commit().get() + PADDING_ENTRIES_MAX);
+        while self.consensus.last_index() < self.members.index.min(limit) {
+            let number = self.queue.next_number();
+            let index = self.consensus.propose(EntryKind::Noop, number)?;
+            let waiting = Waiting::Own(EntryKind::Noop, Payload::default());
+            self.enqueue(index, 0, None, waiting);
+        }
+        Ok(())
     }
 
     /// Whether a learner can become a voter: it is active, has nearly all committed entries, and

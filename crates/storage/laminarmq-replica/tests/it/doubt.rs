@@ -4,9 +4,9 @@
 use crate::common::{self, Group, Node, config};
 use laminarmq::{Log, MemEnv, poll_ready};
 use laminarmq_replica::{
-    EntryKind, Flush, LogIndex, LogPoint, Offset, Payload, PeerBody, PeerEntry, PeerError,
-    PeerMessage, ReplicaConfig, ReplicaId, Role, Term, TierUse, Token, TrimProposed, TrimTo,
-    Tuning,
+    EntryKind, Flush, LogIndex, LogPoint, MemberStep, MembershipChange, Offset, Payload, PeerBody,
+    PeerEntry, PeerError, PeerMessage, ReplicaConfig, ReplicaId, Role, Term, TierUse, Token,
+    TrimProposed, TrimTo, Tuning,
 };
 
 const VOTERS: [u64; 3] = [1, 2, 3];
@@ -222,6 +222,39 @@ fn where_all_lost_their_end_the_furthest_log_wins_and_needs_all() {
     for node in group.nodes.values() {
         assert!(!node.replica.is_in_doubt());
         assert_eq!(values(node), ["t1-0", "t2-0"]);
+    }
+}
+
+fn change_members(group: &mut Group, leader: u64, step: MemberStep) {
+    for change in [MembershipChange::Enter(vec![step]), MembershipChange::Leave] {
+        let replica = &mut group.node(leader).replica;
+        replica.propose_membership(&change, Token(0)).unwrap();
+        ticks(group, 5);
+    }
+}
+
+#[test]
+fn members_can_change_once_the_log_is_padded_to_their_lost_entry() {
+    let mut group = Group::of(&VOTERS);
+    let leader = group.elect();
+    (0..5000).for_each(|token| group.node(leader).propose(token, 1));
+    change_members(&mut group, leader, MemberStep::Learner(ReplicaId(4)));
+    for node in group.nodes.values_mut() {
+        node.disk = MemEnv::new();
+        lose(node, true);
+    }
+    let leader = group.elect();
+    commit(&mut group, leader, 1);
+    // The first call proposes only a part of the padding.
+    for _ in 0..2 {
+        assert!(group.node(leader).replica.lacks_members_entry());
+        group.node(leader).replica.pad_to_members_entry().unwrap();
+        ticks(&mut group, 5);
+    }
+    change_members(&mut group, leader, MemberStep::Remove(ReplicaId(4)));
+    for node in group.nodes.values() {
+        assert!(node.replica.members().learners.is_empty());
+        assert_eq!(values(node), ["t1-0"]);
     }
 }
 

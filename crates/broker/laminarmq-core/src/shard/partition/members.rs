@@ -57,6 +57,13 @@ impl<O: ShardTypeConfig> Partition<O> {
             }
         };
         match step {
+            Step::Change(_) if self.replica.lacks_members_entry() => {
+                self.replica.pad_to_members_entry().is_ok()
+            }
+            // A learner counts as caught up only once it has the entry of the members.
+            Step::Wait if self.replica.lacks_members_entry() && self.has_learners() => {
+                self.replica.pad_to_members_entry().is_ok()
+            }
             Step::Wait | Step::Reached => false,
             Step::TransferLeadership(to) => {
                 self.replica.transfer_leadership(self.unless_full(to));
@@ -74,6 +81,10 @@ impl<O: ShardTypeConfig> Partition<O> {
                     .is_ok()
             }
         }
+    }
+
+    fn has_learners(&self) -> bool {
+        !self.replica.members().learners.is_empty()
     }
 
     /// The replicas that can be in sync without a vote: the copies of an internal topic with a sole voter.
