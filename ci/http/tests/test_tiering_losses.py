@@ -196,6 +196,49 @@ def test_no_records_return_once_tiering_is_turned_off_during_the_wait(node):
     assert read_values(node, TOPIC) == later
 
 
+def start_with_new_key(node, earlier_keys):
+    node.backup.key_file.write_text(f"{secrets.token_hex(32)}\n{earlier_keys}")
+    assert "key" in node.start().ready().run("backup", "now", status=1).stderr
+
+
+@pytest.mark.parametrize("encrypted", [True, pytest.param(False, marks=pytest.mark.long)], ids=["replaced", "added"])
+def test_the_key_can_change_although_a_repaired_loss_is_not_uploaded(tmp_path, encrypted):
+    backup = Backup(tmp_path, encrypted=encrypted)
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        node.create(TOPIC, configs=TIERED)
+        written = write(node, TOPIC, 64)
+        node.run("backup", "now")
+        node.run("topic", "alter-config", TOPIC, "-c", "remote.log.copy.disable=true")
+        node.kill()
+        lose_directory(node)
+        follow_advice(node.start(), "cluster", "discard-lost")
+        await_health(node)
+        node.stop()
+        node.backup = backup
+        node.flags = [*node.flags, *([] if encrypted else ["--backup-key-file", str(backup.key_file)])]
+        start_with_new_key(node, backup.key_file.read_text())
+        node.run("backup", "restart", "--yes")
+        await_health(node)
+        assert read_values(node, TOPIC) == written
+
+
+def test_a_new_history_needs_no_object_of_the_old_one_without_a_loss(tmp_path, monkeypatch):
+    backup = Backup(tmp_path, url="s3://bucket/prefix")
+    with faulty_s3() as server:
+        use_s3(monkeypatch, server.server_port)
+        with cluster(tmp_path, flags=backup.flags()) as [node]:
+            node.create(TOPIC, configs=TIERED)
+            written = write(node, TOPIC, 64)
+            node.run("backup", "now")
+            node.stop()
+            archived = {key for _, key in server.requests if "/points/" in key}
+            server.fault = lambda method, key: error(403, "InvalidObjectState") if method == "GET" and key in archived else None
+            node.start().ready().run("backup", "now", status=1)
+            node.run("backup", "restart", "--yes")
+            await_health(node)
+            assert read_values(node, TOPIC) == written
+
+
 def test_a_new_history_takes_over_the_tier_for_which_a_partition_waits(node):
     node.create(TOPIC, configs=TIERED)
     written = write(node, TOPIC, 64)
@@ -208,10 +251,10 @@ def test_a_new_history_takes_over_the_tier_for_which_a_partition_waits(node):
         node.run("backup", "restart", "--yes", status=1)
         node.kill()
     key = node.backup.key_file.read_text()
-    node.backup.key_file.write_text(secrets.token_hex(32))
-    assert "key" in node.start().ready().run("backup", "now", status=1).stderr
-    assert "waits for its tier" in node.run("backup", "restart", "--yes", status=1).stderr
-    node.kill()
+    for earlier_keys in ["", key]:
+        start_with_new_key(node, earlier_keys)
+        assert "waits for its tier" in node.run("backup", "restart", "--yes", status=1).stderr
+        node.kill()
     node.backup.key_file.write_text(key)
     with without(node.backup.directory):
         node.start().ready().run("backup", "now", status=1)
@@ -411,6 +454,23 @@ def test_a_mirror_keeps_the_records_that_its_source_has_deleted(node, tmp_path_f
             eventually("a point", lambda: node.run("backup", "now", status=None).returncode == 0)
             both.await_ends(TOPIC)
         assert read_values(node, TOPIC) == written
+
+
+@pytest.mark.long
+def test_a_new_key_is_rejected_while_an_emptied_mirror_waits(node, tmp_path_factory):
+    with cluster(tmp_path_factory.mktemp("source")) as [source]:
+        both = Pair(source, node, ["--topics", TOPIC])
+        source.create(TOPIC)
+        write(source, TOPIC, 8)
+        with both.running():
+            both.await_ends(TOPIC)
+    node.run("topic", "alter-config", TOPIC, "-c", "remote.storage.enable=true")
+    node.run("backup", "now")
+    node.kill()
+    lose_directory(node)
+    start_with_new_key(node, node.backup.key_file.read_text())
+    follow_advice(node, "cluster", "discard-lost")
+    eventually("the rejection", lambda: "waits for its tier" in node.run("backup", "restart", "--yes", status=1).stderr)
 
 
 def test_a_forced_promotion_during_the_wait_for_the_tier_drops_nothing(node, tmp_path_factory):

@@ -7,6 +7,7 @@ use aws_lc_rs::hkdf::{HKDF_SHA256, Prk, Salt};
 use laminarmq_backup::{Cipher, KEY_ID_BYTES, SEAL_BYTES};
 use laminarmq_security::{Secret, random};
 use std::path::Path;
+use std::sync::Arc;
 
 const SALT_BYTES: usize = 32;
 
@@ -14,7 +15,7 @@ pub(crate) struct Key {
     secret: Prk,
     id: [u8; KEY_ID_BYTES],
     /// Those of the later lines of its file.
-    earlier: Vec<Key>,
+    earlier: Vec<Arc<dyn Cipher>>,
 }
 
 impl Key {
@@ -22,8 +23,9 @@ impl Key {
         let lines = Secret::read_lines(path)?;
         let mut keys = lines.iter().map(Self::derive);
         let first = keys.next().expect("a file without a line is an error")?;
+        let earlier = keys.map(|key| Ok(Arc::new(key?) as Arc<dyn Cipher>));
         Ok(Self {
-            earlier: keys.collect::<Result<_, _>>()?,
+            earlier: earlier.collect::<Result<_, OpenError>>()?,
             ..first
         })
     }
@@ -84,9 +86,8 @@ impl Cipher for Key {
             .is_ok()
     }
 
-    fn earlier_key(&self, key_id: [u8; KEY_ID_BYTES]) -> Option<&dyn Cipher> {
-        let key = self.earlier.iter().find(|key| key.id == key_id)?;
-        Some(key)
+    fn earlier_keys(&self) -> &[Arc<dyn Cipher>] {
+        &self.earlier
     }
 }
 
@@ -129,11 +130,12 @@ mod tests {
         let (old, new) = (key(LINE).unwrap(), key(&new_line).unwrap());
         let both = key(&format!("\u{feff}\r\n{new_line}\r\n \r\n\u{feff}{LINE}\n")).unwrap();
         assert_eq!(both.key_id(), new.key_id());
-        assert!(new.earlier_key(old.key_id()).is_none());
+        assert!(new.earlier_keys().is_empty());
         let mut content = *b"content";
         let seal = old.seal(b"place", &mut content);
         assert!(!both.open(b"place", &mut content.clone(), &seal));
-        let earlier = both.earlier_key(old.key_id()).unwrap();
+        let earlier = &both.earlier_keys()[0];
+        assert_eq!(earlier.key_id(), old.key_id());
         assert!(earlier.open(b"place", &mut content, &seal));
         let with_short_line = key(&format!("{LINE}\nshort"));
         assert!(matches!(with_short_line, Err(OpenError::ShortKey)));

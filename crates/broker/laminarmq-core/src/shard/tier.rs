@@ -173,6 +173,9 @@ pub struct TierReport {
     /// Whether consumers wait for the tier of the last point.
     #[serde(default)]
     pub awaits_tier: bool,
+    /// Whether it is a mirror that cannot tell if the last point has later records, for example because its log is empty.
+    #[serde(default)]
+    pub has_unknown_end: bool,
 }
 
 impl TierReport {

@@ -3,6 +3,7 @@
 use crate::error::BackupError;
 use bytes::{BufMut, Bytes, BytesMut};
 use crc_fast::{CrcAlgorithm, Digest, crc32_iscsi};
+use std::sync::Arc;
 
 pub const KEY_ID_BYTES: usize = 8;
 /// What a cipher adds to a block.
@@ -25,9 +26,9 @@ pub trait Cipher: Send + Sync {
     /// Returns whether the content and the associated data are authentic.
     fn open(&self, associated: &[u8], content: &mut [u8], seal: &[u8; SEAL_BYTES]) -> bool;
 
-    /// The key with this id, if it has encrypted an earlier history. Only the objects of tiers are opened with it.
-    fn earlier_key(&self, _key_id: [u8; KEY_ID_BYTES]) -> Option<&dyn Cipher> {
-        None
+    /// The keys of earlier histories, whose tiers may still be in use. Nothing is encrypted with them.
+    fn earlier_keys(&self) -> &[Arc<dyn Cipher>] {
+        &[]
     }
 }
 

@@ -57,6 +57,16 @@ impl Bucket {
         self.cipher.as_ref().map(|cipher| cipher.key_id())
     }
 
+    /// The same prefix with each earlier key, and at last without a key.
+    pub(crate) fn with_earlier_keys(&self) -> Vec<Self> {
+        let keys = self.cipher.iter().flat_map(|cipher| cipher.earlier_keys());
+        let ciphers = keys.cloned().map(Some).chain([None]);
+        Vec::from_iter(ciphers.map(|cipher| Self {
+            store: Arc::clone(&self.store),
+            cipher,
+        }))
+    }
+
     pub fn history(&self, id: HistoryId) -> History {
         History {
             id,

@@ -61,8 +61,8 @@ pub enum RestartError {
     #[error("cannot pass the list of the tiers on to a new history: {0}")]
     Origins(#[from] BackupError),
     #[error(
-        "no new history can begin, because a partition has lost records, and waits for its tier from the present one; \
-         return to the previous location and key until it has that, or turn off tiering for its topic, which discards those records"
+        "no new history can begin, because a partition may have lost records, and waits for its tier from the present one; \
+         return to the previous location and key until `laminarmq cluster health` passes, then copy the whole prefix or keep that key in the key file"
     )]
     Awaited,
     #[error(transparent)]

@@ -8,11 +8,15 @@ use super::writer::newest_head;
 use crate::error::BackupError;
 use crate::format::catalog::Catalog;
 use crate::format::names::HistoryId;
-use crate::history::folder::History;
+use crate::history::folder::{Bucket, History};
 use crate::history::origins::TiersByGroup;
+use crate::store::StoreError;
+use laminarmq_core::shard::tier::TierReport;
 use laminarmq_replica::{GroupId, Tier};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+type Reports = BTreeMap<GroupId, TierReport>;
 
 /// Has an entry for each tiered partition for which the catalog has no tier. `None`: it has taken over no tier either.
 #[derive(Default)]
@@ -57,21 +61,9 @@ pub(super) async fn hand_over(agent: &Agent, next: &History) -> Result<(), Resta
     }
     let layout = agent.host.layout();
     let reports = reports_of_leaders(agent, layout.tiers.keys().copied().collect()).await;
-    let is_awaited = reports.values().any(|report| report.awaits_tier);
-    // A move happens by itself, and a key may be a mistake. Only an operator abandons a history that the store lacks.
-    let is_move = agent.host.claims().location != agent.config.location;
-    let mut tiers = match tiers_of_present_history(agent).await {
-        Ok(Some(tiers)) => tiers,
-        Err(error @ BackupError::Store(_)) => return Err(error.into()),
-        Ok(None) if is_awaited && is_move => return Err(RestartError::Awaited),
-        Err(error) if is_awaited && !error.is_damage() => return Err(RestartError::Awaited),
-        Ok(None) | Err(_) => TiersByGroup::new(),
-    };
+    let mut tiers = tiers_to_pass_on(agent, &reports).await?;
     for (group, report) in reports {
-        if tiers
-            .get(&group)
-            .is_some_and(|known| known.revision > report.tier.revision)
-        {
+        if has_later_tier(&tiers, group, &report) {
             continue;
         }
         if report.awaits_tier {
@@ -86,10 +78,62 @@ pub(super) async fn hand_over(agent: &Agent, next: &History) -> Result<(), Resta
     Ok(next.write_origins(1, agent.host.random(), tiers).await?)
 }
 
+fn has_later_tier(tiers: &TiersByGroup, group: GroupId, report: &TierReport) -> bool {
+    let known = tiers.get(&group);
+    known.is_some_and(|known| known.revision > report.tier.revision)
+}
+
+/// The tiers of the present history. It fails if they cannot be passed on, and a partition may need one of them.
+async fn tiers_to_pass_on(agent: &Agent, reports: &Reports) -> Result<TiersByGroup, RestartError> {
+    let is_awaited = reports.values().any(|report| report.awaits_tier);
+    let may_be_awaited = is_awaited || reports.values().any(|report| report.has_unknown_end);
+    // A move happens by itself, and a key may be a mistake. Only an operator abandons a history that the store lacks.
+    let is_move = agent.host.claims().location != agent.config.location;
+    let is_needed = match tiers_of_present_history(agent, &agent.bucket).await {
+        Ok(Some(tiers)) if !tiers.is_empty() => return Ok(tiers),
+        Ok(Some(_)) => is_move && is_awaited,
+        Ok(None) => is_move && may_be_awaited,
+        Err(error @ BackupError::Store(StoreError::Transient(_))) => return Err(error.into()),
+        Err(error @ BackupError::Store(_)) if may_be_awaited => return Err(error.into()),
+        Err(BackupError::WrongKey | BackupError::NotEncrypted) if may_be_awaited => {
+            let is_needed = is_needed_under_earlier_key(agent, reports).await?;
+            is_needed.unwrap_or(is_awaited)
+        }
+        Err(error) => is_awaited && !error.is_damage(),
+    };
+    match is_needed {
+        true => Err(RestartError::Awaited),
+        false => Ok(TiersByGroup::new()),
+    }
+}
+
+/// Under a new key no round succeeds, so a partition cannot learn whether it has all of its tier. This asks the present history instead.
+/// Its tiers are only compared, because one without a key is not authentic. `None`: no earlier key opens it.
+async fn is_needed_under_earlier_key(
+    agent: &Agent,
+    reports: &Reports,
+) -> Result<Option<bool>, BackupError> {
+    for bucket in agent.bucket.with_earlier_keys() {
+        match tiers_of_present_history(agent, &bucket).await {
+            Ok(Some(tiers)) => {
+                let is_behind = |(group, report)| has_later_tier(&tiers, group, report);
+                let mut reports = reports.iter().map(|(group, report)| (*group, report));
+                return Ok(Some(reports.any(is_behind)));
+            }
+            Err(error @ BackupError::Store(_)) => return Err(error),
+            Ok(None) | Err(_) => {}
+        }
+    }
+    Ok(None)
+}
+
 /// `None`: the store lacks its last point, or another cluster has written that.
-async fn tiers_of_present_history(agent: &Agent) -> Result<Option<TiersByGroup>, BackupError> {
+async fn tiers_of_present_history(
+    agent: &Agent,
+    bucket: &Bucket,
+) -> Result<Option<TiersByGroup>, BackupError> {
     let claims = agent.host.claims();
-    let history = agent.bucket.history(HistoryId(claims.history));
+    let history = bucket.history(HistoryId(claims.history));
     let head = newest_head(&history, &claims).await?;
     let number = head.summary.number;
     if !claims.includes(number, head.id) {

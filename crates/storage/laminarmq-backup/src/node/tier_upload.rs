@@ -503,6 +503,7 @@ pub(super) mod tests {
             pinned_bytes: 0,
             has_only_copy: false,
             awaits_tier: false,
+            has_unknown_end: false,
         }
     }
 

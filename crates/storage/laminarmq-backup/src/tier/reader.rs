@@ -287,11 +287,9 @@ impl TierReader {
     }
 
     fn cipher(&self, key_id: [u8; block::KEY_ID_BYTES]) -> Option<&dyn Cipher> {
-        let current = self.bucket.cipher.as_deref()?;
-        match current.key_id() == key_id {
-            true => Some(current),
-            false => current.earlier_key(key_id),
-        }
+        let current = self.bucket.cipher.as_ref()?;
+        let mut keys = std::iter::once(current).chain(current.earlier_keys());
+        keys.find(|key| key.key_id() == key_id).map(Arc::as_ref)
     }
 
     fn cache(&self) -> MutexGuard<'_, PageCache> {

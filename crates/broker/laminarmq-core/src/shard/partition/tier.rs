@@ -190,6 +190,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             pinned_bytes: bytes.saturating_sub(evictable_bytes),
             has_only_copy: replica.tier().is_some() && self.has_only_copy(),
             awaits_tier: self.awaits_tier_at(Offset(0)),
+            has_unknown_end: self.has_unknown_end(),
         })
     }
 
