@@ -243,6 +243,12 @@ def healthy(nodes):
     eventually("a healthy cluster", lambda: all(map(is_healthy, nodes)))
 
 
+def metadata_leader(nodes):
+    """Returns its id."""
+    quorum = nodes[0].run("kafka-metadata-quorum", "describe", "--status").stdout
+    return int(re.search(r"LeaderId:\s*(\d)", quorum)[1])
+
+
 def known_to_all(nodes, topic):
     for node in nodes:
         eventually("the topic", lambda node=node: node.send("GET", f"/v1/topics/{topic}").status == 200)

@@ -1,13 +1,12 @@
 """The routes of the backup and of restores."""
 
 import json
-import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from backups import Backup, use_s3
-from brokers import ADMIN, cluster, eventually, known_to_all, values
+from brokers import ADMIN, cluster, eventually, known_to_all, metadata_leader, values
 from faulty_s3 import LOSE_RESPONSE, error, faulty_s3
 
 
@@ -230,8 +229,7 @@ def test_each_of_three_nodes_serves_the_routes(tmp_path):
 def test_the_backup_is_not_healthy_without_a_quorum(tmp_path, role):
     with cluster(tmp_path, 3, Backup(tmp_path).flags()) as nodes:
         write_point(nodes[0])
-        quorum = nodes[0].run("kafka-metadata-quorum", "describe", "--status").stdout
-        leader = int(re.search(r"LeaderId:\s*(\d)", quorum)[1]) - 1
+        leader = metadata_leader(nodes) - 1
         survivor = nodes[leader if role == "leader" else leader - 1]
         for node in nodes:
             if node is not survivor:

@@ -32,6 +32,7 @@ from tiered_topics import (
     corrupt_records,
     erase_segment,
     evict,
+    evictable_bytes,
     fetch_error,
     now_ms,
     objects_with,
@@ -262,11 +263,6 @@ def test_verify_repairs_a_local_object_behind_an_evicted_one_that_health_names(r
     eventually("a new upload", lambda: roomy_node.run("backup", "now", status=None) and runs_of(roomy_node) > damaged)
     eventually("the failure of health", lambda: min(evicted).name in roomy_node.run("cluster", "health", status=None).stdout)
     roomy_node.run("cluster", "health", status=1)
-
-
-def evictable_bytes(node, topic):
-    lines = node.send("GET", "/metrics").body.decode().splitlines()
-    return [int(line.split()[-1]) for line in lines if line.startswith("laminarmq_partition_evictable_bytes") and topic in line]
 
 
 def check_nothing_is_evicted(node, topic):

@@ -6,11 +6,12 @@ import shutil
 
 import pytest
 from backups import Backup, use_s3
-from brokers import cluster, eventually, kafka_settings, known_to_all, values
+from brokers import cluster, eventually, healthy, kafka_settings, known_to_all, metadata_leader, values
 from confluent_kafka import Producer, ShareConsumer
 from faulty_s3 import error, faulty_s3
 from test_cluster_restore import ask, commit, committed, recover, restored, write
 from test_topic_restore import contents, send, transactional
+from tiered_topics import evictable_bytes
 
 TIERED = {"remote.storage.enable": "true", "segment.bytes": str(1 << 20), "local.retention.bytes": "1"}
 RECORD_BYTES = 100_000
@@ -314,6 +315,63 @@ def test_a_new_location_needs_the_objects_of_the_tiers(tmp_path):
         shutil.copytree(backup.directory, other.directory, dirs_exist_ok=True)
         eventually("a point", lambda: node.run("backup", "now", status=None).returncode == 0)
         assert read(node) == texts
+
+
+def test_a_lost_store_is_replaced_at_another_location_after_tiering_is_turned_off(tmp_path):
+    backup, other = Backup(tmp_path / "first"), Backup(tmp_path / "second")
+    with cluster(tmp_path, flags=flags(backup)) as [node]:
+        texts = fill(node) + ["last"]
+        write(node, "topics/orders/records", "last")
+        node.stop()
+        node.flags = flags(other)
+        assert "turn off tiering" in node.start().ready().run("backup", "now", status=1).stderr
+        # The command must also wait if it deletes no record.
+        [state] = node.get("topics/orders")["partition_states"]
+        node.run("topic", "trim", "orders", "--to", str(state["local_start_offset"]))
+        node.run("topic", "alter-config", "orders", "-c", "remote.storage.enable=false", "--yes")
+        node.run("backup", "now")
+        other.run("backup", "verify")
+        node.run("topic", "alter-config", "orders", "-c", "remote.storage.enable=true")
+        node.run("backup", "now")
+        healthy([node])
+        assert read(node) == texts[state["local_start_offset"] :]
+
+
+def test_nodes_that_do_not_share_their_store_evict_nothing(tmp_path, monkeypatch):
+    def restart_others(server):
+        use_s3(monkeypatch, server.server_port)
+        for node in others:
+            node.stop()
+            node.start().ready()
+
+    backup = Backup(tmp_path, url="s3://bucket/prefix")
+    with faulty_s3() as shared, faulty_s3() as empty:
+        use_s3(monkeypatch, shared.server_port)
+        with cluster(tmp_path, 3, flags(backup)) as nodes:
+            # The uploads of other nodes would fail, so the node that writes the points leads the partition.
+            writer_id = metadata_leader(nodes)
+            writer = nodes[writer_id - 1]
+            others = [node for node in nodes if node is not writer]
+            path = writer.create("orders", replication_factor=1, configs=TIERED)
+            known_to_all(nodes, "orders")
+            writer.run("topic", "move", "orders", "-p", "0", "--to", str(writer_id))
+            for _ in range(2):
+                eventually("a point", lambda: writer.run("backup", "now", status=None).returncode == 0)
+            restart_others(empty)
+            texts = [secrets.token_hex(RECORD_BYTES // 2) for _ in range(COUNT)]
+            for text in texts:
+                write(writer, path, text)
+            for _ in range(2):
+                writer.run("backup", "now", status=None)
+            eventually("the report", lambda: "same bucket" in writer.run("cluster", "health", status=None).stdout)
+            assert evictable_bytes(writer, "orders") == [0]
+            assert local_bytes(writer.directory / "data", "orders") > COUNT * RECORD_BYTES
+
+            restart_others(shared)
+            eventually("a point", lambda: writer.run("backup", "now", status=None).returncode == 0)
+            evict(writer, "orders")
+            assert read(writer) == texts
+            healthy(nodes)
 
 
 def test_a_restore_from_s3_needs_its_mark_and_its_point(tmp_path, monkeypatch):

@@ -74,6 +74,11 @@ def evict(node, topic, beyond):
     eventually("the eviction", lambda: offset(node, topic, EARLIEST_LOCAL) > beyond)
 
 
+def evictable_bytes(node, topic):
+    lines = node.send("GET", "/metrics").body.decode().splitlines()
+    return [int(line.split()[-1]) for line in lines if line.startswith("laminarmq_partition_evictable_bytes") and topic in line]
+
+
 def consumer_of(node, topic, isolation="read_committed", position=EARLIEST):
     settings = {"group.id": "reader", "enable.auto.commit": False, "enable.partition.eof": True, "auto.offset.reset": "error"}
     consumer = Consumer(kafka_settings(node) | settings | {"isolation.level": isolation, "fetch.wait.max.ms": 20})

@@ -97,7 +97,7 @@ pub enum TierCheck {
     Pending,
     /// The store has been unreachable since then. That allows evictions, because producers need them to outlast an outage.
     Postponed,
-    /// The store has rejected the backup, or lacks its last point, and the tiers have not been checked since.
+    /// The store has rejected the backup, lacks its last point or differs between the nodes, and the tiers have not been checked since.
     Needed,
     Done(CheckedTiers),
 }

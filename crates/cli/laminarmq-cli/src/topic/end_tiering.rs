@@ -81,12 +81,12 @@ pub(super) async fn withdraw_consent(
     altered.map_err(|error| typed_setting::refused_change(error, &changes))
 }
 
-/// Waits until the remote records are deleted. Tiering that is turned on again before that would keep them.
+/// Waits until the remote records are deleted. Tiering that is turned on again before that would keep them, and so would a point.
 pub(super) async fn await_deletion(client: &Client, topic: &str) {
     let deletion = async {
         loop {
             let sum = tiers::of_topics(client, &[topic]).await.remove(topic);
-            if sum.is_none_or(|sum| sum.evicted_records == 0) {
+            if sum.is_none_or(|sum| sum.evicted_records == 0 && sum.remote_bytes == 0) {
                 return;
             }
             clock::pause(POLL_INTERVAL).await;

@@ -7,7 +7,7 @@ use super::maintenance::{Findings, Maintenance, Report, own_history};
 use super::messages::{Announcement, ErrorSubject, Request, Status};
 use super::plan::Scope;
 use super::round::{self, Completeness};
-use super::tier_round::{self, TierUploads};
+use super::tier_round::{self, Sharing, TierUploads};
 use super::writer::{Draft, Writer};
 use super::{cut, trimmed_runs};
 use crate::format::names::HistoryId;
@@ -60,6 +60,8 @@ struct Leader<'a> {
     trim_error: Option<String>,
     /// Why the retention of a tier has failed in the last round.
     retention_error: Option<String>,
+    /// Why a node cannot read the tiers. It stays until a round confirms that the nodes have the same store.
+    sharing_error: Option<String>,
     /// The marks of damaged objects when the leader last looked for them.
     suspects: BTreeSet<String>,
     scope: Scope,
@@ -89,6 +91,7 @@ impl<'a> Leader<'a> {
             findings: None,
             trim_error: None,
             retention_error: None,
+            sharing_error: None,
             suspects: BTreeSet::new(),
             scope: Scope::All,
             offline: BTreeSet::new(),
@@ -170,6 +173,7 @@ impl<'a> Leader<'a> {
             Scope::Metadata => TierUploads::default(),
         };
         self.retention_error.clone_from(&tiers.retention_error);
+        self.note_sharing(&tiers.sharing);
         let cut = cut::find(self.agent, &self.offline).await?;
         self.offline.clone_from(&cut.offline);
         // The restore of a topic may have ended during the uploads.
@@ -183,6 +187,18 @@ impl<'a> Leader<'a> {
         self.store_draft(&mut writer).await?;
         self.writer = Some(writer);
         Ok(completeness)
+    }
+
+    fn note_sharing(&mut self, sharing: &Sharing) {
+        match sharing {
+            Sharing::Unknown => {}
+            Sharing::Confirmed => self.sharing_error = None,
+            Sharing::Broken(error) => {
+                if self.sharing_error.replace(error.clone()).is_none() {
+                    tracing::warn!(error, "the nodes do not have the same store");
+                }
+            }
+        }
     }
 
     /// Also stores the draft of an earlier round.
@@ -342,6 +358,9 @@ impl<'a> Leader<'a> {
 
     fn update_tier_trust(&self, result: &RoundResult) {
         let trust = &self.maintenance.tier_trust;
+        if self.sharing_error.is_some() {
+            return trust.note_doubt();
+        }
         if let Err(error) = result {
             return trust.note_failed_round(error);
         }
@@ -359,8 +378,10 @@ impl<'a> Leader<'a> {
         });
         self.status.tier_check = self.maintenance.tier_trust.current();
         let mut status = self.status.clone();
-        status.maintenance_error = status
-            .maintenance_error
+        status.maintenance_error = self
+            .sharing_error
+            .clone()
+            .or(status.maintenance_error)
             .or_else(|| self.retention_error.clone());
         let announcement = Announcement {
             tiers: self

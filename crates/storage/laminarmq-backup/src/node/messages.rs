@@ -106,6 +106,9 @@ pub(super) struct Uploaded {
     /// Why the retention of a tier has failed.
     #[serde(default)]
     pub(super) retention_error: Option<String>,
+    /// Set for the upload of the tiers if the store responds to this node, but lacks the history or rejects it. `store_error` says which.
+    #[serde(default)]
+    pub(super) lacks_history: bool,
 }
 
 /// The leader sends it to all nodes after each round.

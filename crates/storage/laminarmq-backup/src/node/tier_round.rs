@@ -3,7 +3,7 @@
 use super::agent::Agent;
 use super::cut::Cut;
 use super::error::{RoundError, Shortfall};
-use super::messages::{Request, Upload};
+use super::messages::{Request, Upload, Uploaded};
 use super::round::await_upload;
 use super::writer::Writer;
 use crate::error::BackupError;
@@ -28,7 +28,44 @@ pub(super) struct TierUploads {
     current: BTreeSet<GroupId>,
     growing: BTreeSet<GroupId>,
     pub(super) retention_error: Option<String>,
+    pub(super) sharing: Sharing,
     shortfalls: BTreeMap<NodeId, Shortfall>,
+}
+
+/// Whether the nodes have the same store. Otherwise an eviction could leave the only copy on the disk of one node.
+#[derive(Default)]
+pub(super) enum Sharing {
+    /// This node has not read the history, or no other one has reached a store.
+    #[default]
+    Unknown,
+    /// Another node has read the history and none has failed to, or there is nothing to share.
+    Confirmed,
+    /// With the error for the operator.
+    Broken(String),
+}
+
+impl Sharing {
+    fn of(own_id: NodeId, results: &BTreeMap<NodeId, Result<Uploaded, Shortfall>>) -> Self {
+        let uploads = results
+            .iter()
+            .filter_map(|(node, result)| Some((*node, result.as_ref().ok()?)));
+        let (failures, readers): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            uploads.partition(|(_, uploaded)| uploaded.lacks_history);
+        // The round reports a store that this node cannot read.
+        if !readers.contains_key(&own_id) {
+            return Self::Unknown;
+        }
+        let first_error = failures
+            .into_iter()
+            .find_map(|(node, uploaded)| Some((node, uploaded.store_error.as_ref()?)));
+        match first_error {
+            Some((node, error)) => Self::Broken(format!(
+                "no tiered records are evicted, because node {node} cannot read them: {error}"
+            )),
+            None if readers.len() > 1 || results.len() == 1 => Self::Confirmed,
+            None => Self::Unknown,
+        }
+    }
 }
 
 /// The logs of a cut that keep their previous state in its point.
@@ -42,6 +79,7 @@ pub(super) struct Postponed {
 pub(super) async fn upload(agent: &Agent, writer: &Writer<'_>) -> TierUploads {
     let mut uploads = TierUploads::default();
     if agent.host.layout().tiers.is_empty() {
+        uploads.sharing = Sharing::Confirmed;
         return uploads;
     }
     let round = agent.host.random();
@@ -60,7 +98,9 @@ pub(super) async fn upload(agent: &Agent, writer: &Writer<'_>) -> TierUploads {
             .iter()
             .map(|node| await_upload(agent, *node, request, round)),
     ));
-    for (node, result) in nodes.iter().copied().zip(results.await) {
+    let results = BTreeMap::from_iter(nodes.iter().copied().zip(results.await));
+    uploads.sharing = Sharing::of(agent.host.id(), &results);
+    for (node, result) in results {
         let shortfall = result.map_or_else(Some, |uploaded| {
             uploads.current.extend(uploaded.current_tiers);
             uploads.growing.extend(uploaded.growing_tiers);
@@ -206,4 +246,38 @@ fn is_under_repair(known: &Tier, report: &LeaderReport) -> bool {
         .unwrap_or_default();
     let untiered = report.bounds.start.offset.max(tier_end)..report.bounds.end.offset;
     SecuredTier::of(known).repair_end(untiered).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::StoreError;
+
+    /// One letter for each node, beginning with this one: it reads the history, lacks it, or is down.
+    fn sharing(nodes: &str) -> Sharing {
+        let id = |number| NodeId::from_number(number).unwrap();
+        let results = (1..).map(id).zip(nodes.chars()).map(|(node, state)| {
+            let uploaded = Uploaded {
+                lacks_history: state == 'l',
+                store_error: (state == 'l').then(|| StoreError::Permanent("missing".to_owned())),
+                ..Uploaded::default()
+            };
+            let result = (state != 'd').then_some(uploaded);
+            (node, result.ok_or(Shortfall::NodeLost(node)))
+        });
+        Sharing::of(id(1), &results.collect())
+    }
+
+    #[test]
+    fn only_a_node_that_lacks_the_history_of_this_one_breaks_the_sharing() {
+        for nodes in ["r", "rrr", "rrd"] {
+            assert!(matches!(sharing(nodes), Sharing::Confirmed), "{nodes}");
+        }
+        for nodes in ["l", "lll", "drl", "rdd"] {
+            assert!(matches!(sharing(nodes), Sharing::Unknown), "{nodes}");
+        }
+        for nodes in ["rrl", "rdl"] {
+            assert!(matches!(sharing(nodes), Sharing::Broken(error) if error.contains("node 3")));
+        }
+    }
 }

@@ -39,14 +39,20 @@ impl TierTrust {
     }
 
     pub(super) fn note_failed_round(&self, error: &RoundError) {
-        let mut state = self.state();
         if error.doubts_store() {
-            state.check = TierCheck::Needed;
-            state.awaits_point = true;
-            state.doubts += 1;
-        } else if error.is_outage() && state.check == TierCheck::Pending {
+            return self.note_doubt();
+        }
+        let mut state = self.state();
+        if error.is_outage() && state.check == TierCheck::Pending {
             state.check = TierCheck::Postponed;
         }
+    }
+
+    pub(super) fn note_doubt(&self) {
+        let mut state = self.state();
+        state.check = TierCheck::Needed;
+        state.awaits_point = true;
+        state.doubts += 1;
     }
 
     pub(super) fn note_point(&self) {

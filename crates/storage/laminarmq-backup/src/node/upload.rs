@@ -62,10 +62,19 @@ async fn run(
     tiers: &mut TierWriters,
 ) -> Result<Uploaded, BackupError> {
     let history = agent.bucket.history(upload.history);
-    history.read(&history.id.label(), 0).await?;
+    let label = history.read(&history.id.label(), 0).await;
     if let Some(orders) = &upload.tiers {
-        return Ok(tier_upload::run(agent, &history, upload, orders, pace, tiers).await);
+        return match label {
+            Ok(_) => Ok(tier_upload::run(agent, &history, upload, orders, pace, tiers).await),
+            Err(error @ BackupError::Store(StoreError::Transient(_))) => Err(error),
+            Err(error) => Ok(Uploaded {
+                store_error: Some(StoreError::Permanent(explain(error))),
+                lacks_history: true,
+                ..Uploaded::default()
+            }),
+        };
     }
+    label?;
     setbacks.forget_deleted_logs();
     let uploader = Uploader {
         agent,
