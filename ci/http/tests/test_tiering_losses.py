@@ -456,24 +456,8 @@ def test_a_mirror_keeps_the_records_that_its_source_has_deleted(node, tmp_path_f
         assert read_values(node, TOPIC) == written
 
 
-@pytest.mark.long
-def test_a_new_key_is_rejected_while_an_emptied_mirror_waits(node, tmp_path_factory):
-    with cluster(tmp_path_factory.mktemp("source")) as [source]:
-        both = Pair(source, node, ["--topics", TOPIC])
-        source.create(TOPIC)
-        write(source, TOPIC, 8)
-        with both.running():
-            both.await_ends(TOPIC)
-    node.run("topic", "alter-config", TOPIC, "-c", "remote.storage.enable=true")
-    node.run("backup", "now")
-    node.kill()
-    lose_directory(node)
-    start_with_new_key(node, node.backup.key_file.read_text())
-    follow_advice(node, "cluster", "discard-lost")
-    eventually("the rejection", lambda: "waits for its tier" in node.run("backup", "restart", "--yes", status=1).stderr)
-
-
-def test_a_forced_promotion_during_the_wait_for_the_tier_drops_nothing(node, tmp_path_factory):
+def empty_a_tiered_mirror(node, tmp_path_factory):
+    """Returns the pair and the values. Both brokers are down then."""
     with cluster(tmp_path_factory.mktemp("source")) as [source]:
         both = Pair(source, node, ["--topics", TOPIC])
         source.create(TOPIC)
@@ -484,6 +468,19 @@ def test_a_forced_promotion_during_the_wait_for_the_tier_drops_nothing(node, tmp
     node.run("backup", "now")
     node.kill()
     lose_directory(node)
+    return both, written
+
+
+@pytest.mark.long
+def test_a_new_key_is_rejected_while_an_emptied_mirror_waits(node, tmp_path_factory):
+    empty_a_tiered_mirror(node, tmp_path_factory)
+    start_with_new_key(node, node.backup.key_file.read_text())
+    follow_advice(node, "cluster", "discard-lost")
+    eventually("the rejection", lambda: "waits for its tier" in node.run("backup", "restart", "--yes", status=1).stderr)
+
+
+def test_a_forced_promotion_during_the_wait_for_the_tier_drops_nothing(node, tmp_path_factory):
+    both, written = empty_a_tiered_mirror(node, tmp_path_factory)
     with without(node.backup.directory):
         follow_advice(node.start(), "cluster", "discard-lost")
         promotion = both.promote("--force")

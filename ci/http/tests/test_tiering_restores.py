@@ -344,6 +344,13 @@ def test_nodes_that_do_not_share_their_store_evict_nothing(tmp_path, monkeypatch
             node.stop()
             node.start().ready()
 
+    def check_all_records_are_local():
+        for _ in range(2):
+            writer.run("backup", "now", status=None)
+        eventually("the report", lambda: "same bucket" in writer.run("cluster", "health", status=None).stdout)
+        assert eventually("the status of the partition", lambda: evictable_bytes(writer, "orders")) == [0]
+        assert local_bytes(writer.directory / "data", "orders") > COUNT * RECORD_BYTES
+
     backup = Backup(tmp_path, url="s3://bucket/prefix")
     with faulty_s3() as shared, faulty_s3() as empty:
         use_s3(monkeypatch, shared.server_port)
@@ -361,11 +368,12 @@ def test_nodes_that_do_not_share_their_store_evict_nothing(tmp_path, monkeypatch
             texts = [secrets.token_hex(RECORD_BYTES // 2) for _ in range(COUNT)]
             for text in texts:
                 write(writer, path, text)
-            for _ in range(2):
-                writer.run("backup", "now", status=None)
-            eventually("the report", lambda: "same bucket" in writer.run("cluster", "health", status=None).stdout)
-            assert evictable_bytes(writer, "orders") == [0]
-            assert local_bytes(writer.directory / "data", "orders") > COUNT * RECORD_BYTES
+            check_all_records_are_local()
+            # The doubt is not stored.
+            writer.kill()
+            use_s3(monkeypatch, shared.server_port)
+            writer.start().ready()
+            check_all_records_are_local()
 
             restart_others(shared)
             eventually("a point", lambda: writer.run("backup", "now", status=None).returncode == 0)

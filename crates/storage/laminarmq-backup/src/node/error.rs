@@ -27,7 +27,8 @@ pub(super) enum RoundError {
     )]
     Vanished(u64),
     #[error(
-        "the new location of the backup lacks the object {0}, from which a tiered topic reads its old records; return to the previous location, or copy its whole prefix to the new one first; \
+        "the new location of the backup lacks the object {0}, from which a tiered topic reads its old records; \
+         return to the previous location, or copy its whole prefix to the new one first; \
          if that location is permanently lost, turn off tiering for the topics, which deletes their remote records"
     )]
     LacksTiers(String),

@@ -7,10 +7,12 @@ use crate::format::names::HistoryId;
 use crate::format::point::{Period, Summary};
 use crate::store::StoreError;
 use laminarmq_core::shard::backup::{Bounds, ShardRequest};
-use laminarmq_core::shard::tier::{SecuredTier, TierCheck};
+use laminarmq_core::shard::tier::{SecuredTier, TierCheck, TierReport};
 use laminarmq_replica::{GroupId, LogIndex, Offset};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+
+pub(super) type Reports = BTreeMap<GroupId, TierReport>;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {

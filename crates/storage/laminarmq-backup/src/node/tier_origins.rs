@@ -3,6 +3,7 @@
 use super::agent::Agent;
 use super::error::RestartError;
 use super::host::Layout;
+use super::messages::Reports;
 use super::tier_round::reports_of_leaders;
 use super::writer::newest_head;
 use crate::error::BackupError;
@@ -15,8 +16,6 @@ use laminarmq_core::shard::tier::TierReport;
 use laminarmq_replica::{GroupId, Tier};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-type Reports = BTreeMap<GroupId, TierReport>;
 
 /// Has an entry for each tiered partition for which the catalog has no tier. `None`: it has taken over no tier either.
 #[derive(Default)]

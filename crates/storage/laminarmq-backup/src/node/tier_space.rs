@@ -3,6 +3,7 @@
 
 use super::agent::{Agent, Heard};
 use super::host::{FreeSpace, Layout, until};
+use super::messages::Reports;
 use crate::limits::{CHECK_INTERVAL, TIER_DEMAND_CHECKS_MAX, TIER_DEMAND_PAUSE, TIER_IDLE_CHECKS};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -11,7 +12,7 @@ use laminarmq_core::shard::backup::ShardRequest;
 use laminarmq_core::shard::tier::{Eviction, TierReport};
 use laminarmq_replica::{GroupId, TierChange};
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 
 /// The oldest records are evicted while less than this part of the disk is free, and all below the next one.
@@ -19,8 +20,6 @@ const FREE_PART_MIN: u64 = 3;
 const FREE_PART_URGENT: u64 = 8;
 /// A point is due once the records that it would make evictable have this part of the space that is free or evictable.
 const PINNED_PART_MAX: u64 = 3;
-
-type Reports = BTreeMap<GroupId, TierReport>;
 
 pub async fn run_tiers(agent: &Agent) -> Infallible {
     let mut demand: Option<BoxFuture<'_, bool>> = None;
