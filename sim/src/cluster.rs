@@ -6,10 +6,10 @@ mod lifecycle;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use laminarmq_core::ids::NodeId;
 use laminarmq_replica::{
     DiskJob, Effects, LogIndex, Membership, MembershipAt, PeerMessage, ReplicaId, Role,
 };
+use laminarmq_types::ids::NodeId;
 
 use crate::checkers::Broken;
 use crate::clock::{Clock, Time};

@@ -6,12 +6,12 @@
 use std::collections::VecDeque;
 
 use laminarmq::{Rewrite, RewriteError, RewrittenSegment, SegmentRewrite};
-use laminarmq_core::shard::CompactableSegments;
 use laminarmq_kafka::batch::{BatchLimits, retain_records};
 use laminarmq_replica::Replica;
 use laminarmq_replica::compaction::{
     Backlog, CompactionPolicy, EmptyBatches, Pass, PassError, PassRules, Tombstones, merge_small,
 };
+use laminarmq_shard::CompactableSegments;
 
 use crate::checkers::Broken;
 use crate::cluster::{Cluster, Event};

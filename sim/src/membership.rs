@@ -7,12 +7,12 @@
 //! voters, no membership change is in progress, no disk is suspect, and no other replica is in doubt. More would be
 //! outside of the model.
 
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::shard::next_membership_change;
 use laminarmq_replica::{
     Flush, LogIndex, MemberStep, Membership, MembershipAt, MembershipChange, Offset, ReplicaId,
     Token, TrimTo,
 };
+use laminarmq_shard::next_membership_change;
+use laminarmq_types::ids::NodeId;
 
 use crate::checkers::Broken;
 use crate::cluster::{Cluster, Event};

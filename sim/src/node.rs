@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 use laminarmq::{RewrittenSegment, poll_ready};
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{LocalReplicas, StoredReplica};
 use laminarmq_kafka::batch::BatchHeader;
+use laminarmq_metadata::{LocalReplicas, StoredReplica};
 use laminarmq_replica::{
     DirectoryOrigin, Effects, EntryKind, Flush, GroupId, Jobs, MembershipAt, PersistDone,
     PersistJob, RaftStateFile, Replica, ReplicaConfig, ReplicaId,
 };
+use laminarmq_types::ids::NodeId;
 
 use crate::checkers::Plain;
 use crate::compaction::Compacting;

@@ -4,15 +4,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use laminarmq_core::balance::{BalanceSettings, Balancer, ClusterView};
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{
-    Command, CreateTopic, MetadataState, NodeCommand, NodeProfile, NodeState, TopicPartition,
-    spread,
-};
-use laminarmq_core::moves::{LeaderReport, MoveCommand, MoveStep};
 use laminarmq_kafka::Uuid;
+use laminarmq_metadata::balance::{BalanceSettings, Balancer, ClusterView};
+use laminarmq_metadata::{Command, CreateTopic, MetadataState, TopicPartition, spread};
 use laminarmq_replica::{GroupId, Membership, MembershipAt, Term};
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::moves::{LeaderReport, MoveCommand, MoveStep};
+use laminarmq_types::registry::{NodeCommand, NodeProfile, NodeState};
 
 use crate::checkers::Broken;
 use crate::nodes::{REST_SECONDS, Traffic, measure};
@@ -195,7 +193,7 @@ impl Cluster {
             let members =
                 Membership::of_voters(registry.voters.iter().map(|it| it.first_replica()));
             let view = ClusterView {
-                level: laminarmq_core::features::FeatureLevel::SUPPORTED,
+                level: laminarmq_types::features::FeatureLevel::SUPPORTED,
                 registry,
                 topics,
                 conditions: BTreeMap::new(),

@@ -1,11 +1,12 @@
 //! Checks during a run and at its end.
 
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::limits::NODE_TIMEOUT_TICKS;
-use laminarmq_core::metadata::{MetadataState, NodeState};
-use laminarmq_core::shard::PartitionStatus;
-use laminarmq_core::topics::is_internal;
+use laminarmq_metadata::MetadataState;
 use laminarmq_replica::{ELECTION_TICKS, GroupId, Membership, Replica, ReplicaId};
+use laminarmq_shard::PartitionStatus;
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
+use laminarmq_types::limits::NODE_TIMEOUT_TICKS;
+use laminarmq_types::registry::NodeState;
+use laminarmq_types::topic_names::is_internal;
 
 use super::topics::TOPIC;
 use super::world::{Changes, TICK_MICROS_MAX, World, number};

@@ -3,22 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use laminarmq_core::cluster::NodeLiveness;
-use laminarmq_core::groups::{Coordinator, CoordinatorConfig};
-use laminarmq_core::host::{self, LogEvent};
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::limits::TRANSACTIONAL_ID_RETENTION;
-use laminarmq_core::metadata::{
+use laminarmq_coordinator::groups::{Coordinator, CoordinatorConfig};
+use laminarmq_coordinator::transactions;
+use laminarmq_kafka::Uuid;
+use laminarmq_metadata::cluster::NodeLiveness;
+use laminarmq_metadata::host::{self, LogEvent};
+use laminarmq_metadata::topics::{DynamicConfigs, TopicDefaults, TopicSettings};
+use laminarmq_metadata::{
     Applied, Command, DeletedGroups, Leftover, LocalChange, LocalReplicas, MetadataMachine,
     OpenReplicas, Outcome, Reassignment, StoredReplica, Topic, TopicPartition, lacks_end,
     local_changes, tuning,
 };
-use laminarmq_core::queues::QueueBudget;
-use laminarmq_core::shard::{AssignedPartition, CacheLimits, Input, Readiness, Shard};
-use laminarmq_core::topics::{DynamicConfigs, TopicDefaults, TopicSettings};
-use laminarmq_core::transactions;
-use laminarmq_kafka::Uuid;
 use laminarmq_replica::{GroupId, GroupState, RaftStateFile, Replica, ReplicaConfig, ReplicaId};
+use laminarmq_shard::queues::QueueBudget;
+use laminarmq_shard::{AssignedPartition, CacheLimits, Input, Readiness, Shard};
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
+use laminarmq_types::limits::TRANSACTIONAL_ID_RETENTION;
 
 use super::checks::check_guards;
 use super::directory::PartitionDirectory;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use laminarmq_core::cluster::{AddressBook, DirectoryFacts, EpochState};
 use laminarmq_kafka::Uuid;
+use laminarmq_metadata::cluster::{AddressBook, DirectoryFacts, EpochState};
 use laminarmq_replica::{DirectoryOrigin, GroupId, ReplicaId};
 
 use super::promises::Promises;

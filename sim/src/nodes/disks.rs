@@ -4,9 +4,9 @@
 
 use std::sync::Arc;
 
-use laminarmq_core::cluster::{DiskState, SlowDisk};
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::shard::Input;
+use laminarmq_metadata::cluster::{DiskState, SlowDisk};
+use laminarmq_shard::Input;
+use laminarmq_types::ids::NodeId;
 
 use super::world::{Event, World};
 use crate::clock::Time;

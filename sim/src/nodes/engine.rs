@@ -3,18 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use laminarmq_core::balance::Balancer;
-use laminarmq_core::cluster::NodeLiveness;
-use laminarmq_core::envelope::Envelope;
-use laminarmq_core::groups::{self, Coordinator, Now};
-use laminarmq_core::host::{self, LogEvent, ProposalToken};
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::limits::HEARTBEAT_TICKS;
-use laminarmq_core::metadata::{Command, MetadataMachine, OpenReplicas};
-use laminarmq_core::shard::{Input, Output, QueueInput, Shard, ShardError, ShardTypeConfig};
-use laminarmq_core::wall_clock::Reading;
+use laminarmq_coordinator::groups::{self, Coordinator};
+use laminarmq_metadata::balance::Balancer;
+use laminarmq_metadata::cluster::NodeLiveness;
+use laminarmq_metadata::host::{self, LogEvent, ProposalToken};
+use laminarmq_metadata::wall_clock::Reading;
+use laminarmq_metadata::{Command, MetadataMachine, OpenReplicas};
 use laminarmq_replica::journal::Journal;
 use laminarmq_replica::{FetchPlan, GroupId, LogIndex, PersistJob, RaftStateFile, TrimTo};
+use laminarmq_shard::envelope::Envelope;
+use laminarmq_shard::{Input, Output, QueueInput, Shard, ShardTypeConfig};
+use laminarmq_types::ShardError;
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
+use laminarmq_types::limits::HEARTBEAT_TICKS;
+use laminarmq_types::time::Now;
 use tokio::sync::oneshot::Sender;
 
 use super::backups::{Compaction, Process};
@@ -31,7 +33,7 @@ use crate::checkers::Broken;
 use crate::disk::Disk;
 use crate::network::describe;
 use crate::scenario::Canary;
-use laminarmq_core::transactions;
+use laminarmq_coordinator::transactions;
 
 /// Ticks between two checks of retention, and between two attempts to register.
 const SECOND_TICKS: u64 = 10;

@@ -2,10 +2,10 @@
 
 use std::mem::replace;
 
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::limits::GROUP_EXPIRY_INTERVAL;
-use laminarmq_core::time::millis;
 use laminarmq_replica::DirectoryOrigin;
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::limits::GROUP_EXPIRY_INTERVAL;
+use laminarmq_types::time::millis;
 
 use super::directory::Directory;
 use super::world::{Changes, DAY_MS, Event, START_MS, World, number};

@@ -5,12 +5,12 @@ use std::io;
 use std::time::Duration;
 
 use laminarmq::WriteBehind;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::shard::Input;
 use laminarmq_replica::journal::{
     Checkpoint, Journal, JournalContents, JournalLimits, PieceLimits, Replayed,
 };
 use laminarmq_replica::{GroupId, PersistStep, RaftStateFile, StateWriteError};
+use laminarmq_shard::Input;
+use laminarmq_types::ids::NodeId;
 
 use super::world::{Event, Local, World};
 use crate::checkers::Broken;

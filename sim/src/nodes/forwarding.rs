@@ -1,9 +1,9 @@
 //! Carries requests to the leader of a partition, and their responses. The network delays, loses and repeats both.
 
 use bytes::Bytes;
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::shard::Input;
 use laminarmq_replica::{GroupId, LogIndex};
+use laminarmq_shard::Input;
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 
 use super::engine::Requester;
 use super::transactions::Message;

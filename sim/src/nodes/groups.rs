@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use laminarmq_core::groups::{
+use laminarmq_coordinator::groups::{
     Answer, Commit, GroupError, Join, MemberRef, NewOffset, OffsetKey, Request, Sync,
 };
-use laminarmq_core::topics::GROUPS_TOPIC;
 use laminarmq_kafka::Uuid;
+use laminarmq_types::topic_names::GROUPS_TOPIC;
 
 use super::engine::GroupReply;
 use super::world::{Event, World};

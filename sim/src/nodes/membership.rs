@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use laminarmq_core::balance::{BalanceSettings, Balancer, ClusterView, Condition};
-use laminarmq_core::features::Feature;
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::metadata::{Command, NodeProfile, Registry};
+use laminarmq_metadata::Command;
+use laminarmq_metadata::balance::{BalanceSettings, Balancer, ClusterView, Condition};
+use laminarmq_types::features::Feature;
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
+use laminarmq_types::registry::{NodeProfile, Registry};
 
 use super::engine::{Engine, Requester};
 use super::world::{Changes, World};

@@ -1,4 +1,4 @@
-//! Whole nodes. Shards, the metadata, group coordinators, and the decisions at a start are those of `laminarmq-core`; this module
+//! Whole nodes. Shards, the metadata, group coordinators, and the decisions at a start are the product's own; this module
 //! moves messages, bytes and time, as the broker does.
 //!
 //! Raft messages, heartbeats and requests to the leader of a partition pass the faulty network. Other requests between nodes take no

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use laminarmq_core::cluster::AddressBook;
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::metadata::{Command, NodeCommand, NodeState, Registry, plan_node_state};
-use laminarmq_core::moves::{MoveCommand, MoveStep, Placement};
+use laminarmq_metadata::cluster::AddressBook;
+use laminarmq_metadata::{Command, plan_node_state};
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
+use laminarmq_types::moves::{MoveCommand, MoveStep, Placement};
+use laminarmq_types::registry::{NodeCommand, NodeState, Registry};
 
 use super::directory::Directory;
 use super::world::{Changes, Event, Node, World, number};

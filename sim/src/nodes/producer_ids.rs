@@ -3,9 +3,10 @@
 use super::engine::Requester;
 use super::world::World;
 use crate::checkers::Broken;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::restore::{ORIGIN_MS, ProducerIdAllocator};
+use laminarmq_metadata::producer_ids::ProducerIdAllocator;
 use laminarmq_replica::LogIndex;
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::restore::ORIGIN_MS;
 use std::collections::BTreeMap;
 use std::ops::Range;
 

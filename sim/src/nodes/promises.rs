@@ -2,8 +2,8 @@
 //! replicas would hide most such faults from clients.
 
 use laminarmq::{Log, poll_ready};
-use laminarmq_core::ids::NodeId;
 use laminarmq_replica::GroupId;
+use laminarmq_types::ids::NodeId;
 
 use super::world::World;
 use crate::checkers::Broken;

@@ -10,12 +10,12 @@ use super::world::{Event, World};
 use crate::checkers::Broken;
 use crate::clock::Time;
 use crate::disk::Disk;
-use laminarmq_core::groups::{Answer, Commit, NewOffset, OffsetKey, Request};
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::restore::{ORIGIN_MS, term_after};
-use laminarmq_core::topics::GROUPS_TOPIC;
+use laminarmq_coordinator::groups::{Answer, Commit, NewOffset, OffsetKey, Request};
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::{GroupId, GroupState, RaftStateFile};
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::restore::{ORIGIN_MS, term_after};
+use laminarmq_types::topic_names::GROUPS_TOPIC;
 use std::collections::BTreeMap;
 
 /// A group that keeps up with the first partition of the outputs until the first restore.

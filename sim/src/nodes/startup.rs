@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use laminarmq_core::cluster::{
+use laminarmq_metadata::cluster::{
     Bootstrap, BootstrapStep, DirectoryFacts, DirectoryIds, Replies, Round, read_answer,
 };
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::replace_node;
+use laminarmq_metadata::replace_node;
 use laminarmq_replica::{DirectoryOrigin, EpochReply};
+use laminarmq_types::ids::NodeId;
 
 use super::engine::Requester;
 use super::world::{Event, Local, World};

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use laminarmq_core::features::FeatureLevel;
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::metadata::{Command, CreatePolicy, NewTopic, plan_create};
-use laminarmq_core::shard::{Ack, Append, Appended, Input, Read, ReadFrom};
-use laminarmq_core::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, TopicDefaults, is_internal};
 use laminarmq_kafka::Uuid;
 use laminarmq_kafka::batch::Compression;
+use laminarmq_metadata::topics::TopicDefaults;
+use laminarmq_metadata::{Command, CreatePolicy, NewTopic, plan_create};
 use laminarmq_replica::{FetchPlan, FetchQuery, GroupId, Isolation, Offset, TrimTo};
+use laminarmq_shard::{Ack, Append, Appended, Input, Read, ReadFrom};
+use laminarmq_types::features::FeatureLevel;
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
+use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 
 use super::backups::KEYS;
 use super::engine::{AppendCall, ReadCall};

@@ -1,8 +1,8 @@
 //! Counts the messages of whole nodes without faults and clients.
 
-use laminarmq_core::ids::METADATA_GROUP;
-use laminarmq_core::metadata::Command;
-use laminarmq_core::moves::{MoveCommand, MoveStep, Placement};
+use laminarmq_metadata::Command;
+use laminarmq_types::ids::METADATA_GROUP;
+use laminarmq_types::moves::{MoveCommand, MoveStep, Placement};
 
 use super::topics::TOPIC;
 use super::world::{Changes, Event, World};

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use laminarmq::PrefixRemoval;
-use laminarmq_core::cluster::{AddressBook, Bootstrap, DirectoryIds};
-use laminarmq_core::envelope::Envelope;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::queues::ReadJob;
-use laminarmq_core::shard::Input;
-use laminarmq_core::wall_clock::{Reading, WallClock};
+use laminarmq_metadata::cluster::{AddressBook, Bootstrap, DirectoryIds};
+use laminarmq_metadata::wall_clock::{Reading, WallClock};
 use laminarmq_replica::journal::Checkpoint;
 use laminarmq_replica::{DiskJob, GroupId, MembershipAt};
+use laminarmq_shard::Input;
+use laminarmq_shard::envelope::Envelope;
+use laminarmq_shard::queues::ReadJob;
+use laminarmq_types::ids::NodeId;
 
 use super::backups::{Agents, BackupEvent, Backups, Tiers};
 use super::consumers::{self, Consumers};

@@ -1,9 +1,9 @@
 //! What shards and coordinators want of the leaders of other partitions. A task takes it there, so that they never wait.
 
 use laminarmq_broker_node::limits::TRANSACTION_ERRANDS_MAX;
-use laminarmq_core::participant::Inquiry;
-use laminarmq_core::transactions::MarkerOrder;
+use laminarmq_coordinator::transactions::MarkerOrder;
 use laminarmq_replica::GroupId;
+use laminarmq_types::participant::Inquiry;
 use tokio::sync::mpsc;
 
 #[derive(Debug)]

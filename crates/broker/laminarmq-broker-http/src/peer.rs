@@ -1,8 +1,8 @@
 //! A connection to the HTTP port, and its share of the limits.
 
 use laminarmq_broker_node::net::{Activity, Admission, Place};
-use laminarmq_core::access::Principal;
 use laminarmq_security::tls::ClientCertificate;
+use laminarmq_types::access::Principal;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};

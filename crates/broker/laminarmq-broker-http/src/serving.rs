@@ -12,13 +12,13 @@ use laminarmq_broker_node::disk::space::SpaceNumbers;
 use laminarmq_broker_node::limits::GROUP_METRICS_WAIT_MAX;
 use laminarmq_broker_node::metrics::exposition::{Exposition, Kind, Labels};
 use laminarmq_broker_node::metrics::{Reporter, groups, partitions, peers};
-use laminarmq_broker_services::metadata;
 use laminarmq_broker_services::monitoring::Behind;
 use laminarmq_broker_services::monitoring::resources::taken;
-use laminarmq_broker_services::{NodeContext, RequestContext, mirrors};
-use laminarmq_broker_services::{backup, queues, tiering};
-use laminarmq_core::cluster::DiskState;
-use laminarmq_core::groups::GroupLag;
+use laminarmq_broker_services::{
+    NodeContext, RequestContext, backup, metadata, mirrors, queues, tiering,
+};
+use laminarmq_coordinator::groups::GroupLag;
+use laminarmq_metadata::cluster::DiskState;
 use std::sync::Arc;
 use tokio::time::timeout;
 

@@ -3,12 +3,14 @@
 use super::RecoveredPartition;
 use super::candidate::Candidate;
 use super::error::RecoverError;
-use laminarmq_core::features::Feature;
-use laminarmq_core::groups::{self, EndOffsets, Gaps, LoweredOffset, OffsetKey, RecoveredGroups};
-use laminarmq_core::metadata::NewMetadata;
-use laminarmq_core::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
-use laminarmq_core::transactions;
+use laminarmq_coordinator::groups::{
+    self, EndOffsets, Gaps, LoweredOffset, OffsetKey, RecoveredGroups,
+};
+use laminarmq_coordinator::transactions;
+use laminarmq_metadata::NewMetadata;
 use laminarmq_replica::FinalEntry;
+use laminarmq_types::features::Feature;
+use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 use std::collections::BTreeMap;
 
 /// Returns the commands to append to each log, and notes the lowered offsets at their partitions. `gaps` is set for a point of a backup.

@@ -4,7 +4,7 @@ use super::RecoverError;
 use laminarmq_broker_node::disk::attachments;
 use laminarmq_broker_node::disk::authority_files::AuthorityFiles;
 use laminarmq_broker_node::disk::data_dir::{Secured, StoppedDir};
-use laminarmq_core::metadata::{SecurityState, StoredAuthority};
+use laminarmq_metadata::{SecurityState, StoredAuthority};
 use laminarmq_security::Secret;
 use std::collections::BTreeMap;
 use std::fs::{self, Permissions};

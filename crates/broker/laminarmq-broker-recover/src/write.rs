@@ -10,18 +10,17 @@ use laminarmq_broker_node::disk::authority_files::AuthorityFiles;
 use laminarmq_broker_node::disk::data_dir::{
     Meta, Owner, PartitionMeta, PartitionName, UnfinishedDir,
 };
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::metadata::TopicPartition;
 use laminarmq_kafka::batch::NO_TIMESTAMP;
+use laminarmq_metadata::TopicPartition;
 use laminarmq_replica::{
     EntryKind, GroupState, LogIndex, LogStart, Membership, MembershipAt, Offset, RaftStateFile,
     ReplicaId, StateDir,
 };
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::{fs, io};
 
 /// Free space that must remain on the disk, in bytes.
 pub(super) const SPACE_LEFT: u64 = 64 << 20;

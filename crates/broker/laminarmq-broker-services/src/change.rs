@@ -1,7 +1,7 @@
 //! What all changes of the metadata have in common: a limit on their size, and on the time that the caller waits.
 
 use laminarmq_broker_node::limits::TOPICS_PER_CHANGE_MAX;
-use laminarmq_core::shard::ShardError;
+use laminarmq_types::ShardError;
 use std::time::Duration;
 use tokio::time::timeout;
 

@@ -12,7 +12,7 @@ use laminarmq_broker_node::cluster::{Cluster, Rpc};
 use laminarmq_broker_node::disk::data_dir::DataDir;
 use laminarmq_broker_node::disk::timekeeping::{Timekeeper, read};
 use laminarmq_broker_node::limits::{CLOCK_ASK_WAIT_MAX, CLOCK_CHECK_INTERVAL, CLOCK_SAVE_EVERY};
-use laminarmq_core::wall_clock::Reading;
+use laminarmq_metadata::wall_clock::Reading;
 use laminarmq_replica::wire::{Cursor, Decode};
 use std::sync::Arc;
 use std::time::Duration;

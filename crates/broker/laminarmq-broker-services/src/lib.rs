@@ -42,5 +42,5 @@ pub mod transactions;
 pub use change::ChangeError;
 pub use context::{Caller, Clients, Disk, NodeContext, Origin, RequestBudgets, RequestContext};
 pub use control::respond as respond_to_control;
-pub use laminarmq_core::access::Principal;
+pub use laminarmq_types::access::Principal;
 pub use topic_ref::TopicRef;

@@ -16,14 +16,14 @@ use laminarmq_broker_node::disk::data_dir::RestoreStep;
 use laminarmq_broker_node::limits::{
     PARTITIONS_MAX, PEER_CALL_BYTES_MAX, PROPOSE_WAIT_MAX, RECONCILE_WAIT_MAX,
 };
-use laminarmq_core::features::Feature;
-use laminarmq_core::groups::{Answer, EndOffsets, OffsetKey};
-use laminarmq_core::shard::ShardError;
-use laminarmq_core::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
-use laminarmq_core::transactions::Response;
+use laminarmq_coordinator::groups::{Answer, EndOffsets, OffsetKey};
+use laminarmq_coordinator::transactions::Response;
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::GroupId;
 use laminarmq_replica::wire::{Cursor, Decode};
+use laminarmq_types::ShardError;
+use laminarmq_types::features::Feature;
+use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -6,12 +6,12 @@
 use crate::partitions::PartitionService;
 use crate::{NodeContext, RequestContext};
 use laminarmq_broker_node::limits::URGENT_RETENTION_CHECK;
-use laminarmq_core::metadata::{Image, TopicImage};
-use laminarmq_core::shard::Scarcity;
-use laminarmq_core::shard::tier::LocalRetention;
-use laminarmq_core::space::DiskSpace;
-use laminarmq_core::time::millis;
+use laminarmq_metadata::{Image, TopicImage};
 use laminarmq_replica::GroupId;
+use laminarmq_shard::Scarcity;
+use laminarmq_shard::space::DiskSpace;
+use laminarmq_types::tiering::LocalRetention;
+use laminarmq_types::time::millis;
 use std::sync::Arc;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 

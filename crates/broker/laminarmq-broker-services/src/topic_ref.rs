@@ -1,7 +1,7 @@
 //! How a request names a topic.
 
-use laminarmq_core::metadata::Image;
 use laminarmq_kafka::Uuid;
+use laminarmq_metadata::Image;
 
 /// An id tells a topic from a deleted one with the same name. ACLs always apply to the name.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -12,7 +12,7 @@ use laminarmq_broker_node::disk::data_dir::DataDir;
 use laminarmq_broker_node::limits::FAILED_SYNC_MARK_WAIT_MAX;
 use laminarmq_broker_node::net::LocalName;
 use laminarmq_broker_services::configs::retention;
-use laminarmq_core::metadata::Image;
+use laminarmq_metadata::Image;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;

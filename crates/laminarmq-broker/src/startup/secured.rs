@@ -8,9 +8,9 @@ use laminarmq_broker_node::config::{
 };
 use laminarmq_broker_node::disk::data_dir::{DataDir, DataDirError, FirstStart, Secured};
 use laminarmq_broker_services::NodeContext;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::Image;
+use laminarmq_metadata::Image;
 use laminarmq_security::Secret;
+use laminarmq_types::ids::NodeId;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;

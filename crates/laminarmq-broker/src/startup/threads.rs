@@ -19,17 +19,17 @@ use laminarmq_broker_node::base::supervisor::{Work, spawn_thread};
 use laminarmq_broker_node::cluster::Cluster;
 use laminarmq_broker_node::config::{BrokerConfig, HostPort, Memory};
 use laminarmq_broker_node::disk::data_dir::{DataDir, FileWatch, JournalDir};
-use laminarmq_broker_node::limits::journal;
 use laminarmq_broker_node::limits::{
-    APPLIED_QUEUE_LEN, FILES_TEND_EVERY, GROUP_EVENTS_LEN, MAILBOX_LEN, SHARDS_MAX,
+    APPLIED_QUEUE_LEN, FILES_TEND_EVERY, GROUP_EVENTS_LEN, MAILBOX_LEN, SHARDS_MAX, journal,
 };
 use laminarmq_broker_node::metrics::Metrics;
 use laminarmq_broker_services::queues::Queues;
-use laminarmq_core::host::LogEvent;
-use laminarmq_core::metadata::{CreatePolicy, Image, MetadataState, Registry};
-use laminarmq_core::queues::QueueBudget;
-use laminarmq_core::shard::Input;
+use laminarmq_metadata::host::LogEvent;
+use laminarmq_metadata::{CreatePolicy, Image, MetadataState};
 use laminarmq_replica::{RaftStateFile, StateDir};
+use laminarmq_shard::Input;
+use laminarmq_shard::queues::QueueBudget;
+use laminarmq_types::registry::Registry;
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;

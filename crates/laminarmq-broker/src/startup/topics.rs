@@ -8,9 +8,9 @@ use laminarmq_broker_node::limits::{
     INITIAL_TOPIC_RETRY_WAIT, INITIAL_TOPIC_WAIT_MAX, PROPOSE_RETRY_WAIT,
 };
 use laminarmq_broker_services::NodeContext;
-use laminarmq_core::metadata::CreateError;
-use laminarmq_core::shard::ShardError;
-use laminarmq_core::topics::SettingError;
+use laminarmq_metadata::CreateError;
+use laminarmq_metadata::topics::SettingError;
+use laminarmq_types::ShardError;
 use std::sync::Arc;
 
 /// It comes before the first client. A full disk does not stop the start, because only a running broker can delete records.

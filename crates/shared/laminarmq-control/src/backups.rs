@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-pub use laminarmq_core::topics::settings::EXPIRY_SUSPENDED;
+pub use laminarmq_types::retention::EXPIRY_SUSPENDED;
 
 /// Any node serves them.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -1,8 +1,8 @@
 //! The requests of `laminarmq mirror` to its target. [`MirrorRequest::List`] needs Describe on the cluster, and the others Alter.
 
-use laminarmq_core::features::Feature;
-pub use laminarmq_core::mirrors::{Direction, Freshness, MirrorSource, Phase};
-pub use laminarmq_core::topics::SCHEMAS_TOPIC;
+use laminarmq_types::features::Feature;
+pub use laminarmq_types::mirrors::{Direction, Freshness, MirrorSource, Phase};
+pub use laminarmq_types::topic_names::SCHEMAS_TOPIC;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -255,5 +255,5 @@ impl MirrorView {
 
 /// The offset with which a partition continues after a forced promotion. Its source had `known_end` at `known_ms`.
 pub fn offset_after_lost_source(known_end: i64, known_ms: i64, now_ms: i64) -> i64 {
-    known_end.saturating_add_unsigned(laminarmq_core::restore::skipped_offsets(known_ms, now_ms))
+    known_end.saturating_add_unsigned(laminarmq_types::restore::skipped_offsets(known_ms, now_ms))
 }

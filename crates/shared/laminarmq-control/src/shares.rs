@@ -4,7 +4,7 @@
 use crate::queues::{
     Job, JobAction, JobRefusal, JobReport, Outcome, PartitionProgress, QueueError,
 };
-pub use laminarmq_core::queues::Position;
+pub use laminarmq_types::queues::Position;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

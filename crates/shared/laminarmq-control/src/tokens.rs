@@ -1,7 +1,7 @@
 //! Requests about join tokens and the keys of nodes.
 
-use laminarmq_core::ids::NodeId;
-pub use laminarmq_core::metadata::PublicKey;
+pub use laminarmq_types::access::PublicKey;
+use laminarmq_types::ids::NodeId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;

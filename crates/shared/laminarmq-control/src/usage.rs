@@ -1,7 +1,7 @@
 //! Asks a node for the sizes and rates of what it leads and coordinates. Nodes know it from feature level 11.
 
-use laminarmq_core::features::Feature;
-pub use laminarmq_core::groups::read_position;
+use laminarmq_types::features::Feature;
+pub use laminarmq_types::lag::read_position;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -8,13 +8,14 @@ use futures_util::future::join4;
 use laminarmq_backup::{
     Agent, BackupError, Bucket, Config, run_holds, run_leader, run_tiers, run_uploads,
 };
-use laminarmq_core::features::Feature;
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::metadata::Command;
-use laminarmq_core::shard::Input;
-use laminarmq_core::shard::backup::{BackupInput, ShardRequest};
-use laminarmq_core::time::millis;
+use laminarmq_metadata::Command;
 use laminarmq_replica::{GroupId, LogIndex};
+use laminarmq_shard::Input;
+use laminarmq_shard::backup::BackupInput;
+use laminarmq_types::backup::ShardRequest;
+use laminarmq_types::features::Feature;
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
+use laminarmq_types::time::millis;
 use tokio::sync::oneshot::Sender;
 
 use super::BackupEvent;

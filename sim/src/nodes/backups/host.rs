@@ -13,12 +13,16 @@ use laminarmq_backup::{
     AttachedFiles, AttachmentError, Creation, FreeSpace, Host, Layout, Listed, StableBatches,
     Store, StoreError,
 };
-use laminarmq_core::host::Now;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{BackupClaims, BackupCommand, Topic};
-use laminarmq_core::shard::backup::{BackupInput, Export, Exported, ShardAnswer, ShardRequest};
-use laminarmq_core::shard::{Input, Read, ReadFrom, ShardError};
+use laminarmq_metadata::Topic;
 use laminarmq_replica::{FetchPlan, FetchQuery, GroupId, Isolation, Offset};
+use laminarmq_shard::backup::BackupInput;
+use laminarmq_shard::{Input, Read, ReadFrom};
+use laminarmq_types::ShardError;
+use laminarmq_types::backup::{
+    BackupClaims, BackupCommand, Export, Exported, ShardAnswer, ShardRequest,
+};
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::time::Now;
 use tokio::sync::oneshot::{self, Sender};
 
 use super::store::{Operation, Response, slice};
@@ -205,8 +209,7 @@ impl Host for SimulatedHost {
         for topic in &view.topics {
             let mut settings = settings_of(topic);
             settings.is_expiry_suspended |= view.suspends_expiry;
-            layout.include(topic);
-            layout.tier(topic, &settings);
+            layout.add(topic.layout(&settings));
         }
         layout
     }

@@ -4,13 +4,14 @@
 //! The producer is not idempotent, because compaction makes fillers of such batches only in longer logs.
 
 use laminarmq::RewrittenSegment;
-use laminarmq_core::groups::{Answer, Commit, NewOffset, OffsetKey, Request};
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::shard::{Ack, Append, Input, ShardError};
-use laminarmq_core::topics::GROUPS_TOPIC;
+use laminarmq_coordinator::groups::{Answer, Commit, NewOffset, OffsetKey, Request};
 use laminarmq_kafka::Uuid;
 use laminarmq_kafka::batch::Compression;
 use laminarmq_replica::GroupId;
+use laminarmq_shard::{Ack, Append, Input};
+use laminarmq_types::ShardError;
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::topic_names::GROUPS_TOPIC;
 use tokio::sync::oneshot;
 
 use super::BackupEvent;

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use laminarmq_backup::{Bucket, HistoryId, Point};
-use laminarmq_core::time::millis;
-use laminarmq_core::topics::is_internal;
 use laminarmq_replica::GroupId;
+use laminarmq_types::time::millis;
+use laminarmq_types::topic_names::is_internal;
 
 use super::checker::{Contents, check_keys};
 use super::coverage::Coverage;

@@ -5,16 +5,16 @@ use std::error::Error;
 
 use laminarmq::{Append, Log, LogOptions, poll_ready};
 use laminarmq_backup::{BackupError, Catalog, Download, Entry, History, HistoryId, Point};
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::metadata::{LocalReplicas, RecoveredMetadata};
-use laminarmq_core::restore::{ORIGIN_MS, term_after};
-use laminarmq_core::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
-use laminarmq_core::{groups, transactions};
+use laminarmq_coordinator::{groups, transactions};
 use laminarmq_kafka::Uuid;
 use laminarmq_kafka::batch::NO_TIMESTAMP;
+use laminarmq_metadata::{LocalReplicas, RecoveredMetadata};
 use laminarmq_replica::{
     EntryKind, FLAG_ROLL, GroupId, GroupState, LogIndex, LogStart, Membership, RaftStateFile, Term,
 };
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
+use laminarmq_types::restore::{ORIGIN_MS, term_after};
+use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 
 use crate::corruption::Marks;
 use crate::nodes::directory::{Directory, PartitionDirectory};

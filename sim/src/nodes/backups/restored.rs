@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use laminarmq_backup::{Catalog, HistoryId};
-use laminarmq_core::groups::{Answer, Request};
-use laminarmq_core::host::Output;
-use laminarmq_core::topics::is_internal;
+use laminarmq_coordinator::groups::{Answer, Request};
+use laminarmq_metadata::host::Output;
 use laminarmq_replica::outcomes::{Change, DueJob, Ledger, Note, Update};
 use laminarmq_replica::{LogIndex, Replica};
+use laminarmq_types::topic_names::is_internal;
 
 use super::checker::{Contents, Partition, Unfinished};
 use super::keys::{KEYS, READER};

@@ -1,8 +1,8 @@
 //! The topics that a node knows, for its coordinator.
 
-use laminarmq_core::groups::{Catalog, GroupTiming, OffsetKey, TopicShape};
-use laminarmq_core::metadata::{MetadataState, Topic};
+use laminarmq_coordinator::groups::{Catalog, GroupTiming, OffsetKey, TopicShape};
 use laminarmq_kafka::Uuid;
+use laminarmq_metadata::{MetadataState, Topic};
 use std::sync::Arc;
 use std::time::Duration;
 

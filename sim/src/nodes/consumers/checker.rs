@@ -1,6 +1,6 @@
 //! Checks a group by what its members have received, without the state of its coordinator.
 
-use laminarmq_core::groups::{Answer, Catalog, OffsetKey, Partitions, Request};
+use laminarmq_coordinator::groups::{Answer, Catalog, OffsetKey, Partitions, Request};
 use std::collections::BTreeMap;
 
 use super::ConsumerCall;

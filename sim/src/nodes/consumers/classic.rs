@@ -1,7 +1,7 @@
 //! A member with the classic protocol. It reads only the checked topic.
 
 use bytes::{Buf, BufMut, Bytes};
-use laminarmq_core::groups::{Join, Joined, OffsetKey, Partitions, Request, Sync};
+use laminarmq_coordinator::groups::{Join, Joined, OffsetKey, Partitions, Request, Sync};
 
 use super::member::{Member, Protocol, REBALANCE_MILLIS, SESSION_MILLIS};
 use crate::nodes::topics::TOPIC;

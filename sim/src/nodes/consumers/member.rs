@@ -1,6 +1,6 @@
 //! The process of a member. It behaves as Kafka's clients do: one request at a time, and a full heartbeat after any failure.
 
-use laminarmq_core::groups::{
+use laminarmq_coordinator::groups::{
     Answer, Assignor, Commit, ConsumerHeartbeat, GroupError, MemberRef, Membership, NewOffset,
     Partitions, Request,
 };

@@ -6,10 +6,10 @@ mod checker;
 mod classic;
 mod member;
 
-use laminarmq_core::groups::{Answer, Coordinator, GroupStateName, GroupType, Request};
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::topics::GROUPS_TOPIC;
+use laminarmq_coordinator::groups::{Answer, Coordinator, GroupStateName, GroupType, Request};
 use laminarmq_replica::GroupId;
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::topic_names::GROUPS_TOPIC;
 use std::sync::Arc;
 
 use self::catalog::Topics;

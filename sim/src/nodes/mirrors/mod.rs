@@ -6,11 +6,11 @@
 mod checker;
 
 use bytes::Bytes;
-use laminarmq_core::mirrors::Freshness;
-use laminarmq_core::shard::{Ack, Append, Appended, Input};
 use laminarmq_kafka::batch::{BatchLimits, Compression};
 use laminarmq_replica::import::{Import, ImportPosition, ImportStep, MirrorMark, MirrorStep};
 use laminarmq_replica::{GroupId, Offset, TrimTo};
+use laminarmq_shard::{Ack, Append, Appended, Input};
+use laminarmq_types::mirrors::Freshness;
 
 use super::engine::AppendCall;
 use super::world::{Event, World, number};

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use laminarmq::poll_ready;
-use laminarmq_core::queues::{Kind, Progress};
 use laminarmq_replica::{GroupId, LogIndex, Offset, Replica};
+use laminarmq_shard::queues::Progress;
+use laminarmq_types::queues::Kind;
 
 use super::checker::Content;
 use super::{QueueClients, SharePartition};

@@ -4,15 +4,15 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::queues::{
-    Answer, Holder, Jobs, Kind, Policy, Progress, QueueRequest, QueueTime, Request, Run, ids,
-};
-use laminarmq_core::shard::{Ack, Append, Appended, Input, QueueInput, QueueOutput, ShardError};
-use laminarmq_core::time::millis;
 use laminarmq_kafka::batch::{CheckedBatch, Record};
 use laminarmq_replica::outcomes::{BatchIds, IdHash};
 use laminarmq_replica::{FetchPlan, GroupId};
+use laminarmq_shard::queues::{Answer, Holder, Jobs, Progress, QueueRequest, QueueTime, Request};
+use laminarmq_shard::{Ack, Append, Appended, Input, QueueInput, QueueOutput};
+use laminarmq_types::ShardError;
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::queues::{Kind, Policy, Run, ids};
+use laminarmq_types::time::millis;
 
 use super::QueueEvent;
 use super::checker::{Content, Exchange};

@@ -13,7 +13,8 @@ mod setup;
 mod skews;
 mod workers;
 
-use laminarmq_core::queues::{Policy, Progress, QueueLimits};
+use laminarmq_shard::queues::{Progress, QueueLimits};
+use laminarmq_types::queues::Policy;
 
 use self::checker::Checker;
 pub(super) use self::host::{QueueAppend, QueueCall};

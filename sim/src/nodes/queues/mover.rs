@@ -1,11 +1,10 @@
 //! Moves dead letters as the broker does: a leader lists its failed jobs, appends the product's batches of letters, and archives the
 //! jobs once those are acknowledged. Its process may end between any two of these steps.
 
-use laminarmq_core::queues::{
-    Amount, JobState, Jobs, Listing, Request, dead_letter, letter_batches,
-};
 use laminarmq_kafka::batch::{BatchLimits, batches, validate};
 use laminarmq_replica::Offset;
+use laminarmq_shard::queues::{Amount, Jobs, Listing, Request, letter_batches};
+use laminarmq_types::queues::{JobState, dead_letter};
 
 use super::checker::Content;
 use super::host::{Caller, Sender, Target};

@@ -1,9 +1,10 @@
 //! An operator who purges, pauses and redrives queues, cancels jobs and transfers leaderships. The operator also
 //! starts, resets and deletes a further group on their partitions.
 
-use laminarmq_core::queues::{JobAction, Kind, Policy, Position, Request};
-use laminarmq_core::shard::Input;
 use laminarmq_replica::Offset;
+use laminarmq_shard::Input;
+use laminarmq_shard::queues::Request;
+use laminarmq_types::queues::{JobAction, Kind, Policy, Position};
 
 use super::QueueEvent;
 use super::host::{Caller, Target};

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use laminarmq_core::queues::redrive::{Home, Round};
-use laminarmq_core::queues::{
-    Acknowledgement, Acquire, AcquireMode, Amount, Atomicity, Hold, Holder, Jobs, Outcome, Request,
-};
 use laminarmq_kafka::batch::{BatchLimits, validate};
 use laminarmq_replica::Offset;
+use laminarmq_shard::queues::{
+    Acknowledgement, Acquire, AcquireMode, Amount, Atomicity, Hold, Holder, Jobs, Request,
+};
+use laminarmq_types::queues::Outcome;
+use laminarmq_types::queues::redrive::{Home, Round};
 
 use super::checker::Content;
 use super::host::{Caller, Sender, Target};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use laminarmq_core::queues::{Backoff, Kind, OnFailure, Order, Policy, QueueLimits};
+use laminarmq_shard::queues::QueueLimits;
+use laminarmq_types::queues::{Backoff, Kind, OnFailure, Order, Policy};
 
 use super::checker::Checker;
 use super::producers::Producer;

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::queues::{
-    Acknowledgement, Acquire, AcquireMode, Amount, Answer, Atomicity, Hold, Holder, Jobs, Kind,
-    OnFailure, Order, Outcome, Policy, Request, Stale, Waiter,
-};
-use laminarmq_core::time::millis;
 use laminarmq_replica::Offset;
+use laminarmq_shard::queues::{
+    Acknowledgement, Acquire, AcquireMode, Amount, Answer, Atomicity, Hold, Holder, Jobs, Request,
+    Stale, Waiter,
+};
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::queues::{Kind, OnFailure, Order, Outcome, Policy};
+use laminarmq_types::time::millis;
 
 use super::QueueEvent;
 use super::checker::{Delivery, Exchange, Grant, Verdict};

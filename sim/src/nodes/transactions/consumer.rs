@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use laminarmq_core::groups::{Answer, Request};
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::shard::Input;
-use laminarmq_core::topics::GROUPS_TOPIC;
-use laminarmq_core::transactions::StateName;
+use laminarmq_coordinator::groups::{Answer, Request};
+use laminarmq_coordinator::transactions::StateName;
 use laminarmq_kafka::batch::{BatchLimits, batches};
 use laminarmq_replica::{FetchError, FetchQuery, GroupId, Isolation, Offset, Replica, TrimTo};
+use laminarmq_shard::Input;
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::topic_names::GROUPS_TOPIC;
 
 use super::checker::{self, Fetched};
 use super::producers::{GROUP, offset_key};

@@ -4,14 +4,15 @@ mod checker;
 mod consumer;
 mod producers;
 
-use laminarmq_core::groups;
-use laminarmq_core::host::Now;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::participant::{Inquiry, Question, Ticket, TransactionError, Verdict};
-use laminarmq_core::shard::{Appended, Input, ShardError, TransactionInput};
-use laminarmq_core::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
-use laminarmq_core::transactions::{self, Coordinator, MarkerOrder, Response};
+use laminarmq_coordinator::groups;
+use laminarmq_coordinator::transactions::{self, Coordinator, MarkerOrder, Response};
 use laminarmq_replica::GroupId;
+use laminarmq_shard::{Appended, Input, TransactionInput};
+use laminarmq_types::ShardError;
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::participant::{Inquiry, Question, Ticket, TransactionError, Verdict};
+use laminarmq_types::time::Now;
+use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 
 pub(super) use self::consumer::committed_values;
 pub(super) use self::producers::{GROUP, Late, TransactionClients};

@@ -6,17 +6,18 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use laminarmq_core::groups::{self, Commit, GroupError, NewOffset, OffsetKey};
-use laminarmq_core::participant::{
-    Join, Outcome, Participant, Producer, Protocol, TransactionError,
-};
-use laminarmq_core::shard::{Ack, Append, Appended, ShardError, TransactionInput};
-use laminarmq_core::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
-use laminarmq_core::transactions::{Answer, Request, Response};
+use laminarmq_coordinator::groups::{self, Commit, GroupError, NewOffset, OffsetKey};
+use laminarmq_coordinator::transactions::{Answer, Request, Response};
 use laminarmq_kafka::Uuid;
 use laminarmq_kafka::batch::{
     BatchBuilder, BatchLimits, Compression, NewRecord, ProducerStamp, validate_transactional,
 };
+use laminarmq_shard::{Ack, Append, Appended, TransactionInput};
+use laminarmq_types::ShardError;
+use laminarmq_types::participant::{
+    Join, Outcome, Participant, Producer, Protocol, TransactionError,
+};
+use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 
 use super::checker::{self, Attempt, Fetched, Identities};
 use super::{Caller, OUTPUT_PARTITIONS, OUTPUTS};

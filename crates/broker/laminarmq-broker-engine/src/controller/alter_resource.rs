@@ -1,8 +1,8 @@
 //! Changes the dynamic configs of brokers, loggers and groups, and applies them to the topics of this node.
 
 use super::service::Controller;
-use laminarmq_core::metadata::{AlterError, Applied, ResourceAlteration, plan_resource};
-use laminarmq_core::shard::ShardError;
+use laminarmq_metadata::{AlterError, Applied, ResourceAlteration, plan_resource};
+use laminarmq_types::ShardError;
 use std::sync::Arc;
 
 impl Controller {

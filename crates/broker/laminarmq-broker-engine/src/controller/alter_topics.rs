@@ -7,7 +7,7 @@
 //!   same number of partitions opens them.
 
 use super::service::Controller;
-use laminarmq_core::metadata::{
+use laminarmq_metadata::{
     AlterError, AlterPlan, Alteration, Applied, Command, GrowError, GrowPlan, Growth, Topic,
     plan_alter, plan_grow,
 };

@@ -2,15 +2,15 @@
 
 use super::publish::Failed;
 use super::service::Controller;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{
+use laminarmq_kafka::Uuid;
+use laminarmq_metadata::{
     Applied, Command, CreateError, CreatePolicy, DeleteError, NewTopic, TierCapacity, Topic,
     TopicImage, TopicRef, flatten, plan_create, plan_delete,
 };
-use laminarmq_core::shard::ShardError;
-use laminarmq_core::space::{DiskSpace, Level};
-use laminarmq_core::topics::GROUPS_TOPIC;
-use laminarmq_kafka::Uuid;
+use laminarmq_shard::space::{DiskSpace, Level};
+use laminarmq_types::ShardError;
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::topic_names::GROUPS_TOPIC;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

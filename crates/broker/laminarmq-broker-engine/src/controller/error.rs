@@ -3,8 +3,8 @@
 use super::opener::OpenError;
 use laminarmq_broker_node::cluster::REPLACED;
 use laminarmq_broker_node::disk::data_dir::DataDirError;
-use laminarmq_core::shard::ShardError;
 use laminarmq_replica::StateWriteError;
+use laminarmq_types::ShardError;
 
 /// Why the controller cannot start.
 #[derive(Debug, thiserror::Error)]

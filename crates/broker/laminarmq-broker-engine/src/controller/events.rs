@@ -1,6 +1,6 @@
 //! Passes the events of the metadata log from its shard to the controller.
 
-use laminarmq_core::host::LogEvent;
+use laminarmq_metadata::host::LogEvent;
 use std::collections::VecDeque;
 use std::pin::pin;
 use tokio::sync::mpsc;

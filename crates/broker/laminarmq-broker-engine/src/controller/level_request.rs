@@ -1,8 +1,8 @@
 //! Requests to finalize a feature level, and their errors.
 
-use laminarmq_core::features::FeatureLevel;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::shard::ShardError;
+use laminarmq_types::ShardError;
+use laminarmq_types::features::FeatureLevel;
+use laminarmq_types::ids::NodeId;
 
 /// A request to finalize a feature level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

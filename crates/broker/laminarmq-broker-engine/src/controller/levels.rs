@@ -3,9 +3,9 @@
 use super::level_request::{LevelError, LevelRequest};
 use super::service::Controller;
 use laminarmq_broker_node::cluster::common_level;
-use laminarmq_core::features::{Feature, FeatureLevel};
-use laminarmq_core::metadata::{Applied, Command};
-use laminarmq_core::shard::ShardError;
+use laminarmq_metadata::{Applied, Command};
+use laminarmq_types::ShardError;
+use laminarmq_types::features::{Feature, FeatureLevel};
 use std::sync::Arc;
 
 impl Controller {

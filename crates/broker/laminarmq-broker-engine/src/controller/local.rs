@@ -9,13 +9,14 @@ use laminarmq_broker_node::base::routing::{CoordinatorKind, Router};
 use laminarmq_broker_node::cluster::LeaderCache;
 use laminarmq_broker_node::disk::data_dir::PartitionName;
 use laminarmq_broker_node::limits::LEADERS_WAIT_MAX;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{
+use laminarmq_metadata::{
     Image, LostReplica, OnLoss, OpenReplicas, Reassignment, Topic, TopicImage,
 };
-use laminarmq_core::moves::Target;
-use laminarmq_core::shard::{AssignedPartition, Input, Readiness, ShardError};
 use laminarmq_replica::{GroupId, Replica};
+use laminarmq_shard::{AssignedPartition, Input, Readiness};
+use laminarmq_types::ShardError;
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::moves::Target;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::{oneshot, watch};

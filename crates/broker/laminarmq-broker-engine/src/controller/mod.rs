@@ -28,21 +28,20 @@ mod service;
 
 pub use error::{ControllerError, DiscardLostError};
 pub use events::Events;
-use laminarmq_core::metadata::{
+use laminarmq_metadata::{
     AlterError, Alteration, Applied, Command, CreateError, DeleteError, GrowError, Growth,
     NewTopic, ResourceAlteration, Topic, TopicImage, TopicRef,
 };
 pub use level_request::{LevelError, LevelRequest};
 pub use local::LocalPartitions;
-pub use opener::OpenError;
-pub use opener::Opener;
+pub use opener::{OpenError, Opener};
 pub use producer_ids::ProducerIds;
 pub use proposer::Proposer;
 pub use service::{Controller, ControllerWiring};
 
 use laminarmq_broker_node::cluster::SlowDisks;
-use laminarmq_core::features::FeatureLevel;
-use laminarmq_core::shard::ShardError;
+use laminarmq_types::ShardError;
+use laminarmq_types::features::FeatureLevel;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;

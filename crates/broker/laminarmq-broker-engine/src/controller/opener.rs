@@ -6,18 +6,21 @@ use laminarmq_broker_node::disk::data_dir::{
     DataDir, DataDirError, Expected, PartitionMeta, PartitionName, RestoreStep,
 };
 use laminarmq_broker_node::limits::PARTITION_TAIL_BYTES_MAX;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{
-    LocalReplicas, Loss, LostReplica, OnLoss, Registry, StoredReplica, Topic, TopicPartition,
-    has_led, is_short, lacks_end, tuning,
+use laminarmq_metadata::topics::TopicSettings;
+use laminarmq_metadata::{
+    LocalReplicas, LostReplica, OnLoss, StoredReplica, Topic, TopicPartition, has_led, is_short,
+    lacks_end, tuning,
 };
-use laminarmq_core::restore::{offset_after_loss, term_after};
-use laminarmq_core::time::millis;
-use laminarmq_core::topics::{TopicSettings, is_internal};
 use laminarmq_replica::{
     Flush, GroupId, GroupState, LogIndex, LogStart, Offset, Replica, ReplicaConfig, ReplicaId,
     Tuning,
 };
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::loss::Loss;
+use laminarmq_types::registry::Registry;
+use laminarmq_types::restore::{offset_after_loss, term_after};
+use laminarmq_types::time::millis;
+use laminarmq_types::topic_names::is_internal;
 use std::collections::{BTreeSet, HashMap};
 use std::io;
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
 //! The block of producer ids that this node has allocated.
 
 use super::ControllerHandle;
-use laminarmq_core::shard::ShardError;
+use laminarmq_types::ShardError;
 use std::ops::Range;
 use std::sync::OnceLock;
 use tokio::sync::Mutex;

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use laminarmq_broker_node::base::routing::{ProposeAnswer, Router, confirmed, propose_here};
 use laminarmq_broker_node::cluster::{Cluster, LeaderRequest, Rpc, read_proposal_answer};
 use laminarmq_broker_node::limits::PROPOSE_WAIT_MAX;
-use laminarmq_core::ids::METADATA_GROUP;
-use laminarmq_core::shard::ShardError;
 use laminarmq_replica::{GroupId, LogIndex};
+use laminarmq_types::ShardError;
+use laminarmq_types::ids::METADATA_GROUP;
 use std::future::Future;
 use std::pin::Pin;
 

@@ -7,8 +7,8 @@
 use super::error::ControllerError;
 use super::local::ToOpen;
 use super::service::Controller;
-use laminarmq_core::metadata::{LocalChange, Topic, TopicImage, local_changes};
 use laminarmq_kafka::Uuid;
+use laminarmq_metadata::{LocalChange, Topic, TopicImage, local_changes};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

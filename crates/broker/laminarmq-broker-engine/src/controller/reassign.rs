@@ -1,9 +1,9 @@
 //! Performs this node's part of moves: opens and deletes replicas, and passes the targets of their groups to the shards.
 
 use super::service::Controller;
-use laminarmq_core::ids::METADATA_GROUP;
-use laminarmq_core::metadata::{Command, Topic, TopicImage};
-use laminarmq_core::moves::{MoveCommand, MoveStep, Placement};
+use laminarmq_metadata::{Command, Topic, TopicImage};
+use laminarmq_types::ids::METADATA_GROUP;
+use laminarmq_types::moves::{MoveCommand, MoveStep, Placement};
 use std::sync::Arc;
 
 impl Controller {

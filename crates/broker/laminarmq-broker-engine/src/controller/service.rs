@@ -17,17 +17,18 @@ use laminarmq_broker_node::limits::{
     BALANCE_INTERVAL, CONTROLLER_QUEUE_LEN, METADATA_CHECKPOINT_BYTES_MIN, PROPOSE_WAIT_MAX,
     REGISTER_RETRY_WAIT, TOPICS_PER_CHANGE_MAX,
 };
-use laminarmq_core::features::FeatureLevel;
-use laminarmq_core::host::{LogEvent, Output};
-use laminarmq_core::ids::METADATA_GROUP;
-use laminarmq_core::metadata::{
+use laminarmq_kafka::Uuid;
+use laminarmq_metadata::host::{LogEvent, Output};
+use laminarmq_metadata::producer_ids::ProducerIdAllocator;
+use laminarmq_metadata::{
     Applied, Command, CreatePolicy, DeletedGroups, Image, MetadataError, MetadataMachine, OnLoss,
     Outcome, Topic, TopicImage,
 };
-use laminarmq_core::restore::ProducerIdAllocator;
-use laminarmq_core::shard::{Readiness, ShardError};
-use laminarmq_kafka::Uuid;
 use laminarmq_replica::LogIndex;
+use laminarmq_shard::Readiness;
+use laminarmq_types::ShardError;
+use laminarmq_types::features::FeatureLevel;
+use laminarmq_types::ids::METADATA_GROUP;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;

@@ -6,12 +6,15 @@ use laminarmq_broker_node::base::env::Env;
 use laminarmq_broker_node::config::GroupConfig;
 use laminarmq_broker_node::metrics::Metrics;
 use laminarmq_control::messages::Share;
-use laminarmq_core::groups::{Answer, Coordinator, GroupError, Output, Request, partition_for};
-use laminarmq_core::host::{LogEvent, Now, ProposalToken};
-use laminarmq_core::limits::GROUP_EXPIRY_INTERVAL;
-use laminarmq_core::metadata::Image;
-use laminarmq_core::topics::GROUPS_TOPIC;
+use laminarmq_coordinator::groups::{
+    Answer, Coordinator, GroupError, Output, Request, partition_for,
+};
+use laminarmq_metadata::Image;
+use laminarmq_metadata::host::{LogEvent, ProposalToken};
 use laminarmq_replica::GroupId;
+use laminarmq_types::limits::GROUP_EXPIRY_INTERVAL;
+use laminarmq_types::time::Now;
+use laminarmq_types::topic_names::GROUPS_TOPIC;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,11 +2,11 @@
 
 use super::transactions::TransactionRequest;
 use laminarmq_control::messages::Share;
-use laminarmq_core::groups::{
+use laminarmq_coordinator::groups::{
     Answer, EndOffsets, GroupError, GroupOverview, GroupSummary, Request,
 };
-use laminarmq_core::participant::{Ending, Ticket, TransactionError, Verdict};
 use laminarmq_replica::GroupId;
+use laminarmq_types::participant::{Ending, Ticket, TransactionError, Verdict};
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 

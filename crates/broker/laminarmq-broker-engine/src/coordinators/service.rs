@@ -14,9 +14,10 @@ use super::transactions::TransactionCoordinators;
 use laminarmq_broker_node::base::routing::{CommandReply, CoordinatorKind};
 use laminarmq_broker_node::base::supervisor::Work;
 use laminarmq_broker_node::limits::{GROUP_OUTBOX_LEN, GROUP_REQUESTS_LEN, SHARD_BATCH_LEN};
-use laminarmq_core::host::{LogEvent, Now};
-use laminarmq_core::shard::Input;
+use laminarmq_metadata::host::LogEvent;
 use laminarmq_replica::GroupId;
+use laminarmq_shard::Input;
+use laminarmq_types::time::Now;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -216,8 +217,14 @@ impl CoordinatorService {
             } => groups.handle(&group, request, reply, now, outbox),
             ServiceRequest::List { reply } => {
                 let _ = reply.send(groups.of_all(|group, coordinator| {
-                    let route = router.route(group);
-                    coordinator.list_at(&route.map(|it| it.watch.status()).unwrap_or_default())
+                    if router
+                        .route(group)
+                        .is_some_and(|it| it.watch.status().leads)
+                    {
+                        coordinator.list_as_leader()
+                    } else {
+                        coordinator.list()
+                    }
                 }));
             }
             ServiceRequest::Overview { reply } => {

@@ -7,16 +7,17 @@ use laminarmq_broker_node::base::env::Env;
 use laminarmq_broker_node::base::routing::Router;
 use laminarmq_broker_node::metrics::Metrics;
 use laminarmq_control::messages::Share;
-use laminarmq_core::groups::{EndOffsets, OffsetKey};
-use laminarmq_core::host::{LogEvent, Now, ProposalToken};
-use laminarmq_core::metadata::Image;
-use laminarmq_core::participant::{Participant, Question, TransactionError};
-use laminarmq_core::topics::TRANSACTIONS_TOPIC;
-use laminarmq_core::transactions::{
+use laminarmq_coordinator::groups::{EndOffsets, OffsetKey};
+use laminarmq_coordinator::transactions::{
     Answer, Coordinator, CoordinatorConfig, Description, MarkerOrder, Output, Request,
     coordinator_for,
 };
+use laminarmq_metadata::Image;
+use laminarmq_metadata::host::{LogEvent, ProposalToken};
 use laminarmq_replica::GroupId;
+use laminarmq_types::participant::{Participant, Question, TransactionError};
+use laminarmq_types::time::Now;
+use laminarmq_types::topic_names::TRANSACTIONS_TOPIC;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;

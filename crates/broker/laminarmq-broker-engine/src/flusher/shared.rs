@@ -9,10 +9,10 @@ use laminarmq_broker_node::disk::budget::DiskBudget;
 use laminarmq_broker_node::disk::space::Space;
 use laminarmq_broker_node::limits::journal::SYNC_BATCH_LEN;
 use laminarmq_broker_node::metrics::Metrics;
-use laminarmq_core::shard::Input;
-use laminarmq_core::space::{DiskSpace, Level};
 use laminarmq_replica::PersistStep;
 use laminarmq_replica::journal::WriteBacks;
+use laminarmq_shard::Input;
+use laminarmq_shard::space::{DiskSpace, Level};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 

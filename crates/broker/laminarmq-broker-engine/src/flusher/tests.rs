@@ -5,10 +5,10 @@ use laminarmq_broker_node::base::routing::ShardInput;
 use laminarmq_broker_node::config::BuildInfo;
 use laminarmq_broker_node::disk::data_dir::JournalDir;
 use laminarmq_broker_node::limits::journal::{self, COPY_BYTES_MAX, ENTRY_BYTES_MAX};
-use laminarmq_core::shard::Input;
 use laminarmq_replica::{
     Membership, PersistDone, PersistJob, Replica, ReplicaConfig, ReplicaId, StateDir,
 };
+use laminarmq_shard::Input;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::mpsc;

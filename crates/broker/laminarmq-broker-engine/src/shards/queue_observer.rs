@@ -1,8 +1,8 @@
 //! What a shard asks of the tasks for queues.
 
 use laminarmq::FileEnv;
-use laminarmq_core::queues::ReadJob;
 use laminarmq_replica::GroupId;
+use laminarmq_shard::queues::ReadJob;
 use std::sync::Arc;
 use std::time::Duration;
 

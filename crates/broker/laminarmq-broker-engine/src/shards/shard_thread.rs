@@ -3,9 +3,8 @@
 //! It blocks only on its mailbox, and while the controller or the group coordinators have no room for further commands.
 //! The flusher's queue always has room, because each partition has at most one job in flight.
 
-use super::DiskJobs;
-use super::QueueObserver;
 use super::jobs::Work;
+use super::{DiskJobs, QueueObserver};
 use crate::errands::{Errand, Errands};
 use crate::flusher::{FlushJob, Flusher};
 use laminarmq_broker_node::base::failure::FailStop;
@@ -15,13 +14,13 @@ use laminarmq_broker_node::cluster::{Cluster, Isr, PartitionLeader};
 use laminarmq_broker_node::disk::removals::Removals;
 use laminarmq_broker_node::disk::space::Space;
 use laminarmq_broker_node::limits::SHARD_BATCH_LEN;
-use laminarmq_core::envelope::Envelope;
-use laminarmq_core::features::{Feature, FeatureLevel};
-use laminarmq_core::host::LogEvent;
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::queues::QueueBudget;
-use laminarmq_core::shard::{CacheLimits, Output, QueueOutput, Shard};
+use laminarmq_metadata::host::LogEvent;
 use laminarmq_replica::GroupId;
+use laminarmq_shard::envelope::Envelope;
+use laminarmq_shard::queues::QueueBudget;
+use laminarmq_shard::{CacheLimits, Output, QueueOutput, Shard};
+use laminarmq_types::features::{Feature, FeatureLevel};
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;

@@ -9,11 +9,11 @@ use laminarmq_broker_node::cluster::control::explain::{
     self, ExplainRequest, Question, Reason, Rule,
 };
 use laminarmq_broker_services::security::explain::flaw;
-use laminarmq_core::metadata::CLUSTER_RESOURCE;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::create_acls::AclCreation;
 use laminarmq_kafka::messages::delete_acls::DeleteAclsFilter;
 use laminarmq_kafka::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
+use laminarmq_metadata::CLUSTER_RESOURCE;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

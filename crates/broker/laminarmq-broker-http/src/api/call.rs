@@ -7,9 +7,9 @@ use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_broker_services::security::access::{Topic, op};
 use laminarmq_broker_services::security::throttles::Quota;
 use laminarmq_broker_services::{Caller, NodeContext, RequestContext};
-use laminarmq_core::access::Op;
-use laminarmq_core::metadata::{QuotaKey, TopicImage};
 use laminarmq_kafka::ErrorCode;
+use laminarmq_metadata::access::Op;
+use laminarmq_metadata::{QuotaKey, TopicImage};
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -10,9 +10,9 @@ use laminarmq_broker_services::queues::leaders::{leader_of, may_retry};
 
 use futures_util::future::join_all;
 
-use laminarmq_core::metadata::TopicImage;
 use laminarmq_kafka::messages::FindCoordinatorRequest;
 use laminarmq_kafka::{ErrorCode, Request};
+use laminarmq_metadata::TopicImage;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::time::Duration;

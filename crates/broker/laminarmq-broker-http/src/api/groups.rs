@@ -15,16 +15,16 @@ use laminarmq_broker_node::cluster::control::usage::{
 };
 use laminarmq_broker_node::limits::api::{LISTED_MAX, STUCK_AFTER};
 use laminarmq_broker_services::monitoring::usage::first_groups;
-use laminarmq_core::features::Feature;
-use laminarmq_core::groups::read_position;
-use laminarmq_core::groups::{SHARE_PROTOCOL, assigned_partitions};
-use laminarmq_core::topics::GROUPS_TOPIC;
+use laminarmq_coordinator::groups::{SHARE_PROTOCOL, assigned_partitions};
 use laminarmq_kafka::messages::describe_groups::DescribedGroup;
 use laminarmq_kafka::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
 use laminarmq_kafka::messages::{
     DeleteGroupsRequest, DescribeGroupsRequest, DescribeShareGroupOffsetsRequest,
     ShareGroupDescribeRequest,
 };
+use laminarmq_types::features::Feature;
+use laminarmq_types::lag::read_position;
+use laminarmq_types::topic_names::GROUPS_TOPIC;
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

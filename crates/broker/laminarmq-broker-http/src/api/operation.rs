@@ -8,7 +8,7 @@ use axum::http::{Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
 use laminarmq_broker_node::limits::api::JSON_BYTES_MAX;
-use laminarmq_core::metadata::QuotaKey;
+use laminarmq_metadata::QuotaKey;
 use percent_encoding::percent_decode_str;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::DeserializeOwned;

@@ -7,8 +7,8 @@ use laminarmq_broker_node::limits::api::LISTED_MAX;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::security::access::{Cluster, Group, Topic, op};
 use laminarmq_broker_services::security::rights::{may_any, representatives};
-use laminarmq_core::access::Resource;
-use laminarmq_core::metadata::{self, Image};
+use laminarmq_metadata::Image;
+use laminarmq_metadata::access::Resource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -102,11 +102,11 @@ fn allowed_on(
     };
     match resource.resource_type {
         ResourceType::Topic => {
-            let names = names(metadata::ResourceType::Topic);
+            let names = names(laminarmq_types::access::ResourceType::Topic);
             allowed_on_any(context, image, &Vec::from_iter(names.iter().map(Topic)))
         }
         ResourceType::Group => {
-            let names = names(metadata::ResourceType::Group);
+            let names = names(laminarmq_types::access::ResourceType::Group);
             allowed_on_any(context, image, &Vec::from_iter(names.iter().map(Group)))
         }
         ResourceType::Cluster => allowed_on_any(context, image, &[Cluster]),

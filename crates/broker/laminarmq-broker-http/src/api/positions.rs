@@ -7,11 +7,11 @@ use super::problem::Problem;
 use super::read::fetch::{Scan, Source};
 use laminarmq_broker_node::limits::api::READ_MEMORY_BYTES;
 use laminarmq_broker_services::security::access::{Topic, op};
-use laminarmq_core::metadata::TopicImage;
 use laminarmq_kafka::messages::list_offsets::{
     EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsTopic,
 };
 use laminarmq_kafka::messages::{ListOffsetsRequest, ListOffsetsResponse};
+use laminarmq_metadata::TopicImage;
 use laminarmq_query::merge::{first_at_time, start_of_last};
 use laminarmq_query::{Bounds, Lookups, Mistake, Position};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};

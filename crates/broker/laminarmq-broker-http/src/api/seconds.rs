@@ -1,6 +1,6 @@
 //! A duration in a request or a response.
 
-use laminarmq_core::time::millis;
+use laminarmq_types::time::millis;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;

@@ -15,13 +15,13 @@ use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::metadata::describe_partitions;
 use laminarmq_broker_services::monitoring::usage::matches;
 use laminarmq_broker_services::security::access::{self, Permit, op};
-use laminarmq_core::metadata::TopicImage;
-use laminarmq_core::topics::is_internal;
 use laminarmq_kafka::messages::create_partitions::CreatePartitionsTopic;
 use laminarmq_kafka::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 use laminarmq_kafka::messages::{
     CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
 };
+use laminarmq_metadata::TopicImage;
+use laminarmq_types::topic_names::is_internal;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

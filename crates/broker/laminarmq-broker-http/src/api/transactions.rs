@@ -4,8 +4,8 @@ use super::call::Call;
 use super::groups::leaderless_partitions;
 use super::operation::{Json, NoParameters};
 use super::problem::Problem;
-use laminarmq_core::topics::TRANSACTIONS_TOPIC;
 use laminarmq_kafka::messages::{DescribeTransactionsRequest, ListTransactionsRequest};
+use laminarmq_types::topic_names::TRANSACTIONS_TOPIC;
 use schemars::JsonSchema;
 use serde::Serialize;
 

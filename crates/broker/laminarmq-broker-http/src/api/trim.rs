@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use laminarmq_core::metadata::TopicImage;
 use laminarmq_kafka::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use laminarmq_kafka::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
+use laminarmq_metadata::TopicImage;
 use laminarmq_query::Position;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

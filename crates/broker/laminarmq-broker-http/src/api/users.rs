@@ -7,7 +7,6 @@ use super::problem::Problem;
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_broker_services::security::access::{Cluster, op};
 use laminarmq_broker_services::security::logins::hash_of;
-use laminarmq_core::metadata::ScramMechanism;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::alter_user_scram_credentials::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
@@ -15,6 +14,7 @@ use laminarmq_kafka::messages::alter_user_scram_credentials::{
 use laminarmq_kafka::messages::{
     AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest,
 };
+use laminarmq_metadata::ScramMechanism;
 use laminarmq_security::sasl::scram::{ITERATIONS_DEFAULT, generate_salt, salted_password};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

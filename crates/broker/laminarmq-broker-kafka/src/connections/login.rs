@@ -13,10 +13,10 @@ use laminarmq_broker_services::security::logins::{
     Conversation, Ending, Failure, Identity, Progress,
 };
 use laminarmq_broker_services::{NodeContext, Origin};
-use laminarmq_core::access::Principal;
 use laminarmq_kafka::{ApiKey, EncodeError};
 use laminarmq_security::sasl::{Mechanism, oauth_bearer};
 use laminarmq_security::tls::TlsError;
+use laminarmq_types::access::Principal;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::Instant;

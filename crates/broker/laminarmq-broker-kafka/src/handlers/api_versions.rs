@@ -5,12 +5,12 @@ use super::Peer;
 use super::response::{Answer, Respond, Response};
 use bytes::Bytes;
 use laminarmq_broker_services::RequestContext;
-use laminarmq_core::features::{self, Feature, FeatureLevel};
 use laminarmq_kafka::api::api_versions_answer;
 use laminarmq_kafka::frame::encode_response_as;
 use laminarmq_kafka::messages::ApiVersionsRequest;
 use laminarmq_kafka::messages::api_versions::{FinalizedFeatureKey, SupportedFeatureKey};
 use laminarmq_kafka::{ApiKey, EncodeError, RequestHeader};
+use laminarmq_types::features::{self, Feature, FeatureLevel};
 
 /// Kafka's features with their levels: the transaction protocol of KIP-890, the consumer protocol of KIP-848, and the share groups of
 /// KIP-932. Clients look for the APIs of a group protocol, so these are advertised only with their feature.

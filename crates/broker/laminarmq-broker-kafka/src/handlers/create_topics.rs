@@ -6,13 +6,13 @@ use super::error_codes::{create_code, denial};
 use laminarmq_broker_node::limits::CHANGE_WAIT_MAX;
 use laminarmq_broker_services::security::access::{self, Permit, op};
 use laminarmq_broker_services::{RequestContext, configs, topics};
-use laminarmq_core::metadata::{CreateError, NewTopic, Topic, TopicImage};
-use laminarmq_core::topics::Described;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::create_topics::{
     CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest,
     CreateTopicsResponse,
 };
+use laminarmq_metadata::topics::Described;
+use laminarmq_metadata::{CreateError, NewTopic, Topic, TopicImage};
 use std::sync::Arc;
 
 pub(super) async fn handle(

@@ -7,11 +7,11 @@ use laminarmq_broker_node::limits::CHANGE_WAIT_MAX;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::security::access::{self, Cluster, op};
 use laminarmq_broker_services::topics::{self, Deletion};
-use laminarmq_core::metadata::{DeleteError, Topic, TopicRef};
 use laminarmq_kafka::messages::delete_topics::{
     DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse,
 };
 use laminarmq_kafka::{ErrorCode, Uuid};
+use laminarmq_metadata::{DeleteError, Topic, TopicRef};
 use std::sync::Arc;
 
 /// First version with topic ids. In it, a topic name may be null.

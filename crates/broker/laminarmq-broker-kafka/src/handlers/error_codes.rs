@@ -8,14 +8,16 @@ use laminarmq_broker_services::groups::OffsetError;
 use laminarmq_broker_services::partitions::{ProduceError, TrimError};
 use laminarmq_broker_services::queues::dead_letter_rights::DeadLetterDenial;
 use laminarmq_broker_services::security::administration::AdminError;
-use laminarmq_core::access::Denied;
-use laminarmq_core::groups::GroupError;
-use laminarmq_core::metadata::{AlterError, CreateError, DeleteError, GrowError, MoveError};
-use laminarmq_core::metadata::{ResourceType, SecurityRejection};
-use laminarmq_core::participant::TransactionError;
-use laminarmq_core::shard::ShardError;
-use laminarmq_core::topics::{SettingError, check_name};
+use laminarmq_coordinator::groups::GroupError;
 use laminarmq_kafka::ErrorCode;
+use laminarmq_metadata::topics::SettingError;
+use laminarmq_metadata::{
+    AlterError, CreateError, DeleteError, GrowError, MoveError, SecurityRejection,
+};
+use laminarmq_types::ShardError;
+use laminarmq_types::access::{Denied, ResourceType};
+use laminarmq_types::participant::TransactionError;
+use laminarmq_types::topic_names::check_name;
 
 pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {
     match error {

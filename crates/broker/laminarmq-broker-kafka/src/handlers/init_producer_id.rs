@@ -6,9 +6,9 @@ use super::transactions;
 use laminarmq_broker_services::security::access::{Cluster, op};
 use laminarmq_broker_services::transactions::are_enabled;
 use laminarmq_broker_services::{RequestContext, producers};
-use laminarmq_core::participant::{Producer, Protocol};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::{InitProducerIdRequest, InitProducerIdResponse};
+use laminarmq_types::participant::{Producer, Protocol};
 
 /// First version whose clients know `PRODUCER_FENCED`.
 const FENCED_FROM: i16 = 4;

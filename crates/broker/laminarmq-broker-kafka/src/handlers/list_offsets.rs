@@ -8,7 +8,6 @@ use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::partitions::{PartitionService, PendingLookup};
 use laminarmq_broker_services::security::access::{Topic, op};
 use laminarmq_broker_services::tiering::SEARCHES_MAX;
-use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::list_offsets::{
     EARLIEST_LOCAL_TIMESTAMP, EARLIEST_PENDING_UPLOAD_TIMESTAMP, EARLIEST_TIMESTAMP,
@@ -16,6 +15,7 @@ use laminarmq_kafka::messages::list_offsets::{
     ListOffsetsResponse, ListOffsetsTopic, ListOffsetsTopicResponse, MAX_TIMESTAMP,
 };
 use laminarmq_replica::{FoundOffset, Isolation, OffsetQuery};
+use laminarmq_types::ShardError;
 use std::time::Duration;
 
 /// First version with [`MAX_TIMESTAMP`].

@@ -9,13 +9,13 @@ use laminarmq_broker_services::metadata::{
 };
 use laminarmq_broker_services::security::access::{Permit, Topic, op};
 use laminarmq_broker_services::topics::{self, NotCreated};
-use laminarmq_core::metadata::TopicImage;
-use laminarmq_core::topics::is_internal;
 use laminarmq_kafka::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
     MetadataResponsePartition, MetadataResponseTopic,
 };
 use laminarmq_kafka::{ErrorCode, Uuid};
+use laminarmq_metadata::TopicImage;
+use laminarmq_types::topic_names::is_internal;
 use std::collections::BTreeMap;
 use std::ops::Range;
 

@@ -2,7 +2,7 @@
 
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::security::access::{Cluster, op};
-use laminarmq_core::access::Resource;
+use laminarmq_metadata::access::Resource;
 
 const NOT_REQUESTED: i32 = i32::MIN;
 

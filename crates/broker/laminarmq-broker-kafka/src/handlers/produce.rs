@@ -9,9 +9,8 @@
 //!
 //! Each partition of a request has its own result.
 
-use super::change_wait_of;
 use super::error_codes::produce_code;
-use super::transactions;
+use super::{change_wait_of, transactions};
 use bytes::Bytes;
 use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_node::limits::PRODUCE_WAIT_MAX;
@@ -21,13 +20,14 @@ use laminarmq_broker_services::partitions::{Appending, PartitionService, Produce
 use laminarmq_broker_services::security::access::{Permit, Topic, op};
 use laminarmq_broker_services::transactions::Transactional;
 use laminarmq_broker_services::{RequestContext, TopicRef};
-use laminarmq_core::features::Feature;
-use laminarmq_core::metadata::Image;
-use laminarmq_core::shard::{Appended, ShardError};
 use laminarmq_kafka::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse,
     TopicProduceData, TopicProduceResponse,
 };
+use laminarmq_metadata::Image;
+use laminarmq_shard::Appended;
+use laminarmq_types::ShardError;
+use laminarmq_types::features::Feature;
 use std::time::Duration;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 

@@ -4,7 +4,7 @@
 //! - Rare operations are listed with their paths ([`on_path`]).
 //! - No lock of this module is held during an operation, so a reader never waits for the disk.
 
-use laminarmq_core::cluster::DiskState;
+use laminarmq_metadata::cluster::DiskState;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! Log levels that clients change. The broker stores them; the program that owns the log output applies them.
 
-use laminarmq_core::metadata::Image;
-use laminarmq_core::topics::Resource;
+use laminarmq_metadata::Image;
+use laminarmq_metadata::topics::Resource;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;

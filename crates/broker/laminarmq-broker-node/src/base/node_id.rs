@@ -1,7 +1,7 @@
-//! The id of a node in the public interface, which exposes no types of the internal crate `laminarmq-core`.
+//! The id of a node in the public interface, which exposes no types of the internal crate `laminarmq-types`.
 
-use laminarmq_core::ids;
 use laminarmq_replica::ReplicaId;
+use laminarmq_types::ids;
 use std::fmt;
 use std::str::FromStr;
 

@@ -6,11 +6,12 @@ use crate::base::env::Env;
 use crate::disk::data_dir::{DataDir, cluster_id_of, is_recovered};
 use crate::limits::{BOOTSTRAP_REPLY_WAIT, BOOTSTRAP_RETRY_WAIT};
 use bytes::Bytes;
-use laminarmq_core::cluster::{
+use laminarmq_metadata::cluster::{
     Bootstrap, BootstrapStep, DirectoryFacts, DirectoryReply, Replies, Round, read_answer,
 };
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{Registry, replace_node};
+use laminarmq_metadata::replace_node;
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::registry::Registry;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 

@@ -11,8 +11,8 @@
 use crate::config::HostPort;
 use crate::limits::{HOST_BYTES_MAX, LISTENER_NAME_BYTES_MAX, LISTENERS_MAX};
 use bytes::Bytes;
-use laminarmq_core::ids::NodeId;
 use laminarmq_replica::wire::{Cursor, Decode};
+use laminarmq_types::ids::NodeId;
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock};
 

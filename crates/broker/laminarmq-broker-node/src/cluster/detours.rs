@@ -5,7 +5,7 @@
 mod calls;
 pub(super) mod search;
 
-use laminarmq_core::ids::NodeId;
+use laminarmq_types::ids::NodeId;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 

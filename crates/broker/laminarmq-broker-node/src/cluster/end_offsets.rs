@@ -4,10 +4,10 @@ use super::{Cluster, Rpc};
 use crate::base::routing::Router;
 use crate::limits::{END_OFFSETS_GROUPS_MAX, PEER_CALL_BYTES_MAX};
 use bytes::Bytes;
-use laminarmq_core::features::Feature;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::shard::PartitionStatus;
 use laminarmq_replica::{GroupId, Offset};
+use laminarmq_shard::PartitionStatus;
+use laminarmq_types::features::Feature;
+use laminarmq_types::ids::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::task::JoinSet;
 

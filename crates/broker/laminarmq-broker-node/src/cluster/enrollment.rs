@@ -11,7 +11,7 @@ use crate::base::supervisor::blocking;
 use crate::config::HostPort;
 use crate::limits::security::nodes::{KEY_RETRY_WAIT, KEY_SEARCH_INTERVAL, PASS_REJECTED_WAIT};
 use crate::limits::{EPOCH_LENGTH, REJECTED_WAIT_MAX};
-use laminarmq_core::ids::NodeId;
+use laminarmq_types::ids::NodeId;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use std::time::Duration;

@@ -10,8 +10,9 @@
 
 use super::peer::AnswerFuture;
 use bytes::{Buf, BufMut, Bytes};
-use laminarmq_core::access::{Enforcement, Principal};
-use laminarmq_core::ids::NodeId;
+use laminarmq_metadata::access::Enforcement;
+use laminarmq_types::access::Principal;
+use laminarmq_types::ids::NodeId;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 

@@ -4,8 +4,8 @@ use super::peer::RequestKind;
 use super::{Cluster, Forwarded, Rpc};
 use crate::limits::{FORWARD_WAIT_MAX, TICK};
 use bytes::Bytes;
-use laminarmq_core::features::Feature;
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
+use laminarmq_types::features::Feature;
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use std::pin::pin;
 use tokio::time::timeout;
 

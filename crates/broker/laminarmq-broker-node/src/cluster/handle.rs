@@ -1,12 +1,13 @@
 //! Connects a node to the other nodes of its cluster.
 
-use super::bootstrap::{self};
 use super::client_addresses::ClientAddresses;
 use super::inbox::PeerInbox;
 use super::port_requests::PortRequests;
 use super::receive_budget::ReceiveBudget;
 use super::trust::{KeyFiles, PortRequest, Trust};
-use super::{BootstrapError, Cluster, Contacts, EpochReports, KnownNodes, LeaderCache, Rooms};
+use super::{
+    BootstrapError, Cluster, Contacts, EpochReports, KnownNodes, LeaderCache, Rooms, bootstrap,
+};
 use crate::base::env::Env;
 use crate::base::failure::FailStop;
 use crate::base::routing::Router;
@@ -16,10 +17,10 @@ use crate::config::{ClusterConfig, HostPort, Member};
 use crate::disk::data_dir::{DataDir, cluster_id_of};
 use crate::limits::MOVE_REPORTS_LEN;
 use crate::net::Sockets;
-use laminarmq_core::cluster::{AddressBook, DirectoryIds, NodeLiveness};
-use laminarmq_core::features::FeatureLevel;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::moves::MoveCommand;
+use laminarmq_metadata::cluster::{AddressBook, DirectoryIds, NodeLiveness};
+use laminarmq_types::features::FeatureLevel;
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::moves::MoveCommand;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;

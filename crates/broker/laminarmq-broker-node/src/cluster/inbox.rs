@@ -20,11 +20,12 @@ use crate::cluster::peer::{AnswerFuture, Delivered, Inbox, RequestKind};
 use crate::cluster::trust::Visitor;
 use crate::disk::timekeeping::{self, Timekeeper};
 use bytes::Bytes;
-use laminarmq_core::cluster::{DirectoryIds, NodeLiveness};
-use laminarmq_core::envelope::Envelope;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::is_command_of;
-use laminarmq_core::shard::{Input, ShardError};
+use laminarmq_metadata::cluster::{DirectoryIds, NodeLiveness};
+use laminarmq_metadata::is_command_of;
+use laminarmq_shard::Input;
+use laminarmq_shard::envelope::Envelope;
+use laminarmq_types::ShardError;
+use laminarmq_types::ids::NodeId;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 

@@ -9,9 +9,9 @@ use crate::base::env::pause;
 use crate::base::routing::Router;
 use crate::limits::{FIND_LEADERS_GROUPS_MAX, LEADER_UPDATE_RETRY, PEER_CALL_BYTES_MAX};
 use bytes::Bytes;
-use laminarmq_core::ids::NodeId;
 use laminarmq_replica::wire::{Cursor, Decode};
 use laminarmq_replica::{GroupId, Term};
+use laminarmq_types::ids::NodeId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

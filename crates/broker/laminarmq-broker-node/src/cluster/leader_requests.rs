@@ -7,9 +7,9 @@ use super::rpc::RpcError;
 use super::{Cluster, LeaderCache, Rpc};
 use crate::limits::{PROPOSE_RETRY_WAIT, RPC_WAIT_MAX};
 use bytes::Bytes;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::shard::ShardError;
 use laminarmq_replica::GroupId;
+use laminarmq_types::ShardError;
+use laminarmq_types::ids::NodeId;
 use std::time::Duration;
 use tokio::time::timeout;
 

@@ -7,9 +7,9 @@ use super::{Cluster, Rpc};
 use crate::base::routing::Router;
 use crate::limits::LEADER_TRANSFERS_MAX;
 use bytes::{Buf, BufMut, Bytes};
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::shard::Input;
 use laminarmq_replica::GroupId;
+use laminarmq_shard::Input;
+use laminarmq_types::ids::NodeId;
 
 /// A partition, and the node that should lead it.
 pub type Transfer = (GroupId, NodeId);

@@ -9,8 +9,8 @@
 use super::offline::OfflineReplicas;
 use crate::base::routing::GroupMap;
 use crate::limits::LED_GROUPS_MAX;
-use laminarmq_core::ids::NodeId;
 use laminarmq_replica::{GroupId, Term};
+use laminarmq_types::ids::NodeId;
 use std::sync::{Arc, RwLock};
 use tokio::sync::watch;
 

@@ -1,8 +1,8 @@
 //! The feature levels that the nodes support.
 
 use super::Cluster;
-use laminarmq_core::features::FeatureLevel;
-use laminarmq_core::ids::NodeId;
+use laminarmq_types::features::FeatureLevel;
+use laminarmq_types::ids::NodeId;
 
 /// Returns the highest level that all nodes support, or a node that cannot be reached.
 pub fn common_level(cluster: &Cluster) -> Result<FeatureLevel, NodeId> {

@@ -11,7 +11,7 @@
 use super::Cluster;
 use crate::base::routing::Router;
 use crate::limits::{HEARTBEAT_TICKS, IDLE_TICK, TICK};
-use laminarmq_core::shard::Input;
+use laminarmq_shard::Input;
 use std::sync::Arc;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 

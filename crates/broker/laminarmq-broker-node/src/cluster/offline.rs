@@ -6,10 +6,10 @@
 
 use crate::limits::{PARTITIONS_MAX, PEER_CALL_BYTES_MAX};
 use bytes::Bytes;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::LostReplica;
+use laminarmq_metadata::LostReplica;
 use laminarmq_replica::GroupId;
 use laminarmq_replica::wire::{Cursor, Decode};
+use laminarmq_types::ids::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};

@@ -7,7 +7,7 @@ use super::trust::{
     KnownKeys, NodeRequest, ONLY_WITH_KEY, PortRequest, Registered, Registration, Trust, Visitor,
 };
 use bytes::Bytes;
-use laminarmq_core::access::Principal;
+use laminarmq_types::access::Principal;
 use serde::Serialize;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};

@@ -4,10 +4,10 @@ use super::rpc::is_valid;
 use super::{Cluster, Rpc};
 use crate::base::routing::Router;
 use bytes::{BufMut, Bytes};
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::shard::Input;
 use laminarmq_replica::wire::{Cursor, Decode, Short};
 use laminarmq_replica::{LogIndex, ReplicaDescription, ReplicaId, Term};
+use laminarmq_shard::Input;
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use tokio::sync::oneshot;
 
 /// The metadata group, as one of its replicas sees it.

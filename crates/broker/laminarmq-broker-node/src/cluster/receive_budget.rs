@@ -5,8 +5,8 @@
 
 use crate::base::budget::byte_budget;
 use crate::limits::PEER_UNCOUNTED_BYTES;
-use laminarmq_core::envelope::{Envelope, Lane};
-use laminarmq_core::ids::NodeId;
+use laminarmq_shard::envelope::{Envelope, Lane};
+use laminarmq_types::ids::NodeId;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};

@@ -5,7 +5,7 @@
 //! that a majority has no space for.
 
 use crate::limits::FULL_DISK_REPORT_TICKS;
-use laminarmq_core::ids::NodeId;
+use laminarmq_types::ids::NodeId;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};

@@ -21,7 +21,7 @@
 //!                                                        voters, learners: u32 count, count x { i32 node, u64 last index }
 //! SlowDisk     u8: 0 the sender's disk works, 1 it hangs, 2 it has hung recently    response  empty
 //! Forward, Relay   see `forwarded`
-//! AskCoordinator, Mark   see `laminarmq_core::participant`
+//! AskCoordinator, Mark   see `laminarmq_types::participant`
 //! Reconcile    u64 group, u32 count, count x { id topic, i32 partition, i64 end offset }    response  u8 0 once it is committed
 //! Backup       see `laminarmq_backup`
 //! ```
@@ -33,11 +33,11 @@ use crate::base::routing::ProposeAnswer;
 use crate::cluster::peer::{AnswerFuture, CallError, RequestKind};
 use crate::limits::{ISR_UPDATE_GROUPS_MAX, PEER_CALL_BYTES_MAX, REPLICAS_MAX, RPC_WAIT_MAX, TICK};
 use bytes::Bytes;
-use laminarmq_core::features::{Feature, FeatureLevel};
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::shard::ShardError;
 use laminarmq_replica::wire::{Cursor, Decode, Short};
 use laminarmq_replica::{GroupId, LogIndex, Term};
+use laminarmq_types::ShardError;
+use laminarmq_types::features::{Feature, FeatureLevel};
+use laminarmq_types::ids::NodeId;
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use tokio::task::JoinSet;

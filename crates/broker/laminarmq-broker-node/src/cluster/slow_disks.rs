@@ -4,8 +4,8 @@
 
 use crate::limits::SLOW_DISK_REPORT_TICKS;
 use bytes::Bytes;
-use laminarmq_core::cluster::DiskState;
-use laminarmq_core::ids::NodeId;
+use laminarmq_metadata::cluster::DiskState;
+use laminarmq_types::ids::NodeId;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 use tokio::sync::watch;

@@ -1,8 +1,8 @@
 //! Settings of consumer groups and transactions.
 
 use crate::limits;
-use laminarmq_core::groups::CoordinatorConfig;
-use laminarmq_core::transactions;
+use laminarmq_coordinator::groups::CoordinatorConfig;
+use laminarmq_coordinator::transactions;
 use std::time::Duration;
 
 /// Configuration of consumer groups.
@@ -40,8 +40,8 @@ impl Default for GroupConfig {
             session_timeout_max: limits::GROUP_SESSION_MAX_DEFAULT,
             offsets_retention: limits::OFFSETS_RETENTION_DEFAULT,
             state_bytes: limits::GROUP_STATE_BYTES_MAX,
-            transaction_bytes: laminarmq_core::limits::TRANSACTION_STATE_BYTES_MAX,
-            transactional_id_expiry: laminarmq_core::limits::TRANSACTIONAL_ID_RETENTION,
+            transaction_bytes: laminarmq_types::limits::TRANSACTION_STATE_BYTES_MAX,
+            transactional_id_expiry: laminarmq_types::limits::TRANSACTIONAL_ID_RETENTION,
         }
     }
 }

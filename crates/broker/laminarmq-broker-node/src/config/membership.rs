@@ -3,7 +3,7 @@
 use super::address::{HostPort, Member};
 use crate::base::node_id::NodeId;
 use crate::limits::{self, NODE_TEXT_BYTES_MAX, NODE_TIMEOUT_DEFAULT, REBALANCE_DELAY_DEFAULT};
-use laminarmq_core::metadata::is_node_text;
+use laminarmq_types::registry::is_node_text;
 use std::time::Duration;
 
 /// Configuration of a node in a cluster.

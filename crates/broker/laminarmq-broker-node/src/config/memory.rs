@@ -16,9 +16,9 @@ use crate::limits::{
     PEER_QUEUE_BYTES, PEER_QUEUE_BYTES_MIN, SEARCH_MEMORY_BYTES, SEARCHES_MAX,
     TRANSACTION_STATE_BYTES_MIN,
 };
-use laminarmq_core::groups::GROUPS_PARTITIONS;
-use laminarmq_core::shard::CacheLimits;
-use laminarmq_core::transactions::TRANSACTIONS_PARTITIONS;
+use laminarmq_coordinator::groups::GROUPS_PARTITIONS;
+use laminarmq_coordinator::transactions::TRANSACTIONS_PARTITIONS;
+use laminarmq_shard::CacheLimits;
 
 /// Shares in percent of the memory that remains after the fixed part. The rest covers fragmentation in the allocator
 /// and the pages of `/metrics`.
@@ -33,7 +33,7 @@ const SCHEMAS: u64 = 3;
 const SEARCHES: u64 = 7;
 const COMPACTION: u64 = 4;
 const GROUPS: u64 = 8;
-/// See [`CoordinatorConfig::reserve_bytes`](laminarmq_core::groups::CoordinatorConfig::reserve_bytes).
+/// See [`CoordinatorConfig::reserve_bytes`](laminarmq_coordinator::groups::CoordinatorConfig::reserve_bytes).
 const GROUPS_RESERVE: u64 = GROUPS / 4;
 const PRODUCERS: u64 = 6;
 /// A fifth of it is for the partitions of open transactions.

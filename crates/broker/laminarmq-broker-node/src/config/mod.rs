@@ -24,9 +24,9 @@ pub use topics::{DefaultConfigs, InitialTopic};
 
 use crate::base::budget::Descriptors;
 use crate::limits::{self, Limits};
-use laminarmq_core::time::millis;
-use laminarmq_core::topics::TopicDefaults;
+use laminarmq_metadata::topics::TopicDefaults;
 use laminarmq_replica::Flush;
+use laminarmq_types::time::millis;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;

@@ -4,8 +4,9 @@ mod check;
 mod derived;
 
 pub use laminarmq_control::SecurityProtocol;
-use laminarmq_core::metadata::{OPERATOR_PREFIX, USER_NAME_BYTES_MAX};
+use laminarmq_metadata::USER_NAME_BYTES_MAX;
 use laminarmq_security::Secret;
+use laminarmq_types::access::OPERATOR_PREFIX;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -172,7 +173,7 @@ impl Default for SecurityConfig {
             jwks_login: JwksLogin::default(),
             session_max: None,
             acl_mode: AclMode::default(),
-            super_users: [laminarmq_core::metadata::ADMIN.to_owned()].into(),
+            super_users: [laminarmq_metadata::ADMIN.to_owned()].into(),
             open_metrics: false,
             open_http: false,
             end_logins: false,

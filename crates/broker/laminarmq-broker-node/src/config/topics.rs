@@ -1,9 +1,10 @@
 //! The topics that a broker creates at its start, and the defaults of their configs.
 
 use crate::limits::{REPLICAS_MAX, TOPIC_PARTITIONS_MAX};
-use laminarmq_core::metadata::NewTopic;
-use laminarmq_core::topics::settings::{check_dynamic, default_of_topics};
-use laminarmq_core::topics::{NameError, TopicDefaults, TopicSettings, check_name, is_internal};
+use laminarmq_metadata::NewTopic;
+use laminarmq_metadata::topics::settings::{check_dynamic, default_of_topics};
+use laminarmq_metadata::topics::{TopicDefaults, TopicSettings};
+use laminarmq_types::topic_names::{NameError, check_name, is_internal};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -2,7 +2,7 @@
 
 use super::authority_files::AuthorityFiles;
 use super::data_dir::Secured;
-use laminarmq_core::metadata::{SecurityState, StoredAuthority};
+use laminarmq_metadata::{SecurityState, StoredAuthority};
 use std::collections::BTreeMap;
 use std::path::Path;
 

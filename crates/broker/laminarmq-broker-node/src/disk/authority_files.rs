@@ -7,7 +7,7 @@
 //! certificates.pem   the certificates of `--tls-cert`, if that file has the key too; everybody may read it
 //! ```
 
-use laminarmq_core::metadata::{Authorities, StoredAuthority};
+use laminarmq_metadata::{Authorities, StoredAuthority};
 use laminarmq_security::tls::{Authority, Certificate, Content};
 use laminarmq_security::{Secret, write_private};
 use std::fs::{self, File, Permissions};

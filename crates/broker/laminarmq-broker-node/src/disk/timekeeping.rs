@@ -8,9 +8,9 @@
 use crate::base::env::Env;
 use crate::disk::data_dir::{SavedClock, SavedTime};
 use bytes::Bytes;
-use laminarmq_core::queues::QueueTime;
-use laminarmq_core::time::millis;
-use laminarmq_core::wall_clock::{self, Event, Reading, Time, WallClock};
+use laminarmq_metadata::wall_clock::{self, Event, Reading, Time, WallClock};
+use laminarmq_shard::queues::QueueTime;
+use laminarmq_types::time::millis;
 use std::sync::{Mutex, MutexGuard};
 
 /// The earliest and the latest possible time, in milliseconds since 1970-01-01 UTC. They are the same unless the clock

@@ -150,7 +150,7 @@ pub const SHARE_PARTITIONS_MAX: usize = 1 << 15;
 
 /// Maximum number of ranges of offsets with one outcome in such a request.
 pub const SHARE_OUTCOMES_MAX: usize = 1 << 17;
-const _: () = assert!(laminarmq_core::queues::limits::HELD_MAX < SHARE_OUTCOMES_MAX);
+const _: () = assert!(laminarmq_types::queues::limits::HELD_MAX < SHARE_OUTCOMES_MAX);
 
 /// Maximum number of partitions that a share fetch asks for jobs at the same time.
 pub const SHARE_ROUND_PARTITIONS_MAX: usize = 16;

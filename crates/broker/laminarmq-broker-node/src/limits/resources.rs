@@ -155,4 +155,4 @@ pub const READ_THREADS: usize = 2;
 /// Capacity of the queues of their jobs, and of those of repairs. A replica has fewer than eight in flight, and one for each share group; those of removed and
 /// reopened ones may still be queued.
 pub const DISK_JOBS_LEN: usize =
-    4 * (8 + laminarmq_core::queues::limits::GROUPS_MAX) * super::PARTITIONS_MAX;
+    4 * (8 + laminarmq_types::queues::limits::GROUPS_MAX) * super::PARTITIONS_MAX;

@@ -1,11 +1,11 @@
-//! The limits of `laminarmq-core`. They are declared again, so that they are a part of this crate's stable interface.
+//! The limits of `laminarmq-types`. They are declared again, so that they are a part of this crate's stable interface.
 
 use std::time::Duration;
 
 macro_rules! shared {
     ($($name:ident: $type:ty,)*) => {$(
-        #[doc = concat!("See [`laminarmq_core::limits::", stringify!($name), "`].")]
-        pub const $name: $type = laminarmq_core::limits::$name;
+        #[doc = concat!("See [`laminarmq_types::limits::", stringify!($name), "`].")]
+        pub const $name: $type = laminarmq_types::limits::$name;
     )*};
 }
 

@@ -1,7 +1,7 @@
 //! Consumer group metrics, with the names of kafka_exporter.
 
 use super::exposition::{Exposition, Kind, Labels};
-use laminarmq_core::groups::{GroupLag, PartitionLag};
+use laminarmq_coordinator::groups::{GroupLag, PartitionLag};
 
 /// Offsets of one group in one topic.
 struct Consumed {

@@ -1,8 +1,8 @@
 //! Metrics of the state that clients leave in memory: consumer groups, transactional ids and idempotent producers.
 
 use super::{counter, gauge, registered};
-use laminarmq_core::groups::GROUPS_PARTITIONS;
-use laminarmq_core::transactions::TRANSACTIONS_PARTITIONS;
+use laminarmq_coordinator::groups::GROUPS_PARTITIONS;
+use laminarmq_coordinator::transactions::TRANSACTIONS_PARTITIONS;
 use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts, Registry};
 
 #[derive(Debug)]

@@ -3,10 +3,10 @@
 use super::Reporter;
 use super::exposition::{Exposition, Kind, Labels};
 use crate::base::routing::Router;
-use laminarmq_core::ids::METADATA_GROUP;
-use laminarmq_core::metadata::{Image, TopicImage};
-use laminarmq_core::shard::PartitionStatus;
+use laminarmq_metadata::{Image, TopicImage};
 use laminarmq_replica::GroupId;
+use laminarmq_shard::PartitionStatus;
+use laminarmq_types::ids::METADATA_GROUP;
 use std::sync::Arc;
 
 /// Snapshot of all partitions, taken once so that the metrics of a page are consistent.

@@ -2,7 +2,7 @@
 
 use super::exposition::{Exposition, Kind, Labels};
 use crate::cluster::peer::PeerCounts;
-use laminarmq_core::ids::NodeId;
+use laminarmq_types::ids::NodeId;
 
 /// A metric family: name, help text, and the function that reads its value.
 type Family = (&'static str, &'static str, fn(&PeerCounts) -> u64);

@@ -8,8 +8,8 @@
 //! | a partition | its leader; without one, the first reachable node with a replica; without that, as for the cluster |
 //! | the cluster, a topic | the leader of the metadata; without one, the reachable node with the lowest id |
 
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::shard::PartitionStatus;
+use laminarmq_shard::PartitionStatus;
+use laminarmq_types::ids::NodeId;
 use std::collections::BTreeSet;
 
 /// The cluster as this node sees it.

@@ -1,14 +1,14 @@
 use super::partitions::Partitions;
 use super::*;
 use crate::base::routing::Router;
-use laminarmq_core::groups::{
+use laminarmq_coordinator::groups::{
     Description, GroupLag, GroupOverview, GroupStateName, MemberDescription, MemberRef, OffsetKey,
 };
-use laminarmq_core::metadata::{Command, Image, MetadataState, Topic, TopicImage, TopicPartition};
-use laminarmq_core::shard::PartitionStatus;
-use laminarmq_core::topics::{TopicDefaults, TopicSettings};
 use laminarmq_kafka::{ApiKey, ErrorCode, Uuid};
+use laminarmq_metadata::topics::{TopicDefaults, TopicSettings};
+use laminarmq_metadata::{Command, Image, MetadataState, Topic, TopicImage, TopicPartition};
 use laminarmq_replica::{GroupId, Offset, Term};
+use laminarmq_shard::PartitionStatus;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::mpsc;

@@ -1,7 +1,7 @@
 //! The description of a client connection: its addresses, the names that the client reports, and its traffic.
 
 use crate::limits::{CLIENT_ID_BYTES_KEPT, CLIENT_SOFTWARE_BYTES_KEPT};
-use laminarmq_core::access::Principal;
+use laminarmq_types::access::Principal;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -2,7 +2,7 @@
 
 use crate::config::HostPort;
 use crate::limits::{RESOLVE_RETRY_WAIT, RESOLVE_WARN_EVERY};
-use laminarmq_core::time::millis;
+use laminarmq_types::time::millis;
 use std::future::Future;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

@@ -3,13 +3,13 @@
 use laminarmq::Record;
 use laminarmq_backup::{BackupError, Download, History, Point};
 use laminarmq_broker_node::limits::RECOVERY_DOWNLOAD_BYTES;
-use laminarmq_core::ids::METADATA_GROUP;
-use laminarmq_core::metadata::RecoveredMetadata;
-use laminarmq_core::queues::records::STORED;
-use laminarmq_core::topics::SCHEMAS_TOPIC;
 use laminarmq_kafka::batch::records;
+use laminarmq_metadata::RecoveredMetadata;
 use laminarmq_replica::{EntryKind, GroupId, LogIndex};
 use laminarmq_schema::registry::{Fed, Follower, Registry};
+use laminarmq_shard::queues::records::STORED;
+use laminarmq_types::ids::METADATA_GROUP;
+use laminarmq_types::topic_names::SCHEMAS_TOPIC;
 use std::error::Error;
 use std::ops::ControlFlow;
 

@@ -18,11 +18,12 @@ use laminarmq_control::backups::{
     RestoredTopics, TopicSample,
 };
 use laminarmq_control::limits::SAMPLED_TOPICS_MAX;
-use laminarmq_core::features::Feature;
-use laminarmq_core::ids::METADATA_GROUP;
-use laminarmq_core::metadata::{BackupCommand, Command, TopicImage};
-use laminarmq_core::shard::ShardError;
-use laminarmq_core::time::millis;
+use laminarmq_metadata::{Command, TopicImage};
+use laminarmq_types::ShardError;
+use laminarmq_types::backup::BackupCommand;
+use laminarmq_types::features::Feature;
+use laminarmq_types::ids::METADATA_GROUP;
+use laminarmq_types::time::millis;
 use serde_json::{Value, json};
 pub use state::Backup;
 use std::sync::Arc;

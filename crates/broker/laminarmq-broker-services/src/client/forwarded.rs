@@ -3,7 +3,7 @@
 use crate::{Caller, NodeContext, Origin, Principal, RequestContext};
 use bytes::Bytes;
 use laminarmq_broker_node::cluster::Forwarded;
-use laminarmq_core::access::Enforcement;
+use laminarmq_metadata::access::Enforcement;
 
 impl RequestContext<'_> {
     /// `None`: the caller has no address.

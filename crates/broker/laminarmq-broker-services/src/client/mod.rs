@@ -7,8 +7,8 @@ use super::RequestContext;
 use bytes::Bytes;
 use laminarmq_broker_node::cluster::RelayError;
 use laminarmq_broker_node::limits::api::RESPONSE_WAIT_MAX;
-use laminarmq_core::ids::NodeId;
 use laminarmq_kafka::{Request, decode_response, encode_request};
+use laminarmq_types::ids::NodeId;
 use tokio::time::timeout;
 
 /// The length before a frame.

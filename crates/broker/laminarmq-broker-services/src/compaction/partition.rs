@@ -7,15 +7,16 @@ use laminarmq_broker_node::disk::space::CopyRoom;
 use laminarmq_broker_node::limits::{
     BATCH_BYTES_MAX, LARGE_FILE_BYTES, LOOKUP_INFLATION_BYTES_MAX, MERGED_SEGMENT_BYTES_MAX,
 };
-use laminarmq_core::features::{Feature, FeatureLevel};
-use laminarmq_core::shard::{Input, ShardError};
-use laminarmq_core::time::millis;
-use laminarmq_core::topics::TopicSettings;
 use laminarmq_kafka::batch::BatchLimits;
+use laminarmq_metadata::topics::TopicSettings;
 use laminarmq_replica::compaction::{
     Backlog, EmptyBatches, Pass, PassError, PassRules, ResumePoint, merge_small,
 };
 use laminarmq_replica::{FetchError, LogIndex};
+use laminarmq_shard::Input;
+use laminarmq_types::ShardError;
+use laminarmq_types::features::{Feature, FeatureLevel};
+use laminarmq_types::time::millis;
 use std::fs::File;
 use std::io;
 use std::path::PathBuf;

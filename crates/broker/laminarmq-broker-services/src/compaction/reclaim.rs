@@ -4,11 +4,11 @@ use super::partition::CompactError;
 use super::{Compactor, Local, Pace};
 use crate::retention::Check;
 use laminarmq::RewriteError;
-use laminarmq_core::features::Feature;
-use laminarmq_core::shard::Scarcity;
-use laminarmq_core::topics::is_internal;
 use laminarmq_replica::compaction::PassError;
 use laminarmq_replica::{EntryKind, Offset};
+use laminarmq_shard::Scarcity;
+use laminarmq_types::features::Feature;
+use laminarmq_types::topic_names::is_internal;
 
 /// An upper bound of the size of an entry in an index file, in bytes.
 const INDEX_ENTRY_BYTES: u64 = 64;

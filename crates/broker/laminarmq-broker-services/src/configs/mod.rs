@@ -11,11 +11,11 @@ use super::security::access::{Cluster, Denied, Group, Permit, Topic, op};
 use super::{ChangeError, RequestContext};
 use laminarmq_broker_node::base::log_levels;
 use laminarmq_broker_node::limits::CHANGE_WAIT_MAX;
-use laminarmq_core::access::Op;
-use laminarmq_core::metadata::{
+use laminarmq_metadata::access::Op;
+use laminarmq_metadata::topics::{Described, Resource, describe_loggers};
+use laminarmq_metadata::{
     AlterError, Alteration, Image, ResourceAlteration, SettingsChange, TopicImage,
 };
-use laminarmq_core::topics::{Described, Resource, describe_loggers};
 pub(crate) use shared::shared_settings;
 use std::marker::PhantomData;
 

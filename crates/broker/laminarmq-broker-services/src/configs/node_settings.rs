@@ -4,9 +4,9 @@ use crate::RequestContext;
 use crate::metadata::brokers;
 use laminarmq_broker_node::config::{BrokerConfig, HostPort, ListenerConfig};
 use laminarmq_broker_node::limits;
-use laminarmq_core::groups::GROUPS_PARTITIONS;
-use laminarmq_core::topics::settings::TIERING_SYSTEM_ENABLE;
-use laminarmq_core::topics::{Described, TopicSettings, ValueType};
+use laminarmq_coordinator::groups::GROUPS_PARTITIONS;
+use laminarmq_metadata::topics::settings::TIERING_SYSTEM_ENABLE;
+use laminarmq_metadata::topics::{Described, TopicSettings, ValueType};
 
 /// The Kafka version with the same features. Tools derive the supported requests from it.
 const PROTOCOL_VERSION: &str = "3.0-IV1";

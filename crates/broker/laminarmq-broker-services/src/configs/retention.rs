@@ -1,7 +1,7 @@
 //! Warns where records expire that Kafka would keep: there, a change of the default also applies to existing topics.
 
 use crate::NodeContext;
-use laminarmq_core::metadata::Image;
+use laminarmq_metadata::Image;
 use std::time::Duration;
 
 const NAMED_TOPICS_MAX: usize = 10;

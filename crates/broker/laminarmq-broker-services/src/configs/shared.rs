@@ -1,7 +1,7 @@
 //! The settings that each node has for itself, although a difference loses records or opens them to other users.
 
 use crate::NodeContext;
-use laminarmq_core::topics::TopicSettings;
+use laminarmq_metadata::topics::TopicSettings;
 use std::collections::BTreeMap;
 
 /// The beginnings of the names of the broker configs that decide which records are kept.

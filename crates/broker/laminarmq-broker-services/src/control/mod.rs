@@ -2,22 +2,21 @@
 
 pub mod node_port;
 
-use crate::backup;
-use crate::monitoring::connections;
-use crate::monitoring::usage;
+use crate::monitoring::{connections, usage};
 use crate::queues::{declared, leaders};
 use crate::security::access::{Cluster, Denied, Permit, Topic, op};
 use crate::security::audit::Outcome;
 use crate::security::logins::sessions;
 use crate::security::{authorities, explain, tokens};
-use crate::{Origin, Principal, RequestContext, disks, membership, mirrors, topic_restore};
+use crate::{Origin, Principal, RequestContext, backup, disks, membership, mirrors, topic_restore};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use laminarmq_broker_node::cluster::control::{self, ControlError, Request};
 use laminarmq_control::shares::ShareRequest;
-use laminarmq_core::balance::Scope;
-use laminarmq_core::metadata::Loss;
-use laminarmq_core::metadata::Operation;
+use laminarmq_metadata::access::Resource;
+use laminarmq_metadata::balance::Scope;
+use laminarmq_types::access::Operation;
+use laminarmq_types::loss::Loss;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -89,7 +88,7 @@ fn admit(context: RequestContext<'_>, request: &Request) -> Result<(), ControlEr
     if is_needed || !is_unregistered(context) {
         return Ok(());
     }
-    let denied = Denied::new(principal, Operation::ClusterAction, &Cluster);
+    let denied = cluster_action_denied(principal);
     context.record_denial(&denied, Outcome::Denied, "no registered key");
     Err(ControlError::Denied(
         "the node is secured, and serves this request on its port for nodes only to nodes with a registered key; \
@@ -214,11 +213,20 @@ async fn serve_other_node(
 ) -> Result<Value, ControlError> {
     let principal = &context.caller.principal;
     if *principal != Principal::Broker {
-        let denied = Denied::new(principal, Operation::ClusterAction, &Cluster);
+        let denied = cluster_action_denied(principal);
         context.record_denial(&denied, Outcome::Denied, "only for nodes");
         return Err(ControlError::Denied(
             "only the nodes of the cluster send this request".to_owned(),
         ));
     }
     Ok(json!(leaders::serve(context.node, request).await))
+}
+
+fn cluster_action_denied(principal: &Principal) -> Denied {
+    Denied::new(
+        principal,
+        Operation::ClusterAction,
+        Cluster::TYPE,
+        Cluster.name(),
+    )
 }

@@ -5,7 +5,7 @@ use crate::{Caller, NodeContext, Origin, RequestContext};
 use laminarmq_broker_node::cluster::control;
 use laminarmq_broker_node::cluster::peer::AnswerFuture;
 use laminarmq_broker_node::cluster::trust::PortRequest;
-use laminarmq_core::access::Principal;
+use laminarmq_types::access::Principal;
 use std::net::SocketAddr;
 use std::sync::Arc;
 

@@ -5,9 +5,9 @@ use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_broker_node::cluster::Cluster;
 use laminarmq_broker_node::disk::space::Space;
 use laminarmq_broker_node::limits::{SPACE_CHECK_INTERVAL, SPACE_RETRY_EVERY};
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::shard::Input;
-use laminarmq_core::space::{DiskSpace, Level};
+use laminarmq_shard::Input;
+use laminarmq_shard::space::{DiskSpace, Level};
+use laminarmq_types::ids::NodeId;
 use std::sync::Arc;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 

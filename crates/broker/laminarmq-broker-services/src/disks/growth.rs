@@ -11,9 +11,9 @@ use laminarmq_broker_node::limits::{
     GROWTH_WINDOW_MIN, SHORTAGE_FREE_PART, UPLOAD_LAG_MAX,
 };
 use laminarmq_control::messages::Growth;
-use laminarmq_core::metadata::TopicImage;
-use laminarmq_core::shard::Retention;
-use laminarmq_core::topics::is_internal;
+use laminarmq_metadata::TopicImage;
+use laminarmq_types::retention::Retention;
+use laminarmq_types::topic_names::is_internal;
 use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,9 +1,9 @@
 //! Lists the logs that a node may have.
 
-use laminarmq_core::ids::METADATA_GROUP;
-use laminarmq_core::metadata::Image;
-use laminarmq_core::topics::METADATA_TOPIC;
+use laminarmq_metadata::Image;
 use laminarmq_replica::GroupId;
+use laminarmq_types::ids::METADATA_GROUP;
+use laminarmq_types::topic_names::METADATA_TOPIC;
 
 /// The topic, the number and the Raft group of the metadata and of each partition.
 pub(super) fn all_logs(image: &Image) -> Vec<(&str, u32, GroupId)> {

@@ -5,12 +5,12 @@ use crate::{NodeContext, RequestContext, backup, reconciliation};
 use laminarmq_broker_engine::controller::DiscardLostError;
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_control::messages::{ControlError, Loss, LostPartitions};
-use laminarmq_core::features::Feature;
-use laminarmq_core::groups::{EndOffsets, OffsetKey};
-use laminarmq_core::metadata::{Image, Topic};
-use laminarmq_core::shard::ShardError;
-use laminarmq_core::topics::{METADATA_TOPIC, is_internal};
+use laminarmq_coordinator::groups::{EndOffsets, OffsetKey};
+use laminarmq_metadata::{Image, Topic};
 use laminarmq_replica::{GroupId, PointRef};
+use laminarmq_types::ShardError;
+use laminarmq_types::features::Feature;
+use laminarmq_types::topic_names::{METADATA_TOPIC, is_internal};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

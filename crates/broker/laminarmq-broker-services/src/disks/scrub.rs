@@ -16,11 +16,11 @@ use laminarmq_broker_node::disk::data_dir::{ScrubPosition, ScrubProgress};
 use laminarmq_broker_node::limits::{
     SCRUB_FIRST_DELAY, SCRUB_SAVE_EVERY, SCRUB_SEGMENT_BYTES_MIN, SCRUB_STEP_BYTES,
 };
-use laminarmq_core::features::Feature;
-use laminarmq_core::ids::METADATA_GROUP;
-use laminarmq_core::shard::Input;
-use laminarmq_core::topics::METADATA_TOPIC;
 use laminarmq_replica::GroupId;
+use laminarmq_shard::Input;
+use laminarmq_types::features::Feature;
+use laminarmq_types::ids::METADATA_GROUP;
+use laminarmq_types::topic_names::METADATA_TOPIC;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;

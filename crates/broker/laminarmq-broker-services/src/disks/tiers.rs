@@ -5,7 +5,7 @@ use crate::security::access::{Topic, op};
 use crate::{NodeContext, RequestContext, backup};
 use laminarmq_broker_node::limits::TIER_FAILURES_NAMED;
 use laminarmq_control::health::TierTrouble;
-use laminarmq_core::metadata::Image;
+use laminarmq_metadata::Image;
 use std::collections::BTreeMap;
 
 pub(super) fn troubles(context: RequestContext<'_>, image: &Image) -> Vec<TierTrouble> {

@@ -4,10 +4,10 @@ use super::routing::{mismatch, send};
 use crate::RequestContext;
 use crate::patterns::{Alphabet, whole_name};
 use crate::security::access::{Denied, Group, Permit, Topic, op};
-use laminarmq_core::groups::{
+use laminarmq_coordinator::groups::{
     Answer, ConsumerDescription, ConsumerHeartbeat, GroupError, Membership, Request,
 };
-use laminarmq_core::topics::is_internal;
+use laminarmq_types::topic_names::is_internal;
 use tokio::task::spawn_blocking;
 
 #[derive(Debug, thiserror::Error)]

@@ -12,10 +12,10 @@ use super::topics::internal;
 use crate::queues::groups::delete_share_group;
 pub use consumers::{HeartbeatError, describe_consumers, heartbeat};
 use laminarmq_broker_node::cluster::LogBound;
-use laminarmq_core::groups::{
+use laminarmq_coordinator::groups::{
     Answer, Description, GROUPS_PARTITIONS, GroupError, GroupLag, GroupSummary, Request,
 };
-use laminarmq_core::topics::GROUPS_TOPIC;
+use laminarmq_types::topic_names::GROUPS_TOPIC;
 pub(crate) use offsets::ByPartition;
 pub use offsets::{
     FetchedOffsets, OffsetCommit, OffsetError, PartitionCommit, Partitions, Stability,

@@ -2,9 +2,9 @@
 
 use crate::RequestContext;
 use crate::security::access::{Group, Permit};
-use laminarmq_core::groups::{Answer, GroupError, Request, partition_for};
-use laminarmq_core::topics::GROUPS_TOPIC;
+use laminarmq_coordinator::groups::{Answer, GroupError, Request, partition_for};
 use laminarmq_replica::GroupId;
+use laminarmq_types::topic_names::GROUPS_TOPIC;
 
 pub(super) fn raft_group(context: RequestContext<'_>, group: &str) -> Option<GroupId> {
     let image = context.node.image();

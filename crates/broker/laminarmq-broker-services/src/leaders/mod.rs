@@ -6,8 +6,8 @@ use super::RequestContext;
 use super::security::access::{self, Permit, op};
 use laminarmq_broker_node::cluster::{Cluster, Transfer};
 use laminarmq_broker_node::limits::{LEADER_TRANSFER_WAIT_MAX, LEADER_TRANSFERS_MAX};
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::TopicPartition;
+use laminarmq_metadata::TopicPartition;
+use laminarmq_types::ids::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::timeout;
 

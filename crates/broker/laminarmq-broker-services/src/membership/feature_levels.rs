@@ -1,10 +1,10 @@
-//! Finalizes [feature levels](laminarmq_core::features) once all nodes support them.
+//! Finalizes [feature levels](laminarmq_types::features) once all nodes support them.
 
 use crate::NodeContext;
 use laminarmq_broker_engine::controller::{LevelError, LevelRequest};
 use laminarmq_broker_node::cluster::common_level;
 use laminarmq_broker_node::limits::FEATURE_CHECK_EVERY;
-use laminarmq_core::features::FeatureLevel;
+use laminarmq_types::features::FeatureLevel;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};

@@ -12,14 +12,12 @@ use laminarmq_broker_node::cluster::control::{
 use laminarmq_broker_node::cluster::{Cluster, ReplicaSizes};
 use laminarmq_broker_node::config::HostPort;
 use laminarmq_broker_node::limits::{MOVES_PER_COMMAND_MAX, NODES_MAX, REPLICAS_MAX};
-use laminarmq_core::balance::{self, ClusterView, Condition, PlannedMove, Scope};
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::metadata::{
-    Applied, Command, Image, MoveError, NodeCommand, NodeState, Registry, is_node_text,
-    plan_node_state,
-};
-use laminarmq_core::moves::MoveCommand;
-use laminarmq_core::topics::is_internal;
+use laminarmq_metadata::balance::{self, ClusterView, Condition, PlannedMove, Scope};
+use laminarmq_metadata::{Applied, Command, Image, MoveError, plan_node_state};
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
+use laminarmq_types::moves::MoveCommand;
+use laminarmq_types::registry::{NodeCommand, NodeState, Registry, is_node_text};
+use laminarmq_types::topic_names::is_internal;
 use std::collections::BTreeMap;
 
 type Handled<T> = Result<T, ControlError>;

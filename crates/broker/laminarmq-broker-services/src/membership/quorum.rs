@@ -5,9 +5,9 @@ use crate::security::access::{Cluster, Permit, op};
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::cluster::Quorum;
 use laminarmq_broker_node::limits::{QUORUM_WAIT_MAX, TICK};
-use laminarmq_core::features::{Feature, FeatureLevel};
-use laminarmq_core::ids::METADATA_GROUP;
-use laminarmq_core::shard::ShardError;
+use laminarmq_types::ShardError;
+use laminarmq_types::features::{Feature, FeatureLevel};
+use laminarmq_types::ids::METADATA_GROUP;
 use tokio::time::timeout;
 
 /// Returns the leader's view. If no leader responds, it returns the view of this node, without a leader.

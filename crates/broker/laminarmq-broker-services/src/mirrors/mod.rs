@@ -14,12 +14,12 @@ use crate::security::access::{Cluster, Permit, op};
 use crate::{NodeContext, RequestContext};
 use laminarmq_control::messages::ControlError;
 use laminarmq_control::mirrors::{MirrorRequest, MirrorView};
-use laminarmq_core::features::Feature;
-use laminarmq_core::metadata::{Command, Image, TopicImage};
-use laminarmq_core::mirrors::{MIRROR_SOURCE, MirrorSource};
-use laminarmq_core::shard::ShardError;
-use laminarmq_core::topics::is_internal;
 use laminarmq_kafka::Uuid;
+use laminarmq_metadata::{Command, Image, TopicImage};
+use laminarmq_types::ShardError;
+use laminarmq_types::features::Feature;
+use laminarmq_types::mirrors::{MIRROR_SOURCE, MirrorSource};
+use laminarmq_types::topic_names::is_internal;
 use serde_json::{Value, json};
 
 const CLUSTER_ID_BYTES_MAX: usize = 255;

@@ -5,9 +5,9 @@ use crate::security::access::{Cluster, Permit, Topic, op};
 use crate::{NodeContext, RequestContext};
 use laminarmq_control::messages::ControlError;
 use laminarmq_control::mirrors::{ITEMS_MAX, MirrorView, REMARKS_MAX, Remark, RunReport};
-use laminarmq_core::metadata::TopicImage;
-use laminarmq_core::time::millis;
 use laminarmq_kafka::Uuid;
+use laminarmq_metadata::TopicImage;
+use laminarmq_types::time::millis;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -9,13 +9,14 @@ use futures_util::future::join_all;
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_control::messages::ControlError;
 use laminarmq_control::mirrors::{AWAITS_TIER, ITEMS_MAX, Mark, PartitionId, PartitionState, Step};
-use laminarmq_core::limits::BATCH_BYTES_MAX;
-use laminarmq_core::metadata::Topic;
-use laminarmq_core::shard::{Ack, Input, ShardError};
+use laminarmq_metadata::Topic;
 use laminarmq_replica::import::{
     Import, ImportPosition, ImportStep, InvalidStep, MirrorMark, MirrorStep,
 };
 use laminarmq_replica::{Offset, Term, TrimTo};
+use laminarmq_shard::{Ack, Input};
+use laminarmq_types::ShardError;
+use laminarmq_types::limits::BATCH_BYTES_MAX;
 use std::time::Duration;
 use tokio::time::timeout;
 

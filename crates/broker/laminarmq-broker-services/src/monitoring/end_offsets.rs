@@ -9,8 +9,8 @@ use crate::RequestContext;
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::cluster::{Cluster, LogBound};
 use laminarmq_broker_node::limits::END_OFFSETS_INTERVAL;
-use laminarmq_core::topics::GROUPS_TOPIC;
 use laminarmq_replica::{GroupId, Offset};
+use laminarmq_types::topic_names::GROUPS_TOPIC;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::MutexGuard;
 

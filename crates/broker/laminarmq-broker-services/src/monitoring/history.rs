@@ -13,9 +13,9 @@ use laminarmq_broker_node::limits::api::{
     HISTORY_GROUPS_MIN, HISTORY_MEBIBYTES_MAX, HISTORY_MEBIBYTES_PER_QUEUE,
     HISTORY_STALLS_PER_MEBIBYTE,
 };
-use laminarmq_core::groups::GroupLag;
-use laminarmq_core::topics::TRANSACTIONS_TOPIC;
+use laminarmq_coordinator::groups::GroupLag;
 use laminarmq_replica::GroupId;
+use laminarmq_types::topic_names::TRANSACTIONS_TOPIC;
 use std::sync::MutexGuard;
 use std::time::Duration;
 use tokio::time::timeout;

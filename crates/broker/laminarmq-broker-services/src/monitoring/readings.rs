@@ -6,12 +6,12 @@ use crate::{NodeContext, RequestContext, metadata};
 use laminarmq_broker_node::cluster::control::usage::Resolution;
 use laminarmq_broker_node::limits::api::HISTORY_NAME_BYTES_MAX;
 use laminarmq_broker_node::metrics::resident_bytes;
-use laminarmq_core::groups::GroupLag;
-use laminarmq_core::limits::RECOVERED_OFFSETS;
-use laminarmq_core::metadata::{Image, TopicImage};
-use laminarmq_core::shard::PartitionStatus;
+use laminarmq_coordinator::groups::GroupLag;
 use laminarmq_kafka::Uuid;
+use laminarmq_metadata::{Image, TopicImage};
 use laminarmq_replica::GroupId;
+use laminarmq_shard::PartitionStatus;
+use laminarmq_types::limits::RECOVERED_OFFSETS;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Finds the partitions in which a group has unread records and does not commit.
 
 use laminarmq_broker_node::cluster::control::usage::{GroupStalls, StalledPartition};
-use laminarmq_core::groups::{GroupLag, PartitionLag};
+use laminarmq_coordinator::groups::{GroupLag, PartitionLag};
 use std::collections::BinaryHeap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;

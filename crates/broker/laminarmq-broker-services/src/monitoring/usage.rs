@@ -11,8 +11,8 @@ use laminarmq_broker_node::cluster::control::usage::{
     UsageRequest,
 };
 use laminarmq_broker_node::limits::api::LISTED_MAX;
-use laminarmq_core::groups::{Answer, GroupError, GroupLag, GroupOverview, Request};
-use laminarmq_core::metadata::TopicImage;
+use laminarmq_coordinator::groups::{Answer, GroupError, GroupLag, GroupOverview, Request};
+use laminarmq_metadata::TopicImage;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

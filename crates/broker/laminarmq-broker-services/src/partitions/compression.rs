@@ -5,9 +5,10 @@
 use super::ProduceError;
 use crate::NodeContext;
 use laminarmq_broker_node::base::routing::{BrokerTypeConfig, append_input};
-use laminarmq_core::participant::Join;
-use laminarmq_core::shard::{Append, Input, ShardError};
 use laminarmq_kafka::batch::{BatchLimits, Compression};
+use laminarmq_shard::{Append, Input};
+use laminarmq_types::ShardError;
+use laminarmq_types::participant::Join;
 use std::sync::Arc;
 use tokio::task::spawn_blocking;
 

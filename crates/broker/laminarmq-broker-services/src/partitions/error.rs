@@ -4,13 +4,13 @@ use super::keys::MissingKeys;
 use super::schema_ids::InvalidSchemaIds;
 use super::timestamps::InvalidTimestamps;
 use crate::schemas;
-use laminarmq_core::queues::delay::InvalidDelay;
-use laminarmq_core::queues::ids::{ID_BATCH_BYTES_MAX, InvalidId};
-use laminarmq_core::queues::partitioning::Misplaced;
-use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::batch::BatchError;
 use laminarmq_kafka::messages::produce::BatchIndexAndErrorMessage;
 use laminarmq_replica::outcomes::IDS_MAX;
+use laminarmq_types::ShardError;
+use laminarmq_types::queues::delay::InvalidDelay;
+use laminarmq_types::queues::ids::{ID_BATCH_BYTES_MAX, InvalidId};
+use laminarmq_types::queues::partitioning::Misplaced;
 
 /// Why a batch was rejected.
 #[derive(Debug, thiserror::Error)]

@@ -7,14 +7,14 @@ use crate::queues::seen_keys::Placement;
 use bytes::Bytes;
 use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_node::limits::RECORD_ERRORS_MAX;
-use laminarmq_core::features::Feature;
-use laminarmq_core::metadata::TopicImage;
-use laminarmq_core::queues::ids::{self, ID_BATCH_BYTES_MAX, InvalidId};
-use laminarmq_core::queues::{Order, dead_letter, delay};
-use laminarmq_core::topics::TopicSettings;
-use laminarmq_core::topics::settings::QueueSettings;
 use laminarmq_kafka::batch::{BatchHeader, BatchLimits, Compression, Record, records};
+use laminarmq_metadata::TopicImage;
+use laminarmq_metadata::topics::TopicSettings;
+use laminarmq_metadata::topics::settings::QueueSettings;
 use laminarmq_replica::outcomes::{BatchIds, IDS_MAX, IdHash};
+use laminarmq_types::features::Feature;
+use laminarmq_types::queues::ids::{self, ID_BATCH_BYTES_MAX, InvalidId};
+use laminarmq_types::queues::{Order, dead_letter, delay};
 
 /// A queue without delays rejects a delayed job, which it would deliver early. Other topics ignore the headers.
 #[inline]

@@ -1,4 +1,4 @@
-//! Rejects jobs whose keys belong to another partition, and lets a queue [learn](laminarmq_core::queues::partitioning) its
+//! Rejects jobs whose keys belong to another partition, and lets a queue [learn](laminarmq_types::queues::partitioning) its
 //! partitioner. What a batch teaches is committed to the metadata before the batch is stored, so all leaders agree.
 
 use super::PartitionService;
@@ -8,12 +8,11 @@ use crate::queues::seen_keys::Placement;
 use crate::{NodeContext, Origin};
 use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_node::limits::PROPOSE_WAIT_MAX;
-use laminarmq_core::features::Feature;
-use laminarmq_core::metadata::{Command, TopicImage};
-use laminarmq_core::queues::Order;
-use laminarmq_core::queues::partitioning::{Knowledge, Partitioning};
-use laminarmq_core::shard::ShardError;
-use laminarmq_core::topics::settings::queue::QUEUE_PARTITIONER_LEARNED;
+use laminarmq_metadata::{Command, TopicImage};
+use laminarmq_types::ShardError;
+use laminarmq_types::features::Feature;
+use laminarmq_types::queues::Order;
+use laminarmq_types::queues::partitioning::{Knowledge, Partitioning, QUEUE_PARTITIONER_LEARNED};
 use tokio::time::timeout;
 
 /// A sample of stored jobs binds all senders if the chance of an accidental match is below 2 to the power of minus this number.

@@ -5,10 +5,11 @@ use crate::security::access::{Permit, Topic, op};
 use crate::tiering::{self, SEARCH_WAIT_MAX};
 use laminarmq::FileEnv;
 use laminarmq_broker_node::limits::LOOKUP_INFLATION_BYTES_MAX;
-use laminarmq_core::groups::record_times;
-use laminarmq_core::shard::{Input, Lookup, ShardError};
+use laminarmq_coordinator::groups::record_times;
 use laminarmq_kafka::batch::BatchLimits;
 use laminarmq_replica::{FoundOffset, GroupId, Isolation, OffsetAnswer, OffsetQuery};
+use laminarmq_shard::{Input, Lookup};
+use laminarmq_types::ShardError;
 use std::time::Duration;
 
 /// Accepts every batch that was valid under the limits at the time of its append.

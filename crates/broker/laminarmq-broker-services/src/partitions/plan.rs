@@ -5,8 +5,9 @@ use crate::NodeContext;
 use crate::tiering::Filling;
 use laminarmq_broker_node::base::routing::Route;
 use laminarmq_broker_node::limits::READS_PER_INPUT;
-use laminarmq_core::shard::{Input, Read, ReadFrom, ShardError};
 use laminarmq_replica::{FetchQuery, GroupId};
+use laminarmq_shard::{Input, Read, ReadFrom};
+use laminarmq_types::ShardError;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 

@@ -8,20 +8,20 @@ use crate::security::access::{Permit, Topic, op};
 use crate::transactions::Transactional;
 use crate::{NodeContext, Principal};
 use bytes::Bytes;
-use laminarmq_broker_node::base::routing::Handover;
-use laminarmq_broker_node::base::routing::append_input;
+use laminarmq_broker_node::base::routing::{Handover, append_input};
 use laminarmq_broker_node::limits::{BATCH_INFLATION_MAX, BATCH_INFLATION_MIN_BYTES};
 use laminarmq_broker_node::metrics::Amount;
-use laminarmq_core::limits::BATCH_BYTES_MAX;
-use laminarmq_core::metadata::TopicImage;
-use laminarmq_core::participant::{Join, Participant, Producer};
-use laminarmq_core::queues::dead_letter;
-use laminarmq_core::shard::{Ack, Append, Appended, ShardError};
-use laminarmq_core::topics::{SchemaValidation, TimestampType, TopicSettings};
 use laminarmq_kafka::batch::{
     BatchError, BatchHeader, BatchLimits, CheckedBatch, validate, validate_transactional,
 };
+use laminarmq_metadata::TopicImage;
+use laminarmq_metadata::topics::{SchemaValidation, TimestampType, TopicSettings};
 use laminarmq_replica::outcomes::BatchIds;
+use laminarmq_shard::{Ack, Append, Appended};
+use laminarmq_types::ShardError;
+use laminarmq_types::limits::BATCH_BYTES_MAX;
+use laminarmq_types::participant::{Join, Participant, Producer};
+use laminarmq_types::queues::dead_letter;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 

@@ -4,11 +4,11 @@ use crate::NodeContext;
 use laminarmq::{FileEnv, ReadError};
 use laminarmq_broker_node::base::routing::Router;
 use laminarmq_broker_node::limits::CACHED_READ_BYTES_MAX;
-use laminarmq_core::groups::to_batches;
-use laminarmq_core::metadata::Image;
-use laminarmq_core::shard::ShardError;
+use laminarmq_coordinator::groups::to_batches;
 use laminarmq_kafka::messages::fetch::AbortedTransaction;
+use laminarmq_metadata::Image;
 use laminarmq_replica::{FetchError, FetchPlan, GroupId, Offset, Piece, Sendable};
+use laminarmq_types::ShardError;
 use std::sync::Arc;
 
 pub(super) type Plan = Result<FetchPlan<FileEnv>, ShardError>;

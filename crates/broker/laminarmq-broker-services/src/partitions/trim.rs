@@ -2,8 +2,9 @@
 
 use super::{PartitionService, Pending, TrimError};
 use crate::security::access::{Permit, Topic, op};
-use laminarmq_core::shard::{Input, ShardError};
 use laminarmq_replica::{GroupId, Offset, TrimTo};
+use laminarmq_shard::Input;
+use laminarmq_types::ShardError;
 
 /// What a trim does to a topic that is only compacted, where old records are the only values of their keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,8 +4,8 @@ pub mod task;
 
 use super::RequestContext;
 use super::security::access::{Cluster, Permit, Topic, op};
-use laminarmq_core::shard::ShardError;
 use laminarmq_replica::ReplicaDescription;
+use laminarmq_types::ShardError;
 
 pub async fn next_id(
     context: RequestContext<'_>,

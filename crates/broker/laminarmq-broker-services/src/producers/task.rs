@@ -5,8 +5,8 @@ use crate::NodeContext;
 use laminarmq_broker_node::limits::{
     PRODUCER_MEMORY_BYTES, PRODUCERS_CHECK_INTERVAL, PRODUCERS_LOG_INTERVAL,
 };
-use laminarmq_core::shard::{Input, ProducerShare};
 use laminarmq_replica::PRODUCER_BYTES_MAX;
+use laminarmq_shard::{Input, ProducerShare};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

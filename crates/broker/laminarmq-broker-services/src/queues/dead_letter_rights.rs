@@ -3,17 +3,18 @@
 
 use crate::security::access::{Denied, Group, Topic, op};
 use crate::{Caller, NodeContext, RequestContext, groups};
-use laminarmq_core::access::Enforcement;
-use laminarmq_core::features::Feature;
-use laminarmq_core::metadata::{Image, NewTopic, SettingsChange};
-use laminarmq_core::topics::settings::queue::{DEAD_LETTERS_ENABLE, QUEUE_ENABLE};
-use laminarmq_core::topics::settings::share::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
-use laminarmq_core::topics::{
-    GROUPS_TOPIC, Resource, TopicDefaults, TopicSettings, collect_pairs, default_dead_letter_topic,
-};
 use laminarmq_kafka::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
 };
+use laminarmq_metadata::access::Enforcement;
+use laminarmq_metadata::topics::settings::queue::{DEAD_LETTERS_ENABLE, QUEUE_ENABLE};
+use laminarmq_metadata::topics::settings::share::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
+use laminarmq_metadata::topics::{
+    Resource, TopicDefaults, TopicSettings, collect_pairs, default_dead_letter_topic,
+};
+use laminarmq_metadata::{Image, NewTopic, SettingsChange};
+use laminarmq_types::features::Feature;
+use laminarmq_types::topic_names::GROUPS_TOPIC;
 use std::collections::BTreeMap;
 
 const DESTINATION: &str = "destination of dead letters";

@@ -5,7 +5,7 @@ use laminarmq_broker_node::limits::{
     CONTROL_REQUEST_BYTES_MAX, PEER_CALL_BYTES_MAX, PEER_FORWARDS_MAX, TOPIC_PARTITIONS_MAX,
 };
 pub(crate) use laminarmq_control::limits::{JOB_WAIT_MAX, JOBS_MAX, LEASE_MIN};
-use laminarmq_core::queues::limits::REASON_BYTES_MAX;
+use laminarmq_types::queues::limits::REASON_BYTES_MAX;
 use std::time::Duration;
 
 /// Maximum size of the jobs of a response as JSON, in bytes, unless it has only one.

@@ -2,7 +2,8 @@
 
 use crate::queues::reports::QueueReport;
 use laminarmq_broker_node::metrics::exposition::{Exposition, Kind, Labels};
-use laminarmq_core::queues::{self, Stall};
+use laminarmq_shard::queues::Stall;
+use laminarmq_types::queues;
 use std::time::Duration;
 
 /// A metric with at most one sample for each group of each partition.

@@ -7,12 +7,13 @@ use laminarmq::{FileEnv, ReadError};
 use laminarmq_broker_node::base::routing::{Handover, Router};
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_broker_node::limits::CACHED_READ_BYTES_MAX;
-use laminarmq_core::access::Named;
-use laminarmq_core::features::Feature;
-use laminarmq_core::queues::{Answer, QueueRequest, Request};
-use laminarmq_core::shard::{Input, QueueInput, ShardError};
-use laminarmq_core::topics::is_internal;
+use laminarmq_metadata::access::Named;
 use laminarmq_replica::{FetchPlan, GroupId, Payload, Piece};
+use laminarmq_shard::queues::{Answer, QueueRequest, Request};
+use laminarmq_shard::{Input, QueueInput};
+use laminarmq_types::ShardError;
+use laminarmq_types::features::Feature;
+use laminarmq_types::topic_names::is_internal;
 use std::sync::Arc;
 
 impl PartitionService<'_> {

@@ -1,7 +1,8 @@
 //! The progress of the share groups in the partitions that this node leads, for metrics and health.
 
 use super::signals::SharedPartition;
-use laminarmq_core::queues::{Kind, Progress};
+use laminarmq_shard::queues::Progress;
+use laminarmq_types::queues::Kind;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 

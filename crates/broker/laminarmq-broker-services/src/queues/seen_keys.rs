@@ -1,10 +1,10 @@
 //! Judges the partition of a batch of jobs by what its queue has learned, and by the keys that this node has seen.
 
-use laminarmq_core::metadata::TopicImage;
-use laminarmq_core::queues::partitioning::{Knowledge, Misplaced};
 use laminarmq_kafka::Uuid;
 use laminarmq_kafka::partitioner::Partitioner;
+use laminarmq_metadata::TopicImage;
 use laminarmq_replica::outcomes::{KeyHash, key_hash};
+use laminarmq_types::queues::partitioning::{Knowledge, Misplaced};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -2,8 +2,8 @@
 
 use laminarmq::FileEnv;
 use laminarmq_broker_engine::shards::QueueObserver;
-use laminarmq_core::queues::ReadJob;
 use laminarmq_replica::GroupId;
+use laminarmq_shard::queues::ReadJob;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};

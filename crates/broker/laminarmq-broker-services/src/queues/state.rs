@@ -4,7 +4,7 @@ use super::reports::QueueReports;
 use super::seen_keys::SeenKeys;
 use super::signals::QueueSignals;
 use super::watchers::JobWatchers;
-use laminarmq_core::queues::QueueBudget;
+use laminarmq_shard::queues::QueueBudget;
 use std::sync::Arc;
 
 #[derive(Debug)]

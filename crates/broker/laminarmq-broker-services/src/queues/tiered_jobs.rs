@@ -5,10 +5,11 @@
 
 use crate::partitions::PartitionService;
 use laminarmq::FileEnv;
-use laminarmq_core::queues::{Jobs, Run};
-use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::batch::BatchHeader;
 use laminarmq_replica::{FetchPlan, Offset, Piece};
+use laminarmq_shard::queues::Jobs;
+use laminarmq_types::ShardError;
+use laminarmq_types::queues::Run;
 use std::pin::pin;
 
 impl PartitionService<'_> {
@@ -89,7 +90,7 @@ fn drop_batches_before(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use laminarmq_core::queues::JobState;
+    use laminarmq_types::queues::JobState;
 
     fn run(start: u64, end: u64) -> Run {
         Run {

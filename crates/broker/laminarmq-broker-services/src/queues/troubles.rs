@@ -6,7 +6,8 @@ use crate::RequestContext;
 use crate::queues::reports::QueueReport;
 use crate::security::access::{Group, Topic, op};
 use laminarmq_control::health::{QueueCause, QueueTrouble};
-use laminarmq_core::queues::{Kind, Order, Progress, Stall};
+use laminarmq_shard::queues::{Progress, Stall};
+use laminarmq_types::queues::{Kind, Order};
 use std::cmp::Reverse;
 
 /// Maximum number of partitions that a node names for each cause. The metrics have all.

@@ -7,13 +7,13 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use laminarmq_broker_node::cluster::RelayError;
 use laminarmq_broker_node::limits::api::{FETCH_BYTES, LEADER_WAIT_MAX, TAIL_WAIT};
-use laminarmq_core::topics::SCHEMAS_TOPIC;
 use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord};
 use laminarmq_kafka::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic};
 use laminarmq_kafka::messages::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
 use laminarmq_kafka::messages::{DeleteRecordsRequest, FetchRequest, ListOffsetsRequest};
 use laminarmq_kafka::{ErrorCode, Request};
+use laminarmq_types::topic_names::SCHEMAS_TOPIC;
 use std::time::Duration;
 
 /// The timestamps with which ListOffsets asks for them.

@@ -2,9 +2,11 @@
 
 use super::audit::{self, Event, Outcome};
 use crate::RequestContext;
-pub use laminarmq_core::access::{Cluster, Denied, Group, Permit, Topic, TransactionalId, op};
-use laminarmq_core::access::{Enforcement, Op, Principal, Resource, Subject, Verdict};
-use laminarmq_core::metadata::{Image, Operation};
+use laminarmq_metadata::Image;
+pub use laminarmq_metadata::access::{Cluster, Group, Permit, Topic, TransactionalId, op};
+use laminarmq_metadata::access::{Enforcement, Op, Resource, Subject, Verdict};
+pub use laminarmq_types::access::Denied;
+use laminarmq_types::access::{Operation, Principal};
 use std::sync::Arc;
 
 /// Whether the operation is administrative, so that the audit log has it also when it is allowed.

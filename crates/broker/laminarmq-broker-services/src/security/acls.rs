@@ -10,11 +10,12 @@ use super::administration::{AdminError, Entry, catch_up, commit_all};
 use crate::security::limits::administration::ACL_COMPARISONS_MAX;
 use crate::{ChangeError, RequestContext};
 use laminarmq_broker_node::base::supervisor::blocking;
-use laminarmq_core::metadata::{
-    ACLS_BYTES_MAX, ACLS_MAX, Acl, AclCommand, AclEntry, AclFilter, Acls, Permission,
-    ResourcePattern, SecurityCommand,
+use laminarmq_metadata::{
+    ACLS_BYTES_MAX, ACLS_MAX, Acl, AclCommand, AclEntry, AclFilter, Acls, ResourcePattern,
+    SecurityCommand,
 };
-use laminarmq_core::shard::ShardError;
+use laminarmq_types::ShardError;
+use laminarmq_types::access::Permission;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -169,7 +170,7 @@ fn command(changes: &[Change<'_>]) -> SecurityCommand {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use laminarmq_core::metadata::{Operation, PatternType, ResourceType};
+    use laminarmq_types::access::{Operation, PatternType, ResourceType};
 
     #[test]
     fn rights_are_taken_before_others_are_granted() {

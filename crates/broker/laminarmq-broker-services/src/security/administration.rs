@@ -7,8 +7,8 @@ use crate::security::limits::administration::{
     ADMIN_CHANGE_WAIT_MAX, ADMIN_COMMAND_BYTES, ADMIN_ENTRIES_MAX,
 };
 use crate::{ChangeError, RequestContext};
-use laminarmq_core::features::Feature;
-use laminarmq_core::metadata::{Applied, Command, SecurityCommand, SecurityRejection, UserCommand};
+use laminarmq_metadata::{Applied, Command, SecurityCommand, SecurityRejection, UserCommand};
+use laminarmq_types::features::Feature;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 

@@ -19,14 +19,14 @@ use laminarmq_broker_node::cluster::control::authorities::{
 };
 use laminarmq_broker_node::cluster::control::{ControlError, Request};
 use laminarmq_broker_node::disk::authority_files::{AuthorityFiles, certificate_of};
-use laminarmq_core::access::Principal;
-use laminarmq_core::features::Feature;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{
+use laminarmq_metadata::{
     Applied, Authorities, AuthorityCommand, Command, SecurityCommand, SecurityRejection,
     StoredAuthority,
 };
 use laminarmq_security::tls::Authority;
+use laminarmq_types::access::Principal;
+use laminarmq_types::features::Feature;
+use laminarmq_types::ids::NodeId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -6,12 +6,11 @@ use super::access::{Cluster, Group, Topic, TransactionalId};
 use crate::security::limits::administration::FLAWED_DENIALS_SHOWN_MAX;
 use crate::{NodeContext, RequestContext, schemas};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
-use laminarmq_core::metadata::{
-    Acl, AclEntry, Operation, PatternType, Permission, ResourcePattern, ResourceType,
-};
-use laminarmq_core::topics::{NameError, SCHEMAS_TOPIC, check_name};
+use laminarmq_metadata::{Acl, AclEntry, ResourcePattern};
 use laminarmq_schema::registry::Deleted;
 use laminarmq_security::tls::{SubjectFlaw, subject_flaw};
+use laminarmq_types::access::{Operation, PatternType, Permission, ResourceType};
+use laminarmq_types::topic_names::{NameError, SCHEMAS_TOPIC, check_name};
 use std::sync::Arc;
 
 /// Why a denial can never match. It repeats no text of the ACL.

@@ -7,11 +7,9 @@ use laminarmq_broker_node::cluster::control::ControlError;
 use laminarmq_broker_node::cluster::control::explain::{
     ExplainRequest, Explanation, Question, Reason, Rule,
 };
-use laminarmq_core::access::{self, Enforcement, Subject};
-use laminarmq_core::metadata::{
-    Acl, AclEntry, CLUSTER_RESOURCE, Operation, PatternType, Permission, ResourcePattern,
-    ResourceType,
-};
+use laminarmq_metadata::access::{self, Enforcement, Subject};
+use laminarmq_metadata::{Acl, AclEntry, CLUSTER_RESOURCE, ResourcePattern};
+use laminarmq_types::access::{Operation, PatternType, Permission, ResourceType};
 use serde_json::{Value, json};
 
 pub(crate) fn handle(

@@ -1,7 +1,7 @@
 //! Verifies passwords, tokens and the names in certificates, for any protocol.
 //!
 //! - An unknown user and a wrong password cost the same work, and get the same response after the same time.
-//! - Only a password from [`Users::operator`](laminarmq_core::metadata::Users::operator) makes an operator.
+//! - Only a password from [`Users::operator`](laminarmq_metadata::Users::operator) makes an operator.
 //! - Each rejection is counted, logged and audited here.
 
 mod accounts;

@@ -18,7 +18,7 @@ pub mod users;
 
 use laminarmq_broker_node::config::{AclMode, BrokerConfig};
 use laminarmq_broker_node::net::tls::ServerTls;
-use laminarmq_core::access::{Authorizer, Enforcement};
+use laminarmq_metadata::access::{Authorizer, Enforcement};
 use std::sync::Arc;
 
 /// What all connections of a node share.

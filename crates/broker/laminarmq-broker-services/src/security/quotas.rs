@@ -3,12 +3,12 @@
 use super::access::{Cluster, Permit, op};
 use super::throttles;
 use crate::RequestContext;
-use laminarmq_core::features::Feature;
-use laminarmq_core::metadata::{
+use laminarmq_metadata::{
     Applied, Command, QuotaChanges, QuotaCommand, QuotaEntity, Quotas, SecurityCommand,
     SecurityRejection,
 };
-use laminarmq_core::shard::ShardError;
+use laminarmq_types::ShardError;
+use laminarmq_types::features::Feature;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

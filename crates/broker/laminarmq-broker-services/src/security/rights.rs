@@ -1,8 +1,9 @@
 //! The rights of a caller, for clients that show what a user may do. No question here counts as a denial.
 
 use crate::RequestContext;
-use laminarmq_core::access::{Op, Resource};
-use laminarmq_core::metadata::{Image, PatternType, Permission, ResourceType};
+use laminarmq_metadata::Image;
+use laminarmq_metadata::access::{Op, Resource};
+use laminarmq_types::access::{PatternType, Permission, ResourceType};
 use std::collections::BTreeSet;
 
 /// No valid name of a topic has it, so a denial of one name does not hide the rest of a prefix.

@@ -10,7 +10,7 @@ pub use quota::{Exceeded, Quota};
 pub(crate) use shared::Throttles;
 
 use crate::NodeContext;
-use laminarmq_core::throttle::Buckets;
+use laminarmq_metadata::throttle::Buckets;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 

@@ -8,14 +8,15 @@ use laminarmq_broker_node::cluster::control::tokens::{
     Adoption, TOKEN_LIFETIME_MAX, TokenInfo, TokenRequest, TokenVerifier,
 };
 use laminarmq_broker_node::cluster::trust::{KnownKeys, Registered, Registration};
-use laminarmq_core::features::Feature;
-use laminarmq_core::ids::METADATA_GROUP;
-use laminarmq_core::metadata::{
-    Applied, Command, JoinToken, NodeKeyCommand, NodeKeys, PassVerifier, PublicKey,
-    SecurityCommand, SecurityRejection,
+use laminarmq_metadata::{
+    Applied, Command, JoinToken, NodeKeyCommand, NodeKeys, PassVerifier, SecurityCommand,
+    SecurityRejection,
 };
-use laminarmq_core::time::millis;
 use laminarmq_security::node::pass_id;
+use laminarmq_types::access::PublicKey;
+use laminarmq_types::features::Feature;
+use laminarmq_types::ids::METADATA_GROUP;
+use laminarmq_types::time::millis;
 use serde_json::{Value, json};
 
 type Handled<T> = Result<T, ControlError>;

@@ -4,11 +4,12 @@ use super::access::{Cluster, Permit, op};
 use super::administration::{AdminError, Entry, catch_up, commit_all};
 use super::logins::{credential_of_salted, hash_of};
 use crate::RequestContext;
-use laminarmq_core::metadata::{
-    CredentialChanges, OPERATOR_PREFIX, SALT_BYTES_MAX, ScramCredential, ScramMechanism,
-    SecurityCommand, USER_BYTES_MAX, USER_NAME_BYTES_MAX, UserCommand, Users,
+use laminarmq_metadata::{
+    CredentialChanges, SALT_BYTES_MAX, ScramCredential, ScramMechanism, SecurityCommand,
+    USER_BYTES_MAX, USER_NAME_BYTES_MAX, UserCommand, Users,
 };
 use laminarmq_security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN};
+use laminarmq_types::access::OPERATOR_PREFIX;
 use std::collections::BTreeMap;
 
 /// A result for each distinct user, by name.

@@ -3,9 +3,9 @@
 use crate::NodeContext;
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::limits::SPACE_CHECK_INTERVAL;
-use laminarmq_core::limits::SHORT_DELETED_BYTES_MIN;
-use laminarmq_core::metadata::Image;
+use laminarmq_metadata::Image;
 use laminarmq_replica::GroupId;
+use laminarmq_types::limits::SHORT_DELETED_BYTES_MIN;
 use std::convert::Infallible;
 
 /// Follows the metadata without delay, because producers can fill a small disk within a second of a topic's creation.

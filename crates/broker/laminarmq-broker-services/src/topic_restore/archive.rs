@@ -7,15 +7,15 @@ use laminarmq::Record;
 use laminarmq_backup::{
     Agent, BackupError, Download, Entry, History, HistoryId, Log, Partial, Point, Selection,
 };
-use laminarmq_core::groups::{SavedOffsets, TopicOffsets};
-use laminarmq_core::ids::METADATA_GROUP;
-use laminarmq_core::metadata::MetadataMachine;
-use laminarmq_core::topics::settings::RestoreSource;
-use laminarmq_core::topics::{GROUPS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
-use laminarmq_core::transactions::Decisions;
+use laminarmq_coordinator::groups::{SavedOffsets, TopicOffsets};
+use laminarmq_coordinator::transactions::Decisions;
 use laminarmq_kafka::batch::{BatchLimits, records};
+use laminarmq_metadata::MetadataMachine;
+use laminarmq_metadata::topics::settings::RestoreSource;
 use laminarmq_replica::{EntryKind, GroupId, LogIndex, Tier};
 use laminarmq_schema::registry::{Follower, Registry};
+use laminarmq_types::ids::METADATA_GROUP;
+use laminarmq_types::topic_names::{GROUPS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;

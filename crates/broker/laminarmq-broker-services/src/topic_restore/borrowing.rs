@@ -6,7 +6,7 @@
 use super::{Archive, RestoreError};
 use crate::NodeContext;
 use laminarmq_backup::{History, HistoryId, TiersByGroup};
-use laminarmq_core::metadata::Topic;
+use laminarmq_metadata::Topic;
 use std::sync::Arc;
 
 pub(super) async fn mark(node: &NodeContext, archive: &Archive) -> Result<(), RestoreError> {

@@ -4,8 +4,8 @@ use crate::schemas;
 use laminarmq_backup::BackupError;
 use laminarmq_control::messages::ControlError;
 use laminarmq_control::queues::QueueError;
-use laminarmq_core::metadata::CreateError;
-use laminarmq_core::shard::ShardError;
+use laminarmq_metadata::CreateError;
+use laminarmq_types::ShardError;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RestoreError {

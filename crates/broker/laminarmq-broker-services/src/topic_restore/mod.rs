@@ -1,6 +1,6 @@
 //! Starts the restore of a topic from the backup, and reports its progress.
 //!
-//! A restore exists as long as its topic has a [source](laminarmq_core::topics::settings::RestoreSource). The leaders of its partitions
+//! A restore exists as long as its topic has a [source](laminarmq_metadata::topics::settings::RestoreSource). The leaders of its partitions
 //! do the work ([`task`]).
 
 mod archive;

@@ -9,17 +9,18 @@ use crate::{NodeContext, RequestContext};
 use laminarmq_backup::{Partial, Selection};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::restores::{NewRestore, RestorePlan};
-use laminarmq_core::features::Feature;
-use laminarmq_core::metadata::{
-    CreateError, Image, NewTopic, NodeState, Topic, TopicImage, spread,
-};
-use laminarmq_core::mirrors::MIRROR_SOURCE;
-use laminarmq_core::shard::ShardError;
-use laminarmq_core::space::DiskSpace;
-use laminarmq_core::topics::settings::share::DEAD_LETTER_TOPIC;
-use laminarmq_core::topics::settings::{EXPIRY_SUSPENDED, RestoreSource, keep_tier};
-use laminarmq_core::topics::{Resource, default_dead_letter_topic, is_internal};
+use laminarmq_metadata::topics::settings::share::DEAD_LETTER_TOPIC;
+use laminarmq_metadata::topics::settings::{RestoreSource, keep_tier};
+use laminarmq_metadata::topics::{Resource, default_dead_letter_topic};
+use laminarmq_metadata::{CreateError, Image, NewTopic, Topic, TopicImage, spread};
 use laminarmq_replica::Tier;
+use laminarmq_shard::space::DiskSpace;
+use laminarmq_types::ShardError;
+use laminarmq_types::features::Feature;
+use laminarmq_types::mirrors::MIRROR_SOURCE;
+use laminarmq_types::registry::NodeState;
+use laminarmq_types::retention::EXPIRY_SUSPENDED;
+use laminarmq_types::topic_names::is_internal;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::timeout;

@@ -1,7 +1,7 @@
 //! What this node has done for the restores of topics. A restart loses no progress, because that is in the partitions.
 
-use laminarmq_core::metadata::Image;
 use laminarmq_kafka::Uuid;
+use laminarmq_metadata::Image;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::Duration;

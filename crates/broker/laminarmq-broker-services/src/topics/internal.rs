@@ -2,9 +2,9 @@
 
 use crate::NodeContext;
 use laminarmq_broker_node::limits::{GROUP_SEGMENT_BYTES, INTERNAL_TOPIC_RETRY_WAIT};
-use laminarmq_core::metadata::{CreateError, NewTopic};
-use laminarmq_core::topics::SCHEMAS_TOPIC;
+use laminarmq_metadata::{CreateError, NewTopic};
 use laminarmq_schema::limits::ENTRY_BYTES_MAX;
+use laminarmq_types::topic_names::SCHEMAS_TOPIC;
 use std::sync::Mutex;
 use std::time::Duration;
 

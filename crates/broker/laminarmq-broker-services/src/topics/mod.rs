@@ -9,11 +9,11 @@ use super::queues::dead_letter_rights;
 use super::security::access::{self, Cluster, Denied, Permit, op};
 use super::{ChangeError, RequestContext};
 use laminarmq_broker_node::limits::TOPICS_PER_CHANGE_MAX;
-use laminarmq_core::metadata::{
+use laminarmq_kafka::Uuid;
+use laminarmq_metadata::{
     CreateError, DeleteError, GrowError, Growth, NewTopic, Topic, TopicImage, TopicRef,
 };
-use laminarmq_core::topics::{check_name, is_internal};
-use laminarmq_kafka::Uuid;
+use laminarmq_types::topic_names::{check_name, is_internal};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,12 +4,12 @@ use super::delivery;
 use crate::RequestContext;
 use crate::security::access::{Cluster, Permit, TransactionalId, op};
 use laminarmq_broker_engine::coordinators::{ServiceRequest, TransactionRequest};
-use laminarmq_core::participant::{
+use laminarmq_coordinator::transactions::Description;
+use laminarmq_types::ShardError;
+use laminarmq_types::participant::{
     Ending, Outcome, Participant, Producer, Question, TransactionError, Verdict,
 };
-use laminarmq_core::shard::ShardError;
-use laminarmq_core::topics::TRANSACTIONS_TOPIC;
-use laminarmq_core::transactions::Description;
+use laminarmq_types::topic_names::TRANSACTIONS_TOPIC;
 
 /// `None`: there is no such id.
 pub async fn describe(

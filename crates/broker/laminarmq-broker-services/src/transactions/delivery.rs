@@ -7,17 +7,18 @@ use laminarmq_broker_engine::coordinators::{ServiceRequest, TransactionRequest};
 use laminarmq_broker_node::cluster::peer::AnswerFuture;
 use laminarmq_broker_node::cluster::{LeaderRequest, Rpc};
 use laminarmq_broker_node::limits::RPC_WAIT_MAX;
-use laminarmq_core::features::Feature;
-use laminarmq_core::groups;
-use laminarmq_core::limits::MARKER_RETRY;
-use laminarmq_core::participant::{
+use laminarmq_coordinator::groups;
+use laminarmq_coordinator::transactions::{Response, TRANSACTIONS_PARTITIONS};
+use laminarmq_replica::GroupId;
+use laminarmq_shard::{Input, TransactionInput};
+use laminarmq_types::ShardError;
+use laminarmq_types::features::Feature;
+use laminarmq_types::limits::MARKER_RETRY;
+use laminarmq_types::participant::{
     Ending, Participant, Question, TransactionError, Verdict, decode_ending, decode_verdict,
     encode_ending, encode_verdict,
 };
-use laminarmq_core::shard::{Input, ShardError, TransactionInput};
-use laminarmq_core::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
-use laminarmq_core::transactions::{Response, TRANSACTIONS_PARTITIONS};
-use laminarmq_replica::GroupId;
+use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 

@@ -5,7 +5,7 @@ use crate::transactions::delivery;
 use laminarmq_broker_engine::coordinators::{ServiceRequest, TransactionRequest};
 use laminarmq_broker_engine::errands::Errand;
 use laminarmq_broker_node::limits::TRANSACTION_ERRANDS_MAX;
-use laminarmq_core::shard::{Input, TransactionInput};
+use laminarmq_shard::{Input, TransactionInput};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;

@@ -9,16 +9,18 @@ use super::security::access::{Group, Permit, Topic, TransactionalId, op};
 use super::topics::internal;
 use super::{NodeContext, RequestContext};
 use laminarmq_broker_engine::coordinators::{ServiceRequest, TransactionRequest};
-use laminarmq_core::features::Feature;
-use laminarmq_core::groups::{GROUPS_PARTITIONS, partition_for};
-use laminarmq_core::limits::{PRODUCER_EPOCH_MAX, TRANSACTIONAL_ID_BYTES_MAX};
-use laminarmq_core::metadata::Image;
-use laminarmq_core::participant::{
+use laminarmq_coordinator::groups::{GROUPS_PARTITIONS, partition_for};
+use laminarmq_coordinator::transactions::{
+    Request, Response, TRANSACTIONS_PARTITIONS, coordinator_for,
+};
+use laminarmq_metadata::Image;
+use laminarmq_types::ShardError;
+use laminarmq_types::features::Feature;
+use laminarmq_types::limits::{PRODUCER_EPOCH_MAX, TRANSACTIONAL_ID_BYTES_MAX};
+use laminarmq_types::participant::{
     Join, Outcome, Participant, Producer, Protocol, TransactionError,
 };
-use laminarmq_core::shard::ShardError;
-use laminarmq_core::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
-use laminarmq_core::transactions::{Request, Response, TRANSACTIONS_PARTITIONS, coordinator_for};
+use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 
 /// A producer's right to its transactional id, and the protocol of its request.
 #[derive(Debug, Clone, Copy)]

@@ -4,8 +4,8 @@ use super::contacts::Contact;
 use laminarmq_broker_node::config::{BrokerConfig, HostPort, JoinConfig};
 use laminarmq_broker_node::limits::CLUSTER_PORT_DEFAULT;
 use laminarmq_broker_node::net::resolve;
-use laminarmq_core::cluster::AddressBook;
-use laminarmq_core::ids::NodeId;
+use laminarmq_metadata::cluster::AddressBook;
+use laminarmq_types::ids::NodeId;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 /// An address for documentation (RFC 5737), to which only the default route leads.

@@ -5,8 +5,8 @@ use laminarmq_broker_node::cluster::control::{ControlError, Description, Request
 use laminarmq_broker_node::cluster::trust::{KnownKeys, NodeRequest, Trust};
 use laminarmq_broker_node::config::HostPort;
 use laminarmq_broker_node::limits::JOIN_RETRY_WAIT;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::Registry;
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::registry::Registry;
 use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::task::JoinSet;

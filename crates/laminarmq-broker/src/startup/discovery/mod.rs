@@ -20,9 +20,9 @@ use laminarmq_broker_node::config::{BrokerConfig, ClusterConfig, HostPort, JoinC
 use laminarmq_broker_node::disk::data_dir::{
     DataDir, DataDirError, Owner, StoredCluster, cluster_id_of, is_recovered, save_nodes,
 };
-use laminarmq_core::cluster::AddressBook;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::limits::REPLICATION_DEFAULT;
+use laminarmq_metadata::cluster::AddressBook;
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::limits::REPLICATION_DEFAULT;
 pub(crate) use missed::ClusterSearch;
 pub(crate) use moved::announce_during;
 use std::path::{Path, PathBuf};

@@ -14,12 +14,12 @@ use laminarmq_broker_node::disk::data_dir::DataDir;
 use laminarmq_broker_node::limits::REGISTER_RETRY_WAIT;
 use laminarmq_broker_services::NodeContext;
 use laminarmq_broker_services::security::logins::{credentials_of, hash_of};
-use laminarmq_core::metadata::{
+use laminarmq_metadata::{
     ADMIN, Applied, Command, Credentials, SecurityCommand, SecurityRejection, UserCommand, Users,
 };
-use laminarmq_core::shard::ShardError;
 use laminarmq_security::sasl::scram::Credential;
 use laminarmq_security::{Secret, random, write_private};
+use laminarmq_types::ShardError;
 use std::path::Path;
 use std::sync::Arc;
 

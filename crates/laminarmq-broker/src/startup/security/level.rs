@@ -12,7 +12,7 @@ use laminarmq_broker_node::config::{BrokerConfig, Certificates};
 use laminarmq_broker_node::disk::data_dir::{DataDir, FirstStart};
 use laminarmq_broker_node::limits::{FEATURE_CHECK_EVERY, PROPOSE_RETRY_WAIT};
 use laminarmq_broker_services::NodeContext;
-use laminarmq_core::features::{Feature, FeatureLevel};
+use laminarmq_types::features::{Feature, FeatureLevel};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -11,7 +11,8 @@ use laminarmq_broker_node::disk::data_dir::DataDir;
 use laminarmq_broker_node::limits::PROPOSE_RETRY_WAIT;
 use laminarmq_broker_services::NodeContext;
 use laminarmq_broker_services::security::tokens::{commit, registers_keys};
-use laminarmq_core::metadata::{NodeKeyCommand, PublicKey};
+use laminarmq_metadata::NodeKeyCommand;
+use laminarmq_types::access::PublicKey;
 use std::sync::Arc;
 
 const NO_VALID_PASS: &str = "cannot register the key of this node: its join token or cluster secret is revoked, expired, or of \

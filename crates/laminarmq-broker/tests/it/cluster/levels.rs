@@ -5,11 +5,11 @@ use super::{NODES, Trio, pause};
 use crate::common::{Client, config, in_time, start, stop};
 use laminarmq::{Append, Log, poll_ready};
 use laminarmq_broker::Broker;
-use laminarmq_core::features::FeatureLevel;
 use laminarmq_kafka::messages::update_features::FeatureUpdateKey;
 use laminarmq_kafka::messages::{ApiVersionsRequest, ShareFetchRequest, UpdateFeaturesRequest};
 use laminarmq_kafka::{ApiKey, ErrorCode};
 use laminarmq_replica::EntryKind;
+use laminarmq_types::features::FeatureLevel;
 
 const LEVEL: &str = "laminarmq.level";
 const HIGHEST: i16 = FeatureLevel::SUPPORTED.0.cast_signed();

@@ -12,9 +12,10 @@ mod visibility;
 use super::common::Secured;
 use crate::common::{Client, batch, create_request};
 use laminarmq_broker::{BrokerConfig, SecurityProtocol};
-use laminarmq_core::metadata::{CLUSTER_RESOURCE, Operation, Permission, ResourceType};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::*;
+use laminarmq_metadata::CLUSTER_RESOURCE;
+use laminarmq_types::access::{Operation, Permission, ResourceType};
 
 /// A message with defaults in the other fields.
 macro_rules! new {

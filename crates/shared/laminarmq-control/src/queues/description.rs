@@ -1,6 +1,6 @@
 //! The state of a queue.
 
-use laminarmq_core::queues::Order;
+use laminarmq_types::queues::Order;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

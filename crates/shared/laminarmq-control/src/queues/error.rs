@@ -1,6 +1,6 @@
 //! Errors of requests about queues.
 
-use laminarmq_core::queues::JobRefusal;
+use laminarmq_types::queues::JobRefusal;
 use serde::{Deserialize, Serialize};
 
 /// The messages leave the name of the queue to the caller.
@@ -51,8 +51,8 @@ impl QueueError {
     }
 }
 
-impl From<laminarmq_core::access::Denied> for QueueError {
-    fn from(denied: laminarmq_core::access::Denied) -> Self {
+impl From<laminarmq_types::access::Denied> for QueueError {
+    fn from(denied: laminarmq_types::access::Denied) -> Self {
         Self::Denied(denied.to_string())
     }
 }

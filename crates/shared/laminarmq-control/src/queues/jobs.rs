@@ -4,8 +4,8 @@ use super::JobId;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use laminarmq_core::queues::{JobState, Outcome};
 use laminarmq_kafka::batch::{Header, Record};
+use laminarmq_types::queues::{JobState, Outcome};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -13,14 +13,13 @@ pub use description::{Counts, PartitionProgress, QueueDescription, QueuePage, Qu
 pub use error::QueueError;
 pub use job_id::{InvalidJobId, JobId, JobSelector};
 pub use jobs::{Job, JobReport, LeasedJob, Peeked, Received, Verdict};
-use laminarmq_core::features::Feature;
-pub use laminarmq_core::queues::dead_letter::{TOPIC_PREFIX as DEAD_LETTER_PREFIX, origin};
-pub use laminarmq_core::queues::delay::DUE_HEADER;
-pub use laminarmq_core::queues::ids::{COPY_CLIENT_ID, ID_BYTES_MAX, ID_HEADER};
-pub use laminarmq_core::queues::limits::{DELIVERIES_MAX, LEASE_MAX, RETRY_DELAY_MAX};
-pub use laminarmq_core::queues::partitioning::partitioner_in;
-pub use laminarmq_core::queues::{JobAction, JobRefusal, JobState, Order, Outcome};
-pub use laminarmq_core::topics::settings::queue::QUEUE_PARTITIONER;
+use laminarmq_types::features::Feature;
+pub use laminarmq_types::queues::dead_letter::{TOPIC_PREFIX as DEAD_LETTER_PREFIX, origin};
+pub use laminarmq_types::queues::delay::DUE_HEADER;
+pub use laminarmq_types::queues::ids::{COPY_CLIENT_ID, ID_BYTES_MAX, ID_HEADER};
+pub use laminarmq_types::queues::limits::{DELIVERIES_MAX, LEASE_MAX, RETRY_DELAY_MAX};
+pub use laminarmq_types::queues::partitioning::{QUEUE_PARTITIONER, partitioner_in};
+pub use laminarmq_types::queues::{JobAction, JobRefusal, JobState, Order, Outcome};
 pub use requests::{DeadLetters, NewQueue, QueueAction, QueueOptions, QueueRequest, RedriveStep};
 
 /// The first feature level with queues.

@@ -1,7 +1,7 @@
 //! What a client can ask of a queue.
 
 use super::{JobId, JobSelector, Verdict};
-use laminarmq_core::queues::{JobAction, Order, Outcome};
+use laminarmq_types::queues::{JobAction, Order, Outcome};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -4,7 +4,7 @@ use super::points::Point;
 use crate::error::BackupError;
 use crate::format::catalog::Log;
 use crate::format::names::ObjectId;
-use laminarmq_core::topics::is_internal;
+use laminarmq_types::topic_names::is_internal;
 use std::fmt;
 
 /// The extent of the loss of one object. Its text is advice for the operator.

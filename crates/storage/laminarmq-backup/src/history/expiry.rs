@@ -12,7 +12,7 @@ use crate::error::BackupError;
 use crate::format::names::{Gap, KEPT, ObjectId, POINTS};
 use crate::format::point::Summary;
 use crate::limits::{CHAIN_POINTS_MAX, EXPIRY_GRACE_MAX, UNREADABLE_POINTS_MAX};
-use laminarmq_core::time::millis;
+use laminarmq_types::time::millis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::time::Duration;

@@ -2,8 +2,8 @@
 
 use super::messages::{Method, Order};
 use crate::format::catalog::LogHead;
-use laminarmq_core::shard::ShardError;
 use laminarmq_replica::LogIndex;
+use laminarmq_types::ShardError;
 
 /// One way to fulfil an order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,12 +7,11 @@ use super::error::RoundError;
 use super::host::Layout;
 use super::messages::Request;
 use crate::limits::{CUT_ATTEMPTS_MAX, RETRY_PAUSE};
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::metadata::BackupCommand;
-use laminarmq_core::shard::backup::{LeaderReport, ShardAnswer, ShardRequest};
-use laminarmq_core::time::millis;
-use laminarmq_core::topics::{GROUPS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 use laminarmq_replica::GroupId;
+use laminarmq_types::backup::{BackupCommand, LeaderReport, ShardAnswer, ShardRequest};
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
+use laminarmq_types::time::millis;
+use laminarmq_types::topic_names::{GROUPS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) struct Cut {

@@ -6,8 +6,8 @@ use crate::error::BackupError;
 
 use crate::history::check::CheckError;
 use crate::store::StoreError;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::shard::ShardError;
+use laminarmq_types::ShardError;
+use laminarmq_types::ids::NodeId;
 
 const RESTART: &str = "`laminarmq backup restart` begins a new history";
 

@@ -5,9 +5,9 @@
 use super::agent::Agent;
 use super::host::until;
 use crate::limits::{CHECK_INTERVAL, HOLD_SAVE_STEP, HOLD_TIME_MAX};
-use laminarmq_core::shard::backup::ShardRequest;
-use laminarmq_core::time::millis;
 use laminarmq_replica::LogIndex;
+use laminarmq_types::backup::ShardRequest;
+use laminarmq_types::time::millis;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;

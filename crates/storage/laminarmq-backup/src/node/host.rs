@@ -4,13 +4,14 @@ use crate::format::catalog::TopicLogs;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, Either, select};
 use laminarmq::{LogEnv, Record};
-use laminarmq_core::host::Now;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{BackupClaims, BackupCommand, Topic};
-use laminarmq_core::shard::backup::{Export, Exported, ShardAnswer, ShardRequest};
-use laminarmq_core::shard::{Retention, ShardError};
-use laminarmq_core::topics::TopicSettings;
 use laminarmq_replica::{AbortedTransaction, FetchError, FetchPlan, GroupId, Offset, Payload};
+use laminarmq_types::ShardError;
+use laminarmq_types::backup::{
+    BackupClaims, BackupCommand, Export, Exported, ShardAnswer, ShardRequest, TopicLayout,
+};
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::retention::Retention;
+use laminarmq_types::time::Now;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::pin::pin;
@@ -154,38 +155,26 @@ impl fmt::Display for LogName {
 }
 
 impl Layout {
-    pub fn include(&mut self, topic: &Topic) {
-        let logs = TopicLogs {
-            id: topic.id.to_string(),
-            groups: topic.partitions.iter().map(|it| it.group).collect(),
-        };
-        self.topics.insert(topic.name.clone(), logs);
-    }
-
-    /// Adds a topic whose records are not backed up.
-    pub fn exempt(&mut self, topic: &Topic) {
-        self.exempt
-            .extend(topic.partitions.iter().map(|it| it.group));
-    }
-
-    /// Call it for each topic, also for an exempt one: the tier of a partition that is not known as tiered is cleared.
-    pub fn tier(&mut self, topic: &Topic, settings: &TopicSettings) {
-        if !settings.tiering.is_enabled {
-            return;
+    pub fn add(&mut self, topic: TopicLayout<'_>) {
+        if let Some(policy) = topic.tier {
+            for (partition, group) in (0..).zip(&topic.groups) {
+                let rules = TierRules {
+                    topic: topic.id.0,
+                    partition,
+                    is_copied: policy.is_copied,
+                    retention: policy.retention,
+                };
+                self.tiers.insert(*group, rules);
+            }
         }
-        let is_restored = settings.restore.is_none();
-        for (number, partition) in (0..).zip(&topic.partitions) {
-            let rules = TierRules {
-                topic: topic.id.0,
-                partition: number,
-                is_copied: is_restored && !settings.tiering.is_copy_disabled,
-                retention: if is_restored {
-                    settings.retention_in_effect()
-                } else {
-                    Retention::default()
-                },
+        if topic.is_backed_up {
+            let logs = TopicLogs {
+                id: topic.id.to_string(),
+                groups: topic.groups,
             };
-            self.tiers.insert(partition.group, rules);
+            self.topics.insert(topic.name.to_owned(), logs);
+        } else {
+            self.exempt.extend(topic.groups);
         }
     }
 

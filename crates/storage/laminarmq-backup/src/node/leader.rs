@@ -17,8 +17,8 @@ use crate::limits::{
     UNREADABLE_ROUNDS_MAX,
 };
 use futures_util::future::join;
-use laminarmq_core::shard::tier::TierCheck;
 use laminarmq_replica::GroupId;
+use laminarmq_types::tiering::TierCheck;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::atomic::Ordering;

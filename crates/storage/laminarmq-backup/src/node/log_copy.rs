@@ -10,11 +10,11 @@ use super::objects::{Objects, Stored, is_store_full};
 use crate::format::catalog::{Base, LogChange, LogHead, Run, Tail};
 use crate::format::entries::BlockBuilder;
 use laminarmq::Record;
-use laminarmq_core::shard::ShardError;
-use laminarmq_core::shard::backup::{Export, Rewrites};
 use laminarmq_kafka::batch::BatchHeader;
 use laminarmq_replica::outcomes::Update;
 use laminarmq_replica::{EntryKind, GroupId, LogIndex, LogStart, Offset, Term};
+use laminarmq_types::ShardError;
+use laminarmq_types::backup::{Export, Rewrites};
 use std::ops::ControlFlow;
 use std::time::Duration;
 

@@ -6,9 +6,9 @@ use crate::format::catalog::{LogChange, LogHead, Pack};
 use crate::format::names::HistoryId;
 use crate::format::point::{Period, Summary};
 use crate::store::StoreError;
-use laminarmq_core::shard::backup::{Bounds, ShardRequest};
-use laminarmq_core::shard::tier::{SecuredTier, TierCheck, TierReport};
 use laminarmq_replica::{GroupId, LogIndex, Offset};
+use laminarmq_types::backup::{Bounds, ShardRequest};
+use laminarmq_types::tiering::{SecuredTier, TierCheck, TierReport};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

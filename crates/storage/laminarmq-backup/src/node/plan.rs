@@ -5,11 +5,11 @@ use super::host::Config;
 use super::messages::{Method, Order};
 use crate::format::catalog::{Catalog, Log};
 use crate::limits::CHAIN_POINTS_MAX;
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::shard::backup::Bounds;
-use laminarmq_core::time::millis;
-use laminarmq_core::topics::is_internal;
 use laminarmq_replica::LogIndex;
+use laminarmq_types::backup::Bounds;
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
+use laminarmq_types::time::millis;
+use laminarmq_types::topic_names::is_internal;
 use std::collections::BTreeMap;
 
 /// A log that was compacted since its base gets a new one after this multiple of [`Config::tail_age`], so that erased records leave the

@@ -10,8 +10,8 @@ use super::writer::Writer;
 use crate::format::catalog::{Catalog, Changes, TopicLogs};
 use crate::store::StoreError;
 use futures_util::future::join_all;
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_replica::GroupId;
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use std::collections::BTreeMap;
 
 pub(super) enum Completeness {

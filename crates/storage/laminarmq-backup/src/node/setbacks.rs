@@ -5,8 +5,8 @@
 use super::agent::Agent;
 use super::attempt::Attempt;
 use crate::limits::MAINTENANCE_INTERVAL_MAX;
-use laminarmq_core::ids::METADATA_GROUP;
 use laminarmq_replica::{GroupId, LogIndex};
+use laminarmq_types::ids::METADATA_GROUP;
 use std::collections::BTreeMap;
 use std::mem::Discriminant;
 use std::time::Duration;

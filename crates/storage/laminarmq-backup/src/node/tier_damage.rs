@@ -7,8 +7,8 @@ use super::messages::Request;
 use super::tier_round::reports_of_leaders;
 use crate::error::{BackupError, TierDamage};
 use crate::format::names::TierSuspect;
-use laminarmq_core::shard::tier::TierCheck;
 use laminarmq_replica::GroupId;
+use laminarmq_types::tiering::TierCheck;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::MutexGuard;
 

@@ -12,8 +12,8 @@ use crate::format::names::HistoryId;
 use crate::history::folder::{Bucket, History};
 use crate::history::origins::TiersByGroup;
 use crate::store::StoreError;
-use laminarmq_core::shard::tier::TierReport;
 use laminarmq_replica::{GroupId, Tier};
+use laminarmq_types::tiering::TierReport;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -13,9 +13,9 @@ use crate::history::origins::TiersByGroup;
 use crate::limits::AGENT_PAGE_CACHE_BYTES;
 use crate::tier::reader::TierReader;
 use bytes::Bytes;
-use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::batch::BatchHeader;
 use laminarmq_replica::{GroupId, Offset, Payload, TierBlock};
+use laminarmq_types::ShardError;
 use std::collections::BTreeMap;
 use std::ops::Range;
 

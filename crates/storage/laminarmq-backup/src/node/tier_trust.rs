@@ -1,7 +1,7 @@
 //! Combines the rounds and the maintenance of one leadership into the [`TierCheck`] that limits evictions.
 
 use super::error::RoundError;
-use laminarmq_core::shard::tier::{CheckedTiers, TierCheck};
+use laminarmq_types::tiering::{CheckedTiers, TierCheck};
 use std::sync::{Mutex, MutexGuard};
 
 pub(super) struct TierTrust(Mutex<State>);

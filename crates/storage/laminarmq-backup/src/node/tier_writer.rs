@@ -11,13 +11,13 @@ use crate::format::names::ObjectId;
 use crate::format::tier::{Page, TierObject, TierRun, encode_block};
 use crate::history::folder::History;
 use crate::limits::{TIER_BLOCK_BYTES, TIER_FAN_OUT, TIER_LEAF_BLOCKS_MAX};
-use laminarmq_core::limits::TIMESTAMP_AFTER_MAX_MS;
-use laminarmq_core::shard::ShardError;
-use laminarmq_core::shard::tier::TierReport;
 use laminarmq_kafka::batch::{BatchHeader, NO_TIMESTAMP};
 use laminarmq_replica::{
     BatchSummary, GroupId, Offset, PageRef, Payload, Tier, TierExtension, TierOwner, TierSource,
 };
+use laminarmq_types::ShardError;
+use laminarmq_types::limits::TIMESTAMP_AFTER_MAX_MS;
+use laminarmq_types::tiering::TierReport;
 use std::time::Duration;
 
 impl Config {

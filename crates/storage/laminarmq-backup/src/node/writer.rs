@@ -17,11 +17,11 @@ use crate::history::folder::{DataObject, History};
 use crate::history::inventory::Inventory;
 use crate::limits::{CHAIN_POINTS_MAX, CHAIN_TIME_MAX, DELETED_TOPICS_MAX, INLINE_CHANGES_DIVISOR};
 use crate::store::Creation;
-use laminarmq_core::metadata::{BackupClaims, BackupCommand};
-use laminarmq_core::shard::tier::SecuredTier;
-use laminarmq_core::time::millis;
-use laminarmq_core::topics::is_internal;
 use laminarmq_replica::{GroupId, PointRef, Tier};
+use laminarmq_types::backup::{BackupClaims, BackupCommand};
+use laminarmq_types::tiering::SecuredTier;
+use laminarmq_types::time::millis;
+use laminarmq_types::topic_names::is_internal;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -4,16 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use laminarmq_backup::{Agent, BackupError, Bucket, Config, Download, History, HistoryId, Point};
-use laminarmq_core::time::millis;
 use laminarmq_replica::{GroupId, LogIndex};
+use laminarmq_types::time::millis;
 
-use crate::Broken;
 use crate::faults::{Fault, Schedule};
-use crate::lock;
 use crate::node::{Node, START_MS, VALUE_BYTES, VALUE_MARK, value, wall_ms};
 use crate::store::{Change, FaultyStore, total_bytes};
 use crate::task::complete;
-use crate::{DAY, HOUR};
+use crate::{Broken, DAY, HOUR, lock};
 
 /// Points stay up to a day longer than their retention, a chain spans six hours, and the expiry runs that often.
 const EXPIRY_DELAY: Duration = Duration::from_hours(24 + 6 + 6 + 2);

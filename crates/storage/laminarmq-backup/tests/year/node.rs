@@ -11,17 +11,16 @@ use laminarmq::Record;
 use laminarmq_backup::{
     AttachedFiles, AttachmentError, FreeSpace, Host, Layout, StableBatches, TopicLogs,
 };
-use laminarmq_core::host::Now;
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::metadata::{BackupClaims, BackupCommand};
-use laminarmq_core::shard::ShardError;
-use laminarmq_core::shard::backup::{
-    Bounds, Export, Exported, LeaderReport, Rewrites, ShardAnswer, ShardRequest,
-};
-use laminarmq_core::time::millis;
 use laminarmq_replica::{
     EntryKind, GroupId, LogIndex, LogStart, Membership, Offset, ReplicaId, Term,
 };
+use laminarmq_types::ShardError;
+use laminarmq_types::backup::{
+    BackupClaims, BackupCommand, Bounds, Export, Exported, LeaderReport, Rewrites, ShardAnswer,
+    ShardRequest,
+};
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
+use laminarmq_types::time::{Now, millis};
 
 use crate::clock::Clock;
 use crate::lock;

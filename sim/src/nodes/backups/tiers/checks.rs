@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use laminarmq_core::ids::NodeId;
 use laminarmq_replica::{FetchError, FetchQuery, GroupId, Isolation, Offset, Replica, Tier};
+use laminarmq_types::ids::NodeId;
 
 use super::model::Model;
 use super::remote::{Needed, Remote};

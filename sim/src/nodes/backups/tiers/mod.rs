@@ -21,9 +21,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use laminarmq_backup::Catalog;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::Topic;
+use laminarmq_metadata::Topic;
 use laminarmq_replica::{FetchPlan, GroupId, Offset};
+use laminarmq_types::ids::NodeId;
 
 use self::checks::Seen;
 use self::model::Model;

@@ -1,10 +1,10 @@
 //! Fetches and searches at any replica, and compares the responses with the model.
 
-use laminarmq_core::ids::NodeId;
 use laminarmq_kafka::batch::BatchLimits;
 use laminarmq_replica::{
     FetchError, FetchQuery, Isolation, Offset, OffsetAnswer, OffsetQuery, Replica,
 };
+use laminarmq_types::ids::NodeId;
 
 use super::checks::knows_start;
 use super::model::{Abort, Fetch, Found, Model};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use laminarmq_core::ids::METADATA_GROUP;
-use laminarmq_core::metadata::Command;
-use laminarmq_core::shard::{Ack, Append, Input};
 use laminarmq_kafka::batch::{BatchBuilder, BatchLimits, Compression, NewRecord, validate};
+use laminarmq_metadata::Command;
 use laminarmq_replica::{Offset, TrimTo};
+use laminarmq_shard::{Ack, Append, Input};
+use laminarmq_types::ids::METADATA_GROUP;
 
 use super::TierEvent;
 use crate::nodes::topics::TOPIC;

@@ -2,9 +2,9 @@
 
 use super::draft::{Draft, blame};
 use crate::api::problem::Problem;
-use laminarmq_core::queues::ids::{self, ID_HEADER};
 use laminarmq_query::field_path::FieldPath;
 use laminarmq_query::json;
+use laminarmq_types::queues::ids::{self, ID_HEADER};
 
 pub(super) enum IdSource {
     /// For a request with one job.

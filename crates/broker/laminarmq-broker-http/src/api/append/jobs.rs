@@ -12,10 +12,10 @@ use laminarmq_broker_services::partitions::learn_partitioner;
 use laminarmq_broker_services::queues::declared;
 use laminarmq_broker_services::security::access::{Topic, op};
 use laminarmq_control::queues::{JobRefusal, QueueError};
-use laminarmq_core::features::Feature;
-use laminarmq_core::metadata::TopicImage;
-use laminarmq_core::queues::delay::{DUE_HEADER, InvalidDelay};
-use laminarmq_core::time::millis;
+use laminarmq_metadata::TopicImage;
+use laminarmq_types::features::Feature;
+use laminarmq_types::queues::delay::{DUE_HEADER, InvalidDelay};
+use laminarmq_types::time::millis;
 use schemars::JsonSchema;
 use serde::Deserialize;
 

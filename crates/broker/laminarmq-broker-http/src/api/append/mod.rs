@@ -30,7 +30,7 @@ use laminarmq_broker_node::limits::api::APPEND_BYTES_MAX;
 use laminarmq_broker_services::partitions;
 use laminarmq_broker_services::security::access::{Topic, op};
 use laminarmq_broker_services::topics::{NotCreated, create_missing, preview_missing};
-use laminarmq_core::metadata::{QuotaKey, TopicImage};
+use laminarmq_metadata::{QuotaKey, TopicImage};
 use laminarmq_query::field_path::FieldPath;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
@@ -253,7 +253,7 @@ async fn create_topic(
     name: &str,
     sort: impl Fn(&TopicImage) -> Result<Sorted, Problem>,
 ) -> Result<Arc<TopicImage>, Problem> {
-    laminarmq_core::topics::check_name(name)
+    laminarmq_types::topic_names::check_name(name)
         .map_err(|error| Problem::invalid(error.to_string()))?;
     if let Some(planned) = preview_missing(call.context(), name).await {
         for batch in sort(&planned)?.batches.into_values() {

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use laminarmq_control::queues::QueueError;
-use laminarmq_core::metadata::TopicImage;
-use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::{ProduceRequest, ProduceResponse};
+use laminarmq_metadata::TopicImage;
+use laminarmq_types::ShardError;
 
 use crate::api::gateway::{ByPartition, LeaderQuery};
 use crate::api::problem::{Problem, Retry};

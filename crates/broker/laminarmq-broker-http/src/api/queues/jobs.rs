@@ -14,7 +14,7 @@ use laminarmq_broker_services::queues::limits::{
 };
 use laminarmq_broker_services::security::access::op;
 use laminarmq_control::queues::{JobState, Outcome, Received};
-use laminarmq_core::metadata::QuotaKey;
+use laminarmq_metadata::QuotaKey;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! The origin of a dead letter.
 
-use laminarmq_core::queues::dead_letter::origin;
 use laminarmq_kafka::batch::Record;
+use laminarmq_types::queues::dead_letter::origin;
 use schemars::JsonSchema;
 use serde::Serialize;
 

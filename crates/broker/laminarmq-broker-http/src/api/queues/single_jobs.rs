@@ -8,7 +8,7 @@ use crate::api::read::{Form, Read, RecordView};
 use laminarmq_broker_node::limits::api::READ_MEMORY_BYTES;
 use laminarmq_broker_services::queues::declared;
 use laminarmq_control::queues::{JobAction, JobId, JobReport, JobSelector, JobState};
-use laminarmq_core::metadata::QuotaKey;
+use laminarmq_metadata::QuotaKey;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 
 use crate::api::problem::Problem;
 use axum::http::StatusCode;
-use laminarmq_core::metadata::TopicImage;
+use laminarmq_metadata::TopicImage;
 use std::fmt;
 
 const UNKNOWN: &str = "x";

@@ -14,14 +14,14 @@ use laminarmq_broker_node::limits::api::{
 };
 use laminarmq_broker_services::queues::leaders::detach;
 use laminarmq_broker_services::schemas::{catch_up, job};
-use laminarmq_core::metadata::{QuotaKey, TopicImage};
-use laminarmq_core::topics::SCHEMAS_TOPIC;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::{AbortFilter, BatchError, BatchLimits, Compression, Record, batches};
 use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
 use laminarmq_kafka::messages::{FetchRequest, FetchResponse};
+use laminarmq_metadata::{QuotaKey, TopicImage};
 use laminarmq_query::merge::{Entry, Log, Run};
 use laminarmq_query::{Decoded, Filter};
+use laminarmq_types::topic_names::SCHEMAS_TOPIC;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;

@@ -8,7 +8,7 @@ use crate::api::operation::encode;
 use crate::api::problem::Problem;
 use bytes::Bytes;
 use laminarmq_broker_node::limits::api::{PAGE_BYTES, READ_MEMORY_BYTES, SCAN_BYTES};
-use laminarmq_core::metadata::QuotaKey;
+use laminarmq_metadata::QuotaKey;
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::collections::BTreeSet;

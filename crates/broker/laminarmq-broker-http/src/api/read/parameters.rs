@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
-use laminarmq_core::metadata::TopicImage;
+use laminarmq_metadata::TopicImage;
 use laminarmq_query::merge::Order;
 use laminarmq_query::{Case, FieldCondition, Filter, Keys, Position, Search};
 use schemars::JsonSchema;

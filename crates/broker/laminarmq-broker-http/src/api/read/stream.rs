@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::limits::api::{PAGE_RECORDS_MAX, STREAM_HEARTBEAT};
-use laminarmq_core::metadata::QuotaKey;
+use laminarmq_metadata::QuotaKey;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;

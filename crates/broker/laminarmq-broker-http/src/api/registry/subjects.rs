@@ -9,7 +9,7 @@ use crate::api::problem::Problem;
 use axum::body::Body;
 use laminarmq_broker_services::schemas::{change, features, job};
 use laminarmq_broker_services::security::access::{Cluster, op};
-use laminarmq_core::access::Op;
+use laminarmq_metadata::access::Op;
 use laminarmq_schema::registry::{Against, Applied, Deleted, Deletion, Registration, Version};
 use serde_json::json;
 

@@ -7,7 +7,7 @@ use crate::api::operation::encode;
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_broker_services::schemas::{catch_up, job, resource};
 use laminarmq_broker_services::security::access::{Denied, op};
-use laminarmq_core::access::Op;
+use laminarmq_metadata::access::Op;
 use laminarmq_schema::registry::{Catalog, Error, Registry, Stored, Version};
 use laminarmq_schema::{Definition, Fingerprint, Format, SchemaId};
 use serde::Serialize;

@@ -9,7 +9,6 @@
 
 use bytes::Bytes;
 use laminarmq_broker_node::limits::security::logins::LOGIN_FRAME_BYTES_MAX;
-use laminarmq_core::time::millis;
 use laminarmq_kafka::api::supported_range;
 use laminarmq_kafka::messages::{
     ApiVersionsRequest, SaslAuthenticateResponse, SaslHandshakeResponse,
@@ -18,6 +17,7 @@ use laminarmq_kafka::{
     AnyRequest, ApiKey, DecodeError, EncodeError, ErrorCode, Reader, RequestHeader, encode_response,
 };
 use laminarmq_security::sasl::{Mechanism, oauth_bearer};
+use laminarmq_types::time::millis;
 use std::time::Duration;
 
 const NOT_LOGGED_IN: &str =

@@ -12,9 +12,9 @@ use laminarmq_broker_node::config::SecurityProtocol;
 use laminarmq_broker_node::net::{ClientInfo, Seat, Waiting};
 use laminarmq_broker_services::security::logins::{self, Failure, Identity};
 use laminarmq_broker_services::{Caller, NodeContext, Origin};
-use laminarmq_core::access::Principal;
 use laminarmq_security::Stream;
 use laminarmq_security::tls::{ClientAuth, Rejected, looks_like_tls};
+use laminarmq_types::access::Principal;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 

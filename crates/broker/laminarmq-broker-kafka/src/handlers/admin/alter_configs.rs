@@ -5,13 +5,13 @@ use super::{Refused, resource_of};
 use crate::handlers::error_codes::{change_error, config_error, denial};
 use laminarmq_broker_services::security::access::op;
 use laminarmq_broker_services::{ChangeError, RequestContext, configs};
-use laminarmq_core::metadata::SettingsChange;
-use laminarmq_core::topics::{Edit, Operation};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::{
     AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse, alter_configs, incremental_alter_configs,
 };
+use laminarmq_metadata::SettingsChange;
+use laminarmq_metadata::topics::{Edit, Operation};
 use std::collections::BTreeMap;
 
 /// A resource and the requested changes of its configs.

@@ -7,12 +7,12 @@ use crate::handlers::error_codes::{denial, grow_code};
 use laminarmq_broker_node::limits::CHANGE_WAIT_MAX;
 use laminarmq_broker_services::security::access::{Topic, op};
 use laminarmq_broker_services::{RequestContext, topics};
-use laminarmq_core::metadata::{GrowError, Growth};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::create_partitions::{
     CreatePartitionsAssignment, CreatePartitionsTopic, CreatePartitionsTopicResult,
 };
 use laminarmq_kafka::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
+use laminarmq_metadata::{GrowError, Growth};
 
 pub(crate) async fn handle(
     context: RequestContext<'_>,

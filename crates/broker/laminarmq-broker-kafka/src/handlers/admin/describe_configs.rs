@@ -5,14 +5,14 @@ use crate::handlers::error_codes::{denial, missing_code};
 use laminarmq_broker_node::limits::SETTINGS_RESOURCES_MAX;
 use laminarmq_broker_services::security::access::op;
 use laminarmq_broker_services::{RequestContext, configs};
-use laminarmq_core::metadata::Image;
-use laminarmq_core::topics::{Described, find_dynamic};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_configs::{
     DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsResult,
     DescribeConfigsSynonym,
 };
 use laminarmq_kafka::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
+use laminarmq_metadata::Image;
+use laminarmq_metadata::topics::{Described, find_dynamic};
 
 /// Optional parts of the response.
 #[derive(Clone, Copy)]

@@ -5,12 +5,12 @@ use crate::handlers::error_codes::denied;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::partitions::PartitionService;
 use laminarmq_broker_services::security::access::{Cluster, op};
-use laminarmq_core::metadata::Image;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use laminarmq_kafka::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
+use laminarmq_metadata::Image;
 use laminarmq_replica::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -83,7 +83,7 @@ struct WantedTopic {
 /// The requested partitions that exist. `None` requests all.
 fn wanted(image: &Image, asked: Option<Vec<DescribableLogDirTopic>>) -> Vec<WantedTopic> {
     let Some(asked) = asked else {
-        let all = |topic: &std::sync::Arc<laminarmq_core::metadata::TopicImage>| WantedTopic {
+        let all = |topic: &std::sync::Arc<laminarmq_metadata::TopicImage>| WantedTopic {
             name: topic.topic.name.clone(),
             partitions: (0..)
                 .zip(

@@ -5,10 +5,10 @@ use crate::handlers::error_codes::denied;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::metadata::brokers;
 use laminarmq_broker_services::security::access::{Cluster, op};
-use laminarmq_core::topics::Resource;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::list_config_resources::ConfigResource;
 use laminarmq_kafka::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
+use laminarmq_metadata::topics::Resource;
 
 /// First version with other resources than client metrics subscriptions.
 const ALL_TYPES_FROM: i16 = 1;

@@ -5,13 +5,13 @@ use crate::handlers::error_codes::shard_error_code;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::partitions::PartitionService;
 use laminarmq_broker_services::security::access::{Topic, op};
-use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderTopic, OffsetForLeaderTopicResult,
 };
 use laminarmq_kafka::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 use laminarmq_replica::{FoundOffset, Isolation, OffsetQuery, Term};
+use laminarmq_types::ShardError;
 
 pub(crate) async fn handle(
     context: RequestContext<'_>,

@@ -3,8 +3,8 @@
 use laminarmq_broker_node::limits::GROUP_ID_BYTES_MAX;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::configs::ConfigResource;
-use laminarmq_core::topics::Resource;
 use laminarmq_kafka::ErrorCode;
+use laminarmq_metadata::topics::Resource;
 
 /// Resource types of configs in the protocol.
 pub(super) const TOPIC: i8 = 2;

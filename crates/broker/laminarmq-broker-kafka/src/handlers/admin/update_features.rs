@@ -7,10 +7,10 @@ use laminarmq_broker_engine::controller::{LevelError, LevelRequest};
 use laminarmq_broker_node::limits::CHANGE_WAIT_MAX;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::security::access::{Cluster, Permit, op};
-use laminarmq_core::features::{self, FeatureLevel};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::update_features::{FeatureUpdateKey, UpdatableFeatureResult};
 use laminarmq_kafka::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
+use laminarmq_types::features::{self, FeatureLevel};
 use tokio::time::timeout;
 
 /// The upgrade type that only raises a level.

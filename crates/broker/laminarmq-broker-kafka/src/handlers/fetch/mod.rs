@@ -20,9 +20,9 @@ use laminarmq_broker_services::partitions::{Fetch, PartitionService, Target};
 use laminarmq_broker_services::security::access::{Permit, Topic, op};
 use laminarmq_broker_services::security::throttles::FetchBytes;
 use laminarmq_broker_services::{RequestContext, TopicRef};
-use laminarmq_core::metadata::Image;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::fetch::FetchRequest;
+use laminarmq_metadata::Image;
 use std::sync::Arc;
 use tokio::time::timeout;
 

@@ -3,8 +3,8 @@
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::metadata::{in_sync, leader};
 use laminarmq_broker_services::security::access::{Permit, Topic, op};
-use laminarmq_core::metadata::Image;
 use laminarmq_kafka::messages::fetch::{FetchPartition, PartitionData};
+use laminarmq_metadata::Image;
 
 /// Returns the response that names a follower instead of having records. `None` if the consumer has no rack, or that of this node.
 pub(super) fn redirect(

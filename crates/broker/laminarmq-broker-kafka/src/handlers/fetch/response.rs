@@ -6,12 +6,12 @@ use crate::handlers::response::{self, Answer, Respond, Response};
 use crate::handlers::{Frame, Peer};
 use laminarmq_broker_services::partitions::Batches;
 use laminarmq_broker_services::{NodeContext, RequestContext, TopicRef};
-use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
 use laminarmq_kafka::{
     EncodeError, ErrorCode, FramePart, Records, RequestHeader, encode_response_around,
 };
 use laminarmq_replica::{Isolation, Sendable};
+use laminarmq_types::ShardError;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 

@@ -3,10 +3,10 @@
 use laminarmq_broker_node::limits::SESSION_PARTITION_BYTES;
 use laminarmq_broker_services::partitions::FetchSet;
 use laminarmq_broker_services::{NodeContext, TopicRef};
-use laminarmq_core::metadata::Image;
-use laminarmq_core::shard::ReadFrom;
 use laminarmq_kafka::messages::fetch::{FetchPartition, FetchRequest};
+use laminarmq_metadata::Image;
 use laminarmq_replica::{FetchQuery, Isolation, Offset};
+use laminarmq_shard::ReadFrom;
 use std::sync::{Arc, Weak};
 
 /// What a request says about all its partitions.

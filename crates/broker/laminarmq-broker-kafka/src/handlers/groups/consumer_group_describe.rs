@@ -5,13 +5,13 @@ use crate::handlers::error_codes::denial;
 use crate::handlers::operations::operations;
 use laminarmq_broker_services::security::access::{Group, Topic, op};
 use laminarmq_broker_services::{RequestContext, groups};
-use laminarmq_core::groups::{ConsumerMemberDescription, Partitions};
-use laminarmq_core::metadata::Image;
+use laminarmq_coordinator::groups::{ConsumerMemberDescription, Partitions};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::consumer_group_describe::{
     Assignment, DescribedGroup, Member, TopicPartitions,
 };
 use laminarmq_kafka::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse};
+use laminarmq_metadata::Image;
 use std::collections::BTreeSet;
 
 /// A group that is named twice is described once, so that the response is no larger than the state.

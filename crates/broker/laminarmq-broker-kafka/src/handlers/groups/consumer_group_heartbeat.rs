@@ -5,7 +5,9 @@ use crate::handlers::error_codes::denial;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::groups::{self, HeartbeatError};
 use laminarmq_broker_services::security::access::{Group, op};
-use laminarmq_core::groups::{Assignor, ConsumerHeartbeat, Membership, OffsetKey, Partitions};
+use laminarmq_coordinator::groups::{
+    Assignor, ConsumerHeartbeat, Membership, OffsetKey, Partitions,
+};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::consumer_group_heartbeat::{Assignment, TopicPartitions};
 use laminarmq_kafka::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};

@@ -4,7 +4,7 @@ use super::{group_code, permit};
 use crate::handlers::operations::operations;
 use laminarmq_broker_services::security::access::{Group, op};
 use laminarmq_broker_services::{RequestContext, groups};
-use laminarmq_core::groups::{Description, GroupStateName, MemberDescription};
+use laminarmq_coordinator::groups::{Description, GroupStateName, MemberDescription};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,

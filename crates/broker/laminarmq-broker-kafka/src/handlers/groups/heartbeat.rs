@@ -3,7 +3,7 @@
 use super::{code, member, mismatch, permit};
 use laminarmq_broker_services::security::access::op;
 use laminarmq_broker_services::{RequestContext, groups};
-use laminarmq_core::groups::{Answer, Request};
+use laminarmq_coordinator::groups::{Answer, Request};
 use laminarmq_kafka::messages::{HeartbeatRequest, HeartbeatResponse};
 
 pub(crate) async fn handle(

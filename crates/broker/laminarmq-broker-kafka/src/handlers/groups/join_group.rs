@@ -5,7 +5,7 @@ use crate::handlers::Peer;
 use bytes::Bytes;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::security::access::op;
-use laminarmq_core::groups::{Answer, Join, JoinRefused, Joined, MemberRef, Request};
+use laminarmq_coordinator::groups::{Answer, Join, JoinRefused, Joined, MemberRef, Request};
 use laminarmq_kafka::messages::join_group::{
     JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse, JoinGroupResponseMember,
 };

@@ -3,7 +3,7 @@
 use super::{code, group_code, member, mismatch, permit};
 use laminarmq_broker_services::security::access::op;
 use laminarmq_broker_services::{RequestContext, groups};
-use laminarmq_core::groups::{Answer, MemberRef, Request};
+use laminarmq_coordinator::groups::{Answer, MemberRef, Request};
 use laminarmq_kafka::messages::leave_group::{
     LeaveGroupRequest, LeaveGroupResponse, MemberResponse,
 };

@@ -2,7 +2,7 @@
 
 use super::group_code;
 use laminarmq_broker_services::{RequestContext, groups};
-use laminarmq_core::groups::GroupSummary;
+use laminarmq_coordinator::groups::GroupSummary;
 use laminarmq_kafka::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
 
 pub(crate) async fn handle(

@@ -22,9 +22,9 @@ use super::error_codes::{denied, group_code, offset_code};
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::groups::{self, OffsetError, mismatch};
 use laminarmq_broker_services::security::access::{Group, Permit, op};
-use laminarmq_core::access::Op;
-use laminarmq_core::groups::{Answer, GroupError, MemberRef, Partitions, Request};
+use laminarmq_coordinator::groups::{Answer, GroupError, MemberRef, Partitions, Request};
 use laminarmq_kafka::{ErrorCode, Uuid};
+use laminarmq_metadata::access::Op;
 
 /// Sends a request that depends on other members and may take long. Ends early if the client disconnects or
 /// the broker shuts down.

@@ -6,7 +6,7 @@ use super::{group_code, permit};
 use laminarmq_broker_services::groups::{FetchedOffsets, Partitions, Stability, fetch_offsets};
 use laminarmq_broker_services::security::access::op;
 use laminarmq_broker_services::{RequestContext, TopicRef};
-use laminarmq_core::groups::CommittedOffset;
+use laminarmq_coordinator::groups::CommittedOffset;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse, OffsetFetchResponseGroup,

@@ -7,7 +7,7 @@ use crate::handlers::operations::operations;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::queues::groups;
 use laminarmq_broker_services::security::access::{Group, op};
-use laminarmq_core::groups::{SHARE_ASSIGNOR, ShareMemberDescription};
+use laminarmq_coordinator::groups::{SHARE_ASSIGNOR, ShareMemberDescription};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::share_group_describe::{DescribedGroup, Member};
 use laminarmq_kafka::messages::{ShareGroupDescribeRequest, ShareGroupDescribeResponse};

@@ -6,7 +6,7 @@ use crate::handlers::error_codes::denial;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::queues::groups;
 use laminarmq_broker_services::security::access::{Group, op};
-use laminarmq_core::groups::{Membership, ShareHeartbeat};
+use laminarmq_coordinator::groups::{Membership, ShareHeartbeat};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 

@@ -6,7 +6,7 @@ use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::groups::OffsetError;
 use laminarmq_broker_services::queues::groups::{self, ShareOffset};
 use laminarmq_broker_services::security::access::{Group, Topic, op};
-use laminarmq_core::groups::GroupError;
+use laminarmq_coordinator::groups::GroupError;
 use laminarmq_kafka::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse,
     AlterShareGroupOffsetsResponsePartition, AlterShareGroupOffsetsResponseTopic,

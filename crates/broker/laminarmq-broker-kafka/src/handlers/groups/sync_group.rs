@@ -4,7 +4,7 @@ use super::{ask_patiently, group_code, member, mismatch, permit};
 use crate::handlers::Peer;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::security::access::op;
-use laminarmq_core::groups::{Answer, Request, Sync};
+use laminarmq_coordinator::groups::{Answer, Request, Sync};
 use laminarmq_kafka::messages::sync_group::{
     SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
 };

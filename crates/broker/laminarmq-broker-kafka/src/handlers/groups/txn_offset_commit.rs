@@ -7,12 +7,12 @@ use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::groups::{OffsetCommit, PartitionCommit, commit_offsets};
 use laminarmq_broker_services::security::access::op;
 use laminarmq_broker_services::transactions::{Transactional, are_enabled, offsets_of};
-use laminarmq_core::participant::{Join, Producer};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::txn_offset_commit::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 use laminarmq_kafka::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
+use laminarmq_types::participant::{Join, Producer};
 
 /// First version that adds the group to the transaction.
 const TRANSACTIONS_2_FROM: i16 = 5;

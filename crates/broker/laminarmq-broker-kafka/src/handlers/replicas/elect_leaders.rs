@@ -3,16 +3,15 @@
 
 use crate::handlers::change_wait_of;
 use laminarmq_broker_node::limits::CHANGE_WAIT_MAX;
-use laminarmq_broker_services::RequestContext;
-use laminarmq_broker_services::leaders;
 use laminarmq_broker_services::metadata::leader;
 use laminarmq_broker_services::security::access::{Cluster, op};
-use laminarmq_core::metadata::{Image, TopicPartition};
+use laminarmq_broker_services::{RequestContext, leaders};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
     TopicPartitions,
 };
+use laminarmq_metadata::{Image, TopicPartition};
 use std::collections::BTreeSet;
 use tokio::time::timeout;
 

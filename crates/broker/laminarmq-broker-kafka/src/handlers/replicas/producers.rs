@@ -4,13 +4,13 @@ use crate::handlers::error_codes::{denied, shard_error_code};
 use laminarmq_broker_node::limits::DESCRIBED_PRODUCERS_MAX;
 use laminarmq_broker_services::security::access::{Permit, Topic, op};
 use laminarmq_broker_services::{RequestContext, producers};
-use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_producers::{
     PartitionResponse, ProducerState, TopicRequest, TopicResponse,
 };
 use laminarmq_kafka::messages::{DescribeProducersRequest, DescribeProducersResponse};
 use laminarmq_replica::ProducerDescription;
+use laminarmq_types::ShardError;
 use std::collections::BTreeMap;
 
 type Refused = (ErrorCode, String);

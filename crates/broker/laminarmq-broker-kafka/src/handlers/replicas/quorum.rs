@@ -5,13 +5,13 @@ use laminarmq_broker_node::cluster::{Quorum, QuorumMember};
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::membership::quorum;
 use laminarmq_broker_services::security::access::{Cluster, op};
-use laminarmq_core::ids::NodeId;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_quorum::{
     PartitionData, QuorumPartition, QuorumTopic, ReplicaState, TopicData,
 };
 use laminarmq_kafka::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 use laminarmq_replica::LogIndex;
+use laminarmq_types::ids::NodeId;
 
 /// Kafka's name for the log of the cluster metadata; its only partition is 0.
 const TOPIC: &str = "__cluster_metadata";

@@ -4,7 +4,6 @@ use crate::handlers::error_codes::{denied, move_code};
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::membership::start_moves;
 use laminarmq_broker_services::security::access::{Cluster, Denied, op};
-use laminarmq_core::metadata::{MoveError, Topic, TopicPartition, plan_move};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::alter_partition_reassignments::{
     ReassignablePartition, ReassignablePartitionResponse, ReassignableTopic,
@@ -17,6 +16,7 @@ use laminarmq_kafka::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
+use laminarmq_metadata::{MoveError, Topic, TopicPartition, plan_move};
 
 pub(crate) fn list(
     context: RequestContext<'_>,

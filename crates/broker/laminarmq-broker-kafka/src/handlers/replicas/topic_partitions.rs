@@ -5,14 +5,14 @@ use crate::handlers::metadata::describe_partitions;
 use laminarmq_broker_node::limits::DESCRIBED_PARTITIONS_MAX;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::security::access::{Topic, op};
-use laminarmq_core::metadata::Image;
-use laminarmq_core::topics::is_internal;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_topic_partitions::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
 use laminarmq_kafka::messages::metadata::MetadataResponsePartition;
 use laminarmq_kafka::messages::{DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
+use laminarmq_metadata::Image;
+use laminarmq_types::topic_names::is_internal;
 use std::collections::BTreeSet;
 use std::ops::Range;
 

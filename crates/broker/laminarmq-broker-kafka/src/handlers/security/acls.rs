@@ -5,10 +5,6 @@ use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::security::access::{Cluster, Permit, op};
 use laminarmq_broker_services::security::acls::{self, Deleted};
 use laminarmq_broker_services::security::administration::AdminError;
-use laminarmq_core::metadata::{
-    Acl, AclEntry, AclFilter, Operation, PatternFilter, PatternType, Permission, ResourcePattern,
-    ResourceType,
-};
 use laminarmq_kafka::messages::create_acls::{AclCreation, AclCreationResult};
 use laminarmq_kafka::messages::delete_acls::{
     DeleteAclsFilter, DeleteAclsFilterResult, DeleteAclsMatchingAcl,
@@ -18,6 +14,8 @@ use laminarmq_kafka::messages::{
     CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse,
     DescribeAclsRequest, DescribeAclsResponse,
 };
+use laminarmq_metadata::{Acl, AclEntry, AclFilter, PatternFilter, ResourcePattern};
+use laminarmq_types::access::{Operation, PatternType, Permission, ResourceType};
 
 /// In a filter, the code of every enum that selects all its values.
 const ANY: i8 = 1;

@@ -8,7 +8,7 @@ use crate::handlers::error_codes::{acknowledge_code, share_request_code};
 use crate::handlers::{Peer, leader_hints};
 use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_services::RequestContext;
-use laminarmq_core::groups::OffsetKey;
+use laminarmq_coordinator::groups::OffsetKey;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::share_acknowledge::{
     AcknowledgeTopic, PartitionData, ShareAcknowledgeTopicResponse,

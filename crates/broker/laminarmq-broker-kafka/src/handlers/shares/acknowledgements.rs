@@ -6,12 +6,13 @@ use super::member::{Member, Sent};
 use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_node::limits::{SHARE_OUTCOMES_MAX, SHARE_PARTITIONS_MAX};
 use laminarmq_broker_services::RequestContext;
-use laminarmq_core::groups::OffsetKey;
-use laminarmq_core::metadata::Image;
-use laminarmq_core::queues::{Acknowledgement, Answer, Atomicity, Holder, Outcome, Request};
-use laminarmq_core::time::millis;
+use laminarmq_coordinator::groups::OffsetKey;
 use laminarmq_kafka::messages::share_acknowledge::{self as wire, AcknowledgementBatch};
+use laminarmq_metadata::Image;
 use laminarmq_replica::Offset;
+use laminarmq_shard::queues::{Acknowledgement, Answer, Atomicity, Holder, Request};
+use laminarmq_types::queues::Outcome;
+use laminarmq_types::time::millis;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -13,8 +13,8 @@ use laminarmq::FileEnv;
 use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::security::access::{Group, op};
-use laminarmq_core::groups::OffsetKey;
-use laminarmq_core::queues::{Acquire, AcquireMode, Amount, Answer, Hold, Jobs, Request};
+use laminarmq_coordinator::groups::OffsetKey;
+use laminarmq_shard::queues::{Acquire, AcquireMode, Amount, Answer, Hold, Jobs, Request};
 use std::collections::BTreeMap;
 use std::pin::pin;
 

@@ -1,10 +1,10 @@
 //! Why a request of a share consumer fails.
 
 use laminarmq_broker_node::limits::{SHARE_OUTCOMES_MAX, SHARE_PARTITIONS_MAX};
-use laminarmq_core::access::Denied;
-use laminarmq_core::queues::Stale;
-use laminarmq_core::queues::limits::GROUP_NAME_BYTES_MAX;
-use laminarmq_core::shard::ShardError;
+use laminarmq_shard::queues::Stale;
+use laminarmq_types::ShardError;
+use laminarmq_types::access::Denied;
+use laminarmq_types::queues::limits::GROUP_NAME_BYTES_MAX;
 
 /// The request has failed as a whole, and none of its acknowledgements has an effect.
 #[derive(Debug, thiserror::Error)]

@@ -20,13 +20,14 @@ use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_node::limits::FETCH_WAIT_MAX;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::security::throttles::FetchBytes;
-use laminarmq_core::groups::OffsetKey;
-use laminarmq_core::queues::{AcquireMode, Amount, Run};
+use laminarmq_coordinator::groups::OffsetKey;
 use laminarmq_kafka::RequestHeader;
 use laminarmq_kafka::messages::share_fetch::{
     self as wire, AcquiredRecords, FetchTopic, PartitionData, ShareFetchableTopicResponse,
 };
 use laminarmq_kafka::messages::{ShareFetchRequest, ShareFetchResponse};
+use laminarmq_shard::queues::{AcquireMode, Amount};
+use laminarmq_types::queues::Run;
 use std::collections::BTreeMap;
 use std::pin::pin;
 use tokio::sync::OwnedSemaphorePermit;

@@ -5,8 +5,8 @@
 //! - A session counts as waiting only until the first partition wakes it, and asks that one first. So two partitions do not both
 //!   rely on a worker that takes a single job.
 
-use laminarmq_core::groups::OffsetKey;
-use laminarmq_core::queues::Waiter;
+use laminarmq_coordinator::groups::OffsetKey;
+use laminarmq_shard::queues::Waiter;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use tokio::sync::Notify;

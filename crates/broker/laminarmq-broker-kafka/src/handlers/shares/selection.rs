@@ -7,10 +7,10 @@ use bytes::Bytes;
 use laminarmq_broker_node::limits::{
     CACHED_READ_BYTES_MAX, SHARE_TRIM_BYTES_MIN, SHARE_TRIM_COMPRESSED_BYTES_MIN,
 };
-use laminarmq_core::queues::Run;
-use laminarmq_core::queues::records::STORED;
 use laminarmq_kafka::batch::{BatchError, BatchHeader, Compression, HEAD_BYTES, retain_records_in};
 use laminarmq_replica::{Offset, Payload};
+use laminarmq_shard::queues::records::STORED;
+use laminarmq_types::queues::Run;
 use std::ops::Range;
 
 #[derive(Debug, Default)]
@@ -139,8 +139,8 @@ fn within(runs: &[Run], Range { start, end }: Range<Offset>) -> impl Iterator<It
 #[cfg(test)]
 mod tests {
     use super::*;
-    use laminarmq_core::queues::JobState;
     use laminarmq_kafka::batch::{BatchBuilder, NewRecord, records, retain_records};
+    use laminarmq_types::queues::JobState;
 
     fn run(first: i64, last: i64, deliveries: u16) -> Run {
         Run {

@@ -8,10 +8,10 @@ use laminarmq_broker_node::limits::{
     SHARE_PARTITION_BYTES, SHARE_ROUND_PARTITIONS_MAX, SHARE_SESSION_BYTES,
 };
 use laminarmq_broker_services::{NodeContext, RequestContext};
-use laminarmq_core::groups::OffsetKey;
-use laminarmq_core::metadata::Image;
-use laminarmq_core::queues::{Request, Waiter};
+use laminarmq_coordinator::groups::OffsetKey;
 use laminarmq_kafka::Uuid;
+use laminarmq_metadata::Image;
+use laminarmq_shard::queues::{Request, Waiter};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};

@@ -5,8 +5,7 @@ use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::patterns::{Alphabet, whole_name};
 use laminarmq_broker_services::security::access::{Cluster, Topic, TransactionalId, op};
 use laminarmq_broker_services::transactions::admin;
-use laminarmq_core::participant::{Participant, Producer};
-use laminarmq_core::transactions::Description;
+use laminarmq_coordinator::transactions::Description;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_transactions::{TopicData, TransactionState};
 use laminarmq_kafka::messages::write_txn_markers::{
@@ -17,6 +16,7 @@ use laminarmq_kafka::messages::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ListTransactionsRequest,
     ListTransactionsResponse, WriteTxnMarkersRequest, WriteTxnMarkersResponse, list_transactions,
 };
+use laminarmq_types::participant::{Participant, Producer};
 
 use std::collections::BTreeSet;
 

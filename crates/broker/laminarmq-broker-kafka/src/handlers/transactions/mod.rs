@@ -6,7 +6,6 @@ use super::error_codes::{Fencing, denied, shard_error_code, transaction_code};
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::security::access::{Group, Topic, TransactionalId, op};
 use laminarmq_broker_services::transactions::{Transactional, partition_of};
-use laminarmq_core::participant::{Outcome, Participant, Producer, Protocol};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::add_partitions_to_txn::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopic, AddPartitionsToTxnTopicResult,
@@ -15,6 +14,7 @@ use laminarmq_kafka::messages::{
     AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, AddPartitionsToTxnRequest,
     AddPartitionsToTxnResponse, EndTxnRequest, EndTxnResponse,
 };
+use laminarmq_types::participant::{Outcome, Participant, Producer, Protocol};
 
 /// The error before the feature level of transactions is finalized. Clients retry on most others, some of them forever. All of
 /// them treat this one as fatal and report it to the user.

@@ -1,7 +1,7 @@
 //! Keeps a shard that waits for a hung disk from stopping the threads and connections that serve the other shards.
 
 use super::inputs::{Mailbox, ShardInput};
-use laminarmq_core::shard::Input;
+use laminarmq_shard::Input;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::mpsc::error::TrySendError;

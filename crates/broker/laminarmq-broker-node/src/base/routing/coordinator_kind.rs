@@ -1,6 +1,6 @@
 //! Which coordinators get the commands of a partition.
 
-use laminarmq_core::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
+use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use std::fmt;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use super::{Router, ShardInput};
 use crate::limits::SHARD_BATCH_LEN;
-use laminarmq_core::shard::Input;
+use laminarmq_shard::Input;
 
 /// Inputs by shard, in their order.
 #[derive(Default)]

@@ -1,13 +1,12 @@
 //! The inputs of shards in the broker: real files, and channels for the responses.
 
 use laminarmq::FileEnv;
-use laminarmq_core::host::{self, ProposalToken};
-use laminarmq_core::participant::Join;
-use laminarmq_core::queues::Answer;
-use laminarmq_core::shard::{
-    Append, Appended, Input, ShardError, ShardTypeConfig, TransactionInput,
-};
+use laminarmq_metadata::host::{self, ProposalToken};
 use laminarmq_replica::{FetchPlan, GroupId, LogIndex, Offset, OffsetAnswer, TrimTo};
+use laminarmq_shard::queues::Answer;
+use laminarmq_shard::{Append, Appended, Input, ShardTypeConfig, TransactionInput};
+use laminarmq_types::ShardError;
+use laminarmq_types::participant::Join;
 use tokio::sync::{mpsc, oneshot};
 
 /// Runs shards on real files, with tokio channels for the responses.

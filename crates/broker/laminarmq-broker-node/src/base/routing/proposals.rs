@@ -1,8 +1,9 @@
 //! Proposals to the local replica of the metadata group.
 
 use super::{CommandReply, Router};
-use laminarmq_core::ids::METADATA_GROUP;
-use laminarmq_core::shard::{Input, ShardError};
+use laminarmq_shard::Input;
+use laminarmq_types::ShardError;
+use laminarmq_types::ids::METADATA_GROUP;
 use tokio::sync::oneshot;
 
 use bytes::Bytes;

@@ -4,8 +4,8 @@
 //! [`Waiter::watch`] if the response was not sufficient. If the partition has changed since, the waiter wakes
 //! immediately.
 
-use laminarmq_core::shard::PartitionStatus;
 use laminarmq_replica::Offset;
+use laminarmq_shard::PartitionStatus;
 use std::collections::hash_map::{Entry, HashMap};
 use std::ops::RangeBounds;
 use std::sync::atomic::{AtomicU64, Ordering};

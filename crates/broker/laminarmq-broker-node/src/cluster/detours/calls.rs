@@ -10,8 +10,8 @@ use crate::cluster::rpc::RpcError;
 use crate::cluster::{Cluster, Rpc};
 use crate::limits::api::RESPONSE_WAIT_MAX;
 use bytes::{Buf, Bytes};
-use laminarmq_core::features::Feature;
-use laminarmq_core::ids::NodeId;
+use laminarmq_types::features::Feature;
+use laminarmq_types::ids::NodeId;
 use std::time::Duration;
 
 const UNKNOWN: u8 = 0;

@@ -5,8 +5,8 @@ use crate::base::routing::Router;
 use crate::cluster::{Cluster, Rpc};
 use crate::limits::{LEADER_UPDATE_RETRY, REPORTED_DETOUR_TICKS};
 use bytes::Bytes;
-use laminarmq_core::features::Feature;
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
+use laminarmq_types::features::Feature;
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -7,9 +7,9 @@ use crate::base::supervisor::blocking;
 use crate::cluster::reports::{Next, Recipient, Report, Scope, to_each_node};
 use crate::cluster::{Cluster, Rpc};
 use crate::limits::{EPOCH_LENGTH, EPOCH_REPORT_RETRY};
-use laminarmq_core::features::{Feature, FeatureLevel};
-use laminarmq_core::ids::NodeId;
 use laminarmq_replica::{DirectoryEpoch, EpochReply};
+use laminarmq_types::features::{Feature, FeatureLevel};
+use laminarmq_types::ids::NodeId;
 use std::sync::Arc;
 
 /// Error of a running node that has an older copy of its data directory.

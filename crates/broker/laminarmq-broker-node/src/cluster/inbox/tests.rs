@@ -1,12 +1,12 @@
 use super::*;
 use crate::base::env::Env;
 use crate::base::routing::ShardInput;
-use laminarmq_core::envelope::Lane;
-use laminarmq_core::metadata::replace_node;
+use laminarmq_metadata::replace_node;
 use laminarmq_replica::{
     EntryKind, GroupId, LogIndex, LogPoint, Payload, PeerBody, PeerEntry, PeerMessage, ReplicaId,
     Term,
 };
+use laminarmq_shard::envelope::Lane;
 use std::collections::BTreeMap;
 use tokio::sync::mpsc;
 
@@ -44,7 +44,7 @@ fn inbox(two: NodeId, len: usize) -> (PeerInbox, mpsc::Receiver<ShardInput>, tem
     let epochs = Arc::new(EpochReports::of_files_in(dir.path()));
     let trust = Arc::new(crate::cluster::trust::Trust::plain(Env::system()));
     let nodes = Arc::new(KnownNodes::new(
-        laminarmq_core::cluster::AddressBook::of_founders([two]),
+        laminarmq_metadata::cluster::AddressBook::of_founders([two]),
         "cluster".to_owned(),
         NodeId::ALONE,
         Some(&"a:1".parse().expect("an address")),

@@ -3,7 +3,7 @@
 use super::counters::Counters;
 use super::{Delivered, Inbox, NodeId};
 use crate::limits::PEER_BACKLOG_BYTES;
-use laminarmq_core::envelope::Envelope;
+use laminarmq_shard::envelope::Envelope;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 

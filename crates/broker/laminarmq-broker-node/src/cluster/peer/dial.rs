@@ -4,7 +4,7 @@ use super::addresses::Dialer;
 use super::backoff::Backoff;
 use super::outgoing::LinkError;
 use super::shared::{Node, Plan, Shared};
-use laminarmq_core::envelope::Lane;
+use laminarmq_shard::envelope::Lane;
 use std::future::pending;
 use std::sync::Arc;
 use tokio::sync::watch;

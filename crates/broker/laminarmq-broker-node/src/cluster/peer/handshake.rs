@@ -14,8 +14,8 @@
 use super::NodeId;
 use crate::cluster::trust::{ONLY_WITH_KEY, Trust};
 use bytes::{Buf, Bytes};
-use laminarmq_core::envelope::Lane;
 use laminarmq_replica::codec::GatherWriter;
+use laminarmq_shard::envelope::Lane;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU16, Ordering};

@@ -17,11 +17,11 @@ use crate::limits::{
     PEER_BEATS_PER_FRAME_MAX, PEER_CALL_BYTES_MAX, PEER_FRAME_BYTES_MAX, PEER_GATHER_BYTES,
 };
 use bytes::{Buf, Bytes};
-use laminarmq_core::envelope::{Envelope, Lane};
 use laminarmq_replica::codec::{
     CodecError, GatherWriter, HeartbeatReader, HeartbeatWriter, PackedHeartbeat,
 };
 use laminarmq_replica::{GroupId, PeerMessage, ReplicaId};
+use laminarmq_shard::envelope::{Envelope, Lane};
 
 /// Frames and messages that one drain was encoded into.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]

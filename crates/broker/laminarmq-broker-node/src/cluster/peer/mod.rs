@@ -49,14 +49,14 @@ mod tests;
 
 pub(crate) use calls::CallError;
 pub(crate) use counters::PeerCounts;
-use laminarmq_core::envelope::Envelope;
+use laminarmq_shard::envelope::Envelope;
 pub(crate) use peers::Peers;
 pub use shared::PeerLimits;
 pub(crate) use shared::{PeerConfig, Rejection};
 
 use super::trust::Visitor;
 use bytes::Bytes;
-use laminarmq_core::ids::NodeId;
+use laminarmq_types::ids::NodeId;
 use std::net::SocketAddr;
 use std::pin::Pin;
 

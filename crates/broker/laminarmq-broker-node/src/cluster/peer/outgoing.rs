@@ -14,9 +14,9 @@ use crate::limits::{
 };
 use crate::net::BufList;
 use bytes::Buf;
-use laminarmq_core::envelope::Lane;
 use laminarmq_replica::codec::GatherWriter;
 use laminarmq_security::{ReadHalf, Stream, WriteHalf};
+use laminarmq_shard::envelope::Lane;
 use std::future::pending;
 use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -10,7 +10,7 @@ use crate::base::env::Env;
 use crate::config::HostPort;
 use crate::limits;
 use bytes::Bytes;
-use laminarmq_core::envelope::{Envelope, Lane};
+use laminarmq_shard::envelope::{Envelope, Lane};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;

@@ -7,7 +7,7 @@
 
 use super::calls::Call;
 use crate::limits::{PEER_DRAIN_BYTES, PEER_DRAIN_LEN};
-use laminarmq_core::envelope::Envelope;
+use laminarmq_shard::envelope::Envelope;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard};

@@ -5,8 +5,8 @@ use super::frame::FrameKind;
 use super::handshake::{HandshakeError, Hello};
 use super::messages::Envelopes;
 use bytes::Bytes;
-use laminarmq_core::envelope::Lane;
 use laminarmq_replica::codec::{GatherWriter, HeartbeatWriter, PackedHeartbeat};
+use laminarmq_shard::envelope::Lane;
 
 /// Returns whether the frame is valid. Decodes one message at a time, like a connection.
 pub fn read(kind: u8, body: Bytes) -> bool {

@@ -7,7 +7,7 @@
 use super::NodeId;
 use super::handshake::{HandshakeError, Process};
 use crate::limits::PEER_LINKS_MAX;
-use laminarmq_core::envelope::Lane;
+use laminarmq_shard::envelope::Lane;
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -65,7 +65,7 @@ pub(super) struct LastFrame(Arc<AtomicU64>);
 impl LastFrame {
     pub(super) fn set(&self, now: Duration) {
         self.0
-            .store(laminarmq_core::time::millis(now), Ordering::Relaxed);
+            .store(laminarmq_types::time::millis(now), Ordering::Relaxed);
     }
 
     fn age(&self, now: Duration) -> Duration {

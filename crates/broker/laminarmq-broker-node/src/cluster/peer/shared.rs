@@ -13,7 +13,7 @@ use crate::cluster::trust::Trust;
 use crate::config::HostPort;
 use crate::limits;
 use crate::net::Sockets;
-use laminarmq_core::envelope::Lane;
+use laminarmq_shard::envelope::Lane;
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU32, Ordering};

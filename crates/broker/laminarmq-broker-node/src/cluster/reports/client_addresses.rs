@@ -3,7 +3,7 @@
 use super::{Next, Recipient, Report, Scope, to_each_node};
 use crate::cluster::{Cluster, Rpc};
 use crate::limits::LEADER_UPDATE_RETRY;
-use laminarmq_core::features::Feature;
+use laminarmq_types::features::Feature;
 
 pub async fn report(cluster: Cluster) {
     to_each_node(&cluster, Exchange).await;

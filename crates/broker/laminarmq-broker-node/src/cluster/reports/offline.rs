@@ -4,7 +4,7 @@ use super::{Next, Recipient, Report, Scope, change_of, to_each_node};
 use crate::cluster::offline::OfflineGroups;
 use crate::cluster::{Cluster, Rpc};
 use crate::limits::{LEADER_UPDATE_FULL_INTERVAL, LEADER_UPDATE_RETRY};
-use laminarmq_core::features::Feature;
+use laminarmq_types::features::Feature;
 use tokio::sync::watch;
 
 pub async fn report(cluster: Cluster) {

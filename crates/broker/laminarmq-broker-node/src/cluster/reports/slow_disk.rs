@@ -4,8 +4,8 @@ use super::{Next, Recipient, Report, Scope, change_of, to_each_node};
 use crate::cluster::slow_disks::encode;
 use crate::cluster::{Cluster, Rpc};
 use crate::limits::SLOW_DISK_REPORT_INTERVAL;
-use laminarmq_core::cluster::DiskState;
-use laminarmq_core::features::Feature;
+use laminarmq_metadata::cluster::DiskState;
+use laminarmq_types::features::Feature;
 use tokio::sync::watch;
 
 pub async fn report(cluster: Cluster) {

@@ -2,12 +2,13 @@
 
 use super::messages::{KnownKeys, read_short, write_short};
 use super::state::{Credential, Trust};
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{FormerKey, NodeKeys, PublicKey};
+use laminarmq_metadata::{FormerKey, NodeKeys};
 use laminarmq_security::Stream;
 use laminarmq_security::node::{
     Binding, Confirmation, Greeting, NodeKey, Proof, Verdict, Verifier,
 };
+use laminarmq_types::access::PublicKey;
+use laminarmq_types::ids::NodeId;
 use std::io;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;

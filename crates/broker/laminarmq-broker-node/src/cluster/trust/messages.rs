@@ -2,10 +2,10 @@
 
 use crate::cluster::control::Request;
 use bytes::Bytes;
-use laminarmq_core::access::Principal;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{KeyBook, PublicKey};
+use laminarmq_metadata::KeyBook;
 use laminarmq_security::Stream;
+use laminarmq_types::access::{Principal, PublicKey};
+use laminarmq_types::ids::NodeId;
 use serde::{Deserialize, Serialize};
 use std::io;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -2,9 +2,10 @@
 
 use super::messages::KnownKeys;
 use crate::base::env::Env;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{FormerKey, KeyBook, NodeKeys, PassVerifier, PublicKey};
+use laminarmq_metadata::{FormerKey, KeyBook, NodeKeys, PassVerifier};
 use laminarmq_security::node::{NodeKey, Pass};
+use laminarmq_types::access::PublicKey;
+use laminarmq_types::ids::NodeId;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use tokio::sync::watch;

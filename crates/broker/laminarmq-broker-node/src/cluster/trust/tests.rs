@@ -1,7 +1,8 @@
 use super::*;
 use crate::base::env::Env;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{FormerKey, KeyBook, PublicKey};
+use laminarmq_metadata::{FormerKey, KeyBook};
+use laminarmq_types::access::PublicKey;
+use laminarmq_types::ids::NodeId;
 
 fn id(number: u8) -> NodeId {
     NodeId::new(number.into()).unwrap()

@@ -7,9 +7,9 @@
 
 use super::error::DataDirError;
 use super::{files, json};
-use laminarmq_core::cluster::{EpochState, FileId, LostFiles};
-use laminarmq_core::ids::NodeId;
+use laminarmq_metadata::cluster::{EpochState, FileId, LostFiles};
 use laminarmq_replica::{DirectoryEpoch, DirectoryOrigin};
+use laminarmq_types::ids::NodeId;
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};

@@ -6,7 +6,7 @@ use super::error::DataDirError;
 use super::names::{HTTP_API, HTTP_API_TWIN, TOPICS};
 use super::partition::PartitionName;
 use super::{files, json};
-use laminarmq_core::topics::SCHEMAS_TOPIC;
+use laminarmq_types::topic_names::SCHEMAS_TOPIC;
 use std::path::Path;
 
 /// Whether the directory has the mark, or is a partial copy of one that had it. Backups of earlier versions have no twin, but show

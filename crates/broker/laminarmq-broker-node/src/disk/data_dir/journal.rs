@@ -10,12 +10,12 @@ use crate::base::parallel::in_parallel;
 use crate::disk::space::Space;
 use bytes::Bytes;
 use laminarmq::{ReadAt, is_out_of_room, sync_directory};
-use laminarmq_core::ids::METADATA_GROUP;
-use laminarmq_core::space::DiskSpace;
 use laminarmq_replica::journal::{
     JOURNAL_FILES, JournalContents, JournalFile, JournalFs, JournaledLog, Replayed,
 };
 use laminarmq_replica::{RaftStateFile, StateDir};
+use laminarmq_shard::space::DiskSpace;
+use laminarmq_types::ids::METADATA_GROUP;
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind};

@@ -1,7 +1,7 @@
 //! The small JSON files: their checksum, and the difference between a corrupt file and one of another version.
 //!
 //! The checksum is the last field, and covers the bytes before it. It is written once the directory has a copy of `meta.json`,
-//! which is from the feature level of [`Repair`](laminarmq_core::features::Feature::Repair) on. A file without it is valid.
+//! which is from the feature level of [`Repair`](laminarmq_types::features::Feature::Repair) on. A file without it is valid.
 
 use super::error::DataDirError;
 use super::files;

@@ -8,7 +8,7 @@ use super::partition::{self, PartitionMeta, PartitionName};
 use super::{DataDir, files};
 use crate::base::disk_watch::on_path;
 use crate::base::parallel::in_parallel;
-use laminarmq_core::metadata::{DeletedGroups, Leftover};
+use laminarmq_metadata::{DeletedGroups, Leftover};
 use laminarmq_replica::{GroupId, ReplicaId};
 use std::collections::BTreeSet;
 use std::fs;

@@ -6,7 +6,7 @@ use super::error::DataDirError;
 use super::names::META_COPY;
 use super::{files, json, partition};
 use crate::base::env::Env;
-use laminarmq_core::ids::NodeId;
+use laminarmq_types::ids::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -4,8 +4,8 @@ use super::error::DataDirError;
 use super::meta::Meta;
 use super::names::RAFT_STATE;
 use super::{contents, files, json, partition};
-use laminarmq_core::cluster::AddressBook;
-use laminarmq_core::ids::NodeId;
+use laminarmq_metadata::cluster::AddressBook;
+use laminarmq_types::ids::NodeId;
 use std::path::Path;
 
 pub(super) const FILE: &str = "nodes.json";

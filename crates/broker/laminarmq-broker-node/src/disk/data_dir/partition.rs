@@ -3,14 +3,13 @@
 use super::error::DataDirError;
 use super::names::TOPICS;
 use super::{files, json};
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::topics::METADATA_TOPIC;
 use laminarmq_replica::ReplicaId;
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::topic_names::METADATA_TOPIC;
 use serde::{Deserialize, Serialize};
-use std::fmt;
-use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
+use std::{fmt, fs};
 
 /// Suffix of a directory that is being deleted.
 pub(super) const DELETED: &str = ".deleted";

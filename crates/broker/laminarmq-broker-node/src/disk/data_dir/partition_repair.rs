@@ -5,8 +5,8 @@
 use super::error::DataDirError;
 use super::partition::{self, PartitionMeta, PartitionName};
 use super::{DataDir, files};
-use laminarmq_core::ids::NodeId;
 use laminarmq_replica::{GroupId, ReplicaId};
+use laminarmq_types::ids::NodeId;
 
 /// What the metadata and `raft-state` say about the directory of a partition.
 pub struct Expected<'a> {

@@ -9,8 +9,8 @@ use crate::limits::{
     RETIRED_FILE_WAIT_MAX, SPACE_RETRY_EVERY,
 };
 use laminarmq::{PrefixRemoval, TruncateError};
-use laminarmq_core::space::DiskSpace;
 use laminarmq_replica::GroupId;
+use laminarmq_shard::space::DiskSpace;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::ErrorKind;

@@ -21,7 +21,7 @@ mod indexes;
 pub(super) mod inodes;
 mod reserve;
 
-use laminarmq_core::space::{DiskSpace, Level, Need};
+use laminarmq_shard::space::{DiskSpace, Level, Need};
 
 use crate::limits::{
     CHECKPOINT_ROOM_PART_MAX, CHECKPOINTS_PER_DELETION, COPY_INODES, EVICTION_BYTES,
@@ -31,14 +31,13 @@ use crate::limits::{
 pub(crate) use inodes::lacks_inodes;
 use inodes::{InodeReserve, has_fewer_inodes};
 use laminarmq::{WriteBehind, is_out_of_room};
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::limits::segment_bytes_of_disk;
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::limits::segment_bytes_of_disk;
 use reserve::Reserve;
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::{fmt, io};
 use tokio::sync::Notify;
 
 /// XFS copies a shared block together with its neighbours, 128 KiB by default.

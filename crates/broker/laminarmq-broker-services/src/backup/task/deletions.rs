@@ -4,8 +4,8 @@ use crate::NodeContext;
 use crate::backup::limits::DELETION_CHECK_INTERVAL;
 use laminarmq_backup::Agent;
 use laminarmq_broker_node::base::env::pause;
-use laminarmq_core::topics::is_internal;
 use laminarmq_replica::{GroupId, Offset};
+use laminarmq_types::topic_names::is_internal;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 

@@ -1,8 +1,7 @@
 //! Connects the backup to the shards, the metadata and the peers of this node.
 
-use crate::NodeContext;
-use crate::backup;
 use crate::backup::limits::{HOLD_FREE_BYTES_MIN, HOLD_FREE_PART_MIN};
+use crate::{NodeContext, backup};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, join_all};
@@ -15,13 +14,16 @@ use laminarmq_broker_node::disk::attachments::Attachments;
 use laminarmq_broker_node::disk::budget::Urgency;
 use laminarmq_broker_node::disk::data_dir::BackupHold;
 use laminarmq_broker_node::limits::RPC_WAIT_MAX;
-use laminarmq_core::host::Now;
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::metadata::{BackupClaims, BackupCommand, Command};
-use laminarmq_core::shard::backup::{BackupInput, Export, Exported, ShardAnswer, ShardRequest};
-use laminarmq_core::shard::{Input, Read, ReadFrom, ShardError};
-use laminarmq_core::topics::is_internal;
+use laminarmq_metadata::Command;
 use laminarmq_replica::{FetchError, FetchQuery, GroupId, Isolation, Offset};
+use laminarmq_shard::backup::BackupInput;
+use laminarmq_shard::{Input, Read, ReadFrom};
+use laminarmq_types::ShardError;
+use laminarmq_types::backup::{
+    BackupClaims, BackupCommand, Export, Exported, ShardAnswer, ShardRequest,
+};
+use laminarmq_types::ids::{METADATA_GROUP, NodeId};
+use laminarmq_types::time::Now;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -176,12 +178,7 @@ impl Host for NodeHost {
             {
                 layout.points_in_use.insert(source.point);
             }
-            if topic.settings.is_backed_up || is_internal(&topic.topic.name) {
-                layout.include(&topic.topic);
-            } else {
-                layout.exempt(&topic.topic);
-            }
-            layout.tier(&topic.topic, &topic.settings);
+            layout.add(topic.topic.layout(&topic.settings));
         }
         layout
     }

@@ -3,13 +3,12 @@
 mod deletions;
 mod host;
 
-use crate::NodeContext;
-use crate::backup;
 use crate::backup::limits::{
     BLOCK_BYTES_MIN, BUFFERS_MIN, DELAY_CHECK_INTERVAL, TAIL_AGE, TAIL_AGE_MIN, UPLOAD_TIME,
     WRITES_MAX,
 };
 use crate::monitoring::health;
+use crate::{NodeContext, backup};
 use bytes::Bytes;
 use host::NodeHost;
 use laminarmq_backup::limits::BLOCK_BYTES_MAX;
@@ -20,7 +19,7 @@ use laminarmq_broker_node::cluster::Rpc;
 use laminarmq_broker_node::cluster::peer::AnswerFuture;
 use laminarmq_broker_node::disk::data_dir::{BackupHold, DataDir};
 use laminarmq_broker_node::disk::shared::DataDisk;
-use laminarmq_core::features::Feature;
+use laminarmq_types::features::Feature;
 use std::convert::Infallible;
 use std::sync::Arc;
 

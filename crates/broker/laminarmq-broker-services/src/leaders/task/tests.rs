@@ -1,6 +1,6 @@
 use super::*;
-use laminarmq_core::ids::NodeId;
 use laminarmq_replica::GroupId;
+use laminarmq_types::ids::NodeId;
 use std::ops::Range;
 
 /// The groups that are due at this second, with a delay of 30 seconds.

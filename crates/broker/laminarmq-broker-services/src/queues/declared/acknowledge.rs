@@ -8,8 +8,8 @@ use crate::security::access::op;
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::queues::{Outcome, QueueError, Verdict};
 use laminarmq_control::shares::LeaseOutcome;
-use laminarmq_core::queues::limits::RETRY_DELAY_MAX;
-use laminarmq_core::queues::shorten;
+use laminarmq_shard::queues::shorten;
+use laminarmq_types::queues::limits::RETRY_DELAY_MAX;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -11,10 +11,10 @@ use crate::security::access::{Topic, op};
 use crate::security::throttles::{Exceeded, Quota};
 use laminarmq_broker_node::cluster::control::ControlError;
 use laminarmq_control::queues::{Job, JobAction, QueueAction, QueueError, QueueRequest, Verdict};
-use laminarmq_core::metadata::QuotaKey;
-use laminarmq_core::queues::partitioning::partitioner_in;
-use laminarmq_core::time::millis;
 use laminarmq_kafka::partitioner::Partitioner;
+use laminarmq_metadata::QuotaKey;
+use laminarmq_types::queues::partitioning::partitioner_in;
+use laminarmq_types::time::millis;
 use serde_json::{Value, json};
 use std::time::Duration;
 

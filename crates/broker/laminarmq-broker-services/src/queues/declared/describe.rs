@@ -12,10 +12,10 @@ use laminarmq_control::queues::{
     Counts, Job, PartitionProgress, Peeked, QueueDescription, QueueError, QueuePage, QueuePolicy,
 };
 use laminarmq_control::shares::LeaderError;
-use laminarmq_core::access::Op;
-use laminarmq_core::queues::dead_letter;
-use laminarmq_core::queues::partitioning::Knowledge;
-use laminarmq_core::time::millis;
+use laminarmq_metadata::access::Op;
+use laminarmq_types::queues::dead_letter;
+use laminarmq_types::queues::partitioning::Knowledge;
+use laminarmq_types::time::millis;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

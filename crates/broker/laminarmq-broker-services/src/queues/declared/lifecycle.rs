@@ -16,20 +16,21 @@ use laminarmq_broker_node::limits::BATCH_BYTES_MAX;
 use laminarmq_broker_node::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX};
 use laminarmq_control::queues::{Counts, DeadLetters, NewQueue, Order, QueueError, QueueOptions};
 use laminarmq_control::shares::{Change, Position};
-use laminarmq_core::limits::CREATED_QUEUE_SEGMENT_BYTES;
-use laminarmq_core::metadata::{
-    AlterError, CreateError, DeleteError, Image, NewTopic, SettingsChange, TopicImage,
-};
-use laminarmq_core::queues::dead_letter;
-use laminarmq_core::topics::settings::queue::{
+use laminarmq_kafka::messages::{DescribeGroupsRequest, FindCoordinatorRequest};
+use laminarmq_metadata::topics::settings::queue::{
     DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_HELD_MAX, QUEUE_ID_WINDOW,
     QUEUE_ORDER, QUEUE_PAUSED,
 };
-use laminarmq_core::topics::settings::share::{
+use laminarmq_metadata::topics::settings::share::{
     BACKOFF, BACKOFF_MAX, DELIVERY_LIMIT, LOCK_DURATION,
 };
-use laminarmq_core::topics::{Edit, GROUPS_TOPIC, Operation, Resource, default_dead_letter_topic};
-use laminarmq_kafka::messages::{DescribeGroupsRequest, FindCoordinatorRequest};
+use laminarmq_metadata::topics::{Edit, Operation, Resource, default_dead_letter_topic};
+use laminarmq_metadata::{
+    AlterError, CreateError, DeleteError, Image, NewTopic, SettingsChange, TopicImage,
+};
+use laminarmq_types::limits::CREATED_QUEUE_SEGMENT_BYTES;
+use laminarmq_types::queues::dead_letter;
+use laminarmq_types::topic_names::GROUPS_TOPIC;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -9,7 +9,7 @@ use crate::security::access::op;
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::queues::{LeasedJob, Outcome, QueueError, Received};
 use laminarmq_control::shares::{LeaderError, Lease, ShareAction, ShareAnswer};
-use laminarmq_core::time::millis;
+use laminarmq_types::time::millis;
 use siphasher::sip::SipHasher13;
 use std::time::Duration;
 

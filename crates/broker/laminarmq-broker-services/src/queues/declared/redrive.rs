@@ -17,8 +17,8 @@ use laminarmq_control::queues::{
     JobAction, JobId, JobRefusal, JobSelector, JobState, Outcome, QueueError, RedriveStep,
 };
 use laminarmq_control::shares::LeaderError;
-use laminarmq_core::metadata::TopicImage;
-use laminarmq_core::queues::redrive::{Home, Round};
+use laminarmq_metadata::TopicImage;
+use laminarmq_types::queues::redrive::{Home, Round};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -8,8 +8,8 @@ use laminarmq_broker_node::cluster::RelayError;
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::queues::QueueError;
 use laminarmq_control::shares::LeaderError;
-use laminarmq_core::metadata::TopicImage;
 use laminarmq_kafka::ErrorCode;
+use laminarmq_metadata::TopicImage;
 
 /// Succeeds once all are committed. [`QueueError::Invalid`]: the queue rejects this batch.
 pub(super) async fn resend(

@@ -6,8 +6,8 @@ use crate::queues::leaders::concurrently;
 use crate::security::access::{Topic, op};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::queues::{JobAction, JobId, JobRefusal, JobReport, JobSelector, QueueError};
-use laminarmq_core::access::Op;
-use laminarmq_core::queues::ids;
+use laminarmq_metadata::access::Op;
+use laminarmq_types::queues::ids;
 
 /// It needs the rights of a worker. The audit log has each change.
 pub async fn act_on_job(

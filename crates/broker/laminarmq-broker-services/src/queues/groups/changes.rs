@@ -10,10 +10,10 @@ use crate::groups::{ByPartition, OffsetError};
 use crate::security::access::{Denied, Group, Permit, Topic, op};
 use crate::{NodeContext, RequestContext};
 use laminarmq_control::shares::{Change, Position};
-use laminarmq_core::groups::{GroupError, OffsetKey, ShareRequest};
-use laminarmq_core::limits::SHARE_LEADERS_WAIT_MAX;
-use laminarmq_core::metadata::Image;
+use laminarmq_coordinator::groups::{GroupError, OffsetKey, ShareRequest};
 use laminarmq_kafka::Uuid;
+use laminarmq_metadata::Image;
+use laminarmq_types::limits::SHARE_LEADERS_WAIT_MAX;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Sets start offsets, and creates the group if it does not exist. All later records are delivered, also those that were finished.

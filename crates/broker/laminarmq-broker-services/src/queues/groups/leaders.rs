@@ -3,8 +3,8 @@
 use crate::NodeContext;
 use crate::queues::leaders::{SharePartition, concurrently};
 use laminarmq_control::shares::LeaderError;
-use laminarmq_core::groups::{GroupError, OffsetKey};
-use laminarmq_core::metadata::TopicImage;
+use laminarmq_coordinator::groups::{GroupError, OffsetKey};
+use laminarmq_metadata::TopicImage;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 

@@ -4,7 +4,7 @@ use super::start::start;
 use crate::RequestContext;
 use crate::groups::{HeartbeatError, mismatch, send};
 use crate::security::access::{Group, Permit, Topic, op};
-use laminarmq_core::groups::{
+use laminarmq_coordinator::groups::{
     Answer, GroupError, Membership, Request, ShareDescription, ShareHeartbeat, ShareMembership,
     ShareRequest,
 };

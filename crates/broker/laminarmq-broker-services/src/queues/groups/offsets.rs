@@ -7,10 +7,10 @@ use crate::groups::{ByPartition, OffsetError, Partitions};
 use crate::security::access::{Group, Permit, Topic, op};
 use laminarmq_control::queues::PartitionProgress;
 use laminarmq_control::shares::LeaderError;
-use laminarmq_core::groups::{GroupError, OffsetKey, ShareRequest};
-use laminarmq_core::limits::SHARE_LEADERS_WAIT_MAX;
-use laminarmq_core::metadata::{Image, TopicImage};
-use laminarmq_core::topics::is_internal;
+use laminarmq_coordinator::groups::{GroupError, OffsetKey, ShareRequest};
+use laminarmq_metadata::{Image, TopicImage};
+use laminarmq_types::limits::SHARE_LEADERS_WAIT_MAX;
+use laminarmq_types::topic_names::is_internal;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Clone, Copy)]

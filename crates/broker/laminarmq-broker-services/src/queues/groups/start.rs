@@ -4,14 +4,14 @@ use super::leaders::{ask_each, confirmed, partitions_of};
 use crate::queues::leaders::{SharePartition, leader_of};
 use crate::{Caller, NodeContext, RequestContext};
 use laminarmq_control::shares::{Change, LeaderError, Position};
-use laminarmq_core::groups::GroupError;
-use laminarmq_core::limits::SHARE_START_TIME_MAX;
-use laminarmq_core::time::millis;
-use laminarmq_core::topics::OffsetReset;
+use laminarmq_coordinator::groups::GroupError;
 use laminarmq_kafka::Uuid;
 use laminarmq_kafka::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
+use laminarmq_metadata::topics::OffsetReset;
+use laminarmq_types::limits::SHARE_START_TIME_MAX;
+use laminarmq_types::time::millis;
 use std::collections::BTreeSet;
 
 /// The timestamp by which ListOffsets asks for the end of a partition.

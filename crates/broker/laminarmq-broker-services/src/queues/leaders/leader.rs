@@ -11,14 +11,14 @@ use laminarmq_control::shares::{
     Change, LeaderError, Lease, LeaseOutcome, PartitionAction, RefusedOutcome, ShareAction,
     ShareAnswer, ShareRequest,
 };
-use laminarmq_core::queues::limits::LEASE_MAX;
-use laminarmq_core::queues::{
-    Acknowledgement, Acquire, AcquireMode, Amount, Answer, Atomicity, Hold, Holder, Listing,
-    Progress, Request, Stale,
-};
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::Offset;
 use laminarmq_replica::outcomes::IdHash;
+use laminarmq_shard::queues::{
+    Acknowledgement, Acquire, AcquireMode, Amount, Answer, Atomicity, Hold, Holder, Listing,
+    Progress, Request, Stale,
+};
+use laminarmq_types::queues::limits::LEASE_MAX;
 use std::ops::Range;
 use std::time::Duration;
 

@@ -5,11 +5,11 @@ use crate::security::access::{Permit, Topic, op};
 use crate::{NodeContext, RequestContext};
 use laminarmq::FileEnv;
 use laminarmq_control::shares::LeaderError;
-use laminarmq_core::metadata::{Image, TopicImage};
-use laminarmq_core::queues::{Answer, Request};
-use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::Uuid;
+use laminarmq_metadata::{Image, TopicImage};
 use laminarmq_replica::Offset;
+use laminarmq_shard::queues::{Answer, Request};
+use laminarmq_types::ShardError;
 use std::sync::Arc;
 
 pub(super) struct LocalGroup<'a> {

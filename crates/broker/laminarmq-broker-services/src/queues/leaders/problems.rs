@@ -2,8 +2,9 @@
 
 use super::local::LocalGroup;
 use crate::queues::limits::SLOW_TRANSACTION_MS;
-use laminarmq_core::queues::Progress;
-use laminarmq_core::shard::{PartitionStatus, ShardError};
+use laminarmq_shard::PartitionStatus;
+use laminarmq_shard::queues::Progress;
+use laminarmq_types::ShardError;
 
 pub(super) fn problems(
     group: &LocalGroup<'_>,

@@ -6,11 +6,12 @@ use bytes::Bytes;
 use laminarmq::FileEnv;
 use laminarmq_control::queues::{Job, JobReport};
 use laminarmq_control::shares::LeaderError;
-use laminarmq_core::queues::dead_letter::origin;
-use laminarmq_core::queues::records::each_job;
-use laminarmq_core::queues::{Jobs, Run, shorten};
 use laminarmq_kafka::batch::{BatchHeader, Compression, Header, Record};
 use laminarmq_replica::Offset;
+use laminarmq_shard::queues::records::each_job;
+use laminarmq_shard::queues::{Jobs, shorten};
+use laminarmq_types::queues::Run;
+use laminarmq_types::queues::dead_letter::origin;
 
 /// Why a job is not in the response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -15,9 +15,9 @@ use laminarmq_control::shares::{
     Change, LeaderError, LeaseOutcome, PartitionAction, RefusedOutcome, ShareAction, ShareAnswer,
     ShareRequest,
 };
-use laminarmq_core::metadata::TopicImage;
-use laminarmq_core::topics::is_internal;
 use laminarmq_kafka::Uuid;
+use laminarmq_metadata::TopicImage;
+use laminarmq_types::topic_names::is_internal;
 use std::time::Duration;
 use tokio::time::timeout;
 

@@ -9,8 +9,8 @@ use crate::queues::reports::QueueReport;
 use crate::queues::signals::SharedPartition;
 use futures_util::{StreamExt, stream};
 use laminarmq_broker_engine::shards::QueueObserver;
-use laminarmq_core::metadata::Image;
-use laminarmq_core::queues::{Answer, Request};
+use laminarmq_metadata::Image;
+use laminarmq_shard::queues::{Answer, Request};
 use std::sync::Arc;
 use tokio::time::timeout;
 

@@ -4,10 +4,10 @@ use crate::partitions::PartitionService;
 use crate::security::access::{Permit, Topic, op};
 use crate::{NodeContext, RequestContext};
 use laminarmq::FileEnv;
-use laminarmq_core::metadata::{Image, TopicImage};
-use laminarmq_core::queues::{Answer, Request};
-use laminarmq_core::shard::ShardError;
+use laminarmq_metadata::{Image, TopicImage};
 use laminarmq_replica::GroupId;
+use laminarmq_shard::queues::{Answer, Request};
+use laminarmq_types::ShardError;
 use std::sync::Arc;
 
 #[derive(Clone, Copy)]

@@ -5,9 +5,9 @@ use crate::queues::limits::TIER_READS_MAX;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use laminarmq::FileEnv;
-use laminarmq_core::queues::ReadJob;
-use laminarmq_core::shard::{Input, QueueInput};
 use laminarmq_replica::GroupId;
+use laminarmq_shard::queues::ReadJob;
+use laminarmq_shard::{Input, QueueInput};
 use std::sync::Arc;
 
 /// Runs until the broker stops.

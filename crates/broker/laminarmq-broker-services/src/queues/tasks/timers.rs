@@ -1,7 +1,7 @@
 //! Tells partitions the time when a lock, a lease, a backoff or a delay ends. Shards read no clock.
 
 use crate::NodeContext;
-use laminarmq_core::shard::{Input, QueueInput};
+use laminarmq_shard::{Input, QueueInput};
 use std::sync::Arc;
 use tokio::time::timeout;
 

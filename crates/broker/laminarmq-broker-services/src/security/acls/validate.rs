@@ -5,8 +5,9 @@ use crate::NodeContext;
 use crate::security::administration::AdminError;
 use crate::security::denials;
 use crate::security::limits::administration::ACL_NAME_BYTES_MAX;
-use laminarmq_core::access::{Host, parse_host};
-use laminarmq_core::metadata::{Acl, AclFilter, CLUSTER_RESOURCE, ResourceType};
+use laminarmq_metadata::access::{Host, parse_host};
+use laminarmq_metadata::{Acl, AclFilter, CLUSTER_RESOURCE};
+use laminarmq_types::access::ResourceType;
 
 pub(super) fn acl(node: &NodeContext, mut acl: Acl) -> Result<Acl, AdminError> {
     let invalid = |why: String| Err(AdminError::Invalid(why.into()));

@@ -16,7 +16,7 @@ use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_broker_node::cluster::control::ControlError;
 use laminarmq_broker_node::cluster::control::authorities::AuthorityRequest;
 use laminarmq_broker_node::disk::authority_files::{AuthorityFiles, certificate_of};
-use laminarmq_core::metadata::{Authorities, StoredAuthority};
+use laminarmq_metadata::{Authorities, StoredAuthority};
 use laminarmq_security::tls::{Authority, Certificate, Content, utc};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Limits of requests about users and ACLs.
 
-use laminarmq_core::limits::{COMMAND_BYTES_MAX, GROUP_ID_BYTES_MAX};
-use laminarmq_core::metadata::USER_BYTES_MAX;
+use laminarmq_metadata::USER_BYTES_MAX;
+use laminarmq_types::limits::{COMMAND_BYTES_MAX, GROUP_ID_BYTES_MAX};
 use std::time::Duration;
 
 /// Maximum number of ACLs, filters, users or credentials in one request, as in Kafka.

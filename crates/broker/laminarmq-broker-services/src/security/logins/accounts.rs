@@ -2,13 +2,11 @@
 
 use super::{Failure, Identity, Validity};
 use crate::NodeContext;
-use laminarmq_core::access::Principal;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{
-    Credentials, OPERATOR_PREFIX, ScramCredential, ScramMechanism, Users,
-};
+use laminarmq_metadata::{Credentials, ScramCredential, ScramMechanism, Users};
 use laminarmq_security::Secret;
 use laminarmq_security::sasl::scram::{Credential, Hash, ITERATIONS_DEFAULT};
+use laminarmq_types::access::{OPERATOR_PREFIX, Principal};
+use laminarmq_types::ids::NodeId;
 use std::sync::Arc;
 
 pub fn hash_of(mechanism: ScramMechanism) -> Hash {

@@ -2,9 +2,9 @@
 
 use super::{Failure, Identity, accounts, verify};
 use crate::NodeContext;
-use laminarmq_core::access::Principal;
 use laminarmq_security::sasl::scram::{ClientFirst, Server};
 use laminarmq_security::sasl::{Mechanism, SaslError, oauth_bearer, plain};
+use laminarmq_types::access::Principal;
 use std::net::IpAddr;
 
 /// What the broker waits for.

@@ -1,10 +1,9 @@
 //! The results of a login.
 
 use laminarmq_broker_node::limits::security::logins::EXTERNAL_USER_BYTES_MAX;
-use laminarmq_core::access::Principal;
-use laminarmq_core::metadata::OPERATOR_PREFIX;
 use laminarmq_security::sasl::SaslError;
 use laminarmq_security::tls::ClientCertificate;
+use laminarmq_types::access::{OPERATOR_PREFIX, Principal};
 use std::time::Duration;
 
 /// Who has logged in, and for how long that holds.

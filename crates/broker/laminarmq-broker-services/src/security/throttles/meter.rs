@@ -11,9 +11,9 @@ use super::quota::{measure, sleep, user_of};
 use crate::security::limits::throttles::FETCH_QUOTA_TIME;
 use crate::{NodeContext, Origin, RequestContext};
 
-use laminarmq_core::metadata::{QuotaKey, Quotas};
-use laminarmq_core::throttle::{Allowance, throttle_max};
 use laminarmq_kafka::ApiKey;
+use laminarmq_metadata::throttle::{Allowance, throttle_max};
+use laminarmq_metadata::{QuotaKey, Quotas};
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};

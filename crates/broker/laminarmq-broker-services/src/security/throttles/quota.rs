@@ -4,9 +4,9 @@
 use super::is_on;
 use crate::security::limits::throttles::{FETCH_QUOTA_TIME, QUOTA_WAIT_MAX};
 use crate::{Caller, NodeContext, RequestContext};
-use laminarmq_core::access::Principal;
-use laminarmq_core::metadata::QuotaKey;
-use laminarmq_core::throttle::Allowance;
+use laminarmq_metadata::QuotaKey;
+use laminarmq_metadata::throttle::Allowance;
+use laminarmq_types::access::Principal;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::{Arc, LazyLock};

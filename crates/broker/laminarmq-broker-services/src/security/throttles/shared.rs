@@ -2,7 +2,7 @@
 
 use crate::security::limits::throttles::HELD_BYTES_DIVISOR;
 use laminarmq_broker_node::limits::Limits;
-use laminarmq_core::throttle::Buckets;
+use laminarmq_metadata::throttle::Buckets;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Semaphore, SemaphorePermit};

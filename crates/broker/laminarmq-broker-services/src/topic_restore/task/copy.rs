@@ -5,7 +5,7 @@ use super::target::Target;
 use crate::NodeContext;
 use crate::topic_restore::{Archive, RestoreError};
 use laminarmq_backup::Entry;
-use laminarmq_core::metadata::TopicImage;
+use laminarmq_metadata::TopicImage;
 use laminarmq_replica::import::{ImportState, ImportStep, InvalidSource, Pass, SourceLog};
 use laminarmq_replica::{LogIndex, Offset};
 use std::collections::BTreeMap;

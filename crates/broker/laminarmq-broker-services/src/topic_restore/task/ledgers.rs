@@ -3,12 +3,12 @@
 use super::target::Target;
 use crate::topic_restore::{Archive, RestoreError};
 use laminarmq_backup::Entry;
-use laminarmq_core::features::Feature;
-use laminarmq_core::metadata::TopicImage;
-use laminarmq_core::shard::ShardError;
+use laminarmq_metadata::TopicImage;
 use laminarmq_replica::import::ImportStep;
 use laminarmq_replica::outcomes::{Amendment, Change, DueJob, Job, Ledger, Stage, Update};
 use laminarmq_replica::{EntryKind, GroupId, LogIndex};
+use laminarmq_types::ShardError;
+use laminarmq_types::features::Feature;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -19,8 +19,9 @@ use crate::topic_restore::{Archive, RestoreError, borrowing, progress};
 use futures_util::future::join_all;
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::base::supervisor::Work;
-use laminarmq_core::metadata::{BackupCommand, Command, TopicImage};
-use laminarmq_core::topics::settings::{RESTORE_SOURCE, RestoreSource};
+use laminarmq_metadata::topics::settings::{RESTORE_SOURCE, RestoreSource};
+use laminarmq_metadata::{Command, TopicImage};
+use laminarmq_types::backup::BackupCommand;
 use std::sync::Arc;
 
 #[inline(never)]

@@ -5,13 +5,13 @@ use crate::topic_restore::limits::WARNINGS_MAX;
 use crate::topic_restore::{Archive, RestoreError};
 use crate::{Caller, NodeContext, RequestContext};
 use laminarmq_broker_node::limits::api::RESPONSE_WAIT_MAX;
-use laminarmq_core::groups::CommittedOffset;
-use laminarmq_core::metadata::Topic;
+use laminarmq_coordinator::groups::CommittedOffset;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::offset_commit::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use laminarmq_kafka::messages::{FindCoordinatorRequest, OffsetCommitRequest};
+use laminarmq_metadata::Topic;
 
 const FIND_COORDINATOR_VERSION: i16 = 3;
 const OFFSET_COMMIT_VERSION: i16 = 8;

@@ -6,9 +6,10 @@ use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::base::routing::ShardInput;
 use laminarmq_broker_node::disk::budget::Urgency;
 use laminarmq_broker_node::limits::api::RESPONSE_WAIT_MAX;
-use laminarmq_core::shard::{Ack, Input, ShardError};
 use laminarmq_replica::import::{Import, ImportPosition, ImportStep, ImportedBatch};
 use laminarmq_replica::{GroupId, LogIndex, Offset, TrimTo};
+use laminarmq_shard::{Ack, Input};
+use laminarmq_types::ShardError;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 

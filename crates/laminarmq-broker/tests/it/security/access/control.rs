@@ -16,9 +16,9 @@ use laminarmq_broker::control::usage::{
     GroupQuery, HistoryRange, HistorySubject, ReplicaQuery, UsageRequest,
 };
 use laminarmq_broker::control::{ControlError, NodeId, NodeState, Request, Subject};
-use laminarmq_core::metadata::Operation::{Alter, ClusterAction, Delete, Describe, Read, Write};
-use laminarmq_core::metadata::ResourceType::{Cluster, Group, Topic};
-use laminarmq_core::metadata::{Operation, PatternType, Permission};
+use laminarmq_types::access::Operation::{Alter, ClusterAction, Delete, Describe, Read, Write};
+use laminarmq_types::access::ResourceType::{Cluster, Group, Topic};
+use laminarmq_types::access::{Operation, PatternType, Permission};
 use serde_json::Value;
 
 #[derive(Debug, Clone, Copy)]

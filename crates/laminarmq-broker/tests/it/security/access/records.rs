@@ -7,11 +7,11 @@ use crate::common::{batch, fetch_request, http, in_time, produce_request, values
 use crate::security::common::pause;
 use bytes::Bytes;
 use laminarmq_broker::AclMode;
-use laminarmq_core::metadata::Operation::{All, Delete, Read, Write};
-use laminarmq_core::metadata::ResourceType::{Cluster, Topic};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
 use laminarmq_kafka::messages::{FetchRequest, InitProducerIdRequest};
+use laminarmq_types::access::Operation::{All, Delete, Read, Write};
+use laminarmq_types::access::ResourceType::{Cluster, Topic};
 
 #[tokio::test]
 async fn waiting_fetch_returns_nothing_of_a_topic_whose_right_was_revoked() {

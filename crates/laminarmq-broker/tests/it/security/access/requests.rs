@@ -4,9 +4,9 @@ use super::table::{self, Row, Without, rows};
 use super::{MISSING, Right, SECRET, World, allow, has, metadata_request};
 use crate::common::{Client, fetch_request};
 use bytes::Bytes;
-use laminarmq_core::metadata::{Operation, ResourceType};
 use laminarmq_kafka::messages::*;
 use laminarmq_kafka::{ApiKey, ApiRange, ErrorCode, supported_apis};
+use laminarmq_types::access::{Operation, ResourceType};
 
 fn versions() -> impl Iterator<Item = (ApiKey, i16)> {
     supported_apis().iter().flat_map(|it| {

@@ -4,10 +4,10 @@ use super::{SECRET, TOPIC_DENIED, World};
 use crate::common::batch;
 use crate::share_consumers::membership::{alter_offset, delete_offsets, describe_offset};
 use crate::share_consumers::worker::{Worker, errors};
-use laminarmq_core::metadata::Operation::{All, Read};
-use laminarmq_core::metadata::ResourceType::{Group, Topic};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::share_acknowledge::ACCEPT;
+use laminarmq_types::access::Operation::{All, Read};
+use laminarmq_types::access::ResourceType::{Group, Topic};
 
 #[tokio::test]
 async fn a_waiting_worker_gets_no_job_after_it_has_lost_a_right() {

@@ -5,13 +5,14 @@ use crate::common::{batch, create_request, fetch_request, offsets_request, produ
 use crate::consumer_groups::joining;
 use crate::share_consumers::membership as shares;
 use bytes::Bytes;
-use laminarmq_core::metadata::Operation::{
+use laminarmq_kafka::messages::*;
+use laminarmq_kafka::{
+    AnyRequest, ApiKey, ErrorCode, Float64, Message, Request, decode_response, encode_request,
+};
+use laminarmq_types::access::Operation::{
     Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, IdempotentWrite, Read, Write,
 };
-use laminarmq_core::metadata::ResourceType::{Cluster, Group, Topic, TransactionalId};
-use laminarmq_kafka::messages::*;
-use laminarmq_kafka::{AnyRequest, ApiKey, ErrorCode, Float64, Message, Request};
-use laminarmq_kafka::{decode_response, encode_request};
+use laminarmq_types::access::ResourceType::{Cluster, Group, Topic, TransactionalId};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Without {

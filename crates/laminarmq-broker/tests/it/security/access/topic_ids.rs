@@ -3,12 +3,12 @@
 use super::{SECRET, TOPIC_DENIED, World, commit_request, table};
 use crate::common::{batch, fetch_request, produce_request};
 use crate::consumer_groups::{assigned, joining};
-use laminarmq_core::metadata::Operation::{Describe, Read, Write};
-use laminarmq_core::metadata::ResourceType::{Group, Topic};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::{
     ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, FetchRequest,
 };
+use laminarmq_types::access::Operation::{Describe, Read, Write};
+use laminarmq_types::access::ResourceType::{Group, Topic};
 
 #[tokio::test]
 async fn an_id_needs_the_rights_for_the_name() {

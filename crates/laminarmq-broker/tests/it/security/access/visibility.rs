@@ -3,10 +3,10 @@
 use super::table::find_coordinator;
 use super::{MISSING, SECRET, TOPIC_DENIED, World, allow, metadata_request, new};
 use crate::common::create_request;
-use laminarmq_core::metadata::Operation::{All, Create, Delete, Describe, Read};
-use laminarmq_core::metadata::ResourceType::{Cluster, Group, Topic};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::*;
+use laminarmq_types::access::Operation::{All, Create, Delete, Describe, Read};
+use laminarmq_types::access::ResourceType::{Cluster, Group, Topic};
 
 fn assert_discreet(response: &impl std::fmt::Debug) {
     let text = format!("{response:?}");

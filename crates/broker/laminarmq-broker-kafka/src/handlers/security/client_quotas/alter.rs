@@ -8,13 +8,13 @@ use laminarmq_broker_services::security::limits::throttles::{
     QUOTA_ALTERATIONS_MAX, QUOTA_CHANGE_WAIT_MAX,
 };
 use laminarmq_broker_services::security::quotas::{self, Intent, QuotaError};
-use laminarmq_core::metadata::{
-    QUOTA_CHANGES_MAX, QUOTA_NAME_BYTES_MAX, QuotaChanges, QuotaEntity, QuotaKey, QuotaName,
-    QuotaValue, SecurityRejection,
-};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::alter_client_quotas::{EntityData, EntryData, EntryResult, OpData};
 use laminarmq_kafka::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
+use laminarmq_metadata::{
+    QUOTA_CHANGES_MAX, QUOTA_NAME_BYTES_MAX, QuotaChanges, QuotaEntity, QuotaKey, QuotaName,
+    QuotaValue, SecurityRejection,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::timeout;
 

@@ -5,12 +5,12 @@ use crate::handlers::error_codes;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::security::access::{Cluster, op};
 use laminarmq_broker_services::security::quotas;
-use laminarmq_core::metadata::{QuotaEntity, QuotaName, QuotaValues};
 use laminarmq_kafka::messages::describe_client_quotas::{
     ComponentData, EntityData, EntryData, ValueData,
 };
 use laminarmq_kafka::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 use laminarmq_kafka::{ErrorCode, Float64};
+use laminarmq_metadata::{QuotaEntity, QuotaName, QuotaValues};
 
 const MATCH_EXACT: i8 = 0;
 const MATCH_DEFAULT: i8 = 1;

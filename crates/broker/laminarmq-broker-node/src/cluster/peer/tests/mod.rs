@@ -13,12 +13,12 @@ use crate::base::env::Env;
 use crate::base::failure::FailStop;
 use crate::cluster::trust::Trust;
 use crate::config::HostPort;
-use laminarmq_core::envelope::Lane;
 use laminarmq_replica::codec::GatherWriter;
 use laminarmq_replica::{
     EntryKind, GroupId, LogIndex, LogPoint, Payload, PeerBody, PeerEntry, PeerMessage, ReplicaId,
     Term,
 };
+use laminarmq_shard::envelope::Lane;
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

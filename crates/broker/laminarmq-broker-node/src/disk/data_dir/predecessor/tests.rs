@@ -1,6 +1,6 @@
 use super::*;
 use crate::disk::data_dir::DataDir;
-use laminarmq_core::ids::NodeId;
+use laminarmq_types::ids::NodeId;
 
 fn open(root: &Path, node: i32, cluster_id: &str) -> Result<bool, DataDirError> {
     let owner = Owner {

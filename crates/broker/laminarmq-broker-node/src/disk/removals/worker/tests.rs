@@ -3,7 +3,7 @@ use crate::base::env::Env;
 use crate::disk::budget::DiskBudget;
 use crate::disk::space::Space;
 use laminarmq::{Append, FileEnv, Log, LogOptions, poll_ready};
-use laminarmq_core::space::Level;
+use laminarmq_shard::space::Level;
 
 fn removals(root: &Path) -> Removals {
     Removals::new(

@@ -1,0 +1,263 @@
+//! The committed state of one partition of `__transaction_state`. It depends on the applied commands only.
+
+use super::command::{Change, Command};
+use super::record::Record;
+use super::request::Answer;
+use laminarmq_metadata::host::{CheckpointMode, Loading, StateMachine};
+use laminarmq_types::limits::{
+    ASSERTED_ENTRIES_MAX, GROUP_CHUNK_BYTES, TRANSACTIONAL_ID_BYTES_MAX,
+};
+use laminarmq_types::participant::{Participant, TransactionRef};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+use std::sync::Arc;
+
+/// Approximate memory for a partition of a transaction, in bytes.
+pub(super) const PARTICIPANT_BYTES: u64 = 64;
+
+const RECORD_BYTES: u64 = 320;
+/// The maximum of [`id_bytes`].
+pub(super) const ID_BYTES_MAX: u64 = RECORD_BYTES + TRANSACTIONAL_ID_BYTES_MAX as u64;
+
+/// Approximate memory for a transactional id without partitions, in bytes.
+pub(super) fn id_bytes(id: &str) -> u64 {
+    RECORD_BYTES + id.len() as u64
+}
+
+#[derive(Debug, Default)]
+pub(super) struct State {
+    ids: BTreeMap<Arc<str>, Stored>,
+    /// The transactional id of each [writer](Record::writer), and of each former one.
+    writers: BTreeMap<i64, Arc<str>>,
+    bytes: u64,
+    /// The number of partitions in all transactions.
+    participants: u64,
+    loading: Loading<State>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Stored {
+    pub(super) record: Record,
+    /// Empty unless the record [is active](Record::is_active).
+    pub(super) participants: BTreeSet<Participant>,
+    /// Checkpoints do not have it. Without it, a marker of that writer that a partition has lost counts as an abort.
+    pub(super) former: Option<FormerWriter>,
+}
+
+/// The producer id that wrote the transactions of an id before the current one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct FormerWriter {
+    pub(super) id: i64,
+    pub(super) last_number: u64,
+}
+
+impl Stored {
+    /// Whether the transaction with this number is known to be of this producer id.
+    pub(super) fn has_written(&self, it: TransactionRef) -> bool {
+        let is_of = |id, last_number| it.producer_id == id && it.number <= last_number;
+        is_of(self.record.writer.id, self.record.number)
+            || self
+                .former
+                .is_some_and(|former| is_of(former.id, former.last_number))
+    }
+
+    fn bytes(&self, id: &str) -> u64 {
+        id_bytes(id) + PARTICIPANT_BYTES * self.participants.len() as u64
+    }
+}
+
+impl State {
+    pub(super) fn get(&self, id: &str) -> Option<&Stored> {
+        self.ids.get(id)
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = (&Arc<str>, &Stored)> {
+        self.ids.iter()
+    }
+
+    pub(super) fn of_writer(&self, producer_id: i64) -> Option<(&Arc<str>, &Stored)> {
+        self.ids.get_key_value(self.writers.get(&producer_id)?)
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// The part of [`Self::bytes`] that the partitions of transactions use.
+    pub(super) fn participant_bytes(&self) -> u64 {
+        self.participants * PARTICIPANT_BYTES
+    }
+
+    pub(super) fn assert_invariants(&self) {
+        for (
+            id,
+            Stored {
+                record,
+                participants,
+                ..
+            },
+        ) in self.ids.iter().take(ASSERTED_ENTRIES_MAX)
+        {
+            assert_eq!(
+                self.writers.get(&record.writer.id),
+                Some(id),
+                "a producer id has two owners"
+            );
+            assert!(
+                record.is_active() || participants.is_empty(),
+                "{id} has partitions without a transaction"
+            );
+            assert!(
+                !record.is_ongoing() || record.writer == record.producer,
+                "a fenced producer of {id} has an open transaction"
+            );
+        }
+        if self.ids.len() <= ASSERTED_ENTRIES_MAX {
+            assert_eq!(
+                self.bytes,
+                self.ids.iter().map(|(id, it)| it.bytes(id)).sum::<u64>()
+            );
+        }
+    }
+
+    /// Applies a command. `mine`: it belongs to a checkpoint that is written from this state, so it changes nothing.
+    pub(super) fn apply(&mut self, command: Command, mine: bool) {
+        match command {
+            Command::Change(change) => {
+                if let Some(state) = self.loading.state() {
+                    state.change(change.clone());
+                }
+                self.change(change);
+            }
+            Command::CheckpointBegin { .. } if mine => self.loading = Loading::default(),
+            Command::CheckpointBegin { id } => self.loading = Loading::begin(id),
+            Command::CheckpointChunk {
+                id,
+                number,
+                changes,
+            } => {
+                if let Some(state) = self.loading.chunk(id, number) {
+                    changes.into_iter().for_each(|change| state.change(change));
+                }
+            }
+            Command::CheckpointEnd { id, chunks } => {
+                if let Some(state) = self.loading.end(id, chunks) {
+                    *self = state;
+                }
+            }
+        }
+    }
+
+    fn change(&mut self, change: Change) {
+        match change {
+            Change::Put { id, record, added } => self.put(id.into(), record, added),
+            Change::Remove { id } => drop(self.remove(&id)),
+            Change::Barrier => {}
+            Change::Recovered => {
+                for Stored { record, .. } in self.ids.values_mut() {
+                    if record.is_ongoing() {
+                        record.fence(None, record.updated_ms);
+                    }
+                    // The lost logs may have used later epochs and numbers, so the next producer gets a new id.
+                    (record.producer.epoch, record.previous) = (i16::MAX, None);
+                }
+            }
+        }
+    }
+
+    fn put(&mut self, id: Arc<str>, record: Record, added: Vec<Participant>) {
+        let before = self.remove(&id);
+        let former = before.as_ref().and_then(|it| match it.record.writer.id {
+            id if id == record.writer.id => it.former,
+            id => Some(FormerWriter {
+                id,
+                last_number: it.record.number,
+            }),
+        });
+        let before = before.filter(|it| it.record.number == record.number);
+        let mut participants = before.map(|it| it.participants).unwrap_or_default();
+        participants.extend(added);
+        if !record.is_active() {
+            participants.clear();
+        }
+        self.participants += participants.len() as u64;
+        self.writers
+            .extend(former.map(|it| (it.id, Arc::clone(&id))));
+        let stored = Stored {
+            record,
+            participants,
+            former,
+        };
+        self.bytes += stored.bytes(&id);
+        self.writers.insert(record.writer.id, Arc::clone(&id));
+        self.ids.insert(id, stored);
+    }
+
+    fn remove(&mut self, id: &str) -> Option<Stored> {
+        let stored = self.ids.remove(id)?;
+        self.bytes -= stored.bytes(id);
+        self.writers.remove(&stored.record.writer.id);
+        if let Some(former) = stored.former {
+            self.writers.remove(&former.id);
+        }
+        self.participants -= stored.participants.len() as u64;
+        Some(stored)
+    }
+}
+
+impl StateMachine for State {
+    type Change = Change;
+    type Answer = Answer;
+    /// The last id that is written.
+    type Cursor = Option<Arc<str>>;
+
+    fn encode(change: Change) -> (Vec<u8>, Option<String>) {
+        let subject = match &change {
+            Change::Put { id, .. } | Change::Remove { id } => Some(id.clone()),
+            Change::Barrier | Change::Recovered => None,
+        };
+        (Command::Change(change).encode(), subject)
+    }
+
+    fn checkpoint_bytes(&self) -> u64 {
+        self.bytes / 3
+    }
+
+    /// Every checkpoint of transactions may have other commands between its chunks.
+    fn checkpoint_begin(id: u64, _: CheckpointMode) -> Vec<u8> {
+        Command::CheckpointBegin { id }.encode()
+    }
+
+    fn cursor(&self) -> Self::Cursor {
+        None
+    }
+
+    fn checkpoint_chunk(&self, cursor: &mut Self::Cursor, id: u64, number: u32) -> Option<Vec<u8>> {
+        let after = cursor.clone().map_or(Bound::Unbounded, Bound::Excluded);
+        let (mut changes, mut bytes) = (Vec::new(), 0);
+        for (id, stored) in self.ids.range((after, Bound::Unbounded)) {
+            changes.push(Change::Put {
+                id: id.to_string(),
+                record: stored.record,
+                added: stored.participants.iter().copied().collect(),
+            });
+            *cursor = Some(Arc::clone(id));
+            bytes += stored.bytes(id);
+            if bytes >= GROUP_CHUNK_BYTES {
+                break;
+            }
+        }
+        (!changes.is_empty()).then(|| {
+            Command::CheckpointChunk {
+                id,
+                number,
+                changes,
+            }
+            .encode()
+        })
+    }
+
+    fn checkpoint_end(id: u64, chunks: u32) -> Vec<u8> {
+        Command::CheckpointEnd { id, chunks }.encode()
+    }
+}

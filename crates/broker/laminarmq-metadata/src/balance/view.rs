@@ -1,0 +1,53 @@
+//! The input of placement: committed metadata, and what one node observes.
+
+use crate::{Topic, TopicPartition};
+use laminarmq_replica::GroupId;
+use laminarmq_types::features::FeatureLevel;
+use laminarmq_types::registry::Registry;
+use std::collections::BTreeMap;
+
+/// See the module's documentation.
+#[derive(Debug)]
+pub struct ClusterView<'a> {
+    pub level: FeatureLevel,
+    pub registry: &'a Registry,
+    pub topics: Vec<&'a Topic>,
+    /// The nodes that are not [`Condition::Up`].
+    pub conditions: BTreeMap<u32, Condition>,
+    /// The size of each partition in bytes, if it is known.
+    pub sizes: BTreeMap<GroupId, u64>,
+}
+
+/// Ordered from good to bad.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Condition {
+    Up,
+    /// It takes no partitions: its disk is full, or it waits for its previous data directory.
+    Closed,
+    Down,
+    /// It has been down for so long that other nodes replace it.
+    Lost,
+}
+
+impl ClusterView<'_> {
+    pub fn condition(&self, node: u32) -> Condition {
+        match self.registry.state_of(node) {
+            Some(_) => self.conditions.get(&node).copied().unwrap_or(Condition::Up),
+            None => Condition::Lost,
+        }
+    }
+
+    /// Whether a partition can have a leader, without which it does not move.
+    pub fn is_available(&self, partition: &TopicPartition) -> bool {
+        let has_majority = |nodes: &[u32]| {
+            nodes
+                .iter()
+                .filter(|it| self.condition(**it) < Condition::Down)
+                .count()
+                * 2
+                > nodes.len()
+        };
+        has_majority(partition.source_voters())
+            || (!partition.is_stable() && has_majority(partition.target_voters()))
+    }
+}

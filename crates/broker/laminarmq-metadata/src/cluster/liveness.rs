@@ -1,0 +1,150 @@
+//! Counts ticks, and detects unreachable nodes by their missing heartbeats.
+
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::limits::{NODE_TIMEOUT_TICKS, SHARDS_MAX};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+
+/// See the module's documentation.
+#[derive(Debug)]
+pub struct NodeLiveness {
+    /// Ticks since the broker started.
+    now: AtomicU64,
+    /// The tick of the last heartbeat from each other node.
+    heartbeats: RwLock<BTreeMap<NodeId, AtomicU64>>,
+    /// Number of ticks that each shard has processed.
+    processed: [AtomicU64; SHARDS_MAX],
+    /// See [`Self::take_demand`].
+    has_demand: AtomicBool,
+}
+
+impl NodeLiveness {
+    pub fn new(me: NodeId, nodes: impl IntoIterator<Item = NodeId>) -> Self {
+        let liveness = Self {
+            now: AtomicU64::new(0),
+            has_demand: AtomicBool::new(false),
+            heartbeats: RwLock::default(),
+            processed: [const { AtomicU64::new(0) }; SHARDS_MAX],
+        };
+        liveness.set_others(nodes.into_iter().filter(|node| *node != me));
+        liveness
+    }
+
+    /// Sets the other nodes. A new one counts as reachable at first.
+    pub fn set_others(&self, nodes: impl IntoIterator<Item = NodeId>) {
+        let mut all = self
+            .heartbeats
+            .write()
+            .unwrap_or_else(PoisonError::into_inner);
+        let last = |node| {
+            (
+                node,
+                all.remove(&node).unwrap_or(AtomicU64::new(self.ticks())),
+            )
+        };
+        *all = nodes.into_iter().map(last).collect();
+    }
+
+    fn heartbeats(&self) -> RwLockReadGuard<'_, BTreeMap<NodeId, AtomicU64>> {
+        self.heartbeats
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records a heartbeat from another node.
+    pub fn record_heartbeat(&self, node: NodeId) {
+        if let Some(last) = self.heartbeats().get(&node) {
+            last.store(self.now.load(Ordering::Relaxed), Ordering::Relaxed);
+        }
+    }
+
+    /// Records that a shard has processed a tick.
+    pub fn record_tick(&self, shard: usize) {
+        self.processed[shard].fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Records that a shard has reported [`Output::NeedsTicks`](laminarmq_shard::Output::NeedsTicks).
+    pub fn record_demand(&self) {
+        self.has_demand.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether a shard has needed ticks since the last call.
+    pub fn take_demand(&self) -> bool {
+        self.has_demand.swap(false, Ordering::Relaxed)
+    }
+
+    /// Ticks since the broker started.
+    pub fn ticks(&self) -> u64 {
+        self.now.load(Ordering::Relaxed)
+    }
+
+    /// Advances to the next tick and returns its number.
+    pub fn advance(&self) -> u64 {
+        self.now.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    /// The unreachable nodes: no heartbeat for [`NODE_TIMEOUT_TICKS`].
+    pub fn unreachable_nodes(&self) -> Arc<[NodeId]> {
+        let now = self.now.load(Ordering::Relaxed);
+        let is_unreachable = |last: &AtomicU64| {
+            now.saturating_sub(last.load(Ordering::Relaxed)) >= u64::from(NODE_TIMEOUT_TICKS)
+        };
+        let all = self.heartbeats();
+        let unreachable = all.iter().filter(|(_, last)| is_unreachable(last));
+        unreachable.map(|(node, _)| *node).collect()
+    }
+
+    /// Whether each shard has processed all ticks that were sent to it.
+    pub fn all_keep_up(&self, sent: &[u64]) -> bool {
+        let processed = self
+            .processed
+            .iter()
+            .map(|processed| processed.load(Ordering::Relaxed));
+        sent.iter()
+            .zip(processed)
+            .all(|(sent, processed)| *sent == processed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn node_without_heartbeats_is_unreachable() {
+        let [one, two, three] = [1, 2, 3].map(|number| NodeId::new(number).expect("positive"));
+        let liveness = NodeLiveness::new(one, [one, two, three]);
+        let ticks = |count| {
+            for _ in 0..count {
+                liveness.advance();
+            }
+        };
+        ticks(NODE_TIMEOUT_TICKS - 1);
+        assert_eq!(*liveness.unreachable_nodes(), []);
+        liveness.record_heartbeat(three);
+        // Heartbeats from itself and from unknown nodes are ignored.
+        liveness.record_heartbeat(one);
+        liveness.record_heartbeat(NodeId::new(4).expect("positive"));
+        ticks(1);
+        assert_eq!(*liveness.unreachable_nodes(), [two]);
+        ticks(NODE_TIMEOUT_TICKS - 1);
+        assert_eq!(*liveness.unreachable_nodes(), [two, three]);
+        liveness.record_heartbeat(two);
+        assert_eq!(*liveness.unreachable_nodes(), [three]);
+    }
+
+    #[test]
+    fn stalled_shard_stops_node_heartbeats() {
+        let liveness = NodeLiveness::new(NodeId::new(1).expect("positive"), []);
+        assert!(liveness.all_keep_up(&[0, 0]));
+        assert!(!liveness.all_keep_up(&[1, 1]));
+        liveness.record_tick(0);
+        assert!(!liveness.all_keep_up(&[1, 1]));
+        liveness.record_tick(1);
+        assert!(liveness.all_keep_up(&[1, 1]));
+        // A shard whose queue was full was not sent the tick.
+        liveness.record_tick(0);
+        assert!(liveness.all_keep_up(&[2, 1]));
+    }
+}

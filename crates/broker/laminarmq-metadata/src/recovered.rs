@@ -1,0 +1,213 @@
+//! The cluster metadata of a stopped cluster, and the commands that create the same topics in a new one.
+//!
+//! The new cluster has other nodes, so its metadata log is written from the state: same topic ids, names, configs and numbers
+//! of partitions, with new group ids.
+
+use super::command::{Command, CreateTopic};
+use super::machine::MetadataMachine;
+use super::state::{MetadataState, Topic};
+use crate::topics::Resource;
+use crate::{TopicPartition, spread};
+use laminarmq_replica::{GroupId, LogIndex};
+use laminarmq_types::backup::BackupCommand;
+use laminarmq_types::features::{Feature, FeatureLevel};
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::limits::RECOVERED_PRODUCER_IDS;
+use laminarmq_types::moves::{MoveCommand, MoveStep};
+use laminarmq_types::registry::Registry;
+use laminarmq_types::retention::EXPIRY_SUSPENDED;
+use laminarmq_types::topic_names::is_internal;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// See the module's documentation.
+pub struct RecoveredMetadata(MetadataMachine);
+
+/// The metadata of the new cluster.
+#[derive(Debug)]
+pub struct NewMetadata {
+    /// The encoded commands, in order.
+    pub commands: Vec<Vec<u8>>,
+    state: MetadataState,
+}
+
+impl RecoveredMetadata {
+    /// Prepares to read a log whose first entry is `start`.
+    pub fn new(start: LogIndex) -> Self {
+        // It never leads, so it writes no checkpoints.
+        Self(MetadataMachine::new(start, u64::MAX, Box::new(|| [0; 16])))
+    }
+
+    /// Applies the next command of the log. An error is human-readable.
+    pub fn apply(&mut self, index: LogIndex, command: &[u8]) -> Result<(), String> {
+        self.0
+            .apply(index, command)
+            .map(drop)
+            .map_err(|error| error.to_string())
+    }
+
+    /// False if the log was trimmed and has no complete checkpoint.
+    pub fn is_complete(&self) -> bool {
+        self.0.is_complete()
+    }
+
+    pub fn topics(&self) -> impl Iterator<Item = &Arc<Topic>> {
+        self.0.state().topics()
+    }
+
+    pub fn next_producer_id(&self) -> u64 {
+        self.0.state().next_producer_id
+    }
+
+    /// The URL of the store of the backup. It is empty if there was none.
+    pub fn backup_location(&self) -> &str {
+        &self.0.state().backup().location
+    }
+
+    /// Whether the partition belonged to a topic that was deleted.
+    pub fn was_deleted(&self, group: GroupId) -> bool {
+        self.0.state().deleted.iter().any(|(it, _)| *it == group)
+    }
+
+    /// Returns the metadata of a new cluster of these nodes. Partitions keep their nodes if the new cluster has all nodes of
+    /// the topic.
+    pub fn renew(self, nodes: &[NodeId]) -> NewMetadata {
+        self.rebuild(nodes, self.topics().map(|it| Topic::clone(it)), 0)
+    }
+
+    /// As [`Self::renew`], for a point of a backup. The new cluster has these of its topics, and nothing in them expires. Later points
+    /// have used the producer ids below `next_producer_id`.
+    pub fn restore(
+        self,
+        nodes: &[NodeId],
+        topics: &[Arc<Topic>],
+        next_producer_id: u64,
+    ) -> NewMetadata {
+        let suspended = topics.iter().map(|old| {
+            let mut topic = Topic::clone(old);
+            if !is_internal(&topic.name) {
+                topic
+                    .settings
+                    .insert(EXPIRY_SUSPENDED.to_owned(), "true".to_owned());
+            }
+            topic
+        });
+        self.rebuild(nodes, suspended, next_producer_id)
+    }
+
+    fn rebuild(
+        &self,
+        nodes: &[NodeId],
+        topics: impl Iterator<Item = Topic>,
+        next_producer_id: u64,
+    ) -> NewMetadata {
+        let first = nodes[0].get().unsigned_abs();
+        let allocate = |count| Command::AllocateProducerIds { node: first, count };
+        // The lost nodes may have allocated more.
+        let used = self
+            .next_producer_id()
+            .max(next_producer_id)
+            .saturating_add(RECOVERED_PRODUCER_IDS);
+        let mut commands = vec![allocate(used)];
+        for topic in topics {
+            commands.push(Command::CreateTopic(CreateTopic {
+                topic_id: topic.id,
+                replicas: placement(&topic, nodes),
+                name: topic.name,
+                settings: topic.settings,
+            }));
+        }
+        let level = self.0.state().level();
+        if level > FeatureLevel::FIRST {
+            commands.push(Command::FinalizeLevel { level: level.0 });
+        }
+        for (resource, settings) in self.0.state().configs().iter() {
+            if let Resource::Broker(Some(of)) | Resource::Loggers(of) = resource
+                && !nodes.iter().any(|node| node.get().unsigned_abs() == *of)
+            {
+                continue;
+            }
+            commands.push(Command::AlterResource {
+                resource: resource.clone(),
+                settings: (**settings).clone(),
+            });
+        }
+        let security = self.0.state().security().without_nodes();
+        commands.extend(security.map(Command::Security));
+        let encoded = commands.iter().map(Command::encode).collect();
+        let mut state = MetadataState::new();
+        for command in commands {
+            state.apply(command);
+        }
+        NewMetadata {
+            commands: encoded,
+            state,
+        }
+    }
+}
+
+impl NewMetadata {
+    pub fn level(&self) -> FeatureLevel {
+        self.state.level()
+    }
+
+    pub fn security(&self) -> &super::SecurityState {
+        self.state.security()
+    }
+
+    /// Records the last index of each recovered log, in the order of the topics and their partitions. Later replicas thus skip
+    /// the membership changes of the old cluster.
+    pub fn set_last_indexes(&mut self, last: impl Iterator<Item = u64>) {
+        if !self.state.level().has(Feature::Membership) {
+            return;
+        }
+        let partitions = self.state.topics().flat_map(|it| it.revisions()).zip(last);
+        let moves: Vec<_> = partitions
+            .map(|((of, _), last)| MoveCommand {
+                of,
+                step: MoveStep::Recovered(last),
+            })
+            .collect();
+        self.commands
+            .extend(Command::of_moves(&moves).map(|it| it.encode()));
+    }
+
+    /// Lets the new cluster begin with this history, in which a restore has marked the tiers that it borrows.
+    pub fn begin_history(&mut self, history: u64, location: String) {
+        let begin = Command::Backup(BackupCommand::Begin {
+            previous: 0,
+            history,
+            location,
+        });
+        self.commands.push(begin.encode());
+        self.state.apply(begin);
+    }
+
+    pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
+        self.state.topic(name)
+    }
+}
+
+/// Returns the nodes of each partition.
+fn placement(topic: &Topic, nodes: &[NodeId]) -> Vec<Vec<u32>> {
+    let number = |node: &NodeId| node.get().unsigned_abs();
+    let known: BTreeSet<u32> = nodes.iter().map(number).collect();
+    let before = topic.partitions.iter().map(TopicPartition::target_nodes);
+    if before.clone().flatten().all(|node| known.contains(node)) {
+        return before.map(<[u32]>::to_vec).collect();
+    }
+    let replicas = before.clone().map(<[u32]>::len).max().unwrap_or(1);
+    let count = u32::try_from(topic.partitions.len()).expect("topics have a limited size");
+    let placed = spread(
+        topic.id,
+        0..count,
+        nodes,
+        &Registry::default(),
+        replicas.min(nodes.len()),
+    );
+    let numbers = |nodes: &Vec<NodeId>| nodes.iter().map(number).collect();
+    placed.iter().map(numbers).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,187 @@
+//! Access control lists, as in Kafka.
+
+mod filter;
+#[cfg(test)]
+pub(super) mod tests;
+
+pub use filter::{AclFilter, PatternFilter};
+use laminarmq_types::access::{Operation, PatternType, Permission, ResourceType};
+
+use super::SecurityRejection;
+use crate::codec::{CommandError, Decoder, Encoder};
+use laminarmq_replica::wire::Decode;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+pub const ACLS_MAX: usize = 50_000;
+
+/// The sum of [`Acl::bytes`]. It is reached before [`ACLS_MAX`] only if ACLs have more than 167 bytes on average.
+pub const ACLS_BYTES_MAX: usize = 8 << 20;
+
+/// The codes of an encoded ACL, and the lengths of its texts.
+const FIXED_BYTES: usize = 4 + 3 * 2;
+
+/// The name of the only resource of the type [`ResourceType::Cluster`].
+pub const CLUSTER_RESOURCE: &str = "kafka-cluster";
+
+const CREATE: u8 = 1;
+const DELETE: u8 = 2;
+
+fn decode_code<T>(
+    input: &mut Decoder<'_>,
+    from_code: fn(i8) -> Option<T>,
+) -> Result<T, CommandError> {
+    from_code(input.u8()?.cast_signed()).ok_or(CommandError::Field("ACL"))
+}
+
+/// The resources to which an ACL applies. The literal name `*` stands for all of a type.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ResourcePattern {
+    pub resource_type: ResourceType,
+    pub pattern_type: PatternType,
+    pub name: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct AclEntry {
+    /// `User:NAME`, or `User:*` for all.
+    pub principal: String,
+    /// An IP address, a CIDR range, or `*`.
+    pub host: String,
+    pub operation: Operation,
+    pub permission: Permission,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Acl {
+    pub pattern: ResourcePattern,
+    pub entry: AclEntry,
+}
+
+impl Acl {
+    /// Its size in a command.
+    pub fn bytes(&self) -> usize {
+        FIXED_BYTES + self.pattern.name.len() + self.entry.principal.len() + self.entry.host.len()
+    }
+}
+
+/// Each is applied as a whole. ACLs that exist already, or do not exist, are skipped.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum AclCommand {
+    Create(Vec<Acl>),
+    Delete(Vec<Acl>),
+}
+
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
+pub struct Acls {
+    /// No set is empty.
+    entries: BTreeMap<Arc<ResourcePattern>, Arc<BTreeSet<AclEntry>>>,
+    count: usize,
+    bytes: usize,
+}
+
+impl Acls {
+    pub fn iter(&self) -> impl Iterator<Item = (&ResourcePattern, &AclEntry)> {
+        let patterns = self.entries.iter();
+        patterns.flat_map(|(pattern, entries)| entries.iter().map(|it| (&**pattern, it)))
+    }
+
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
+    /// The sum of [`Acl::bytes`].
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub fn contains(&self, acl: &Acl) -> bool {
+        let entries = self.entries.get(&acl.pattern);
+        entries.is_some_and(|it| it.contains(&acl.entry))
+    }
+
+    pub(super) fn apply(&mut self, command: AclCommand) -> Result<(), SecurityRejection> {
+        match command {
+            AclCommand::Create(acls) => {
+                let new: BTreeSet<_> = acls.into_iter().filter(|it| !self.contains(it)).collect();
+                if self.count + new.len() > ACLS_MAX {
+                    let (what, max) = ("ACLs", ACLS_MAX);
+                    return Err(SecurityRejection::Full { what, max });
+                }
+                let bytes = self.bytes + new.iter().map(Acl::bytes).sum::<usize>();
+                if bytes > ACLS_BYTES_MAX {
+                    let (what, max) = ("bytes of ACLs", ACLS_BYTES_MAX);
+                    return Err(SecurityRejection::Full { what, max });
+                }
+                self.count += new.len();
+                self.bytes = bytes;
+                for Acl { pattern, entry } in new {
+                    Arc::make_mut(self.entries.entry(Arc::new(pattern)).or_default()).insert(entry);
+                }
+            }
+            AclCommand::Delete(acls) => acls.iter().for_each(|it| self.delete(it)),
+        }
+        Ok(())
+    }
+
+    fn delete(&mut self, acl: &Acl) {
+        let Some(entries) = self.entries.get_mut(&acl.pattern) else {
+            return;
+        };
+        if Arc::make_mut(entries).remove(&acl.entry) {
+            self.count -= 1;
+            self.bytes -= acl.bytes();
+        }
+        if entries.is_empty() {
+            self.entries.remove(&acl.pattern);
+        }
+    }
+
+    pub(super) fn snapshot(&self) -> impl Iterator<Item = AclCommand> {
+        self.iter().map(|(pattern, entry)| {
+            let (pattern, entry) = (pattern.clone(), entry.clone());
+            AclCommand::Create(vec![Acl { pattern, entry }])
+        })
+    }
+}
+
+impl AclCommand {
+    pub(super) fn encode(&self, out: &mut Encoder) {
+        let (kind, acls) = match self {
+            Self::Create(acls) => (CREATE, acls),
+            Self::Delete(acls) => (DELETE, acls),
+        };
+        out.kind(kind).count(acls.len());
+        for Acl { pattern, entry } in acls {
+            out.kind(pattern.resource_type as u8);
+            out.kind(pattern.pattern_type as u8).text(&pattern.name);
+            out.text(&entry.principal);
+            out.text(&entry.host);
+            out.kind(entry.operation as u8).kind(entry.permission as u8);
+        }
+    }
+
+    pub(super) fn decode(input: &mut Decoder<'_>) -> Result<Self, CommandError> {
+        match input.u8()? {
+            CREATE => input.list(decode_acl).map(Self::Create),
+            DELETE => input.list(decode_acl).map(Self::Delete),
+            _ => Err(CommandError::Field("ACL command")),
+        }
+    }
+}
+
+fn decode_acl(input: &mut Decoder<'_>) -> Result<Acl, CommandError> {
+    Ok(Acl {
+        pattern: ResourcePattern {
+            resource_type: decode_code(input, ResourceType::from_code)?,
+            pattern_type: decode_code(input, PatternType::from_code)?,
+            name: input.text()?,
+        },
+        entry: AclEntry {
+            principal: input.text()?,
+            host: input.text()?,
+            operation: decode_code(input, Operation::from_code)?,
+            permission: decode_code(input, Permission::from_code)?,
+        },
+    })
+}

@@ -1,0 +1,496 @@
+//! One partition of a shard: its replica and the pending requests.
+
+mod acks;
+mod append;
+mod backup;
+mod blocked_trims;
+mod caching;
+mod compaction;
+mod damage;
+mod effects;
+mod import;
+mod members;
+mod nodes;
+mod participation;
+mod producer_limit;
+mod queues;
+mod room;
+mod sequence_gaps;
+mod status;
+mod tier;
+mod transactions;
+
+use self::participation::Participation;
+use self::producer_limit::ProducerAccount;
+use self::sequence_gaps::SequenceGaps;
+use super::backup_hold::BackupHold;
+use super::caches::Caching;
+use super::delayed_appends::DelayedAppends;
+use super::in_sync::InSync;
+use super::log_size::LogSize;
+use super::queue_capacity::QueueCapacity;
+use super::reclaim::{self, Scarcity};
+use super::retention::{Observed, RetentionTime};
+use super::share_groups::{Outbox, QueueResources, ShareGroups};
+use super::watched_trims::{TrimCause, WatchedTrims};
+use super::{
+    Ack, Append, AssignedPartition, Lookup, NextScrub, OnRecovered, Output, PartitionStatus, Read,
+    ReadFrom, Readiness, ShardTypeConfig, retention,
+};
+use crate::envelope::Envelope;
+use crate::space::DiskSpace;
+use crate::tier_state::Tiering;
+use bytes::Bytes;
+use laminarmq_replica::{
+    ConfigError, DoubtOutcome, Fatal, FetchPlan, GroupId, Offset, OffsetAnswer, OffsetQuery,
+    PersistDone, Replica, ReplicaDescription, Term, Token, TrimProposed, TrimTo, Tuning,
+};
+use laminarmq_types::ShardError;
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::moves::Target;
+use laminarmq_types::restore::offset_after_loss;
+use laminarmq_types::retention::Retention;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+/// See the module documentation.
+pub(super) struct Partition<O: ShardTypeConfig> {
+    group: GroupId,
+    replica: Replica<O::Env>,
+    /// Pending proposals by token. Tokens increase in proposal order.
+    waiting: BTreeMap<Token, Waiting<O>>,
+    /// Appends for which the replica had no room, oldest first. Later appends must not be appended before
+    /// them. Bounded by the request bytes in flight: each append holds its frame's share.
+    backlog: VecDeque<Append<O>>,
+    /// Delayed appends, which are in the log and not acknowledged yet: duplicates of uncommitted batches,
+    /// and committed batches that too few replicas have persisted. At
+    /// [`DELAYED_APPENDS_MAX`](laminarmq_types::limits::DELAYED_APPENDS_MAX) new appends that might be delayed are
+    /// rejected. Appends that wait for their commit have their own bound.
+    delayed: DelayedAppends<O>,
+    /// Reply handle of [`Input::Assign`](super::Input::Assign), until the partition is ready.
+    assigning: Option<(Readiness, O::ChangeReply)>,
+    /// The last published status.
+    reported: Option<PartitionStatus>,
+    /// For a group with a state machine: the last reported leadership, as the term in which this replica
+    /// leads.
+    reported_leadership: Option<Option<Term>>,
+    /// The in-sync voters, as of the last tick or leader change.
+    in_sync: InSync,
+    /// The number of in-sync replicas has decreased.
+    isr_shrank: bool,
+    /// The set of in-sync replicas differs from the last published one.
+    in_sync_moved: bool,
+    size: LogSize,
+    caching: Caching,
+    /// A persist job is in flight.
+    persisting: bool,
+    doubt: Option<OnRecovered>,
+    sequence_gaps: SequenceGaps,
+    participation: Participation<O>,
+    producer_account: Option<Box<ProducerAccount>>,
+    /// Set once a share group has used the partition.
+    share_groups: Option<Box<ShareGroups<O>>>,
+    /// Set for a declared queue, by the check of its retention.
+    queue_capacity: Option<Box<QueueCapacity>>,
+    queue_resources: Arc<QueueResources>,
+    space: Arc<dyn DiskSpace>,
+    observed: Observed,
+    hold: BackupHold,
+    /// Set once the topic is tiered.
+    tiering: Option<Box<Tiering>>,
+    /// Whether the node has received the tiers of the last point since its start.
+    has_heard_tiers: bool,
+    /// The store may have lost records of the tier before this offset.
+    doubtful_tier_end: Offset,
+    watched_trims: Option<Box<WatchedTrims>>,
+    /// Ticks since full followers were sent the start of the log.
+    announcement_ticks: u32,
+    /// The in-sync replicas have changed since the last tick, so some may have an earlier start.
+    must_align_starts: bool,
+    /// The replica has stepped down for a blocked trim, and no leader is known since.
+    stands_aside: bool,
+    /// The term and the base offset of the last batch that was acknowledged before its commit.
+    acknowledged_early: Option<(Term, Offset)>,
+    target: Option<Box<Target>>,
+    /// Ticks until a report about its move may be repeated.
+    report_in: u32,
+    /// The replica has halted, and is ready to be reopened.
+    must_reopen: bool,
+    /// See [`Input::SlowDisks`](super::Input::SlowDisks).
+    slow_nodes: Arc<[NodeId]>,
+    /// Ticks for which it has tried to hand over because its disk is slow.
+    handover_ticks: u32,
+}
+
+enum Waiting<O: ShardTypeConfig> {
+    Append {
+        ack: Ack,
+        reply: O::AppendReply,
+    },
+    /// An append that was answered before its commit.
+    Answered,
+    Command {
+        reply: O::CommandReply,
+    },
+    Trim {
+        reply: O::TrimReply,
+    },
+}
+
+type Outputs<O> = Vec<Output<O>>;
+
+impl<O: ShardTypeConfig> Partition<O> {
+    pub(super) fn new(
+        assigned: AssignedPartition<O>,
+        space: Arc<dyn DiskSpace>,
+        queue_resources: Arc<QueueResources>,
+    ) -> Self {
+        let AssignedPartition {
+            replica,
+            group,
+            doubt,
+            answer,
+            reply,
+        } = assigned;
+        Self {
+            group,
+            replica,
+            waiting: BTreeMap::new(),
+            backlog: VecDeque::new(),
+            delayed: DelayedAppends::NONE,
+            assigning: Some((answer, reply)),
+            reported: None,
+            reported_leadership: None,
+            in_sync: InSync::default(),
+            isr_shrank: false,
+            in_sync_moved: false,
+            size: LogSize::default(),
+            caching: Caching::default(),
+            persisting: false,
+            doubt,
+            sequence_gaps: SequenceGaps::default(),
+            participation: Participation::default(),
+            producer_account: None,
+            share_groups: None,
+            queue_capacity: None,
+            queue_resources,
+            space,
+            observed: Observed::default(),
+            hold: BackupHold::default(),
+            tiering: None,
+            has_heard_tiers: false,
+            doubtful_tier_end: Offset(0),
+            watched_trims: None,
+            announcement_ticks: 0,
+            must_align_starts: false,
+            stands_aside: false,
+            acknowledged_early: None,
+            target: None,
+            report_in: 0,
+            must_reopen: false,
+            slow_nodes: Arc::default(),
+            handover_ticks: 0,
+        }
+    }
+
+    /// Clears the in-doubt state: all entries that may have been lost are recovered or no longer matter.
+    pub(super) fn forget_doubt(&mut self) {
+        self.end_doubt(DoubtOutcome::Complete);
+    }
+
+    fn end_doubt(&mut self, outcome: DoubtOutcome) {
+        if let Some(on_recovered) = &mut self.doubt {
+            on_recovered(outcome);
+        }
+    }
+
+    pub(super) fn replica(&self) -> &Replica<O::Env> {
+        &self.replica
+    }
+
+    pub(super) fn is_persisting(&self) -> bool {
+        self.persisting
+    }
+
+    pub(super) fn command(
+        &mut self,
+        command: Bytes,
+        reply: O::CommandReply,
+        token: &mut Token,
+        out: &mut Outputs<O>,
+    ) {
+        let this = next(token);
+        let proposed = self.check_room_for_command().and_then(|()| {
+            let proposed = self.replica.propose_command(command, this);
+            proposed.map_err(ShardError::from)
+        });
+        match proposed {
+            Ok(()) => {
+                self.waiting.insert(this, Waiting::Command { reply });
+            }
+            Err(error) => out.push(Output::Proposed {
+                reply,
+                result: Err(error),
+            }),
+        }
+    }
+
+    pub(super) fn trim(
+        &mut self,
+        to: TrimTo,
+        cause: TrimCause,
+        reply: O::TrimReply,
+        token: &mut Token,
+        out: &mut Outputs<O>,
+    ) {
+        if cause == TrimCause::Request && self.would_undo(to) {
+            let result = Err(ShardError::NotAvailable);
+            return out.push(Output::Trimmed { reply, result });
+        }
+        if self.holds_trim(to) {
+            let result = Ok(self.replica.start_offset());
+            return out.push(Output::Trimmed { reply, result });
+        }
+        self.watch_trim(to, cause);
+        let this = next(token);
+        let result = match self.replica.propose_trim(to, this) {
+            Ok(TrimProposed::Queued) => {
+                self.waiting.insert(this, Waiting::Trim { reply });
+                return;
+            }
+            Ok(TrimProposed::Already) => Ok(self.replica.start_offset()),
+            // The caller retries, and the replica then leads again.
+            Err(_) if self.replica.abandon_unwritten_data() => Err(ShardError::NotLeader),
+            Err(error) => Err(error.into()),
+        };
+        out.push(Output::Trimmed { reply, result });
+    }
+
+    /// Deletes expired records, if there are any.
+    pub(super) fn retain(
+        &mut self,
+        rules: &Retention,
+        queue: Option<Arc<str>>,
+        time: &RetentionTime,
+        reply: O::TrimReply,
+        token: &mut Token,
+        out: &mut Outputs<O>,
+    ) {
+        let budget = &self.queue_resources.budget;
+        self.queue_capacity = queue
+            .map(|name| Box::new(QueueCapacity::new(name, rules.bytes, budget, &self.replica)));
+        self.set_local_retention(rules.local);
+        self.evict_if_damaged(token);
+        if self.replica.is_damaged() && !self.replica.is_only_member() {
+            // The timestamps of lost records are unknown until they are repaired.
+            let result = Ok(self.replica.start_offset());
+            return out.push(Output::Trimmed { reply, result });
+        }
+        let segments: Vec<_> = self.replica.log().segments().collect();
+        let since = self.observed.update(&segments, time.steady);
+        self.apply_local_retention(&segments, time, since, token);
+        // Outcomes must not push records out.
+        let outcome_bytes = self.replica.outcome_bytes_from(self.replica.start_index());
+        let rules = Retention {
+            age_ms: self.age_limit_after_tier(rules.age_ms, time),
+            bytes: rules.bytes.map(|max| max.saturating_add(outcome_bytes)),
+            ..*rules
+        };
+        let mut plan = retention::plan(&segments, time, since, &rules);
+        let scarcity = Scarcity::of(&*self.space).for_segment(&segments[0], &rules);
+        if scarcity == Scarcity::Short
+            && plan.trim.is_none()
+            && self.replica.is_leader()
+            && let Ok((end, _)) = self.replica.start_after(TrimTo::HighWatermark)
+        {
+            plan.trim = reclaim::trim_inside(self.replica.log(), end, time, &rules);
+        }
+        if self.replica.is_leader()
+            && reclaim::needs_roll(self.replica.log(), scarcity)
+            && self.has_room_for_roll()
+        {
+            self.replica.roll_now();
+        }
+        if rules.is_suspended {
+            plan.trim = None;
+        } else if let Some(capacity) = &self.queue_capacity {
+            plan.trim = capacity.limit(plan.trim, &segments, &self.replica, &*self.space);
+        }
+        if plan.roll {
+            self.replica.roll_next();
+        }
+        match plan.trim.and_then(|to| self.limit_retention(to, &segments)) {
+            Some(to) => self.trim(to, TrimCause::Retention, reply, token, out),
+            None => out.push(Output::Trimmed {
+                reply,
+                result: Ok(self.replica.start_offset()),
+            }),
+        }
+    }
+
+    /// Handles a message from another replica.
+    pub(super) fn step(&mut self, peer: Envelope, out: &mut Outputs<O>) {
+        let Envelope {
+            group,
+            from,
+            to,
+            lane: _,
+            message,
+        } = peer;
+        // Ignores messages addressed to an earlier replica of this node.
+        if to != self.replica.id() || self.has_no_room_for(&message) {
+            return;
+        }
+        if let Err(error) = self.replica.step(from, message)
+            && !error.is_harmless()
+        {
+            let what = error.to_string();
+            out.push(Output::Misbehaved { group, from, what });
+        }
+        self.replica.continue_after_election(offset_after_loss);
+    }
+
+    pub(super) fn persisted(&mut self, done: PersistDone) -> Result<(), Fatal> {
+        self.persisting = false;
+        self.replica.on_persisted(done)
+    }
+
+    pub(super) fn read(&self, read: &Read) -> Result<FetchPlan<O::Env>, ShardError> {
+        let replica = &self.replica;
+        let offset = read.query.offset;
+        let is_local = (offset >= replica.first_local_read() && !self.awaits_tier_at(offset))
+            || replica.has_state_machine();
+        let follows = || {
+            replica.leader().is_some()
+                && replica.members().is_voter(replica.id())
+                && !replica.is_in_doubt()
+        };
+        match self.check_reader(read.epoch) {
+            // Only the leader can tell that an offset is out of range, and only it reads the tier.
+            Err(ShardError::NotLeader)
+                if read.from == ReadFrom::AnyVoter && is_local && follows() =>
+            {
+                replica.fetch(read.query).map_err(|_| ShardError::NotLeader)
+            }
+            Ok(()) if !is_local && read.from != ReadFrom::LeaderLog => {
+                self.check_tier_is_known()?;
+                if self.awaits_tier_at(offset) {
+                    return Err(ShardError::NotAvailable);
+                }
+                Ok(replica.fetch(read.query)?)
+            }
+            checked => checked.and_then(|()| Ok(replica.fetch(read.query)?)),
+        }
+    }
+
+    pub(super) fn look_up(&self, lookup: &Lookup) -> Result<OffsetAnswer<O::Env>, ShardError> {
+        self.check_reader(lookup.epoch)?;
+        if !matches!(
+            lookup.query,
+            OffsetQuery::Latest(_) | OffsetQuery::EndOfEpoch(_)
+        ) {
+            self.check_tier_is_known()?;
+        }
+        Ok(self.replica.offset_for(lookup.query)?)
+    }
+
+    pub(super) fn describe(&self) -> ReplicaDescription {
+        self.replica.describe()
+    }
+
+    pub(super) fn scrub(&self, index: u64) -> NextScrub<O::Env> {
+        let log = self.replica.log();
+        Some((log.scrub(index)?, log.end_index()))
+    }
+
+    /// Size of the log's segments in bytes.
+    pub(super) fn bytes(&self) -> u64 {
+        let segments = self.replica.log().segments();
+        segments.map(|segment| segment.store_bytes).sum()
+    }
+
+    pub(super) fn tune(&mut self, tuning: Tuning) -> Result<(), ShardError> {
+        let refused = |error: ConfigError| ShardError::Unsuitable(error.to_string());
+        self.replica.tune(tuning).map_err(refused)
+    }
+
+    fn check_reader(&self, epoch: Option<i32>) -> Result<(), ShardError> {
+        let current = self.replica.leader_epoch().leader_epoch();
+        match epoch {
+            Some(epoch) if epoch < current => return Err(ShardError::FencedEpoch { current }),
+            Some(epoch) if epoch > current => return Err(ShardError::UnknownEpoch { current }),
+            _ => {}
+        }
+        if self.replica.is_leader() {
+            Ok(())
+        } else {
+            Err(ShardError::NotLeader)
+        }
+    }
+
+    /// Completes all pending requests with an error.
+    pub(super) fn refuse_all(&mut self, error: &ShardError, out: &mut Outputs<O>) {
+        // Entries that are already in the log may still be committed, so the response must not say that they
+        // were not written.
+        let unconfirmed = match error {
+            ShardError::Failed => ShardError::Failed,
+            _ => ShardError::Unconfirmed,
+        };
+        for waiting in std::mem::take(&mut self.waiting).into_values() {
+            waiting.refuse(unconfirmed.clone(), out);
+        }
+        for delayed in self.delayed.take(|_| true) {
+            delayed.refuse(unconfirmed.clone(), out);
+        }
+        self.refuse_registrations(error, out);
+        if let Some(mut groups) = self.share_groups.take() {
+            groups.refuse_all(error, &mut Outbox(self.group, out));
+        }
+        for append in std::mem::take(&mut self.backlog) {
+            out.push(Output::Appended {
+                reply: append.reply,
+                result: Err(error.clone()),
+            });
+        }
+        if let Some((_, reply)) = self.assigning.take() {
+            out.push(Output::Changed {
+                reply,
+                result: Err(error.clone()),
+            });
+        }
+    }
+
+    /// Returns the replica for closing. All pending requests have been completed before.
+    pub(super) fn into_replica(self) -> Replica<O::Env> {
+        assert!(
+            self.waiting.is_empty() && self.backlog.is_empty() && self.delayed.is_empty(),
+            "no request is pending"
+        );
+        self.replica
+    }
+}
+
+impl<O: ShardTypeConfig> Waiting<O> {
+    fn refuse(self, error: ShardError, out: &mut Outputs<O>) {
+        match self {
+            Waiting::Append { reply, .. } => out.push(Output::Appended {
+                reply,
+                result: Err(error),
+            }),
+            Waiting::Command { reply } => out.push(Output::Proposed {
+                reply,
+                result: Err(error),
+            }),
+            Waiting::Trim { reply } => out.push(Output::Trimmed {
+                reply,
+                result: Err(error),
+            }),
+            Waiting::Answered => {}
+        }
+    }
+}
+
+fn next(token: &mut Token) -> Token {
+    token.0 += 1;
+    *token
+}

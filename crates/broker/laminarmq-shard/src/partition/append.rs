@@ -1,0 +1,174 @@
+//! Append path up to the log: a batch is accepted, queued until there is room, recognised as a duplicate,
+//! or rejected.
+
+use super::{Partition, Waiting, next};
+use crate::delayed_appends::DelayedAppend;
+use crate::{Ack, Append, Output, ShardTypeConfig};
+use laminarmq_kafka::batch::ProducerStamp;
+use laminarmq_replica::{Fatal, ProposeError, Proposed, Token};
+use laminarmq_types::ShardError;
+
+type Outputs<O> = Vec<Output<O>>;
+
+impl<O: ShardTypeConfig> Partition<O> {
+    pub(crate) fn append(
+        &mut self,
+        append: Append<O>,
+        token: &mut Token,
+        out: &mut Outputs<O>,
+    ) -> Result<(), Fatal> {
+        if self.backlog.is_empty() {
+            if let Some(unsettled) = self.propose(append, token, out)? {
+                // The batch may be a duplicate of one that is still pending. It is recognised once that one
+                // is in the log.
+                self.settle(token, out)?;
+                let again = self.propose(unsettled, token, out)?;
+                assert!(again.is_none(), "all proposed entries are in the log");
+            }
+        } else {
+            self.backlog.push_back(append);
+        }
+        Ok(())
+    }
+
+    /// Proposes a batch, or queues it for later. Returns the batch if pending entries must be appended to
+    /// the log first.
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
+    pub(super) fn propose(
+        &mut self,
+        append: Append<O>,
+        token: &mut Token,
+        out: &mut Outputs<O>,
+    ) -> Result<Option<Append<O>>, Fatal> {
+        let stamp = append.batch.producer();
+        let checked = self
+            .check_not_mirror()
+            .and_then(|()| self.check_in_sync(append.ack))
+            .and_then(|()| self.check_producer_memory(stamp))
+            .and_then(|()| self.check_room(&append.batch));
+        let refused = match checked {
+            Ok(()) if stamp.is_some_and(|stamp| self.comes_too_early(stamp)) => {
+                Err(ShardError::NotLeader)
+            }
+            // Producers do not retry such a batch.
+            lasting @ Err(ShardError::QueueFull { .. } | ShardError::Mirror) => lasting,
+            may => may.inspect_err(|_| self.comes_again(stamp)),
+        };
+        if let Err(error) = refused {
+            out.push(Output::Appended {
+                reply: append.reply,
+                result: Err(error),
+            });
+            return Ok(None);
+        }
+        if self
+            .observed
+            .is_due_to_roll(self.replica.log().segments(), append.roll_before_ms)
+        {
+            self.replica.roll_next();
+        }
+        let this = next(token);
+        // The batch is reference-counted, so this clone is cheap.
+        let batch = append.batch.clone();
+        let proposed = match &append.ids {
+            None => self.replica.propose_batch(batch, this),
+            Some(ids) => {
+                let ids_max = self
+                    .queue_resources
+                    .budget
+                    .ids_max(self.replica.job_ids().count());
+                self.replica.propose_jobs(batch, ids, ids_max, this)
+            }
+        };
+        match proposed {
+            Ok(Proposed::Queued) => {
+                let Append { ack, reply, .. } = append;
+                if let Some(stamp) = stamp.filter(|_| !self.sequence_gaps.is_empty()) {
+                    self.sequence_gaps.taken(stamp.id);
+                }
+                self.waiting.insert(this, Waiting::Append { ack, reply });
+            }
+            Ok(Proposed::Duplicate {
+                index,
+                base_offset,
+                timestamp,
+            }) => {
+                let min_in_sync = match append.ack {
+                    Ack::Leader => {
+                        let appended = self.placed(base_offset, Some(timestamp));
+                        self.answer_as_written(appended, append.reply, out)?;
+                        return Ok(None);
+                    }
+                    Ack::Quorum { min_in_sync } => min_in_sync,
+                };
+                self.delay(
+                    DelayedAppend {
+                        index,
+                        term: self.replica.leader_epoch(),
+                        min_in_sync,
+                        base_offset,
+                        repeated: Some(timestamp),
+                        reply: append.reply,
+                    },
+                    out,
+                );
+            }
+            Err(ProposeError::Full { .. }) => self.backlog.push_front(append),
+            Err(ProposeError::Unsettled) => return Ok(Some(append)),
+            Err(error) => {
+                if matches!(error, ProposeError::NoRoom) {
+                    self.comes_again(stamp);
+                }
+                let error = match error {
+                    ProposeError::SequenceGap { expected, .. }
+                        if stamp.is_some_and(|stamp| self.is_ahead(stamp, expected)) =>
+                    {
+                        ShardError::NotLeader
+                    }
+                    ProposeError::NotLeader { .. } | ProposeError::HandingOver => {
+                        self.comes_again(stamp);
+                        ShardError::NotLeader
+                    }
+                    error => error.into(),
+                };
+                out.push(Output::Appended {
+                    reply: append.reply,
+                    result: Err(error),
+                });
+            }
+        }
+        Ok(None)
+    }
+
+    /// Records that a batch was rejected with a retriable error.
+    pub(super) fn comes_again(&mut self, stamp: Option<ProducerStamp>) {
+        if let Some(stamp) = stamp {
+            self.sequence_gaps.refused(stamp);
+        }
+    }
+
+    /// Whether earlier batches of the same producer may still be retried, while this replica has no state
+    /// for the producer and would accept any sequence number.
+    fn comes_too_early(&mut self, stamp: ProducerStamp) -> bool {
+        if !self.replica.is_leader() || self.replica.knows_producer(stamp.id) {
+            return false;
+        }
+        let may_lack_batches = self.may_lack_batches_of(stamp.id);
+        self.sequence_gaps
+            .must_wait_as_unknown(stamp, may_lack_batches)
+    }
+
+    /// Whether a sequence gap before a batch may be due to rejected batches that the producer will retry.
+    /// `expected` is the next sequence number according to the log.
+    fn is_ahead(&mut self, stamp: ProducerStamp, expected: i32) -> bool {
+        self.sequence_gaps
+            .must_wait_for_retry(stamp, Some(expected))
+            || self.may_lack_batches_of(stamp.id) && self.sequence_gaps.is_ahead(stamp, expected)
+    }
+
+    /// Whether another leader may have rejected batches that the producer will retry here.
+    fn may_lack_batches_of(&self, producer: i64) -> bool {
+        self.replica.members().voters.len() > 1
+            && !self.replica.has_batch_from_current_term(producer)
+    }
+}

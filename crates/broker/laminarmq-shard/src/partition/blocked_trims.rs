@@ -1,0 +1,173 @@
+//! Frees full disks although the entry of a trim waits behind batches that they cannot store (`docs/adr/0016-full-disks.md`).
+
+use super::Partition;
+use super::room::has_room;
+use crate::ShardTypeConfig;
+use crate::space::Level;
+use crate::watched_trims::{Stall, TrimCause, WatchedTrims};
+use laminarmq_replica::{EarlyTrim, TrimError, TrimTo};
+use laminarmq_types::limits::START_ANNOUNCEMENT_TICKS;
+
+impl<O: ShardTypeConfig> Partition<O> {
+    /// Remembers a trim, in case it cannot be committed.
+    pub(super) fn watch_trim(&mut self, to: TrimTo, cause: TrimCause) {
+        let early = self.replica.plan_early_trim(to);
+        let Some(watched) = self.watched_trims_of_term() else {
+            return;
+        };
+        let countdown = match cause {
+            TrimCause::Request => &mut watched.requested,
+            TrimCause::Retention => &mut watched.expired,
+        };
+        countdown.next = countdown.next.max(early);
+        // A new leader cannot resolve the trim yet. One that is invalid, or deletes nothing, is no reason for an election.
+        let deletes_records = match self.replica.start_after(to) {
+            Ok((_, start)) => start > self.replica.local_start_offset(),
+            Err(error) => {
+                matches!(error, TrimError::NotAvailable)
+                    && !matches!(to, TrimTo::Offset(offset) if offset <= self.replica.local_start_offset() || offset > self.replica.end_offset())
+            }
+        };
+        if deletes_records {
+            self.watch_stall(cause);
+        }
+    }
+
+    /// Discards the uncommitted batches later, if full disks then still keep them in front of an entry that would free space.
+    pub(super) fn watch_stall(&mut self, cause: TrimCause) {
+        let end = self.replica.end_offset();
+        let Some(watched) = self.watched_trims_of_term() else {
+            return;
+        };
+        let stall = watched.stall.get_or_insert(Stall::new(cause, end));
+        if cause == TrimCause::Request {
+            stall.cause = cause;
+        }
+    }
+
+    /// `None` unless this replica leads others, and its log may be trimmed early.
+    fn watched_trims_of_term(&mut self) -> Option<&mut WatchedTrims> {
+        if !self.replica.is_leader()
+            || self.replica.is_only_member()
+            || self.replica.has_state_machine()
+        {
+            return None;
+        }
+        self.forget_outdated_trims();
+        let watched = self.watched_trims.get_or_insert_default();
+        watched.term = self.replica.leader_epoch();
+        Some(watched)
+    }
+
+    fn forget_outdated_trims(&mut self) {
+        self.watched_trims.take_if(|watched| {
+            watched.is_idle()
+                || !self.replica.is_leader()
+                || self.replica.leader_epoch() != watched.term
+        });
+    }
+
+    /// Runs at each tick. Returns whether the partition has work to do.
+    pub(crate) fn unblock_trims(&mut self) -> bool {
+        let aligns = std::mem::take(&mut self.must_align_starts) && self.replica.align_starts();
+        let is_degraded =
+            self.replica.is_leader() && self.in_sync.len() < self.replica.members().voters.len();
+        let prepares = is_degraded && self.replica.prepare_early_trim();
+        aligns | prepares | self.apply_blocked_trim() | self.end_stall() | self.tend_full_nodes()
+    }
+
+    /// Discards the uncommitted batches if a trim is still blocked after its early part. If this leader cannot withdraw them, it
+    /// leaves the election to the others. The log of the winner ends with a batch that it could store.
+    fn end_stall(&mut self) -> bool {
+        if self.stands_aside && self.replica.leader().is_some() {
+            self.set_standing_aside(false);
+        }
+        let high_watermark = self.replica.high_watermark();
+        let stall = (self.watched_trims.as_mut())
+            .and_then(|watched| watched.stall.take_if(|stall| stall.tick(high_watermark)));
+        if !stall.is_some_and(|stall| stall.is_blocked() && self.may_discard_batches(stall.cause)) {
+            return false;
+        }
+        if !self.replica.withdraw_uncommitted() {
+            if !self.has_quorum_of_others() {
+                return false;
+            }
+            self.set_standing_aside(true);
+            self.replica.step_down();
+        }
+        tracing::warn!(
+            group = self.group.get(),
+            high_watermark = high_watermark.get(),
+            end_offset = self.replica.end_offset().get(),
+            "stepping down, because a trim waits behind batches that full disks cannot store; the next leader discards them"
+        );
+        true
+    }
+
+    fn has_quorum_of_others(&self) -> bool {
+        let can_vote = |id| {
+            id != self.replica.id() && self.replica.progress(id).is_some_and(|peer| peer.responds)
+        };
+        self.replica.members().has_quorum(can_vote)
+    }
+
+    fn may_discard_batches(&self, cause: TrimCause) -> bool {
+        // With `acks=1`, producers do not send such batches again. Retention alone must not cause their loss.
+        let has_acknowledged = self.acknowledged_early.is_some_and(|(term, offset)| {
+            term == self.replica.leader_epoch() && offset >= self.replica.high_watermark()
+        });
+        self.lacks_room_to_commit() && (cause == TrimCause::Request || !has_acknowledged)
+    }
+
+    fn set_standing_aside(&mut self, stands_aside: bool) {
+        self.stands_aside = stands_aside;
+        self.update_reluctance();
+    }
+
+    fn tend_full_nodes(&mut self) -> bool {
+        if !self.space.has_full_nodes() && self.space.level() == Level::Open {
+            return false;
+        }
+        self.announcement_ticks = (self.announcement_ticks + 1) % START_ANNOUNCEMENT_TICKS;
+        if self.announcement_ticks > 0 {
+            return false;
+        }
+        let full = self.space.full_nodes();
+        let saves = self.lacks_room_to_commit() && self.replica.save_commit();
+        self.replica.announce_start(|peer| !has_room(peer, &full)) || saves
+    }
+
+    fn lacks_room_to_commit(&self) -> bool {
+        !self.quorum_has_room() || self.replica.has_unwritten_data()
+    }
+
+    fn apply_blocked_trim(&mut self) -> bool {
+        self.forget_outdated_trims();
+        let Some(watched) = &mut self.watched_trims else {
+            return false;
+        };
+        let (requested, expired) = (watched.requested.tick(), watched.expired.tick());
+        if !self.lacks_room_to_commit() {
+            return false;
+        }
+        let due = requested.max(expired.and_then(|trim| self.without_unfinished_jobs(trim)));
+        let has_trimmed = due.is_some_and(|trim| self.replica.trim_early(trim));
+        if has_trimmed {
+            tracing::warn!(
+                group = self.group.get(),
+                start_offset = self.replica.local_start_offset().get(),
+                "deleting records before their trim is committed, because it waits behind batches that full disks cannot store"
+            );
+        }
+        has_trimmed
+    }
+
+    /// The retention of a queue has counted outcomes that may never be committed, and the queue may have been reset since.
+    fn without_unfinished_jobs(&self, trim: EarlyTrim) -> Option<EarlyTrim> {
+        let Some(queue) = &self.queue_capacity else {
+            return Some(trim);
+        };
+        let oldest_job = self.replica.committed_ledger_start(queue.name())?;
+        Some(trim.min(self.replica.plan_early_trim(TrimTo::Offset(oldest_job))?))
+    }
+}

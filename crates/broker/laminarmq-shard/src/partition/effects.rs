@@ -1,0 +1,202 @@
+//! Runs the replica, and converts its effects to outputs of the shard.
+
+use super::{Outputs, Partition, Waiting};
+use crate::delayed_appends::DelayedAppend;
+use crate::envelope::{Envelope, Lane};
+use crate::{Ack, Appended, Output, ShardTypeConfig};
+use laminarmq_replica::{
+    DropReason, Effects, Fatal, LogIndex, Offset, PeerBody, PeerMessage, Token,
+};
+use laminarmq_types::ShardError;
+
+impl<O: ShardTypeConfig> Partition<O> {
+    /// Runs the replica until it has nothing left to do, and converts its effects to outputs.
+    pub(crate) fn settle(&mut self, token: &mut Token, out: &mut Outputs<O>) -> Result<(), Fatal> {
+        self.spare_reserve()?;
+        // First, so that outcomes share a write with the batches of this step.
+        self.run_share_groups(out);
+        loop {
+            let effects = self.replica.advance()?;
+            let more = effects.more;
+            self.must_reopen = effects.must_reopen;
+            if effects.doubt_resolved {
+                self.end_doubt(self.replica.doubt_outcome());
+            }
+            // Loss of leadership also ends the wait for room.
+            let got_on = !effects.committed.is_empty()
+                || !effects.dropped.is_empty()
+                || effects.leadership.is_some();
+            self.act_on(effects, out)?;
+            self.answer_delayed(out);
+            if got_on && self.retry_backlog(token, out)? {
+                continue;
+            }
+            if !more && !self.run_share_groups(out) {
+                break;
+            }
+        }
+        if std::mem::take(&mut self.isr_shrank) {
+            self.refuse_out_of_sync(out);
+        }
+        let group = self.group;
+        out.extend(
+            self.replica
+                .take_removal()
+                .map(|job| Output::RemoveSegments { group, job }),
+        );
+        self.charge_producers();
+        self.report_full_disk();
+        self.publish_status(out);
+        Ok(())
+    }
+
+    /// Proposes queued appends again. Returns whether any was proposed.
+    fn retry_backlog(&mut self, token: &mut Token, out: &mut Outputs<O>) -> Result<bool, Fatal> {
+        let before = self.backlog.len();
+        while let Some(append) = self.backlog.pop_front() {
+            let left = self.backlog.len();
+            if let Some(unsettled) = self.propose(append, token, out)? {
+                self.backlog.push_front(unsettled);
+            }
+            if self.backlog.len() > left {
+                break;
+            }
+        }
+        Ok(self.backlog.len() < before)
+    }
+
+    fn act_on(&mut self, effects: Effects<O::Env>, out: &mut Outputs<O>) -> Result<(), Fatal> {
+        let (group, from) = (self.group, self.replica.id());
+        let sent = effects.messages.into_iter();
+        let replica = &self.replica;
+        out.extend(sent.map(|(to, message)| {
+            let lane = lane(&message, replica.is_behind(to));
+            Output::Send(Envelope {
+                group,
+                from,
+                to,
+                lane,
+                message,
+            })
+        }));
+        if let Some(job) = effects.persist {
+            assert!(!self.persisting, "one job per partition");
+            self.persisting = true;
+            let durable = self.replica.log().durable_index();
+            let ticket = job.ticket.as_ref();
+            let entries = ticket.map_or(0, |ticket| ticket.up_to().saturating_sub(durable));
+            out.push(Output::Persist {
+                group: self.group,
+                job,
+                entries,
+            });
+        }
+        out.extend(
+            effects
+                .jobs
+                .into_iter()
+                .map(|job| Output::Job { group, job }),
+        );
+        if effects.reset.is_some() && self.replica.has_state_machine() {
+            out.push(Output::Reset { group });
+        }
+        out.extend(
+            effects
+                .commands
+                .into_iter()
+                .map(|(index, command)| Output::Command {
+                    group,
+                    index,
+                    command,
+                }),
+        );
+        for appended in effects.appended {
+            self.appended(appended.token, appended.base_offset, out)?;
+        }
+        for committed in effects.committed {
+            self.committed(committed.token, committed.index, committed.base_offset, out);
+        }
+        for (token, reason) in effects.dropped {
+            let error = match reason {
+                DropReason::NeverAppended => ShardError::NotLeader,
+                DropReason::Overwritten => ShardError::Unconfirmed,
+            };
+            if let Some(waiting) = self.waiting.remove(&token) {
+                waiting.refuse(error, out);
+            }
+        }
+        Ok(())
+    }
+
+    fn appended(
+        &mut self,
+        token: Token,
+        base_offset: Offset,
+        out: &mut Outputs<O>,
+    ) -> Result<(), Fatal> {
+        if let Some(
+            waiting @ Waiting::Append {
+                ack: Ack::Leader, ..
+            },
+        ) = self.waiting.get_mut(&token)
+            && let Waiting::Append { reply, .. } = std::mem::replace(waiting, Waiting::Answered)
+        {
+            self.acknowledged_early = Some((self.replica.leader_epoch(), base_offset));
+            self.answer_as_written(self.placed(base_offset, None), reply, out)?;
+        }
+        Ok(())
+    }
+
+    fn committed(
+        &mut self,
+        token: Token,
+        index: LogIndex,
+        base_offset: Offset,
+        out: &mut Outputs<O>,
+    ) {
+        match self.waiting.remove(&token) {
+            Some(Waiting::Append { ack, reply }) => {
+                let delayed = DelayedAppend {
+                    index,
+                    term: self.replica.leader_epoch(),
+                    min_in_sync: match ack {
+                        Ack::Leader => 1,
+                        Ack::Quorum { min_in_sync } => min_in_sync,
+                    },
+                    base_offset,
+                    repeated: None,
+                    reply,
+                };
+                self.delay(delayed, out);
+            }
+            Some(Waiting::Command { reply }) => {
+                out.push(Output::Proposed {
+                    reply,
+                    result: Ok(index),
+                });
+            }
+            Some(Waiting::Trim { reply }) => out.push(Output::Trimmed {
+                reply,
+                result: Ok(self.replica.start_offset()),
+            }),
+            Some(Waiting::Answered) | None => {}
+        }
+    }
+
+    pub(super) fn placed(&self, base_offset: Offset, repeated: Option<i64>) -> Appended {
+        Appended {
+            base_offset,
+            start_offset: self.replica.start_offset(),
+            repeated,
+        }
+    }
+}
+
+/// Entries for a lagging or damaged follower are sent on the bulk lane, so that they do not delay new entries.
+fn lane(message: &PeerMessage, is_behind: bool) -> Lane {
+    match &message.body {
+        PeerBody::Append { entries, .. } if !entries.is_empty() && is_behind => Lane::Bulk,
+        PeerBody::RepairReply(_) if message.payload_bytes() > 0 => Lane::Bulk,
+        _ => Lane::Live,
+    }
+}

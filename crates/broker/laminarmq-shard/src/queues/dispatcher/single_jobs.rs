@@ -1,0 +1,201 @@
+//! Shows one job, cancels it or lets it run now, wherever it waits.
+
+use super::{Dispatcher, Served, Step};
+use crate::queues::budget::Room;
+use crate::queues::read::NewJob;
+use crate::queues::request::{Answer, Jobs};
+use laminarmq::LogEnv;
+use laminarmq_replica::outcomes::{DueJob, Note, Stage, Timetable};
+use laminarmq_replica::{LogIndex, Offset, ProposeError, Replica};
+use laminarmq_types::queues::{JobAction, JobRefusal, JobState, Order, Run};
+
+/// Where a job is.
+enum Place {
+    Memory,
+    Timetable {
+        job: DueJob,
+        index: LogIndex,
+        /// The rest of that timetable.
+        others: Vec<DueJob>,
+    },
+    /// At or after the cursor.
+    Unread(NewJob),
+    Finished,
+}
+
+/// The outer error ends the dispatcher.
+type Changed = Result<Result<(), JobRefusal>, ProposeError>;
+
+impl Dispatcher {
+    pub(super) fn act_on_job<E: LogEnv>(
+        &mut self,
+        offset: Offset,
+        action: JobAction,
+        room: Room,
+        replica: &mut Replica<E>,
+    ) -> Result<Served<E>, Step<E>> {
+        let place = self.locate(offset, replica)?;
+        // A leader that was replaced does not know what has become of the job, so a refusal needs a commit too.
+        self.needs_update |= action != JobAction::Show;
+        let Some(place) = place else {
+            return Ok(Served::AfterCommit(Answer::Job(Err(JobRefusal::Unknown))));
+        };
+        let run = self.run_at(offset, &place, replica);
+        let (changed, state) = match (action, run.state) {
+            (JobAction::Show, _) => {
+                return Ok(Served::Now(Answer::Job(
+                    Ok(self.with_record(run, replica)?),
+                )));
+            }
+            (_, JobState::Finished) => (Ok(Err(JobRefusal::Finished)), run.state),
+            (_, JobState::Held) => (Ok(Err(JobRefusal::Held)), run.state),
+            (_, JobState::Failed) => (Ok(Err(JobRefusal::Failed)), run.state),
+            (JobAction::Cancel, _) => (self.cancel(offset, place, replica), JobState::Finished),
+            (JobAction::RunNow, JobState::Ready) => (Ok(Ok(())), run.state),
+            (JobAction::RunNow, JobState::Delayed) => {
+                (self.run_now(offset, place, room, replica), JobState::Ready)
+            }
+        };
+        let jobs = Jobs {
+            runs: vec![Run {
+                state,
+                due_ms: None,
+                ..run
+            }],
+            reads: Vec::new(),
+        };
+        Ok(Served::AfterCommit(Answer::Job(
+            changed.map_err(Step::Lost)?.map(|()| jobs),
+        )))
+    }
+
+    fn with_record<E: LogEnv>(&self, run: Run, replica: &Replica<E>) -> Result<Jobs<E>, Step<E>> {
+        let mut reads = Vec::new();
+        if run.offsets.start >= self.log_start {
+            reads.push(replica.fetch_range(run.offsets.clone(), 1)?.0);
+        }
+        Ok(Jobs {
+            runs: vec![run],
+            reads,
+        })
+    }
+
+    /// `None`: the offset has no job.
+    fn locate<E: LogEnv>(
+        &mut self,
+        offset: Offset,
+        replica: &Replica<E>,
+    ) -> Result<Option<Place>, Step<E>> {
+        if self.jobs.all().contains_key(&offset) {
+            return Ok(Some(Place::Memory));
+        }
+        if !(self.log_start..replica.high_watermark()).contains(&offset) {
+            return Ok((offset < self.log_start).then_some(Place::Finished));
+        }
+        let Some(job) = self.look_up_record(offset, replica)? else {
+            return Ok(None);
+        };
+        if offset >= self.cursor {
+            return Ok(Some(
+                self.as_noted(job).map_or(Place::Finished, Place::Unread),
+            ));
+        }
+        while let Some(index) = self.next_timetable_for(job) {
+            let mut others = self.look_up_timetable(index, replica)?;
+            if let Some(position) = others.iter().position(|listed| listed.offset == offset) {
+                let job = others.remove(position);
+                return Ok(Some(Place::Timetable { job, index, others }));
+            }
+            self.lookup.searched.insert(index);
+        }
+        Ok(Some(Place::Finished))
+    }
+
+    /// A timetable that may have the job, and was not searched yet.
+    fn next_timetable_for(&self, job: NewJob) -> Option<LogIndex> {
+        let fits = |timetable: &Timetable| match (timetable.key(), self.policy.order) {
+            (Some(key), Order::Key) => job.key == Some(key),
+            (None, Order::None) => job.due_ms.is_some_and(|due_ms| {
+                (timetable.first_due_ms..=timetable.last_due_ms).contains(&due_ms)
+            }),
+            // The order of the queue has changed since the timetable was written.
+            (Some(_), Order::None) | (None, Order::Key) => true,
+        };
+        let found = self.timetables.all().iter().find(|(index, timetable)| {
+            timetable.offsets.contains(&job.offset)
+                && fits(timetable)
+                && !self.lookup.searched.contains(index)
+        });
+        found.map(|(index, _)| *index)
+    }
+
+    fn run_at<E: LogEnv>(&self, offset: Offset, place: &Place, replica: &Replica<E>) -> Run {
+        let due_ms = match place {
+            Place::Memory => return self.run_of(offset),
+            Place::Finished => return Run::of(offset, JobState::Finished),
+            Place::Timetable { job, .. } => Some(job.due_ms),
+            Place::Unread(job) => job.due_ms,
+        };
+        let due_ms = due_ms.filter(|due_ms| *due_ms > self.now.wall_ms);
+        let state = match due_ms.is_some() || offset >= replica.visible_end(self.policy.isolation) {
+            true => JobState::Delayed,
+            false => JobState::Ready,
+        };
+        Run {
+            due_ms,
+            ..Run::of(offset, state)
+        }
+    }
+
+    fn cancel<E: LogEnv>(
+        &mut self,
+        offset: Offset,
+        place: Place,
+        replica: &mut Replica<E>,
+    ) -> Changed {
+        match place {
+            Place::Memory => self.remove(offset),
+            Place::Timetable { index, others, .. } => {
+                self.rewrite_timetable(index, others, replica)?;
+            }
+            Place::Unread(_) => return Ok(self.mark_unread(offset, Note::Cancelled)),
+            Place::Finished => unreachable!("a finished job is refused"),
+        }
+        Ok(Ok(()))
+    }
+
+    fn run_now<E: LogEnv>(
+        &mut self,
+        offset: Offset,
+        place: Place,
+        room: Room,
+        replica: &mut Replica<E>,
+    ) -> Changed {
+        match place {
+            Place::Memory => {
+                self.set_stage(offset, Stage::Ready);
+                self.record(offset);
+            }
+            Place::Timetable { .. } if self.free_places(room) == 0 => {
+                return Ok(Err(JobRefusal::NoRoom));
+            }
+            Place::Timetable { index, others, .. } => {
+                self.add(NewJob {
+                    offset,
+                    due_ms: None,
+                    key: None,
+                });
+                self.record(offset);
+                self.rewrite_timetable(index, others, replica)?;
+            }
+            Place::Unread(_) => return Ok(self.mark_unread(offset, Note::Expedited)),
+            Place::Finished => unreachable!("a finished job is refused"),
+        }
+        Ok(Ok(()))
+    }
+
+    fn mark_unread(&mut self, offset: Offset, note: Note) -> Result<(), JobRefusal> {
+        let is_noted = self.policy.has_job_control && self.notes.mark_unread(offset, note);
+        is_noted.then_some(()).ok_or(JobRefusal::NoRoom)
+    }
+}

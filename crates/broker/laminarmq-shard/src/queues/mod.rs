@@ -1,0 +1,37 @@
+//! Share groups and queues at the leader of a partition: which record goes to which worker, and when.
+//!
+//! ```text
+//! log ─▶ ready ─▶ held ─▶ accepted
+//!  │       ▲       ├────▶ retry ─▶ ready
+//!  └─▶ delayed     └────▶ failed ─▶ dead letter
+//!       ▲   ▼
+//!     timetables in the log
+//! ```
+//!
+//! A dispatcher starts from the [ledger](laminarmq_replica::outcomes) of its group, and writes its changes back. It can be dropped
+//! at any time: that ends only locks.
+
+pub(crate) mod backlog;
+mod budget;
+mod dispatcher;
+mod job_table;
+pub mod letter_batches;
+pub mod limits;
+mod notes;
+mod read;
+pub mod records;
+pub mod request;
+mod timetables;
+mod waiters;
+
+pub use budget::QueueBudget;
+pub(crate) use budget::{Charge, Room, Usage};
+pub(crate) use dispatcher::{Dispatcher, Served, Step};
+pub use laminarmq_replica::outcomes::{Failure, Holder};
+pub use limits::QueueLimits;
+pub use notes::shorten;
+pub use read::{ReadDone, ReadJob};
+pub use request::{
+    Acknowledgement, Acquire, AcquireMode, Amount, Answer, Atomicity, Hold, Jobs, Listing,
+    Progress, QueueRequest, QueueTime, Request, Stale, Stall, Totals, Waiter,
+};

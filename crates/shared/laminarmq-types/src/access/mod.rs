@@ -1,0 +1,11 @@
+//! Who makes a request, and which right it needs.
+
+mod codes;
+mod denied;
+mod principal;
+mod public_key;
+
+pub use codes::{Operation, PatternType, Permission, ResourceType};
+pub use denied::Denied;
+pub use principal::{OPERATOR_PREFIX, Principal};
+pub use public_key::PublicKey;

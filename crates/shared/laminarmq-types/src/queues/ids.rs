@@ -1,0 +1,77 @@
+//! The header with which a sender gives a job an id, so that the queue stores it once.
+
+use crate::time::millis;
+use laminarmq_kafka::batch::Record;
+use laminarmq_replica::outcomes::{BatchIds, Claim, IdHash};
+use std::time::Duration;
+
+pub const ID_HEADER: &str = "laminarmq-id";
+
+/// Maximum length of an id, in bytes.
+pub const ID_BYTES_MAX: usize = 255;
+
+/// Maximum size in bytes of the records of a batch that has ids and several jobs. The shard itself rewrites it to remove duplicates.
+pub const ID_BATCH_BYTES_MAX: usize = 4 << 20;
+
+/// A queue takes all jobs of this client, because a copy brings the jobs of many windows at once.
+pub const COPY_CLIENT_ID: &str = "laminarmq-copy";
+
+pub const WINDOW_DEFAULT: Duration = Duration::from_mins(5);
+pub const WINDOW_MIN_MS: u64 = 1000;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidId {
+    #[error("the id of a job (header {ID_HEADER}) has from 1 to {ID_BYTES_MAX} bytes, not {0}")]
+    Length(usize),
+    #[error(
+        "a job with the header {ID_HEADER} needs a key, so that its duplicates reach the same partition; use the id as the key"
+    )]
+    NoKey,
+    #[error(
+        "a job in a transaction cannot have the header {ID_HEADER}; send it without one of them"
+    )]
+    InTransaction,
+    #[error(
+        "ids of jobs need a later feature level; upgrade all nodes, then run `laminarmq cluster finalize-upgrade`"
+    )]
+    Disabled,
+}
+
+/// The id of a job. If the header is repeated, the last one counts.
+pub fn id_of(record: &Record) -> Result<Option<IdHash>, InvalidId> {
+    let header = record
+        .headers
+        .iter()
+        .rfind(|header| header.key == ID_HEADER);
+    header
+        .map(|header| checked(header.value.as_deref().unwrap_or_default()))
+        .transpose()
+}
+
+pub fn checked(id: &[u8]) -> Result<IdHash, InvalidId> {
+    match id.len() {
+        1..=ID_BYTES_MAX => Ok(IdHash::of(id)),
+        length => Err(InvalidId::Length(length)),
+    }
+}
+
+/// The time before which ids have expired, in milliseconds since the Unix epoch.
+pub fn horizon_ms(now_ms: i64, window: Duration) -> i64 {
+    now_ms.saturating_sub_unsigned(millis(window))
+}
+
+/// The claim for a batch whose records at these indexes have ids. `None` if no record has one.
+pub fn claim(
+    kind: fn(Claim) -> BatchIds,
+    ids: Vec<(u32, IdHash)>,
+    now_ms: i64,
+    window: Duration,
+) -> Option<Box<BatchIds>> {
+    (!ids.is_empty()).then(|| {
+        Box::new(kind(Claim {
+            now_ms,
+            horizon_ms: horizon_ms(now_ms, window),
+            ids,
+        }))
+    })
+}

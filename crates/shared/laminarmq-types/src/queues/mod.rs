@@ -1,0 +1,13 @@
+//! What the leaders of queues, the metadata and the clients must agree on: policies, limits, headers and the states of jobs.
+
+pub mod dead_letter;
+pub mod delay;
+pub mod ids;
+mod jobs;
+pub mod limits;
+pub mod partitioning;
+mod policy;
+pub mod redrive;
+
+pub use jobs::{JobAction, JobRefusal, JobState, Outcome, Position, Run};
+pub use policy::{Backoff, Kind, OnFailure, Order, Policy};
