@@ -19,7 +19,7 @@ use laminarmq_types::limits::HEARTBEAT_TICKS;
 use laminarmq_types::time::Now;
 use tokio::sync::oneshot::Sender;
 
-use super::backups::{Compaction, Process};
+use super::backup::{Compaction, Process};
 use super::consumers::ConsumerCall;
 use super::forwarding::Body;
 use super::groups::GroupCall;

@@ -4,7 +4,7 @@
 //! Raft messages, heartbeats and requests to the leader of a partition pass the faulty network. Other requests between nodes take no
 //! time, and need both directions of it. Most requests of clients take no time either. All topics have `flush=sync`.
 
-mod backups;
+mod backup;
 mod checks;
 mod consumers;
 mod controller;
@@ -23,6 +23,7 @@ mod promises;
 mod queues;
 mod restores;
 mod startup;
+mod tiering;
 mod topics;
 mod traffic;
 mod transactions;

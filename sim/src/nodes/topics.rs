@@ -12,7 +12,7 @@ use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 
-use super::backups::KEYS;
+use super::backup::KEYS;
 use super::engine::{AppendCall, ReadCall};
 use super::mirrors::{MIRRORED, MIRRORED_PARTITIONS};
 use super::transactions::{OUTPUT_PARTITIONS, OUTPUTS};

@@ -13,7 +13,7 @@ use laminarmq_shard::envelope::Envelope;
 use laminarmq_shard::queues::ReadJob;
 use laminarmq_types::ids::NodeId;
 
-use super::backups::{Agents, BackupEvent, Backups, Tiers};
+use super::backup::{Agents, BackupEvent, Backups, Tiers};
 use super::consumers::{self, Consumers};
 use super::directory::Directory;
 use super::disks::{Hang, LastHang};

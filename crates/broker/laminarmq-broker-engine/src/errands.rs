@@ -3,7 +3,7 @@
 use laminarmq_broker_node::limits::TRANSACTION_ERRANDS_MAX;
 use laminarmq_coordinator::transactions::MarkerOrder;
 use laminarmq_replica::GroupId;
-use laminarmq_types::participant::Inquiry;
+use laminarmq_types::transactions::Inquiry;
 use tokio::sync::mpsc;
 
 #[derive(Debug)]

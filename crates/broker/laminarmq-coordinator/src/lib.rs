@@ -8,4 +8,5 @@
 
 pub mod groups;
 mod life_cycle;
+mod queues;
 pub mod transactions;

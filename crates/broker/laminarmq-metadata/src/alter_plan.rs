@@ -5,8 +5,8 @@ use super::command::Command;
 use super::create_plan::CreatePolicy;
 use super::guard_error::GuardError;
 use super::state::{MetadataState, Topic};
-use super::tier_capacity::TierCapacityError;
-use super::tiering_plan;
+use crate::tiering::capacity::TierCapacityError;
+use crate::tiering::plan;
 use crate::topics::settings::RESTORE_SOURCE;
 use crate::topics::settings::replace::{is_own, replace_pairs};
 use crate::topics::{Edit, Operation, SettingError, TopicSettings, edit_pairs, fit_to_level};
@@ -168,7 +168,7 @@ pub fn plan_alter(
         settings.check_cleanup_of(&dynamic.resolve(&topic.settings, policy.defaults)?)?;
     }
     fit_to_level(&mut pairs, state.level())?;
-    tiering_plan::check_topic(policy, &dynamic, &topic.settings, &pairs)?;
+    plan::check_topic(policy, &dynamic, &topic.settings, &pairs)?;
     let command = Command::AlterTopic {
         topic_id: topic.id,
         settings: pairs,

@@ -3,11 +3,11 @@
 //! [`plan_create`] and [`plan_delete`] are pure functions of the state and the request.
 
 use super::command::{Command, CreateTopic};
-use super::former_names::note_rename;
 use super::state::{MetadataState, Topic};
-use super::tier_capacity::TierCapacityError;
-use super::tiering_plan;
+use crate::queues::former_names::note_rename;
 use crate::spread;
+use crate::tiering::capacity::TierCapacityError;
+use crate::tiering::plan;
 use crate::topics::settings::{RESTORE_SOURCE, RestoreSource};
 use crate::topics::{
     DynamicConfigs, SettingError, TopicDefaults, TopicSettings, collect_pairs, fit_to_level,
@@ -195,7 +195,7 @@ pub fn plan_create(
     dynamic.fix_cleanup(&settings, &mut pairs);
     settings.check_queue_name(&requested.name)?;
     fit_to_level(&mut pairs, state.level())?;
-    tiering_plan::check_topic(policy, &dynamic, &BTreeMap::new(), &pairs)?;
+    plan::check_topic(policy, &dynamic, &BTreeMap::new(), &pairs)?;
     let command = CreateTopic {
         topic_id,
         name: requested.name,

@@ -16,7 +16,6 @@ pub mod cluster;
 mod codec;
 mod command;
 mod create_plan;
-mod former_names;
 mod guard_error;
 pub mod host;
 mod image;
@@ -29,14 +28,14 @@ mod partition;
 mod peers;
 mod placement;
 pub mod producer_ids;
+pub mod queues;
 mod recovered;
 mod replicas;
 mod resource_plan;
 mod security;
 mod state;
 pub mod throttle;
-mod tier_capacity;
-mod tiering_plan;
+mod tiering;
 pub mod topics;
 pub mod wall_clock;
 
@@ -68,4 +67,4 @@ pub use security::*;
 pub use state::{
     Applied, ClientAddress, MetadataState, Replacement, ResourceConfigs, Topic, flatten,
 };
-pub use tier_capacity::{TierCapacity, TierCapacityError};
+pub use tiering::capacity::{TierCapacity, TierCapacityError};

@@ -1,6 +1,7 @@
 //! Validates changes of the dynamic configs of brokers, loggers and groups.
 
-use super::{Command, MetadataState, SettingsChange, tiering_plan};
+use super::{Command, MetadataState, SettingsChange};
+use crate::tiering::plan;
 use crate::topics::settings::replace::replace_pairs;
 use crate::topics::{Resource, SettingError, edit_dynamic};
 use laminarmq_types::limits::GROUPS_WITH_CONFIGS_MAX;
@@ -25,7 +26,7 @@ pub fn plan_resource(
     };
     resource.check(&settings)?;
     if matches!(resource, Resource::Broker(_)) {
-        tiering_plan::check_defaults(state, &before, &settings)?;
+        plan::check_defaults(state, &before, &settings)?;
     }
     let is_new_group = matches!(resource, Resource::Group(_))
         && !settings.is_empty()

@@ -17,43 +17,36 @@
 )]
 
 pub mod backup;
-mod backup_hold;
 mod caches;
 mod delayed_appends;
 pub mod envelope;
+mod import;
 mod in_sync;
 mod log_size;
 mod output;
 mod partition;
 mod producer_share;
-mod queue_capacity;
 pub mod queues;
 mod reclaim;
 mod reconfiguration;
 mod replica_replacement;
 mod retention;
-mod share_groups;
 pub mod space;
 mod step;
-mod tier_state;
+mod tiering;
+mod transactions;
 mod watched_trims;
 
 #[cfg(test)]
 mod cache_tests;
 #[cfg(test)]
-mod eviction_tests;
-#[cfg(test)]
 mod failover_tests;
 #[cfg(test)]
 mod fencing_tests;
 #[cfg(test)]
-mod import_tests;
-#[cfg(test)]
 mod min_insync_tests;
 #[cfg(test)]
 mod producer_tests;
-#[cfg(test)]
-mod queue_tests;
 #[cfg(test)]
 mod rest_tests;
 #[cfg(test)]
@@ -84,7 +77,7 @@ use bytes::Bytes;
 use laminarmq::{LogEnv, RewrittenSegment, SegmentRewrite, SegmentScrub, SyncDone, SyncTicket};
 use laminarmq_kafka::batch::CheckedBatch;
 use laminarmq_replica::import::Import;
-use laminarmq_replica::outcomes::BatchIds;
+use laminarmq_replica::queues::BatchIds;
 use laminarmq_replica::{
     AbortSearch, Corruption, FetchQuery, GroupId, JobDone, LogIndex, Offset, OffsetQuery,
     OpenTransaction, PersistDone, PointRef, Replica, ReplicaDescription, ReplicaId, Term, TrimTo,
@@ -92,7 +85,7 @@ use laminarmq_replica::{
 };
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::moves::Target;
-use laminarmq_types::participant::{Ending, Join, Ticket, TransactionError, Verdict};
+use laminarmq_types::transactions::{Ending, Join, Ticket, TransactionError, Verdict};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -370,7 +363,7 @@ pub enum Input<O: ShardTypeConfig> {
     },
 }
 
-/// What a partition gets as a [participant](laminarmq_types::participant) of transactions.
+/// What a partition gets as a [participant](laminarmq_types::transactions) of transactions.
 pub enum TransactionInput<O: ShardTypeConfig> {
     /// Appends a batch of a transaction.
     Append(Append<O>, Join),

@@ -15,7 +15,7 @@ use laminarmq_replica::{
 };
 use laminarmq_types::ShardError;
 use laminarmq_types::moves::MoveCommand;
-use laminarmq_types::participant::Inquiry;
+use laminarmq_types::transactions::Inquiry;
 use std::sync::Arc;
 use std::time::Duration;
 

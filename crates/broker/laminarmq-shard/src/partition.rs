@@ -2,44 +2,38 @@
 
 mod acks;
 mod append;
-mod backup;
 mod blocked_trims;
 mod caching;
 mod compaction;
 mod damage;
 mod effects;
-mod import;
 mod members;
 mod nodes;
-mod participation;
 mod producer_limit;
-mod queues;
 mod room;
 mod sequence_gaps;
 mod status;
-mod tier;
-mod transactions;
 
-use self::participation::Participation;
 use self::producer_limit::ProducerAccount;
 use self::sequence_gaps::SequenceGaps;
-use super::backup_hold::BackupHold;
 use super::caches::Caching;
 use super::delayed_appends::DelayedAppends;
 use super::in_sync::InSync;
 use super::log_size::LogSize;
-use super::queue_capacity::QueueCapacity;
 use super::reclaim::{self, Scarcity};
 use super::retention::{Observed, RetentionTime};
-use super::share_groups::{Outbox, QueueResources, ShareGroups};
 use super::watched_trims::{TrimCause, WatchedTrims};
 use super::{
     Ack, Append, AssignedPartition, Lookup, NextScrub, OnRecovered, Output, PartitionStatus, Read,
     ReadFrom, Readiness, ShardTypeConfig, retention,
 };
+use crate::backup::hold::BackupHold;
 use crate::envelope::Envelope;
+use crate::queues::capacity::QueueCapacity;
+use crate::queues::share_groups::{Outbox, QueueResources, ShareGroups};
 use crate::space::DiskSpace;
-use crate::tier_state::Tiering;
+use crate::tiering::state::Tiering;
+use crate::transactions::participation::Participation;
 use bytes::Bytes;
 use laminarmq_replica::{
     ConfigError, DoubtOutcome, Fatal, FetchPlan, GroupId, Offset, OffsetAnswer, OffsetQuery,
@@ -55,13 +49,13 @@ use std::sync::Arc;
 
 /// See the module documentation.
 pub(super) struct Partition<O: ShardTypeConfig> {
-    group: GroupId,
-    replica: Replica<O::Env>,
+    pub(crate) group: GroupId,
+    pub(crate) replica: Replica<O::Env>,
     /// Pending proposals by token. Tokens increase in proposal order.
-    waiting: BTreeMap<Token, Waiting<O>>,
+    pub(crate) waiting: BTreeMap<Token, Waiting<O>>,
     /// Appends for which the replica had no room, oldest first. Later appends must not be appended before
     /// them. Bounded by the request bytes in flight: each append holds its frame's share.
-    backlog: VecDeque<Append<O>>,
+    pub(crate) backlog: VecDeque<Append<O>>,
     /// Delayed appends, which are in the log and not acknowledged yet: duplicates of uncommitted batches,
     /// and committed batches that too few replicas have persisted. At
     /// [`DELAYED_APPENDS_MAX`](laminarmq_types::limits::DELAYED_APPENDS_MAX) new appends that might be delayed are
@@ -86,22 +80,22 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     persisting: bool,
     doubt: Option<OnRecovered>,
     sequence_gaps: SequenceGaps,
-    participation: Participation<O>,
+    pub(crate) participation: Participation<O>,
     producer_account: Option<Box<ProducerAccount>>,
     /// Set once a share group has used the partition.
-    share_groups: Option<Box<ShareGroups<O>>>,
+    pub(crate) share_groups: Option<Box<ShareGroups<O>>>,
     /// Set for a declared queue, by the check of its retention.
     queue_capacity: Option<Box<QueueCapacity>>,
-    queue_resources: Arc<QueueResources>,
-    space: Arc<dyn DiskSpace>,
+    pub(crate) queue_resources: Arc<QueueResources>,
+    pub(crate) space: Arc<dyn DiskSpace>,
     observed: Observed,
-    hold: BackupHold,
+    pub(crate) hold: BackupHold,
     /// Set once the topic is tiered.
-    tiering: Option<Box<Tiering>>,
+    pub(crate) tiering: Option<Box<Tiering>>,
     /// Whether the node has received the tiers of the last point since its start.
-    has_heard_tiers: bool,
+    pub(crate) has_heard_tiers: bool,
     /// The store may have lost records of the tier before this offset.
-    doubtful_tier_end: Offset,
+    pub(crate) doubtful_tier_end: Offset,
     watched_trims: Option<Box<WatchedTrims>>,
     /// Ticks since full followers were sent the start of the log.
     announcement_ticks: u32,
@@ -122,7 +116,7 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     handover_ticks: u32,
 }
 
-enum Waiting<O: ShardTypeConfig> {
+pub(crate) enum Waiting<O: ShardTypeConfig> {
     Append {
         ack: Ack,
         reply: O::AppendReply,
@@ -137,7 +131,7 @@ enum Waiting<O: ShardTypeConfig> {
     },
 }
 
-type Outputs<O> = Vec<Output<O>>;
+pub(crate) type Outputs<O> = Vec<Output<O>>;
 
 impl<O: ShardTypeConfig> Partition<O> {
     pub(super) fn new(
@@ -490,7 +484,7 @@ impl<O: ShardTypeConfig> Waiting<O> {
     }
 }
 
-fn next(token: &mut Token) -> Token {
+pub(crate) fn next(token: &mut Token) -> Token {
     token.0 += 1;
     *token
 }

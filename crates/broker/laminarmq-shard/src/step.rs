@@ -1,17 +1,15 @@
 //! The event loop body of a shard: applies inputs and produces outputs.
 
-mod backup;
-
-use self::backup::Pause;
 use super::caches::{CacheLimits, Caches};
 use super::partition::Partition;
 use super::retention::RetentionTime;
-use super::share_groups::{Outbox, QueueResources};
 use super::watched_trims::TrimCause;
 use super::{
     Ack, Append, AssignedPartition, Input, Output, QueueInput, Read, ShardTypeConfig,
     TransactionInput,
 };
+use crate::backup::step::Pause;
+use crate::queues::share_groups::{Outbox, QueueResources};
 use crate::queues::{QueueBudget, QueueLimits};
 use crate::space::{DiskSpace, FixedSpace};
 use laminarmq::poll_ready;
@@ -26,23 +24,23 @@ use std::sync::Arc;
 /// Owns partitions. See the [module documentation](super).
 pub struct Shard<O: ShardTypeConfig> {
     /// Boxed, because the nodes of the map are half empty.
-    partitions: BTreeMap<GroupId, Box<Partition<O>>>,
+    pub(crate) partitions: BTreeMap<GroupId, Box<Partition<O>>>,
     caches: Caches,
     /// Partitions that received an input and have not processed it yet.
-    dirty: BTreeSet<GroupId>,
+    pub(crate) dirty: BTreeSet<GroupId>,
     /// The last token that was assigned. Tokens are unique within the shard.
-    token: Token,
+    pub(crate) token: Token,
     /// Removed partitions whose last job is in flight.
     removing: BTreeMap<GroupId, O::ChangeReply>,
     space: Arc<dyn DiskSpace>,
     slow_nodes: Arc<[NodeId]>,
     queue_resources: Arc<QueueResources>,
-    pause: Option<Pause<O>>,
+    pub(crate) pause: Option<Pause<O>>,
     /// Whether new partitions keep their entries for a backup.
-    has_holds: bool,
+    pub(crate) has_holds: bool,
     /// For new partitions. `None` until the node has received them.
-    secured_tiers: Option<BTreeMap<GroupId, SecuredTier>>,
-    tier_check: TierCheck,
+    pub(crate) secured_tiers: Option<BTreeMap<GroupId, SecuredTier>>,
+    pub(crate) tier_check: TierCheck,
     state: State<O>,
 }
 
@@ -173,7 +171,7 @@ impl<O: ShardTypeConfig> Shard<O> {
     }
 
     /// The error for new requests while the shard is closing or has failed.
-    fn rejection(&self) -> Option<ShardError> {
+    pub(crate) fn rejection(&self) -> Option<ShardError> {
         match self.state {
             State::Open => None,
             State::Closing(_) | State::Closed => Some(ShardError::Closing),
@@ -182,7 +180,7 @@ impl<O: ShardTypeConfig> Shard<O> {
     }
 
     #[expect(clippy::too_many_lines, reason = "older than the limit")]
-    fn take(&mut self, input: Input<O>, out: &mut Vec<Output<O>>) {
+    pub(crate) fn take(&mut self, input: Input<O>, out: &mut Vec<Output<O>>) {
         match input {
             Input::Command { group, .. } if self.pauses_coordinator(group) => {
                 self.delay(group, input, out);
@@ -529,7 +527,10 @@ impl<O: ShardTypeConfig> Shard<O> {
 
     /// Returns a partition and the token counter, and schedules the partition to run at the end of the
     /// step.
-    fn partition(&mut self, group: GroupId) -> Result<(&mut Partition<O>, &mut Token), ShardError> {
+    pub(crate) fn partition(
+        &mut self,
+        group: GroupId,
+    ) -> Result<(&mut Partition<O>, &mut Token), ShardError> {
         if let Some(error) = self.rejection() {
             return Err(error);
         }
@@ -542,7 +543,7 @@ impl<O: ShardTypeConfig> Shard<O> {
     }
 
     /// As [`Self::partition`], with all earlier proposals in its log: a trim must respect the reset of a queue before it.
-    fn settled_partition(
+    pub(crate) fn settled_partition(
         &mut self,
         group: GroupId,
         out: &mut Vec<Output<O>>,
@@ -552,7 +553,7 @@ impl<O: ShardTypeConfig> Shard<O> {
     }
 
     /// Applies `work` to all partitions. Those for which it returns true run at the end of the step.
-    fn each_partition(&mut self, mut work: impl FnMut(&mut Partition<O>) -> bool) {
+    pub(crate) fn each_partition(&mut self, mut work: impl FnMut(&mut Partition<O>) -> bool) {
         if self.rejection().is_some() {
             return;
         }
@@ -581,12 +582,12 @@ impl<O: ShardTypeConfig> Shard<O> {
         out.extend(needs_ticks.then_some(Output::NeedsTicks));
     }
 
-    fn reader(&self, group: GroupId) -> Result<&Partition<O>, ShardError> {
+    pub(crate) fn reader(&self, group: GroupId) -> Result<&Partition<O>, ShardError> {
         self.rejection().map_or(Ok(()), Err)?;
         Ok(self.partitions.get(&group).ok_or(ShardError::NoPartition)?)
     }
 
-    fn settle_if_dirty(&mut self, group: GroupId, out: &mut Vec<Output<O>>) {
+    pub(crate) fn settle_if_dirty(&mut self, group: GroupId, out: &mut Vec<Output<O>>) {
         if self.dirty.remove(&group) {
             self.settle(group, out);
         }

@@ -7,8 +7,8 @@ use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 
 use crate::{
-    acl, backup, cluster, consume, group, mirror, produce, profile, queue, quota, schema, topic,
-    transaction, user,
+    acl, backup, cluster, consume, group, mirrors, produce, profile, queues, quota, schema, topic,
+    transactions, user,
 };
 
 #[derive(Debug, Subcommand)]
@@ -25,10 +25,10 @@ pub enum ClientCommand {
     Group(group::GroupCommand),
     /// Create work queues, send jobs, and run a command for each job
     #[command(subcommand, alias = "queues")]
-    Queue(Box<queue::QueueCommand>),
+    Queue(Box<queues::QueueCommand>),
     /// List, describe and abort transactions
     #[command(subcommand, alias = "transactions")]
-    Transaction(transaction::TransactionCommand),
+    Transaction(transactions::TransactionCommand),
     /// Show the nodes of the cluster, its health, disks and clients
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
@@ -37,7 +37,7 @@ pub enum ClientCommand {
     Backup(Box<backup::BackupCommand>),
     /// Follow another cluster with the same offsets, and take over from it
     #[command(subcommand, alias = "mirrors")]
-    Mirror(Box<mirror::MirrorCommand>),
+    Mirror(Box<mirrors::MirrorCommand>),
     /// Write records: one per line of standard input or a file
     #[command(after_help = produce::EXAMPLES)]
     Produce(produce::ProduceArgs),
@@ -94,11 +94,11 @@ impl ClientCommand {
         match self {
             Self::Topic(command) => on_client_runtime(topic::run(command)),
             Self::Group(command) => on_client_runtime(group::run(command)),
-            Self::Queue(command) => on_client_runtime(queue::run(*command)),
-            Self::Transaction(command) => on_client_runtime(transaction::run(command)),
+            Self::Queue(command) => on_client_runtime(queues::run(*command)),
+            Self::Transaction(command) => on_client_runtime(transactions::run(command)),
             Self::Cluster(command) => on_client_runtime(cluster::run(command)),
             Self::Backup(command) => on_client_runtime(backup::run(*command)),
-            Self::Mirror(command) => on_client_runtime(mirror::run(*command)),
+            Self::Mirror(command) => on_client_runtime(mirrors::run(*command)),
             Self::Produce(args) => on_client_runtime(produce::run(args)),
             Self::Consume(args) => on_client_runtime(consume::run(args)),
             Self::Schema(command) => on_client_runtime(schema::run(*command)),

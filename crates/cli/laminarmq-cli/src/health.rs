@@ -15,8 +15,8 @@ use laminarmq_text::output::{self, Out, human};
 use serde_json::{Value, json};
 
 use super::bootstrap::RETRY_PAUSE;
-use super::transaction::Open;
 use super::{BrokerArgs, moves};
+use crate::transactions::Open;
 use observe::Survey;
 
 pub(super) async fn run(

@@ -53,6 +53,7 @@ mod nodes;
 mod offsets;
 
 mod producer;
+mod queues;
 mod reassignments;
 mod records;
 mod retry;

@@ -7,7 +7,7 @@
 )]
 
 pub mod authorities;
-pub mod backups;
+pub mod backup;
 pub mod explain;
 pub mod health;
 mod host_port;
@@ -18,9 +18,9 @@ pub mod mirrors;
 pub mod queues;
 pub mod restores;
 mod security_protocol;
-pub mod shares;
 #[cfg(target_os = "macos")]
 pub mod sysctl;
+mod tiering;
 pub mod tokens;
 pub mod usage;
 

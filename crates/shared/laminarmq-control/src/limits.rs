@@ -28,7 +28,7 @@ const _: () = assert!(JOB_WAIT_MAX.as_secs() < CONTROL_WAIT_MAX.as_secs());
 /// Minimum duration of a lease.
 pub const LEASE_MIN: Duration = Duration::from_secs(1);
 
-/// Maximum number of names in a [`TopicSample`](crate::backups::TopicSample).
+/// Maximum number of names in a [`TopicSample`](crate::backup::TopicSample).
 pub const SAMPLED_TOPICS_MAX: usize = 5;
 
 /// The last complete restore point is too old after so many intervals.

@@ -8,7 +8,8 @@
 
 use crate::health::{QueueTrouble, TierTrouble};
 use crate::limits::CONTROL_REQUEST_BYTES_MAX;
-use crate::{authorities, backups, explain, mirrors, queues, restores, shares, tokens, usage};
+use crate::queues::{self, shares};
+use crate::{authorities, backup, explain, mirrors, restores, tokens, usage};
 use bytes::Bytes;
 use laminarmq_types::access::Denied;
 use laminarmq_types::features::Feature;
@@ -101,7 +102,7 @@ pub enum Request {
     Usage(usage::UsageRequest),
     Queue(queues::QueueRequest),
     Share(shares::ShareRequest),
-    Backup(backups::BackupRequest),
+    Backup(backup::BackupRequest),
     Restore(restores::RestoreRequest),
     Mirror(mirrors::MirrorRequest),
 }
@@ -177,12 +178,12 @@ pub struct DiskReport {
     #[serde(default)]
     pub mirrors: BTreeSet<String>,
     #[serde(default)]
-    pub backup: Option<backups::BackupReport>,
+    pub backup: Option<backup::BackupReport>,
     /// The location of the cluster's backup, if this node lacks the setting.
     #[serde(default)]
     pub abandoned_backup: Option<String>,
     #[serde(default)]
-    pub restored: backups::RestoredTopics,
+    pub restored: backup::RestoredTopics,
     #[serde(default)]
     pub tiers: Vec<TierTrouble>,
     /// The values of the settings that should be the same on all nodes.

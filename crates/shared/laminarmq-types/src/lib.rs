@@ -17,7 +17,6 @@ pub mod limits;
 pub mod loss;
 pub mod mirrors;
 pub mod moves;
-pub mod participant;
 pub mod queues;
 pub mod registry;
 pub mod restore;
@@ -26,5 +25,6 @@ mod shard_error;
 pub mod tiering;
 pub mod time;
 pub mod topic_names;
+pub mod transactions;
 
 pub use shard_error::ShardError;

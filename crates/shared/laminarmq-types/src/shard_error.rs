@@ -1,7 +1,7 @@
 //! Errors of shard requests.
 
-use crate::participant::TransactionError;
-use laminarmq_replica::outcomes::GROUPS_MAX;
+use crate::transactions::TransactionError;
+use laminarmq_replica::queues::GROUPS_MAX;
 use laminarmq_replica::{FetchError, Offset, ProposeError, TrimError};
 
 /// Why a shard rejected a request. After any error but [`ShardError::Unconfirmed`] and

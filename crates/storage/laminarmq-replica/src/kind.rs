@@ -24,7 +24,7 @@ pub enum EntryKind {
     Filler = 7,
     /// Opens a transaction of a producer, before its first batch.
     Begin = 8,
-    /// What a share group has done with records ([`crate::outcomes::Update`]).
+    /// What a share group has done with records ([`crate::queues::Update`]).
     Outcomes = 9,
 }
 

@@ -25,6 +25,7 @@
 //!   same effects.
 //! - Messages from peers are untrusted: they are rejected or processed, and never cause a panic.
 
+mod backup;
 pub mod codec;
 pub mod compaction;
 mod config;
@@ -43,15 +44,15 @@ mod losses;
 mod membership;
 mod memory;
 mod message;
-pub mod outcomes;
 mod payload_queue;
 mod persist_job;
 mod producers;
+pub mod queues;
 mod replica;
 mod state;
 mod tail_cache;
 mod terms;
-mod tier;
+mod tiering;
 mod transactions;
 mod trim;
 mod types;
@@ -91,7 +92,7 @@ pub use state::{
     GroupState, LogStart, RaftStateFile, StateDir, StateError, StateFs, StateRecovery,
     StateWriteError,
 };
-pub use tier::{
+pub use tiering::{
     BatchSummary, FirstBlock, PageRef, PointRef, SourceClip, TIER_PARTS_MAX, Tier, TierBlock,
     TierChange, TierExtension, TierOwner, TierQuery, TierRead, TierRecovery, TierSource,
 };

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::skews::Skews;
 use crate::checkers::Broken;
 use crate::clock::Time;
-use crate::nodes::backups::Partition;
+use crate::nodes::backup::Partition;
 
 #[cfg(test)]
 mod tests;

@@ -12,7 +12,7 @@ use super::{QueueClients, SharePartition};
 use crate::checkers::Broken;
 use crate::clock::Time;
 use crate::disk::Disk;
-use crate::nodes::backups::Contents;
+use crate::nodes::backup::Contents;
 use crate::nodes::transactions::OUTPUTS;
 use crate::nodes::world::World;
 

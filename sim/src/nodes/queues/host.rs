@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use laminarmq_kafka::batch::{CheckedBatch, Record};
-use laminarmq_replica::outcomes::{BatchIds, IdHash};
+use laminarmq_replica::queues::{BatchIds, IdHash};
 use laminarmq_replica::{FetchPlan, GroupId};
 use laminarmq_shard::queues::{Answer, Holder, Jobs, Progress, QueueRequest, QueueTime, Request};
 use laminarmq_shard::{Ack, Append, Appended, Input, QueueInput, QueueOutput};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{OUTPUT_PARTITIONS, OUTPUTS};
 use crate::checkers::Broken;
-use crate::nodes::backups::Contents;
+use crate::nodes::backup::Contents;
 
 /// One transaction, as its producer and the consumers see it.
 #[derive(Default)]

@@ -10,9 +10,9 @@ use laminarmq_replica::GroupId;
 use laminarmq_shard::{Appended, Input, TransactionInput};
 use laminarmq_types::ShardError;
 use laminarmq_types::ids::NodeId;
-use laminarmq_types::participant::{Inquiry, Question, Ticket, TransactionError, Verdict};
 use laminarmq_types::time::Now;
 use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
+use laminarmq_types::transactions::{Inquiry, Question, Ticket, TransactionError, Verdict};
 
 pub(super) use self::consumer::committed_values;
 pub(super) use self::producers::{GROUP, Late, TransactionClients};

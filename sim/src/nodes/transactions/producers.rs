@@ -14,16 +14,16 @@ use laminarmq_kafka::batch::{
 };
 use laminarmq_shard::{Ack, Append, Appended, TransactionInput};
 use laminarmq_types::ShardError;
-use laminarmq_types::participant::{
+use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
+use laminarmq_types::transactions::{
     Join, Outcome, Participant, Producer, Protocol, TransactionError,
 };
-use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 
 use super::checker::{self, Attempt, Fetched, Identities};
 use super::{Caller, OUTPUT_PARTITIONS, OUTPUTS};
 use crate::checkers::Broken;
 use crate::clock::Time;
-use crate::nodes::backups::Contents;
+use crate::nodes::backup::Contents;
 use crate::nodes::engine::{AppendCall, GroupReply};
 use crate::nodes::world::{Event, World};
 

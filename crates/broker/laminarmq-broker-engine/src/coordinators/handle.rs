@@ -6,7 +6,7 @@ use laminarmq_coordinator::groups::{
     Answer, EndOffsets, GroupError, GroupOverview, GroupSummary, Request,
 };
 use laminarmq_replica::GroupId;
-use laminarmq_types::participant::{Ending, Ticket, TransactionError, Verdict};
+use laminarmq_types::transactions::{Ending, Ticket, TransactionError, Verdict};
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 

@@ -15,9 +15,9 @@ use laminarmq_coordinator::transactions::{
 use laminarmq_metadata::Image;
 use laminarmq_metadata::host::{LogEvent, ProposalToken};
 use laminarmq_replica::GroupId;
-use laminarmq_types::participant::{Participant, Question, TransactionError};
 use laminarmq_types::time::Now;
 use laminarmq_types::topic_names::TRANSACTIONS_TOPIC;
+use laminarmq_types::transactions::{Participant, Question, TransactionError};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;

@@ -1,9 +1,9 @@
 //! The threads that run shards and their background jobs.
 
 mod jobs;
-mod queue_observer;
+mod queues;
 mod shard_thread;
 
 pub use jobs::DiskJobs;
-pub use queue_observer::QueueObserver;
+pub use queues::QueueObserver;
 pub use shard_thread::{ShardThread, ShardWiring};

@@ -29,18 +29,18 @@ use super::read::{KeyField, ValueField};
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Parameters {
-    topic: String,
+    pub(crate) topic: String,
     /// The name of the file. Its extension helps to detect the format.
     name: Option<String>,
     /// The size of the file in bytes, if the body is only a part of it.
     size: Option<usize>,
     /// From `next` of the response for the previous part.
     cursor: Option<String>,
-    format: Option<Format>,
+    pub(crate) format: Option<Format>,
     /// The encoding of text without a byte order mark, such as `windows-1252`.
     encoding: Option<String>,
     /// Takes the key from this column or field, which each record must have.
-    key_field: Option<String>,
+    pub(crate) key_field: Option<String>,
     /// Skips this many lines at the start. Without it, a title above the header of a CSV file is detected.
     skip_lines: Option<u32>,
     /// One ASCII character.
@@ -54,7 +54,7 @@ pub(super) struct Parameters {
 #[derive(Clone, Copy, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
-enum Format {
+pub(crate) enum Format {
     Records,
     Events,
     Csv,

@@ -3,7 +3,7 @@
 
 mod acls;
 mod append;
-mod backups;
+mod backup;
 mod body;
 mod budget;
 mod call;

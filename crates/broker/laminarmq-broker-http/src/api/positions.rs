@@ -252,7 +252,7 @@ impl Call {
 
 /// A position in one partition.
 pub(super) struct Place {
-    pub(super) offset: i64,
+    pub(crate) offset: i64,
     pub(super) bounds: Bounds,
     mistake: Option<Mistake>,
 }

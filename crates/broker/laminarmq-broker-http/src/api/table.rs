@@ -2,8 +2,8 @@
 
 use super::operation::Operation;
 use super::{
-    acls, append, backups, configs, groups, health, history, import, mirrors, moves, nodes,
-    offsets, permissions, queues, read, sessions, topics, transactions, trim, users,
+    acls, append, backup, configs, groups, health, history, import, mirrors, moves, nodes, offsets,
+    permissions, queues, read, sessions, topics, transactions, trim, users,
 };
 use axum::http::Method;
 
@@ -49,7 +49,7 @@ fn of_topics() -> Vec<Operation> {
 
 fn of_queues() -> Vec<Operation> {
     table! {
-        POST "/v1/queues/{queue}/jobs" sendJobs "Send jobs to a queue" => append::jobs::send;
+        POST "/v1/queues/{queue}/jobs" sendJobs "Send jobs to a queue" => queues::send::send;
         POST "/v1/queues/{queue}/receive" receiveJobs "Lease jobs, or wait for one" => queues::receive;
         POST "/v1/queues/{queue}/leases/{receipt}/accept" acceptJob "Finish a job" => queues::accept;
         POST "/v1/queues/{queue}/leases/{receipt}/release" releaseJob "Return a job for a retry" => queues::release;
@@ -106,12 +106,12 @@ fn of_cluster() -> Vec<Operation> {
         DELETE "/v1/topics/{topic}/partitions/{partition}/move" cancelMove "Cancel a move" => moves::cancel;
         POST "/v1/cluster/rebalance" rebalance "Spread the partitions evenly over the nodes" => moves::rebalance;
 
-        GET "/v1/backup" getBackup "Describe the backup, and what is wrong with it" => backups::status::describe;
-        GET "/v1/backup/points" listPoints "List the restore points, the newest first" => backups::points::list;
-        POST "/v1/backup/points" createPoint "Write a restore point, and wait up to ten seconds for it" => backups::points::create;
-        GET "/v1/restores" listRestores "List the topics that are being restored, or whose expiry is suspended" => backups::restores::list;
-        POST "/v1/restores" restoreTopic "Plan or start the restore of a topic" => backups::restores::start;
-        GET "/v1/restores/{topic}" getRestore "Show the progress of a restore" => backups::restores::describe;
+        GET "/v1/backup" getBackup "Describe the backup, and what is wrong with it" => backup::status::describe;
+        GET "/v1/backup/points" listPoints "List the restore points, the newest first" => backup::points::list;
+        POST "/v1/backup/points" createPoint "Write a restore point, and wait up to ten seconds for it" => backup::points::create;
+        GET "/v1/restores" listRestores "List the topics that are being restored, or whose expiry is suspended" => backup::restores::list;
+        POST "/v1/restores" restoreTopic "Plan or start the restore of a topic" => backup::restores::start;
+        GET "/v1/restores/{topic}" getRestore "Show the progress of a restore" => backup::restores::describe;
         GET "/v1/mirrors" listMirrors "List the mirrors with their lag and problems" => mirrors::list;
         GET "/v1/mirrors/{topic}" getMirror "Describe a mirror" => mirrors::describe;
     }

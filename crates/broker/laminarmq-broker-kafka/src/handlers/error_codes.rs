@@ -1,7 +1,7 @@
 //! Maps errors to Kafka error codes, with one match per operation. No other module does this. The code
 //! determines whether a client retries ([`ErrorCode::retriable`]).
 
-use super::shares::{PartitionError, RequestError};
+use super::queues::{PartitionError, RequestError};
 use laminarmq_broker_services::ChangeError;
 use laminarmq_broker_services::configs::ConfigChangeError;
 use laminarmq_broker_services::groups::OffsetError;
@@ -16,8 +16,8 @@ use laminarmq_metadata::{
 };
 use laminarmq_types::ShardError;
 use laminarmq_types::access::{Denied, ResourceType};
-use laminarmq_types::participant::TransactionError;
 use laminarmq_types::topic_names::check_name;
+use laminarmq_types::transactions::TransactionError;
 
 pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {
     match error {

@@ -8,7 +8,7 @@ use laminarmq_broker_services::transactions::are_enabled;
 use laminarmq_broker_services::{RequestContext, producers};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::{InitProducerIdRequest, InitProducerIdResponse};
-use laminarmq_types::participant::{Producer, Protocol};
+use laminarmq_types::transactions::{Producer, Protocol};
 
 /// First version whose clients know `PRODUCER_FENCED`.
 const FENCED_FROM: i16 = 4;

@@ -24,11 +24,11 @@ mod produce;
 mod produce_legacy;
 pub(crate) mod produce_single;
 
+mod queues;
 pub mod relay;
 mod replicas;
 mod response;
 mod security;
-mod shares;
 mod table;
 mod timeouts;
 mod transactions;
@@ -40,9 +40,9 @@ use laminarmq_kafka::api::supported_range;
 use laminarmq_kafka::{AnyRequest, ApiKey, Reader, RequestHeader};
 use laminarmq_types::features::FeatureLevel;
 pub(crate) use peer::Peer;
+pub(crate) use queues::{ShareConnection, ShareSessions};
 pub(crate) use response::{Answer, Frame};
 use response::{Response, encode, unwritable};
-pub(crate) use shares::{ShareConnection, ShareSessions};
 use std::pin::Pin;
 use table::Turn;
 use timeouts::{change_wait_of, wait_of};
@@ -87,7 +87,7 @@ impl Started {
                 !request.topics.is_empty() || request.session_epoch > 0
             }
             Self::Deferred(_, AnyRequest::ShareFetch(request), _) => {
-                shares::fetch::may_wait(request)
+                queues::fetch::may_wait(request)
             }
             _ => false,
         }

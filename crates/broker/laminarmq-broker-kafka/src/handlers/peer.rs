@@ -1,7 +1,7 @@
 //! What handlers know about a connection.
 
 use super::fetch::SessionSlot;
-use super::shares::ShareConnection;
+use super::queues::ShareConnection;
 use laminarmq_broker_node::net::Activity;
 use laminarmq_broker_services::Caller;
 use laminarmq_broker_services::metadata::redirection::Patience;

@@ -10,18 +10,18 @@ use super::admin::{
 };
 use super::groups::{
     consumer_group_describe, consumer_group_heartbeat, delete_groups, describe_groups, heartbeat,
-    join_group, leave_group, list_groups, offset_commit, offset_delete, offset_fetch,
-    share_group_describe, share_group_heartbeat, share_group_offsets, sync_group,
-    txn_offset_commit,
+    join_group, leave_group, list_groups, offset_commit, offset_delete, offset_fetch, sync_group,
 };
+use super::queues::{share_group_describe, share_group_heartbeat, share_group_offsets};
 use super::replicas::{
     alter_log_dirs, elect_leaders, producers, quorum, reassignments, topic_partitions,
 };
 use super::response::{Respond, Response};
 use super::security::{self, acls, client_quotas, delegation_tokens, scram_credentials};
+use super::transactions::txn_offset_commit;
 use super::{
     Peer, api_versions, create_topics, delete_topics, fetch, find_coordinator, init_producer_id,
-    list_offsets, metadata, produce, shares, transactions,
+    list_offsets, metadata, produce, queues, transactions,
 };
 use futures_util::future::BoxFuture;
 use laminarmq_broker_services::RequestContext;
@@ -119,8 +119,8 @@ requests! {
     // Share groups
     ShareGroupHeartbeat(it), Response => share_group_heartbeat::handle(context, it).await;
     ShareGroupDescribe(it), Response => share_group_describe::handle(context, it).await;
-    ShareFetch(it), Response => shares::fetch::handle(context, peer, it).await;
-    ShareAcknowledge(it), Response => shares::acknowledge::handle(context, peer, it).await;
+    ShareFetch(it), Response => queues::fetch::handle(context, peer, it).await;
+    ShareAcknowledge(it), Response => queues::acknowledge::handle(context, peer, it).await;
     DescribeShareGroupOffsets(it), Response => share_group_offsets::describe(context, it).await;
     AlterShareGroupOffsets(it), Response => share_group_offsets::alter(context, it).await;
     DeleteShareGroupOffsets(it), Response => share_group_offsets::delete(context, it).await;

@@ -3,9 +3,12 @@
 use crate::config::HostPort;
 use crate::limits::{CONTROL_RESPONSE_BYTES_MAX, CONTROL_WAIT_MAX, PEER_CONNECT_WAIT_MAX};
 use crate::net::resolve;
+#[deprecated(note = "renamed to `backup`")]
+pub use laminarmq_control::backup as backups;
 pub use laminarmq_control::messages::*;
+pub use laminarmq_control::queues::{self, shares};
 pub use laminarmq_control::{
-    authorities, backups, explain, health, mirrors, queues, restores, shares, tokens, usage,
+    authorities, backup, explain, health, mirrors, restores, tokens, usage,
 };
 use serde::de::DeserializeOwned;
 use std::io;

@@ -21,7 +21,7 @@
 //!                                                        voters, learners: u32 count, count x { i32 node, u64 last index }
 //! SlowDisk     u8: 0 the sender's disk works, 1 it hangs, 2 it has hung recently    response  empty
 //! Forward, Relay   see `forwarded`
-//! AskCoordinator, Mark   see `laminarmq_types::participant`
+//! AskCoordinator, Mark   see `laminarmq_types::transactions`
 //! Reconcile    u64 group, u32 count, count x { id topic, i32 partition, i64 end offset }    response  u8 0 once it is committed
 //! Backup       see `laminarmq_backup`
 //! ```

@@ -1,7 +1,7 @@
 //! Metrics of the continuous backup. A cluster without one has no samples.
 
 use laminarmq_broker_node::metrics::exposition::{Exposition, Kind, Labels};
-use laminarmq_control::backups::BackupReport;
+use laminarmq_control::backup::BackupReport;
 
 /// `abandoned` is the location of a backup for which this node lacks the setting.
 pub fn write(report: Option<&BackupReport>, abandoned: Option<&str>, out: &mut Exposition) {

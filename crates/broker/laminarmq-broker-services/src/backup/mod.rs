@@ -13,7 +13,7 @@ pub use laminarmq_backup::HistoryId;
 use laminarmq_backup::{Agent, ErrorSubject, Progress, RestartError, Status, Summary, Ticket};
 use laminarmq_broker_node::cluster::control::ControlError;
 use laminarmq_broker_node::limits::PROPOSE_WAIT_MAX;
-use laminarmq_control::backups::{
+use laminarmq_control::backup::{
     BackupReport, BackupRequest, BackupSettings, PointProgress, PointTicket, PointView,
     RestoredTopics, TopicSample,
 };

@@ -5,7 +5,7 @@ use super::{backup_of, history, view};
 use crate::RequestContext;
 use crate::security::access::{Cluster, Permit, Topic, op};
 use laminarmq_backup::{HistoryId, ListingPart};
-use laminarmq_control::backups::PointView;
+use laminarmq_control::backup::PointView;
 use laminarmq_control::messages::ControlError;
 use tokio::time::timeout;
 

@@ -12,7 +12,7 @@ use crate::{Origin, Principal, RequestContext, backup, disks, membership, mirror
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use laminarmq_broker_node::cluster::control::{self, ControlError, Request};
-use laminarmq_control::shares::ShareRequest;
+use laminarmq_control::queues::shares::ShareRequest;
 use laminarmq_metadata::access::Resource;
 use laminarmq_metadata::balance::Scope;
 use laminarmq_types::access::Operation;

@@ -3,11 +3,10 @@
 pub mod free_space;
 pub(crate) mod freed_space;
 pub mod growth;
-mod logs;
+pub(crate) mod logs;
 mod losses;
 pub mod scrub;
 pub mod sealed_segments;
-mod tiers;
 pub mod watchdog;
 
 pub(crate) use losses::discard_partitions;
@@ -94,7 +93,7 @@ pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster
         backup: backup::report(context),
         abandoned_backup: backup::abandoned_location(node),
         restored: backup::restored_topics(context),
-        tiers: tiers::troubles(context, &image),
+        tiers: crate::tiering::health::troubles(context, &image),
         settings: configs::shared_settings(node),
     }
 }

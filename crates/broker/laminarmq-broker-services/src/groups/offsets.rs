@@ -7,12 +7,12 @@ use crate::RequestContext;
 use crate::security::access::{Group, Permit, Topic, op};
 use laminarmq_broker_node::limits::OFFSET_METADATA_BYTES_MAX;
 use laminarmq_control::mirrors::{self, Phase};
-use laminarmq_control::shares::LeaderError;
+use laminarmq_control::queues::shares::LeaderError;
 use laminarmq_coordinator::groups::{
     Answer, Commit, CommittedOffset, GroupError, MemberRef, NewOffset, OffsetKey, Request,
 };
 use laminarmq_metadata::Image;
-use laminarmq_types::participant::Join;
+use laminarmq_types::transactions::Join;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Topics with partition numbers.

@@ -8,7 +8,7 @@ use laminarmq_broker_node::base::routing::{BrokerTypeConfig, append_input};
 use laminarmq_kafka::batch::{BatchLimits, Compression};
 use laminarmq_shard::{Append, Input};
 use laminarmq_types::ShardError;
-use laminarmq_types::participant::Join;
+use laminarmq_types::transactions::Join;
 use std::sync::Arc;
 use tokio::task::spawn_blocking;
 

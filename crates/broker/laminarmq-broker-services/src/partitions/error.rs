@@ -6,7 +6,7 @@ use super::timestamps::InvalidTimestamps;
 use crate::schemas;
 use laminarmq_kafka::batch::BatchError;
 use laminarmq_kafka::messages::produce::BatchIndexAndErrorMessage;
-use laminarmq_replica::outcomes::IDS_MAX;
+use laminarmq_replica::queues::IDS_MAX;
 use laminarmq_types::ShardError;
 use laminarmq_types::queues::delay::InvalidDelay;
 use laminarmq_types::queues::ids::{ID_BATCH_BYTES_MAX, InvalidId};
@@ -54,7 +54,7 @@ pub enum ProduceError {
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum InvalidJob {
+pub(crate) enum InvalidJob {
     #[error(transparent)]
     Delay(#[from] InvalidDelay),
     #[error(transparent)]
@@ -68,7 +68,7 @@ pub(super) enum InvalidJob {
 /// The records that are no valid jobs, by their indexes. It has at least one.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", .0[0].1)]
-pub struct InvalidJobs(pub(super) Vec<(i32, InvalidJob)>);
+pub struct InvalidJobs(pub(crate) Vec<(i32, InvalidJob)>);
 
 impl InvalidJobs {
     /// The records in the format of the response.

@@ -5,11 +5,9 @@
 
 mod compression;
 mod empty_batches;
-mod error;
+pub(crate) mod error;
 mod fetch;
 mod fetch_set;
-mod jobs;
-mod key_placement;
 mod keys;
 mod lookup;
 mod plan;
@@ -20,10 +18,10 @@ mod service;
 mod timestamps;
 mod trim;
 
+pub use crate::queues::key_placement::learn_partitioner;
 pub use error::{ProduceError, TrimError};
 pub use fetch::Fetch;
 pub use fetch_set::FetchSet;
-pub use key_placement::learn_partitioner;
 pub use lookup::PendingLookup;
 pub use plan::Target;
 pub(crate) use produce::limits_of_size;

@@ -3,7 +3,8 @@
 use super::compression::convert_and_append;
 use super::keys::MissingKeys;
 use super::timestamps::InvalidTimestamps;
-use super::{PartitionService, ProduceError, jobs, schema_ids};
+use super::{PartitionService, ProduceError, schema_ids};
+use crate::queues::batch_checks;
 use crate::security::access::{Permit, Topic, op};
 use crate::transactions::Transactional;
 use crate::{NodeContext, Principal};
@@ -16,12 +17,12 @@ use laminarmq_kafka::batch::{
 };
 use laminarmq_metadata::TopicImage;
 use laminarmq_metadata::topics::{SchemaValidation, TimestampType, TopicSettings};
-use laminarmq_replica::outcomes::BatchIds;
+use laminarmq_replica::queues::BatchIds;
 use laminarmq_shard::{Ack, Append, Appended};
 use laminarmq_types::ShardError;
 use laminarmq_types::limits::BATCH_BYTES_MAX;
-use laminarmq_types::participant::{Join, Participant, Producer};
 use laminarmq_types::queues::dead_letter;
+use laminarmq_types::transactions::{Join, Participant, Producer};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
@@ -113,8 +114,8 @@ impl<'a> PartitionService<'a> {
             .ok_or(ProduceError::UnknownPartition)?;
         let (group, settings) = (partition.group, &topic.settings);
         let limits = self.limits(settings);
-        let has_record_checks =
-            settings.schema_validation != SchemaValidation::None || jobs::are_checked(settings);
+        let has_record_checks = settings.schema_validation != SchemaValidation::None
+            || batch_checks::are_checked(settings);
         let sent = has_record_checks.then(|| records.clone());
         let (batch, join) = match wait {
             Wait::Transaction(it) if is_transactional(&records) => {
@@ -202,7 +203,7 @@ impl<'a> PartitionService<'a> {
             )
             .await?;
         }
-        match jobs::are_checked(settings) {
+        match batch_checks::are_checked(settings) {
             true => {
                 self.check_jobs(topic, partition, batch, limits, earlier)
                     .await

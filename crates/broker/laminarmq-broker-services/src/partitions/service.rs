@@ -21,8 +21,8 @@ pub struct PartitionService<'a> {
     pub context: &'a NodeContext,
     pub image: &'a Image,
     pub caller: &'a Caller,
-    pub(super) client_id: &'a str,
-    pub(super) client: Option<&'a ClientInfo>,
+    pub(crate) client_id: &'a str,
+    pub(crate) client: Option<&'a ClientInfo>,
 }
 
 /// A request that a shard has received, or that was rejected before. Callers send all of their requests before they wait for

@@ -7,8 +7,8 @@ use laminarmq_kafka::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
 };
 use laminarmq_metadata::access::Enforcement;
-use laminarmq_metadata::topics::settings::queue::{DEAD_LETTERS_ENABLE, QUEUE_ENABLE};
-use laminarmq_metadata::topics::settings::share::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
+use laminarmq_metadata::queues::settings::{DEAD_LETTERS_ENABLE, QUEUE_ENABLE};
+use laminarmq_metadata::queues::share_settings::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
 use laminarmq_metadata::topics::{
     Resource, TopicDefaults, TopicSettings, collect_pairs, default_dead_letter_topic,
 };

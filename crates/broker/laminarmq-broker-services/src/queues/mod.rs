@@ -9,9 +9,11 @@
 //! | [`tasks`] | Timers, periodic checks, dead letters, and the search for jobs in a tier. |
 //! | `tiered_jobs` | Downloads the records of jobs that are only in a tier. |
 
+pub(crate) mod batch_checks;
 pub mod dead_letter_rights;
 pub mod declared;
 pub mod groups;
+pub(crate) mod key_placement;
 pub mod leaders;
 pub mod limits;
 pub mod metrics;
@@ -21,7 +23,6 @@ pub(crate) mod seen_keys;
 pub(crate) mod signals;
 mod state;
 pub mod tasks;
-mod tiered_jobs;
 pub(crate) mod troubles;
 mod watchers;
 

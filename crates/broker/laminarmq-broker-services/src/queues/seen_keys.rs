@@ -3,7 +3,7 @@
 use laminarmq_kafka::Uuid;
 use laminarmq_kafka::partitioner::Partitioner;
 use laminarmq_metadata::TopicImage;
-use laminarmq_replica::outcomes::{KeyHash, key_hash};
+use laminarmq_replica::queues::{KeyHash, key_hash};
 use laminarmq_types::queues::partitioning::{Knowledge, Misplaced};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;

@@ -9,7 +9,7 @@ use crate::{NodeContext, RequestContext};
 use laminarmq_backup::{Partial, Selection};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::restores::{NewRestore, RestorePlan};
-use laminarmq_metadata::topics::settings::share::DEAD_LETTER_TOPIC;
+use laminarmq_metadata::queues::share_settings::DEAD_LETTER_TOPIC;
 use laminarmq_metadata::topics::settings::{RestoreSource, keep_tier};
 use laminarmq_metadata::topics::{Resource, default_dead_letter_topic};
 use laminarmq_metadata::{CreateError, Image, NewTopic, Topic, TopicImage, spread};

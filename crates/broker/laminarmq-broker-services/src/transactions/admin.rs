@@ -6,10 +6,10 @@ use crate::security::access::{Cluster, Permit, TransactionalId, op};
 use laminarmq_broker_engine::coordinators::{ServiceRequest, TransactionRequest};
 use laminarmq_coordinator::transactions::Description;
 use laminarmq_types::ShardError;
-use laminarmq_types::participant::{
+use laminarmq_types::topic_names::TRANSACTIONS_TOPIC;
+use laminarmq_types::transactions::{
     Ending, Outcome, Participant, Producer, Question, TransactionError, Verdict,
 };
-use laminarmq_types::topic_names::TRANSACTIONS_TOPIC;
 
 /// `None`: there is no such id.
 pub async fn describe(

@@ -14,11 +14,11 @@ use laminarmq_shard::{Input, TransactionInput};
 use laminarmq_types::ShardError;
 use laminarmq_types::features::Feature;
 use laminarmq_types::limits::MARKER_RETRY;
-use laminarmq_types::participant::{
+use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
+use laminarmq_types::transactions::{
     Ending, Participant, Question, TransactionError, Verdict, decode_ending, decode_verdict,
     encode_ending, encode_verdict,
 };
-use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 

@@ -17,10 +17,10 @@ use laminarmq_metadata::Image;
 use laminarmq_types::ShardError;
 use laminarmq_types::features::Feature;
 use laminarmq_types::limits::{PRODUCER_EPOCH_MAX, TRANSACTIONAL_ID_BYTES_MAX};
-use laminarmq_types::participant::{
+use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
+use laminarmq_types::transactions::{
     Join, Outcome, Participant, Producer, Protocol, TransactionError,
 };
-use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 
 /// A producer's right to its transactional id, and the protocol of its request.
 #[derive(Debug, Clone, Copy)]

@@ -14,10 +14,10 @@ use laminarmq_replica::wire::{Decode, Short};
 
 /// Appends values to a buffer.
 #[derive(Debug, Default)]
-pub(super) struct Encoder(pub(super) Vec<u8>);
+pub(crate) struct Encoder(pub(super) Vec<u8>);
 
 impl Encoder {
-    pub(super) fn u8(&mut self, value: u8) {
+    pub(crate) fn u8(&mut self, value: u8) {
         self.0.push(value);
     }
 
@@ -37,7 +37,7 @@ impl Encoder {
         self.0.extend_from_slice(&value.to_le_bytes());
     }
 
-    pub(super) fn raw(&mut self, bytes: &[u8]) {
+    pub(crate) fn raw(&mut self, bytes: &[u8]) {
         self.0.extend_from_slice(bytes);
     }
 
@@ -64,7 +64,7 @@ impl Encoder {
         self.raw(bytes);
     }
 
-    pub(super) fn list<T>(
+    pub(crate) fn list<T>(
         &mut self,
         elements: impl ExactSizeIterator<Item = T>,
         mut element: impl FnMut(&mut Self, T),
@@ -80,7 +80,7 @@ impl Encoder {
 
 /// Reads values from bytes that may be invalid.
 #[derive(Debug)]
-pub(super) struct Decoder<'a>(pub(super) &'a [u8]);
+pub(crate) struct Decoder<'a>(pub(super) &'a [u8]);
 
 impl From<Short> for CommandError {
     fn from(Short: Short) -> Self {
@@ -101,7 +101,7 @@ impl Decoder<'_> {
         String::from_utf8(self.short_bytes()?.to_vec()).map_err(|_| CommandError::Text)
     }
 
-    pub(super) fn boolean(&mut self) -> Result<bool, CommandError> {
+    pub(crate) fn boolean(&mut self) -> Result<bool, CommandError> {
         Ok(self.optional(|_| Ok(()))?.is_some())
     }
 

@@ -39,7 +39,7 @@ impl TopicShape {
         usize::try_from(partition).is_ok_and(|it| it < self.partitions)
     }
 
-    pub(super) fn keys(self) -> impl Iterator<Item = OffsetKey> {
+    pub(crate) fn keys(self) -> impl Iterator<Item = OffsetKey> {
         (0..).take(self.partitions).map(move |partition| OffsetKey {
             topic: self.id,
             partition,

@@ -12,7 +12,7 @@ use std::ops::Bound;
 
 /// Position of a checkpoint in the state.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Cursor {
+pub(crate) struct Cursor {
     /// The name of the next group, or a name that sorts before it.
     group: String,
     /// The part of that group that is already written.

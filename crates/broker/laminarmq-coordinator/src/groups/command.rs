@@ -11,11 +11,11 @@ use super::bytes::{Decoder, Encoder};
 use super::consumer_record::Delta;
 use super::decode_error::{CommandError, VERSION};
 use super::record::{CommittedOffset, GroupRecord, OffsetKey};
-use super::share::record::ShareRecord;
+use crate::queues::record::ShareRecord;
 use laminarmq_kafka::Uuid;
 use laminarmq_metadata::host::CheckpointMode;
 use laminarmq_replica::wire::Decode;
-use laminarmq_types::participant::TransactionRef;
+use laminarmq_types::transactions::TransactionRef;
 
 const OFFSETS: u8 = 1;
 const GROUP: u8 = 2;
@@ -58,7 +58,7 @@ pub(super) enum Command {
 
 /// A change of the state.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Change {
+pub(crate) enum Change {
     Offsets {
         group: String,
         offsets: Vec<(OffsetKey, CommittedOffset)>,

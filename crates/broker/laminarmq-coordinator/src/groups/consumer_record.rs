@@ -93,7 +93,7 @@ pub(super) struct Current {
 
 /// One transition of a group. Members are removed first.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Delta {
+pub(crate) struct Delta {
     pub(super) header: Header,
     pub(super) removed: Vec<Arc<str>>,
     pub(super) members: Vec<MemberDelta>,

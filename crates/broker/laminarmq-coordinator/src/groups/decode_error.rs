@@ -5,7 +5,7 @@ pub(super) const VERSION: u8 = 1;
 
 /// Why bytes from the log are not a valid command.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum CommandError {
+pub(crate) enum CommandError {
     #[error(
         "group command of version {found}, this program knows version {VERSION}: start the program that \
          wrote it"

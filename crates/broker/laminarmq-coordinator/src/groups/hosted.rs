@@ -9,9 +9,9 @@ use laminarmq_metadata::host::{self, CheckpointMode, CheckpointPart, StateMachin
 /// An action that the caller must perform for a coordinator.
 pub type Output<R> = host::Output<R, Answer>;
 
-pub(super) type Outputs<R> = Vec<Output<R>>;
+pub(crate) type Outputs<R> = Vec<Output<R>>;
 
-pub(super) type GroupHost<R> = host::Host<State, R>;
+pub(crate) type GroupHost<R> = host::Host<State, R>;
 
 impl Command {
     pub(super) fn checkpoint_part(&self) -> Option<CheckpointPart> {

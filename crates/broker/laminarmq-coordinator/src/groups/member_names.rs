@@ -10,7 +10,7 @@ pub(super) fn new_member_id(prefix: &str, random: &mut Random) -> String {
 }
 
 /// Truncates a client name to the maximum length, at a character boundary.
-pub(super) fn shorten(name: &str) -> &str {
+pub(crate) fn shorten(name: &str) -> &str {
     let mut end = name.len().min(GROUP_CLIENT_ID_BYTES_MAX);
     while !name.is_char_boundary(end) {
         end -= 1;

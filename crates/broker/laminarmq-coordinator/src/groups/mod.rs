@@ -13,40 +13,42 @@
 //! - The log stays short: the coordinator periodically writes a checkpoint of the whole state
 //!   (`checkpoint`), and the log before it is truncated.
 
-mod assignors;
-mod bytes;
-mod catalog;
+pub(crate) mod assignors;
+pub(crate) mod bytes;
+pub(crate) mod catalog;
 mod checkpoint;
-mod command;
+pub(crate) mod command;
 mod config;
 mod consumer_description;
 mod consumer_group;
-mod consumer_record;
-mod consumer_request;
-mod coordinator;
-mod decode_error;
+pub(crate) mod consumer_record;
+pub(crate) mod consumer_request;
+pub(crate) mod coordinator;
+pub(crate) mod decode_error;
 mod group;
-mod hosted;
+pub(crate) mod hosted;
 mod kafka_consumer_records;
 mod kafka_records;
 mod lag;
-mod member_names;
+pub(crate) mod member_names;
 mod migration;
 mod partitioner;
-mod pending;
-mod record;
-mod request;
+pub(crate) mod pending;
+pub(crate) mod record;
+pub(crate) mod request;
 mod restored;
-mod share;
-mod state;
+pub(crate) mod state;
 mod state_machine;
 mod subscription;
 #[cfg(test)]
 mod test_catalog;
-mod timers;
-mod timing;
+pub(crate) mod timers;
+pub(crate) mod timing;
 mod topic_offsets;
 
+pub use crate::queues::request::{
+    SHARE_ASSIGNOR, SHARE_PROTOCOL, ShareHeartbeat, ShareMemberDescription, ShareRequest,
+};
 pub use assignors::Assignor;
 pub use catalog::{Catalog, TopicShape};
 pub use command::recovered_command;
@@ -67,9 +69,6 @@ pub use request::{
     Request, ShareDescription, ShareMembership, Sync,
 };
 pub use restored::{EndOffsets, Gaps, LoweredOffset, RecoveredGroups};
-pub use share::request::{
-    SHARE_ASSIGNOR, SHARE_PROTOCOL, ShareHeartbeat, ShareMemberDescription, ShareRequest,
-};
 pub use subscription::assigned_partitions;
 pub use timing::GroupTiming;
 pub use topic_offsets::{SavedOffsets, TopicOffsets};

@@ -2,7 +2,7 @@
 
 use super::record::{CommittedOffset, OffsetKey};
 use laminarmq_kafka::Uuid;
-use laminarmq_types::participant::TransactionRef;
+use laminarmq_types::transactions::TransactionRef;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ const FIRST_TRANSACTION: TransactionRef = TransactionRef {
 };
 
 #[derive(Debug, Default, Clone, PartialEq)]
-pub(super) struct PendingOffsets {
+pub(crate) struct PendingOffsets {
     offsets: BTreeMap<PendingKey, CommittedOffset>,
     /// The same keys, ordered by group and partition.
     by_group: BTreeSet<(Arc<str>, OffsetKey, TransactionRef)>,
@@ -29,7 +29,7 @@ pub(super) struct PendingOffsets {
 }
 
 /// Approximate size of a pending offset in memory and in a checkpoint.
-pub(super) fn pending_size(group: &str, metadata: Option<&str>) -> u64 {
+pub(crate) fn pending_size(group: &str, metadata: Option<&str>) -> u64 {
     128 + group.len() as u64 + CommittedOffset::size_with(metadata)
 }
 
@@ -38,11 +38,11 @@ impl PendingOffsets {
         self.bytes
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.offsets.is_empty()
     }
 
-    pub(super) fn insert(
+    pub(crate) fn insert(
         &mut self,
         transaction: TransactionRef,
         group: &str,
@@ -61,7 +61,7 @@ impl PendingOffsets {
         }
     }
 
-    pub(super) fn remove(&mut self, producer_id: i64, number: u64) {
+    pub(crate) fn remove(&mut self, producer_id: i64, number: u64) {
         let keys: Vec<_> = self
             .of(producer_id, number)
             .map(|(key, _)| key.clone())
@@ -70,7 +70,7 @@ impl PendingOffsets {
     }
 
     /// Removes the offsets of these partitions from all transactions.
-    pub(super) fn delete(&mut self, group: &str, keys: &[OffsetKey]) {
+    pub(crate) fn delete(&mut self, group: &str, keys: &[OffsetKey]) {
         let group: Arc<str> = group.into();
         for &key in keys {
             for transaction in Vec::from_iter(self.at(&group, key).map(|(it, _)| it)) {
@@ -86,7 +86,7 @@ impl PendingOffsets {
     }
 
     /// The offsets of one transaction, ordered by group.
-    pub(super) fn of(
+    pub(crate) fn of(
         &self,
         producer_id: i64,
         number: u64,
@@ -104,7 +104,7 @@ impl PendingOffsets {
     }
 
     /// All offsets after a key, in order.
-    pub(super) fn after(
+    pub(crate) fn after(
         &self,
         key: Option<&PendingKey>,
     ) -> impl Iterator<Item = (&PendingKey, &CommittedOffset)> + use<'_> {
@@ -114,7 +114,7 @@ impl PendingOffsets {
     }
 
     /// The offsets that transactions have for one partition of a group.
-    pub(super) fn at(
+    pub(crate) fn at(
         &self,
         group: &Arc<str>,
         key: OffsetKey,
@@ -126,7 +126,7 @@ impl PendingOffsets {
             .map(|(group, key, it)| (*it, &self.offsets[&(*it, Arc::clone(group), *key)]))
     }
 
-    pub(super) fn has(&self, group: &Arc<str>, key: OffsetKey) -> bool {
+    pub(crate) fn has(&self, group: &Arc<str>, key: OffsetKey) -> bool {
         self.at(group, key).next().is_some()
     }
 
@@ -138,7 +138,7 @@ impl PendingOffsets {
         from.take_while(move |it| *it.0 == *group).map(|it| it.1)
     }
 
-    pub(super) fn has_group(&self, group: &str) -> bool {
+    pub(crate) fn has_group(&self, group: &str) -> bool {
         !self.is_empty() && self.keys_of(group).next().is_some()
     }
 }

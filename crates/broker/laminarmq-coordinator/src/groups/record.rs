@@ -37,7 +37,7 @@ pub struct CommittedOffset {
 
 /// State of a group after a rebalance: empty, or with an assignment for each member.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct GroupRecord {
+pub(crate) struct GroupRecord {
     pub generation: i32,
     /// When the group entered this state: milliseconds since 1970.
     pub since_ms: i64,
@@ -51,7 +51,7 @@ pub(super) struct GroupRecord {
 
 /// A member of a [`GroupRecord`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct MemberRecord {
+pub(crate) struct MemberRecord {
     pub id: String,
     pub instance: Option<String>,
     pub client_id: String,

@@ -2,10 +2,10 @@
 
 use super::consumer_request::{ConsumerDescription, ConsumerHeartbeat, Membership, Resolution};
 use super::record::{CommittedOffset, OffsetKey};
-use super::share::request::{ShareMemberDescription, ShareRequest};
+use crate::queues::request::{ShareMemberDescription, ShareRequest};
 use bytes::Bytes;
 use laminarmq_kafka::Uuid;
-use laminarmq_types::participant::{self, TransactionError};
+use laminarmq_types::transactions::{self, TransactionError};
 
 /// A request about one group.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub enum Request {
     Share(ShareRequest),
     Commit(Commit),
     /// The offsets take effect when the transaction commits. The response is that of a commit.
-    CommitInTransaction(Commit, Box<participant::Join>),
+    CommitInTransaction(Commit, Box<transactions::Join>),
     /// As `Fetch`, but the response is [`Answer::Unstable`] if open transactions have offsets of the partitions.
     FetchStable {
         keys: Option<Vec<OffsetKey>>,

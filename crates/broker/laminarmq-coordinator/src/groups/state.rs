@@ -10,19 +10,19 @@ use super::command::{Change, Command};
 use super::consumer_record::{ConsumerRecord, Delta};
 use super::pending::PendingOffsets;
 use super::record::{CommittedOffset, GroupRecord, OffsetKey};
-use super::share::record::ShareRecord;
+use crate::queues::record::ShareRecord;
 use laminarmq_kafka::Uuid;
 use laminarmq_metadata::host::{CheckpointMode, Loading};
 use std::collections::BTreeMap;
 
 /// See the module's documentation.
 #[derive(Debug, Default)]
-pub(super) struct State {
+pub(crate) struct State {
     groups: BTreeMap<String, Stored>,
     /// Number of offsets and share groups per topic.
     topics: BTreeMap<Uuid, usize>,
     bytes: u64,
-    pub(super) pending: PendingOffsets,
+    pub(crate) pending: PendingOffsets,
     loading: Loading<State>,
     /// The mode of the last checkpoint.
     loading_mode: Option<CheckpointMode>,
@@ -30,14 +30,14 @@ pub(super) struct State {
 
 /// Stored data of one group. Never empty.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub(super) struct Stored {
+pub(crate) struct Stored {
     /// The highest generation number that was ever used, or 0.
     pub(super) highest_generation: i32,
     pub(super) record: Option<GroupRecord>,
     /// Instead of `record`, if the group last had the consumer protocol.
     pub(super) consumers: Option<Box<ConsumerRecord>>,
     /// Instead of all else, if it is a share group.
-    pub(super) share: Option<Box<ShareRecord>>,
+    pub(crate) share: Option<Box<ShareRecord>>,
     pub(super) offsets: BTreeMap<OffsetKey, CommittedOffset>,
 }
 
@@ -72,7 +72,7 @@ impl Stored {
 }
 
 impl State {
-    pub(super) fn groups(&self) -> impl Iterator<Item = (&str, &Stored)> {
+    pub(crate) fn groups(&self) -> impl Iterator<Item = (&str, &Stored)> {
         self.groups
             .iter()
             .map(|(name, stored)| (name.as_str(), stored))
@@ -85,7 +85,7 @@ impl State {
         groups.map(|(name, stored)| (name.as_str(), stored))
     }
 
-    pub(super) fn group(&self, name: &str) -> Option<&Stored> {
+    pub(crate) fn group(&self, name: &str) -> Option<&Stored> {
         self.groups.get(name)
     }
 
@@ -299,7 +299,7 @@ impl State {
 }
 
 /// Size of a group without its record and offsets.
-pub(super) fn group_size(name: &str) -> u64 {
+pub(crate) fn group_size(name: &str) -> u64 {
     64 + name.len() as u64
 }
 

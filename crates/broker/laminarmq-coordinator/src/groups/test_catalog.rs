@@ -6,13 +6,13 @@ use laminarmq_kafka::Uuid;
 /// Topic number `n`, from 1, has an id of 16 bytes `n`. Even partitions are in the rack `even`, the others in `odd`. A topic
 /// named `queue` is a declared one, and the expiry of one named `restored` is suspended.
 #[derive(Clone, Default)]
-pub(super) struct TestCatalog {
+pub(crate) struct TestCatalog {
     pub(super) topics: Vec<(&'static str, usize)>,
     pub(super) timing: GroupTiming,
 }
 
 impl TestCatalog {
-    pub(super) fn of(topics: &[(&'static str, usize)]) -> Self {
+    pub(crate) fn of(topics: &[(&'static str, usize)]) -> Self {
         Self {
             topics: topics.to_vec(),
             ..Self::default()

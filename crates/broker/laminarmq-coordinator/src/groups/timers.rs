@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// The purpose of a timer.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Timer {
+pub(crate) enum Timer {
     /// End of the wait for members to join. Dynamic members that have not joined are removed. In a share group: end of
     /// the wait for its members or for a change of its offsets.
     Rebalance,
@@ -34,13 +34,13 @@ struct Deadline {
 
 /// See the module's documentation.
 #[derive(Debug, Default)]
-pub(super) struct Timers {
+pub(crate) struct Timers {
     queue: BTreeSet<(Duration, Key)>,
     deadlines: BTreeMap<Key, Deadline>,
 }
 
 impl Timers {
-    pub(super) fn set(&mut self, group: &Arc<str>, timer: Timer, due: Duration) {
+    pub(crate) fn set(&mut self, group: &Arc<str>, timer: Timer, due: Duration) {
         let key = (Arc::clone(group), timer);
         match self.deadlines.get_mut(&key) {
             Some(deadline) if deadline.queued <= due => deadline.due = due,
@@ -62,7 +62,7 @@ impl Timers {
         self.deadlines.contains_key(&(Arc::clone(group), timer))
     }
 
-    pub(super) fn cancel(&mut self, group: &Arc<str>, timer: Timer) {
+    pub(crate) fn cancel(&mut self, group: &Arc<str>, timer: Timer) {
         let key = (Arc::clone(group), timer);
         if let Some(deadline) = self.deadlines.remove(&key) {
             self.queue.remove(&(deadline.queued, key));

@@ -43,7 +43,7 @@ impl GroupTiming {
         }
     }
 
-    pub(super) fn session(self, config: &CoordinatorConfig) -> Duration {
+    pub(crate) fn session(self, config: &CoordinatorConfig) -> Duration {
         let timeout = self.session_timeout.unwrap_or(SESSION_TIMEOUT_DEFAULT);
         timeout
             .max(config.session_timeout_min)
@@ -51,14 +51,14 @@ impl GroupTiming {
     }
 
     /// The interval of a member that has its partitions. It can miss two heartbeats.
-    pub(super) fn heartbeat(self, members: usize, config: &CoordinatorConfig) -> Duration {
+    pub(crate) fn heartbeat(self, members: usize, config: &CoordinatorConfig) -> Duration {
         self.heartbeat_interval
             .unwrap_or(by_size(members))
             .min(self.session(config) / 3)
     }
 
     /// The interval of a member that does not have its target yet.
-    pub(super) fn heartbeat_while_waiting(
+    pub(crate) fn heartbeat_while_waiting(
         self,
         members: usize,
         config: &CoordinatorConfig,
@@ -68,7 +68,7 @@ impl GroupTiming {
     }
 
     /// The minimum time until the next target assignment, after one for this many subscriptions and partitions.
-    pub(super) fn assignment_pause(self, items: usize) -> Duration {
+    pub(crate) fn assignment_pause(self, items: usize) -> Duration {
         let pause = times(ASSIGNMENT_PAUSE_PER_ITEM, items).min(ASSIGNMENT_PAUSE_MAX);
         pause.max(self.assignment_interval.unwrap_or_default())
     }

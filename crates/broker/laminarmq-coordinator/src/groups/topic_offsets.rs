@@ -4,7 +4,7 @@ use super::command::Command;
 use super::record::CommittedOffset;
 use super::state::State;
 use laminarmq_kafka::Uuid;
-use laminarmq_types::participant::TransactionRef;
+use laminarmq_types::transactions::TransactionRef;
 use std::collections::BTreeMap;
 
 /// By group and partition.

@@ -5,7 +5,7 @@ use super::record::{Record, Status};
 use bytes::BufMut;
 use laminarmq_metadata::host::CheckpointPart;
 use laminarmq_replica::wire::{Cursor, Decode};
-use laminarmq_types::participant::{Outcome, Participant, Producer, Protocol, put_text, text};
+use laminarmq_types::transactions::{Outcome, Participant, Producer, Protocol, put_text, text};
 
 const VERSION: u8 = 1;
 
@@ -47,7 +47,7 @@ pub(super) enum Command {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Change {
+pub(crate) enum Change {
     /// Replaces the record of an id, and adds partitions to its transaction.
     Put {
         id: String,

@@ -2,7 +2,7 @@
 
 use super::command::Command;
 use super::state::State;
-use laminarmq_types::participant::{Outcome, TransactionRef};
+use laminarmq_types::transactions::{Outcome, TransactionRef};
 use std::collections::BTreeMap;
 
 /// By the partition of `__transaction_state`.

@@ -11,6 +11,8 @@
 mod command;
 mod coordinator;
 mod decisions;
+mod group_offsets;
+pub(crate) mod participation;
 mod record;
 mod request;
 mod rules;

@@ -1,6 +1,6 @@
 //! What is stored for a transactional id, apart from the partitions of its transaction.
 
-use laminarmq_types::participant::{Ending, Outcome, Producer, Protocol, Transaction};
+use laminarmq_types::transactions::{Ending, Outcome, Producer, Protocol, Transaction};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Status {
@@ -13,7 +13,7 @@ pub(super) enum Status {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Record {
+pub(crate) struct Record {
     /// The producer that may use the id.
     pub(super) producer: Producer,
     /// What the same client was before, as long as it may not know of the change.

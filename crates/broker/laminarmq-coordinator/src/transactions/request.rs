@@ -1,7 +1,7 @@
 //! Requests to a transaction coordinator, and their responses.
 
 use laminarmq_metadata::host;
-use laminarmq_types::participant::{
+use laminarmq_types::transactions::{
     Outcome, Participant, Producer, Protocol, TransactionError, Verdict,
 };
 

@@ -4,7 +4,7 @@ use super::record::{Record, Status};
 use super::request::{Answer, Request, Response};
 use super::state::{PARTICIPANT_BYTES, Stored};
 use laminarmq_types::limits::TRANSACTION_PARTITIONS_MAX;
-use laminarmq_types::participant::{
+use laminarmq_types::transactions::{
     Ending, Outcome, Participant, Producer, Protocol, TransactionError, TransactionRef, Verdict,
 };
 use std::collections::BTreeSet;

@@ -7,7 +7,7 @@ use laminarmq_metadata::host::{CheckpointMode, Loading, StateMachine};
 use laminarmq_types::limits::{
     ASSERTED_ENTRIES_MAX, GROUP_CHUNK_BYTES, TRANSACTIONAL_ID_BYTES_MAX,
 };
-use laminarmq_types::participant::{Participant, TransactionRef};
+use laminarmq_types::transactions::{Participant, TransactionRef};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub(super) fn id_bytes(id: &str) -> u64 {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct State {
+pub(crate) struct State {
     ids: BTreeMap<Arc<str>, Stored>,
     /// The transactional id of each [writer](Record::writer), and of each former one.
     writers: BTreeMap<i64, Arc<str>>,

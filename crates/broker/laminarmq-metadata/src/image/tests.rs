@@ -1,9 +1,9 @@
 //! The configs of queues and share groups, from their requests to their effect.
 
 use super::*;
+use crate::queues::settings::*;
+use crate::queues::share_settings::*;
 use crate::topics::OffsetReset;
-use crate::topics::settings::queue::*;
-use crate::topics::settings::share::*;
 use crate::*;
 use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;

@@ -17,7 +17,7 @@ use laminarmq_types::limits::DELAYED_APPENDS_MAX;
 impl<O: ShardTypeConfig> Partition<O> {
     /// Checks that enough replicas are in sync for the append, and that the limit of delayed appends is not
     /// reached. A replica that is not the leader returns `Ok`: the proposal then fails with that error.
-    pub(super) fn check_in_sync(&self, ack: Ack) -> Result<(), ShardError> {
+    pub(crate) fn check_in_sync(&self, ack: Ack) -> Result<(), ShardError> {
         let Ack::Quorum { min_in_sync } = ack else {
             return Ok(());
         };

@@ -141,7 +141,7 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     /// Records that a batch was rejected with a retriable error.
-    pub(super) fn comes_again(&mut self, stamp: Option<ProducerStamp>) {
+    pub(crate) fn comes_again(&mut self, stamp: Option<ProducerStamp>) {
         if let Some(stamp) = stamp {
             self.sequence_gaps.refused(stamp);
         }

@@ -10,7 +10,7 @@ use laminarmq_types::limits::START_ANNOUNCEMENT_TICKS;
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// Remembers a trim, in case it cannot be committed.
-    pub(super) fn watch_trim(&mut self, to: TrimTo, cause: TrimCause) {
+    pub(crate) fn watch_trim(&mut self, to: TrimTo, cause: TrimCause) {
         let early = self.replica.plan_early_trim(to);
         let Some(watched) = self.watched_trims_of_term() else {
             return;
@@ -34,7 +34,7 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     /// Discards the uncommitted batches later, if full disks then still keep them in front of an entry that would free space.
-    pub(super) fn watch_stall(&mut self, cause: TrimCause) {
+    pub(crate) fn watch_stall(&mut self, cause: TrimCause) {
         let end = self.replica.end_offset();
         let Some(watched) = self.watched_trims_of_term() else {
             return;

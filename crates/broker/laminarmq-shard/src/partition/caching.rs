@@ -19,7 +19,7 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     /// Keeps the next batches in the cache.
-    pub(super) fn expect_fetch(&mut self) {
+    pub(crate) fn expect_fetch(&mut self) {
         self.caching.fetched_end = LogIndex(self.replica.log().end_index());
     }
 

@@ -8,7 +8,7 @@ use laminarmq_replica::{Fatal, LogIndex, Offset, TrimTo};
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// The first entry of the oldest open transaction.
-    pub(super) fn first_unstable(&self) -> Option<LogIndex> {
+    pub(crate) fn first_unstable(&self) -> Option<LogIndex> {
         let replica = &self.replica;
         Some(replica.last_stable_offset())
             .filter(|offset| *offset < replica.high_watermark())

@@ -183,7 +183,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
     }
 
-    pub(super) fn placed(&self, base_offset: Offset, repeated: Option<i64>) -> Appended {
+    pub(crate) fn placed(&self, base_offset: Offset, repeated: Option<i64>) -> Appended {
         Appended {
             base_offset,
             start_offset: self.replica.start_offset(),

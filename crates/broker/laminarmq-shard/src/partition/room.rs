@@ -34,14 +34,14 @@ impl<O: ShardTypeConfig> Partition<O> {
         self.take_bytes(batch.size())
     }
 
-    pub(super) fn take_bytes(&self, bytes: usize) -> Result<(), ShardError> {
+    pub(crate) fn take_bytes(&self, bytes: usize) -> Result<(), ShardError> {
         let has_room = self.quorum_has_room() && self.space.admits(bytes);
         has_room.then_some(()).ok_or(ShardError::NoRoom)
     }
 
     /// Checks that there is disk space for a command. Commands of the metadata group are always allowed,
     /// because they delete topics.
-    pub(super) fn check_room_for_command(&self) -> Result<(), ShardError> {
+    pub(crate) fn check_room_for_command(&self) -> Result<(), ShardError> {
         if self.space.level() == Level::Exhausted && self.group != METADATA_GROUP {
             return Err(ShardError::NoRoom);
         }
@@ -70,14 +70,14 @@ impl<O: ShardTypeConfig> Partition<O> {
         self.replica.members().has_quorum(|id| has_room(id, &full))
     }
 
-    pub(super) fn all_replicas_have_room(&self) -> bool {
+    pub(crate) fn all_replicas_have_room(&self) -> bool {
         let (members, full) = (self.replica.members(), self.space.full_nodes());
         let mut replicas = members.voters.iter().chain(&members.learners);
         self.space.level() == Level::Open && replicas.all(|id| has_room(*id, &full))
     }
 
     /// Whether this node or another one rejects batches for lack of space.
-    pub(super) fn is_full(&self, node: NodeId) -> bool {
+    pub(crate) fn is_full(&self, node: NodeId) -> bool {
         if NodeId::of(self.replica.id()) == Some(node) {
             return self.space.level() != Level::Open;
         }

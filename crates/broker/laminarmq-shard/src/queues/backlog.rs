@@ -1,7 +1,7 @@
 //! Measures the unfinished jobs of a queue against its limit of size. Finished jobs between them do not count.
 
 use laminarmq::LogEnv;
-use laminarmq_replica::outcomes::Ledger;
+use laminarmq_replica::queues::Ledger;
 use laminarmq_replica::{Offset, Replica};
 
 /// The size of the jobs before the cursor is estimated from this number of them. Each takes a search in the index of the log.

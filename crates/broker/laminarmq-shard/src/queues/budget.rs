@@ -2,7 +2,7 @@
 
 use super::limits::QueueLimits;
 use super::request::Stall;
-use laminarmq_replica::outcomes::Ledger;
+use laminarmq_replica::queues::Ledger;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 

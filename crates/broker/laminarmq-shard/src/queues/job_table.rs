@@ -2,7 +2,7 @@
 
 use super::request::QueueTime;
 use laminarmq_replica::Offset;
-use laminarmq_replica::outcomes::{Deadline, DueJob, Holder, Job, KeyHash, Stage};
+use laminarmq_replica::queues::{Deadline, DueJob, Holder, Job, KeyHash, Stage};
 use laminarmq_types::queues::JobState;
 use laminarmq_types::queues::limits::RETRY_DELAY_MAX;
 use laminarmq_types::time::millis;

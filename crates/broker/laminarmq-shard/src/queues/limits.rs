@@ -1,6 +1,6 @@
 //! The limits of dispatchers. Those that clients and configs depend on are in [`laminarmq_types::queues::limits`].
 
-use laminarmq_replica::outcomes::{GROUPS_MAX, JOBS_MAX, TIMETABLES_MAX};
+use laminarmq_replica::queues::{GROUPS_MAX, JOBS_MAX, TIMETABLES_MAX};
 use std::time::Duration;
 
 /// Maximum number of requests of a group that wait for a read of the log. Further ones get what is known.

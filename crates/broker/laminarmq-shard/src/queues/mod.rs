@@ -8,26 +8,31 @@
 //!     timetables in the log
 //! ```
 //!
-//! A dispatcher starts from the [ledger](laminarmq_replica::outcomes) of its group, and writes its changes back. It can be dropped
+//! A dispatcher starts from the [ledger](laminarmq_replica::queues) of its group, and writes its changes back. It can be dropped
 //! at any time: that ends only locks.
 
 pub(crate) mod backlog;
 mod budget;
+pub(crate) mod capacity;
 mod dispatcher;
 mod job_table;
 pub mod letter_batches;
 pub mod limits;
 mod notes;
+mod partition;
 mod read;
 pub mod records;
 pub mod request;
+pub(crate) mod share_groups;
+#[cfg(test)]
+mod tests;
 mod timetables;
 mod waiters;
 
 pub use budget::QueueBudget;
 pub(crate) use budget::{Charge, Room, Usage};
 pub(crate) use dispatcher::{Dispatcher, Served, Step};
-pub use laminarmq_replica::outcomes::{Failure, Holder};
+pub use laminarmq_replica::queues::{Failure, Holder};
 pub use limits::QueueLimits;
 pub use notes::shorten;
 pub use read::{ReadDone, ReadJob};

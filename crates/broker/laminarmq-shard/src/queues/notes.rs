@@ -1,7 +1,7 @@
 //! The notes of a dispatcher, within their limits.
 
 use laminarmq_replica::Offset;
-use laminarmq_replica::outcomes::{NOTES_MAX, Note, REASON_BYTES_MAX, REASONS_MAX};
+use laminarmq_replica::queues::{NOTES_MAX, Note, REASON_BYTES_MAX, REASONS_MAX};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

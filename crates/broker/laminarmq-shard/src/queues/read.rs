@@ -9,7 +9,7 @@ use laminarmq_kafka::batch::{
     AbortFilter, Batch, BatchError, BatchHeader, Compression, Record, batches,
 };
 use laminarmq_kafka::messages::fetch::AbortedTransaction;
-use laminarmq_replica::outcomes::{Change, DueJob, KeyHash, Update, key_hash};
+use laminarmq_replica::queues::{Change, DueJob, KeyHash, Update, key_hash};
 use laminarmq_replica::{
     FetchError, FetchPlan, FetchQuery, Isolation, LogIndex, Offset, Piece, Replica,
 };

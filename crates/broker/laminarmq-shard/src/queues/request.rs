@@ -1,7 +1,7 @@
 //! What the leader of a partition does for a share group, and its answers. The answer to a change follows its commit.
 
 use laminarmq::LogEnv;
-use laminarmq_replica::outcomes::{Holder, IdHash};
+use laminarmq_replica::queues::{Holder, IdHash};
 use laminarmq_replica::{FetchPlan, Offset};
 use laminarmq_types::queues::{JobAction, JobRefusal, Outcome, Policy, Position, Run};
 use std::ops::Range;

@@ -1,7 +1,7 @@
 //! The timetables of a dispatcher, by what their first jobs wait for: a due time, or a key.
 
 use super::job_table::JobTable;
-use laminarmq_replica::outcomes::Timetable;
+use laminarmq_replica::queues::Timetable;
 use laminarmq_replica::{LogIndex, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 

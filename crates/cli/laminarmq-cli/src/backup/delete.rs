@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use laminarmq_backup::{BackupError, ExpiryMode, History, HistoryId, Removal};
 use laminarmq_client::clock;
-use laminarmq_control::backups::BackupReport;
+use laminarmq_control::backup::BackupReport;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::{Out, human};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use laminarmq_client::clock;
-use laminarmq_control::backups::{BackupRequest, PointProgress, PointView};
+use laminarmq_control::backup::{BackupRequest, PointProgress, PointView};
 use laminarmq_control::messages::Request;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out, human};

@@ -6,7 +6,7 @@ use laminarmq_backup::{
     BackupError, Bucket, History, HistoryId, Listing, Partial, Point, Selection, Summary,
 };
 use laminarmq_client::clock;
-use laminarmq_control::backups::PointView;
+use laminarmq_control::backup::PointView;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! `laminarmq backup restart`.
 
 use clap::Args;
-use laminarmq_control::backups::BackupRequest;
+use laminarmq_control::backup::BackupRequest;
 use laminarmq_control::messages::Request;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::Out;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use laminarmq_client::{Client, Setting, SettingChange};
-use laminarmq_control::backups::{BackupRequest, EXPIRY_SUSPENDED};
+use laminarmq_control::backup::{BackupRequest, EXPIRY_SUSPENDED};
 use laminarmq_control::messages::Request;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;

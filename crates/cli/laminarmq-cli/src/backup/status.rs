@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use laminarmq_control::backups::BackupReport;
+use laminarmq_control::backup::BackupReport;
 use laminarmq_control::health::Findings;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{Out, human};

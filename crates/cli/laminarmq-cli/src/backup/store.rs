@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::Args;
 use laminarmq_backup::{BackupError, Bucket, History, HistoryId, Listing};
 use laminarmq_bucket::Location;
-use laminarmq_control::backups::BackupReport;
+use laminarmq_control::backup::BackupReport;
 use laminarmq_text::failure::Failure;
 
 use super::survey;

@@ -1,7 +1,7 @@
 //! Asks the nodes of a cluster about its backup.
 
 use laminarmq_client::Client;
-use laminarmq_control::backups::BackupReport;
+use laminarmq_control::backup::BackupReport;
 use laminarmq_control::health::{Findings, Observation};
 use laminarmq_control::messages::BACKUP_LEVEL;
 use laminarmq_text::failure::Failure;

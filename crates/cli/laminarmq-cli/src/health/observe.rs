@@ -10,7 +10,7 @@ use laminarmq_control::usage::{NodeUsage, UsageRequest};
 use super::nodes::Links;
 use crate::disks::{self, Reports};
 use crate::moves;
-use crate::transaction::Open;
+use crate::transactions::Open;
 
 /// What the rules need, and what the command shows besides.
 pub(super) struct Survey {

@@ -9,7 +9,6 @@ mod destination;
 pub(super) mod import;
 #[cfg(test)]
 mod input_tests;
-mod job_id;
 mod outcome;
 mod reading;
 mod schemas;
@@ -20,8 +19,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use laminarmq_client::clock;
-use laminarmq_client::{Acks, Client, ClientError, Producer, ProducerOptions, Topic};
+use laminarmq_client::{Acks, Client, ClientError, Producer, ProducerOptions, Topic, clock};
 use laminarmq_input::chunk::Chunk;
 use laminarmq_input::record::Form;
 use laminarmq_kafka::batch::Compression;
@@ -35,12 +33,12 @@ use laminarmq_text::print::format::parse_delimiter;
 use self::conventions::Conventions;
 use self::csv_args::CsvArgs;
 pub(super) use self::destination::{Destination, Due};
-pub(super) use self::job_id::IdSource;
 use self::outcome::{End, Outcome};
 use self::reading::Reading;
 use self::writer::Writer;
 use super::interrupt::Interrupt;
 use super::{BrokerArgs, JsonArgs, names};
+pub(super) use crate::queues::job_id::IdSource;
 use crate::values::quantity;
 
 pub(super) const EXAMPLES: &str = "\

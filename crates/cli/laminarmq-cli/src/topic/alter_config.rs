@@ -8,8 +8,9 @@ use laminarmq_text::output::{self, Out};
 use serde_json::{Value, json};
 
 use super::describe::value_text;
-use super::{end_tiering, existing, typed_setting};
+use super::{existing, typed_setting};
 use crate::confirm::ConfirmArgs;
+use crate::tiering::end;
 use crate::{BrokerArgs, JsonArgs, names};
 
 pub(super) const EXAMPLES: &str = "\
@@ -142,18 +143,18 @@ async fn alter(
         .await
         .map_err(existing::failure)?;
     let given = changes.len();
-    let ends_tiering = end_tiering::is_requested(before.as_deref().unwrap_or_default(), changes);
+    let ends_tiering = end::is_requested(before.as_deref().unwrap_or_default(), changes);
     if ends_tiering {
-        end_tiering::confirm(client, topic, changes, args.confirm, args.json, out).await?;
+        end::confirm(client, topic, changes, args.confirm, args.json, out).await?;
     }
     let altered = client.alter_topic(topic, changes, dry_run).await;
     altered.map_err(|error| typed_setting::refused_change(error, changes))?;
     if changes.len() > given {
         changes.truncate(given);
-        end_tiering::withdraw_consent(client, topic, dry_run).await?;
+        end::withdraw_consent(client, topic, dry_run).await?;
     }
     if ends_tiering && !dry_run {
-        end_tiering::await_deletion(client, topic).await;
+        end::await_deletion(client, topic).await;
     }
     let after = if dry_run {
         before.clone()

@@ -14,7 +14,7 @@ use super::freed_space::FreedByTopic;
 use super::sizes::Sizes;
 use crate::confirm::ConfirmArgs;
 use crate::pattern::{self, Patterns};
-use crate::queue::losses::{self, Removal};
+use crate::queues::losses::{self, Removal};
 use crate::{BrokerArgs, JsonArgs, names};
 
 pub(super) const EXAMPLES: &str = "\

@@ -11,9 +11,10 @@ use laminarmq_text::output::{Out, human};
 use serde_json::{Value, json};
 
 use super::sizes::size_text;
-use super::{existing, replicas, tiers};
+use super::{existing, replicas};
 use crate::brokers::denied;
 use crate::gaps::Gaps;
+use crate::tiering::sizes;
 use crate::{BrokerArgs, JsonArgs, names};
 
 pub(super) const EXAMPLES: &str = "\
@@ -93,8 +94,8 @@ impl View {
         let settings = client.topic_settings(name).await;
         let settings: Option<Vec<Setting>> =
             denied::or_nothing(settings, "the settings are not shown")?;
-        let tiers = if settings.as_deref().is_some_and(tiers::is_enabled) {
-            Some(tiers::of_partitions(client, name).await)
+        let tiers = if settings.as_deref().is_some_and(sizes::is_enabled) {
+            Some(sizes::of_partitions(client, name).await)
         } else {
             None
         };

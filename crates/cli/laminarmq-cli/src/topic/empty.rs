@@ -19,7 +19,7 @@ use crate::confirm::ConfirmArgs;
 use crate::gaps::Gaps;
 use crate::offset_position::Bounds;
 use crate::pattern::{self, Patterns};
-use crate::queue::losses;
+use crate::queues::losses;
 use crate::{BrokerArgs, JsonArgs, names};
 
 pub(super) const EXAMPLES: &str = "\

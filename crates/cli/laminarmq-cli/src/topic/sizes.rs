@@ -6,7 +6,7 @@ use laminarmq_client::{Client, Topic};
 use laminarmq_control::usage::LogUsage;
 use laminarmq_text::output::human;
 
-use super::tiers;
+use crate::tiering::sizes;
 
 /// Maximum number of partitions in a warning.
 const NAMED_MAX: usize = 10;
@@ -47,7 +47,7 @@ impl Sizes {
         let (bounds, bytes, usage) = tokio::join!(
             client.all_bounds(topics),
             client.all_bytes(topics),
-            tiers::of_topics(client, &names)
+            sizes::of_topics(client, &names)
         );
         Self {
             bounds,

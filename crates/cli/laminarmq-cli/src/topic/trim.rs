@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use laminarmq_client::Client;
-use laminarmq_client::clock;
+use laminarmq_client::{Client, clock};
 use laminarmq_control::usage::Deletion;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
@@ -15,7 +14,7 @@ use super::freed_space::FreedByTopic;
 use super::{blocked_trim, existing};
 use crate::gaps::{self, Gaps, is_leader_blocked};
 use crate::offset_position::{self, Bounds, Position};
-use crate::queue::losses::{self, Removal};
+use crate::queues::losses::{self, Removal};
 use crate::{BrokerArgs, JsonArgs, partitions};
 
 pub(super) const EXAMPLES: &str = "\

@@ -155,7 +155,7 @@ pub(super) fn refused<'a>(error: ClientError, names: impl IntoIterator<Item = &'
 }
 
 /// The same for config changes.
-pub(super) fn refused_change(error: ClientError, changes: &[SettingChange]) -> Failure {
+pub(crate) fn refused_change(error: ClientError, changes: &[SettingChange]) -> Failure {
     refused(error, changes.iter().map(SettingChange::name))
 }
 

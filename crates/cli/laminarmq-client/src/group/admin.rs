@@ -42,7 +42,7 @@ pub enum GroupState {
 }
 
 impl GroupState {
-    pub(super) fn of(word: &str) -> Self {
+    pub(crate) fn of(word: &str) -> Self {
         match word {
             "Empty" => Self::Empty,
             "PreparingRebalance" => Self::PreparingRebalance,

@@ -9,22 +9,21 @@
 //! - Requests with delayed responses (JoinGroup, SyncGroup) use a separate connection: responses arrive
 //!   in the order of the requests, and must not delay heartbeats.
 
-mod admin;
+pub(crate) mod admin;
 mod assignor;
 mod consumer_protocol;
-mod coordinator;
+pub(crate) mod coordinator;
 mod heartbeat;
 mod member;
-mod offsets;
+pub(crate) mod offsets;
 mod protocol;
-mod shares;
 
+pub use crate::queues::ShareOffsets;
 pub use admin::{DescribedGroup, DescribedMember, ListedGroup, SHARE};
 pub use coordinator::Coordinator;
 pub use heartbeat::Heartbeats;
 pub use member::Member;
 pub use offsets::{AnnotatedOffsets, Committer, TopicOffsets};
-pub use shares::ShareOffsets;
 
 #[cfg(test)]
 mod tests;

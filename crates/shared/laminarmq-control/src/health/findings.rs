@@ -1,16 +1,16 @@
 //! Decides what is wrong with a cluster.
 
 use super::addresses::{SharedAddress, find_shared};
-use super::backups::BackupReports;
 use super::links;
 use super::observation::{Observation, is_overdue, lacks_majority};
-use super::queues::{QueueCause, QueueTrouble};
-use super::tiers::TierTrouble;
-use crate::backups::RestoredTopics;
+use crate::backup::RestoredTopics;
+use crate::backup::health::BackupReports;
 use crate::messages::{
     BlockedNode, ConnectionLimit, CorruptReplica, DiskReport, Growth, Hidden, Loss, Share,
     SlowDisk, is_internal,
 };
+use crate::queues::health::{QueueCause, QueueTrouble};
+use crate::tiering::TierTrouble;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Everything that makes a cluster unhealthy. Partitions are named `topic/number`, those of users first.

@@ -4,21 +4,18 @@
 //! findings have no [`Problem`].
 
 mod addresses;
-mod backups;
 mod findings;
 mod links;
 mod observation;
 mod problems;
-mod queues;
-mod tiers;
 
+pub use crate::backup::health::BackupReports;
+pub use crate::queues::health::{QueueCause, QueueTrouble};
+pub use crate::tiering::TierTrouble;
 pub use addresses::SharedAddress;
-pub use backups::BackupReports;
 pub use findings::Findings;
 pub use observation::{LONG_TRANSACTION, Observation, PartitionView, TransactionView, is_overdue};
 pub use problems::{Kind, Problem, corrupt_step, slow_step};
-pub use queues::{QueueCause, QueueTrouble};
-pub use tiers::TierTrouble;
 
 /// The warning for the choice of two replicas.
 pub const TWO_REPLICAS: &str = "a partition with two replicas needs both of its nodes, unlike in Kafka, because a majority of two is two; \

@@ -1,7 +1,7 @@
 //! Describes each finding in a sentence, with its next step.
 
 use super::findings::Findings;
-use crate::backups::RestoredTopics;
+use crate::backup::RestoredTopics;
 use crate::messages::{CorruptReplica, Growth, Hidden, Loss, Share, SlowDisk};
 use serde::Serialize;
 use std::collections::BTreeSet;

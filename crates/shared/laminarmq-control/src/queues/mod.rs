@@ -5,9 +5,11 @@
 
 mod description;
 mod error;
+pub(crate) mod health;
 mod job_id;
 mod jobs;
 mod requests;
+pub mod shares;
 
 pub use description::{Counts, PartitionProgress, QueueDescription, QueuePage, QueuePolicy};
 pub use error::QueueError;

@@ -3,7 +3,7 @@
 use super::delay::DUE_HEADER;
 use super::jobs::Run;
 use laminarmq_kafka::batch::{BatchBuilder, Header, NewRecord, PushError, Record};
-use laminarmq_replica::outcomes::Failure;
+use laminarmq_replica::queues::Failure;
 
 /// The names of all destinations start with this.
 pub const TOPIC_PREFIX: &str = "dlq.";

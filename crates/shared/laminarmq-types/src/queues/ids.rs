@@ -2,7 +2,7 @@
 
 use crate::time::millis;
 use laminarmq_kafka::batch::Record;
-use laminarmq_replica::outcomes::{BatchIds, Claim, IdHash};
+use laminarmq_replica::queues::{BatchIds, Claim, IdHash};
 use std::time::Duration;
 
 pub const ID_HEADER: &str = "laminarmq-id";

@@ -1,7 +1,7 @@
 //! The states of jobs, and what workers and operators can do with them.
 
 use laminarmq_replica::Offset;
-use laminarmq_replica::outcomes::Failure;
+use laminarmq_replica::queues::Failure;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-pub use laminarmq_replica::outcomes::{GROUP_NAME_BYTES_MAX, GROUPS_MAX, REASON_BYTES_MAX};
+pub use laminarmq_replica::queues::{GROUP_NAME_BYTES_MAX, GROUPS_MAX, REASON_BYTES_MAX};
 
 /// Maximum number of jobs of a partition that the workers of one group hold.
 pub const HELD_MAX: usize = 8192;

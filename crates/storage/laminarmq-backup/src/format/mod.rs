@@ -6,4 +6,3 @@ pub(crate) mod document;
 pub(crate) mod entries;
 pub(crate) mod names;
 pub(crate) mod point;
-pub(crate) mod tier;

@@ -238,7 +238,7 @@ impl History {
     }
 
     /// The names of [`Self::objects_in`] that `parse` accepts.
-    pub(super) async fn names_in<T: Ord>(
+    pub(crate) async fn names_in<T: Ord>(
         &self,
         folder: &str,
         first: u64,

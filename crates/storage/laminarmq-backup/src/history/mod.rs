@@ -1,6 +1,5 @@
 //! What needs only the store and the key: lists, restores and expiry.
 
-pub(crate) mod borrowing;
 pub(crate) mod check;
 pub(crate) mod damage;
 pub(crate) mod download;
@@ -8,9 +7,6 @@ pub(crate) mod expiry;
 pub(crate) mod folder;
 mod gaps;
 pub(crate) mod inventory;
-pub(crate) mod origins;
 pub(crate) mod points;
 pub(crate) mod removal;
 mod suspects;
-mod tier_expiry;
-pub(crate) mod tier_inventory;

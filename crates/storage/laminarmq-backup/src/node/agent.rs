@@ -3,7 +3,6 @@
 use super::error::RestartError;
 use super::host::{Config, Host, until};
 use super::messages::{Announcement, Progress, Request, Status, Ticket, Upload, Uploaded};
-use super::tier_origins;
 use crate::error::BackupError;
 use crate::format::document;
 use crate::format::names::HistoryId;
@@ -11,6 +10,7 @@ use crate::format::point::Summary;
 use crate::history::folder::{Bucket, History};
 use crate::history::points::Point;
 use crate::limits::{BLOCK_BYTES_MAX, CALL_WAIT_MAX, POLL_FAILURES_MAX, POLL_WAIT, RETRY_PAUSE};
+use crate::tiering::node::origins as tier_origins;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use laminarmq_replica::{GroupId, LogIndex, Offset};
@@ -24,38 +24,38 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 pub struct Agent {
-    pub(super) host: Arc<dyn Host>,
-    pub(super) bucket: Bucket,
-    pub(super) config: Config,
+    pub(crate) host: Arc<dyn Host>,
+    pub(crate) bucket: Bucket,
+    pub(crate) config: Config,
     /// Random.
     process: u64,
     /// Monotonic time.
     created: Duration,
-    pub(super) heard: watch::Sender<Heard>,
+    pub(crate) heard: watch::Sender<Heard>,
     pub(super) work: watch::Sender<Work>,
-    pub(super) demands: watch::Sender<Demands>,
+    pub(crate) demands: watch::Sender<Demands>,
     /// Each change asks for a run of the maintenance now, if this node leads.
     pub(super) maintenance_requests: watch::Sender<u64>,
     /// The damaged pages that the retention has met in the last round, and has reported.
-    pub(super) retention_damage: Mutex<BTreeMap<GroupId, BackupError>>,
+    pub(crate) retention_damage: Mutex<BTreeMap<GroupId, BackupError>>,
 }
 
 /// The sum of the announcements.
 #[derive(Default)]
-pub(super) struct Heard {
+pub(crate) struct Heard {
     status: Status,
     pub(super) ends: BTreeMap<GroupId, (LogIndex, Offset)>,
     /// Those of the last point, and the origins. `None`: no point was announced since the start of this process.
-    pub(super) tiers: Option<BTreeMap<GroupId, SecuredTier>>,
+    pub(crate) tiers: Option<BTreeMap<GroupId, SecuredTier>>,
     /// The time of the last complete point, in milliseconds since 1970. Without one, that at which this node began to wait for it.
     pub(super) hold_start_ms: i64,
     /// Whether a round has ended since the start of this process.
-    pub(super) has_round: bool,
+    pub(crate) has_round: bool,
     pub(super) is_short_of_space: bool,
 }
 
 impl Heard {
-    pub(super) fn tier_of(&self, group: GroupId) -> Option<SecuredTier> {
+    pub(crate) fn tier_of(&self, group: GroupId) -> Option<SecuredTier> {
         self.tiers.as_ref()?.get(&group).copied()
     }
 }
@@ -70,7 +70,7 @@ pub(super) struct Work {
 
 /// The numbers of tickets.
 #[derive(Default)]
-pub(super) struct Demands {
+pub(crate) struct Demands {
     pub(super) issued: u64,
     /// The last that was issued before the round of `result` began.
     pub(super) served: u64,
@@ -78,7 +78,7 @@ pub(super) struct Demands {
 }
 
 impl Demands {
-    pub(super) fn is_pending(&self) -> bool {
+    pub(crate) fn is_pending(&self) -> bool {
         self.issued > self.served
     }
 }
@@ -291,18 +291,18 @@ impl Agent {
         });
     }
 
-    pub(super) fn leads(&self) -> bool {
+    pub(crate) fn leads(&self) -> bool {
         self.host.metadata_leader() == Some(self.host.id())
     }
 
     /// This one and its peers.
-    pub(super) fn nodes(&self) -> Vec<NodeId> {
+    pub(crate) fn nodes(&self) -> Vec<NodeId> {
         let mut nodes = self.host.peers();
         nodes.push(self.host.id());
         nodes
     }
 
-    pub(super) async fn ask<T: DeserializeOwned>(
+    pub(crate) async fn ask<T: DeserializeOwned>(
         &self,
         node: NodeId,
         request: &Request,
@@ -311,13 +311,13 @@ impl Agent {
     }
 
     /// Passes a request to the shards of these nodes. It may be lost.
-    pub(super) async fn send_to_shards(&self, nodes: &[NodeId], request: ShardRequest) {
+    pub(crate) async fn send_to_shards(&self, nodes: &[NodeId], request: ShardRequest) {
         self.ask_all::<IgnoredAny>(nodes, &Request::Shards(request))
             .await;
     }
 
     /// Leaves out the nodes that do not respond in time.
-    pub(super) async fn ask_all<T: DeserializeOwned>(
+    pub(crate) async fn ask_all<T: DeserializeOwned>(
         &self,
         nodes: &[NodeId],
         request: &Request,

@@ -14,11 +14,11 @@ use laminarmq_types::time::millis;
 use laminarmq_types::topic_names::{GROUPS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) struct Cut {
+pub(crate) struct Cut {
     pub(super) round: u64,
     pub(super) time_ms: i64,
-    pub(super) layout: Layout,
-    pub(super) reports: BTreeMap<GroupId, (NodeId, LeaderReport)>,
+    pub(crate) layout: Layout,
+    pub(crate) reports: BTreeMap<GroupId, (NodeId, LeaderReport)>,
     /// The logs without a confirmed leader.
     pub(super) offline: BTreeSet<GroupId>,
 }

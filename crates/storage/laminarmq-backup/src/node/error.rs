@@ -13,7 +13,7 @@ const RESTART: &str = "`laminarmq backup restart` begins a new history";
 
 /// No such error names a topic.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum RoundError {
+pub(crate) enum RoundError {
     #[error(transparent)]
     Backup(#[from] BackupError),
     #[error("cannot continue the history: {0}; {RESTART}")]
@@ -83,7 +83,7 @@ impl From<RestartError> for RoundError {
 
 /// Why a log has not reached its end in the cut.
 #[derive(Debug, Clone, thiserror::Error)]
-pub(super) enum Shortfall {
+pub(crate) enum Shortfall {
     #[error("cannot read {log}: {reason}")]
     Unreadable { log: LogName, reason: String },
     #[error("{0} has no leader, or its nodes lack the setting `backup`")]
@@ -104,7 +104,7 @@ pub(super) enum Shortfall {
 
 impl RoundError {
     /// Whether the store has responded, but may lack objects that it has acknowledged.
-    pub(super) fn doubts_store(&self) -> bool {
+    pub(crate) fn doubts_store(&self) -> bool {
         matches!(
             self,
             Self::Backup(BackupError::Store(StoreError::Permanent(_)))
@@ -115,7 +115,7 @@ impl RoundError {
         )
     }
 
-    pub(super) fn is_outage(&self) -> bool {
+    pub(crate) fn is_outage(&self) -> bool {
         matches!(
             self,
             Self::Backup(BackupError::Store(StoreError::Transient(_)))

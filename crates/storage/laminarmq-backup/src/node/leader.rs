@@ -7,7 +7,6 @@ use super::maintenance::{Findings, Maintenance, Report, own_history};
 use super::messages::{Announcement, ErrorSubject, Request, Status};
 use super::plan::Scope;
 use super::round::{self, Completeness};
-use super::tier_round::{self, Sharing, TierUploads};
 use super::writer::{Draft, Writer};
 use super::{cut, trimmed_runs};
 use crate::format::names::HistoryId;
@@ -16,6 +15,7 @@ use crate::limits::{
     CHECK_INTERVAL, FULL_STORE_DRAFT_WAIT, FULL_STORE_WAIT, REPLACED_ROUNDS_MAX, RETRY_PAUSE,
     UNREADABLE_ROUNDS_MAX,
 };
+use crate::tiering::node::round::{self as tier_round, Sharing, TierUploads};
 use futures_util::future::join;
 use laminarmq_replica::GroupId;
 use laminarmq_types::tiering::TierCheck;

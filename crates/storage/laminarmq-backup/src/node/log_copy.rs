@@ -11,7 +11,7 @@ use crate::format::catalog::{Base, LogChange, LogHead, Run, Tail};
 use crate::format::entries::BlockBuilder;
 use laminarmq::Record;
 use laminarmq_kafka::batch::BatchHeader;
-use laminarmq_replica::outcomes::Update;
+use laminarmq_replica::queues::Update;
 use laminarmq_replica::{EntryKind, GroupId, LogIndex, LogStart, Offset, Term};
 use laminarmq_types::ShardError;
 use laminarmq_types::backup::{Export, Rewrites};

@@ -6,8 +6,6 @@ use super::host::until;
 use super::messages::Request;
 use super::plan::BASE_AGE_FACTOR;
 use super::point_checks::PointChecks;
-use super::tier_round::reports_of_leaders;
-use super::tier_trust::{BegunCheck, TierTrust};
 use super::writer::newest_head;
 use crate::error::{BackupError, TierDamage};
 use crate::format::catalog::Catalog;
@@ -16,9 +14,11 @@ use crate::history::expiry::{ExpiryMode, expiry_horizon};
 use crate::history::folder::History;
 use crate::history::inventory::Inventory;
 use crate::history::points::{Partial, Point, Selection};
-use crate::history::tier_inventory::{TierInventory, TierLoss};
 use crate::limits::{MAINTENANCE_INTERVAL_MAX, RETRY_PAUSE};
-use crate::tier::repair;
+use crate::tiering::inventory::{TierInventory, TierLoss};
+use crate::tiering::node::round::reports_of_leaders;
+use crate::tiering::node::trust::{BegunCheck, TierTrust};
+use crate::tiering::repair;
 use futures_util::TryStreamExt;
 use laminarmq_replica::GroupId;
 use laminarmq_types::backup::{BackupCommand, ShardRequest};
@@ -206,7 +206,7 @@ impl Maintenance {
 }
 
 /// The history of the cluster and the number of its newest point. `None`: it has not begun, or has a point of another cluster.
-pub(super) async fn own_history(agent: &Agent) -> Result<Option<(History, u64)>, RoundError> {
+pub(crate) async fn own_history(agent: &Agent) -> Result<Option<(History, u64)>, RoundError> {
     agent.host.commit(BackupCommand::Barrier).await?;
     let before = agent.host.claims();
     if before.location != agent.config.location {

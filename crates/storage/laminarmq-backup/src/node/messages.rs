@@ -12,10 +12,10 @@ use laminarmq_types::tiering::{SecuredTier, TierCheck, TierReport};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) type Reports = BTreeMap<GroupId, TierReport>;
+pub(crate) type Reports = BTreeMap<GroupId, TierReport>;
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Request {
+pub(crate) enum Request {
     /// Returns a `ShardAnswer` for each shard.
     Shards(ShardRequest),
     /// Replaces the upload in progress, if this process has taken part in the round. Returns nothing.
@@ -51,23 +51,23 @@ pub struct Ticket {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Upload {
-    pub(super) round: u64,
-    pub(super) history: HistoryId,
-    pub(super) point: u64,
-    pub(super) time_ms: i64,
-    pub(super) orders: Vec<Order>,
+pub(crate) struct Upload {
+    pub(crate) round: u64,
+    pub(crate) history: HistoryId,
+    pub(crate) point: u64,
+    pub(crate) time_ms: i64,
+    pub(crate) orders: Vec<Order>,
     /// Whether a command waits for the point. Its operator may have added space, so no needed upload is postponed.
     #[serde(default)]
-    pub(super) is_demanded: bool,
+    pub(crate) is_demanded: bool,
     /// Set for the upload of the tiers, which has no orders: those of the last point.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) tiers: Option<BTreeMap<GroupId, SecuredTier>>,
+    pub(crate) tiers: Option<BTreeMap<GroupId, SecuredTier>>,
 }
 
 /// Brings the backup of one log up to its bounds.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Order {
+pub(crate) struct Order {
     pub(super) group: GroupId,
     pub(super) bounds: Bounds,
     /// What the backup has, if the log may continue that.
@@ -91,31 +91,31 @@ pub(super) enum Method {
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Uploaded {
-    pub(super) logs: BTreeMap<GroupId, LogChange>,
-    pub(super) packs: Vec<Pack>,
+pub(crate) struct Uploaded {
+    pub(crate) logs: BTreeMap<GroupId, LogChange>,
+    pub(crate) packs: Vec<Pack>,
     /// The first log that is incomplete because of an error, and that error.
-    pub(super) failure: Option<(GroupId, String)>,
+    pub(crate) failure: Option<(GroupId, String)>,
     /// It has ended the upload. The other fields have what was stored before.
     #[serde(default)]
-    pub(super) store_error: Option<StoreError>,
+    pub(crate) store_error: Option<StoreError>,
     /// The tiers that have taken all records that they should.
     #[serde(default)]
-    pub(super) current_tiers: BTreeSet<GroupId>,
+    pub(crate) current_tiers: BTreeSet<GroupId>,
     /// Those that would have taken more if the upload had continued.
     #[serde(default)]
-    pub(super) growing_tiers: BTreeSet<GroupId>,
+    pub(crate) growing_tiers: BTreeSet<GroupId>,
     /// Why the retention of a tier has failed.
     #[serde(default)]
-    pub(super) retention_error: Option<String>,
+    pub(crate) retention_error: Option<String>,
     /// Set for the upload of the tiers if the store responds to this node, but lacks the history or rejects it. `store_error` says which.
     #[serde(default)]
-    pub(super) lacks_history: bool,
+    pub(crate) lacks_history: bool,
 }
 
 /// The leader sends it to all nodes after each round.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Announcement {
+pub(crate) struct Announcement {
     pub(super) status: Status,
     /// The ends of all logs in the new point, if there is one.
     pub(super) ends: Option<BTreeMap<GroupId, (LogIndex, Offset)>>,

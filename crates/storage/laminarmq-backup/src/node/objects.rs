@@ -21,7 +21,7 @@ use std::time::Duration;
 /// A write that follows a run is repeated for at least this long.
 const PATIENCE_MIN: Duration = Duration::from_secs(2);
 
-pub(super) struct Objects<'a> {
+pub(crate) struct Objects<'a> {
     agent: &'a Agent,
     history: &'a History,
     point: u64,
@@ -39,13 +39,13 @@ pub(super) struct Objects<'a> {
 
 /// The result of all writes.
 #[derive(Default)]
-pub(super) struct Stored {
+pub(crate) struct Stored {
     pub(super) packs: Vec<Pack>,
     pub(super) failed_objects: BTreeSet<ObjectId>,
     /// The logs with a block in a pack that has failed. None of their blocks count.
     pub(super) failed_tails: BTreeSet<GroupId>,
     /// That of the first failed write.
-    pub(super) error: Option<BackupError>,
+    pub(crate) error: Option<BackupError>,
 }
 
 struct OpenPack {
@@ -63,7 +63,7 @@ struct EndedWrite {
 }
 
 impl<'a> Objects<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         agent: &'a Agent,
         history: &'a History,
         point: u64,
@@ -83,12 +83,12 @@ impl<'a> Objects<'a> {
         }
     }
 
-    pub(super) fn has_failed(&self) -> bool {
+    pub(crate) fn has_failed(&self) -> bool {
         self.stored.error.is_some()
     }
 
     /// The size for the next block.
-    pub(super) fn block_bytes(&self) -> usize {
+    pub(crate) fn block_bytes(&self) -> usize {
         self.pace.block_bytes()
     }
 
@@ -147,7 +147,7 @@ impl<'a> Objects<'a> {
     }
 
     /// Waits for the writes in progress, and returns the objects that have failed so far.
-    pub(super) async fn drain(&mut self) -> &BTreeSet<ObjectId> {
+    pub(crate) async fn drain(&mut self) -> &BTreeSet<ObjectId> {
         while let Some(ended) = self.writes.next().await {
             self.record(ended);
         }
@@ -155,7 +155,7 @@ impl<'a> Objects<'a> {
     }
 
     /// Returns once all writes have ended.
-    pub(super) async fn finish(mut self) -> Stored {
+    pub(crate) async fn finish(mut self) -> Stored {
         self.close_pack().await;
         self.drain().await;
         let mut stored = self.stored;
@@ -198,7 +198,7 @@ impl<'a> Objects<'a> {
     }
 
     /// Begins to write a sealed object, once there is a place for it.
-    pub(super) async fn write(&mut self, id: ObjectId, path: String, object: Vec<u8>) {
+    pub(crate) async fn write(&mut self, id: ObjectId, path: String, object: Vec<u8>) {
         while self.writes.len() >= self.pace.writes()
             && let Some(ended) = self.writes.next().await
         {
@@ -262,15 +262,15 @@ impl<'a> Objects<'a> {
     }
 
     /// An empty buffer for the next block.
-    pub(super) fn take_buffer(&mut self) -> Vec<u8> {
+    pub(crate) fn take_buffer(&mut self) -> Vec<u8> {
         self.spare_buffers.pop().unwrap_or_default()
     }
 
-    pub(super) fn history(&self) -> &History {
+    pub(crate) fn history(&self) -> &History {
         self.history
     }
 
-    pub(super) fn new_id(&self) -> ObjectId {
+    pub(crate) fn new_id(&self) -> ObjectId {
         ObjectId {
             point: self.point,
             random: self.agent.host.random(),

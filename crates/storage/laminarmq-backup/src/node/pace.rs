@@ -15,7 +15,7 @@ const SLOW_WRITE: Duration = Duration::from_secs(60);
 const WRITES_BEFORE_RETRY: u32 = 100;
 
 #[derive(Debug)]
-pub(super) struct Pace {
+pub(crate) struct Pace {
     bytes_in_flight: usize,
     block_bytes_max: usize,
     writes_max: usize,

@@ -20,7 +20,7 @@ const SMALL_LOG_BLOCKS: u64 = 16;
 
 impl Config {
     /// Fewer new bytes of a log go to a pack.
-    pub(super) fn run_bytes_min(&self) -> usize {
+    pub(crate) fn run_bytes_min(&self) -> usize {
         self.block_bytes / 4
     }
 }

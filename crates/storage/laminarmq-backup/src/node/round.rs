@@ -5,10 +5,10 @@ use super::cut::Cut;
 use super::error::{RoundError, Shortfall};
 use super::messages::{Request, Upload, Uploaded};
 use super::plan::{self, Scope};
-use super::tier_round::Postponed;
 use super::writer::Writer;
 use crate::format::catalog::{Catalog, Changes, TopicLogs};
 use crate::store::StoreError;
+use crate::tiering::node::round::Postponed;
 use futures_util::future::join_all;
 use laminarmq_replica::GroupId;
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
@@ -104,7 +104,7 @@ pub(super) async fn upload(
 }
 
 /// Sends the request that begins the upload of this round, and waits for its end.
-pub(super) async fn await_upload(
+pub(crate) async fn await_upload(
     agent: &Agent,
     node: NodeId,
     request: &Request,

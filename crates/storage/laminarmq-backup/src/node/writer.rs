@@ -4,19 +4,19 @@ use super::agent::Agent;
 use super::cut::Cut;
 use super::error::RoundError;
 use super::host::Layout;
-use super::tier_origins::TierOrigins;
-use super::tier_round;
 use crate::error::BackupError;
 use crate::format::catalog::{Catalog, Changes};
 use crate::format::document;
 use crate::format::names::{HistoryId, ObjectId, POINTS};
 use crate::format::point::{Head, Period, Summary};
-use crate::history::borrowing::BorrowedPart;
 use crate::history::expiry::ExpiryMode;
 use crate::history::folder::{DataObject, History};
 use crate::history::inventory::Inventory;
 use crate::limits::{CHAIN_POINTS_MAX, CHAIN_TIME_MAX, DELETED_TOPICS_MAX, INLINE_CHANGES_DIVISOR};
 use crate::store::Creation;
+use crate::tiering::borrowing::BorrowedPart;
+use crate::tiering::node::origins::TierOrigins;
+use crate::tiering::node::round as tier_round;
 use laminarmq_replica::{GroupId, PointRef, Tier};
 use laminarmq_types::backup::{BackupClaims, BackupCommand};
 use laminarmq_types::tiering::SecuredTier;
@@ -29,9 +29,9 @@ use std::sync::Arc;
 const CHAIN_TIME_DIVISOR: u32 = 8;
 
 /// Drop it after an error: the store may then have another point than it knows.
-pub(super) struct Writer<'a> {
+pub(crate) struct Writer<'a> {
     agent: &'a Agent,
-    pub(super) history: History,
+    pub(crate) history: History,
     pub(super) head: Head,
     pub(super) catalog: Catalog,
     origins: TierOrigins,
@@ -128,7 +128,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    pub(super) fn secured_tiers(&self) -> BTreeMap<GroupId, SecuredTier> {
+    pub(crate) fn secured_tiers(&self) -> BTreeMap<GroupId, SecuredTier> {
         let origins = self.origins.iter();
         let origins = origins.map(|(group, tier)| (group, SecuredTier::of_origin(tier)));
         let tiers = self.catalog.tiers_by_group();
@@ -145,14 +145,14 @@ impl<'a> Writer<'a> {
     }
 
     /// The tier that a partition gets if it has lost its own.
-    pub(super) fn known_tier(&self, group: GroupId) -> Option<&Arc<Tier>> {
+    pub(crate) fn known_tier(&self, group: GroupId) -> Option<&Arc<Tier>> {
         self.catalog
             .tier_of(group)
             .or_else(|| self.origins.get(group))
     }
 
     /// The point from which an operator can restore [`Self::known_tier`].
-    pub(super) fn point_with_tier(&self, group: GroupId) -> PointRef {
+    pub(crate) fn point_with_tier(&self, group: GroupId) -> PointRef {
         let has_log = self.catalog.logs.contains_key(&group);
         PointRef {
             history: self.history.id.0,
@@ -193,7 +193,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    pub(super) fn next_number(&self) -> u64 {
+    pub(crate) fn next_number(&self) -> u64 {
         self.head.summary.number + 1
     }
 
@@ -495,7 +495,7 @@ fn are_within(parts: &[BorrowedPart], earlier: &[BorrowedPart]) -> bool {
 }
 
 /// Returns the default for an empty history. If the newest point is damaged, the claims say what its successor needs to know of it.
-pub(super) async fn newest_head(
+pub(crate) async fn newest_head(
     history: &History,
     claims: &BackupClaims,
 ) -> Result<Head, BackupError> {

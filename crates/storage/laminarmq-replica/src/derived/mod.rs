@@ -4,9 +4,9 @@ mod rebuild;
 mod schedule;
 
 use crate::derived_state::{DerivedState, Entry, InvalidEntry};
-use crate::outcomes::Outcomes;
 use crate::producers::{Checkpoint, Producers};
-use crate::tier::Tiers;
+use crate::queues::Outcomes;
+use crate::tiering::Tiers;
 use crate::transactions::Transactions;
 use crate::{EntryKind, LogIndex};
 pub(crate) use rebuild::newest_checkpoint;

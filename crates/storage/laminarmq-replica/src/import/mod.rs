@@ -8,6 +8,7 @@
 mod aborts;
 mod batch;
 mod mirror;
+mod replica;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -18,7 +19,7 @@ pub use source::{InvalidSource, Pass, SourceLog};
 
 use std::sync::Arc;
 
-use crate::outcomes::Update;
+use crate::queues::Update;
 use crate::{LogIndex, Offset, Term, Tier};
 
 /// A request to the leader of the new partition.

@@ -12,8 +12,8 @@ use laminarmq_kafka::batch::{self, BatchHeader};
 use super::aborts::{Aborts, Search};
 use super::batch::ImportedBatch;
 use crate::derived_state::{DerivedState, Entry};
-use crate::outcomes::{Ledger, Outcomes};
 use crate::producers::Checkpoint;
+use crate::queues::{Ledger, Outcomes};
 use crate::transactions::{AbortedTransaction, MarkerNote, Transaction, Transactions};
 use crate::{EntryKind, FLAG_ABORT, LogIndex, Offset, Payload};
 

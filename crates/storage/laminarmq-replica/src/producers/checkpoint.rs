@@ -19,8 +19,8 @@ use thiserror::Error;
 
 use super::{BATCHES_KEPT, KnownBatch, PRODUCERS_MAX, Producer, Producers, Table};
 use crate::derived_state::DerivedState;
-use crate::outcomes::{self, Outcomes};
-use crate::tier::{Tier, Tiers};
+use crate::queues::{self, Outcomes};
+use crate::tiering::{Tier, Tiers};
 use crate::transactions::{self, Transactions};
 use crate::wire::{Cursor, Decode, Short};
 use crate::{LogIndex, Offset};
@@ -62,7 +62,7 @@ impl From<Short> for CheckpointError {
 pub(crate) struct Checkpoint {
     pub(crate) producers: Table,
     pub(crate) transactions: transactions::Table,
-    pub(crate) outcomes: outcomes::Table,
+    pub(crate) outcomes: queues::Table,
     pub(crate) tier: Option<Arc<Tier>>,
 }
 
@@ -111,8 +111,8 @@ impl Checkpoint {
             _ => transactions::Table::decode(&mut cursor),
         };
         let outcomes = match version {
-            VERSION | VERSION_WITH_TRANSACTIONS => Some(outcomes::Table::default()),
-            _ => outcomes::Table::decode(&mut cursor, index),
+            VERSION | VERSION_WITH_TRANSACTIONS => Some(queues::Table::default()),
+            _ => queues::Table::decode(&mut cursor, index),
         };
         let outcomes = outcomes.filter(|_| cursor.remaining() == 0);
         Ok(Self {

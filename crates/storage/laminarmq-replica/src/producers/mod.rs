@@ -46,8 +46,8 @@ const _: () = assert!(
     (checkpoint::HEADER_BYTES
         + PRODUCERS_MAX * PRODUCER_BYTES_MAX
         + 12
-        + crate::outcomes::CHECKPOINT_PART_BYTES_MAX
-        + crate::tier::CHECKPOINT_PART_BYTES_MAX
+        + crate::queues::CHECKPOINT_PART_BYTES_MAX
+        + crate::tiering::CHECKPOINT_PART_BYTES_MAX
         + OPEN_TRANSACTIONS_MAX * OPEN_BYTES) as u64
         <= PRODUCERS_BYTES_MAX
 );

@@ -24,9 +24,9 @@ use laminarmq::{LogEnv, poll_ready};
 use laminarmq_kafka::batch::BatchHeader;
 
 use crate::config::ENTRY_BYTES_CEILING;
-use crate::outcomes::Update;
 use crate::payload_queue::Waiting;
 use crate::producers::Checkpoint;
+use crate::queues::Update;
 use crate::replica::Replica;
 use crate::replica::append::{parse_head, record_count};
 use crate::transactions::{marker_note, orphan};
@@ -254,7 +254,7 @@ impl<E: LogEnv> Replica<E> {
     }
 
     /// The entry may be unwritten. `None`: it cannot be read.
-    pub(super) fn kind_in_log(&self, index: LogIndex) -> Option<EntryKind> {
+    pub(crate) fn kind_in_log(&self, index: LogIndex) -> Option<EntryKind> {
         let unwritten = self.consensus.store().unwritten();
         match unwritten.and_then(|entries| entries.get(index)) {
             Some(entry) => Some(entry.cached.kind),

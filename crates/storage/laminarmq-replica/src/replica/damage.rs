@@ -7,7 +7,7 @@
 //! - As leader it accepts no records while lost batches may be missing in its producer state, unless no replica has them.
 //! - It takes no appends among its lost entries, and does not compact its log.
 //! - Only the offsets of lost entries are unreadable, and with `read_committed` those of a transaction that a lost marker may abort.
-//! - It accepts no records or markers while a transaction is [ambiguous](super::lost_markers).
+//! - It accepts no records or markers while a transaction is [ambiguous](crate::transactions::lost_markers).
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -17,9 +17,9 @@ use laminarmq::{EntryInfo, LogEnv, poll_ready};
 use crate::jobs::{Outcome, Work};
 use crate::kind::Effect;
 use crate::replica::Replica;
-use crate::replica::lost_markers::{LostAbort, LostMarkers};
 use crate::replica::reopen::{Change, Halt};
 use crate::replica::repair::Repair;
+use crate::transactions::lost_markers::{LostAbort, LostMarkers};
 use crate::{
     DiskJob, Effects, EntryKind, Fatal, FetchError, JobDone, LogIndex, Offset, OpenTransaction,
     PeerBody, PeerMessage, ReplicaId, Role, Term,
@@ -173,7 +173,7 @@ impl<E: LogEnv> Replica<E> {
 
     /// Whether the producer state may lack batches that a repair can bring back. A leader would then store retries twice, and pass the
     /// wrong state on in its checkpoints.
-    pub(super) fn awaits_producers(&self) -> bool {
+    pub(crate) fn awaits_producers(&self) -> bool {
         let lost = || {
             self.consensus
                 .store()

@@ -31,7 +31,7 @@ impl<E: LogEnv> Replica<E> {
 
     /// Proposes a checkpoint, which is created when its entry is appended. Returns whether one is
     /// pending.
-    pub(super) fn propose_checkpoint(&mut self) -> bool {
+    pub(crate) fn propose_checkpoint(&mut self) -> bool {
         if !self.derived.checkpoint.queued {
             let number = self.queue.next_number();
             // During a leadership transfer, the next leader writes the checkpoint.

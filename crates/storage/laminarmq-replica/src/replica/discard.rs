@@ -1,7 +1,7 @@
 //! Discards lost records of which no replica has a copy, at the request of an operator.
 //!
 //! The leader replaces the lost entries with fillers and batches without records, as compaction would. Consumers then skip their
-//! offsets. [Lost markers](super::lost_markers) are replaced with markers. The other replicas, which have lost them too, copy these.
+//! offsets. [Lost markers](crate::transactions::lost_markers) are replaced with markers. The other replicas, which have lost them too, copy these.
 
 use std::ops::Range;
 
@@ -14,7 +14,7 @@ use crate::kind::Discard;
 use crate::losses::LostRange;
 use crate::payload_queue::Waiting;
 use crate::replica::Replica;
-use crate::replica::lost_markers::{LostMarker, unnumbered_ending};
+use crate::transactions::lost_markers::{LostMarker, unnumbered_ending};
 use crate::{
     DiscardError, EntryKind, FLAG_ABORT, FLAG_MARKER, LogIndex, Offset, OpenTransaction, Payload,
     PeerEntry, StoredEntry, Term,

@@ -229,7 +229,7 @@ impl<E: LogEnv> Replica<E> {
         })
     }
 
-    pub(super) fn point_at(&self, index: LogIndex) -> LogPoint {
+    pub(crate) fn point_at(&self, index: LogIndex) -> LogPoint {
         let terms = self.consensus.store().terms();
         let term = terms.get(index).unwrap_or(self.start.prev_term);
         LogPoint { index, term }

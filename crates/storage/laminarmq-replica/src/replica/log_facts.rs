@@ -11,21 +11,21 @@ use laminarmq_kafka::batch::{BatchHeader, HEAD_BYTES};
 
 use crate::derived::Derived;
 use crate::losses::{Losses, LostRange, UNKNOWN_OFFSETS};
-use crate::replica::lost_markers::LostMarkers;
 use crate::state::LogStart;
 use crate::terms::TermRuns;
+use crate::transactions::lost_markers::LostMarkers;
 use crate::{EntryKind, FLAG_MARKER, LogIndex, LogPoint, Offset, OpenError, Term};
 
 /// As [`UNKNOWN_OFFSETS`], per byte of a batch whose size is known. No codec stores a record in less than a bit.
 const OFFSETS_PER_BYTE: u64 = 8;
 
-pub(super) struct LogFacts {
+pub(crate) struct LogFacts {
     pub(super) terms: TermRuns,
     pub(super) end_offset: Offset,
-    pub(super) derived: Derived,
+    pub(crate) derived: Derived,
     pub(super) implied_commit: LogIndex,
     pub(super) losses: Losses,
-    pub(super) markers: LostMarkers,
+    pub(crate) markers: LostMarkers,
 }
 
 impl LogFacts {

@@ -26,18 +26,13 @@ mod describe;
 mod discard;
 mod doubt;
 mod early_trim;
-mod export;
 mod failover;
 mod fetch;
-mod import;
 mod inspection;
 mod invariants;
-mod job_ids;
-mod log_facts;
-mod lost_markers;
+pub(crate) mod log_facts;
 mod offsets;
 mod open;
-mod outcomes;
 mod peers;
 mod persisting;
 mod producer_state;
@@ -46,9 +41,6 @@ mod reopen;
 mod repair;
 mod repair_source;
 mod snapshot;
-mod tier;
-mod tier_losses;
-mod transactions;
 mod trim;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -69,6 +61,7 @@ use crate::{
     ProposeError, ReplicaConfig, ReplicaId, Role, Term, Token, Tuning,
 };
 
+pub use crate::tiering::replica::CommittedTier;
 pub use commands::{OFFSETS_PER_COMMAND, command_offsets};
 pub use damage::Damage;
 pub use describe::{ProducerDescription, ReplicaDescription};
@@ -77,13 +70,13 @@ pub use fetch::{FetchPlan, FetchQuery, FileRange, Isolation, Piece, Sendable};
 pub use offsets::{FoundOffset, OffsetAnswer, OffsetQuery, OffsetSearch, TimeTarget};
 pub use peers::PeerProgress;
 pub use producer_state::Proposed;
-pub use tier::CommittedTier;
 pub use trim::TrimProposed;
 
 pub(crate) use append::parse_head;
 pub(crate) use snapshot::reset_log;
 pub(crate) use trim::drop_prefix;
 
+pub use crate::tiering::losses::OffsetAfterLoss;
 use compaction_progress::CompactionProgress;
 use damage::DamageState;
 pub use doubt::DoubtOutcome;
@@ -92,7 +85,6 @@ use persisting::Persisting;
 use quiesce::{HeartbeatKind, Quiescence};
 use reopen::Halt;
 use snapshot::SnapshotInstall;
-pub use tier_losses::OffsetAfterLoss;
 
 /// An entry that is in the log and not committed yet.
 #[derive(Clone, Copy, Debug)]
@@ -124,26 +116,26 @@ enum Retry {
 
 /// One replica of one group; see the module documentation.
 pub struct Replica<E: LogEnv> {
-    config: ReplicaConfig,
-    consensus: Consensus<E>,
-    members: MembershipAt,
-    start: LogStart,
+    pub(crate) config: ReplicaConfig,
+    pub(crate) consensus: Consensus<E>,
+    pub(crate) members: MembershipAt,
+    pub(crate) start: LogStart,
     /// The highest offset of a trim entry that was applied since the replica was opened. `start` can be that of an early trim.
     committed_start: Offset,
     /// The last trim entry that this replica has proposed since it was opened.
-    proposed_trim: LogIndex,
+    pub(crate) proposed_trim: LogIndex,
     /// Followers that are sent the start of the log with the next effects.
     start_recipients: Vec<ReplicaId>,
-    queue: PayloadQueue,
+    pub(crate) queue: PayloadQueue,
     tail_cache: TailCache,
     tracked: VecDeque<Tracked>,
     /// Committed entries that are reported once they are applied; in log order, after `applied`.
     applying: VecDeque<Tracked>,
     tracked_bytes: u64,
     /// The offset that the next data entry gets.
-    end_offset: Offset,
+    pub(crate) end_offset: Offset,
     /// Committed entries up to this index (inclusive) are persisted and applied on this replica.
-    applied: LogIndex,
+    pub(crate) applied: LogIndex,
     /// The commit index that was saved when the replica was opened. A state machine applies its entries again.
     saved_commit: LogIndex,
     /// The commands up to this index were returned before the replica was reopened.
@@ -153,16 +145,16 @@ pub struct Replica<E: LogEnv> {
     /// Entries up to this index (inclusive) are persisted on a quorum: their proposals were
     /// reported as committed, and consumers may read them. A leader need not wait for its own disk,
     /// since a follower that knows the commit index serves these entries already.
-    visible: LogIndex,
-    high_watermark: Offset,
+    pub(crate) visible: LogIndex,
+    pub(crate) high_watermark: Offset,
     /// The no-op entry of this replica's current term as leader.
     own_noop: Option<LogPoint>,
     /// Roll the segment before the next entry, if this replica is the leader by then.
     roll_next: bool,
-    persisting: Persisting,
+    pub(crate) persisting: Persisting,
     /// A snapshot from the leader that is being installed.
-    install: Option<SnapshotInstall>,
-    derived: Derived,
+    pub(crate) install: Option<SnapshotInstall>,
+    pub(crate) derived: Derived,
     told: Leadership,
     quiescence: Quiescence,
     /// Set while the replica may be missing acknowledged entries.
@@ -170,10 +162,10 @@ pub struct Replica<E: LogEnv> {
     doubt_outcome: DoubtOutcome,
     /// The members that may have lost synced entries since the last heartbeat of a leader. That follows the entries with which it skips
     /// offsets.
-    lossy_members: BTreeSet<ReplicaId>,
+    pub(crate) lossy_members: BTreeSet<ReplicaId>,
     /// The saved state keeps the doubt until a leader has had the chance to skip offsets, so that a restart before that repeats the doubt.
     /// With [`Flush::Os`](crate::Flush::Os), that one then counts as a power loss.
-    awaits_skip: bool,
+    pub(crate) awaits_skip: bool,
     askers: Askers,
     compaction: CompactionProgress,
     damage: DamageState<E>,
@@ -222,19 +214,19 @@ impl<E: LogEnv> Replica<E> {
         Ok(())
     }
 
-    fn may_propose(&self, bytes: u64) -> Result<(), ProposeError> {
+    pub(crate) fn may_propose(&self, bytes: u64) -> Result<(), ProposeError> {
         self.may_append(bytes)?;
         self.must_know_derived_state()
     }
 
-    fn must_know_derived_state(&self) -> Result<(), ProposeError> {
+    pub(crate) fn must_know_derived_state(&self) -> Result<(), ProposeError> {
         if self.awaits_producers() || self.ambiguous_transactions().next().is_some() {
             return Err(ProposeError::HandingOver);
         }
         Ok(())
     }
 
-    fn may_append(&self, bytes: u64) -> Result<(), ProposeError> {
+    pub(crate) fn may_append(&self, bytes: u64) -> Result<(), ProposeError> {
         if self.ended {
             return Err(ProposeError::Ended);
         }
@@ -258,7 +250,7 @@ impl<E: LogEnv> Replica<E> {
         Ok(())
     }
 
-    fn propose(
+    pub(crate) fn propose(
         &mut self,
         kind: EntryKind,
         records: u64,
@@ -270,7 +262,13 @@ impl<E: LogEnv> Replica<E> {
         Ok(())
     }
 
-    fn enqueue(&mut self, index: LogIndex, records: u64, token: Option<Token>, waiting: Waiting) {
+    pub(crate) fn enqueue(
+        &mut self,
+        index: LogIndex,
+        records: u64,
+        token: Option<Token>,
+        waiting: Waiting,
+    ) {
         let at = LogPoint {
             index,
             term: self.consensus.term(),
@@ -571,7 +569,7 @@ impl<E: LogEnv> Replica<E> {
     }
 
     /// The index of the last entry, including entries that are not written yet.
-    fn last_index(&self) -> LogIndex {
+    pub(crate) fn last_index(&self) -> LogIndex {
         LogIndex(self.consensus.store().terms().end().get() - 1)
     }
 
@@ -596,7 +594,7 @@ impl<E: LogEnv> Replica<E> {
 
     /// The offset of the first record after the entry at `index`, which may be the entry just
     /// before the start of the log.
-    fn offset_after(&self, index: LogIndex) -> Result<Offset, laminarmq::ReadError> {
+    pub(crate) fn offset_after(&self, index: LogIndex) -> Result<Offset, laminarmq::ReadError> {
         if index >= self.last_index() {
             return Ok(self.end_offset);
         }

@@ -19,10 +19,10 @@ use crate::replica::persisting::Persisting;
 use crate::replica::quiesce::Quiescence;
 use crate::replica::reopen::Resumed;
 use crate::replica::snapshot::is_snapshot;
-use crate::replica::tier_losses::checkpoint_of_loss;
 use crate::replica::trim::{drop_prefix, drop_segments_before};
 use crate::state::LogStart;
 use crate::tail_cache::TailCache;
+use crate::tiering::losses::checkpoint_of_loss;
 use crate::{
     FinalEntry, GroupId, GroupState, Leadership, LogIndex, Offset, OpenError, RandomSource,
     Removal, ReplicaConfig, Role, Term, TierUse,

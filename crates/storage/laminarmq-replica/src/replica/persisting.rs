@@ -18,7 +18,7 @@ use crate::{
 /// `done <= vote_states <= seen`. Messages in `held` belong to `Ready`s in `(done, seen]`. `done < vote_states` only
 /// while entries wait for free disk space.
 #[derive(Default)]
-pub(super) struct Persisting {
+pub(crate) struct Persisting {
     /// The newest `Ready`.
     pub(super) seen: u64,
     /// The newest `Ready` that is persisted.
@@ -101,7 +101,7 @@ impl Persisting {
         );
     }
 
-    pub(super) fn save_state_now(&mut self) {
+    pub(crate) fn save_state_now(&mut self) {
         (self.state, self.is_state_urgent) = (true, true);
     }
 

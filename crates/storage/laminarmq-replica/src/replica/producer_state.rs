@@ -46,7 +46,7 @@ impl<E: LogEnv> Replica<E> {
 
     /// Checks that the batch may be proposed. Returns the result for a batch that the log has already.
     #[inline]
-    pub(super) fn check_batch(
+    pub(crate) fn check_batch(
         &mut self,
         batch: &CheckedBatch,
     ) -> Result<Option<Proposed>, ProposeError> {
@@ -65,7 +65,7 @@ impl<E: LogEnv> Replica<E> {
     }
 
     #[inline]
-    pub(super) fn enqueue_batch(
+    pub(crate) fn enqueue_batch(
         &mut self,
         batch: CheckedBatch,
         token: Token,

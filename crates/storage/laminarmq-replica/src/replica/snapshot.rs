@@ -32,7 +32,7 @@ use crate::{
 };
 
 /// A snapshot that is being installed.
-pub(super) struct SnapshotInstall {
+pub(crate) struct SnapshotInstall {
     start: LogStart,
     members: MembershipAt,
     step: Step,

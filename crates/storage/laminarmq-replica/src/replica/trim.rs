@@ -49,7 +49,7 @@ impl<E: LogEnv> Replica<E> {
     }
 
     /// Moves the local start. The tier keeps its records.
-    pub(super) fn propose_trim_entry(
+    pub(crate) fn propose_trim_entry(
         &mut self,
         trim: Trim,
         token: Token,
@@ -108,7 +108,7 @@ impl<E: LogEnv> Replica<E> {
     }
 
     /// The same among the entries that this replica knows to be committed.
-    pub(super) fn resolve_visible(&self, to: TrimTo) -> Result<Trim, TrimError> {
+    pub(crate) fn resolve_visible(&self, to: TrimTo) -> Result<Trim, TrimError> {
         let (start, high_watermark) = (self.start.offset, self.high_watermark());
         let offset = match to {
             TrimTo::Offset(offset) => offset,

@@ -10,6 +10,8 @@
 mod aborted;
 mod derive;
 mod format;
+pub(crate) mod lost_markers;
+mod replica;
 
 pub(crate) use aborted::RecentAborts;
 pub use aborted::{AbortSearch, Aborted, AbortedTransaction};

@@ -8,7 +8,7 @@ use laminarmq_kafka::batch::{
 use laminarmq_replica::compaction::{
     Backlog, CompactionPolicy, EmptyBatches, Pass, PassRules, merge_small,
 };
-use laminarmq_replica::outcomes::{Change, Update};
+use laminarmq_replica::queues::{Change, Update};
 use laminarmq_replica::{
     LogIndex, Offset, PeerBody, Piece, Proposed, ReplicaConfig, ReplicaId, Token, TrimTo,
 };

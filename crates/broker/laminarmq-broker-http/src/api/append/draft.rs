@@ -9,25 +9,25 @@ use crate::api::problem::Problem;
 
 pub(super) type Headers = Vec<(String, Option<Vec<u8>>)>;
 
-pub(super) struct Draft<'a> {
+pub(crate) struct Draft<'a> {
     /// That of its line or event; `None` if it is the whole body.
-    pub(super) number: Option<Number>,
+    pub(crate) number: Option<Number>,
     pub(super) partition: Option<i32>,
     pub(super) timestamp: i64,
-    pub(super) key: Option<Cow<'a, [u8]>>,
-    pub(super) value: Option<Cow<'a, [u8]>>,
-    pub(super) headers: Headers,
+    pub(crate) key: Option<Cow<'a, [u8]>>,
+    pub(crate) value: Option<Cow<'a, [u8]>>,
+    pub(crate) headers: Headers,
 }
 
 /// Counted from 1.
 #[derive(Clone, Copy)]
-pub(super) enum Number {
+pub(crate) enum Number {
     Line(usize),
     Event(usize),
 }
 
 /// Says which part of the body has caused the rejection of all.
-pub(super) fn blame(number: Option<Number>, problem: Problem) -> Problem {
+pub(crate) fn blame(number: Option<Number>, problem: Problem) -> Problem {
     let (noun, number) = match number {
         Some(Number::Line(number)) => ("line", number),
         Some(Number::Event(number)) => ("event", number),

@@ -22,7 +22,7 @@ use laminarmq_broker_services::security::access::op;
 #[derive(Clone, Copy, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
-pub(super) enum Encoded {
+pub(crate) enum Encoded {
     Key,
     Value,
     Both,

@@ -33,7 +33,7 @@ const PARSED_MAX: usize = APPEND_RECORDS_MAX + 1;
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
-pub(super) enum Format {
+pub(crate) enum Format {
     Value,
     Records,
     Events,

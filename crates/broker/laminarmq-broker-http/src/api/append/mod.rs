@@ -2,12 +2,10 @@
 
 mod batches;
 mod charset;
-mod draft;
-mod encoding;
-mod formats;
+pub(crate) mod draft;
+pub(crate) mod encoding;
+pub(crate) mod formats;
 mod headers;
-mod job_ids;
-pub(super) mod jobs;
 mod lines;
 mod produce;
 
@@ -15,7 +13,6 @@ use self::batches::{Batches, Sequence, Sorted};
 use self::draft::{Common, Headers};
 use self::encoding::Encoded;
 use self::formats::Format;
-use self::job_ids::IdSource;
 use self::produce::Append;
 use super::body::{self, Received};
 use super::call::Call;
@@ -23,6 +20,7 @@ use super::gateway::ByPartition;
 use super::operation::{Input, Json};
 use super::parameters::either;
 use super::problem::{Problem, Retry};
+use crate::api::queues::job_ids::IdSource;
 use axum::extract::Request;
 use axum::http::HeaderMap;
 use bytes::Bytes;
@@ -40,26 +38,26 @@ use std::sync::Arc;
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Parameters {
-    topic: String,
+    pub(crate) topic: String,
     /// Without it, the key decides, as in Kafka's Java client.
-    partition: Option<i32>,
+    pub(crate) partition: Option<i32>,
     /// The key of the record, or of the lines that have none.
-    key: Option<String>,
-    key_base64: Option<String>,
+    pub(crate) key: Option<String>,
+    pub(crate) key_base64: Option<String>,
     /// Without it, the time of the broker.
-    timestamp: Option<i64>,
+    pub(crate) timestamp: Option<i64>,
     /// A name of the sender's choice. With `sequence`, a repeated request is stored once.
-    producer: Option<String>,
+    pub(crate) producer: Option<String>,
     /// Higher with each new request of the producer.
-    sequence: Option<u64>,
-    format: Option<Format>,
+    pub(crate) sequence: Option<u64>,
+    pub(crate) format: Option<Format>,
     /// Takes the key from this field of each JSON value that has it, such as `customer.id`.
-    key_field: Option<String>,
+    pub(crate) key_field: Option<String>,
     /// The headers of the request that each record gets, with commas: names, prefixes with `*`, or `cloudevents`.
-    headers: Option<String>,
-    encode: Option<Encoded>,
+    pub(crate) headers: Option<String>,
+    pub(crate) encode: Option<Encoded>,
     /// The message of the values, for Protobuf; by default the first of the schema.
-    schema_message: Option<String>,
+    pub(crate) schema_message: Option<String>,
 }
 
 impl Parameters {
@@ -108,11 +106,11 @@ impl Input for Records {
 
 #[derive(Clone, Copy, Serialize, JsonSchema)]
 pub(super) struct Place {
-    partition: i32,
-    offset: i64,
+    pub(crate) partition: i32,
+    pub(crate) offset: i64,
     /// For a job with the parameter `id`: whether the queue had it already. The offset is then that of the earlier job.
     #[serde(skip_serializing_if = "Option::is_none")]
-    duplicate: Option<bool>,
+    pub(crate) duplicate: Option<bool>,
 }
 
 /// The records are on disk on a quorum.
@@ -135,7 +133,7 @@ pub(super) async fn handle(
 }
 
 /// Without `topic`, it is found by its name, or created. Each record gets `shared_headers`.
-async fn append(
+pub(crate) async fn append(
     call: &Call,
     parameters: Parameters,
     Records { mut body, headers }: Records,

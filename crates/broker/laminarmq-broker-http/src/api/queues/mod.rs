@@ -1,10 +1,12 @@
-//! The operations on [queues](laminarmq_broker_services::queues::declared). Sending is an [append](super::append::jobs).
+//! The operations on [queues](laminarmq_broker_services::queues::declared). Sending is an [append](super::queues::send).
 
 mod administration;
 mod description;
+pub(crate) mod job_ids;
 mod jobs;
 mod letters;
 mod outcomes;
+pub(super) mod send;
 mod single_jobs;
 
 pub(super) use self::administration::{alter, create, delete, pause, purge, redrive, resume};

@@ -27,8 +27,8 @@ const LIMIT_DEFAULT: usize = 100;
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(in crate::api) struct Parameters {
-    pub(super) topic: String,
-    partition: Option<i32>,
+    pub(crate) topic: String,
+    pub(crate) partition: Option<i32>,
     /// Where to begin: `start`, `end`, an offset, `-N` for the last N records, or `@` and a time. The default is `start`, and `end`
     /// with `order=newest`.
     offset: Option<GivenPosition>,
@@ -42,8 +42,8 @@ pub(in crate::api) struct Parameters {
     /// The most records of a page: by default 100, and never more than 10,000.
     limit: Option<NonZeroU32>,
     /// Only records with this key.
-    key: Option<String>,
-    key_base64: Option<String>,
+    pub(crate) key: Option<String>,
+    pub(crate) key_base64: Option<String>,
     /// Only records whose key may be written like this: as text with `\uXXXX` escapes, as JSON with any spacing, as a big-endian
     /// number (`42`, `int64 42`), or as bytes (`hex 00 2a`). With `…` at its end, it is the start of the key.
     key_text: Option<String>,

@@ -77,7 +77,7 @@ async fn describe(
     })
 }
 
-pub(super) fn authorize_topics<'a>(
+pub(crate) fn authorize_topics<'a>(
     context: RequestContext<'_>,
     image: &Image,
     assignments: impl Iterator<Item = &'a Assignment>,
@@ -110,7 +110,7 @@ fn member(image: &Image, member: ConsumerMemberDescription) -> Member {
 }
 
 /// Deleted topics are left out.
-pub(super) fn assignment(image: &Image, partitions: &Partitions) -> Assignment {
+pub(crate) fn assignment(image: &Image, partitions: &Partitions) -> Assignment {
     let topic = |(topic_id, partitions)| {
         let topic_name = image.topic_by_id(topic_id)?.topic.name.clone();
         Some(TopicPartitions {

@@ -70,7 +70,7 @@ async fn heartbeat(
         .map_err(heartbeat_error)
 }
 
-pub(super) fn heartbeat_error(error: HeartbeatError) -> (ErrorCode, String) {
+pub(crate) fn heartbeat_error(error: HeartbeatError) -> (ErrorCode, String) {
     match error {
         HeartbeatError::Denied(error) => denial(&error),
         HeartbeatError::Group(error) => (group_code(&error), error.to_string()),
@@ -78,7 +78,7 @@ pub(super) fn heartbeat_error(error: HeartbeatError) -> (ErrorCode, String) {
 }
 
 /// Each topic once, by name.
-pub(super) fn sorted(mut topics: Vec<String>) -> Vec<String> {
+pub(crate) fn sorted(mut topics: Vec<String>) -> Vec<String> {
     topics.sort_unstable();
     topics.dedup();
     topics
@@ -94,11 +94,11 @@ fn response(membership: Membership) -> ConsumerGroupHeartbeatResponse {
     }
 }
 
-pub(super) fn interval_ms(membership: &Membership) -> i32 {
+pub(crate) fn interval_ms(membership: &Membership) -> i32 {
     i32::try_from(membership.heartbeat_interval.as_millis()).unwrap_or(i32::MAX)
 }
 
-pub(super) fn assignment(partitions: &Partitions) -> Assignment {
+pub(crate) fn assignment(partitions: &Partitions) -> Assignment {
     let topic = |(topic_id, partitions)| TopicPartitions {
         topic_id,
         partitions,

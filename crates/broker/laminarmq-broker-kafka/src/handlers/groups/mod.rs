@@ -11,11 +11,7 @@ pub(super) mod list_groups;
 pub(super) mod offset_commit;
 pub(super) mod offset_delete;
 pub(super) mod offset_fetch;
-pub(super) mod share_group_describe;
-pub(super) mod share_group_heartbeat;
-pub(super) mod share_group_offsets;
 pub(super) mod sync_group;
-pub(super) mod txn_offset_commit;
 
 use super::Peer;
 use super::error_codes::{denied, group_code, offset_code};
@@ -44,7 +40,7 @@ async fn ask_patiently(
     }
 }
 
-fn permit<O: Op>(
+pub(crate) fn permit<O: Op>(
     context: RequestContext<'_>,
     operation: O,
     group: String,
@@ -57,12 +53,12 @@ fn code<T>(result: &Result<T, GroupError>) -> ErrorCode {
     result.as_ref().err().map_or(ErrorCode::NONE, group_code)
 }
 
-fn offset_result(result: &Result<(), OffsetError>) -> ErrorCode {
+pub(crate) fn offset_result(result: &Result<(), OffsetError>) -> ErrorCode {
     result.as_ref().err().map_or(ErrorCode::NONE, offset_code)
 }
 
 /// The address of the client, in Kafka's form.
-fn client_host(context: RequestContext<'_>) -> String {
+pub(crate) fn client_host(context: RequestContext<'_>) -> String {
     context
         .caller
         .address()
@@ -78,6 +74,6 @@ fn by_topic(partitions: &Partitions) -> Vec<(Uuid, Vec<i32>)> {
         .collect()
 }
 
-fn member(id: String, instance: Option<String>) -> MemberRef {
+pub(crate) fn member(id: String, instance: Option<String>) -> MemberRef {
     MemberRef { id, instance }
 }

@@ -16,7 +16,7 @@ use laminarmq_kafka::messages::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ListTransactionsRequest,
     ListTransactionsResponse, WriteTxnMarkersRequest, WriteTxnMarkersResponse, list_transactions,
 };
-use laminarmq_types::participant::{Participant, Producer};
+use laminarmq_types::transactions::{Participant, Producer};
 
 use std::collections::BTreeSet;
 

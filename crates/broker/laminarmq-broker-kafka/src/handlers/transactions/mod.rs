@@ -1,6 +1,7 @@
 //! The requests of producers to a transaction coordinator: AddPartitionsToTxn, AddOffsetsToTxn and EndTxn.
 
 pub(super) mod admin;
+pub(crate) mod txn_offset_commit;
 
 use super::error_codes::{Fencing, denied, shard_error_code, transaction_code};
 use laminarmq_broker_services::RequestContext;
@@ -14,7 +15,7 @@ use laminarmq_kafka::messages::{
     AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, AddPartitionsToTxnRequest,
     AddPartitionsToTxnResponse, EndTxnRequest, EndTxnResponse,
 };
-use laminarmq_types::participant::{Outcome, Participant, Producer, Protocol};
+use laminarmq_types::transactions::{Outcome, Participant, Producer, Protocol};
 
 /// The error before the feature level of transactions is finalized. Clients retry on most others, some of them forever. All of
 /// them treat this one as fatal and report it to the user.

@@ -6,7 +6,7 @@ use laminarmq_replica::{FetchPlan, GroupId, LogIndex, Offset, OffsetAnswer, Trim
 use laminarmq_shard::queues::Answer;
 use laminarmq_shard::{Append, Appended, Input, ShardTypeConfig, TransactionInput};
 use laminarmq_types::ShardError;
-use laminarmq_types::participant::Join;
+use laminarmq_types::transactions::Join;
 use tokio::sync::{mpsc, oneshot};
 
 /// Runs shards on real files, with tokio channels for the responses.

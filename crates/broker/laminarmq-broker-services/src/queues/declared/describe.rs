@@ -8,10 +8,10 @@ use crate::queues::limits::{CONCURRENT_PEEKS_MAX, JOBS_BYTES_MAX, JOBS_MAX, LIST
 use crate::security::access::{Topic, op};
 use futures_util::{StreamExt, stream};
 use laminarmq_broker_node::limits::api::NODE_WAIT_MAX;
+use laminarmq_control::queues::shares::LeaderError;
 use laminarmq_control::queues::{
     Counts, Job, PartitionProgress, Peeked, QueueDescription, QueueError, QueuePage, QueuePolicy,
 };
-use laminarmq_control::shares::LeaderError;
 use laminarmq_metadata::access::Op;
 use laminarmq_types::queues::dead_letter;
 use laminarmq_types::queues::partitioning::Knowledge;

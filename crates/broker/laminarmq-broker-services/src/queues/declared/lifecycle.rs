@@ -14,14 +14,14 @@ use crate::topics::{self, Deletion};
 use crate::{Caller, ChangeError, NodeContext, RequestContext};
 use laminarmq_broker_node::limits::BATCH_BYTES_MAX;
 use laminarmq_broker_node::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX};
+use laminarmq_control::queues::shares::{Change, Position};
 use laminarmq_control::queues::{Counts, DeadLetters, NewQueue, Order, QueueError, QueueOptions};
-use laminarmq_control::shares::{Change, Position};
 use laminarmq_kafka::messages::{DescribeGroupsRequest, FindCoordinatorRequest};
-use laminarmq_metadata::topics::settings::queue::{
+use laminarmq_metadata::queues::settings::{
     DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_HELD_MAX, QUEUE_ID_WINDOW,
     QUEUE_ORDER, QUEUE_PAUSED,
 };
-use laminarmq_metadata::topics::settings::share::{
+use laminarmq_metadata::queues::share_settings::{
     BACKOFF, BACKOFF_MAX, DELIVERY_LIMIT, LOCK_DURATION,
 };
 use laminarmq_metadata::topics::{Edit, Operation, Resource, default_dead_letter_topic};

@@ -5,7 +5,7 @@ use crate::queues::limits::LEASE_MIN;
 use crate::security::access::{Group, Topic};
 use crate::{NodeContext, RequestContext};
 use laminarmq_control::queues::QueueError;
-use laminarmq_control::shares::{ShareAction, ShareRequest};
+use laminarmq_control::queues::shares::{ShareAction, ShareRequest};
 use laminarmq_kafka::Uuid;
 use laminarmq_metadata::access::Op;
 use laminarmq_metadata::{Image, TopicImage};

@@ -13,10 +13,10 @@ use crate::RequestContext;
 use crate::queues::limits::{FIRST_LEASE_MAX, JOBS_MAX, REDRIVE_STEP};
 use crate::security::access::{Topic, op};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
+use laminarmq_control::queues::shares::LeaderError;
 use laminarmq_control::queues::{
     JobAction, JobId, JobRefusal, JobSelector, JobState, Outcome, QueueError, RedriveStep,
 };
-use laminarmq_control::shares::LeaderError;
 use laminarmq_metadata::TopicImage;
 use laminarmq_types::queues::redrive::{Home, Round};
 use std::sync::Arc;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use laminarmq_broker_node::cluster::RelayError;
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::queues::QueueError;
-use laminarmq_control::shares::LeaderError;
+use laminarmq_control::queues::shares::LeaderError;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_metadata::TopicImage;
 

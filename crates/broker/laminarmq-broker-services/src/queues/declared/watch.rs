@@ -8,7 +8,7 @@ use crate::security::access::op;
 use futures_util::future::BoxFuture;
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::limits::api::{LEADER_WAIT_MAX, TAIL_POLL_INTERVAL};
-use laminarmq_control::shares::{LeaderError, ShareAction, ShareAnswer};
+use laminarmq_control::queues::shares::{LeaderError, ShareAction, ShareAnswer};
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;

@@ -9,7 +9,7 @@ use super::offsets::job_partition;
 use crate::groups::{ByPartition, OffsetError};
 use crate::security::access::{Denied, Group, Permit, Topic, op};
 use crate::{NodeContext, RequestContext};
-use laminarmq_control::shares::{Change, Position};
+use laminarmq_control::queues::shares::{Change, Position};
 use laminarmq_coordinator::groups::{GroupError, OffsetKey, ShareRequest};
 use laminarmq_kafka::Uuid;
 use laminarmq_metadata::Image;

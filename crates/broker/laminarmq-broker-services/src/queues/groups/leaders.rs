@@ -2,7 +2,7 @@
 
 use crate::NodeContext;
 use crate::queues::leaders::{SharePartition, concurrently};
-use laminarmq_control::shares::LeaderError;
+use laminarmq_control::queues::shares::LeaderError;
 use laminarmq_coordinator::groups::{GroupError, OffsetKey};
 use laminarmq_metadata::TopicImage;
 use std::time::Duration;

@@ -6,7 +6,7 @@ use crate::RequestContext;
 use crate::groups::{ByPartition, OffsetError, Partitions};
 use crate::security::access::{Group, Permit, Topic, op};
 use laminarmq_control::queues::PartitionProgress;
-use laminarmq_control::shares::LeaderError;
+use laminarmq_control::queues::shares::LeaderError;
 use laminarmq_coordinator::groups::{GroupError, OffsetKey, ShareRequest};
 use laminarmq_metadata::{Image, TopicImage};
 use laminarmq_types::limits::SHARE_LEADERS_WAIT_MAX;

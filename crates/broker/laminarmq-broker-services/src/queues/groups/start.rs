@@ -3,7 +3,7 @@
 use super::leaders::{ask_each, confirmed, partitions_of};
 use crate::queues::leaders::{SharePartition, leader_of};
 use crate::{Caller, NodeContext, RequestContext};
-use laminarmq_control::shares::{Change, LeaderError, Position};
+use laminarmq_control::queues::shares::{Change, LeaderError, Position};
 use laminarmq_coordinator::groups::GroupError;
 use laminarmq_kafka::Uuid;
 use laminarmq_kafka::messages::list_offsets::{

@@ -6,14 +6,14 @@ use super::reading::{Extracted, Omission, read, report};
 use super::waiting::wait;
 use crate::NodeContext;
 use crate::queues::limits::{JOBS_BYTES_MAX, JOBS_MAX, LEASE_FILL_MAX};
-use laminarmq_control::queues::{Counts, Job, Outcome, PartitionProgress};
-use laminarmq_control::shares::{
+use laminarmq_control::queues::shares::{
     Change, LeaderError, Lease, LeaseOutcome, PartitionAction, RefusedOutcome, ShareAction,
     ShareAnswer, ShareRequest,
 };
+use laminarmq_control::queues::{Counts, Job, Outcome, PartitionProgress};
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::Offset;
-use laminarmq_replica::outcomes::IdHash;
+use laminarmq_replica::queues::IdHash;
 use laminarmq_shard::queues::{
     Acknowledgement, Acquire, AcquireMode, Amount, Answer, Atomicity, Hold, Holder, Listing,
     Progress, Request, Stale,

@@ -4,7 +4,7 @@ use crate::partitions::{PartitionService, Pending};
 use crate::security::access::{Permit, Topic, op};
 use crate::{NodeContext, RequestContext};
 use laminarmq::FileEnv;
-use laminarmq_control::shares::LeaderError;
+use laminarmq_control::queues::shares::LeaderError;
 use laminarmq_kafka::Uuid;
 use laminarmq_metadata::{Image, TopicImage};
 use laminarmq_replica::Offset;

@@ -8,12 +8,12 @@ use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::cluster::RelayError;
 use laminarmq_broker_node::cluster::control::{ControlError, Request};
 use laminarmq_broker_node::limits::api::{NODE_WAIT_MAX, RETRY_PAUSE};
-use laminarmq_control::queues::{
-    Job, JobAction, JobRefusal, JobReport, PartitionProgress, QueueError,
-};
-use laminarmq_control::shares::{
+use laminarmq_control::queues::shares::{
     Change, LeaderError, LeaseOutcome, PartitionAction, RefusedOutcome, ShareAction, ShareAnswer,
     ShareRequest,
+};
+use laminarmq_control::queues::{
+    Job, JobAction, JobRefusal, JobReport, PartitionProgress, QueueError,
 };
 use laminarmq_kafka::Uuid;
 use laminarmq_metadata::TopicImage;

@@ -2,7 +2,7 @@
 
 use super::local::{LocalGroup, leader_error};
 use crate::queues::limits::WATCH_WAIT;
-use laminarmq_control::shares::LeaderError;
+use laminarmq_control::queues::shares::LeaderError;
 use laminarmq_shard::queues::{Request, Waiter};
 use std::sync::Arc;
 use tokio::sync::mpsc;

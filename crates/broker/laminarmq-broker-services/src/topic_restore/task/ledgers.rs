@@ -5,7 +5,7 @@ use crate::topic_restore::{Archive, RestoreError};
 use laminarmq_backup::Entry;
 use laminarmq_metadata::TopicImage;
 use laminarmq_replica::import::ImportStep;
-use laminarmq_replica::outcomes::{Amendment, Change, DueJob, Job, Ledger, Stage, Update};
+use laminarmq_replica::queues::{Amendment, Change, DueJob, Job, Ledger, Stage, Update};
 use laminarmq_replica::{EntryKind, GroupId, LogIndex};
 use laminarmq_types::ShardError;
 use laminarmq_types::features::Feature;

@@ -4,7 +4,7 @@
 //! versions of this program. The time grows with the number of subscriptions and partitions, times their logarithm.
 
 mod range;
-mod subscribers;
+pub(crate) mod subscribers;
 mod uniform;
 
 pub(super) use self::subscribers::{SubscribedTopic, Subscriber};

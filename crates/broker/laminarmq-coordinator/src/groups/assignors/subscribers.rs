@@ -12,15 +12,15 @@ pub(in crate::groups) struct Subscriber<'a> {
     pub(in crate::groups) before: &'a Partitions,
 }
 
-pub(in crate::groups) struct SubscribedTopic {
-    pub(in crate::groups) shape: TopicShape,
+pub(crate) struct SubscribedTopic {
+    pub(crate) shape: TopicShape,
     /// Indexes of members, in ascending order. Not empty.
-    pub(in crate::groups) subscribers: Vec<usize>,
+    pub(crate) subscribers: Vec<usize>,
 }
 
 impl SubscribedTopic {
     /// Those of the topics that exist, up to the limit of partitions. `by_name` has the subscribers of each.
-    pub(in crate::groups) fn within_limit(
+    pub(crate) fn within_limit(
         group: &str,
         by_name: BTreeMap<&str, Vec<usize>>,
         shape_of: impl Fn(&str) -> Option<TopicShape>,

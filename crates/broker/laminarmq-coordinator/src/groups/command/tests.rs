@@ -1,6 +1,6 @@
 use super::*;
 use crate::groups::record::MemberRecord;
-use crate::groups::share::record::TopicState;
+use crate::queues::record::TopicState;
 use bytes::Bytes;
 use proptest::prelude::*;
 

@@ -7,10 +7,10 @@ use crate::groups::request::{
     Answer, Description, GroupError, GroupOverview, GroupStateName, GroupSummary, GroupType,
     MemberDescription,
 };
-use crate::groups::share::request::SHARE_PROTOCOL;
 use crate::groups::state::Stored;
 use crate::groups::subscription::CONSUMER;
 use crate::groups::{Output, Outputs};
+use crate::queues::request::SHARE_PROTOCOL;
 use laminarmq_types::time::Now;
 use std::sync::Arc;
 

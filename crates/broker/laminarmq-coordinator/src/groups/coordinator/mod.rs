@@ -4,27 +4,24 @@ mod admin;
 mod consumers;
 mod expiry;
 mod life_cycle;
-mod offsets;
-mod participation;
-mod shares;
-mod space;
-mod transactions;
+pub(crate) mod offsets;
+pub(crate) mod space;
 
 pub use space::GroupMemory;
 
-use self::participation::Participation;
 use self::space::Rejections;
 use super::catalog::Catalog;
 use super::consumer_group::ConsumerGroup;
 use super::group::Group;
 use super::request::{Answer, GroupError, Join, MemberRef, Request, Sync};
-use super::share::group::ShareGroup;
 use super::state::State;
 use super::state_machine::GroupStep;
 use super::timers::Timers;
 use super::{Output, Outputs};
 use crate::groups::{CoordinatorConfig, GroupHost};
 use crate::life_cycle::{LifeCycle, Phase, Progress};
+use crate::queues::group::ShareGroup;
+use crate::transactions::participation::Participation;
 use laminarmq_kafka::Uuid;
 use laminarmq_metadata::Image;
 use laminarmq_metadata::host::{CheckpointMode, LogEvent, ProposalToken, Random};
@@ -40,34 +37,34 @@ use std::time::Duration;
 
 /// See the module's documentation.
 pub struct Coordinator<R> {
-    config: CoordinatorConfig,
+    pub(crate) config: CoordinatorConfig,
     random: Random,
     progress: Progress,
-    state: State,
+    pub(crate) state: State,
     /// Groups that have more state than their stored record: members, pending member ids or uncommitted
     /// changes.
     groups: BTreeMap<Arc<str>, Group<R>>,
     /// The same for groups with the consumer protocol.
     consumers: BTreeMap<Arc<str>, ConsumerGroup>,
     /// The same for share groups.
-    shares: BTreeMap<Arc<str>, ShareGroup>,
-    catalog: Arc<dyn Catalog>,
+    pub(crate) shares: BTreeMap<Arc<str>, ShareGroup>,
+    pub(crate) catalog: Arc<dyn Catalog>,
     /// Number of catalogs so far.
-    catalog_version: u64,
-    level: FeatureLevel,
+    pub(crate) catalog_version: u64,
+    pub(crate) level: FeatureLevel,
     /// The topics with offsets that the catalog did not have at the last sweep.
     unknown_topics: BTreeSet<Uuid>,
     /// Total size of the members in `groups`, `consumers` and `shares`.
-    member_bytes: u64,
-    timers: Timers,
-    host: GroupHost<R>,
+    pub(crate) member_bytes: u64,
+    pub(crate) timers: Timers,
+    pub(crate) host: GroupHost<R>,
     /// Topics whose offsets are being removed.
     leaving_topics: BTreeSet<Uuid>,
     expiry_due: Duration,
     rejections: Rejections,
     /// When a consumer with the name of a share group is logged again.
-    next_name_warning: Duration,
-    participation: Participation<R>,
+    pub(crate) next_name_warning: Duration,
+    pub(crate) participation: Participation<R>,
 }
 
 impl<R> Coordinator<R> {
@@ -268,7 +265,7 @@ impl<R> Coordinator<R> {
         Ok(())
     }
 
-    fn group_count(&self) -> usize {
+    pub(crate) fn group_count(&self) -> usize {
         (self.groups.len() + self.consumers.len() + self.shares.len()).max(self.state.len())
     }
 
@@ -347,7 +344,7 @@ impl<R> Coordinator<R> {
         self.forget_if_at_rest(name);
     }
 
-    fn forget_if_at_rest(&mut self, name: &str) {
+    pub(crate) fn forget_if_at_rest(&mut self, name: &str) {
         if self.consumers.get(name).is_some_and(ConsumerGroup::is_idle) {
             self.remove_consumers(name);
         }

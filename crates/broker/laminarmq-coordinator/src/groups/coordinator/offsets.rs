@@ -52,7 +52,7 @@ impl<R> Coordinator<R> {
 
     /// Proposes offsets in parts of a limited size, and returns the last one. The log preserves the order, so all parts are
     /// committed once that one is.
-    pub(super) fn propose_offsets(
+    pub(crate) fn propose_offsets(
         &mut self,
         offsets: impl IntoIterator<Item = (OffsetKey, CommittedOffset)>,
         change: impl Fn(Vec<(OffsetKey, CommittedOffset)>) -> Change,
@@ -71,7 +71,7 @@ impl<R> Coordinator<R> {
         last
     }
 
-    pub(super) fn may_commit(
+    pub(crate) fn may_commit(
         &mut self,
         group: &str,
         commit: &Commit,
@@ -96,7 +96,7 @@ impl<R> Coordinator<R> {
         result
     }
 
-    pub(super) fn is_known(&self, group: &str) -> bool {
+    pub(crate) fn is_known(&self, group: &str) -> bool {
         self.is_in_use(group)
             || self.state.group(group).is_some()
             || self.state.pending.has_group(group)
@@ -110,7 +110,7 @@ impl<R> Coordinator<R> {
     }
 
     /// Returns committed offsets. Uncommitted ones are not acknowledged yet.
-    pub(super) fn fetch(
+    pub(crate) fn fetch(
         &self,
         group: &str,
         keys: Option<Vec<OffsetKey>>,
@@ -248,7 +248,7 @@ impl<R> Coordinator<R> {
 }
 
 /// The offsets of a commit, as they are stored.
-pub(super) fn committed(
+pub(crate) fn committed(
     commit: Commit,
     now: Now,
 ) -> impl Iterator<Item = (OffsetKey, CommittedOffset)> {

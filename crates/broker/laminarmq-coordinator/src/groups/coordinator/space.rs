@@ -16,7 +16,7 @@ use laminarmq_types::time::Now;
 use std::time::Duration;
 
 /// Minimum time between two warnings of a partition.
-pub(super) const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+pub(crate) const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// About the size of a group with one member and a few offsets.
 const SMALL_GROUP_BYTES: u64 = 1024;
@@ -57,7 +57,7 @@ impl<R> Coordinator<R> {
     }
 
     /// Bytes that the members of this group may still use.
-    pub(super) fn space_for_members(&self, group: &str) -> u64 {
+    pub(crate) fn space_for_members(&self, group: &str) -> u64 {
         let (limit, reserve) = (self.config.state_bytes, self.config.reserve_bytes());
         if self.state.group(group).is_none() {
             return limit.saturating_sub(self.memory().bytes);
@@ -95,7 +95,7 @@ impl<R> Coordinator<R> {
     }
 
     /// Counts and logs a request that was rejected because the partition is full.
-    pub(super) fn report_full(&mut self, group: &str, now: Now) {
+    pub(crate) fn report_full(&mut self, group: &str, now: Now) {
         self.rejections.count += 1;
         self.rejections.bytes = self.memory().bytes;
         if now.mono < self.rejections.next_warning {

@@ -4,7 +4,7 @@ use super::Coordinator;
 use crate::transactions::record::Status;
 use crate::transactions::request::{Description, StateName};
 use crate::transactions::state::Stored;
-use laminarmq_types::participant::{Outcome, TransactionError};
+use laminarmq_types::transactions::{Outcome, TransactionError};
 
 impl<R> Coordinator<R> {
     /// `None`: there is no such id.

@@ -10,8 +10,8 @@ use crate::transactions::state::{ID_BYTES_MAX, id_bytes};
 use laminarmq_types::limits::{
     GROUP_EXPIRY_INTERVAL, GROUP_QUEUED_MAX, TRANSACTIONAL_ID_EVICTION_AGE,
 };
-use laminarmq_types::participant::TransactionError;
 use laminarmq_types::time::Now;
+use laminarmq_types::transactions::TransactionError;
 use std::sync::Arc;
 use std::time::Duration;
 

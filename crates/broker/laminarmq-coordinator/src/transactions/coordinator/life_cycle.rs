@@ -9,8 +9,8 @@ use crate::transactions::state::State;
 use laminarmq_metadata::host::ProposalToken;
 use laminarmq_replica::LogIndex;
 use laminarmq_types::limits::ASSERTED_ENTRIES_MAX;
-use laminarmq_types::participant::TransactionError;
 use laminarmq_types::time::Now;
+use laminarmq_types::transactions::TransactionError;
 use std::sync::Arc;
 
 impl<R> LifeCycle<State, R> for Coordinator<R> {

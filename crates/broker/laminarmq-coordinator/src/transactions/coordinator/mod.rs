@@ -20,10 +20,10 @@ use laminarmq_types::limits::{
     TRANSACTION_STATE_BYTES_MAX, TRANSACTION_TIMEOUT_MAX, TRANSACTIONAL_ID_BYTES_MAX,
     TRANSACTIONAL_ID_RETENTION,
 };
-use laminarmq_types::participant::{
+use laminarmq_types::time::Now;
+use laminarmq_types::transactions::{
     Ending, Participant, Protocol, Question, TransactionError, TransactionRef, Verdict,
 };
-use laminarmq_types::time::Now;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,11 +63,11 @@ pub struct MarkerOrder {
 
 /// See the module's documentation. `R` is the reply handle of a request; each is returned exactly once.
 pub struct Coordinator<R> {
-    config: CoordinatorConfig,
+    pub(crate) config: CoordinatorConfig,
     random: Random,
     progress: Progress,
-    state: State,
-    host: Host<State, R>,
+    pub(crate) state: State,
+    pub(crate) host: Host<State, R>,
     /// The ids that have a transaction, a proposal or waiting requests.
     activities: BTreeMap<Arc<str>, Activity<R>>,
     /// Number of requests in their queues.

@@ -9,11 +9,11 @@ use laminarmq_types::limits::{
     GROUP_EXPIRY_INTERVAL, MARKER_RETRY, TRANSACTION_WAIT_MAX, TRANSACTIONAL_ID_EVICTION_AGE,
     TRANSACTIONAL_ID_RETENTION,
 };
-use laminarmq_types::participant::Protocol::{Classic, Version2};
-use laminarmq_types::participant::TransactionError::{
+use laminarmq_types::transactions::Protocol::{Classic, Version2};
+use laminarmq_types::transactions::TransactionError::{
     Concurrent, Fenced, InvalidState, UnknownProducer,
 };
-use laminarmq_types::participant::{Join, Outcome, Producer};
+use laminarmq_types::transactions::{Join, Outcome, Producer};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -32,7 +32,7 @@ impl CleanupPolicy {
         found.map(|(policy, _)| policy)
     }
 
-    pub(super) fn as_str(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         let found = Self::ALL.into_iter().find(|(policy, _)| *policy == self);
         found.map_or("", |(_, name)| name)
     }

@@ -6,9 +6,9 @@
 use super::describe::{Source, Synonym};
 use super::setting::{Rule, Setting, stored};
 use super::table::{RETENTION_MS, TOPIC_CONFIGS};
-use super::tiering::TIERING_SYSTEM_ENABLE;
 use super::values::{NO_LIMIT, bound, int, long};
 use super::{CleanupPolicy, Described, SettingError, TopicDefaults, TopicSettings, ValueType};
+use crate::tiering::settings::TIERING_SYSTEM_ENABLE;
 use laminarmq_types::topic_names::is_internal;
 use std::collections::BTreeMap;
 use std::sync::Arc;

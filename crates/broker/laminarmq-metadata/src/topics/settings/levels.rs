@@ -4,14 +4,14 @@
 //! never change.
 
 use super::SettingError;
-use super::queue::{
+use super::table::SCHEMA_VALIDATION;
+use super::types::BACKUP_ENABLE;
+use super::values::NO_LIMIT;
+use crate::queues::settings::{
     DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_FORMER_NAMES, QUEUE_HELD_MAX,
     QUEUE_ID_WINDOW, QUEUE_ORDER, QUEUE_PAUSED,
 };
-use super::table::SCHEMA_VALIDATION;
-use super::tiering::REMOTE_STORAGE_ENABLE;
-use super::types::BACKUP_ENABLE;
-use super::values::NO_LIMIT;
+use crate::tiering::settings::REMOTE_STORAGE_ENABLE;
 use laminarmq_types::features::Feature::{
     AllTopicConfigs, Backups, Compaction, JobControl, LaterTopicConfigs, Queues, Schemas, Tiering,
 };

@@ -9,21 +9,25 @@ mod describe;
 mod dynamic;
 mod edit;
 mod levels;
-mod offset_reset;
-pub mod queue;
-mod queue_rules;
+pub(crate) mod offset_reset;
 pub(crate) mod replace;
 mod resources;
 mod restore;
 mod setting;
-pub mod share;
 mod table;
 #[cfg(test)]
 mod tests;
-mod tiering;
-mod types;
-mod values;
+pub(crate) mod types;
+pub(crate) mod values;
 
+pub use crate::queues::settings::QueueSettings;
+pub use crate::queues::share_settings::{
+    DeadLetterRoute, ShareConfigs, ShareSettings, default_dead_letter_topic,
+};
+pub use crate::tiering::settings::{
+    DELETE_ON_DISABLE, REMOTE_STORAGE_ENABLE, TIERING_SYSTEM_ENABLE, TieringSettings, keep_tier,
+};
+pub(crate) use crate::tiering::settings::{ends_tier_without_consent, is_tiered};
 pub use cleanup::{CleanupPolicy, CompactionSettings};
 pub use compression::CompressionSettings;
 pub use describe::Described;
@@ -31,15 +35,9 @@ pub use dynamic::{DynamicConfigs, check_dynamic, default_of_topics, find_dynamic
 pub use edit::{Edit, Operation, edit_dynamic, edit_pairs};
 pub use levels::fit_to_level;
 pub use offset_reset::OffsetReset;
-pub use queue::QueueSettings;
 pub use resources::{Resource, describe_group, describe_loggers};
 pub use restore::{RESTORE_SOURCE, RestoreSource};
 pub use setting::ValueType;
-pub use share::{DeadLetterRoute, ShareConfigs, ShareSettings, default_dead_letter_topic};
-pub use tiering::{
-    DELETE_ON_DISABLE, REMOTE_STORAGE_ENABLE, TIERING_SYSTEM_ENABLE, TieringSettings, keep_tier,
-};
-pub(crate) use tiering::{ends_tier_without_consent, is_tiered};
 pub use types::{
     BACKUP_ENABLE, SchemaValidation, SettingError, TimestampType, TopicDefaults, TopicSettings,
 };

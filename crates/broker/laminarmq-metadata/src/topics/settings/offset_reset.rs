@@ -12,7 +12,7 @@ pub enum OffsetReset {
 }
 
 impl OffsetReset {
-    pub(super) fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         match text.to_ascii_lowercase().as_str() {
             "earliest" => Some(Self::Earliest),
             "latest" => Some(Self::Latest),

@@ -3,9 +3,9 @@
 use super::describe::{Described, Source, Synonym};
 use super::dynamic::{THROTTLE_CONFIGS, find_dynamic};
 use super::setting::{Setting, stored};
-use super::share::{self, ShareConfigs};
 use super::values::{boolean, int};
 use super::{SettingError, TopicDefaults, TopicSettings, ValueType, check_dynamic};
+use crate::queues::share_settings::{self, ShareConfigs};
 use laminarmq_types::features::Feature;
 use std::collections::BTreeMap;
 
@@ -58,7 +58,7 @@ static GROUP_CONFIGS: [Setting; 21] = [
         "Consumer protocol: time without a heartbeat after which a member is removed, within the limits of the node for session timeouts.",
     ),
     stored(
-        share::DEAD_LETTER_COPY,
+        share_settings::DEAD_LETTER_COPY,
         "",
         ValueType::Boolean,
         "false",
@@ -66,11 +66,11 @@ static GROUP_CONFIGS: [Setting; 21] = [
         "Share groups: whether a dead letter has the key, value and headers of its job. In a queue it always has.",
     ),
     stored(
-        share::DEAD_LETTER_TOPIC,
+        share_settings::DEAD_LETTER_TOPIC,
         "",
         ValueType::String,
         "",
-        share::check_destination,
+        share_settings::check_destination,
         "Share groups: the topic for jobs that were rejected or have had their last delivery. Without one, they are dropped.",
     ),
     number::<0>(
@@ -79,7 +79,7 @@ static GROUP_CONFIGS: [Setting; 21] = [
         "Share groups: minimum time between two assignments. Unless it is set, it grows with the group up to this value.",
     ),
     number::<1>(
-        share::DELIVERY_LIMIT,
+        share_settings::DELIVERY_LIMIT,
         "5",
         "Share groups: number of deliveries after which a job has failed.",
     ),
@@ -89,22 +89,22 @@ static GROUP_CONFIGS: [Setting; 21] = [
         "Share groups: time between heartbeats. Unless it is set, it grows with the group from 1000 up to this value.",
     ),
     number::<1>(
-        share::LOCKS_MAX,
+        share_settings::LOCKS_MAX,
         "2000",
         "Share groups: maximum number of jobs of a partition that workers hold.",
     ),
     number::<1>(
-        share::LOCK_DURATION,
+        share_settings::LOCK_DURATION,
         "30000",
         "Share groups: time for which a worker holds a job, unless it renews its lock.",
     ),
     number::<0>(
-        share::BACKOFF_MAX,
+        share_settings::BACKOFF_MAX,
         "900000",
         "Share groups: the wait before a delivery at which its doubling ends.",
     ),
     number::<0>(
-        share::BACKOFF,
+        share_settings::BACKOFF,
         "0",
         "Share groups: wait before the second delivery of a job. It doubles with each further one.",
     ),
@@ -119,7 +119,7 @@ static GROUP_CONFIGS: [Setting; 21] = [
     count::<0>("streams.num.standby.replicas", "0"),
     count::<1>("streams.session.timeout.ms", "45000"),
     stored(
-        share::OFFSET_RESET,
+        share_settings::OFFSET_RESET,
         "",
         ValueType::String,
         "latest",
@@ -127,7 +127,7 @@ static GROUP_CONFIGS: [Setting; 21] = [
         "Share groups: where the group starts in a topic. That of a queue always starts at the oldest record.",
     ),
     stored(
-        share::ISOLATION,
+        share_settings::ISOLATION,
         "",
         ValueType::String,
         "read_uncommitted",
@@ -135,7 +135,7 @@ static GROUP_CONFIGS: [Setting; 21] = [
         "Share groups: whether records of open and aborted transactions are delivered.",
     ),
     stored(
-        share::RENEWAL,
+        share_settings::RENEWAL,
         "",
         ValueType::Boolean,
         "true",
@@ -146,10 +146,10 @@ static GROUP_CONFIGS: [Setting; 21] = [
 
 /// The group configs that versions without [`Feature::Queues`] do not know.
 const ADDED_WITH_QUEUES: [&str; 4] = [
-    share::BACKOFF,
-    share::BACKOFF_MAX,
-    share::DEAD_LETTER_COPY,
-    share::DEAD_LETTER_TOPIC,
+    share_settings::BACKOFF,
+    share_settings::BACKOFF_MAX,
+    share_settings::DEAD_LETTER_COPY,
+    share_settings::DEAD_LETTER_TOPIC,
 ];
 
 /// The logger whose level applies to all modules without one of their own.
@@ -245,7 +245,7 @@ impl Resource {
         let Self::Group(_) = self else {
             return Ok(());
         };
-        share::check_new(name, value).map_err(|want| SettingError::Invalid {
+        share_settings::check_new(name, value).map_err(|want| SettingError::Invalid {
             name: name.to_owned(),
             value: value.to_owned(),
             want,

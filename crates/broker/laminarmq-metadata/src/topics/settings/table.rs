@@ -2,17 +2,17 @@
 //!
 //! A new config, or a new value of one, also needs a row in [`super::levels`]. A test compares the table with `docs/reference/topic-and-broker-configs.md`.
 
-use super::queue::{
-    DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_FORMER_NAMES, QUEUE_HELD_MAX,
-    QUEUE_ID_WINDOW, QUEUE_ORDER, QUEUE_PAUSED,
-};
 use super::setting::{Rule, Setting, ValueType, stored};
-use super::tiering::{DELETE_ON_DISABLE, REMOTE_STORAGE_ENABLE};
 use super::values::{
     NO_LIMIT, boolean, boolean_value, bound, bound_text, int, long, number, replicas, time_limit,
     time_limit_text,
 };
 use super::{BACKUP_ENABLE, CleanupPolicy, SchemaValidation, TimestampType};
+use crate::queues::settings::{
+    DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_FORMER_NAMES, QUEUE_HELD_MAX,
+    QUEUE_ID_WINDOW, QUEUE_ORDER, QUEUE_PAUSED,
+};
+use crate::tiering::settings::{DELETE_ON_DISABLE, REMOTE_STORAGE_ENABLE};
 use laminarmq_replica::Flush;
 use laminarmq_types::limits;
 use laminarmq_types::queues::partitioning::{QUEUE_PARTITIONER, QUEUE_PARTITIONER_LEARNED};

@@ -2,9 +2,9 @@
 
 use super::cleanup::{CleanupPolicy, CompactionSettings};
 use super::compression::CompressionSettings;
-use super::queue::QueueSettings;
 use super::restore::RestoreSource;
-use super::tiering::TieringSettings;
+use crate::queues::settings::QueueSettings;
+use crate::tiering::settings::TieringSettings;
 use laminarmq_replica::Flush;
 use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::limits;

@@ -21,7 +21,7 @@ pub(super) fn bound_text(bound: Option<u64>) -> String {
     bound.map_or("-1".to_owned(), |bound| bound.to_string())
 }
 
-pub(super) fn number(value: &str, min: u64, max: u64) -> Result<u64, String> {
+pub(crate) fn number(value: &str, min: u64, max: u64) -> Result<u64, String> {
     within(value, min, max)
 }
 
@@ -53,7 +53,7 @@ pub(super) fn boolean(value: &str) -> Result<(), String> {
     boolean_value(value).map(drop)
 }
 
-pub(super) fn boolean_value(value: &str) -> Result<bool, String> {
+pub(crate) fn boolean_value(value: &str) -> Result<bool, String> {
     let parsed = value.to_ascii_lowercase().parse();
     parsed.map_err(|_| "\"true\" or \"false\"".to_owned())
 }

@@ -5,7 +5,7 @@ use crate::queues::job_table::{Recorded, Tracked, deadline};
 use crate::queues::limits::PLANS_MAX;
 use crate::queues::request::{Acquire, AcquireMode, Amount, Hold, Jobs};
 use laminarmq::LogEnv;
-use laminarmq_replica::outcomes::{Job, Stage};
+use laminarmq_replica::queues::{Job, Stage};
 use laminarmq_replica::{FetchError, FetchPlan, Offset, Replica};
 use laminarmq_types::queues::limits::LEASE_MAX;
 use laminarmq_types::queues::{Kind, OnFailure, Order, Run};

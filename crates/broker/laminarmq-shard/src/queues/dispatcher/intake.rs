@@ -15,7 +15,7 @@ use crate::queues::read::{
 };
 use crate::queues::request::Stall;
 use laminarmq::LogEnv;
-use laminarmq_replica::outcomes::{Job, Note, Stage};
+use laminarmq_replica::queues::{Job, Note, Stage};
 use laminarmq_replica::{Corruption, FetchError, LogIndex, Offset, ProposeError, Replica};
 use std::ops::Range;
 

@@ -9,7 +9,7 @@ use crate::queues::budget::Room;
 use crate::queues::read::{NewJob, Purpose, ReadJob, Scan, ScanRules, Source};
 use crate::queues::request::Request;
 use laminarmq::LogEnv;
-use laminarmq_replica::outcomes::DueJob;
+use laminarmq_replica::queues::DueJob;
 use laminarmq_replica::{FetchError, Isolation, LogIndex, Offset, ProposeError, Replica};
 
 /// Why a request has no answer after a step.

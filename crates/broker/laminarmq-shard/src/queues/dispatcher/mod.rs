@@ -27,9 +27,7 @@ use super::timetables::Timetables;
 use super::waiters::Waiters;
 use crate::queues::limits::ID_SWEEP_MS;
 use laminarmq::LogEnv;
-use laminarmq_replica::outcomes::{
-    Amendment, Change, DueJob, Job, Ledger, Stage, Timetable, Update,
-};
+use laminarmq_replica::queues::{Amendment, Change, DueJob, Job, Ledger, Stage, Timetable, Update};
 use laminarmq_replica::{FetchError, LogIndex, Offset, ProposeError, Replica};
 use laminarmq_types::queues::{Kind, Policy, ids};
 pub(crate) use lookup::Step;

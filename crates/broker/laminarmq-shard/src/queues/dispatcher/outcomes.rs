@@ -5,7 +5,7 @@ use crate::queues::job_table::{Recorded, Tracked, deadline};
 use crate::queues::notes::RETRY_REASONS_MAX;
 use crate::queues::request::{Acknowledgement, Atomicity, Stale};
 use laminarmq_replica::Offset;
-use laminarmq_replica::outcomes::{Failure, Holder, Job, REASONS_MAX, Stage};
+use laminarmq_replica::queues::{Failure, Holder, Job, REASONS_MAX, Stage};
 use laminarmq_types::queues::limits::LEASE_MAX;
 use laminarmq_types::queues::{OnFailure, Outcome};
 use std::time::Duration;

@@ -8,7 +8,7 @@ use crate::queues::budget::Room;
 use crate::queues::limits::TIMETABLE_HORIZON_MS;
 use crate::queues::read::NewJob;
 use laminarmq::LogEnv;
-use laminarmq_replica::outcomes::{DueJob, KeyHash, Timetable};
+use laminarmq_replica::queues::{DueJob, KeyHash, Timetable};
 use laminarmq_replica::{LogIndex, ProposeError, Replica};
 use laminarmq_types::queues::Order;
 

@@ -3,7 +3,7 @@
 use crate::queues::limits::DEFERRED_READS_MAX;
 use crate::queues::read::{Found, NewJob, ScanError};
 use crate::queues::request::Stall;
-use laminarmq_replica::outcomes::DueJob;
+use laminarmq_replica::queues::DueJob;
 use laminarmq_replica::{LogIndex, Offset};
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -5,7 +5,7 @@ use crate::queues::budget::Room;
 use crate::queues::read::NewJob;
 use crate::queues::request::{Answer, Jobs};
 use laminarmq::LogEnv;
-use laminarmq_replica::outcomes::{DueJob, Note, Stage, Timetable};
+use laminarmq_replica::queues::{DueJob, Note, Stage, Timetable};
 use laminarmq_replica::{LogIndex, Offset, ProposeError, Replica};
 use laminarmq_types::queues::{JobAction, JobRefusal, JobState, Order, Run};
 

@@ -3,7 +3,7 @@
 use super::{Right, SECRET, World, allow, deny, has};
 use crate::common::Client;
 use laminarmq_broker::control::authorities::AuthorityRequest;
-use laminarmq_broker::control::backups::{BackupRequest, PointTicket};
+use laminarmq_broker::control::backup::{BackupRequest, PointTicket};
 use laminarmq_broker::control::explain::{ExplainRequest, Explanation, Question, Reason, Rule};
 use laminarmq_broker::control::mirrors::MirrorRequest;
 use laminarmq_broker::control::queues::{

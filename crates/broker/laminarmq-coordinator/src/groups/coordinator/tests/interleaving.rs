@@ -3,7 +3,7 @@
 use super::checkpoints::{kinds, long_commit};
 use super::*;
 use crate::groups::command::Change;
-use laminarmq_types::participant::TransactionRef;
+use laminarmq_types::transactions::TransactionRef;
 use proptest::prelude::*;
 
 /// A coordinator with a state of about `chunks` chunks, which has just proposed the begin of a checkpoint.

@@ -2,7 +2,7 @@
 
 use super::*;
 use Step::{Abort, Delete, DeleteGroup, End, Lower, Pending, Plain};
-use laminarmq_types::participant::{
+use laminarmq_types::transactions::{
     self, Ending, Outcome, Participant, Producer, Protocol, Transaction, Verdict,
 };
 
@@ -38,7 +38,7 @@ impl Bench {
     }
 
     fn send_pending(&mut self, id: i64, commit: Commit) {
-        let join = participant::Join {
+        let join = transactions::Join {
             transactional_id: id.to_string(),
             coordinator: 0,
             producer: Producer { id, epoch: 0 },

@@ -1,0 +1,6 @@
+//! The configs of queues and share groups (`docs/adr/0041-queues.md`).
+
+pub(crate) mod former_names;
+mod rules;
+pub mod settings;
+pub mod share_settings;

@@ -1,0 +1,170 @@
+//! Purges, single jobs, ids, reasons and busy keys.
+
+use super::*;
+use laminarmq_replica::queues::{IDS_MAX, IdHash};
+use laminarmq_types::queues::{JobAction, JobRefusal, JobState, Run, ids};
+
+impl Queue {
+    fn act(&mut self, offset: u64, action: JobAction) -> Result<Run, JobRefusal> {
+        let Answer::Job(result) = self.ask(Request::Job(Offset(offset), action)) else {
+            panic!("no job")
+        };
+        result.map(|mut jobs| jobs.runs.remove(0))
+    }
+
+    fn send_ids(&mut self, ids: impl IntoIterator<Item = usize>) -> Result<u64, ShardError> {
+        let hashes =
+            Vec::from_iter((0..).zip(ids.into_iter().map(|id| IdHash::of(&id.to_le_bytes()))));
+        let jobs = vec![(None, None); hashes.len()];
+        self.ids = ids::claim(
+            BatchIds::New,
+            hashes,
+            self.now.wall_ms,
+            self.policy.id_window,
+        );
+        self.send(jobs)
+    }
+
+    /// Jobs up to 5000 are delayed: the first ones in memory, and most in a timetable. Then come 200 ready jobs, and 10 delayed
+    /// ones that are unread.
+    fn with_jobs_everywhere() -> Self {
+        let mut queue = Self::with(Policy::QUEUE, 0);
+        for (count, due_ms) in [(5000, Some(60_000)), (200, None), (10, Some(60_000))] {
+            queue.send(vec![(None, due_ms); count]).unwrap();
+        }
+        queue.progress();
+        assert_eq!(
+            queue.cluster.replica(2).ledgers()["mails"].timetables.len(),
+            1
+        );
+        queue
+    }
+}
+
+#[test]
+fn delayed_job_is_cancelled_or_run_wherever_it_waits() {
+    let mut queue = Queue::with_jobs_everywhere();
+    for offset in [1, 2000, 5205] {
+        assert_eq!(
+            queue.act(offset, JobAction::Show).unwrap().due_ms,
+            Some(60_000)
+        );
+        queue.act(offset, JobAction::Cancel).unwrap();
+        queue.act(offset + 1, JobAction::RunNow).unwrap();
+        assert_eq!(
+            queue.act(offset, JobAction::RunNow),
+            Err(JobRefusal::Finished)
+        );
+    }
+    assert_eq!(queue.act(5210, JobAction::Cancel), Err(JobRefusal::Unknown));
+    queue.fail_over();
+    assert_eq!(queue.progress().unfinished(), 5207);
+    let mut ready = queue.work_off(Outcome::Accept);
+    ready.retain(|offset| !(5000..5200).contains(offset));
+    assert_eq!(ready, [2, 2001, 5206]);
+    queue.pass(60_000);
+    assert_eq!(queue.work_off(Outcome::Accept).len(), 5004);
+    assert!(
+        queue.cluster.replica(queue.node).ledgers()["mails"]
+            .notes
+            .is_empty()
+    );
+}
+
+#[test]
+fn purge_leaves_later_jobs_and_their_outcomes() {
+    let mut queue = Queue::with_jobs_everywhere();
+    assert_eq!(queue.work_off(Outcome::Accept).len(), 200);
+    queue.ask(Request::Purge(Offset(2000)));
+    queue.fail_over();
+    queue.pass(60_000);
+    assert!(
+        queue
+            .work_off(Outcome::Accept)
+            .into_iter()
+            .eq((2000..5000).chain(5200..5210))
+    );
+}
+
+#[test]
+fn reason_outlasts_its_leader_and_a_postponement_uses_no_delivery() {
+    let mut queue = Queue::with(Policy::QUEUE, 1);
+    queue.work_off(RELEASE);
+    queue.fail_over();
+    queue.act(0, JobAction::RunNow).unwrap();
+    assert_eq!(queue.take(LEASE, 1), [0]);
+    assert_eq!(queue.act(0, JobAction::Cancel), Err(JobRefusal::Held));
+    queue
+        .end(&[0], Outcome::Postpone { delay_ms: Some(70) })
+        .unwrap();
+    let run = queue.act(0, JobAction::Show).unwrap();
+    assert_eq!(
+        (run.state, run.deliveries, run.due_ms),
+        (JobState::Delayed, 1, Some(70))
+    );
+    assert_eq!(run.reason, Some("é".repeat(100).into()));
+}
+
+#[test]
+fn id_is_stored_once_within_its_window() {
+    let mut queue = Queue::with(Policy::QUEUE, 0);
+    queue.send_ids([1, 2, 1]).unwrap();
+    queue.fail_over();
+    queue.pass(300_000);
+    queue.send_ids([2]).unwrap();
+    queue.send_ids([1, 3]).unwrap();
+    queue.pass(1);
+    queue.send_ids([1, 3]).unwrap();
+    assert_eq!(queue.work_off(Outcome::Accept), [0, 1, 5, 6]);
+    queue.pass(400_000);
+    assert_eq!(queue.progress().start_offset, Offset(8));
+    assert_eq!(queue.cluster.replica(queue.node).job_ids().count(), 0);
+}
+
+#[test]
+fn new_ids_are_rejected_at_the_limit_and_known_ones_are_not() {
+    let mut queue = Queue::with(Policy::QUEUE, 0);
+    queue.send_ids(0..IDS_MAX).unwrap();
+    assert_eq!(
+        queue.send_ids([IDS_MAX]),
+        Err(ShardError::TooManyIds { max: IDS_MAX })
+    );
+    queue.send_ids([7]).unwrap();
+    assert!(
+        queue.progress().is_estimate,
+        "one description counts only a part"
+    );
+    let progress = queue.progress();
+    assert_eq!(
+        (progress.ready, progress.is_estimate, progress.is_out_of_ids),
+        (IDS_MAX as u64, false, true)
+    );
+    queue.pass(300_001);
+    queue.send_ids([IDS_MAX]).unwrap();
+    assert!(!queue.progress().is_out_of_ids);
+}
+
+#[test]
+fn busy_key_stops_no_other_and_keeps_its_order() {
+    let mut queue = Queue::with(
+        Policy {
+            order: Order::Key,
+            ..Policy::QUEUE
+        },
+        0,
+    );
+    for _ in 0..26 {
+        queue.send(vec![(Some("busy"), None); 1000]).unwrap();
+    }
+    queue.send([(Some("quiet"), None)]).unwrap();
+    assert_eq!([(); 3].map(|()| queue.take(LEASE, 9)).concat(), [0, 26_000]);
+    let ledger = &queue.cluster.replica(2).ledgers()["mails"];
+    let parked_end = ledger.timetables.values().next().unwrap().offsets.end.get();
+    queue.act(parked_end - 70, JobAction::Cancel).unwrap();
+    queue.ask(Request::Purge(Offset(parked_end - 70)));
+    queue.fail_over();
+    for offset in parked_end - 69..parked_end + 5 {
+        assert_eq!(queue.take(LEASE, 9), [offset]);
+        queue.end(&[offset], Outcome::Accept).unwrap();
+    }
+}

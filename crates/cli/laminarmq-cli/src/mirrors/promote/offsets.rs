@@ -1,0 +1,93 @@
+//! The last offsets of groups, at a planned promotion.
+
+use laminarmq_client::{CLIENT_ID, Committer, Coordinator};
+
+use super::source_state::{Offsets, SourceState};
+use crate::mirrors::context::Mirror;
+use crate::mirrors::groups::{self, Usage, ahead_of};
+use crate::mirrors::hold::Hold;
+
+/// The offsets that the groups of the target get.
+#[derive(Default)]
+pub(super) struct GroupPlan {
+    commits: Vec<(String, Offsets)>,
+    pub(super) warnings: Vec<String>,
+}
+
+/// Warns of offsets that the source may have deleted while no mirror ran. They may also be those of a consumer of the target.
+pub(super) async fn stale_groups(
+    mirror: &Mirror,
+    state: &SourceState,
+) -> Result<Vec<String>, Hold> {
+    let mut warnings = Vec::new();
+    for (name, group) in groups::list(&mirror.target.client).await? {
+        if Usage::of(Some(&group)) != Usage::None || !mirror.groups.has(&name) {
+            continue;
+        }
+        let present = Coordinator::shared(&mirror.target.client, &name, CLIENT_ID)
+            .committed(None)
+            .await?;
+        let is_in_source = |topic: &String| matches!(state.groups.get(&name), Some(Offsets::Consumer(offsets)) if offsets.contains_key(topic));
+        if let Some(topic) = present
+            .keys()
+            .find(|topic| state.ends.contains_key(*topic) && !is_in_source(topic))
+        {
+            warnings.push(format!(
+                "group `{name}` has offsets in `{topic}` only in the destination; if it should be reset, delete it there"
+            ));
+        }
+    }
+    Ok(warnings)
+}
+
+/// A group that has had members in the target only moves forward.
+pub(super) async fn plan_groups(mirror: &Mirror, state: &SourceState) -> Result<GroupPlan, Hold> {
+    let in_target = groups::list(&mirror.target.client).await?;
+    let mut plan = GroupPlan::default();
+    for (name, offsets) in &state.groups {
+        let usage = Usage::of(in_target.get(name));
+        let due = match offsets {
+            Offsets::Share(starts) => Offsets::Share(starts.clone()),
+            Offsets::Consumer(wanted) if usage == Usage::None => Offsets::Consumer(wanted.clone()),
+            Offsets::Consumer(wanted) => {
+                let mut present = Coordinator::shared(&mirror.target.client, name, CLIENT_ID)
+                    .committed_with_metadata(None)
+                    .await?;
+                present.retain(|topic, _| state.ends.contains_key(topic));
+                if !ahead_of(&present, wanted).is_empty() {
+                    plan.warnings.push(format!(
+                        "group `{name}` has read further in the destination, and stays there; if that was a \
+                         trial, delete the group there first"
+                    ));
+                }
+                match ahead_of(wanted, &present) {
+                    ahead if ahead.is_empty() => continue,
+                    ahead => Offsets::Consumer(ahead),
+                }
+            }
+        };
+        if usage == Usage::HasMembers {
+            return Err(Hold::Refused(format!(
+                "group `{name}` cannot get its offsets, because it has members in the destination; stop them, or \
+                 add --exclude-groups GROUP"
+            )));
+        }
+        plan.commits.push((name.clone(), due));
+    }
+    Ok(plan)
+}
+
+pub(super) async fn commit_offsets(mirror: &Mirror, state: &SourceState) -> Result<(), Hold> {
+    for (group, offsets) in plan_groups(mirror, state).await?.commits {
+        let coordinator = Coordinator::shared(&mirror.target.client, &group, CLIENT_ID);
+        match offsets {
+            Offsets::Consumer(offsets) => {
+                coordinator
+                    .commit_with_metadata(&Committer::Outsider, &offsets)
+                    .await?;
+            }
+            Offsets::Share(starts) => coordinator.set_share_offsets(&starts).await?,
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,199 @@
+//! One delivery of a job: keeps its lease while its command runs, and acknowledges the outcome.
+
+use super::running::Ending;
+use std::convert::Infallible;
+use std::io;
+use std::process::ExitStatus;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::watch;
+
+use laminarmq_client::clock;
+use laminarmq_control::queues::{Outcome, QueueAction, QueueError, Verdict};
+use laminarmq_text::output;
+use laminarmq_text::output::closed_pipe::is_output_closed;
+
+use super::program::Process;
+use crate::queues::client::{Retries, millis};
+use crate::queues::limits::{RESPONSE_WAIT_MAX, RESPONSE_WAIT_MIN, RETRY_TIME};
+use crate::queues::target::Queue;
+
+/// The exit code that rejects a job: `EX_DATAERR` of `sysexits.h`.
+const EXIT_REJECT: i32 = 65;
+/// The exit code that postpones a job, with `--postpone`: `EX_TEMPFAIL`.
+const EXIT_POSTPONE: i32 = 75;
+/// A lease is extended after a third of its time. That leaves a third for a node that hangs, and one for the next node.
+const LEASE_PARTS: u32 = 3;
+const STOP_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) struct Delivery {
+    pub(super) queue: Arc<Queue>,
+    /// Names the job and the delivery in messages.
+    pub(super) label: String,
+    pub(super) receipt: String,
+    pub(super) lease: Duration,
+    /// The value of `--postpone`.
+    pub(super) postponement: Option<Duration>,
+    /// The lease began no earlier.
+    pub(super) requested_at: Instant,
+}
+
+/// Numbers of deliveries.
+#[derive(Debug, Default)]
+pub(super) struct Tally {
+    pub(super) accepted: u64,
+    pub(super) released: u64,
+    pub(super) rejected: u64,
+    pub(super) postponed: u64,
+    pub(super) unconfirmed: u64,
+}
+
+impl Tally {
+    /// Takes the result of [`Delivery::finish`].
+    pub(super) fn count(&mut self, confirmed: Option<Outcome>) {
+        match confirmed {
+            Some(Outcome::Accept) => self.accepted += 1,
+            Some(Outcome::Release { .. }) => self.released += 1,
+            Some(Outcome::Reject) => self.rejected += 1,
+            Some(Outcome::Postpone { .. }) => self.postponed += 1,
+            Some(Outcome::Gap | Outcome::Undelivered | Outcome::Extend { .. }) => {}
+            None => self.unconfirmed += 1,
+        }
+    }
+}
+
+impl Delivery {
+    /// Waits for the command, and finishes with the outcome that its exit code stands for.
+    pub(super) async fn supervise(
+        self,
+        process: Process,
+        ended: watch::Sender<Option<Ending>>,
+    ) -> Option<Outcome> {
+        let ending = self.ending_of(self.hold_during(self.watch(process)).await);
+        ended.send_replace(Some(ending.clone()));
+        self.finish(ending).await
+    }
+
+    /// Holds the job without a command, until the command of another delivery has ended.
+    pub(super) async fn follow(self, other: impl Future<Output = Ending>) -> Option<Outcome> {
+        let ending = self.hold_during(other).await;
+        self.finish(ending).await
+    }
+
+    async fn hold_during<T>(&self, work: impl Future<Output = T>) -> T {
+        tokio::select! {
+            result = work => result,
+            never = self.keep_lease() => match never {},
+        }
+    }
+
+    async fn watch(&self, mut process: Process) -> io::Result<ExitStatus> {
+        loop {
+            tokio::select! {
+                status = process.wait() => return status,
+                () = clock::pause(STOP_CHECK_INTERVAL) => {}
+            }
+            if process.was_stopped() {
+                output::warn(format_args!(
+                    "{}: the command is stopped and holds its job; a command cannot read from the terminal, as for a password",
+                    self.label
+                ));
+            }
+        }
+    }
+
+    /// Returns the outcome if the broker has confirmed it.
+    pub(super) async fn finish(self, (outcome, reason): Ending) -> Option<Outcome> {
+        let Err(error) = self.acknowledge(outcome, reason).await else {
+            return Some(outcome);
+        };
+        output::warn(format_args!(
+            "{}: its outcome is not confirmed: {error}",
+            self.label
+        ));
+        None
+    }
+
+    fn ending_of(&self, status: io::Result<ExitStatus>) -> Ending {
+        let (outcome, verb) = match status.as_ref().map(ExitStatus::code) {
+            Ok(Some(0)) => return (Outcome::Accept, None),
+            Ok(Some(EXIT_POSTPONE)) if self.postponement.is_some() => {
+                return (
+                    Outcome::Postpone {
+                        delay_ms: self.postponement.map(millis),
+                    },
+                    None,
+                );
+            }
+            Ok(Some(EXIT_REJECT)) => (Outcome::Reject, "rejected it"),
+            // Each further command would fail too, whatever its job is.
+            _ if is_output_closed() => return (Outcome::Undelivered, None),
+            _ => (Outcome::Release { delay_ms: None }, "failed"),
+        };
+        let status = status.map_or_else(|error| error.to_string(), |status| status.to_string());
+        output::warn(format_args!(
+            "{}: the command {verb} ({status})",
+            self.label
+        ));
+        (outcome, Some(status))
+    }
+
+    /// A command that loses its lease is not killed: half of its work may do more harm than all of it twice.
+    async fn keep_lease(&self) -> Infallible {
+        let extension = Outcome::Extend {
+            lease_ms: Some(millis(self.lease)),
+        };
+        let mut since = self.requested_at;
+        loop {
+            clock::pause((self.lease / LEASE_PARTS).saturating_sub(clock::now() - since)).await;
+            since = clock::now();
+            if let Err(error) = self.acknowledge(extension, None).await
+                && !error.is_transient()
+            {
+                output::warn(format_args!(
+                    "{}: its command continues without a lease: {error}",
+                    self.label
+                ));
+                return std::future::pending().await;
+            }
+        }
+    }
+
+    /// Tries for as long as the lease may last.
+    async fn acknowledge(
+        &self,
+        outcome: Outcome,
+        reason: Option<String>,
+    ) -> Result<(), QueueError> {
+        let receipt = self.receipt.clone();
+        let action = match self.queue.client.has_job_control {
+            true => QueueAction::Report(vec![Verdict {
+                receipt,
+                outcome,
+                reason,
+            }]),
+            false => QueueAction::Acknowledge(vec![(receipt, outcome)]),
+        };
+        let mut retries = Retries::begin();
+        loop {
+            match self.acknowledge_once(action.clone()).await {
+                Err(error)
+                    if error.is_transient() && retries.elapsed() < self.lease.max(RETRY_TIME) =>
+                {
+                    retries.pause().await;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    async fn acknowledge_once(&self, action: QueueAction) -> Result<(), QueueError> {
+        let patience = (self.lease / LEASE_PARTS).clamp(RESPONSE_WAIT_MIN, RESPONSE_WAIT_MAX);
+
+        let [result]: [Result<(), QueueError>; 1] = self.queue.call(action, patience).await?;
+        if result.as_ref().is_err_and(QueueError::is_transient) {
+            self.queue.client.change_node();
+        }
+        result
+    }
+}

@@ -1,0 +1,114 @@
+//! Asks before `topic alter-config` turns tiered storage off, because that deletes the records that are not on the disks.
+
+use std::time::Duration;
+
+use laminarmq_client::{Client, Missing, Setting, SettingChange, clock};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::page::Page;
+use laminarmq_text::output::{self, Out, human};
+use tokio::time::timeout;
+
+use super::sizes;
+use crate::JsonArgs;
+use crate::confirm::{ConfirmArgs, Decision};
+use crate::topic::typed_setting;
+
+const DELETE_ON_DISABLE: &str = "remote.log.delete.on.disable";
+
+/// The leaders delete their tiers within seconds, unless a disk is full or a majority is missing.
+const DELETION_WAIT_MAX: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Whether these changes turn off the tiered storage of a topic with these configs.
+pub(crate) fn is_requested(before: &[Setting], changes: &[SettingChange]) -> bool {
+    let turns_off = |change: &SettingChange| match change {
+        SettingChange::Set { name, value } => {
+            name == sizes::ENABLE && value.eq_ignore_ascii_case("false")
+        }
+        SettingChange::Unset { name } => name == sizes::ENABLE,
+    };
+    sizes::is_enabled(before) && changes.iter().any(turns_off)
+}
+
+/// Adds the consent that brokers want to `changes`, and fails unless the user gives it.
+pub(crate) async fn confirm(
+    client: &Client,
+    topic: &str,
+    changes: &mut Vec<SettingChange>,
+    mut confirm: ConfirmArgs,
+    json: JsonArgs,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    if changes
+        .iter()
+        .any(|change| change.name() == DELETE_ON_DISABLE)
+    {
+        // Scripts for Kafka consent in this way. The broker rejects any value but true.
+        confirm.yes = true;
+    } else {
+        changes.push(SettingChange::Set {
+            name: DELETE_ON_DISABLE.to_owned(),
+            value: true.to_string(),
+        });
+    }
+    let validated = client.alter_topic(topic, changes, true).await;
+    validated.map_err(|error| typed_setting::refused_change(error, changes))?;
+    let mut plan = Page::default();
+    plan.line(format_args!(
+        "turning off tiered storage for `{topic}` deletes {}",
+        losses(client, topic).await?
+    ));
+    let question = format!("Delete the remote records of `{topic}`?");
+    match confirm.decide(&plan, &question, json, out)? {
+        Decision::Apply | Decision::DryRun => Ok(()),
+        Decision::Declined => Err(Failure::failed(format_args!("topic `{topic}` was not changed"))
+            .hint(
+                "to delete its remote records, repeat the command with --yes; to keep them and only stop the uploads, set \
+                 remote.log.copy.disable=true instead",
+            )),
+    }
+}
+
+/// Removes the config that [`confirm`] has added. It would allow any tool to delete a later tier of the topic.
+pub(crate) async fn withdraw_consent(
+    client: &Client,
+    topic: &str,
+    dry_run: bool,
+) -> Result<(), Failure> {
+    let changes = [SettingChange::Unset {
+        name: DELETE_ON_DISABLE.to_owned(),
+    }];
+    let altered = client.alter_topic(topic, &changes, dry_run).await;
+    altered.map_err(|error| typed_setting::refused_change(error, &changes))
+}
+
+/// Waits until the remote records are deleted. Tiering that is turned on again before that would keep them, and so would a point.
+pub(crate) async fn await_deletion(client: &Client, topic: &str) {
+    let deletion = async {
+        loop {
+            let sum = sizes::of_topics(client, &[topic]).await.remove(topic);
+            if sum.is_none_or(|sum| sum.evicted_records == 0 && sum.remote_bytes == 0) {
+                return;
+            }
+            clock::pause(POLL_INTERVAL).await;
+        }
+    };
+    if timeout(DELETION_WAIT_MAX, deletion).await.is_err() {
+        output::warn(format_args!(
+            "the remote records of `{topic}` are not deleted yet; see `laminarmq cluster health`, and leave tiering off until they are"
+        ));
+    }
+}
+
+async fn losses(client: &Client, topic: &str) -> Result<String, Failure> {
+    let partitions = client.topic(topic, Missing::Refuse).await?.partitions.len();
+    let sum = sizes::of_topics(client, &[topic]).await.remove(topic);
+    Ok(match sum.filter(|sum| sum.partitions == partitions) {
+        Some(sum) => format!(
+            "{} of remote data, with {} that the disks no longer have",
+            human::bytes(sum.remote_bytes),
+            human::plural(sum.evicted_records, "record")
+        ),
+        None => String::from("all records that the disks no longer have; their number is unknown"),
+    })
+}

@@ -1,0 +1,4 @@
+//! What the commands for topics do for tiered ones.
+
+pub(crate) mod end;
+pub(crate) mod sizes;

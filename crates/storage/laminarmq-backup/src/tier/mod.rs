@@ -1,7 +1,0 @@
-//! Reads the tiers of partitions (`docs/adr/0048-tiered-storage.md`). It needs only the store, the key and the committed tier.
-
-mod page_cache;
-pub(crate) mod reader;
-pub(crate) mod repair;
-pub(crate) mod retention;
-pub(crate) mod time_search;

@@ -1,0 +1,283 @@
+//! The part of a round that precedes its cut: all nodes bring their tiers up to date.
+
+use crate::error::BackupError;
+use crate::limits::AGENT_PAGE_CACHE_BYTES;
+use crate::node::agent::Agent;
+use crate::node::cut::Cut;
+use crate::node::error::{RoundError, Shortfall};
+use crate::node::messages::{Request, Upload, Uploaded};
+use crate::node::round::await_upload;
+use crate::node::writer::Writer;
+use crate::tiering::reader::TierReader;
+use futures_util::future::join_all;
+use laminarmq_replica::{GroupId, Offset, Tier, TierChange, TierRecovery};
+use laminarmq_types::backup::{LeaderReport, ShardAnswer, ShardRequest};
+use laminarmq_types::ids::NodeId;
+use laminarmq_types::restore::offset_after_loss;
+use laminarmq_types::tiering::{SecuredTier, TierReport};
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The backup copies up to this number of runs of a log whose tier has failed to take them.
+const DUPLICATED_RUNS_MAX: u64 = 4;
+
+/// What the nodes have reported.
+#[derive(Default)]
+pub(crate) struct TierUploads {
+    current: BTreeSet<GroupId>,
+    growing: BTreeSet<GroupId>,
+    pub(crate) retention_error: Option<String>,
+    pub(crate) sharing: Sharing,
+    shortfalls: BTreeMap<NodeId, Shortfall>,
+}
+
+/// Whether the nodes have the same store. Otherwise an eviction could leave the only copy on the disk of one node.
+#[derive(Default)]
+pub(crate) enum Sharing {
+    /// This node has not read the history, or no other one has reached a store.
+    #[default]
+    Unknown,
+    /// Another node has read the history and none has failed to, or there is nothing to share.
+    Confirmed,
+    /// With the error for the operator.
+    Broken(String),
+}
+
+impl Sharing {
+    fn of(own_id: NodeId, results: &BTreeMap<NodeId, Result<Uploaded, Shortfall>>) -> Self {
+        let uploads = results
+            .iter()
+            .filter_map(|(node, result)| Some((*node, result.as_ref().ok()?)));
+        let (failures, readers): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            uploads.partition(|(_, uploaded)| uploaded.lacks_history);
+        // The round reports a store that this node cannot read.
+        if !readers.contains_key(&own_id) {
+            return Self::Unknown;
+        }
+        let first_error = failures
+            .into_iter()
+            .find_map(|(node, uploaded)| Some((node, uploaded.store_error.as_ref()?)));
+        match first_error {
+            Some((node, error)) => Self::Broken(format!(
+                "no tiered records are evicted, because node {node} cannot read them: {error}"
+            )),
+            None if readers.len() > 1 || results.len() == 1 => Self::Confirmed,
+            None => Self::Unknown,
+        }
+    }
+}
+
+/// The logs of a cut that keep their previous state in its point.
+#[derive(Default)]
+pub(crate) struct Postponed {
+    pub(crate) groups: BTreeSet<GroupId>,
+    /// The first reason of each node, unless that is only a lack of time.
+    pub(crate) shortfalls: BTreeMap<NodeId, Shortfall>,
+}
+
+pub(crate) async fn upload(agent: &Agent, writer: &Writer<'_>) -> TierUploads {
+    let mut uploads = TierUploads::default();
+    if agent.host.layout().tiers.is_empty() {
+        uploads.sharing = Sharing::Confirmed;
+        return uploads;
+    }
+    let round = agent.host.random();
+    let request = &Request::UploadTiers(Upload {
+        round,
+        history: writer.history.id,
+        point: writer.next_number(),
+        time_ms: agent.host.now().wall_ms,
+        orders: Vec::new(),
+        is_demanded: agent.demands.borrow().is_pending(),
+        tiers: Some(writer.secured_tiers()),
+    });
+    let nodes = agent.nodes();
+    let results = join_all(Vec::from_iter(
+        nodes
+            .iter()
+            .map(|node| await_upload(agent, *node, request, round)),
+    ));
+    let results = BTreeMap::from_iter(nodes.iter().copied().zip(results.await));
+    uploads.sharing = Sharing::of(agent.host.id(), &results);
+    for (node, result) in results {
+        let shortfall = result.map_or_else(Some, |uploaded| {
+            uploads.current.extend(uploaded.current_tiers);
+            uploads.growing.extend(uploaded.growing_tiers);
+            uploads.retention_error = uploads.retention_error.take().or(uploaded.retention_error);
+            uploaded
+                .store_error
+                .map(|error| Shortfall::Store { node, error })
+        });
+        uploads
+            .shortfalls
+            .extend(shortfall.map(|shortfall| (node, shortfall)));
+    }
+    uploads
+}
+
+/// Asks all nodes for these tiers, and for all others that have records. A partition without a leader has no report.
+pub(crate) async fn reports_of_leaders(
+    agent: &Agent,
+    groups: BTreeSet<GroupId>,
+) -> BTreeMap<GroupId, TierReport> {
+    let request = Request::Shards(ShardRequest::Tiers(groups));
+    let answers = agent
+        .ask_all::<Vec<ShardAnswer>>(&agent.nodes(), &request)
+        .await;
+    let reports = answers
+        .into_values()
+        .flatten()
+        .flat_map(|answer| answer.tiers);
+    reports.filter(|(_, report)| report.leads).collect()
+}
+
+/// Tiers are read from the location of the backup, so a new one must have their objects. This reads the ends of each source.
+pub(crate) async fn check_new_location(agent: &Agent) -> Result<(), RoundError> {
+    let layout = agent.host.layout();
+    let groups = BTreeSet::from_iter(layout.tiers.keys().copied());
+    if groups.is_empty() {
+        return Ok(());
+    }
+    let reports = reports_of_leaders(agent, groups.clone()).await;
+    let reader = TierReader::new(agent.bucket.clone(), AGENT_PAGE_CACHE_BYTES);
+    for group in groups {
+        let tier = &reports.get(&group).ok_or(RoundError::TiersUnknown)?.tier;
+        let mut first = tier.start;
+        for source in &tier.sources {
+            // An empty source has only a page above the end of the previous one.
+            let last = Offset(source.end.get() - 1);
+            for offset in [first.min(last), last] {
+                reader
+                    .probe(tier, offset)
+                    .await
+                    .map_err(|error| match error {
+                        BackupError::TierDamaged { path, .. } => RoundError::LacksTiers(path),
+                        other => other.into(),
+                    })?;
+            }
+            first = source.end;
+        }
+    }
+    Ok(())
+}
+
+impl TierUploads {
+    /// A log waits if its tier will take most of its new records, or is under repair. So does one that has lost its tier, which gets
+    /// the known one.
+    pub(crate) async fn postpone(
+        mut self,
+        agent: &Agent,
+        writer: &Writer<'_>,
+        cut: &Cut,
+    ) -> Postponed {
+        let mut postponed = Postponed::default();
+        for (group, (node, report)) in &cut.reports {
+            let (known, rules) = (writer.known_tier(*group), cut.layout.tiers.get(group));
+            let is_behind = rules.is_some_and(|rules| rules.is_copied)
+                && report.bounds.bytes > DUPLICATED_RUNS_MAX * agent.config.block_bytes as u64
+                && !self.current.contains(group);
+            let cause = match known {
+                Some(known) if is_lost(known, report) => Shortfall::TierUnderRepair,
+                Some(known) if rules.is_some() && is_under_repair(known, report) => {
+                    Shortfall::TierUnderRepair
+                }
+                _ if is_behind => Shortfall::TierBehind,
+                _ => continue,
+            };
+            postponed.groups.insert(*group);
+            let own = || (!self.growing.contains(group)).then(|| cause(cut.layout.name_of(*group)));
+            if let Entry::Vacant(first) = postponed.shortfalls.entry(*node)
+                && let Some(shortfall) = self.shortfalls.remove(node).or_else(own)
+            {
+                first.insert(shortfall);
+            }
+        }
+        return_lost_tiers(agent, writer, cut).await;
+        postponed
+    }
+}
+
+/// The next round repeats it if that is needed.
+async fn return_lost_tiers(agent: &Agent, writer: &Writer<'_>, cut: &Cut) {
+    let mut recoveries = BTreeMap::<NodeId, Vec<_>>::new();
+    for (group, (node, report)) in &cut.reports {
+        if let Some(known) = writer
+            .known_tier(*group)
+            .filter(|known| is_lost(known, report))
+        {
+            tracing::warn!(
+                partition = %cut.layout.name_of(*group),
+                "a partition has lost the list of its tiered records; taking it from the backup"
+            );
+            let recovery = TierChange::Recover(TierRecovery {
+                // Turning tiering off has deleted the remote records.
+                tier: match cut.layout.tiers.contains_key(group) {
+                    true => Arc::clone(known),
+                    false => Arc::new(known.cleared()),
+                },
+                point: writer.point_with_tier(*group),
+                next_offset: offset_after_loss(known.end, agent.host.now().wall_ms),
+            });
+            recoveries
+                .entry(*node)
+                .or_default()
+                .push((*group, recovery));
+        }
+    }
+    for (node, changes) in recoveries {
+        agent
+            .send_to_shards(&[node], ShardRequest::ChangeTiers(changes))
+            .await;
+    }
+}
+
+fn is_lost(known: &Tier, report: &LeaderReport) -> bool {
+    let revision = report.tier.as_ref().map_or(0, |tier| tier.revision);
+    SecuredTier::of(known).is_lost_in(revision)
+}
+
+/// Whether the tier of the log lacks records of the `known` one. That must stay in the points, because the log may be corrupt there.
+fn is_under_repair(known: &Tier, report: &LeaderReport) -> bool {
+    let tier_end = report
+        .tier
+        .as_ref()
+        .map(|tier| tier.end)
+        .unwrap_or_default();
+    let untiered = report.bounds.start.offset.max(tier_end)..report.bounds.end.offset;
+    SecuredTier::of(known).repair_end(untiered).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::StoreError;
+
+    /// One letter for each node, beginning with this one: it reads the history, lacks it, or is down.
+    fn sharing(nodes: &str) -> Sharing {
+        let id = |number| NodeId::from_number(number).unwrap();
+        let results = (1..).map(id).zip(nodes.chars()).map(|(node, state)| {
+            let uploaded = Uploaded {
+                lacks_history: state == 'l',
+                store_error: (state == 'l').then(|| StoreError::Permanent("missing".to_owned())),
+                ..Uploaded::default()
+            };
+            let result = (state != 'd').then_some(uploaded);
+            (node, result.ok_or(Shortfall::NodeLost(node)))
+        });
+        Sharing::of(id(1), &results.collect())
+    }
+
+    #[test]
+    fn only_a_node_that_lacks_the_history_of_this_one_breaks_the_sharing() {
+        for nodes in ["r", "rrr", "rrd"] {
+            assert!(matches!(sharing(nodes), Sharing::Confirmed), "{nodes}");
+        }
+        for nodes in ["l", "lll", "drl", "rdd"] {
+            assert!(matches!(sharing(nodes), Sharing::Unknown), "{nodes}");
+        }
+        for nodes in ["rrl", "rdl"] {
+            assert!(matches!(sharing(nodes), Sharing::Broken(error) if error.contains("node 3")));
+        }
+    }
+}
