@@ -198,7 +198,9 @@ async fn readyz(State(state): State<Arc<AppState>>, uri: Uri) -> Response {
     let must_catch_up = parameters.any(|it| it.split('=').next() == Some(CAUGHT_UP));
     let ready = state.health.ready().and_then(|()| {
         let serving = state.serving.get().filter(|_| must_catch_up);
-        serving.map_or(Ok(()), |it| it.caught_up().map_err(NotReady::Behind))
+        serving.map_or(Ok(()), |serving| {
+            serving.caught_up().map_err(NotReady::Behind)
+        })
     });
     health("ready", ready, state.guard)
 }

@@ -171,10 +171,12 @@ async fn free_slot(
 /// The oldest connection of the address that has the most, among those without a login if there are any. Never the newest.
 fn victim(open: &[Open]) -> Option<&Open> {
     let (_, older) = open.split_last()?;
-    older.iter().min_by_key(|it| {
-        let of_address = open.iter().filter(|other| other.address == it.address);
+    older.iter().min_by_key(|connection| {
+        let of_address = open
+            .iter()
+            .filter(|other| other.address == connection.address);
         (
-            it.standing.is_trusted.load(Ordering::Relaxed),
+            connection.standing.is_trusted.load(Ordering::Relaxed),
             Reverse(of_address.count()),
         )
     })

@@ -90,7 +90,7 @@ impl Serving {
             metadata::brokers(context),
             metadata::unreachable_nodes(context),
         );
-        brokers.retain(|broker| unreachable.iter().all(|it| it.get() != broker.id));
+        brokers.retain(|broker| unreachable.iter().all(|node| node.get() != broker.id));
         let reporter = Reporter {
             me: me.cast_unsigned(),
             reachable: brokers.iter().map(|it| it.id.cast_unsigned()).collect(),

@@ -123,9 +123,9 @@ async fn ask_coordinators(
         return Vec::new();
     };
     let ends = Arc::new(ends);
-    let requests = Vec::from_iter(found.topic.partitions.iter().map(|it| Reconcile {
+    let requests = Vec::from_iter(found.topic.partitions.iter().map(|partition| Reconcile {
         node,
-        group: it.group,
+        group: partition.group,
         ends: Arc::clone(&ends),
     }));
     let results = join_all(requests.iter().map(|it| timeout(wait, it.send()))).await;
@@ -236,13 +236,13 @@ impl LeaderRequest for Reconcile<'_> {
 
 /// `None`: invalid input.
 fn decode(request: &[u8]) -> Option<(GroupId, EndOffsets)> {
-    let end = |it: &mut Cursor<'_>| {
+    let end = |input: &mut Cursor<'_>| {
         Ok((
             OffsetKey {
-                topic: Uuid(it.array()?),
-                partition: it.i32()?,
+                topic: Uuid(input.array()?),
+                partition: input.i32()?,
             },
-            it.i64()?,
+            input.i64()?,
         ))
     };
     Cursor::whole(request, |it| Ok((GroupId(it.u64()?), it.list(end)?)))

@@ -48,7 +48,7 @@ impl SettingsChange {
                 None => (!is_own(name)).then_some(None),
             },
             Self::Edit(edits) => {
-                let edit = edits.iter().find(|it| it.name == name)?;
+                let edit = edits.iter().find(|edit| edit.name == name)?;
                 Some(
                     edit.value
                         .as_ref()

@@ -224,27 +224,27 @@ pub(super) fn decode_state(bytes: &[u8]) -> Result<MetadataState, CommandError> 
     state.next_group = input.u64()?;
     state.next_producer_id = input.u64()?;
     state.registrations = usize::try_from(input.u64()?).unwrap_or(usize::MAX);
-    state.nodes = input.list(|it| {
+    state.nodes = input.list(|input| {
         Ok((
-            it.u32()?,
+            input.u32()?,
             ClientAddress {
-                host: it.text()?,
-                port: it.u16()?,
+                host: input.text()?,
+                port: input.u16()?,
             },
         ))
     })?;
-    state.replaced = input.list(|it| {
+    state.replaced = input.list(|input| {
         Ok((
-            it.u32()?,
+            input.u32()?,
             Replacement {
-                incarnation: it.u32()?,
-                directory: it.text()?,
+                incarnation: input.u32()?,
+                directory: input.text()?,
             },
         ))
     })?;
-    state.configs = Arc::new(input.list(|it| {
-        let [kind] = it.array()?;
-        Ok((it.resource(kind)?, Arc::new(it.settings()?)))
+    state.configs = Arc::new(input.list(|input| {
+        let [kind] = input.array()?;
+        Ok((input.resource(kind)?, Arc::new(input.settings()?)))
     })?);
     state.deleted = input.list(|it| Ok((GroupId(it.u64()?), Uuid(it.array()?))))?;
     let (level, incarnations) = (state.level, state.incarnations());

@@ -206,11 +206,11 @@ impl Decoder<'_> {
     }
 
     pub(super) fn registry(&mut self) -> Decoded<Registry> {
-        let info = |it: &mut Self| -> Decoded<_> {
+        let info = |input: &mut Self| -> Decoded<_> {
             Ok(NodeInfo {
-                state: it.node_state()?,
-                directory: it.node_text()?,
-                profile: it.profile()?,
+                state: input.node_state()?,
+                directory: input.node_text()?,
+                profile: input.profile()?,
             })
         };
         Ok(Registry {
@@ -279,11 +279,11 @@ impl Decoder<'_> {
             group: GroupId(self.u64()?),
             nodes: self.list(Self::u32)?,
             voting: Voting::All,
-            replicas: self.list(|it| {
+            replicas: self.list(|input| {
                 Ok(Assignment {
-                    first: ReplicaId(it.u64()?),
-                    id: ReplicaId(it.u64()?),
-                    incarnation: it.u32()?,
+                    first: ReplicaId(input.u64()?),
+                    id: ReplicaId(input.u64()?),
+                    incarnation: input.u32()?,
                 })
             })?,
             members: self.members()?,

@@ -295,8 +295,8 @@ impl TopicPartition {
         wanted.learners = self.ids_on(learners);
         wanted.learners.sort_unstable();
         let is_reached = report.members.members == wanted;
-        let may_finish = |it: &mut Box<Move>| {
-            is_reached && (it.claimed, self.term) == (Some(self.revision), report.term)
+        let may_finish = |moving: &mut Box<Move>| {
+            is_reached && (moving.claimed, self.term) == (Some(self.revision), report.term)
         };
         let Some(moving) = self.moving.take_if(may_finish) else {
             return false;

@@ -26,7 +26,7 @@ pub fn spread(
         .zip(weights(registry, nodes))
         .collect();
     let load = |of: &BTreeMap<NodeId, usize>, node: &NodeId| {
-        (of.get(node).map_or(0, |it| *it as u64) << 20) / disks[node]
+        (of.get(node).map_or(0, |count| *count as u64) << 20) / disks[node]
     };
     let mut spread = Vec::new();
     for partition in partitions {
@@ -64,9 +64,12 @@ pub fn spread(
 
 /// Returns the size of each node's disk in percent of the largest one, at least 1. An unknown size counts as the largest.
 pub fn weights(registry: &Registry, nodes: &[NodeId]) -> Vec<u64> {
-    let sizes = nodes
-        .iter()
-        .map(|id| registry.nodes.get(id).map_or(0, |it| it.profile.disk_bytes));
+    let sizes = nodes.iter().map(|id| {
+        registry
+            .nodes
+            .get(id)
+            .map_or(0, |info| info.profile.disk_bytes)
+    });
     let percent = sizes.clone().max().unwrap_or(0).div_ceil(100);
     sizes
         .map(|size| {

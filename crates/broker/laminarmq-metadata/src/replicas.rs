@@ -145,8 +145,9 @@ impl LocalReplicas {
         config: &mut ReplicaConfig,
         stored: StoredReplica,
     ) -> Result<Option<GroupState>, Emptied> {
-        let is_obsolete =
-            |state: &GroupState| placed.is_some_and(|it| self.is_obsolete(it, state.replica));
+        let is_obsolete = |state: &GroupState| {
+            placed.is_some_and(|placed| self.is_obsolete(placed, state.replica))
+        };
         let Some(mut state) = stored.state.filter(|it| !is_obsolete(it)) else {
             return Ok(None);
         };

@@ -46,14 +46,14 @@ pub struct Topic {
 impl Topic {
     /// Returns its partitions, each with the revision to which commands refer.
     pub fn revisions(&self) -> impl Iterator<Item = (PartitionRevision, &TopicPartition)> {
-        (0..).zip(&self.partitions).map(|(partition, it)| {
+        (0..).zip(&self.partitions).map(|(partition, state)| {
             (
                 PartitionRevision {
                     topic: self.id,
                     partition,
-                    revision: it.revision,
+                    revision: state.revision,
                 },
-                it,
+                state,
             )
         })
     }

@@ -29,7 +29,7 @@ pub fn next_step(
     let successor = |id: &ReplicaId| {
         let next = current
             .iter()
-            .find(|it| NodeId::of(**it) == NodeId::of(*id) && *it > id)?;
+            .find(|other| NodeId::of(**other) == NodeId::of(*id) && *other > id)?;
         Some((*id, *next))
     };
     if let Some((lost, next)) = members.learners.iter().find_map(successor) {

@@ -135,13 +135,13 @@ fn name(state: AuthorityState) -> &'static str {
 fn print(all: &[ListedAuthority], args: &AuthorityArgs) -> Result<(), Failure> {
     let mut out = Out::stdout();
     if args.json() {
-        let all = all.iter().map(|it| {
+        let all = all.iter().map(|authority| {
             json!({
-                "number": it.number,
-                "state": name(it.state),
-                "subject": it.subject,
-                "expires_ms": it.expires.saturating_mul(1000),
-                "certificate": it.certificate,
+                "number": authority.number,
+                "state": name(authority.state),
+                "subject": authority.subject,
+                "expires_ms": authority.expires.saturating_mul(1000),
+                "certificate": authority.certificate,
             })
         });
         out.json(&json!({ "authorities": all.collect::<Vec<_>>() }))?;

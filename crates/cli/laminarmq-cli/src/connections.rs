@@ -154,15 +154,20 @@ fn table(connections: &[(i32, ClientConnection)]) -> Table {
         ("OUT", Align::Right),
         ("PRINCIPAL", Align::Left),
     ];
-    let is_named = |it: &ClientConnection| {
-        it.principal
+    let is_named = |connection: &ClientConnection| {
+        connection
+            .principal
             .as_ref()
-            .is_some_and(|it| it != "User:ANONYMOUS")
+            .is_some_and(|principal| principal != "User:ANONYMOUS")
     };
     let has_principals = connections.iter().any(|(_, it)| is_named(it));
     let count = columns.len() - usize::from(!has_principals);
     let mut table = Table::new(&columns[..count]);
-    let text = |text: Option<&str>| text.filter(|it| !it.is_empty()).unwrap_or("-").to_owned();
+    let text = |text: Option<&str>| {
+        text.filter(|text| !text.is_empty())
+            .unwrap_or("-")
+            .to_owned()
+    };
     for (node, it) in connections {
         let cells = [
             node.to_string(),

@@ -38,9 +38,9 @@ pub(super) async fn ask_each<T: DeserializeOwned + Send + 'static>(
 
 /// Names lost records by their first and last offsets.
 pub(super) fn lost_text(lost: &[Range<u64>]) -> String {
-    let text = |it: &Range<u64>| match it.end - 1 {
-        last if last == it.start => last.to_string(),
-        last => format!("{} to {last}", it.start),
+    let text = |range: &Range<u64>| match range.end - 1 {
+        last if last == range.start => last.to_string(),
+        last => format!("{} to {last}", range.start),
     };
     let ranges: Vec<_> = lost.iter().filter(|it| !it.is_empty()).map(text).collect();
     match &ranges[..] {

@@ -215,9 +215,9 @@ fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<()
 
 /// A failing backup or tier and a limit that is too low are no reason against a restart, and often need one.
 fn allows_restarts(found: &Findings) -> bool {
-    found.problems().iter().all(|it| {
+    found.problems().iter().all(|problem| {
         matches!(
-            it.kind,
+            problem.kind,
             Kind::Backup | Kind::TieredStorage | Kind::ConnectionLimit
         )
     })
@@ -245,7 +245,14 @@ fn may_stop(seen: &Observation, found: &Findings) -> Vec<i32> {
     let all: Vec<_> = seen.nodes.keys().copied().collect();
     let voters = seen.members.as_ref().map_or_else(
         || all.clone(),
-        |it| it.registry.voters.iter().map(|it| it.get()).collect(),
+        |members| {
+            members
+                .registry
+                .voters
+                .iter()
+                .map(|node| node.get())
+                .collect()
+        },
     );
     let groups = seen
         .partitions

@@ -85,7 +85,7 @@ pub fn publish(pointer: &Pointer, data_dir: &Path, security_dir: &Path) -> Publi
 /// Returns the `operator.properties` of the broker that runs on this machine at `address`. Blocks.
 pub(crate) fn find(address: &BrokerAddress) -> Option<PathBuf> {
     let among = |pointers: Vec<Pointer>| {
-        choose(&pointers, address, KAFKA_PORT).map(|it| it.properties.clone())
+        choose(&pointers, address, KAFKA_PORT).map(|pointer| pointer.properties.clone())
     };
     let of_user = pointers_of_user().filter_map(|path| Pointer::read(&path, false));
     among(of_user.collect()).or_else(|| among(pointers_of_settings()))
@@ -97,21 +97,22 @@ fn choose<'a>(
     default_port: u16,
 ) -> Option<&'a Pointer> {
     let BrokerAddress { host, port } = address;
-    let has_port = |it: &&Pointer| it.listening.iter().any(|own| own.port() == *port);
+    let has_port = |pointer: &&Pointer| pointer.listening.iter().any(|own| own.port() == *port);
     let on_port: Vec<_> = pointers.iter().filter(has_port).collect();
     // Other commands need no name resolution here.
     let resolved = (!on_port.is_empty()).then(|| (host.as_str(), *port).to_socket_addrs());
     let resolved: Vec<_> = resolved.into_iter().flatten().flatten().collect();
     let text = address.to_string();
-    let is_advertised = |it: &&Pointer| {
-        it.advertised
+    let is_advertised = |pointer: &&Pointer| {
+        pointer
+            .advertised
             .iter()
             .any(|own| own.eq_ignore_ascii_case(&text))
     };
     let found = on_port
         .iter()
         .copied()
-        .find(|it| resolved.iter().any(|at| it.listens_at(*at)));
+        .find(|pointer| resolved.iter().any(|at| pointer.listens_at(*at)));
     let found = found.or_else(|| pointers.iter().find(is_advertised));
     // A node of a cluster listens only on the address that it has for the other nodes.
     let is_default = *port == default_port && ["127.0.0.1", "localhost"].contains(&host.as_str());
@@ -183,9 +184,9 @@ fn state_dir() -> Option<PathBuf> {
     let directory = |name| {
         std::env::var_os(name)
             .map(PathBuf::from)
-            .filter(|it| it.is_absolute())
+            .filter(|path| path.is_absolute())
     };
-    let home = || directory("HOME").filter(|it| it.is_dir());
+    let home = || directory("HOME").filter(|home| home.is_dir());
     let base = directory("XDG_STATE_HOME").or_else(|| Some(home()?.join(".local/state")))?;
     Some(base.join("laminarmq"))
 }

@@ -126,7 +126,9 @@ pub(super) async fn rebalance(args: &RebalanceArgs) -> Result<(), Failure> {
     let size = |plan: &[PartitionMove]| {
         (
             plan.len() as u64,
-            plan.iter().map(|it| it.bytes).fold(0, u64::saturating_add),
+            plan.iter()
+                .map(|planned| planned.bytes)
+                .fold(0, u64::saturating_add),
         )
     };
     let plan: Vec<PartitionMove> = control.call(request(true)).await?;

@@ -132,7 +132,7 @@ async fn create(common: &Common, lifetime: Duration) -> Result<(), Failure> {
 
 async fn list(common: &Common) -> Result<(), Failure> {
     let tokens: Vec<TokenInfo> = common.call(TokenRequest::List).await?;
-    let kind = |it: &TokenInfo| it.expires_in_ms.map_or("cluster secret", |_| "token");
+    let kind = |token: &TokenInfo| token.expires_in_ms.map_or("cluster secret", |_| "token");
     let mut out = Out::stdout();
     if common.json.json {
         for it in &tokens {

@@ -164,10 +164,11 @@ impl Open {
 
     fn partitions(&self) -> Vec<String> {
         let topics = self.state.topics.iter();
-        let all = topics.flat_map(|it| {
-            it.partitions
+        let all = topics.flat_map(|topic| {
+            topic
+                .partitions
                 .iter()
-                .map(|number| format!("{}/{number}", it.topic))
+                .map(|number| format!("{}/{number}", topic.topic))
         });
         all.collect()
     }

@@ -37,10 +37,9 @@ impl Client {
         let topics = response.topics.into_iter();
         Ok(topics
             .flat_map(|topic| {
-                topic
-                    .partitions
-                    .into_iter()
-                    .map(move |it| ((topic.name.clone(), it.partition_index), it))
+                topic.partitions.into_iter().map(move |partition| {
+                    ((topic.name.clone(), partition.partition_index), partition)
+                })
             })
             .collect())
     }
@@ -78,12 +77,16 @@ impl Client {
         let mut results = response.responses.into_iter().flat_map(|it| it.partitions);
         results
             .find(|it| !it.error_code.is_none())
-            .map_or(Ok(()), |it| {
+            .map_or(Ok(()), |result| {
                 let what = format!(
                     "cannot move partition {} of topic `{topic}`",
-                    it.partition_index
+                    result.partition_index
                 );
-                Err(ClientError::refused(what, it.error_code, it.error_message))
+                Err(ClientError::refused(
+                    what,
+                    result.error_code,
+                    result.error_message,
+                ))
             })
     }
 }

@@ -87,7 +87,7 @@ impl Login {
     /// Chooses among the mechanisms of a broker that lacks the first choice. Returns whether one of them can be used.
     /// PLAIN sends the password itself, and an impostor on an unverified connection could ask for it.
     pub(crate) fn fall_back(&self, offered: &[String], is_verified: bool) -> bool {
-        let is_offered = |it: Mechanism| offered.iter().any(|name| name == it.name());
+        let is_offered = |mechanism: Mechanism| offered.iter().any(|name| name == mechanism.name());
         let others = [Mechanism::Scram(Hash::Sha256), Mechanism::Plain].into_iter();
         let mut usable = others.filter(|it| is_verified || *it != Mechanism::Plain);
         match usable.find(|it| is_offered(*it)) {

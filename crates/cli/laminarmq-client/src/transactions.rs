@@ -171,11 +171,11 @@ impl TransactionCoordinator {
     /// The protocol has no name for a transaction, so each attempt first checks that it is still open. A commit between
     /// the two requests stands, and may go unnoticed.
     pub async fn abort(&self, described: &TransactionState) -> Result<Abort, ClientError> {
-        let identity = |it: &TransactionState| {
+        let identity = |state: &TransactionState| {
             (
-                it.producer_id,
-                it.producer_epoch,
-                it.transaction_start_time_ms,
+                state.producer_id,
+                state.producer_epoch,
+                state.transaction_start_time_ms,
             )
         };
         let mut attempts = Attempts::within(self.coordinator.options().delivery_timeout);

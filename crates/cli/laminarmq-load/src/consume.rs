@@ -85,7 +85,7 @@ pub(super) fn run(workers: Vec<Worker>, work: &Work<'_>) -> Result<(Consumed, Re
     thread::scope(|scope| {
         let threads = workers
             .into_iter()
-            .map(|it| scope.spawn(|| Reader::new(it, work).run()));
+            .map(|worker| scope.spawn(|| Reader::new(worker, work).run()));
         for thread in threads.collect::<Vec<_>>() {
             merge(&mut all, thread.join().expect("a consumer does not panic")?);
         }

@@ -80,7 +80,9 @@ pub(super) fn run(workers: Vec<Worker<'_>>, load: &Load<'_>) -> Result<Produced,
         result.inspect_err(|_| failed.store(true, Ordering::Relaxed))
     };
     thread::scope(|scope| {
-        let threads = workers.into_iter().map(|it| scope.spawn(move || work(it)));
+        let threads = workers
+            .into_iter()
+            .map(|worker| scope.spawn(move || work(worker)));
         let mut produced = Produced::default();
         for thread in threads.collect::<Vec<_>>() {
             produced.merge(&thread.join().expect("a producer does not panic")?);

@@ -122,7 +122,7 @@ fn warn_about_changes(config: &BrokerConfig, before: &Secured) {
         return;
     }
     let current = flags(config);
-    let has = |flags: &str, flag: &str| flags.split(' ').any(|it| it == flag);
+    let has = |flags: &str, flag: &str| flags.split(' ').any(|word| word == flag);
     for (flag, consequence) in CONSEQUENCES_OF_REMOVAL {
         if config.is_secured() && has(&before.flags, flag) && !has(&current, flag) {
             tracing::warn!(
@@ -217,7 +217,7 @@ fn check_protocols(config: &BrokerConfig, before: &Secured) -> Result<(), Config
 
 fn describe(config: &BrokerConfig) -> Secured {
     let listeners_with = |test: &dyn Fn(SecurityProtocol) -> bool| {
-        let names = config.listeners().into_iter().map(|it| it.name);
+        let names = config.listeners().into_iter().map(|listener| listener.name);
         names
             .filter(|name| test(config.security.protocol_of(name)))
             .collect()

@@ -38,7 +38,9 @@ impl ClusterSettings {
             advertise: self.advertise.clone(),
             node: self.node_id(),
             cluster_id: self.id.clone(),
-            default_replication: self.replication.and_then(|it| it.try_into().ok()),
+            default_replication: self
+                .replication
+                .and_then(|replicas| replicas.try_into().ok()),
             shares_host_with_clients: has_default_listener,
         })
     }

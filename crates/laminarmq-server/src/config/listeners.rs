@@ -93,9 +93,9 @@ fn position(listeners: &[ListenerConfig], advertised: &Named) -> Result<usize, S
             None => Ok(0),
         };
     }
-    let found = listeners.iter().position(|it| match name.as_str() {
-        "" => it.listen.port == address.port,
-        name => it.name == name,
+    let found = listeners.iter().position(|listener| match name.as_str() {
+        "" => listener.listen.port == address.port,
+        name => listener.name == name,
     });
     let names: Vec<_> = listeners.iter().map(|it| it.name.as_str()).collect();
     found.ok_or_else(|| match name.as_str() {

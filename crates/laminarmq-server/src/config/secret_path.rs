@@ -13,6 +13,6 @@ pub(super) fn is_path(value: &Path) -> bool {
     let parent = value.parent().filter(|it| it.parent().is_some());
     let has_extension = value
         .extension()
-        .is_some_and(|it| EXTENSIONS.iter().any(|known| it == *known));
+        .is_some_and(|extension| EXTENSIONS.iter().any(|known| extension == *known));
     value.exists() || parent.is_some_and(Path::is_dir) || has_extension
 }

@@ -119,13 +119,13 @@ pub(crate) static SETTINGS: &[Setting] = &[
         help: "Serve the API and the console on the HTTP port; by default they are served with logins, and on loopback unless the \
                data directory is older than the API",
         kind: Kind::Switch(|s, on| s.broker.http_api.enabled = Some(on)),
-        get: |s| s.broker.http_api.enabled.map(|it| it.to_string()),
+        get: |s| s.broker.http_api.enabled.map(|is_on| is_on.to_string()),
     },
     Setting {
         name: "http-hosts",
         help: "Without logins, further host names under which the API and the console answer",
         kind: Kind::Hosts(|s, hosts| {
-            s.broker.http_api.hosts = hosts.iter().map(|it| it.to_lowercase()).collect();
+            s.broker.http_api.hosts = hosts.iter().map(|host| host.to_lowercase()).collect();
         }),
         get: |s| joined(&s.broker.http_api.hosts),
     },

@@ -48,7 +48,7 @@ pub(super) fn parse_topics(text: &str) -> Result<Vec<InitialTopic>, String> {
 fn parse_topic(text: &str) -> Result<InitialTopic, String> {
     let invalid = |_| format!("{text:?} is not {TOPIC_FORM}");
     let mut fields = text.splitn(4, ':');
-    let mut next = || fields.next().filter(|it| !it.is_empty());
+    let mut next = || fields.next().filter(|field| !field.is_empty());
     let topic = InitialTopic {
         name: next().unwrap_or_default().to_owned(),
         partitions: next().map(str::parse).transpose().map_err(invalid)?,
@@ -71,8 +71,8 @@ pub(super) fn write_topics(topics: &[InitialTopic]) -> Option<String> {
     let write = |topic: &InitialTopic| {
         let fields = [
             Some(topic.name.clone()),
-            topic.partitions.map(|it| it.to_string()),
-            topic.replicas.map(|it| it.to_string()),
+            topic.partitions.map(|count| count.to_string()),
+            topic.replicas.map(|count| count.to_string()),
             topic.configs.get(POLICY).cloned(),
         ];
         fields

@@ -77,7 +77,7 @@ fn is_of_service(name: &str, value: &str) -> bool {
     name.ends_with("_SERVICE_HOST")
         || name.contains("_SERVICE_PORT")
         || (name.ends_with("_PORT") && value.contains("://"))
-        || after_ports.any(|rest| rest.starts_with(|it: char| it.is_ascii_digit()))
+        || after_ports.any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()))
 }
 
 #[cfg(test)]

@@ -70,9 +70,9 @@ pub(super) fn print(settings: &ServeSettings, broker: &Running) {
 
 /// The addresses that clients receive, if they are configured. With several listeners, each has its name.
 fn advertised(config: &BrokerConfig) -> Vec<String> {
-    let address = |it: ListenerConfig| {
-        let address = it.advertise?;
-        Some(match it.name.as_str() {
+    let address = |listener: ListenerConfig| {
+        let address = listener.advertise?;
+        Some(match listener.name.as_str() {
             "" => address.to_string(),
             name => format!("{name}://{address}"),
         })

@@ -13,8 +13,11 @@ pub(super) fn warn(settings: &ServeSettings, broker: &Running) {
     let config = &settings.broker;
     let listeners = config.listeners().into_iter().zip(by_listener(broker));
     let open: Vec<_> = listeners
-        .filter_map(|(it, addresses)| {
-            Some((config.security.protocol_of(&it.name), open(addresses)?))
+        .filter_map(|(listener, addresses)| {
+            Some((
+                config.security.protocol_of(&listener.name),
+                open(addresses)?,
+            ))
         })
         .collect();
     if config.has_logins() {
@@ -118,8 +121,11 @@ fn about_http(config: &BrokerConfig, broker: &Running) {
 /// The configured address, unless it is clearly loopback.
 fn open_node_port(config: &BrokerConfig, broker: &Running) -> Option<String> {
     let listed = config.cluster.as_ref().and_then(|cluster| {
-        let own = cluster.members.iter().find(|it| it.node == cluster.node);
-        cluster.listen.as_ref().or(own.map(|it| &it.peer))
+        let own = cluster
+            .members
+            .iter()
+            .find(|member| member.node == cluster.node);
+        cluster.listen.as_ref().or(own.map(|member| &member.peer))
     });
     let join = config.join.as_ref();
     match listed.or(join.and_then(|it| it.listen.as_ref())) {

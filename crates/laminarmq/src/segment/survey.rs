@@ -236,7 +236,7 @@ impl<S: LogFile, R: ReadFile> Surveyor<'_, S, R> {
             if index >= self.durable {
                 break;
             }
-            let follows = |it: &ChunkHeader| link.is_none_or(|link| link == it.link);
+            let follows = |header: &ChunkHeader| link.is_none_or(|link| link == header.link);
             link = match found.filter(|(it, _)| it.is_last() && follows(it)) {
                 Some((header, crc)) => {
                     let entry = entry_of(&Extent::begin(header, crc), position, i64::MIN);

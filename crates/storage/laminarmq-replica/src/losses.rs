@@ -82,9 +82,9 @@ impl Losses {
 
     /// Forgets the entries that were deleted: all outside of `log`.
     pub(crate) fn keep(&mut self, log: Range<u64>) {
-        let clip = |it: &mut Range<u64>| {
-            *it = it.start.max(log.start)..it.end.min(log.end);
-            !it.is_empty()
+        let clip = |range: &mut Range<u64>| {
+            *range = range.start.max(log.start)..range.end.min(log.end);
+            !range.is_empty()
         };
         self.runs.retain_mut(|it| clip(&mut it.records));
         self.ranges.retain_mut(|it| clip(&mut it.entries));

@@ -28,10 +28,10 @@ impl Controller {
     /// Applies the dynamic configs to the topics in the image, and adds them to it.
     pub(super) async fn publish_broker_configs(&mut self) {
         let image = Arc::clone(&self.wiring.image.borrow());
-        let changed = image.topics().filter(|it| {
+        let changed = image.topics().filter(|topic| {
             !self
-                .resolve(&it.topic)
-                .is_ok_and(|now| now.settings == it.settings)
+                .resolve(&topic.topic)
+                .is_ok_and(|now| now.settings == topic.settings)
         });
         let changed = changed.map(|it| Arc::clone(&it.topic)).collect();
         self.apply_topic_configs(changed).await;

@@ -217,9 +217,11 @@ impl LocalPartitions {
     /// Closes the partitions of deleted topics and removes their files.
     pub(super) async fn remove_topics(&self, topics: &[Arc<Topic>]) {
         // A replica is still open if its partition moved away just before.
-        let all = topics
-            .iter()
-            .flat_map(|topic| (0..).zip(&topic.partitions).map(move |it| (topic, it)));
+        let all = topics.iter().flat_map(|topic| {
+            (0..)
+                .zip(&topic.partitions)
+                .map(move |partition| (topic, partition))
+        });
         let held =
             all.filter(|(_, (_, it))| it.is_on(self.node) || self.router.route(it.group).is_some());
         let held: Vec<_> = held

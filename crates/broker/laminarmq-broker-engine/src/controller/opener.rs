@@ -234,9 +234,9 @@ impl Opener {
         let local = || {
             (0..)
                 .zip(&topic.partitions)
-                .filter(|(_, it)| it.is_on(self.node))
+                .filter(|(_, partition)| partition.is_on(self.node))
         };
-        let sibling = |group| Some(local().find(|(_, it)| it.group == group)?.0);
+        let sibling = |group| Some(local().find(|(_, partition)| partition.group == group)?.0);
         for (number, placed) in local() {
             let replica = self.replicas.assignment(placed).id;
             let meta = PartitionMeta::new(topic.id.0, placed.group.0, replica.get());

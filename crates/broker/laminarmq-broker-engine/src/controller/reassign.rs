@@ -65,9 +65,9 @@ impl Controller {
         };
         let moves: Vec<_> = topic
             .revisions()
-            .map(|(of, it)| MoveCommand {
+            .map(|(of, partition)| MoveCommand {
                 of,
-                step: step(&it.nodes),
+                step: step(&partition.nodes),
             })
             .collect();
         for command in Command::of_moves(&moves) {

@@ -107,8 +107,8 @@ impl GroupCoordinators {
             return;
         }
         let group = self.partitions[partition_for(name, self.partitions.len())];
-        self.coordinate(group, outbox, |it, out| {
-            it.handle(name, request, reply, now, out);
+        self.coordinate(group, outbox, |coordinator, out| {
+            coordinator.handle(name, request, reply, now, out);
         });
     }
 
@@ -133,8 +133,8 @@ impl GroupCoordinators {
 
 impl Coordinators for GroupCoordinators {
     fn on_event(&mut self, event: LogEvent, now: Now, outbox: &mut Outbox) -> Result<(), String> {
-        self.coordinate(event.group(), outbox, |it, out| {
-            it.on_event(event, now, out)
+        self.coordinate(event.group(), outbox, |coordinator, out| {
+            coordinator.on_event(event, now, out)
         })
     }
 

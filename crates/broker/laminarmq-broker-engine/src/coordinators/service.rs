@@ -219,7 +219,7 @@ impl CoordinatorService {
                 let _ = reply.send(groups.of_all(|group, coordinator| {
                     if router
                         .route(group)
-                        .is_some_and(|it| it.watch.status().leads)
+                        .is_some_and(|route| route.watch.status().leads)
                     {
                         coordinator.list_as_leader()
                     } else {
@@ -234,8 +234,8 @@ impl CoordinatorService {
                 groups.coordinate(group, outbox, |it, out| it.mark(&ending, reply, out));
             }
             ServiceRequest::Verdict(group, ticket, verdict) => {
-                groups.coordinate(group, outbox, |it, out| {
-                    it.on_verdict(ticket, verdict, now, out);
+                groups.coordinate(group, outbox, |coordinator, out| {
+                    coordinator.on_verdict(ticket, verdict, now, out);
                 });
             }
             ServiceRequest::Lower(group, ends, reply) => {

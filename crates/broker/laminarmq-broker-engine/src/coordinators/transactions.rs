@@ -125,9 +125,9 @@ impl TransactionCoordinators {
         };
         let group = self.partitions.get(partition as usize).copied();
         // The coordinator of a blocked shard does not learn that another node has taken over.
-        let group = group.filter(|it| {
+        let group = group.filter(|group| {
             router
-                .shard_of(*it)
+                .shard_of(*group)
                 .is_some_and(|shard| !router.is_blocked(shard))
         });
         match (request, group) {
@@ -136,8 +136,8 @@ impl TransactionCoordinators {
             }
             (_, None) => {}
             (TransactionRequest::Client(id, request, reply), Some(group)) => {
-                self.coordinate(group, outbox, |it, out| {
-                    it.handle(&id, request, reply, now, out);
+                self.coordinate(group, outbox, |coordinator, out| {
+                    coordinator.handle(&id, request, reply, now, out);
                 });
             }
             (TransactionRequest::Ask(question, reply), Some(group)) => {
@@ -187,8 +187,8 @@ impl TransactionCoordinators {
 
 impl Coordinators for TransactionCoordinators {
     fn on_event(&mut self, event: LogEvent, now: Now, outbox: &mut Outbox) -> Result<(), String> {
-        self.coordinate(event.group(), outbox, |it, out| {
-            it.on_event(event, now, out)
+        self.coordinate(event.group(), outbox, |coordinator, out| {
+            coordinator.on_event(event, now, out)
         })
     }
 

@@ -19,7 +19,7 @@ impl BusyLogs {
             let known = self
                 .recent
                 .iter()
-                .position(|it| it.is_none_or(|it| it == group));
+                .position(|slot| slot.is_none_or(|recent| recent == group));
             if known.is_none() {
                 self.linger = LINGER_HANDOVERS;
             }

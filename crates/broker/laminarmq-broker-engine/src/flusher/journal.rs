@@ -102,8 +102,8 @@ impl Writer<'_> {
     fn commit(&mut self, jobs: &mut Vec<FlushJob>) {
         let unsynced = |jobs: &[FlushJob]| -> u64 {
             jobs.iter()
-                .filter(|it| it.job.next_step() == PersistStep::Log)
-                .map(|it| it.entries)
+                .filter(|queued| queued.job.next_step() == PersistStep::Log)
+                .map(|queued| queued.entries)
                 .sum()
         };
         let metrics = &self.shared.metrics;

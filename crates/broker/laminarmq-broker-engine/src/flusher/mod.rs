@@ -105,15 +105,18 @@ impl Flusher {
         journal: NodeJournal,
         write_behind: WriteBehind,
     ) -> io::Result<FlushThreads> {
-        let pool = (0..threads)
-            .map(|number| self.spawn(&format!("flush-{number}"), move |it| it.sync_logs(threads)));
+        let pool = (0..threads).map(|number| {
+            self.spawn(&format!("flush-{number}"), move |shared| {
+                shared.sync_logs(threads)
+            })
+        });
         let schedule = journal.pieces().clone();
         Ok(FlushThreads {
             flusher: self.clone(),
             pool: pool.collect::<io::Result<_>>()?,
             upkeep: self.spawn("checkpoint", upkeep::run)?,
-            pieces: self.spawn("write-behind", move |it| {
-                pieces::write(it, &schedule, &write_behind);
+            pieces: self.spawn("write-behind", move |shared| {
+                pieces::write(shared, &schedule, &write_behind);
             })?,
             write_backs: self.spawn("write-back", pieces::start_write_backs)?,
             journal: self.spawn("journal", |it| journal::run(it, journal))?,

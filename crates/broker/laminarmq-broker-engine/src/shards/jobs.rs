@@ -58,7 +58,7 @@ impl DiskJobs {
             spawn_blocking_thread(name, failure, move || run(queue_of(&jobs), &router))
         };
         let readers =
-            (0..READ_THREADS).map(|number| spawn(format!("read-{number}"), |it| &it.reads));
+            (0..READ_THREADS).map(|number| spawn(format!("read-{number}"), |shared| &shared.reads));
         readers
             .chain([spawn("repair".to_owned(), |it| &it.repairs)])
             .collect()

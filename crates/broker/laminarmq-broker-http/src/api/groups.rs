@@ -428,7 +428,9 @@ async fn share_partitions(call: &Call, group: &str) -> Result<Vec<GroupPartition
                 partition: partition.partition_index,
                 member: None,
                 committed: known(partition.start_offset),
-                end_offset: bounds.get(&partition.partition_index).map(|it| it.end),
+                end_offset: bounds
+                    .get(&partition.partition_index)
+                    .map(|bounds| bounds.end),
                 lag: known(partition.lag),
                 unread: known(partition.lag),
                 stalled_seconds: None,

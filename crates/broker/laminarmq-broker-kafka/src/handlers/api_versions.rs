@@ -88,7 +88,7 @@ pub(crate) fn answer(
         } else {
             response
                 .api_keys
-                .retain(|it| apis.iter().all(|api| api.number() != it.api_key));
+                .retain(|offered| apis.iter().all(|api| api.number() != offered.api_key));
         }
     }
     // Levels are never lowered, so the level is also its epoch.

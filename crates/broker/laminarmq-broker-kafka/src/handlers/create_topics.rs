@@ -27,7 +27,7 @@ pub(super) async fn handle(
         let detail =
             format!("partitions={partitions} replicas={replicas} validate_only={validate_only}");
         let permit = context.permit_for(op::Create, access::Topic(new_topic(topic)), &detail);
-        permit.map_err(|it| denial(&it))
+        permit.map_err(|denied| denial(&denied))
     };
     let results = change_permitted(
         request.topics.into_iter().map(permit),

@@ -22,7 +22,9 @@ where
         return refused.collect();
     }
     let mut permitted = Vec::new();
-    let verdicts: Vec<_> = permits.map(|it| it.map(|it| permitted.push(it))).collect();
+    let verdicts: Vec<_> = permits
+        .map(|verdict| verdict.map(|permit| permitted.push(permit)))
+        .collect();
     let results = match permitted.is_empty() {
         true => Ok(Vec::new()),
         false => change(permitted).await,

@@ -61,7 +61,7 @@ async fn of_groups(context: RequestContext<'_>, keys: &[String]) -> Vec<Result<B
     let is_there = is_there.map_err(|why| (ErrorCode::COORDINATOR_NOT_AVAILABLE, why));
     let brokers = brokers(context);
     let found = permits.into_iter().map(|permit| {
-        let permit = permit.map_err(|it| denial(&it))?;
+        let permit = permit.map_err(|denied| denial(&denied))?;
         is_there.clone()?;
         broker(&brokers, groups::coordinator(context, permit))
     });
@@ -83,7 +83,7 @@ async fn of_transactions(
     };
     let brokers = brokers(context);
     let found = permits.into_iter().map(|permit| {
-        let permit = permit.map_err(|it| denial(&it))?;
+        let permit = permit.map_err(|denied| denial(&denied))?;
         is_there
             .clone()
             .map_err(|why| (ErrorCode::COORDINATOR_NOT_AVAILABLE, why))?;

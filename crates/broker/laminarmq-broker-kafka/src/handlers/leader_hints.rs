@@ -42,10 +42,10 @@ async fn find(
     brokers.retain(|broker| leaders.iter().flatten().any(|(node, _)| *node == broker.id));
     let leaders = leaders
         .into_iter()
-        .map(|it| it.filter(|(node, _)| brokers.iter().any(|broker| broker.id == *node)));
+        .map(|leader| leader.filter(|(node, _)| brokers.iter().any(|broker| broker.id == *node)));
     (
         leaders
-            .map(|it| it.map_or((-1, -1), |(node, term)| (node, term.leader_epoch())))
+            .map(|leader| leader.map_or((-1, -1), |(node, term)| (node, term.leader_epoch())))
             .collect(),
         brokers,
     )
@@ -82,11 +82,11 @@ pub(super) async fn add_to_produce(
             leader_epoch,
         };
     }
-    let endpoint = |it: Broker| produce::NodeEndpoint {
-        node_id: it.id,
-        host: it.address.host,
-        port: it.address.port.into(),
-        rack: it.rack,
+    let endpoint = |broker: Broker| produce::NodeEndpoint {
+        node_id: broker.id,
+        host: broker.address.host,
+        port: broker.address.port.into(),
+        rack: broker.rack,
     };
     response.node_endpoints = brokers.into_iter().map(endpoint).collect();
 }
@@ -122,11 +122,11 @@ pub(super) async fn add_to_fetch(
             leader_epoch,
         };
     }
-    let endpoint = |it: Broker| fetch::NodeEndpoint {
-        node_id: it.id,
-        host: it.address.host,
-        port: it.address.port.into(),
-        rack: it.rack,
+    let endpoint = |broker: Broker| fetch::NodeEndpoint {
+        node_id: broker.id,
+        host: broker.address.host,
+        port: broker.address.port.into(),
+        rack: broker.rack,
     };
     response.node_endpoints = brokers.into_iter().map(endpoint).collect();
 }
@@ -182,11 +182,11 @@ async fn fill_for_share_consumer(
     for (hint, leader) in hints.into_iter().zip(leaders) {
         (hint.leader_id, hint.leader_epoch) = leader;
     }
-    let endpoint = |it: Broker| share_acknowledge::NodeEndpoint {
-        node_id: it.id,
-        host: it.address.host,
-        port: it.address.port.into(),
-        rack: it.rack,
+    let endpoint = |broker: Broker| share_acknowledge::NodeEndpoint {
+        node_id: broker.id,
+        host: broker.address.host,
+        port: broker.address.port.into(),
+        rack: broker.rack,
     };
     brokers.into_iter().map(endpoint).collect()
 }

@@ -119,8 +119,8 @@ fn denied(topic: ListOffsetsTopic) -> ListOffsetsTopicResponse {
     let partitions = topic
         .partitions
         .iter()
-        .map(|it| ListOffsetsPartitionResponse {
-            partition_index: it.partition_index,
+        .map(|partition| ListOffsetsPartitionResponse {
+            partition_index: partition.partition_index,
             error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
             ..ListOffsetsPartitionResponse::default()
         });

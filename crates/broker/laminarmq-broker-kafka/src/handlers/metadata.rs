@@ -81,7 +81,7 @@ async fn answer_topics(
     let image = context.node.image();
     let found = |topic: &TopicImage| {
         let permit = context.permit_in(&image, op::Describe, Topic(topic));
-        Ok(describe(context, permit.map_err(|it| denied(&it))?))
+        Ok(describe(context, permit.map_err(|denial| denied(&denial))?))
     };
     let missing = |name: &str| {
         let permit = context.permit_in(&image, op::Describe, Topic(name));
@@ -95,12 +95,12 @@ async fn answer_topics(
         // Java clients send an empty name with the id.
         Some(name) if topic.topic_id == Uuid::ZERO => {
             let topic = image.topic(name).ok_or_else(|| missing(name));
-            let described = topic.and_then(|it| found(it));
+            let described = topic.and_then(|topic| found(topic));
             described.unwrap_or_else(|code| unknown(Some(name.clone()), Uuid::ZERO, code))
         }
         _ => {
             let by_id = image.topic_by_id(topic.topic_id);
-            let described = by_id.map_or(Err(ErrorCode::UNKNOWN_TOPIC_ID), |it| found(it));
+            let described = by_id.map_or(Err(ErrorCode::UNKNOWN_TOPIC_ID), |topic| found(topic));
             let name = (version < NULL_NAME_FROM).then(String::new);
             described.unwrap_or_else(|code| unknown(name, topic.topic_id, code))
         }

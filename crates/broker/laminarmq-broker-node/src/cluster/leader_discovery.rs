@@ -96,7 +96,8 @@ fn request(groups: &BTreeSet<GroupId>) -> Bytes {
 }
 
 fn read_request(bytes: &[u8]) -> Option<Vec<GroupId>> {
-    let groups: Vec<_> = Cursor::whole(bytes, |it| it.list(|it| it.u64().map(GroupId)))?;
+    let groups: Vec<_> =
+        Cursor::whole(bytes, |input| input.list(|input| input.u64().map(GroupId)))?;
     (groups.len() <= FIND_LEADERS_GROUPS_MAX).then_some(groups)
 }
 

@@ -104,9 +104,9 @@ impl LeaderCache {
         let mut known = self.known.write().expect("no holder panics");
         let is_new_leader = take(&mut known, group, leading);
         let known_now = known.get_mut(&group).filter(|it| it.leading == leading);
-        let is_new = known_now.is_some_and(|it| {
-            let is_new = it.isr.as_ref() != Some(&nodes);
-            it.isr = Some(nodes);
+        let is_new = known_now.is_some_and(|known| {
+            let is_new = known.isr.as_ref() != Some(&nodes);
+            known.isr = Some(nodes);
             is_new
         });
         drop(known);
@@ -147,9 +147,9 @@ impl LeaderCache {
         let led = known
             .iter()
             .filter(|(_, it)| it.leading.node == Some(leader));
-        led.filter_map(|(group, it)| {
-            let nodes = it.isr.clone()?;
-            let term = it.leading.term;
+        led.filter_map(|(group, known)| {
+            let nodes = known.isr.clone()?;
+            let term = known.leading.term;
             Some((*group, Isr { term, nodes }))
         })
         .collect()

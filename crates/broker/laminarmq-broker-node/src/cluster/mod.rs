@@ -131,7 +131,7 @@ impl Cluster {
     /// Whether the cluster has no other node.
     pub fn is_alone(&self) -> bool {
         self.nodes
-            .with(|it| it.nodes.keys().all(|node| *node == self.me))
+            .with(|registry| registry.nodes.keys().all(|node| *node == self.me))
     }
 
     /// Returns once there is another node. Periodic work that needs one waits here, so that a single node stays quiet.
@@ -161,6 +161,6 @@ impl Cluster {
         let unreachable = self.liveness.unreachable_nodes();
         !self
             .nodes
-            .with(|it| it.has_quorum(|node| !unreachable.contains(node)))
+            .with(|registry| registry.has_quorum(|node| !unreachable.contains(node)))
     }
 }

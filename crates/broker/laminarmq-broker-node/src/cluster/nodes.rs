@@ -105,7 +105,7 @@ impl KnownNodes {
             registry: self.with(Registry::clone),
             keys: self
                 .trust
-                .with(|it| it.secures(self.me, to).then(|| it.book.clone())),
+                .with(|trust| trust.secures(self.me, to).then(|| trust.book.clone())),
         };
         serde_json::to_vec(&message)
             .expect("plain fields always serialise")
@@ -122,7 +122,9 @@ impl KnownNodes {
             && registry.is_valid()
             && is_node_text(&address)
         {
-            if let Some(keys) = keys.filter(|_| self.trust.with(|it| it.secures(self.me, from))) {
+            if let Some(keys) =
+                keys.filter(|_| self.trust.with(|trust| trust.secures(self.me, from)))
+            {
                 self.trust.learn(&keys);
             }
             self.book
@@ -130,7 +132,7 @@ impl KnownNodes {
             let mut location = self.lock_location();
             let heard = &mut location.addresses;
             heard.insert(from, address);
-            self.with(|it| heard.retain(|node, _| it.nodes.contains_key(node)));
+            self.with(|registry| heard.retain(|node, _| registry.nodes.contains_key(node)));
         }
     }
 }

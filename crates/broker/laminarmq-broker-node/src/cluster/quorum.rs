@@ -63,8 +63,13 @@ impl Quorum {
             Ok(node.map(|node| (node, (last != UNKNOWN).then_some(LogIndex(last)))))
         };
         let (term, commit, voters, learners): (_, _, Option<_>, Option<_>) =
-            Cursor::whole(bytes, |it| {
-                Ok((it.u32()?, it.u64()?, it.list(member)?, it.list(member)?))
+            Cursor::whole(bytes, |input| {
+                Ok((
+                    input.u32()?,
+                    input.u64()?,
+                    input.list(member)?,
+                    input.list(member)?,
+                ))
             })?;
         Some(Self {
             leader: Some(leader),

@@ -81,8 +81,10 @@ impl AuthorityFiles {
     }
 
     pub fn bundle_has(&self, stored: &StoredAuthority) -> bool {
-        (Content::read(&self.bundle()).and_then(|it| it.certificates()))
-            .is_ok_and(|all| all.iter().any(|it| it.der() == stored.certificate))
+        (Content::read(&self.bundle()).and_then(|it| it.certificates())).is_ok_and(|all| {
+            all.iter()
+                .any(|certificate| certificate.der() == stored.certificate)
+        })
     }
 
     /// Writes `ca.pem`.

@@ -73,10 +73,10 @@ impl DataMetrics {
 
     /// What was produced and what was fetched since the start.
     pub fn totals(&self) -> [Amount; 2] {
-        [&self.produced, &self.fetched].map(|it| Amount {
-            bytes: it.bytes.get(),
-            batches: it.batches.get(),
-            records: it.records.get(),
+        [&self.produced, &self.fetched].map(|counters| Amount {
+            bytes: counters.bytes.get(),
+            batches: counters.batches.get(),
+            records: counters.records.get(),
         })
     }
 

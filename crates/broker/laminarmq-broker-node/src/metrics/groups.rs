@@ -103,9 +103,9 @@ fn write_share_members(groups: &[GroupLag], out: &mut Exposition) {
 fn consumed(group: &GroupLag) -> Vec<Consumed> {
     let name = ("consumergroup", group.group.as_str());
     let topic = |(topic, partitions): (&String, &Vec<PartitionLag>)| {
-        let row = |(number, it): (usize, &PartitionLag)| {
+        let row = |(number, lag): (usize, &PartitionLag)| {
             let labels = Labels::of(&[name, ("topic", topic), ("partition", &number.to_string())]);
-            (labels, it.committed, it.after_commit)
+            (labels, lag.committed, lag.after_commit)
         };
         Consumed {
             labels: Labels::of(&[name, ("topic", topic)]),

@@ -40,7 +40,7 @@ impl Reporter {
         let first = nodes.iter().find(|it| self.reachable.contains(it))?;
         let has_leader = || match status {
             Some(status) => self.follows(status),
-            None => known_leader().is_some_and(|it| self.reachable.contains(&it)),
+            None => known_leader().is_some_and(|leader| self.reachable.contains(&leader)),
         };
         Some(*first == self.me && !has_leader())
     }

@@ -37,10 +37,10 @@ fn is_on_connected_network(remote: Ipv4Addr, routes: &[Route]) -> bool {
 fn routes() -> Vec<Route> {
     match procfs::net::route() {
         Ok(routes) => {
-            let route = |it: procfs::net::RouteEntry| Route {
-                network: it.destination,
-                mask: it.mask,
-                gateway: it.gateway,
+            let route = |entry: procfs::net::RouteEntry| Route {
+                network: entry.destination,
+                mask: entry.mask,
+                gateway: entry.gateway,
             };
             routes.into_iter().map(route).collect()
         }

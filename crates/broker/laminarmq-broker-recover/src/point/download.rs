@@ -83,8 +83,8 @@ impl PointRecovery {
     ) -> Result<Vec<Candidate>, PointError> {
         let files = OpenFiles::within(self.request.open_files);
         let meter = Meter::new(self.logs.iter().map(|it| it.bytes).sum(), progress);
-        let opened = in_parallel(&self.logs, |it| {
-            StagedLog::open(&it.folder_in(dir), it.entries.start.index, &files)
+        let opened = in_parallel(&self.logs, |log| {
+            StagedLog::open(&log.folder_in(dir), log.entries.start.index, &files)
         });
         let mut logs = BTreeMap::new();
         for (planned, log) in self.logs.iter().zip(opened) {

@@ -82,12 +82,12 @@ impl StagedLog {
 
     fn write(&mut self, records: &[&Record]) -> Result<(), StageError> {
         let values = Vec::from_iter(records.iter().map(|it| [&it.value[..]]));
-        let appends = Vec::from_iter(records.iter().zip(&values).map(|(it, value)| Append {
-            term: it.term,
-            kind: it.kind,
-            flags: it.flags,
-            key: it.key,
-            timestamp: it.timestamp,
+        let appends = Vec::from_iter(records.iter().zip(&values).map(|(record, value)| Append {
+            term: record.term,
+            kind: record.kind,
+            flags: record.flags,
+            key: record.key,
+            timestamp: record.timestamp,
             value,
         }));
         poll_ready(self.log.append_many(&appends))?;

@@ -283,8 +283,8 @@ pub fn report(context: RequestContext<'_>) -> Option<BackupReport> {
         upkeep_error: status.maintenance_error,
         superseded_damage: status.superseded_damage.filter(|_| is_current),
         unprotected: status.unprotected.map(|it| (it.from_ms, it.to_ms)),
-        excluded: sample(context, |it| {
-            !it.settings.is_backed_up && !is_being_restored(it)
+        excluded: sample(context, |topic| {
+            !topic.settings.is_backed_up && !is_being_restored(topic)
         }),
     })
 }
@@ -325,10 +325,10 @@ fn visible_topics(
     let image = context.node.image();
     image
         .topics()
-        .filter(|it| {
-            is_wanted(it)
+        .filter(|topic| {
+            is_wanted(topic)
                 && context
-                    .may_in(&image, op::Describe, Topic(&it.topic.name))
+                    .may_in(&image, op::Describe, Topic(&topic.topic.name))
                     .is_some()
         })
         .map(|it| it.topic.name.clone())

@@ -95,7 +95,7 @@ impl Backup {
         let Some(agent) = self.agent() else {
             return false;
         };
-        let last_point = || agent.status().last_point.map_or(0, |it| it.number);
+        let last_point = || agent.status().last_point.map_or(0, |point| point.number);
         if self.stalled_after.load(Ordering::Relaxed) == last_point() {
             return false;
         }

@@ -163,7 +163,9 @@ impl Compactor {
     /// Whether a pass may find tombstones to remove, as far as the previous one has shown.
     fn may_have_expired(&self, group: GroupId, now_ms: i64, compacted_by_all: LogIndex) -> bool {
         let known = self.tombstones.get(&group);
-        known.is_none_or(|oldest| oldest.is_some_and(|it| it.are_expired(now_ms, compacted_by_all)))
+        known.is_none_or(|oldest| {
+            oldest.is_some_and(|tombstones| tombstones.are_expired(now_ms, compacted_by_all))
+        })
     }
 
     /// Returns the segments of a local partition that can be compacted now.

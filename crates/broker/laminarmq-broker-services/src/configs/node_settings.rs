@@ -25,8 +25,12 @@ static BROKER_CONFIGS: &[NodeSetting] = &[
         value_type: ValueType::String,
         documentation: "Addresses that clients use to connect to this node.",
         value: |config| {
-            by_listener(config, |it| {
-                it.advertise.as_ref().unwrap_or(&it.listen).clone()
+            by_listener(config, |listener| {
+                listener
+                    .advertise
+                    .as_ref()
+                    .unwrap_or(&listener.listen)
+                    .clone()
             })
         },
     },
@@ -97,7 +101,7 @@ static BROKER_CONFIGS: &[NodeSetting] = &[
         name: "listeners",
         value_type: ValueType::String,
         documentation: "Addresses on which the node listens for clients.",
-        value: |config| by_listener(config, |it| it.listen.clone()),
+        value: |config| by_listener(config, |listener| listener.listen.clone()),
     },
     NodeSetting {
         name: "log.dirs",
@@ -160,12 +164,12 @@ static BROKER_CONFIGS: &[NodeSetting] = &[
 
 /// The addresses of all listeners, as in Kafka: `INTERNAL://a:9092,EXTERNAL://b:9093`.
 fn by_listener(config: &BrokerConfig, address: fn(&ListenerConfig) -> HostPort) -> String {
-    let listener = |it: &ListenerConfig| {
-        let name = match it.name.as_str() {
+    let listener = |listener: &ListenerConfig| {
+        let name = match listener.name.as_str() {
             "" => "PLAINTEXT".to_owned(),
             name => name.to_ascii_uppercase(),
         };
-        format!("{name}://{}", address(it))
+        format!("{name}://{}", address(listener))
     };
     let all: Vec<_> = config.listeners().iter().map(listener).collect();
     all.join(",")

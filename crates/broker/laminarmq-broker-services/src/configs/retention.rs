@@ -16,9 +16,9 @@ pub(super) fn of_new_topics(node: &NodeContext) -> Option<Duration> {
 }
 
 pub fn warn_of_earlier_expiry(image: &Image, default: Option<Duration>) {
-    let expiring = image.topics().filter(|it| {
-        let limit = it.settings.retention_in_effect().age_ms;
-        limit.is_some_and(|it| Duration::from_millis(it) < default.unwrap_or(Duration::MAX))
+    let expiring = image.topics().filter(|topic| {
+        let limit = topic.settings.retention_in_effect().age_ms;
+        limit.is_some_and(|age_ms| Duration::from_millis(age_ms) < default.unwrap_or(Duration::MAX))
     });
     let topics = Vec::from_iter(expiring.map(|it| it.topic.name.as_str()));
     if !topics.is_empty() {

@@ -18,7 +18,11 @@ pub(crate) fn shared_settings(node: &NodeContext) -> BTreeMap<String, String> {
         TopicSettings::describe_node(node.config.topic_defaults(), node.image().dynamic_configs());
     let mut settings: BTreeMap<_, _> = configs
         .into_iter()
-        .filter(|it| OF_CLEANUP.iter().any(|start| it.name.starts_with(start)))
+        .filter(|config| {
+            OF_CLEANUP
+                .iter()
+                .any(|start| config.name.starts_with(start))
+        })
         .map(|it| (it.name.to_owned(), it.value))
         .collect();
     if node.config.has_logins() {

@@ -22,7 +22,10 @@ struct Ages(BTreeMap<Operation, u32>);
 impl Ages {
     fn update(&mut self, sample: Vec<Operation>) {
         let aged = |operation| {
-            let age = self.0.get(&operation).map_or(0, |it| it.saturating_add(1));
+            let age = self
+                .0
+                .get(&operation)
+                .map_or(0, |age| age.saturating_add(1));
             (operation, age)
         };
         self.0 = sample.into_iter().map(aged).collect();
@@ -52,7 +55,10 @@ pub async fn run(root: PathBuf, router: Arc<Router>, cluster: Cluster) {
         for shard in 0..router.shard_count() {
             router.set_blocked(
                 shard,
-                has_others && ages.hung().any(|(it, _)| it.shard == Some(shard)),
+                has_others
+                    && ages
+                        .hung()
+                        .any(|(operation, _)| operation.shard == Some(shard)),
             );
         }
         inform_shards(&router, &cluster.slow_nodes(), &mut sent);

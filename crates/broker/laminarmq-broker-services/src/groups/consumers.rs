@@ -55,10 +55,10 @@ async fn matching_topics(
     let image = context.node.image();
     let matching = spawn_blocking(move || {
         let pattern = whole_name(&pattern, Alphabet::Ascii).map_err(GroupError::Pattern)?;
-        let names = image.topics().map(|it| &it.topic.name);
+        let names = image.topics().map(|topic| &topic.topic.name);
         Ok(Vec::from_iter(
             names
-                .filter(|it| !is_internal(it) && pattern.is_match(it.as_bytes()))
+                .filter(|name| !is_internal(name) && pattern.is_match(name.as_bytes()))
                 .cloned(),
         ))
     });

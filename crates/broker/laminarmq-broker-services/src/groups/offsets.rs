@@ -79,10 +79,12 @@ pub async fn commit_offsets(
     for (topic, partitions) in commit.topics {
         let permit = permit_to_read(context, &topic)
             .and_then(|permit| fence_mirror(context, image, &topic).map(|()| permit));
-        let accept = |it: PartitionCommit| {
-            let number = it.partition;
-            let checked = permit.clone().and_then(|permit| check(image, permit, it));
-            (number, checked.map(|it| offsets.push(it)))
+        let accept = |commit: PartitionCommit| {
+            let number = commit.partition;
+            let checked = permit
+                .clone()
+                .and_then(|permit| check(image, permit, commit));
+            (number, checked.map(|offset| offsets.push(offset)))
         };
         let partitions = partitions.into_iter().map(accept).collect();
         results.push((topic, partitions));
@@ -176,12 +178,12 @@ pub async fn delete_offsets(
     let look_up = |(topic, partitions): (String, Vec<i32>)| {
         let permit = permit_to_read(context, &topic)
             .and_then(|permit| fence_mirror(context, &image, &topic).map(|()| permit));
-        let key = |it| {
+        let key = |number| {
             (
-                it,
+                number,
                 permit
                     .clone()
-                    .and_then(|topic| offset_key(&image, topic, it)),
+                    .and_then(|topic| offset_key(&image, topic, number)),
             )
         };
         let keys: Vec<_> = partitions.into_iter().map(key).collect();
@@ -205,7 +207,7 @@ pub async fn delete_offsets(
             let keys = keys.into_iter();
             (
                 topic,
-                keys.map(|(it, key)| (it, key.and(result.clone())))
+                keys.map(|(number, key)| (number, key.and(result.clone())))
                     .collect(),
             )
         });

@@ -145,8 +145,8 @@ pub(super) async fn set_state(
         return Ok(());
     }
     let view = observe(cluster, &image, &ReplicaSizes::new());
-    let planned = plan_node_state(view.registry, &view.topics, (node, state), |it| {
-        view.is_available(it)
+    let planned = plan_node_state(view.registry, &view.topics, (node, state), |partition| {
+        view.is_available(partition)
     });
     match change_nodes(context, planned.map_err(ControlError::refused)?).await? {
         Applied::NodesChanged => Ok(()),
@@ -171,11 +171,12 @@ pub(super) async fn remaining(
     let view = observe(cluster, &image, &sizes);
     let is_up = |node: u32| view.condition(node) == Condition::Up;
     let mut remaining = Remaining::default();
-    for (topic, it) in view
-        .topics
-        .iter()
-        .flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)))
-    {
+    for (topic, it) in view.topics.iter().flat_map(|topic| {
+        topic
+            .partitions
+            .iter()
+            .map(move |partition| (topic, partition))
+    }) {
         let counts = match subject {
             Subject::Cluster => it.moving.is_some(),
             Subject::Topic(name) => it.moving.is_some() && topic.name == *name,
@@ -270,19 +271,23 @@ pub(super) async fn alter_replication(
 }
 
 fn list(image: &Image, plan: &[PlannedMove]) -> Vec<PartitionMove> {
-    let listed = plan.iter().map(|it| PartitionMove {
+    let listed = plan.iter().map(|planned| PartitionMove {
         topic: image
-            .topic_by_id(it.of.topic)
+            .topic_by_id(planned.of.topic)
             .expect("the plan is for this image")
             .topic
             .name
             .clone(),
-        partition: it.of.partition,
-        from: it.from.clone(),
-        to: it.to.clone(),
-        bytes: it
-            .bytes
-            .saturating_mul(it.to.iter().filter(|node| !it.from.contains(node)).count() as u64),
+        partition: planned.of.partition,
+        from: planned.from.clone(),
+        to: planned.to.clone(),
+        bytes: planned.bytes.saturating_mul(
+            planned
+                .to
+                .iter()
+                .filter(|node| !planned.from.contains(node))
+                .count() as u64,
+        ),
     });
     let mut listed: Vec<_> = listed.collect();
     listed.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
@@ -320,10 +325,10 @@ pub async fn start_moves(
             Ok(_) => Err(MoveError::Conflict),
             Err(error) => Err(error.into()),
         };
-        results.extend(moves.iter().map(|it| {
+        results.extend(moves.iter().map(|wanted| {
             match &mut started {
                 Ok(started) => started
-                    .next_if_eq(&it.of)
+                    .next_if_eq(&wanted.of)
                     .map(drop)
                     .ok_or(MoveError::Conflict),
                 Err(error) => Err(error.clone()),

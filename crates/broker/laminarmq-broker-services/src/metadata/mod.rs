@@ -123,7 +123,11 @@ pub fn describe_partitions<'a>(
     let partitions = &permit.into_resource().0.topic.partitions[range];
     let unreachable = unreachable_nodes(context);
     partitions.iter().map(move |partition| {
-        let replicas: Vec<_> = partition.nodes.iter().map(|it| it.cast_signed()).collect();
+        let replicas: Vec<_> = partition
+            .nodes
+            .iter()
+            .map(|node| node.cast_signed())
+            .collect();
         let down = among(&replicas, &unreachable);
         // No replica is left to report that the last leader is gone.
         let known = leader(context, partition.group).filter(|_| down.len() < replicas.len());

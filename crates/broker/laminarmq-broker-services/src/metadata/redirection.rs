@@ -27,12 +27,12 @@ pub async fn redirections(
     patience: &Patience,
 ) -> Vec<Option<(i32, Term)>> {
     let image = context.node.image();
-    let find = |it: &Misdirected| {
+    let find = |misdirected: &Misdirected| {
         let group = image
-            .partition(it.topic.name_in(&image)?, it.partition)?
+            .partition(misdirected.topic.name_in(&image)?, misdirected.partition)?
             .group;
         leader(context, group)
-            .filter(|(node, _)| !(it.is_elsewhere && *node == context.node.node_id))
+            .filter(|(node, _)| !(misdirected.is_elsewhere && *node == context.node.node_id))
     };
     let now = context.node.env.monotonic();
     let may_wait = *patience.0.lock().expect("no holder panics") <= now;

@@ -140,7 +140,7 @@ impl Checks<'_> {
     async fn update_targets(&mut self, groups: &[GroupId]) {
         let outdated = |group: &GroupId| {
             let term = self.status(*group)?.epoch;
-            let target = self.replicas.get(group).and_then(|it| it.target);
+            let target = self.replicas.get(group).and_then(|replica| replica.target);
             let is_outdated = target.is_none_or(|(of, _)| of != term);
             is_outdated.then_some((*group, term))
         };
@@ -177,7 +177,7 @@ impl Checks<'_> {
     fn is_unavailable(&mut self, partition: &TopicPartition) -> bool {
         let (cluster, group) = (self.cluster, partition.group);
         let unreachable = cluster.liveness.unreachable_nodes();
-        let is_up = |node: u32| unreachable.iter().all(|it| it.number() != node);
+        let is_up = |node: u32| unreachable.iter().all(|other| other.number() != node);
         let leader = leader(self.context, group).map(|(node, _)| node.cast_unsigned());
         let checks = &mut self.progress(group).without_leader;
         *checks = leader.map_or(checks.saturating_add(1), |_| 0);

@@ -58,9 +58,9 @@ impl EndOffsets {
 /// The partitions whose leader must be asked: none, if this node cannot become a coordinator.
 fn wanted(context: RequestContext<'_>) -> BTreeSet<GroupId> {
     let image = context.node.image();
-    let may_coordinate = image.topic(GROUPS_TOPIC).is_some_and(|it| {
-        let mut partitions = it.topic.partitions.iter();
-        partitions.any(|it| context.node.router.shard_of(it.group).is_some())
+    let may_coordinate = image.topic(GROUPS_TOPIC).is_some_and(|topic| {
+        let mut partitions = topic.topic.partitions.iter();
+        partitions.any(|partition| context.node.router.shard_of(partition.group).is_some())
     });
     if !may_coordinate {
         return BTreeSet::new();

@@ -23,9 +23,9 @@ pub enum Visibility {
 
 pub fn partitions(caller: RequestContext<'_>, wanted: Visibility) -> Vec<PartitionView> {
     let image = caller.node.image();
-    let visibility = |it: &TopicImage| {
+    let visibility = |topic: &TopicImage| {
         caller
-            .may_in(&image, op::Describe, Topic(&it.topic.name))
+            .may_in(&image, op::Describe, Topic(&topic.topic.name))
             .map_or(Visibility::Hidden, |_| Visibility::Visible)
     };
     image
@@ -116,15 +116,16 @@ pub(crate) async fn hidden(caller: RequestContext<'_>) -> Hidden {
         partitions(caller, Visibility::Hidden),
         unreachable_nodes(caller),
     );
-    let is_up = |node: &i32| down.iter().all(|it| it.get() != *node);
+    let is_up = |node: &i32| down.iter().all(|other| other.get() != *node);
     let now_ms = caller.node.env.now_ms();
-    let overdue = transactions::admin::list(RequestContext::internal(caller.node), move |it| {
-        hangs(it, now_ms)
-    })
-    .await;
-    let is_hidden = |it: &&Description| {
+    let overdue =
+        transactions::admin::list(RequestContext::internal(caller.node), move |transaction| {
+            hangs(transaction, now_ms)
+        })
+        .await;
+    let is_hidden = |transaction: &&Description| {
         caller
-            .may(op::Describe, TransactionalId(&it.transactional_id))
+            .may(op::Describe, TransactionalId(&transaction.transactional_id))
             .is_none()
     };
     Hidden {

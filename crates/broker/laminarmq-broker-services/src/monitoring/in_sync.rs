@@ -8,6 +8,6 @@ use laminarmq_replica::GroupId;
 pub(super) fn is_in_sync(context: RequestContext<'_>, group: GroupId) -> bool {
     leader(context, group).is_some_and(|leader| {
         let nodes = in_sync(context, group, leader);
-        nodes.iter().any(|it| it.get() == context.node.node_id)
+        nodes.iter().any(|node| node.get() == context.node.node_id)
     })
 }

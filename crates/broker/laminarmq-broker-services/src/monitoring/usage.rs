@@ -120,10 +120,10 @@ fn of_topics(
     is_wanted: impl Fn(&str) -> bool,
 ) -> BTreeMap<String, LogUsage> {
     let (image, mut sums) = (context.node.image(), BTreeMap::<_, LogUsage>::new());
-    for topic in image.topics().filter(|it| {
-        is_wanted(&it.topic.name)
+    for topic in image.topics().filter(|topic| {
+        is_wanted(&topic.topic.name)
             && context
-                .may_in(&image, op::Describe, Topic(&it.topic.name))
+                .may_in(&image, op::Describe, Topic(&topic.topic.name))
                 .is_some()
     }) {
         let sum = sums.entry(topic.topic.name.clone()).or_default();

@@ -104,8 +104,8 @@ async fn commit(context: RequestContext<'_>, command: SecurityCommand) -> Result
 fn split<E: Entry>(mut rest: &[E]) -> impl Iterator<Item = &[E]> {
     std::iter::from_fn(move || {
         let mut bytes = 0;
-        let fitting = rest.iter().take_while(|it| {
-            bytes += it.bytes();
+        let fitting = rest.iter().take_while(|acl| {
+            bytes += acl.bytes();
             bytes <= ADMIN_COMMAND_BYTES
         });
         let count = fitting.count();
@@ -113,7 +113,7 @@ fn split<E: Entry>(mut rest: &[E]) -> impl Iterator<Item = &[E]> {
             count > 0 || rest.is_empty(),
             "entries are validated to be short"
         );
-        rest.split_off(..count).filter(|it| !it.is_empty())
+        rest.split_off(..count).filter(|part| !part.is_empty())
     })
 }
 

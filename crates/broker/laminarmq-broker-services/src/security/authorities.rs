@@ -120,7 +120,8 @@ async fn rotate(node: &NodeContext, _: Permit<op::Alter, Cluster>, number: u32) 
 
 async fn activate(node: &NodeContext, _: Permit<op::Alter, Cluster>, number: u32) -> Handled<()> {
     require_managed(node)?;
-    let is = |it: Option<&StoredAuthority>| it.is_some_and(|it| it.number == number);
+    let is =
+        |slot: Option<&StoredAuthority>| slot.is_some_and(|authority| authority.number == number);
     if is(current(node).next()) {
         wait_for(node, number, Progress::Ready).await?;
         commit(node, AuthorityCommand::Activate(number)).await?;

@@ -76,8 +76,8 @@ async fn ask_others(node: &NodeContext, request: RestoreRequest) -> Vec<RestoreP
     );
     let responses = join_all(calls).await.into_iter().flatten().flatten();
     responses
-        .filter_map(|it| {
-            serde_json::from_slice::<Result<_, ControlError>>(&it)
+        .filter_map(|response| {
+            serde_json::from_slice::<Result<_, ControlError>>(&response)
                 .ok()?
                 .ok()
         })

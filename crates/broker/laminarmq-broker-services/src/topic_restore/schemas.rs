@@ -54,14 +54,16 @@ pub(super) async fn restore(
 
 async fn register(context: RequestContext<'_>, saved: &SavedVersion) -> Result<(), ChangeError> {
     let (subject, owned) = (Some(saved.subject.as_str()), saved.clone());
-    change(context, subject, "restore", move |it| {
-        it.plan_restoration(&owned)
+    change(context, subject, "restore", move |registry| {
+        registry.plan_restoration(&owned)
     })
     .await?;
     if saved.version.is_deleted {
         let (name, which) = (saved.subject.clone(), Which::Number(saved.version.number));
-        change(context, subject, "restore as deleted", move |it| {
-            it.read().plan_deletion(&name, Some(which), Deletion::Soft)
+        change(context, subject, "restore as deleted", move |registry| {
+            registry
+                .read()
+                .plan_deletion(&name, Some(which), Deletion::Soft)
         })
         .await?;
     }

@@ -146,7 +146,7 @@ fn avoid_unreachable_nodes(node: &NodeContext, topic: &mut NewTopic, planned: &T
     );
     let numbers = placed
         .iter()
-        .map(|nodes| nodes.iter().map(|it| it.get()).collect());
+        .map(|nodes| nodes.iter().map(|node| node.get()).collect());
     topic.assignments = (0..).zip(numbers).collect();
     topic.partitions = None;
     topic.replication_factor = None;

@@ -46,9 +46,9 @@ pub async fn list(
         .call(request)
         .await
         .ok_or(TransactionError::Loading)??;
-    all.retain(|it| {
+    all.retain(|transaction| {
         context
-            .may(op::Describe, TransactionalId(&it.transactional_id))
+            .may(op::Describe, TransactionalId(&transaction.transactional_id))
             .is_some()
     });
     Ok(all)

@@ -16,17 +16,17 @@ fn reference(id: &str, member: &ConsumerMember) -> MemberRef {
 }
 
 pub(super) fn describe(group: &ConsumerGroup) -> ConsumerDescription {
-    let member = |(id, it): (&Arc<str>, &ConsumerMember)| ConsumerMemberDescription {
-        member: reference(id, it),
-        is_classic: it.profile.classic.is_some(),
-        rack: it.profile.rack.clone(),
-        epoch: it.current.epoch,
-        client_id: it.profile.client_id.clone(),
-        client_host: it.profile.client_host.clone(),
-        topics: it.profile.topics.clone(),
-        pattern: it.profile.pattern.clone(),
-        assigned: it.current.assigned.keys().copied().collect(),
-        target: it.target.clone(),
+    let member = |(id, member): (&Arc<str>, &ConsumerMember)| ConsumerMemberDescription {
+        member: reference(id, member),
+        is_classic: member.profile.classic.is_some(),
+        rack: member.profile.rack.clone(),
+        epoch: member.current.epoch,
+        client_id: member.profile.client_id.clone(),
+        client_host: member.profile.client_host.clone(),
+        topics: member.profile.topics.clone(),
+        pattern: member.profile.pattern.clone(),
+        assigned: member.current.assigned.keys().copied().collect(),
+        target: member.target.clone(),
     };
     let header = group.header();
     ConsumerDescription {
@@ -40,12 +40,12 @@ pub(super) fn describe(group: &ConsumerGroup) -> ConsumerDescription {
 
 /// For DescribeGroups, which is all that most lag monitors know.
 pub(super) fn describe_as_classic(group: &ConsumerGroup, catalog: &dyn Catalog) -> Description {
-    let member = |(id, it): (&Arc<str>, &ConsumerMember)| MemberDescription {
-        member: reference(id, it),
-        client_id: it.profile.client_id.clone(),
-        client_host: it.profile.client_host.clone(),
-        metadata: encode_subscription(&Vec::from_iter(it.profile.subscribed())),
-        assignment: encode_assignment(it.current.assigned.keys(), catalog),
+    let member = |(id, member): (&Arc<str>, &ConsumerMember)| MemberDescription {
+        member: reference(id, member),
+        client_id: member.profile.client_id.clone(),
+        client_host: member.profile.client_host.clone(),
+        metadata: encode_subscription(&Vec::from_iter(member.profile.subscribed())),
+        assignment: encode_assignment(member.current.assigned.keys(), catalog),
     };
     let assignor = if group.members().is_empty() {
         ""

@@ -24,17 +24,20 @@ impl<'a> ConsumerItem<'a> {
                 Self::Member(id, None),
             ]
         });
-        let changed = delta.members.iter().flat_map(|it| {
+        let changed = delta.members.iter().flat_map(|member| {
             [
-                it.profile
+                member
+                    .profile
                     .as_ref()
-                    .map(|profile| Self::Member(&it.id, Some(profile))),
-                it.target
+                    .map(|profile| Self::Member(&member.id, Some(profile))),
+                member
+                    .target
                     .as_ref()
-                    .map(|target| Self::Target(&it.id, Some(target))),
-                it.current
+                    .map(|target| Self::Target(&member.id, Some(target))),
+                member
+                    .current
                     .as_ref()
-                    .map(|current| Self::Current(&it.id, Some(current))),
+                    .map(|current| Self::Current(&member.id, Some(current))),
             ]
         });
         removed.chain(changed.flatten()).chain([

@@ -113,30 +113,34 @@ fn knows_all_of(assignment: &[u8], catalog: &dyn Catalog) -> bool {
             let shape = catalog.shape(topic);
             numbers
                 .into_iter()
-                .all(|number| shape.is_some_and(|it| it.has(number)))
+                .all(|number| shape.is_some_and(|shape| shape.has(number)))
         })
 }
 
 /// The classic record of a stable group that has only classic members.
 pub(super) fn downgrade(group: &ConsumerGroup, catalog: &dyn Catalog, now_ms: i64) -> GroupRecord {
-    let member = |(id, it): (&Arc<str>, &ConsumerMember)| {
-        let classic = it.profile.classic.clone().expect("all members are classic");
+    let member = |(id, member): (&Arc<str>, &ConsumerMember)| {
+        let classic = member
+            .profile
+            .classic
+            .clone()
+            .expect("all members are classic");
         MemberRecord {
             id: id.to_string(),
-            instance: it.profile.instance.clone(),
-            client_id: it.profile.client_id.clone(),
-            client_host: it.profile.client_host.clone(),
+            instance: member.profile.instance.clone(),
+            client_id: member.profile.client_id.clone(),
+            client_host: member.profile.client_host.clone(),
             session_timeout_ms: classic.session_timeout_ms,
-            rebalance_timeout_ms: it.profile.rebalance_timeout_ms,
+            rebalance_timeout_ms: member.profile.rebalance_timeout_ms,
             protocols: classic.protocols,
-            assignment: encode_assignment(it.current.assigned.keys(), catalog),
+            assignment: encode_assignment(member.current.assigned.keys(), catalog),
         }
     };
     let members: Vec<_> = group.members().iter().map(member).collect();
     let is_common = |name: &&String| {
         members
             .iter()
-            .all(|it| it.protocols.iter().any(|(own, _)| own == *name))
+            .all(|member| member.protocols.iter().any(|(own, _)| own == *name))
     };
     let first = members.first();
     GroupRecord {
@@ -144,7 +148,13 @@ pub(super) fn downgrade(group: &ConsumerGroup, catalog: &dyn Catalog, now_ms: i6
         since_ms: now_ms,
         protocol_type: CONSUMER.to_owned(),
         protocol: first
-            .and_then(|it| it.protocols.iter().map(|(name, _)| name).find(is_common))
+            .and_then(|member| {
+                member
+                    .protocols
+                    .iter()
+                    .map(|(name, _)| name)
+                    .find(is_common)
+            })
             .cloned(),
         leader: first.map(|it| it.id.clone()),
         members,

@@ -73,7 +73,7 @@ fn by_id(named: Named<'_>, catalog: &dyn Catalog) -> Partitions {
         .into_iter()
         .filter_map(|(name, numbers)| Some((catalog.shape(name)?, numbers)));
     let keys = known.flat_map(|(shape, numbers)| {
-        let numbers = numbers.into_iter().filter(move |it| shape.has(*it));
+        let numbers = numbers.into_iter().filter(move |number| shape.has(*number));
         numbers.map(move |partition| OffsetKey {
             topic: shape.id,
             partition,
@@ -196,7 +196,7 @@ pub(super) fn owned_unassigned<'a>(
         named
             .into_iter()
             .flatten()
-            .flat_map(|(topic, numbers)| numbers.into_iter().map(move |it| (topic, it)))
+            .flat_map(|(topic, numbers)| numbers.into_iter().map(move |number| (topic, number)))
     };
     let mut input = Input(metadata);
     let has_owned = input.version().is_some_and(|it| it >= 1)

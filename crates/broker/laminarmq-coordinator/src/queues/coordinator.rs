@@ -144,7 +144,7 @@ impl<R> Coordinator<R> {
         let with_members = self
             .state
             .groups()
-            .filter(|(_, it)| it.share.as_ref().is_some_and(|it| it.has_members));
+            .filter(|(_, stored)| stored.share.as_ref().is_some_and(|share| share.has_members));
         for name in Vec::from_iter(with_members.map(|(name, _)| Arc::from(name))) {
             self.run_share_step(&name, now, out, |step| step.wake());
         }

@@ -167,13 +167,15 @@ impl State {
 
     fn put(&mut self, id: Arc<str>, record: Record, added: Vec<Participant>) {
         let before = self.remove(&id);
-        let former = before.as_ref().and_then(|it| match it.record.writer.id {
-            id if id == record.writer.id => it.former,
-            id => Some(FormerWriter {
-                id,
-                last_number: it.record.number,
-            }),
-        });
+        let former = before
+            .as_ref()
+            .and_then(|stored| match stored.record.writer.id {
+                id if id == record.writer.id => stored.former,
+                id => Some(FormerWriter {
+                    id,
+                    last_number: stored.record.number,
+                }),
+            });
         let before = before.filter(|it| it.record.number == record.number);
         let mut participants = before.map(|it| it.participants).unwrap_or_default();
         participants.extend(added);

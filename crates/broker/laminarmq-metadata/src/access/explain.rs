@@ -58,9 +58,9 @@ impl Authorizer {
             }
             (ResourceType::Cluster, Operation::IdempotentWrite) => {
                 let writable = image.acl_index().writable_pattern(asker.0, asker.1);
-                deciding(image, asker, Operation::Write, |it| {
-                    it.resource_type == ResourceType::Topic
-                        && writable == Some((it.pattern_type, &it.name))
+                deciding(image, asker, Operation::Write, |pattern| {
+                    pattern.resource_type == ResourceType::Topic
+                        && writable == Some((pattern.pattern_type, &pattern.name))
                 })
             }
             _ => Reason::NoRule,
@@ -87,9 +87,9 @@ fn deciding(
     let matching = image.security().acls.iter().filter(|(pattern, entry)| {
         let rights = Rights::of(entry);
         is_relevant(pattern)
-            && user_of(entry).is_some_and(|it| it == WILDCARD || it == user)
+            && user_of(entry).is_some_and(|name| name == WILDCARD || name == user)
             && (rights.allowed.contains(operation) || rights.denied.contains(operation))
-            && parse_host(&entry.host).is_some_and(|it| it.contains(address))
+            && parse_host(&entry.host).is_some_and(|host| host.contains(address))
     });
     let first = matching.min_by_key(|(_, entry)| entry.permission == Permission::Allow);
     first.map_or(Reason::NoRule, |(pattern, entry)| {

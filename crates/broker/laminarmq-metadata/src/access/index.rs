@@ -91,7 +91,7 @@ impl AclIndex {
             let wanted = (user, resource_type);
             let found = self
                 .by_user
-                .binary_search_by(|it| (&*it.0, it.1).cmp(&wanted));
+                .binary_search_by(|entry| (&*entry.0, entry.1).cmp(&wanted));
             Some(&self.by_user[found.ok()?].2)
         })
     }
@@ -104,9 +104,9 @@ impl AclIndex {
         (resource_type, name): (ResourceType, &str),
     ) -> Rights {
         let names = self.names(user, resource_type);
-        names.fold(Rights::default(), |all, it| {
-            let literal = it.literal(name).map(|it| it.rights(address));
-            all | it.rights_below(name, address) | literal.unwrap_or_default()
+        names.fold(Rights::default(), |all, names| {
+            let literal = names.literal(name).map(|hosts| hosts.rights(address));
+            all | names.rights_below(name, address) | literal.unwrap_or_default()
         })
     }
 
@@ -120,7 +120,7 @@ impl AclIndex {
         let allows = |hosts: &Hosts| hosts.rights(address).allowed.contains(write);
         let is_open_below = |prefix: &str| {
             let mut names = self.names(user, topic);
-            !names.any(|it| it.rights_below(prefix, address).denied.contains(write))
+            !names.any(|names| names.rights_below(prefix, address).denied.contains(write))
         };
         let is_open = |name: &str| {
             let rights = self.rights(user, address, (topic, name));
@@ -131,7 +131,9 @@ impl AclIndex {
                 return Some((PatternType::Literal, WILDCARD));
             }
             let mut prefixes = names.prefixes.iter();
-            if let Some(it) = prefixes.find(|it| allows(&it.hosts) && is_open_below(&it.text)) {
+            if let Some(it) =
+                prefixes.find(|prefix| allows(&prefix.hosts) && is_open_below(&prefix.text))
+            {
                 return Some((PatternType::Prefixed, &*it.text));
             }
             let mut literals = names.literals.iter();
@@ -203,8 +205,8 @@ impl Names {
     /// What applies to all names that start with `prefix`.
     fn rights_below(&self, prefix: &str, address: Option<IpAddr>) -> Rights {
         let matching = self.ancestors(self.longest_prefix(prefix));
-        matching.fold(self.all.rights(address), |all, it| {
-            all | self.prefixes[it].hosts.rights(address)
+        matching.fold(self.all.rights(address), |all, index| {
+            all | self.prefixes[index].hosts.rights(address)
         })
     }
 }
@@ -230,7 +232,9 @@ impl Hosts {
     fn rights(&self, address: Option<IpAddr>) -> Rights {
         let matching = self.lengths.iter().filter_map(|length| {
             let range = IpNet::new(address?.to_canonical(), *length).ok()?;
-            let found = self.ranges.binary_search_by_key(&range.trunc(), |it| it.0);
+            let found = self
+                .ranges
+                .binary_search_by_key(&range.trunc(), |entry| entry.0);
             Some(self.ranges[found.ok()?].1)
         });
         matching.fold(self.any, |all, it| all | it)

@@ -150,10 +150,10 @@ fn node_command(view: &ClusterView<'_>, members: &Membership) -> Option<NodeComm
         return Some(NodeCommand::SetVoters(voters));
     }
     let is_needed = |node: &NodeId| {
-        let mut partitions = view.topics.iter().flat_map(|it| &it.partitions);
+        let mut partitions = view.topics.iter().flat_map(|topic| &topic.partitions);
         actual.contains(node)
             || view.registry.voters.contains(node)
-            || partitions.any(|it| it.needs(*node))
+            || partitions.any(|partition| partition.needs(*node))
     };
     view.registry
         .in_state(NodeState::Leaving)

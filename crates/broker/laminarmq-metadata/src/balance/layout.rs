@@ -77,7 +77,7 @@ impl<'a> Layout<'a> {
                 weight: weight.into(),
                 ..Load::default()
             });
-            open.iter().map(|it| it.number()).zip(loads).collect()
+            open.iter().map(|node| node.number()).zip(loads).collect()
         });
         let mut partitions = Vec::new();
         for (topic, it) in view.topics.iter().enumerate() {
@@ -155,7 +155,7 @@ impl<'a> Layout<'a> {
     /// Exchanges two nodes in a partition: `to` gets the position of `from`, and `from` that of `to`, if it has one.
     pub(super) fn shift(&mut self, at: usize, from: u32, to: u32) {
         self.edit(at, |nodes| {
-            for node in nodes.iter_mut().filter(|it| [from, to].contains(it)) {
+            for node in nodes.iter_mut().filter(|node| [from, to].contains(node)) {
                 *node = if *node == from { to } else { from };
             }
         });
@@ -221,7 +221,7 @@ impl<'a> Layout<'a> {
                 let level = self
                     .loads(Role::Replica)
                     .get(node)
-                    .map(|it| it.count_level(0));
+                    .map(|load| load.count_level(0));
                 (level.is_none(), self.in_rack(at, *node, None), level)
             })
     }

@@ -55,7 +55,12 @@ fn check(view: &ClusterView<'_>, node: NodeId) -> Result<(), Obstacle> {
         let topic = topic.name.clone();
         return Err(NodeError::Unavailable { topic, partition }.into());
     }
-    let is_held = |topic: &&Topic| topic.partitions.iter().any(|it| it.needs(node));
+    let is_held = |topic: &&Topic| {
+        topic
+            .partitions
+            .iter()
+            .any(|partition| partition.needs(node))
+    };
     let topics = view.topics.iter().copied().filter(is_held);
     check_nodes_left(view.registry, topics, node)?;
     let is_down = |it: NodeId| view.condition(it.number()) >= Condition::Down;
@@ -64,8 +69,8 @@ fn check(view: &ClusterView<'_>, node: NodeId) -> Result<(), Obstacle> {
     {
         return Err(Obstacle::NoVoter);
     }
-    held.try_for_each(|(topic, partition, it)| {
-        awaited_receiver(view, topic, it, node).map_or(Ok(()), |to| {
+    held.try_for_each(|(topic, partition, held)| {
+        awaited_receiver(view, topic, held, node).map_or(Ok(()), |to| {
             Err(Obstacle::Receiver {
                 topic: topic.name.clone(),
                 partition,

@@ -53,8 +53,8 @@ fn affected<'a>(from: &'a [u32], to: &'a [u32]) -> impl Iterator<Item = u32> + C
 
 pub fn plan(view: &ClusterView<'_>, scope: Scope) -> Vec<PlannedMove> {
     let is_free = |it: &TopicPartition| scope == Scope::All || it.placement == Placement::Automatic;
-    let mut layout = Layout::new(view, |it| {
-        it.moving.is_none() && is_free(it) && view.is_available(it)
+    let mut layout = Layout::new(view, |partition| {
+        partition.moving.is_none() && is_free(partition) && view.is_available(partition)
     });
     let mut active = view.registry.in_state(NodeState::Active);
     let nodes = active.clone().count();
@@ -121,12 +121,13 @@ pub fn startable(view: &ClusterView<'_>, mut plan: Vec<PlannedMove>) -> Vec<Move
         }
     }
     let mut is_whole = true;
-    plan.retain(|it| {
-        let nodes = affected(&it.from, &it.to);
-        let starts = it.replaces_move
-            || nodes
-                .clone()
-                .all(|node| busy.get(&node).is_none_or(|it| *it < MOVES_PER_NODE_MAX));
+    plan.retain(|planned| {
+        let nodes = affected(&planned.from, &planned.to);
+        let starts = planned.replaces_move
+            || nodes.clone().all(|node| {
+                busy.get(&node)
+                    .is_none_or(|moves| *moves < MOVES_PER_NODE_MAX)
+            });
         nodes
             .filter(|_| starts)
             .for_each(|node| *busy.entry(node).or_default() += 1);
@@ -212,24 +213,24 @@ impl Layout<'_> {
     }
 
     fn into_moves(self, scope: Scope) -> Vec<PlannedMove> {
-        let moves = self.partitions.into_iter().filter_map(|it| {
+        let moves = self.partitions.into_iter().filter_map(|placed| {
             let placement = if scope == Scope::All {
                 Placement::Automatic
             } else {
-                it.partition.placement
+                placed.partition.placement
             };
-            let from = it.partition.target_nodes();
-            let is_changed = it.nodes != from
-                || it.voting != it.partition.target_voting()
-                || placement != it.partition.placement;
+            let from = placed.partition.target_nodes();
+            let is_changed = placed.nodes != from
+                || placed.voting != placed.partition.target_voting()
+                || placement != placed.partition.placement;
             is_changed.then(|| PlannedMove {
-                of: it.of,
+                of: placed.of,
                 from: from.to_vec(),
-                to: it.nodes,
-                bytes: u64::try_from(it.bytes).expect("it was a u64"),
-                voting: it.voting,
+                to: placed.nodes,
+                bytes: u64::try_from(placed.bytes).expect("it was a u64"),
+                voting: placed.voting,
                 placement,
-                replaces_move: it.partition.moving.is_some(),
+                replaces_move: placed.partition.moving.is_some(),
             })
         });
         moves.collect()

@@ -42,7 +42,7 @@ impl ClusterView<'_> {
         let has_majority = |nodes: &[u32]| {
             nodes
                 .iter()
-                .filter(|it| self.condition(**it) < Condition::Down)
+                .filter(|node| self.condition(**node) < Condition::Down)
                 .count()
                 * 2
                 > nodes.len()

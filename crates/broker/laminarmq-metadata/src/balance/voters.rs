@@ -27,7 +27,7 @@ pub(super) fn choose(view: &ClusterView<'_>, actual: &[NodeId]) -> Option<Vec<No
                 let rack = registry.rack_of(node.get());
                 let in_rack = voters
                     .iter()
-                    .filter(|it| rack.is_some() && registry.rack_of(it.get()) == rack)
+                    .filter(|voter| rack.is_some() && registry.rack_of(voter.get()) == rack)
                     .count();
                 let drains = registry.nodes[node].state == NodeState::Draining;
                 (

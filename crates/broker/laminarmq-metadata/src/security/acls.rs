@@ -83,7 +83,7 @@ pub struct Acls {
 impl Acls {
     pub fn iter(&self) -> impl Iterator<Item = (&ResourcePattern, &AclEntry)> {
         let patterns = self.entries.iter();
-        patterns.flat_map(|(pattern, entries)| entries.iter().map(|it| (&**pattern, it)))
+        patterns.flat_map(|(pattern, entries)| entries.iter().map(|entry| (&**pattern, entry)))
     }
 
     pub fn count(&self) -> usize {

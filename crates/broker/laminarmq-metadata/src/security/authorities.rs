@@ -66,7 +66,9 @@ impl Authorities {
 
     pub(super) fn apply(&mut self, command: AuthorityCommand) -> Result<(), SecurityRejection> {
         let has = |place: &Option<StoredAuthority>, number| {
-            place.as_ref().is_some_and(|it| it.number == number)
+            place
+                .as_ref()
+                .is_some_and(|authority| authority.number == number)
         };
         match command {
             AuthorityCommand::Add(new) if new.number > self.highest_number() => match self.active {

@@ -174,7 +174,8 @@ impl QuotaCommand {
         if input.u8()? != ALTER {
             return Err(CommandError::Field("quota command"));
         }
-        let changes = |it: &mut Decoder<'_>| it.list(|it| Ok((key(it)?, it.optional(value)?)));
+        let changes =
+            |input: &mut Decoder<'_>| input.list(|input| Ok((key(input)?, input.optional(value)?)));
         let entities = input.list(|it| Ok((entity(it)?, changes(it)?)))?;
         Ok(Self::Alter(entities))
     }

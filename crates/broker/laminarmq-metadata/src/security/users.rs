@@ -207,7 +207,9 @@ impl Users {
         let first = self.has_first_admin.then(Credentials::new);
         let users = self.users.iter().flat_map(|(name, credentials)| {
             let before = UserCommand::SetCreated(self.numbers[name].wrapping_sub(1));
-            let changes = credentials.iter().map(|(of, it)| (*of, Some(it.clone())));
+            let changes = credentials
+                .iter()
+                .map(|(of, credential)| (*of, Some(credential.clone())));
             let (name, changes) = (name.to_string(), changes.collect());
             [before, UserCommand::Alter { name, changes }]
         });
@@ -224,9 +226,9 @@ impl Users {
 }
 
 fn is_within_limits(name: &str, changes: &CredentialChanges) -> bool {
-    let fits = |it: &ScramCredential| {
-        it.salt.len() <= SALT_BYTES_MAX
-            && it.stored_key.len().max(it.server_key.len()) <= KEY_BYTES_MAX
+    let fits = |credential: &ScramCredential| {
+        credential.salt.len() <= SALT_BYTES_MAX
+            && credential.stored_key.len().max(credential.server_key.len()) <= KEY_BYTES_MAX
     };
     name.len() <= USER_NAME_BYTES_MAX && changes.values().flatten().all(fits)
 }

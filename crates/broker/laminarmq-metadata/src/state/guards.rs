@@ -39,7 +39,8 @@ impl MetadataState {
         };
         self.topic_by_id(of.topic).is_some_and(|topic| {
             let partition = topic.partitions.get(of.partition as usize);
-            partition.is_some_and(|it| check_target(&self.registry, topic, it, to).is_ok())
+            partition
+                .is_some_and(|partition| check_target(&self.registry, topic, partition, to).is_ok())
         })
     }
 
@@ -75,7 +76,7 @@ impl MetadataState {
     }
 
     fn check_voters(&self, voters: &[NodeId]) -> Result<(), GuardError> {
-        let stays = |voter: &NodeId| self.registry.staying().any(|it| it == *voter);
+        let stays = |voter: &NodeId| self.registry.staying().any(|node| node == *voter);
         if voters.len() == self.registry.voters_wanted() && voters.iter().all(stays) {
             Ok(())
         } else {

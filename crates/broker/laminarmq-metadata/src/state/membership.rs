@@ -71,7 +71,8 @@ impl MetadataState {
     ) -> Applied {
         let incarnations = self.incarnations();
         let apply = |command| {
-            let MoveCommand { of, step } = Some(command).filter(|it| is_allowed(self, it))?;
+            let MoveCommand { of, step } =
+                Some(command).filter(|command| is_allowed(self, command))?;
             let requested = step.requested_nodes().unwrap_or_default();
             // A checkpoint of an earlier level could not store the result.
             let is_early = matches!(step, MoveStep::RequestOneVoter { .. })

@@ -96,8 +96,13 @@ impl<O: ShardTypeConfig> Partition<O> {
             self.handover_ticks = 0;
             return false;
         }
-        let works =
-            |id| !self.is_slow(id) && self.replica.progress(id).is_some_and(|it| it.responds);
+        let works = |id| {
+            !self.is_slow(id)
+                && self
+                    .replica
+                    .progress(id)
+                    .is_some_and(|progress| progress.responds)
+        };
         if !self.replica.members().has_quorum(works) {
             return false;
         }

@@ -230,9 +230,9 @@ impl Scan {
             .aborted
             .resolve()?
             .into_iter()
-            .map(|it| AbortedTransaction {
-                producer_id: it.producer_id,
-                first_offset: it.first_offset.get().cast_signed(),
+            .map(|aborted| AbortedTransaction {
+                producer_id: aborted.producer_id,
+                first_offset: aborted.first_offset.get().cast_signed(),
             });
         let mut filter = AbortFilter::new(aborted.collect());
         let mut scanned = Scanned {
@@ -280,8 +280,8 @@ impl Scanned {
             (header.size as u64).div_ceil(header.record_count.max(1).unsigned_abs().into());
         if rules.needs_no_records(header) {
             let offsets = (header.base_offset.max(from)..header.next_offset()).take(wanted);
-            self.jobs.extend(offsets.map(|it| NewJob {
-                offset: Offset(it.unsigned_abs()),
+            self.jobs.extend(offsets.map(|offset| NewJob {
+                offset: Offset(offset.unsigned_abs()),
                 due_ms: None,
                 key: None,
             }));
@@ -289,7 +289,7 @@ impl Scanned {
         }
         let new = batch
             .records(&STORED)?
-            .skip_while(|record| record.as_ref().is_ok_and(|it| it.offset < from));
+            .skip_while(|record| record.as_ref().is_ok_and(|record| record.offset < from));
         for record in new.take(wanted) {
             self.jobs.push(rules.job(&record?));
         }

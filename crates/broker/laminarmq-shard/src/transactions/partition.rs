@@ -154,8 +154,8 @@ impl<O: ShardTypeConfig> Partition<O> {
             .registrations
             .on_marker(id, ending.number);
         // Batches that still wait for room must not become part of the next transaction.
-        let is_late = |it: &Append<O>| {
-            it.batch.attributes().is_transactional() && it.batch.header().producer_id == id
+        let is_late = |append: &Append<O>| {
+            append.batch.attributes().is_transactional() && append.batch.header().producer_id == id
         };
         let late: VecDeque<_>;
         (late, self.backlog) = std::mem::take(&mut self.backlog)

@@ -37,12 +37,12 @@ pub(crate) async fn list(client: &Client) -> Result<Vec<Acl>, ClientError> {
             name: resource.resource_name,
             pattern_type: resource.pattern_type,
         };
-        acls.extend(resource.acls.into_iter().map(|it| Acl {
-            principal: it.principal,
+        acls.extend(resource.acls.into_iter().map(|entry| Acl {
+            principal: entry.principal,
             pattern: pattern.clone(),
-            permission: it.permission_type,
-            operation: it.operation,
-            host: it.host,
+            permission: entry.permission_type,
+            operation: entry.operation,
+            host: entry.host,
         }));
     }
     acls.sort();
@@ -50,14 +50,14 @@ pub(crate) async fn list(client: &Client) -> Result<Vec<Acl>, ClientError> {
 }
 
 pub(crate) async fn create(client: &Client, acls: &[Acl]) -> Result<(), ClientError> {
-    let creation = |it: &Acl| AclCreation {
-        resource_type: it.pattern.resource_type,
-        resource_name: it.pattern.name.clone(),
-        resource_pattern_type: it.pattern.pattern_type,
-        principal: it.principal.clone(),
-        host: it.host.clone(),
-        operation: it.operation,
-        permission_type: it.permission,
+    let creation = |acl: &Acl| AclCreation {
+        resource_type: acl.pattern.resource_type,
+        resource_name: acl.pattern.name.clone(),
+        resource_pattern_type: acl.pattern.pattern_type,
+        principal: acl.principal.clone(),
+        host: acl.host.clone(),
+        operation: acl.operation,
+        permission_type: acl.permission,
     };
     for (at, part) in acls.chunks(ACLS_PER_REQUEST).enumerate() {
         let creations = part.iter().map(creation).collect();
@@ -78,14 +78,14 @@ pub(crate) async fn create(client: &Client, acls: &[Acl]) -> Result<(), ClientEr
 
 /// Deletes exactly these ACLs, and no others that were created since they were listed. Denials go last.
 pub(crate) async fn delete(client: &Client, acls: &[Acl]) -> Result<(), ClientError> {
-    let filter = |it: &&Acl| DeleteAclsFilter {
-        resource_type_filter: it.pattern.resource_type,
-        resource_name_filter: Some(it.pattern.name.clone()),
-        pattern_type_filter: it.pattern.pattern_type,
-        principal_filter: Some(it.principal.clone()),
-        host_filter: Some(it.host.clone()),
-        operation: it.operation,
-        permission_type: it.permission,
+    let filter = |acl: &&Acl| DeleteAclsFilter {
+        resource_type_filter: acl.pattern.resource_type,
+        resource_name_filter: Some(acl.pattern.name.clone()),
+        pattern_type_filter: acl.pattern.pattern_type,
+        principal_filter: Some(acl.principal.clone()),
+        host_filter: Some(acl.host.clone()),
+        operation: acl.operation,
+        permission_type: acl.permission,
     };
     let mut acls = Vec::from_iter(acls);
     acls.sort_by_key(|it| it.denies());

@@ -136,7 +136,11 @@ impl Selection {
             let hint = format_args!("add {RESOURCE_FLAGS}");
             return Err(Failure::usage("no resource is named").hint(hint));
         }
-        let fits = |it: &&Operation| patterns.iter().any(|on| it.exists_on(on.resource_type));
+        let fits = |operation: &&Operation| {
+            patterns
+                .iter()
+                .any(|on| operation.exists_on(on.resource_type))
+        };
         let idle_operation = self.operations.iter().find(|it| !fits(it));
         let idle_pattern = patterns
             .iter()
@@ -185,19 +189,19 @@ impl Selection {
     pub(super) fn retain(&self, acls: &mut Vec<Acl>, reach: Reach) {
         let (patterns, is_wide) = (self.patterns(), reach == Reach::Applying);
         acls.retain(|acl| {
-            let is_user = |it: &String| {
+            let is_user = |name: &String| {
                 acl.user()
-                    .is_some_and(|user| user == it || (is_wide && user == WILDCARD))
+                    .is_some_and(|user| user == name || (is_wide && user == WILDCARD))
             };
-            let is_pattern = |it: &Pattern| {
-                let is_inside = it.pattern_type == PREFIXED && it.covers(&acl.pattern);
-                *it == acl.pattern || (is_wide && (is_inside || acl.pattern.covers(it)))
+            let is_pattern = |pattern: &Pattern| {
+                let is_inside = pattern.pattern_type == PREFIXED && pattern.covers(&acl.pattern);
+                *pattern == acl.pattern || (is_wide && (is_inside || acl.pattern.covers(pattern)))
             };
             let is_all = is_wide && acl.operation == Operation::All as i8;
             let operations = self.operations_on(acl.pattern.resource_type);
             let has_operation = operations
                 .iter()
-                .any(|it| is_all || *it as i8 == acl.operation);
+                .any(|operation| is_all || *operation as i8 == acl.operation);
             (self.users.is_empty() || self.users.iter().any(is_user))
                 && (patterns.is_empty() || patterns.iter().any(is_pattern))
                 && (!self.has_operations() || has_operation)

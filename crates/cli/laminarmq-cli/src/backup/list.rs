@@ -172,12 +172,12 @@ fn notable(listing: &Listing) -> Vec<&Summary> {
 fn history_json(id: HistoryId, listing: Result<&Listing, &BackupError>) -> Value {
     let empty = Listing::default();
     let known = listing.unwrap_or(&empty);
-    let points = known.points.values().map(|it| {
+    let points = known.points.values().map(|summary| {
         let fields = [
-            ("kept", json!(known.kept.contains(&it.number))),
-            ("deleted_topics", json!(it.deleted_topics)),
+            ("kept", json!(known.kept.contains(&summary.number))),
+            ("deleted_topics", json!(summary.deleted_topics)),
         ];
-        point::json_with(point::view(it), fields)
+        point::json_with(point::view(summary), fields)
     });
     json!({
         "history": id.to_string(),

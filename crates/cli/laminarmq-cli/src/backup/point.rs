@@ -57,9 +57,9 @@ impl PointArgs {
         history: &History,
         listing: &Listing,
     ) -> Result<Point, Failure> {
-        let matches = |it: &Summary| {
-            self.point.is_none_or(|number| it.number == number)
-                && self.at.is_none_or(|at| it.time_ms <= at)
+        let matches = |summary: &Summary| {
+            self.point.is_none_or(|number| summary.number == number)
+                && self.at.is_none_or(|at| summary.time_ms <= at)
         };
         let point =
             history

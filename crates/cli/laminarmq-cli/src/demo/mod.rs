@@ -218,7 +218,7 @@ async fn watch(place: &Place, nodes: &mut [Node]) -> Result<(), Failure> {
         let ended = poll_fn(|context| {
             let mut polled = running
                 .iter_mut()
-                .map(|(id, it)| it.as_mut().poll(context).map(|status| (*id, status)));
+                .map(|(id, node)| node.as_mut().poll(context).map(|status| (*id, status)));
             polled.find(Poll::is_ready).unwrap_or(Poll::Pending)
         });
         let (id, status) = ended.await;

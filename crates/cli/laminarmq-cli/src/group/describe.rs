@@ -129,7 +129,7 @@ impl Groups {
             let change = |row: &Row| {
                 let before = before?;
                 let place = (&row.topic, row.partition);
-                let at = before.binary_search_by_key(&place, |it| (&it.topic, it.partition));
+                let at = before.binary_search_by_key(&place, |row| (&row.topic, row.partition));
                 row.change_since(&before[at.ok()?])
             };
             view.changes = Some(Changes {
@@ -238,8 +238,9 @@ impl Changes {
     }
 
     fn rates(&self, change: Option<Change>) -> [Option<f64>; 3] {
-        change.map_or([None; 3], |it| {
-            [it.written, it.consumed, it.lag].map(|count| rate::per_second(count, self.elapsed))
+        change.map_or([None; 3], |change| {
+            [change.written, change.consumed, change.lag]
+                .map(|count| rate::per_second(count, self.elapsed))
         })
     }
 

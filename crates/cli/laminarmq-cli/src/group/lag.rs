@@ -109,7 +109,7 @@ impl Logs {
         }
         let row = |(topic, partition): (&String, i32)| {
             let is_missing = share
-                .and_then(|it| it.missing.get(topic)?.get(&partition))
+                .and_then(|share| share.missing.get(topic)?.get(&partition))
                 .is_some();
             let bounds = self
                 .bounds
@@ -121,10 +121,11 @@ impl Logs {
                 partition,
                 committed: committed
                     .get(topic)
-                    .and_then(|it| it.get(&partition))
+                    .and_then(|offsets| offsets.get(&partition))
                     .copied(),
                 bounds: bounds.map(|&(start, end)| Bounds { start, end }),
-                unfinished: share.and_then(|it| it.unfinished.get(topic)?.get(&partition).copied()),
+                unfinished: share
+                    .and_then(|share| share.unfinished.get(topic)?.get(&partition).copied()),
                 member: readers
                     .get(&(topic, partition))
                     .filter(|_| share.is_none())
@@ -206,7 +207,8 @@ pub(super) struct Change {
 impl Change {
     /// The sum of the known changes; `None` if there are none.
     pub(super) fn total(changes: &[Option<Self>]) -> Option<Self> {
-        let sum = |of: fn(Self) -> i64| rate::sum_known(changes.iter().map(|it| it.map(of)));
+        let sum =
+            |of: fn(Self) -> i64| rate::sum_known(changes.iter().map(|change| change.map(of)));
         Some(Self {
             written: sum(|it| it.written)?,
             consumed: sum(|it| it.consumed)?,

@@ -8,20 +8,20 @@ use serde_json::{Value, json};
 use crate::disks;
 
 pub(super) fn lines(found: &Findings) -> impl Iterator<Item = String> {
-    let slow = found.slow_disks.iter().map(|(node, it)| {
-            let (operation, seconds, step) = (&it.operation, it.seconds, slow_step(it));
-            match it.is_hung {
+    let slow = found.slow_disks.iter().map(|(node, disk)| {
+            let (operation, seconds, step) = (&disk.operation, disk.seconds, slow_step(disk));
+            match disk.is_hung {
                 true => format!("the disk of node {node} hangs: {operation} has not returned for {seconds} s; {step}"),
                 false => format!("the disk of node {node} is slow: {operation} took {seconds} s; {step}"),
             }
         });
-    let corrupt = found.corrupt.iter().map(|(node, it)| {
-        let segments = human::plural(it.segments.into(), "corrupt segment");
-        let lost = match it.lost.is_empty() {
+    let corrupt = found.corrupt.iter().map(|(node, replica)| {
+        let segments = human::plural(replica.segments.into(), "corrupt segment");
+        let lost = match replica.lost.is_empty() {
             true => String::new(),
-            false => format!(" ({})", disks::lost_text(&it.lost)),
+            false => format!(" ({})", disks::lost_text(&replica.lost)),
         };
-        let (topic, partition, step) = (&it.topic, it.partition, corrupt_step(it));
+        let (topic, partition, step) = (&replica.topic, replica.partition, corrupt_step(replica));
         format!("node {node} has {segments} of {topic}/{partition}{lost}: {step}")
     });
     let unknown = found.unknown_disks.iter().map(|(node, reason)| {
@@ -31,28 +31,28 @@ pub(super) fn lines(found: &Findings) -> impl Iterator<Item = String> {
 }
 
 pub(super) fn slow_json(found: &Findings) -> Value {
-    let disk = |(node, it): &(i32, SlowDisk)| {
+    let disk = |(node, disk): &(i32, SlowDisk)| {
         json!({
             "node": node,
-            "state": if it.is_hung { "hung" } else { "recovering" },
-            "operation": it.operation,
-            "seconds": it.seconds,
-            "next_step": slow_step(it),
+            "state": if disk.is_hung { "hung" } else { "recovering" },
+            "operation": disk.operation,
+            "seconds": disk.seconds,
+            "next_step": slow_step(disk),
         })
     };
     found.slow_disks.iter().map(disk).collect()
 }
 
 pub(super) fn corrupt_json(found: &Findings) -> Value {
-    let replica = |(node, it): &(i32, CorruptReplica)| {
+    let replica = |(node, replica): &(i32, CorruptReplica)| {
         json!({
             "node": node,
-            "topic": it.topic,
-            "partition": it.partition,
-            "segments": it.segments,
-            "lost": disks::lost_json(&it.lost),
-            "state": if it.has_no_copy { "no_copy" } else { "repairing" },
-            "next_step": corrupt_step(it),
+            "topic": replica.topic,
+            "partition": replica.partition,
+            "segments": replica.segments,
+            "lost": disks::lost_json(&replica.lost),
+            "state": if replica.has_no_copy { "no_copy" } else { "repairing" },
+            "next_step": corrupt_step(replica),
         })
     };
     found.corrupt.iter().map(replica).collect()

@@ -24,7 +24,7 @@ impl Links {
     }
 
     pub(super) fn name(&self) -> Option<&'static str> {
-        self.0.as_ref().map(|it| match it {
+        self.0.as_ref().map(|adoption| match adoption {
             Adoption::Plaintext => "off",
             Adoption::Incomplete(_) => "incomplete",
             Adoption::Complete => "required",

@@ -81,10 +81,13 @@ fn partitions(topics: Vec<Topic>, moving: &Moves) -> Vec<PartitionView> {
         for partition in topic.partitions {
             let wanted = moving.get(&(topic.name.clone(), partition.index)).map_or(
                 partition.replicas.len(),
-                |it| {
-                    it.replicas
-                        .len()
-                        .saturating_sub(it.adding_replicas.len().max(it.removing_replicas.len()))
+                |reassignment| {
+                    reassignment.replicas.len().saturating_sub(
+                        reassignment
+                            .adding_replicas
+                            .len()
+                            .max(reassignment.removing_replicas.len()),
+                    )
                 },
             );
             all.push(PartitionView {
@@ -129,7 +132,7 @@ async fn ask_nodes(
     );
     let full = usages
         .iter()
-        .filter(|(_, it)| it.as_ref().is_ok_and(|it| !it.accepts_writes));
+        .filter(|(_, usage)| usage.as_ref().is_ok_and(|usage| !usage.accepts_writes));
     seen.full_disks = full.map(|(node, _)| *node).collect();
     Ok(add_reports(seen, reports, levels.finalized))
 }

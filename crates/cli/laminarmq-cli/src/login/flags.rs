@@ -105,7 +105,11 @@ impl LoginArgs {
     /// Whether a secret is read from standard input.
     pub(crate) fn reads_stdin(&self) -> bool {
         let files = [&self.password_file, &self.token_file, &self.command_config];
-        let is_stdin = |path: &PathBuf| ["-", "/dev/stdin"].iter().any(|it| path == Path::new(it));
+        let is_stdin = |path: &PathBuf| {
+            ["-", "/dev/stdin"]
+                .iter()
+                .any(|stdin| path == Path::new(stdin))
+        };
         files.into_iter().flatten().any(is_stdin)
     }
 

@@ -42,7 +42,7 @@ impl Keys<'_> {
         keys: &[&str],
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> Result<Option<T>, String> {
-        let value = |key| Some((key, self.0.get(key).filter(|it| !it.is_empty())?));
+        let value = |key| Some((key, self.0.get(key).filter(|value| !value.is_empty())?));
         let Some((key, value)) = keys.iter().copied().find_map(value) else {
             return Ok(None);
         };

@@ -104,13 +104,13 @@ impl Layers {
         local: Settings,
         is_default_address: bool,
     ) -> Result<Option<Brokers>, Failure> {
-        let has_credentials = |it: &Settings| {
-            let has_password_file = matches!(it.password, Some(Password::File(_)));
-            it.has_login()
+        let has_credentials = |settings: &Settings| {
+            let has_password_file = matches!(settings.password, Some(Password::File(_)));
+            settings.has_login()
                 || has_password_file
-                || it.certificate.is_some()
-                || it.file.is_some()
-                || it.mechanism.is_some()
+                || settings.certificate.is_some()
+                || settings.file.is_some()
+                || settings.mechanism.is_some()
         };
         let fits = self
             .first(|it| it.protocol)
@@ -213,13 +213,18 @@ impl Layers {
             }
             (Some(user), ..) => user,
         };
-        let is_for_user = |it: &&Settings| it.user.as_ref().is_none_or(|other| other == user);
+        let is_for_user =
+            |settings: &&Settings| settings.user.as_ref().is_none_or(|other| other == user);
         let password = self
             .0
             .iter()
             .filter(is_for_user)
             .find_map(|it| it.password.as_ref());
-        let mechanism = self.first(|it| it.mechanism.filter(|it| *it != Mechanism::OAuthBearer));
+        let mechanism = self.first(|settings| {
+            settings
+                .mechanism
+                .filter(|mechanism| *mechanism != Mechanism::OAuthBearer)
+        });
         Ok(Login::password(
             user.clone(),
             secrets::source(user, password)?,

@@ -41,7 +41,7 @@ impl SchemaArgs {
         let of = |subject: &Option<String>, message| {
             subject
                 .as_deref()
-                .map(|it| encoder(&registry, it, message))
+                .map(|subject| encoder(&registry, subject, message))
                 .transpose()
         };
         Ok(Some(Encoders {

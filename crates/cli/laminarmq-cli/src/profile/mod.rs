@@ -148,7 +148,8 @@ fn create(args: &CreateArgs) -> Result<(), Failure> {
     let login = saved_login::keys_of(&saved_login::complete(args.login.settings()?)?);
     let (existed, is_current) = Profiles::update(|profiles| {
         let existed = profiles.contains(name);
-        if existed && !args.replace && !profiles.brokers(name).is_ok_and(|it| it == addresses) {
+        if existed && !args.replace && !profiles.brokers(name).is_ok_and(|saved| saved == addresses)
+        {
             let what = format_args!("profile `{name}` already exists, with other brokers");
             return Err(
                 Failure::failed(what).hint("replace them with --replace, or choose another name")

@@ -61,7 +61,7 @@ impl Profiles {
                 let has_password = |name| {
                     profiles
                         .login(name)
-                        .is_ok_and(|it| matches!(it.password, Some(Password::Text(_))))
+                        .is_ok_and(|login| matches!(login.password, Some(Password::Text(_))))
                 };
                 if profiles.names().any(has_password) {
                     store::warn_if_readable(&path);

@@ -28,8 +28,11 @@ const KEYS: [&str; 11] = [
 pub(super) fn complete(mut settings: Settings) -> Result<Settings, Failure> {
     if let Some(user) = &settings.user {
         let given = match settings.password.take() {
-            None => Settings::of_environment()
-                .map(|it| it.password.filter(|_| it.user.is_none_or(|it| it == *user)))?,
+            None => Settings::of_environment().map(|settings| {
+                settings
+                    .password
+                    .filter(|_| settings.user.is_none_or(|other| other == *user))
+            })?,
             given => given,
         };
         settings.password = login::password_to_save(user, given.as_ref())?.map(Password::Text);
@@ -56,7 +59,7 @@ pub(super) fn read(profile: &Table) -> Result<Settings, String> {
         Some(_) => Err(format!("`{key}` must be a text in quotes")),
         None => Ok(None),
     };
-    let path = |key| text(key).map(|it| it.map(PathBuf::from));
+    let path = |key| text(key).map(|path| path.map(PathBuf::from));
     let password = text("password")?.map(|it| Password::Text(Secret::new(it)));
     let protocol = text("security")?.map(login::parse_protocol).transpose();
     let mechanism = text("sasl-mechanism")?

@@ -21,7 +21,7 @@ pub(super) fn path() -> Option<PathBuf> {
     let directory = |name| {
         std::env::var_os(name)
             .map(PathBuf::from)
-            .filter(|it| it.is_absolute())
+            .filter(|path| path.is_absolute())
     };
     let base = directory("XDG_CONFIG_HOME").or_else(|| Some(directory("HOME")?.join(".config")))?;
     Some(base.join("laminarmq/profiles.toml"))

@@ -303,9 +303,9 @@ impl Registry {
         &self,
         definition: Definition,
     ) -> Result<Result<Schema, String>, RegistryError> {
-        let source = Source::resolve(Arc::new(definition), |it| {
-            self.version(&it.subject, Some(it.version))
-                .map(|it| Arc::new(it.definition))
+        let source = Source::resolve(Arc::new(definition), |reference| {
+            self.version(&reference.subject, Some(reference.version))
+                .map(|version| Arc::new(version.definition))
         })?;
         Ok(Schema::parse(&source))
     }

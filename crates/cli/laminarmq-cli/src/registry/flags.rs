@@ -245,9 +245,9 @@ fn connect(
                 .hint(format_args!("use {flag}-user and {flag}-password-file")),
         );
     }
-    let uri = url.parse::<Uri>().ok().filter(|it| {
-        matches!(it.scheme_str(), Some("http" | "https"))
-            && it.query().is_none()
+    let uri = url.parse::<Uri>().ok().filter(|uri| {
+        matches!(uri.scheme_str(), Some("http" | "https"))
+            && uri.query().is_none()
             && !url.contains(',')
     });
     let uri = uri.ok_or_else(|| {

@@ -352,7 +352,7 @@ impl Session<'_> {
         let mut versions: Vec<i32> = self
             .registry
             .get(&format!("subjects/{subject}/versions?deleted={permanent}"))?;
-        versions.retain(|it| args.version.is_none_or(|only| *it == only));
+        versions.retain(|version| args.version.is_none_or(|only| *version == only));
         if versions.is_empty() {
             return Err(Failure::failed("the subject has no such version")
                 .hint("`laminarmq schema list SUBJECT` lists them"));
@@ -382,9 +382,11 @@ impl Session<'_> {
         }
         let decision = args.confirm.decide(&plan, "Delete?", self.json, self.out)?;
         if decision.applies() {
-            let path = args.version.map_or(format!("subjects/{subject}"), |it| {
-                format!("subjects/{subject}/versions/{it}")
-            });
+            let path = args
+                .version
+                .map_or(format!("subjects/{subject}"), |version| {
+                    format!("subjects/{subject}/versions/{version}")
+                });
             match self.registry.send::<Value>("DELETE", &path, None) {
                 Err(error) if !(permanent && error.is_not_found()) => return Err(error.into()),
                 _ if permanent => drop(self.registry.send::<Value>(

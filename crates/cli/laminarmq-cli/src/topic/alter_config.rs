@@ -189,7 +189,7 @@ impl Row<'_> {
     fn effect_on_jobs(&self) -> Option<&'static str> {
         let becomes = |value: &str| {
             self.wanted()
-                .is_some_and(|it| it.trim().eq_ignore_ascii_case(value))
+                .is_some_and(|wanted| wanted.trim().eq_ignore_ascii_case(value))
         };
         match (self.change.name(), self.before?.value.as_deref()?) {
             ("queue.enable", "true") if !becomes("true") => Some(

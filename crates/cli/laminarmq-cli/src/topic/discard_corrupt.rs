@@ -86,11 +86,11 @@ pub(super) async fn run(args: &DiscardArgs) -> Result<(), Failure> {
         subject.discard(&listed).await?;
     }
     if args.json.json {
-        let partition = |(number, it): (_, &CorruptReplica)| {
+        let partition = |(number, replica): (_, &CorruptReplica)| {
             json!({
                 "partition": number,
-                "lost": disks::lost_json(&it.lost),
-                "undecided_transactions": it.undecided_transactions,
+                "lost": disks::lost_json(&replica.lost),
+                "undecided_transactions": replica.undecided_transactions,
             })
         };
         let partitions: Vec<_> = listed.iter().map(partition).collect();
@@ -203,8 +203,8 @@ impl Subject {
                     continue;
                 }
             };
-            let is_chosen = |it: &CorruptReplica| {
-                it.topic == self.topic && self.partitions.contains(&it.partition)
+            let is_chosen = |replica: &CorruptReplica| {
+                replica.topic == self.topic && self.partitions.contains(&replica.partition)
             };
             for replica in replicas.into_iter().filter(is_chosen) {
                 corrupt
@@ -303,10 +303,10 @@ async fn discard_segment(
 }
 
 fn is_within(lost: &[Range<u64>], listed: &[Range<u64>]) -> bool {
-    let is_listed = |it: &Range<u64>| {
+    let is_listed = |range: &Range<u64>| {
         listed
             .iter()
-            .any(|all| all.start <= it.start && it.end <= all.end)
+            .any(|all| all.start <= range.start && range.end <= all.end)
     };
     lost.iter().all(|it| it.is_empty() || is_listed(it))
 }

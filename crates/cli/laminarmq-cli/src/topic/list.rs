@@ -242,10 +242,10 @@ impl Listing {
     fn rates(&self, topic: &Topic, previous: Previous<'_, Self>) -> (Option<f64>, Option<u64>) {
         let rates = previous.and_then(|(before, elapsed)| {
             let topics = &before.selected.topics;
-            let at = topics.binary_search_by(|it| it.name.cmp(&topic.name));
+            let at = topics.binary_search_by(|other| other.name.cmp(&topic.name));
             at.ok().filter(|at| topics[*at].id == topic.id)?;
             let growth = self.sizes.growth(&before.sizes, sizes::places(topic))?;
-            let bytes = growth.bytes.map(|it| human::per_second(it, elapsed));
+            let bytes = growth.bytes.map(|bytes| human::per_second(bytes, elapsed));
             Some((rate::per_second(growth.records, elapsed), bytes))
         });
         rates.unwrap_or_default()

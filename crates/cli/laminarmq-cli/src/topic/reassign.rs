@@ -118,7 +118,7 @@ pub(super) async fn run_move(args: &MoveTopicArgs) -> Result<(), Failure> {
         .await?;
     if !args.common.no_wait {
         let is_done = |number, on: &[i32]| {
-            numbers.binary_search(&number).is_err() || args.to.iter().all(|it| on.contains(it))
+            numbers.binary_search(&number).is_err() || args.to.iter().all(|node| on.contains(node))
         };
         wait(&client, &mut control, name, is_done).await?;
     }

@@ -72,7 +72,11 @@ impl Overrides {
     /// The configs without overrides.
     pub(super) fn originals(&self) -> Configs {
         let values = self.settings.iter().filter_map(|setting| {
-            let original = self.saved.configs.get(&setting.name).map(|it| &it.original);
+            let original = self
+                .saved
+                .configs
+                .get(&setting.name)
+                .map(|config| &config.original);
             Some((
                 setting.name.clone(),
                 original.or(setting.value.as_ref())?.clone(),
@@ -142,10 +146,12 @@ impl Overrides {
             .configs
             .retain(|name, it| has(&now, name, &it.value));
         let configs = &self.saved.configs;
-        let changes = configs.iter().map(|(name, it)| match it.is_inherited {
-            true => SettingChange::Unset { name: name.clone() },
-            false => set(name, &it.original),
-        });
+        let changes = configs
+            .iter()
+            .map(|(name, config)| match config.is_inherited {
+                true => SettingChange::Unset { name: name.clone() },
+                false => set(name, &config.original),
+            });
         let changes: Vec<_> = changes.collect();
         if !changes.is_empty() {
             self.client
@@ -155,8 +161,8 @@ impl Overrides {
             let is_own = |setting: &Setting| setting.source == SettingSource::Topic;
             let is_current = |now: &[Setting]| {
                 now.iter().any(|setting| {
-                    configs.get(&setting.name).is_some_and(|it| {
-                        !is_own(setting) || setting.value.as_ref() != Some(&it.value)
+                    configs.get(&setting.name).is_some_and(|config| {
+                        !is_own(setting) || setting.value.as_ref() != Some(&config.value)
                     })
                 })
             };

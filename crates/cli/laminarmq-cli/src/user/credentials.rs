@@ -39,8 +39,8 @@ pub(super) fn no_such_user(name: &str) -> Failure {
 
 /// Returns those of the distinct `names` that exist, or all users if there are none.
 pub(crate) async fn describe(client: &Client, names: &[&str]) -> Result<Users, ClientError> {
-    let names = names.iter().map(|it| UserName {
-        name: (*it).to_owned(),
+    let names = names.iter().map(|name| UserName {
+        name: (*name).to_owned(),
     });
     let users = Some(names.collect());
     let response = client
@@ -87,9 +87,9 @@ pub(super) async fn delete(
     name: &str,
     credentials: &[CredentialInfo],
 ) -> Result<(), ClientError> {
-    let deletion = |it: &CredentialInfo| ScramCredentialDeletion {
+    let deletion = |credential: &CredentialInfo| ScramCredentialDeletion {
         name: name.to_owned(),
-        mechanism: it.mechanism,
+        mechanism: credential.mechanism,
     };
     let request = |credentials: &[CredentialInfo]| AlterUserScramCredentialsRequest {
         deletions: credentials.iter().map(deletion).collect(),

@@ -32,7 +32,7 @@ pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
         let users = users.iter().map(|(name, credentials)| {
             let credentials = credentials.iter();
             let credentials = credentials
-                .map(|it| json!({ "mechanism": mechanism_name(it), "iterations": it.iterations }));
+                .map(|credential| json!({ "mechanism": mechanism_name(credential), "iterations": credential.iterations }));
             json!({ "user": name, "credentials": credentials.collect::<Value>() })
         });
         out.json(&users.collect())?;

@@ -26,7 +26,7 @@ impl ClusterSearch {
         let found = Contact::first(&self.contacts, self.wanted.as_deref(), &self.trust).await;
         found.is_ok_and(|Contact { cluster, .. }| {
             let mut nodes = cluster.registry.nodes.keys();
-            cluster.cluster_id != own.cluster_id || !nodes.any(|it| it.get() == own.node_id)
+            cluster.cluster_id != own.cluster_id || !nodes.any(|node| node.get() == own.node_id)
         })
     }
 

@@ -289,7 +289,7 @@ impl Discovery {
                     .filter_map(NodeId::new)
                     .chain([node]),
             ),
-            false => AddressBook::of_founders(config.members.iter().map(|it| it.node.0)),
+            false => AddressBook::of_founders(config.members.iter().map(|member| member.node.0)),
         });
         config
             .members

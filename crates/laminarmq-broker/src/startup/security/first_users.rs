@@ -69,7 +69,7 @@ async fn set_passwords(node: &NodeContext) -> Result<(), StartError> {
         let stored = users(node).get(&name).cloned();
         let exists = stored.is_some();
         let deriving = blocking(move || {
-            let is_current = stored.is_some_and(|it| matches(&it, &password));
+            let is_current = stored.is_some_and(|stored| matches(&stored, &password));
             Ok((!is_current).then(|| credentials_of(&password)))
         });
         if let Some(credentials) = deriving.await? {
@@ -115,7 +115,11 @@ fn generate(path: &Path) -> Result<Secret, StartError> {
 
 fn check_password_files(node: &NodeContext) -> Result<(), StartError> {
     let users = users(node);
-    let is_valid = |password: &Secret| users.get(ADMIN).is_some_and(|it| matches(it, password));
+    let is_valid = |password: &Secret| {
+        users
+            .get(ADMIN)
+            .is_some_and(|stored| matches(stored, password))
+    };
     let given = node.config.security.admin_password_file.as_deref();
     match given.filter(|it| !is_pipe(it)).map(Secret::read) {
         Some(Ok(password)) if !is_valid(&password) => tracing::warn!(

@@ -101,8 +101,10 @@ fn valid_pass(node: &NodeContext, cluster: &Cluster) -> Option<PublicKey> {
     let keys = Arc::clone(&node.image().security().node_keys);
     let now_ms = u64::try_from(node.env.now_ms()).unwrap_or(u64::MAX);
     let is_valid = |pass: &PublicKey| {
-        keys.secret().is_some_and(|it| it.public == *pass)
-            || keys.token(pass).is_some_and(|it| it.expires_ms > now_ms)
+        keys.secret().is_some_and(|secret| secret.public == *pass)
+            || keys
+                .token(pass)
+                .is_some_and(|token| token.expires_ms > now_ms)
     };
     let passes = cluster.trust.own_passes();
     passes

@@ -230,8 +230,8 @@ async fn write(recovery: PointRecovery) -> Result<RecoveryPlan, Failure> {
         Progress::new("write", Unit::Bytes, 0)
     };
     let written = recovery
-        .write(&|it| show(&downloading, it), &|it| {
-            show(writing.get_or_init(begin_writing), it);
+        .write(&|it| show(&downloading, it), &|progress| {
+            show(writing.get_or_init(begin_writing), progress);
         })
         .await;
     writing.get().unwrap_or(&downloading).finish();

@@ -179,7 +179,7 @@ fn parse_voters(value: &Value) -> Result<BTreeMap<i128, HostPort>, String> {
 }
 
 fn check_is_only_server(servers: &Value, listeners: &Listeners<'_>) -> Result<(), String> {
-    match servers.items().all(|it| address::parse(it).is_ok_and(|server| is_this_node(&server, listeners))) {
+    match servers.items().all(|item| address::parse(item).is_ok_and(|server| is_this_node(&server, listeners))) {
         true => Ok(()),
         false => Err(servers.problem(format_args!("it may name other nodes, and lacks their ids; for a single broker, remove it; {ALL_AS_VOTERS}"))),
     }
@@ -243,15 +243,15 @@ fn sign_of_other_brokers(
         return Ok(None);
     }
     // Several brokers have numbered hosts, or other ports than 9092, 19092 and so on.
-    let is_only_one = |it: HostPort| {
-        !it.host.contains(|c: char| c.is_ascii_digit())
-            && !it.is_loopback()
-            && it.port % 10_000 == address::KAFKA_PORT
+    let is_only_one = |server: HostPort| {
+        !server.host.contains(|c: char| c.is_ascii_digit())
+            && !server.is_loopback()
+            && server.port % 10_000 == address::KAFKA_PORT
     };
-    let is_written = |it: &HostPort| {
+    let is_written = |address: &HostPort| {
         given
             .first_of(&["advertised.listeners", "advertised.host.name"])
-            .is_some_and(|value| value.text.contains(&it.host))
+            .is_some_and(|value| value.text.contains(&address.host))
     };
     let is_alone = listeners
         .addresses_for_others()

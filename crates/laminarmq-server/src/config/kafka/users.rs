@@ -44,7 +44,7 @@ pub(super) fn translate(
     let is_internal = |name: &str| {
         given
             .get("inter.broker.listener.name")
-            .is_some_and(|it| it.has(name))
+            .is_some_and(|value| value.has(name))
     };
     if let Some((name, _)) = by_listener
         .iter()
@@ -123,7 +123,7 @@ fn add_of_bitnami(given: &Given, passwords: &mut Passwords) -> Result<(), String
             given
                 .get(name)
                 .into_iter()
-                .flat_map(|it| it.text.split([',', ';']).map(str::trim)),
+                .flat_map(|value| value.text.split([',', ';']).map(str::trim)),
         )
     };
     let (users, secrets) = (list("client.users"), list("client.passwords"));

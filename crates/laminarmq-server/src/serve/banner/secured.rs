@@ -42,7 +42,7 @@ impl Secured {
             is_in_cluster: config.cluster.is_some() || config.join.is_some(),
             ca: is_managed.then(|| absolute(in_directory("ca.pem"))),
             generated_password: Some(absolute(config.generated_password_file()))
-                .filter(|it| it.exists()),
+                .filter(|file| file.exists()),
             given_password: security.admin_password_file.clone().map(absolute),
             audit_log: security.audit_log.clone().or(default_log).map(absolute),
         })
@@ -95,7 +95,7 @@ impl Secured {
     }
 
     pub(super) fn json(&self) -> Value {
-        let text = |path: &Option<PathBuf>| path.as_ref().map(|it| it.display().to_string());
+        let text = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
         json!({
             "protocols": self.protocols,
             "ca_file": text(&self.ca),

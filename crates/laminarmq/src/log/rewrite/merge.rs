@@ -64,7 +64,11 @@ impl<E: LogEnv> Log<E> {
     ) -> bool {
         let mut later = self.segments.range(number + 1..);
         let mut absorbed = rewritten.absorbed.iter();
-        absorbed.all(|tokens| later.next().is_some_and(|it| it.fence.is_source_of(tokens)))
+        absorbed.all(|tokens| {
+            later
+                .next()
+                .is_some_and(|next| next.fence.is_source_of(tokens))
+        })
     }
 
     /// Makes sure that [`Self::drop_absorbed`] cannot fail.

@@ -88,11 +88,11 @@ impl<E: LogEnv> Log<E> {
         let mut rewrite = self.rewrite_of(number)?;
         let records = u32::try_from(segment.end() - base_index).ok()?;
         let header = segment.header;
-        let deleted = damage.lost.iter().map(|it| {
-            it.records
+        let deleted = damage.lost.iter().map(|lost| {
+            lost.records
                 .end
                 .min(self.start)
-                .saturating_sub(it.records.start)
+                .saturating_sub(lost.records.start)
         });
         let next = self.segments.get(number + 1);
         let is_merged = next.is_some_and(|next| next.header.previous_base > base_index);

@@ -90,7 +90,7 @@ impl Key {
         }
         // Some providers pad these numbers, although the standard forbids it.
         let [n, e, x, y] = [&it.n, &it.e, &it.x, &it.y]
-            .map(|number| number.as_deref().map(|it| it.trim_end_matches('=')));
+            .map(|number| number.as_deref().map(|text| text.trim_end_matches('=')));
         let (key, algorithms) = match (it.kty.as_str(), it.crv.as_deref()) {
             ("RSA", _) => (Ok(rsa_key(n?, e?)?), AlgorithmFamily::Rsa.algorithms()),
             ("EC", Some("P-256")) => (
@@ -121,8 +121,11 @@ impl Key {
 
 impl Members {
     fn is_for_signatures(&self) -> bool {
-        let signs =
-            |operations: &Vec<String>| operations.iter().any(|it| it == "verify" || it == "sign");
+        let signs = |operations: &Vec<String>| {
+            operations
+                .iter()
+                .any(|operation| operation == "verify" || operation == "sign")
+        };
         self.purpose.as_ref().is_none_or(|it| it == "sig")
             && self.key_ops.as_ref().is_none_or(signs)
     }

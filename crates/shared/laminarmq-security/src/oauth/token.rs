@@ -83,7 +83,11 @@ impl Rules {
         // A single audience may contain commas.
         let is_ours = |name: &str| {
             name == self.audience
-                || (!name.is_empty() && self.audience.split(',').any(|it| it.trim() == name))
+                || (!name.is_empty()
+                    && self
+                        .audience
+                        .split(',')
+                        .any(|audience| audience.trim() == name))
         };
         let named = match claim {
             Value::Null => &[][..],

@@ -28,7 +28,12 @@ pub enum Anchor {
 impl ServerChain {
     /// The best anchor among these certificates. `None`: a client with them rejects the server.
     pub fn anchor_in(&self, trusted: &[Certificate]) -> Option<Anchor> {
-        let others = || trusted.iter().filter(|it| **it != self.leaf).cloned();
+        let others = || {
+            trusted
+                .iter()
+                .filter(|certificate| **certificate != self.leaf)
+                .cloned()
+        };
         let roots = others().filter(|it| it.names_as_issuer(it));
         if self.is_trusted_by(&Trust::new(roots.collect()), trusted) {
             Some(Anchor::Root)

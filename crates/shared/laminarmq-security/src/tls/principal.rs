@@ -115,9 +115,9 @@ impl Rule {
 /// Splits at the first `/` that is not escaped.
 fn field(text: &str) -> Option<(&str, &str)> {
     let mut escaped = false;
-    text.split_once(|it| {
-        let ends = it == '/' && !escaped;
-        escaped = it == '\\' && !escaped;
+    text.split_once(|c| {
+        let ends = c == '/' && !escaped;
+        escaped = c == '\\' && !escaped;
         ends
     })
 }
@@ -201,7 +201,10 @@ fn reference<'a>(text: &'a str, pattern: &Regex) -> Option<(Piece, &'a str)> {
         text.bytes().take_while(u8::is_ascii_digit).count(),
     );
     let longest = (1..=digits).rev().find_map(|length| {
-        let group = text[..length].parse().ok().filter(|it| *it < groups)?;
+        let group = text[..length]
+            .parse()
+            .ok()
+            .filter(|number| *number < groups)?;
         Some((Piece::Group(group), &text[length..]))
     });
     longest.or((digits > 0 && groups > 1).then_some((Piece::Literal('$'), text)))

@@ -8,9 +8,9 @@ use std::sync::{Arc, LazyLock};
 pub fn provider() -> Arc<CryptoProvider> {
     static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| {
         let mut provider = aws_lc_rs::default_provider();
-        provider.cipher_suites.sort_by_key(|it| {
+        provider.cipher_suites.sort_by_key(|suite| {
             !matches!(
-                it.suite(),
+                suite.suite(),
                 CipherSuite::TLS13_AES_128_GCM_SHA256
                     | CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256
                     | CipherSuite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256

@@ -98,7 +98,7 @@ pub enum SubjectFlaw {
 
 /// `None`: a certificate can have this subject, or the name does not look like one.
 pub fn subject_flaw(name: &str) -> Option<SubjectFlaw> {
-    let is_keyword = |word: &str| KEYWORDS.iter().any(|it| it.1 == word);
+    let is_keyword = |word: &str| KEYWORDS.iter().any(|keyword| keyword.1 == word);
     // The names in some tokens are Base64.
     let (before_last_value, _) = name.trim_end_matches('=').rsplit_once('=')?;
     let mut keys = before_last_value
@@ -118,9 +118,7 @@ pub fn subject_flaw(name: &str) -> Option<SubjectFlaw> {
             Some((key, value)) if key.trim() != key || value.trim() != value => {
                 Some(SubjectFlaw::Spaces)
             }
-            Some((key, _))
-                if is_keyword(key) || key.starts_with(|it: char| it.is_ascii_digit()) =>
-            {
+            Some((key, _)) if is_keyword(key) || key.starts_with(|c: char| c.is_ascii_digit()) => {
                 None
             }
             Some(_) => Some(SubjectFlaw::Keyword),

@@ -25,7 +25,7 @@ impl Point {
             let mut logs = topic
                 .groups
                 .iter()
-                .filter_map(|it| self.catalog.logs.get(it));
+                .filter_map(|group| self.catalog.logs.get(group));
             !is_internal(name) && logs.any(has_object)
         });
         Some(Damage {

@@ -141,8 +141,8 @@ impl<'a> Download<'a> {
 
     fn request(&mut self, memory: usize) {
         while self.requested.len() < DOWNLOADS_MAX {
-            let fits = |it: &mut Object<'_>| {
-                self.requested.is_empty() || self.requested_bytes + it.bytes() <= memory
+            let fits = |object: &mut Object<'_>| {
+                self.requested.is_empty() || self.requested_bytes + object.bytes() <= memory
             };
             let Some(object) = self.unrequested.pop_front_if(fits) else {
                 return;

@@ -98,8 +98,8 @@ impl Selection<'_> {
 
     /// Fails if an unreadable point may be the one that was asked for.
     fn check_unreadable(&self, listing: &Listing, chosen: u64) -> Result<(), BackupError> {
-        let is_later = |it: &&Summary| {
-            it.number > chosen && self.at_ms.is_some_and(|at_ms| it.time_ms > at_ms)
+        let is_later = |point: &&Summary| {
+            point.number > chosen && self.at_ms.is_some_and(|at_ms| point.time_ms > at_ms)
         };
         let end = listing
             .points

@@ -77,8 +77,8 @@ async fn attempt(agent: &Agent) -> Result<Option<Cut>, RoundError> {
     survey.note([METADATA_GROUP].into()).await;
     let reports = survey.confirm().await;
 
-    let was_paused = reports.iter().all(|(group, (_, it))| {
-        it.is_paused || !(it.has_share_groups || coordinators.contains(group))
+    let was_paused = reports.iter().all(|(group, (_, report))| {
+        report.is_paused || !(report.has_share_groups || coordinators.contains(group))
     });
     if !was_paused
         || reports

@@ -102,7 +102,7 @@ impl Survivors {
     pub(super) fn starting_at(&self, first: u64) -> impl FnMut(u64) -> Option<bool> {
         let mut rest = &self.offsets[self.offsets.partition_point(|it| *it < first)..];
         move |offset| {
-            while rest.first().is_some_and(|it| *it < offset) {
+            while rest.first().is_some_and(|first| *first < offset) {
                 rest = &rest[1..];
             }
             self.read

@@ -508,7 +508,9 @@ impl Pass {
                 let offset = record.offset.unsigned_abs();
                 let is_newest = survives(offset)
                     .unwrap_or_else(|| newest.newest(key).is_none_or(|newest| newest <= offset));
-                let is_read = self.unread_tombstone.is_none_or(|it| offset < it.get());
+                let is_read = self
+                    .unread_tombstone
+                    .is_none_or(|tombstone| offset < tombstone.get());
                 is_newest && (record.has_value || !is_expired || !is_read)
             });
             *removed += u64::from(!is_retained);

@@ -92,10 +92,11 @@ impl FlowControl {
 
     /// The number of appends that may still be sent to a peer; at least one.
     pub(super) fn free_appends(&self, id: ReplicaId) -> u64 {
-        let free = |it: &Window| {
-            it.bounded
+        let free = |window: &Window| {
+            window
+                .bounded
                 .unwrap_or(INFLIGHT_APPENDS_MAX)
-                .saturating_sub(it.out.len())
+                .saturating_sub(window.out.len())
         };
         self.peers.get(&id).map_or(1, free).max(1) as u64
     }

@@ -72,7 +72,14 @@ impl<E: LogEnv> Consensus<E> {
             return;
         }
         for (peer, _) in self.waiting_peers() {
-            let next_of = |it: &Self| it.raw.raft.prs().get(peer).map(|it| it.next_idx);
+            let next_of = |consensus: &Self| {
+                consensus
+                    .raw
+                    .raft
+                    .prs()
+                    .get(peer)
+                    .map(|progress| progress.next_idx)
+            };
             let mut sent = None;
             while let next @ Some(index) = next_of(self)
                 && next != sent
@@ -97,7 +104,7 @@ impl<E: LogEnv> Consensus<E> {
             let lost = store
                 .losses
                 .run_from(first)
-                .map_or(u64::MAX, |it| it.records.start);
+                .map_or(u64::MAX, |run| run.records.start);
             let entries = first..(first + count).min(in_memory).min(lost);
             if entries.is_empty() || first < store.log().start_index() {
                 return None;

@@ -96,7 +96,7 @@ impl Derived {
         let is_needed = |kind: &EntryKind| {
             self.states()
                 .iter()
-                .any(|it| it.depends_on(*kind, info.flags))
+                .any(|state| state.depends_on(*kind, info.flags))
         };
         let Some(kind) = EntryKind::from_u8(info.kind).filter(is_needed) else {
             self.checkpoint.count(info.flags, info.length);

@@ -112,7 +112,7 @@ impl Table {
                 timetables: ledger
                     .timetables
                     .iter()
-                    .map(|(index, it)| (*index, Some(it.clone())))
+                    .map(|(index, timetable)| (*index, Some(timetable.clone())))
                     .collect(),
                 ..Amendment::default()
             };
@@ -207,7 +207,7 @@ fn write_amendment(out: &mut Vec<u8>, amendment: &Amendment) {
         out.extend(
             timetable
                 .as_ref()
-                .map_or(0, |it| it.remaining)
+                .map_or(0, |timetable| timetable.remaining)
                 .to_le_bytes(),
         );
         if let Some(timetable) = timetable {

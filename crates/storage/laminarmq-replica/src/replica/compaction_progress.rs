@@ -76,7 +76,12 @@ impl<E: LogEnv> Replica<E> {
             .iter()
             .chain(&members.outgoing)
             .chain(&members.learners);
-        let reported = |id| progress.reports.get(id).map_or(LogIndex(0), |it| it.1);
+        let reported = |id| {
+            progress
+                .reports
+                .get(id)
+                .map_or(LogIndex(0), |report| report.1)
+        };
         let lowest = all
             .filter(|id| **id != own)
             .map(reported)

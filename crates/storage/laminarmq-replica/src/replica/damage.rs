@@ -286,11 +286,11 @@ impl<E: LogEnv> Replica<E> {
         if self.damage.stuck > LATE_TIMEOUTS * self.config.election_ticks {
             return self.consensus.become_follower();
         }
-        let is_whole = |it: &ReplicaId| {
+        let is_whole = |member: &ReplicaId| {
             self.damage
                 .repair
                 .as_ref()
-                .is_some_and(|repair| repair.is_whole(*it))
+                .is_some_and(|repair| repair.is_whole(*member))
         };
         if let Some(successor) = self.best_successor().filter(is_whole) {
             self.transfer_leadership(successor);
@@ -360,7 +360,7 @@ impl<E: LogEnv> Replica<E> {
                 let store = self.consensus.store_mut();
                 let read = results
                     .into_iter()
-                    .filter_map(|it| it.inspect_err(|error| store.suspect(error)).ok());
+                    .filter_map(|result| result.inspect_err(|error| store.suspect(error)).ok());
                 let windows = read.collect();
                 store.read_ahead.fill(windows);
             }
@@ -404,7 +404,7 @@ impl<E: LogEnv> Replica<E> {
         let next_lost = |index| {
             losses
                 .range_from(index)
-                .map_or(u64::MAX, |it| it.entries.start)
+                .map_or(u64::MAX, |run| run.entries.start)
         };
         Ok(batch.map(|it| (it, next_lost(it.index))))
     }

@@ -54,7 +54,7 @@ impl<E: LogEnv> Replica<E> {
         let me = self.config.replica;
         let last_of = |id: &ReplicaId| match *id == me {
             true => Some(self.last_index()),
-            false => self.progress(*id).map(|it| it.matched),
+            false => self.progress(*id).map(|progress| progress.matched),
         };
         let voters = self.members().voters.iter();
         ReplicaDescription {

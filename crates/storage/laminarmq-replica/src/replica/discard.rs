@@ -40,11 +40,11 @@ impl<E: LogEnv> Replica<E> {
         if !self.is_leader() {
             return Err(DiscardError::NotLeader);
         }
-        let is_listed = |it: &Range<Offset>| {
-            it.is_empty()
+        let is_listed = |range: &Range<Offset>| {
+            range.is_empty()
                 || listed
                     .iter()
-                    .any(|all| all.start <= it.start && it.end <= all.end)
+                    .any(|all| all.start <= range.start && range.end <= all.end)
         };
         if !damage.lost.iter().all(is_listed) {
             return Err(DiscardError::Changed);

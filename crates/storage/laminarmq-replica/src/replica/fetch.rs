@@ -600,7 +600,8 @@ impl<E: LogEnv> Replica<E> {
 fn pair_pieces(pieces: Vec<Bytes>) -> Vec<Payload> {
     let mut batches: Vec<Payload> = Vec::with_capacity(pieces.len());
     let lacks_body = |last: &mut Payload| {
-        last.head.is_empty() && BatchHeader::parse(&last.body).is_ok_and(|it| it.size > last.len())
+        last.head.is_empty()
+            && BatchHeader::parse(&last.body).is_ok_and(|header| header.size > last.len())
     };
     for body in pieces {
         let batch = match batches.pop_if(lacks_body) {

@@ -168,9 +168,9 @@ impl<E: LogEnv> Reader<'_, E> {
         let entry = poll_ready(self.log.entry(last))?;
         let remains = poll_ready(self.log.read_remains(last, HEAD_BYTES));
         // Fields that agree are not corrupt.
-        let is_sound = |it: &BatchHeader| {
-            u64::try_from(it.base_offset) == Ok(entry.key)
-                && it.last_offset_delta.checked_add(1) == Some(it.record_count)
+        let is_sound = |header: &BatchHeader| {
+            u64::try_from(header.base_offset) == Ok(entry.key)
+                && header.last_offset_delta.checked_add(1) == Some(header.record_count)
         };
         let header = remains.and_then(|remains| BatchHeader::parse(&remains).ok());
         // A batch without its duplicates has more offsets than its size suggests.
@@ -217,7 +217,7 @@ impl<E: LogEnv> Reader<'_, E> {
         terms: &TermRuns,
         end_offset: Offset,
     ) -> Result<LostRange, OpenError> {
-        let key = |index| poll_ready(self.log.entry(index)).map(|it| Offset(it.key));
+        let key = |index| poll_ready(self.log.entry(index)).map(|entry| Offset(entry.key));
         let first = match self.unknown_run(entries.start) {
             Some(_) => self.offset_after(entries.start - 1)?,
             None => key(entries.start)?,

@@ -385,7 +385,7 @@ impl<E: LogEnv> Replica<E> {
     /// Whether record batches are among the entries that wait for free disk space.
     pub fn has_unwritten_data(&self) -> bool {
         let unwritten = self.consensus.store().unwritten();
-        unwritten.is_some_and(|it| it.iter().any(|entry| entry.cached.kind.has_offsets()))
+        unwritten.is_some_and(|entries| entries.iter().any(|entry| entry.cached.kind.has_offsets()))
     }
 
     /// Whether batches may be among the entries that no quorum has stored yet.

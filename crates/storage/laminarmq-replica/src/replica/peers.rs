@@ -97,10 +97,10 @@ impl<E: LogEnv> Replica<E> {
     /// Whether a learner can become a voter: it is active, has nearly all committed entries, and
     /// knows that it is a member, so it is ready to vote.
     pub fn is_caught_up(&self, peer: ReplicaId) -> bool {
-        self.progress(peer).is_some_and(|it| {
-            it.active
+        self.progress(peer).is_some_and(|progress| {
+            progress.active
                 && self.knows_members(peer)
-                && it.matched.get() + CAUGHT_UP_ENTRIES >= self.consensus.commit().get()
+                && progress.matched.get() + CAUGHT_UP_ENTRIES >= self.consensus.commit().get()
         })
     }
 
@@ -114,11 +114,14 @@ impl<E: LogEnv> Replica<E> {
         let members = &self.members.members;
         let matched = |id: &ReplicaId| {
             let progress = self.consensus.progress(*id);
-            progress.map_or(LogIndex(0), |it| it.matched)
+            progress.map_or(LogIndex(0), |progress| progress.matched)
         };
         let on = |voters: &[ReplicaId]| {
             let has = |last: &LogIndex| voters.iter().filter(|id| matched(id) >= *last).count();
-            let last = voters.iter().map(matched).filter(|it| has(it) >= replicas);
+            let last = voters
+                .iter()
+                .map(matched)
+                .filter(|index| has(index) >= replicas);
             last.max().unwrap_or(LogIndex(0))
         };
         let new = on(&members.voters);

@@ -99,8 +99,10 @@ impl<E: LogEnv> Replica<E> {
     fn all_are_up_to_date(&self) -> bool {
         let is_up_to_date = |id: &ReplicaId| {
             *id == self.config.replica
-                || self.progress(*id).is_some_and(|it| {
-                    it.active && it.matched == self.applied && it.commit == self.applied
+                || self.progress(*id).is_some_and(|progress| {
+                    progress.active
+                        && progress.matched == self.applied
+                        && progress.commit == self.applied
                 })
         };
         let members = &self.members.members;

@@ -149,9 +149,9 @@ impl<E: LogEnv> Replica<E> {
         let repair = self.repair();
         repair.report_in = repair.report_in.saturating_sub(1);
         repair.pause = repair.pause.saturating_sub(1);
-        repair.heard.retain(|_, it| {
-            it.left -= 1;
-            it.left > 0
+        repair.heard.retain(|_, heard| {
+            heard.left -= 1;
+            heard.left > 0
         });
         if let Some(search) = repair.search() {
             search.left -= 1;
@@ -237,12 +237,13 @@ impl<E: LogEnv> Replica<E> {
             .damaged_segments()
             .find(|(it, _)| it.base_index >= from);
         let start = self.log().start_index();
-        let next = next.map(|(it, lost)| (it, lost.iter().all(|it| it.records.end <= start)));
-        let Some(((segment, has_no_losses), prepared)) = next.and_then(|it| {
+        let next =
+            next.map(|(segment, lost)| (segment, lost.iter().all(|run| run.records.end <= start)));
+        let Some(((segment, has_no_losses), prepared)) = next.and_then(|next| {
             Some((
-                it,
+                next,
                 self.log()
-                    .repair(it.0.base_index, EntryKind::Filler.as_u8())?,
+                    .repair(next.0.base_index, EntryKind::Filler.as_u8())?,
             ))
         }) else {
             let repair = self.repair();

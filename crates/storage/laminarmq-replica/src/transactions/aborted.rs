@@ -73,8 +73,8 @@ impl RecentAborts {
     /// Those that may have records in the range; `None` if the log must be searched.
     pub(crate) fn overlapping(&self, offsets: &Range<Offset>) -> Option<Vec<AbortedTransaction>> {
         let all = self.newest.iter().map(|(_, it)| *it);
-        let overlaps = |it: &AbortedTransaction| {
-            it.marker_offset >= offsets.start && it.first_offset < offsets.end
+        let overlaps = |aborted: &AbortedTransaction| {
+            aborted.marker_offset >= offsets.start && aborted.first_offset < offsets.end
         };
         (offsets.start >= self.complete_from).then(|| all.filter(overlaps).collect())
     }

@@ -100,8 +100,8 @@ impl<E: LogEnv> Replica<E> {
     /// marker, or else the high watermark.
     pub fn last_stable_offset(&self) -> Offset {
         let stable = self.derived.transactions.stable_end();
-        stable.map_or(self.high_watermark, |it| {
-            it.max(self.start.offset).min(self.high_watermark)
+        stable.map_or(self.high_watermark, |stable| {
+            stable.max(self.start.offset).min(self.high_watermark)
         })
     }
 

@@ -121,7 +121,7 @@ async fn alter(
                 let detail = format!("configs={} validate_only={validate_only}", names(&change));
                 let resource = resource_of(context, resource.0, &resource.1)?;
                 let permit = resource.permit(context, op::AlterConfigs, &detail);
-                Ok((permit.map_err(|it| denial(&it))?, change))
+                Ok((permit.map_err(|denied| denial(&denied))?, change))
             }),
         };
         answers.push((resource, parsed.map(|it| changes.push(it)).err()));

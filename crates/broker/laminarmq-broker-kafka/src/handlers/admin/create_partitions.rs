@@ -24,7 +24,7 @@ pub(crate) async fn handle(
     let permit = |topic: CreatePartitionsTopic| {
         let detail = format!("partitions={} validate_only={validate_only}", topic.count);
         let permit = context.permit_for(op::Alter, Topic(growth(topic)), &detail);
-        permit.map_err(|it| denial(&it))
+        permit.map_err(|denied| denial(&denied))
     };
     let results = change_permitted(
         request.topics.into_iter().map(permit),

@@ -74,9 +74,9 @@ fn find(
     let keys = resource.configuration_keys.as_deref().unwrap_or_default();
     let is_wanted = |name: &str| keys.is_empty() || keys.iter().any(|key| key == name);
     let described = described.into_iter().filter(|d| is_wanted(d.name));
-    let result = |it: Described| {
-        let read_only = resource.resource_type == NODE && find_dynamic(it.name).is_none();
-        to_response(it, read_only, wanted)
+    let result = |config: Described| {
+        let read_only = resource.resource_type == NODE && find_dynamic(config.name).is_none();
+        to_response(config, read_only, wanted)
     };
     Ok(described.map(result).collect())
 }

@@ -22,8 +22,8 @@ pub(crate) async fn handle(
     let mut topics = Vec::with_capacity(request.topics.len());
     for OffsetForLeaderTopic { topic, partitions } in request.topics {
         let Ok(permit) = context.permit_in(&image, op::Describe, Topic(&*topic)) else {
-            let partitions = partitions.iter().map(|it| EpochEndOffset {
-                partition: it.partition,
+            let partitions = partitions.iter().map(|partition| EpochEndOffset {
+                partition: partition.partition,
                 error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
                 ..EpochEndOffset::default()
             });

@@ -82,11 +82,14 @@ pub(crate) fn authorize_topics<'a>(
     image: &Image,
     assignments: impl Iterator<Item = &'a Assignment>,
 ) -> Result<(), (ErrorCode, String)> {
-    if assignments.flat_map(|it| &it.topic_partitions).any(|it| {
-        context
-            .permit_in(image, op::Describe, Topic(&it.topic_name))
-            .is_err()
-    }) {
+    if assignments
+        .flat_map(|it| &it.topic_partitions)
+        .any(|assigned| {
+            context
+                .permit_in(image, op::Describe, Topic(&assigned.topic_name))
+                .is_err()
+        })
+    {
         let message = "the user lacks the right Describe on a topic of the group; see `laminarmq acl explain`";
         return Err((ErrorCode::TOPIC_AUTHORIZATION_FAILED, message.to_owned()));
     }

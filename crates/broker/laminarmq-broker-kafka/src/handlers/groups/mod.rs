@@ -70,7 +70,12 @@ fn by_topic(partitions: &Partitions) -> Vec<(Uuid, Vec<i32>)> {
     let keys = Vec::from_iter(partitions);
     let topics = keys.chunk_by(|a, b| a.topic == b.topic);
     topics
-        .map(|keys| (keys[0].topic, keys.iter().map(|it| it.partition).collect()))
+        .map(|keys| {
+            (
+                keys[0].topic,
+                keys.iter().map(|key| key.partition).collect(),
+            )
+        })
         .collect()
 }
 

@@ -68,15 +68,17 @@ fn failed(
     topics: Vec<OffsetCommitRequestTopic>,
     error_code: ErrorCode,
 ) -> impl Iterator<Item = OffsetCommitResponseTopic> {
-    let partition = move |it: OffsetCommitRequestPartition| OffsetCommitResponsePartition {
-        partition_index: it.partition_index,
+    let partition = move |partition: OffsetCommitRequestPartition| OffsetCommitResponsePartition {
+        partition_index: partition.partition_index,
         error_code,
     };
-    topics.into_iter().map(move |it| OffsetCommitResponseTopic {
-        name: it.name,
-        topic_id: it.topic_id,
-        partitions: it.partitions.into_iter().map(partition).collect(),
-    })
+    topics
+        .into_iter()
+        .map(move |topic| OffsetCommitResponseTopic {
+            name: topic.name,
+            topic_id: topic.topic_id,
+            partitions: topic.partitions.into_iter().map(partition).collect(),
+        })
 }
 
 fn response(topics: impl Iterator<Item = OffsetCommitResponseTopic>) -> OffsetCommitResponse {

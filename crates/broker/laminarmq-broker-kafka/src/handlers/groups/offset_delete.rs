@@ -23,10 +23,14 @@ pub(crate) async fn handle(
         }
     };
     let topics = request.topics.into_iter();
-    let wanted = topics.map(|it| {
+    let wanted = topics.map(|topic| {
         (
-            it.name,
-            it.partitions.iter().map(|it| it.partition_index).collect(),
+            topic.name,
+            topic
+                .partitions
+                .iter()
+                .map(|partition| partition.partition_index)
+                .collect(),
         )
     });
     let results = delete_offsets(context, permit, wanted.collect()).await;

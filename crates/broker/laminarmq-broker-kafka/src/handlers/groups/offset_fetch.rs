@@ -73,10 +73,10 @@ async fn fetch(
     } = fetched.map_err(|it| group_code(&it))?;
     let found = found.into_iter().map(|(name, partitions)| {
         let unstable = unstable.get(&name);
-        let offsets = partitions.into_iter().map(|(it, found)| {
-            match unstable.is_some_and(|all| all.contains(&it)) {
-                true => (it, NEVER_COMMITTED, ErrorCode::UNSTABLE_OFFSET_COMMIT),
-                false => (it, found.unwrap_or(NEVER_COMMITTED), ErrorCode::NONE),
+        let offsets = partitions.into_iter().map(|(number, found)| {
+            match unstable.is_some_and(|all| all.contains(&number)) {
+                true => (number, NEVER_COMMITTED, ErrorCode::UNSTABLE_OFFSET_COMMIT),
+                false => (number, found.unwrap_or(NEVER_COMMITTED), ErrorCode::NONE),
             }
         });
         (name, offsets.collect())
@@ -126,11 +126,11 @@ async fn of_several(
 ) -> OffsetFetchResponseGroup {
     let (image, mut unknown) = (context.node.image(), Vec::new());
     let wanted = group.topics.map(|topics| {
-        let named = topics.into_iter().filter_map(|it| {
-            match TopicRef::new(it.name, it.topic_id).name_in(&image) {
-                Some(name) => Some((name.to_owned(), it.partition_indexes)),
+        let named = topics.into_iter().filter_map(|topic| {
+            match TopicRef::new(topic.name, topic.topic_id).name_in(&image) {
+                Some(name) => Some((name.to_owned(), topic.partition_indexes)),
                 None => {
-                    unknown.push((it.topic_id, it.partition_indexes));
+                    unknown.push((topic.topic_id, topic.partition_indexes));
                     None
                 }
             }
@@ -160,7 +160,10 @@ async fn of_several(
     let found = found
         .into_iter()
         .map(|(name, partitions)| OffsetFetchResponseTopics {
-            topic_id: image.topic(&name).map(|it| it.topic.id).unwrap_or_default(),
+            topic_id: image
+                .topic(&name)
+                .map(|found| found.topic.id)
+                .unwrap_or_default(),
             name,
             partitions: partitions.into_iter().map(partition).collect(),
         });
@@ -171,7 +174,7 @@ async fn of_several(
             topic_id,
             partitions: numbers
                 .into_iter()
-                .map(|it| partition((it, NEVER_COMMITTED, ErrorCode::UNKNOWN_TOPIC_ID)))
+                .map(|number| partition((number, NEVER_COMMITTED, ErrorCode::UNKNOWN_TOPIC_ID)))
                 .collect(),
         });
     OffsetFetchResponseGroup {
@@ -193,7 +196,7 @@ fn failed(wanted: Partitions, error_code: ErrorCode) -> Vec<Listed> {
     let of_topic = |(name, partitions): (String, Vec<i32>)| {
         let offsets = partitions
             .into_iter()
-            .map(|it| (it, NEVER_COMMITTED, error_code));
+            .map(|number| (number, NEVER_COMMITTED, error_code));
         (name, offsets.collect())
     };
     wanted.into_iter().map(of_topic).collect()

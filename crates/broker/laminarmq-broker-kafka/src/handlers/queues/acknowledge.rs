@@ -93,9 +93,11 @@ fn named(topics: Vec<AcknowledgeTopic>) -> Result<Named, RequestError> {
             topic: topic.topic_id,
             partition,
         };
-        topic
-            .partitions
-            .into_iter()
-            .map(move |it| (key(it.partition_index), it.acknowledgement_batches))
+        topic.partitions.into_iter().map(move |partition| {
+            (
+                key(partition.partition_index),
+                partition.acknowledgement_batches,
+            )
+        })
     }))
 }

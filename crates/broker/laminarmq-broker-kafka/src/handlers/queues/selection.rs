@@ -50,8 +50,8 @@ pub(super) fn select(batches: Vec<Payload>, runs: &[Run]) -> Result<Selection, B
         };
         let trimmed = if needs_trim(&header, runs) {
             let body = &batch.body[HEAD_BYTES - batch.head.len()..];
-            retain_records_in(header, body, &STORED, None, |it| {
-                take(range(it.offset, it.offset))
+            retain_records_in(header, body, &STORED, None, |record| {
+                take(range(record.offset, record.offset))
             })?
         } else {
             take(range(header.base_offset, header.last_offset()));
@@ -110,7 +110,7 @@ fn needs_trim(header: &BatchHeader, runs: &[Run]) -> bool {
     let is_compacted = records < length(&offsets);
     let acquired = || {
         within(runs, offsets)
-            .map(|it| length(&it.offsets))
+            .map(|run| length(&run.offsets))
             .sum::<u64>()
     };
     is_compacted || header.size >= bytes_min && acquired() * 2 < records
@@ -130,9 +130,9 @@ fn within(runs: &[Run], Range { start, end }: Range<Offset>) -> impl Iterator<It
     let overlapping = runs[first..]
         .iter()
         .take_while(move |it| it.offsets.start < end);
-    overlapping.map(move |it| Run {
-        offsets: it.offsets.start.max(start)..it.offsets.end.min(end),
-        ..it.clone()
+    overlapping.map(move |run| Run {
+        offsets: run.offsets.start.max(start)..run.offsets.end.min(end),
+        ..run.clone()
     })
 }
 

@@ -56,14 +56,14 @@ async fn describe(
         .await
         .map_err(|it| (group_code(&it), it.to_string()))?;
     let image = context.node.image();
-    let member = |it: ShareMemberDescription| Member {
-        member_id: it.id,
-        rack_id: it.rack,
-        member_epoch: it.epoch,
-        client_id: it.client_id,
-        client_host: it.client_host,
-        subscribed_topic_names: it.topics,
-        assignment: assignment(&image, &it.assigned),
+    let member = |member: ShareMemberDescription| Member {
+        member_id: member.id,
+        rack_id: member.rack,
+        member_epoch: member.epoch,
+        client_id: member.client_id,
+        client_host: member.client_host,
+        subscribed_topic_names: member.topics,
+        assignment: assignment(&image, &member.assigned),
     };
     let members: Vec<_> = group.members.into_iter().map(member).collect();
     authorize_topics(context, &image, members.iter().map(|it| &it.assignment))?;

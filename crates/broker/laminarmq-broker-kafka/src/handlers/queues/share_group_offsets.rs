@@ -59,7 +59,7 @@ async fn described(
     let wanted = group.topics.map(|topics| {
         topics
             .into_iter()
-            .map(|it| (it.topic_name, it.partitions))
+            .map(|topic| (topic.topic_name, topic.partitions))
             .collect()
     });
     let topics = groups::describe_share_offsets(context, permit, wanted)
@@ -113,7 +113,7 @@ async fn altered(
         let starts = topic
             .partitions
             .iter()
-            .map(|it| (it.partition_index, it.start_offset));
+            .map(|partition| (partition.partition_index, partition.start_offset));
         (topic.topic_name, starts.collect())
     });
     let topics = groups::alter_share_offsets(context, permit, wanted.collect())

@@ -56,7 +56,7 @@ pub(crate) async fn handle(
     let result = |TopicPartitions { topic, partitions }| {
         let result = |partition_id| {
             let partition = image.partition(&topic, partition_id);
-            let is_elected = partition.is_some_and(|it| elected.contains(&it.group));
+            let is_elected = partition.is_some_and(|partition| elected.contains(&partition.group));
             let refused = (!is_elected).then(|| outcome(context, request.election_type, partition));
             PartitionResult {
                 partition_id,
@@ -67,7 +67,7 @@ pub(crate) async fn handle(
         let results = partitions.into_iter().map(result);
         // A request for all partitions returns those that need an election.
         let results =
-            results.filter(|it| !is_all || it.error_code != ErrorCode::ELECTION_NOT_NEEDED);
+            results.filter(|result| !is_all || result.error_code != ErrorCode::ELECTION_NOT_NEEDED);
         ReplicaElectionResult {
             partition_result: results.collect(),
             topic,
@@ -89,9 +89,9 @@ fn denied(request: ElectLeadersRequest, version: i16) -> ElectLeadersResponse {
         error_message: None,
     };
     let topics = request.topic_partitions.into_iter().flatten();
-    let results = topics.map(|it| ReplicaElectionResult {
-        topic: it.topic,
-        partition_result: it.partitions.into_iter().map(partition).collect(),
+    let results = topics.map(|topic| ReplicaElectionResult {
+        topic: topic.topic,
+        partition_result: topic.partitions.into_iter().map(partition).collect(),
     });
     ElectLeadersResponse {
         error_code: match version < ERROR_FROM {

@@ -92,7 +92,7 @@ async fn find(
         coordinator_epoch: -1,
         current_txn_start_offset: open
             .get(&producer.id)
-            .map_or(-1, |it| it.get().cast_signed()),
+            .map_or(-1, |first_offset| first_offset.get().cast_signed()),
     };
     Ok(found.into_iter().map(state).collect())
 }

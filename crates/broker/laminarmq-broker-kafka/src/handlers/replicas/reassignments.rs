@@ -67,8 +67,8 @@ fn ongoing(
     let moving = partition.moving.as_ref()?;
     let without = |all: &[u32], others: &[u32]| {
         all.iter()
-            .filter(|it| !others.contains(it))
-            .map(|it| it.cast_signed())
+            .filter(|node| !others.contains(node))
+            .map(|node| node.cast_signed())
             .collect::<Vec<_>>()
     };
     let removing_replicas = without(&partition.nodes, &moving.to);
@@ -102,7 +102,7 @@ pub(crate) async fn alter(
             .partition(topic, wanted.partition_index)
             .zip(wanted.replicas.as_ref());
         if !request.allow_replication_factor_change
-            && both.is_some_and(|(it, nodes)| it.target_nodes().len() != nodes.len())
+            && both.is_some_and(|(partition, nodes)| partition.target_nodes().len() != nodes.len())
         {
             return Err(MoveError::ReplicationFactor);
         }
@@ -111,7 +111,12 @@ pub(crate) async fn alter(
     let plans: Vec<_> = request
         .topics
         .iter()
-        .flat_map(|topic| topic.partitions.iter().map(|it| plan(&topic.name, it)))
+        .flat_map(|topic| {
+            topic
+                .partitions
+                .iter()
+                .map(|partition| plan(&topic.name, partition))
+        })
         .collect();
     let moves: Vec<_> = plans.iter().flatten().flatten().cloned().collect();
     let mut started = start_moves(context, permit, &moves).await.into_iter();
@@ -140,14 +145,14 @@ pub(crate) async fn alter(
 
 /// Java clients expect each requested partition in the response.
 fn refused(topics: Vec<ReassignableTopic>, error: &Denied) -> AlterPartitionReassignmentsResponse {
-    let partition = |it: ReassignablePartition| ReassignablePartitionResponse {
-        partition_index: it.partition_index,
+    let partition = |partition: ReassignablePartition| ReassignablePartitionResponse {
+        partition_index: partition.partition_index,
         error_code: denied(error),
         error_message: None,
     };
-    let responses = topics.into_iter().map(|it| ReassignableTopicResponse {
-        name: it.name,
-        partitions: it.partitions.into_iter().map(partition).collect(),
+    let responses = topics.into_iter().map(|topic| ReassignableTopicResponse {
+        name: topic.name,
+        partitions: topic.partitions.into_iter().map(partition).collect(),
     });
     AlterPartitionReassignmentsResponse {
         error_code: denied(error),

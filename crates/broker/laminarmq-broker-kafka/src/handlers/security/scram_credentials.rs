@@ -101,18 +101,18 @@ async fn altered(
     };
     let permit = context.permit_for(op::Alter, Cluster, &detail)?;
     AdminError::check_count(count, "credentials")?;
-    let deletions = request.deletions.iter().map(|it| Alteration {
-        user: &it.name,
-        mechanism: it.mechanism,
+    let deletions = request.deletions.iter().map(|deletion| Alteration {
+        user: &deletion.name,
+        mechanism: deletion.mechanism,
         password: None,
     });
-    let upsertions = request.upsertions.iter().map(|it| Alteration {
-        user: &it.name,
-        mechanism: it.mechanism,
+    let upsertions = request.upsertions.iter().map(|upsertion| Alteration {
+        user: &upsertion.name,
+        mechanism: upsertion.mechanism,
         password: Some(Salted {
-            iterations: it.iterations,
-            salt: &it.salt.0,
-            password: &it.salted_password.0,
+            iterations: upsertion.iterations,
+            salt: &upsertion.salt.0,
+            password: &upsertion.salted_password.0,
         }),
     });
     let alterations: Vec<_> = deletions.chain(upsertions).collect();

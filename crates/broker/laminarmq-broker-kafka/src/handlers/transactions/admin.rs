@@ -83,7 +83,7 @@ fn topics(context: RequestContext<'_>, participants: &[Participant]) -> Vec<Topi
     let of_topic = |all: &[Participant]| {
         let topic = image.topic_by_id(all[0].topic)?.topic.name.clone();
         context.may(op::Describe, Topic(&*topic))?;
-        let partitions = all.iter().map(|it| it.partition).collect();
+        let partitions = all.iter().map(|key| key.partition).collect();
         Some(TopicData { topic, partitions })
     };
     participants
@@ -105,10 +105,10 @@ pub(crate) async fn list(
             .map_err(|it| transaction_code(it, Fencing::Fenced))
     };
     let listed = listing.await;
-    let state = |it: Description| list_transactions::TransactionState {
-        transactional_id: it.transactional_id,
-        producer_id: it.producer.id,
-        transaction_state: it.state.as_str().to_owned(),
+    let state = |description: Description| list_transactions::TransactionState {
+        transactional_id: description.transactional_id,
+        producer_id: description.producer.id,
+        transaction_state: description.state.as_str().to_owned(),
     };
     ListTransactionsResponse {
         error_code: listed.as_ref().err().copied().unwrap_or(ErrorCode::NONE),
@@ -124,23 +124,24 @@ fn filter(
 ) -> Result<impl Fn(&Description) -> bool + Send + 'static, ErrorCode> {
     let pattern = request.transactional_id_pattern.filter(|it| !it.is_empty());
     let pattern = pattern
-        .map(|it| {
-            whole_name(&it, Alphabet::Unicode).map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)
+        .map(|pattern| {
+            whole_name(&pattern, Alphabet::Unicode)
+                .map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)
         })
         .transpose()?;
     let states = BTreeSet::from_iter(request.state_filters);
     let producers = BTreeSet::from_iter(request.producer_id_filters);
     let duration_ms = request.duration_filter;
-    Ok(move |it: &Description| {
-        (states.is_empty() || states.contains(it.state.as_str()))
-            && (producers.is_empty() || producers.contains(&it.producer.id))
+    Ok(move |description: &Description| {
+        (states.is_empty() || states.contains(description.state.as_str()))
+            && (producers.is_empty() || producers.contains(&description.producer.id))
             && (duration_ms < 0
-                || it
+                || description
                     .started_ms
                     .is_some_and(|at| now_ms.saturating_sub(at) > duration_ms))
             && pattern
                 .as_ref()
-                .is_none_or(|pattern| pattern.is_match(it.transactional_id.as_bytes()))
+                .is_none_or(|pattern| pattern.is_match(description.transactional_id.as_bytes()))
     })
 }
 

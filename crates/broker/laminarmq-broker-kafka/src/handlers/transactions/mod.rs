@@ -109,8 +109,9 @@ fn participants(
     let permit = context
         .permit_in(&image, op::Write, Topic(&*topic.name))
         .map_err(|it| denied(&it));
-    let find =
-        |number: &i32| partition_of(&image, permit?, *number).map_err(|it| shard_error_code(&it));
+    let find = |number: &i32| {
+        partition_of(&image, permit?, *number).map_err(|error| shard_error_code(&error))
+    };
     topic.partitions.iter().map(find).collect()
 }
 

@@ -35,7 +35,8 @@ pub(crate) async fn handle(
         Ok(permitted) => permitted,
         Err(code) => {
             let failed = |all: Vec<TxnOffsetCommitRequestPartition>| {
-                all.into_iter().map(move |it| (it.partition_index, code))
+                all.into_iter()
+                    .map(move |partition| (partition.partition_index, code))
             };
             return response(
                 request
@@ -45,11 +46,11 @@ pub(crate) async fn handle(
             );
         }
     };
-    let partition = |it: TxnOffsetCommitRequestPartition| PartitionCommit {
-        partition: it.partition_index,
-        offset: it.committed_offset,
-        leader_epoch: it.committed_leader_epoch,
-        metadata: it.committed_metadata,
+    let partition = |partition: TxnOffsetCommitRequestPartition| PartitionCommit {
+        partition: partition.partition_index,
+        offset: partition.committed_offset,
+        leader_epoch: partition.committed_leader_epoch,
+        metadata: partition.committed_metadata,
     };
     let topics = request.topics.into_iter();
     let commit = OffsetCommit {
@@ -67,7 +68,7 @@ pub(crate) async fn handle(
         (
             name,
             all.into_iter()
-                .map(|(it, result)| (it, offset_result(&result))),
+                .map(|(number, result)| (number, offset_result(&result))),
         )
     }))
 }

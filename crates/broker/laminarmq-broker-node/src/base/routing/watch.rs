@@ -179,7 +179,7 @@ impl<R: AsRef<PartitionWatch>> Waiter<R> {
         changed.retain(|key| {
             self.watched
                 .remove(key)
-                .inspect(|it| self.unregister(*key, it))
+                .inspect(|watched| self.unregister(*key, watched))
                 .is_some()
         });
         changed

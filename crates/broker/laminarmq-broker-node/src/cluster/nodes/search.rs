@@ -100,7 +100,7 @@ impl Cluster {
     fn informant(&self, round: usize) -> Option<HostPort> {
         let can_respond = |node: &NodeId| {
             let level = self.peers.feature_level(*node);
-            level.is_some_and(|it| FeatureLevel(it).has(Feature::ClusterQueries))
+            level.is_some_and(|level| FeatureLevel(level).has(Feature::ClusterQueries))
         };
         let mut addresses = self.nodes.location().addresses;
         addresses.retain(|node, _| can_respond(node));

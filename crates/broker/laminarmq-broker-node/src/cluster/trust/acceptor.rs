@@ -136,7 +136,7 @@ impl Trust {
     ) -> Option<(Verifier, Option<u64>)> {
         // The founders need the secret before the metadata can have it.
         let own = self.own_secret().filter(|_| self.founds_with_secret());
-        let own = own.filter(|it| !passes.is_some_and(|passes| passes.is_retired(&it.public)));
+        let own = own.filter(|key| !passes.is_some_and(|passes| passes.is_retired(&key.public)));
         let stored = passes.and_then(NodeKeys::secret).copied();
         let secret = own.into_iter().chain(stored).find(|it| it.public == public);
         let token = || passes?.token(&public);

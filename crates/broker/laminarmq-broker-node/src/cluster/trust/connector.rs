@@ -99,10 +99,10 @@ impl Trust {
         let is_member = self.with(|it| it.book.node_of(&PublicKey(channel.peer)).is_some());
         Err(match verdict {
             Verdict::Accepted(confirmation) => {
-                let confirms = |it| {
+                let confirms = |proof| {
                     passes
                         .iter()
-                        .any(|pass| pass.is_confirmed(&it, &channel.binding))
+                        .any(|pass| pass.is_confirmed(&proof, &channel.binding))
                 };
                 return Ok(confirmation.is_some_and(confirms));
             }

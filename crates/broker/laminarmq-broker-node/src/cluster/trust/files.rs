@@ -126,7 +126,7 @@ fn read(
     if saved.cluster_id != cluster_id {
         return Ok(None);
     }
-    let key = key.map(|it| NodeKey::from_text(&it).ok_or_else(|| unusable(KEY, "is corrupt")));
+    let key = key.map(|text| NodeKey::from_text(&text).ok_or_else(|| unusable(KEY, "is corrupt")));
     Ok(Some((saved.keys, key.transpose()?)))
 }
 
@@ -155,8 +155,9 @@ impl KeyFiles {
             saved: Mutex::default(),
         };
         if let Some(key) = &trust.key {
-            let is_saved =
-                |it: Secret| NodeKey::from_text(&it).map(|it| it.public()) == Some(key.public());
+            let is_saved = |text: Secret| {
+                NodeKey::from_text(&text).map(|saved| saved.public()) == Some(key.public())
+            };
             // A node starts on a full disk too.
             if !read_whole(&files.directory.join(KEY)).is_ok_and(is_saved) {
                 files.save(trust)?;

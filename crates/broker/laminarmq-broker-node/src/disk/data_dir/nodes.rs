@@ -27,7 +27,7 @@ impl StoredCluster {
         let parse = |content: Vec<u8>| {
             let book = json::decode(&path, &content)
                 .ok()
-                .filter(|it: &AddressBook| it.registry.is_valid());
+                .filter(|book: &AddressBook| book.registry.is_valid());
             if book.is_none() {
                 tracing::warn!(path = %path.display(), "ignoring a corrupt file; the metadata log and the other nodes have its contents");
             }

@@ -120,7 +120,7 @@ fn has_times_of_a_copy(path: &Path) -> bool {
     times.is_ok_and(|(created, changed)| {
         created
             .duration_since(changed)
-            .is_ok_and(|it| it > TIME_RESOLUTION)
+            .is_ok_and(|age| age > TIME_RESOLUTION)
     })
 }
 
@@ -287,10 +287,10 @@ impl Restore {
         let affected = states
             .groups()
             .filter(|it| is_whole || it.membership.members.is_sole_voter(it.replica));
-        let raised = Vec::from_iter(affected.map(|it| GroupState {
-            term: term_after(it.term, wall_ms),
+        let raised = Vec::from_iter(affected.map(|state| GroupState {
+            term: term_after(state.term, wall_ms),
             vote: None,
-            ..it.clone()
+            ..state.clone()
         }));
         match states.save(raised) {
             Ok(()) => self.finish(RestoreStep::RaiseTerms),

@@ -72,7 +72,7 @@ impl Removals {
     pub(crate) fn takes_directories(&self, directories: &[PathBuf]) -> bool {
         let mut bytes = 0;
         let is_large = directories.iter().flat_map(|it| entries(it)).any(|entry| {
-            bytes += entry.metadata().map_or(0, |it| it.len());
+            bytes += entry.metadata().map_or(0, |metadata| metadata.len());
             bytes >= LARGE_FILE_BYTES
         });
         if !is_large

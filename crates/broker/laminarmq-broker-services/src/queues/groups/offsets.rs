@@ -37,12 +37,12 @@ pub async fn describe_share_offsets(
     let wanted = wanted.unwrap_or_else(|| {
         let topics = stored
             .iter()
-            .filter_map(|it| image.topic_by_id(*it))
+            .filter_map(|id| image.topic_by_id(*id))
             .chain(image.queue(group));
-        let visible = topics.filter(|it| context.may(op::Describe, Topic(it)).is_some());
-        let numbers = |topic: &TopicImage| partitions_of(topic).map(|it| it.partition).collect();
+        let visible = topics.filter(|topic| context.may(op::Describe, Topic(topic)).is_some());
+        let numbers = |topic: &TopicImage| partitions_of(topic).map(|key| key.partition).collect();
         Vec::from_iter(BTreeMap::from_iter(
-            visible.map(|it| (it.topic.name.clone(), numbers(it))),
+            visible.map(|topic| (topic.topic.name.clone(), numbers(topic))),
         ))
     });
     let (mut keys, mut topics) = (BTreeSet::new(), Vec::new());
@@ -58,8 +58,8 @@ pub async fn describe_share_offsets(
         topics.push((topic, numbers, is_allowed));
     }
     let keys = Vec::from_iter(keys);
-    let found = ask_each(context.node, &keys, SHARE_LEADERS_WAIT_MAX, |it| {
-        it.describe(group)
+    let found = ask_each(context.node, &keys, SHARE_LEADERS_WAIT_MAX, |leader| {
+        leader.describe(group)
     })
     .await;
     let found = BTreeMap::from_iter(keys.into_iter().zip(found));
@@ -69,7 +69,10 @@ pub async fn describe_share_offsets(
             Some(key) => offset(&found[&key]),
             None => Ok(None),
         };
-        let partitions = numbers.into_iter().map(|it| (it, result(it))).collect();
+        let partitions = numbers
+            .into_iter()
+            .map(|number| (number, result(number)))
+            .collect();
         (topic, partitions)
     });
     Ok(results.collect())

@@ -71,8 +71,8 @@ fn other_group(group: &LocalGroup<'_>, partition: i32, progress: &Progress) -> O
         return None;
     }
     let reports = group.node.queues.reports.latest();
-    let mut others = reports.iter().filter(|it| {
-        it.partition == partition && it.topic == *group.name && it.group != group.name
+    let mut others = reports.iter().filter(|report| {
+        report.partition == partition && report.topic == *group.name && report.group != group.name
     });
     let text = "only another share group takes its records, which finishes no job; workers need the name of the queue as their group.id";
     others

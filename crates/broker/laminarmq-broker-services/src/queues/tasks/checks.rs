@@ -53,7 +53,7 @@ fn is_shared(partition: &LocalPartition<'_>) -> bool {
     let has_groups = || {
         router
             .route(partition.id)
-            .is_some_and(|it| it.watch.status().has_share_groups)
+            .is_some_and(|route| route.watch.status().has_share_groups)
     };
     partition.topic.settings.queue.is_declared
         || partition.node.queues.signals.has_share_groups() && has_groups()

@@ -25,12 +25,12 @@ impl<'a> LocalPartition<'a> {
         image.topics().flat_map(move |topic| {
             (0..)
                 .zip(&topic.topic.partitions)
-                .map(move |(number, it)| Self {
+                .map(move |(number, partition)| Self {
                     node,
                     image,
                     topic,
                     number,
-                    id: it.group,
+                    id: partition.group,
                 })
         })
     }

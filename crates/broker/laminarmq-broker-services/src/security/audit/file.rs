@@ -83,7 +83,11 @@ fn own_output(path: &Path) -> Option<File> {
 }
 
 fn is_at(file: &File, path: &Path) -> bool {
-    let identity = |it: io::Result<Metadata>| it.map(|it| (it.dev(), it.ino())).ok();
+    let identity = |metadata: io::Result<Metadata>| {
+        metadata
+            .map(|metadata| (metadata.dev(), metadata.ino()))
+            .ok()
+    };
     identity(file.metadata()).is_some_and(|it| Some(it) == identity(fs::metadata(path)))
 }
 

@@ -67,7 +67,7 @@ impl Queue {
 
     pub(super) fn add(&mut self, stamp: Stamp, entry: Entry) {
         let line = |entry: &Entry| {
-            let port = (entry.port).map(|it| Fields::default().number("port", it.into()));
+            let port = (entry.port).map(|port| Fields::default().number("port", port.into()));
             stamp.line(&[&entry.source, &port.unwrap_or_default(), &entry.fields])
         };
         let Some(class) = entry.class else {

@@ -84,8 +84,8 @@ impl Writer {
         let mut lines = VecDeque::new();
         let mut is_failing = false;
         loop {
-            let is_idle = |it: &mut State| {
-                it.flush.is_none() && !it.is_closed && (is_failing || it.queue.is_empty())
+            let is_idle = |state: &mut State| {
+                state.flush.is_none() && !state.is_closed && (is_failing || state.queue.is_empty())
             };
             let Mailbox { changed, .. } = &*self.mailbox;
             let waited = changed.wait_timeout_while(self.mailbox.state(), AUDIT_TICK, is_idle);

@@ -20,7 +20,10 @@ pub(super) fn all(config: &BrokerConfig) -> Vec<String> {
         let own = cluster.members.iter().find(|it| it.node == cluster.node);
         addresses.extend([cluster.listen.clone(), own.map(|it| it.peer.clone())]);
     }
-    let is_wildcard = |host: &String| host.parse().is_ok_and(|it: IpAddr| it.is_unspecified());
+    let is_wildcard = |host: &String| {
+        host.parse()
+            .is_ok_and(|address: IpAddr| address.is_unspecified())
+    };
     let hosts = addresses.into_iter().flatten().map(|it| it.host);
     let (wildcards, mut hosts): (Vec<_>, Vec<_>) = hosts.partition(is_wildcard);
     hosts.extend(["localhost", "127.0.0.1", "::1"].map(String::from));
@@ -51,7 +54,10 @@ fn read(path: &str) -> String {
 fn names(host_name: &str, hosts_file: &str) -> Vec<String> {
     let lines = hosts_file.lines().filter_map(|it| it.split('#').next());
     let listed = lines.flat_map(|it| it.split_whitespace().skip(1));
-    let qualified = listed.filter(|it| it.split_once('.').is_some_and(|it| it.0 == host_name));
+    let qualified = listed.filter(|name| {
+        name.split_once('.')
+            .is_some_and(|labels| labels.0 == host_name)
+    });
     [host_name]
         .into_iter()
         .chain(qualified)

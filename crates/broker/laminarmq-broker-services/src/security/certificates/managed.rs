@@ -230,8 +230,8 @@ impl Managed {
         };
         let (tls, now_ms) = (&self.node.security.tls, self.node.env.now_ms());
         let lifetime_ms = i64::try_from(self.lifetime.as_millis()).unwrap_or(i64::MAX);
-        let is_current = tls.identity().is_some_and(|it| {
-            let leaf = it.leaf();
+        let is_current = tls.identity().is_some_and(|identity| {
+            let leaf = identity.leaf();
             leaf.names_as_issuer(signer.certificate())
                 && leaf.hosts == self.hosts
                 && !is_due(leaf.not_after, now_ms, lifetime_ms)

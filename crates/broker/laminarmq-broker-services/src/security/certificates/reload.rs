@@ -89,8 +89,8 @@ impl Watch {
         let end = identity.expiry();
         node.metrics.security.certificate_expiry.set(end);
         let warning = EXPIRY_WARNING_SECONDS.min((end - identity.leaf().not_before) / 5);
-        self.expiry.set(expiry(end, tls.now(), warning).map(|it| {
-            format!("the certificate from {file} {it}; replace the file, which needs no restart")
+        self.expiry.set(expiry(end, tls.now(), warning).map(|when| {
+            format!("the certificate from {file} {when}; replace the file, which needs no restart")
         }));
         let flaw = identity.flaw_as_server();
         (self.flaw)
@@ -106,7 +106,7 @@ impl Watch {
                 let new = tls.parse_clients(&contents[0])?;
                 if tls
                     .clients()
-                    .is_none_or(|it| it.certificates() != new.certificates())
+                    .is_none_or(|trusted| trusted.certificates() != new.certificates())
                 {
                     let certificates = new.certificates().len();
                     tls.set_clients(new);
@@ -117,11 +117,11 @@ impl Watch {
         );
         let Some(clients) = tls.clients() else { return };
         let first = clients.certificates().iter().min_by_key(|it| it.not_after);
-        self.expiry.set(first.and_then(|it| {
-            let when = expiry(it.not_after, tls.now(), EXPIRY_WARNING_SECONDS)?;
+        self.expiry.set(first.and_then(|certificate| {
+            let when = expiry(certificate.not_after, tls.now(), EXPIRY_WARNING_SECONDS)?;
             Some(format!(
                 "the certificate {:?} in {file} {when}; replace or remove it",
-                it.subject
+                certificate.subject
             ))
         }));
     }

@@ -48,7 +48,8 @@ impl Passwords {
         blocking(move || {
             // The thread holds them, because it goes on if the client disconnects.
             let _permits = (turn, job);
-            (credentials.into_iter()).find(|it| it.verify_password(password.expose()))
+            (credentials.into_iter())
+                .find(|credential| credential.verify_password(password.expose()))
         })
         .await
     }

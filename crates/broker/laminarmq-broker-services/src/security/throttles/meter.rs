@@ -143,14 +143,14 @@ impl Meter {
         }
         let produce = QuotaKey::Produce;
         let throttles = &context.node.security.throttles;
-        let turn = self.with(context, produce, |mut it| {
-            let wait = it.wait();
+        let turn = self.with(context, produce, |mut quota| {
+            let wait = quota.wait();
             let held = match wait {
                 Duration::ZERO => None,
                 _ => Some(throttles.hold(length).ok_or_else(|| overdrawn(context))?),
             };
             if wait <= throttle_max(produce) {
-                it.throttle(it.charge(length as f64), wait);
+                quota.throttle(quota.charge(length as f64), wait);
             }
             Ok::<_, String>((wait, held))
         });
@@ -172,8 +172,8 @@ impl Meter {
             && let Some(wait) = self.with(context, key, |it| it.wait())
         {
             sleep(context.node, wait.min(throttle_max(key))).await;
-            self.with(context, key, |mut it| {
-                it.throttle(it.charge(0.0).min(throttle_max(key)), Duration::ZERO);
+            self.with(context, key, |mut quota| {
+                quota.throttle(quota.charge(0.0).min(throttle_max(key)), Duration::ZERO);
             });
         }
     }
@@ -197,21 +197,21 @@ impl Meter {
             return FetchBytes::Any;
         }
         let key = QuotaKey::Consume;
-        let left = self.with(context, key, |it| {
-            it.wait().min(it.until.saturating_sub(it.now))
+        let left = self.with(context, key, |quota| {
+            quota.wait().min(quota.until.saturating_sub(quota.now))
         });
         if let Some(left) = left.filter(|it| !it.is_zero()) {
             let _ = timeout(left, interrupted).await;
         }
-        let bytes = self.with(context, key, |mut it| match it.wait() {
+        let bytes = self.with(context, key, |mut quota| match quota.wait() {
             Duration::ZERO => {
-                let bytes = it.allowance.per_second() * FETCH_QUOTA_TIME.as_secs_f64();
+                let bytes = quota.allowance.per_second() * FETCH_QUOTA_TIME.as_secs_f64();
                 #[expect(clippy::cast_possible_truncation, reason = "it saturates")]
                 let bytes = bytes as i32;
                 FetchBytes::AtMost(bytes.max(1))
             }
             wait => {
-                it.throttle(wait, Duration::ZERO);
+                quota.throttle(wait, Duration::ZERO);
                 FetchBytes::None
             }
         });
@@ -221,8 +221,8 @@ impl Meter {
     /// Charges the records of a fetch.
     pub fn fetched(&self, context: RequestContext<'_>, bytes: impl FnOnce() -> u64) {
         if is_on(context.node) {
-            self.with(context, QuotaKey::Consume, |mut it| {
-                it.throttle(it.charge(bytes() as f64), Duration::ZERO);
+            self.with(context, QuotaKey::Consume, |mut quota| {
+                quota.throttle(quota.charge(bytes() as f64), Duration::ZERO);
             });
         }
     }
@@ -266,8 +266,8 @@ impl Meter {
     /// The longest remaining throttle time of these keys.
     fn left(&self, node: &NodeContext, keys: &[QuotaKey]) -> Duration {
         let mut client = self.client();
-        let until =
-            (client.as_mut()).and_then(|it| keys.iter().map(|key| it.lane(*key).until).max());
+        let until = (client.as_mut())
+            .and_then(|client| keys.iter().map(|key| client.lane(*key).until).max());
         match until {
             None | Some(Duration::ZERO) => Duration::ZERO,
             Some(until) => until.saturating_sub(node.env.monotonic()),

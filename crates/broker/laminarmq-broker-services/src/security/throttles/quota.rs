@@ -35,8 +35,13 @@ impl<'a> Quota<'a> {
     pub fn of(context: RequestContext<'a>, key: QuotaKey) -> Self {
         let node = context.node;
         let user = user_of(context.caller).filter(|_| is_on(node));
-        let allowance = user.and_then(|it| {
-            Allowance::find(&node.image().security().quotas, key, it, context.client_id)
+        let allowance = user.and_then(|user| {
+            Allowance::find(
+                &node.image().security().quotas,
+                key,
+                user,
+                context.client_id,
+            )
         });
         Self {
             node,
@@ -114,12 +119,12 @@ impl<'a> Quota<'a> {
     }
 
     fn take(&self, amount: f64) -> Duration {
-        self.allowance.as_ref().map_or(Duration::ZERO, |it| {
-            self.node
-                .security
-                .throttles
-                .buckets()
-                .charge(it, amount, self.node.env.monotonic())
+        self.allowance.as_ref().map_or(Duration::ZERO, |allowance| {
+            self.node.security.throttles.buckets().charge(
+                allowance,
+                amount,
+                self.node.env.monotonic(),
+            )
         })
     }
 }

@@ -29,7 +29,7 @@ pub(super) async fn partitions(
 ) -> Result<(), RestoreError> {
     let mark_copied = |number| {
         node.topic_restores
-            .with(topic.topic.id, |it| it.copied.insert(number));
+            .with(topic.topic.id, |state| state.copied.insert(number));
     };
     let mut copies = BTreeMap::new();
     for &number in numbers {
@@ -114,9 +114,9 @@ impl PartitionCopy<'_> {
             true => Some(self.archive.decisions().await?),
             false => None,
         };
-        let pass = self
-            .source
-            .end_pass(|open| decisions.is_some_and(|it| it.is_committed(open.into())));
+        let pass = self.source.end_pass(|open| {
+            decisions.is_some_and(|decisions| decisions.is_committed(open.into()))
+        });
         pass.map_err(|error| self.archive.inconsistent(error))
     }
 }

@@ -57,9 +57,10 @@ async fn restore_all(node: &NodeContext, size_class: usize) {
                 continue;
             }
             // Each AlterTopic has all configs, so a second end of the restore would undo later changes.
-            let has_ended = images.wait_for(|it| {
-                it.topic_by_id(topic.topic.id)
-                    .is_none_or(|it| it.settings.restore.is_none())
+            let has_ended = images.wait_for(|image| {
+                image
+                    .topic_by_id(topic.topic.id)
+                    .is_none_or(|present| present.settings.restore.is_none())
             });
             tokio::select! {
                 biased;
@@ -78,9 +79,9 @@ async fn attempt(node: &NodeContext, topic: &TopicImage, source: &RestoreSource)
     let id = topic.topic.id;
     let name = &topic.topic.name;
     let began = node.env.monotonic();
-    let is_paused = node.topic_restores.with(id, |it| {
-        it.failure.take_if(|failure| failure.retry_at <= began);
-        it.failure.is_some()
+    let is_paused = node.topic_restores.with(id, |state| {
+        state.failure.take_if(|failure| failure.retry_at <= began);
+        state.failure.is_some()
     });
     if is_paused {
         return;
@@ -114,7 +115,7 @@ async fn advance(
     let leads = |number: usize| {
         node.router
             .route(partitions[number].group)
-            .is_some_and(|it| it.watch.status().leads)
+            .is_some_and(|route| route.watch.status().leads)
     };
     let copied = node.topic_restores.with(id, |it| it.copied.clone());
     let due = Vec::from_iter((0..partitions.len()).filter(|it| !copied.contains(it) && leads(*it)));

@@ -54,9 +54,9 @@ pub(super) async fn restore(
             reason,
             "a group does not get its offsets in a restored topic"
         );
-        node.topic_restores.with(topic.id, |it| {
-            if it.skipped_groups.len() < WARNINGS_MAX {
-                it.skipped_groups.insert(group, reason);
+        node.topic_restores.with(topic.id, |state| {
+            if state.skipped_groups.len() < WARNINGS_MAX {
+                state.skipped_groups.insert(group, reason);
             }
         });
     }

@@ -57,7 +57,9 @@ fn shares_so_far(members: &[Subscriber<'_>], topic: &SubscribedTopic) -> Vec<Sha
     };
     let share = |&member: &usize| {
         let before = members[member].before.range(key(0)..key(i32::MAX)).copied();
-        let before: Vec<_> = before.filter(|it| topic.shape.has(it.partition)).collect();
+        let before: Vec<_> = before
+            .filter(|held| topic.shape.has(held.partition))
+            .collect();
         Share {
             member,
             count: before.len(),

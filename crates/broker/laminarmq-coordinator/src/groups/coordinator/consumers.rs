@@ -21,7 +21,7 @@ impl<R> Coordinator<R> {
         let is_stored = || {
             self.state
                 .group(name)
-                .is_some_and(|it| it.consumers.is_some())
+                .is_some_and(|stored| stored.consumers.is_some())
         };
         self.consumers.contains_key(name) || !self.groups.contains_key(name) && is_stored()
     }
@@ -245,8 +245,8 @@ impl<R> Coordinator<R> {
 
     /// Converts the group once its members are classic and share an epoch. A rebalance then hands the assignment back to them.
     fn downgrade_if_classic(&mut self, name: &Arc<str>, now: Now, out: &mut Outputs<R>) {
-        let is_due = |it: &&ConsumerGroup| {
-            it.has_only_classic_members() && it.state_name() == GroupStateName::Stable
+        let is_due = |group: &&ConsumerGroup| {
+            group.has_only_classic_members() && group.state_name() == GroupStateName::Stable
         };
         let Some(consumers) = self.consumers.get(name).filter(is_due) else {
             return;

@@ -58,10 +58,11 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
         for name in &names {
             self.run_step(name, now, out, |step| step.wake());
         }
-        let with_consumers = self.state.groups().filter(|(_, it)| {
-            it.consumers
+        let with_consumers = self.state.groups().filter(|(_, stored)| {
+            stored
+                .consumers
                 .as_ref()
-                .is_some_and(|it| !it.members().is_empty())
+                .is_some_and(|consumers| !consumers.members().is_empty())
         });
         for name in Vec::from_iter(with_consumers.map(|(name, _)| Arc::from(name))) {
             self.run_consumer_step(&name, now, out, |step| step.wake());

@@ -150,7 +150,7 @@ impl<R> Coordinator<R> {
         }
         let consumers = self.consumers.get(group);
         let check = |(name, _): &OfTopic| match members {
-            _ if consumers.is_some_and(|it| it.subscribed().contains_key(name)) => {
+            _ if consumers.is_some_and(|consumers| consumers.subscribed().contains_key(name)) => {
                 Err(GroupError::Subscribed)
             }
             Some(members) if members.is_subscribed(name) => Err(GroupError::Subscribed),

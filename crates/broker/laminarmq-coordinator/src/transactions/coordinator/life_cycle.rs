@@ -50,10 +50,14 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
 
     fn unload(&mut self, out: &mut Outputs<R>) {
         let activities = std::mem::take(&mut self.activities).into_values();
-        out.extend(activities.flat_map(|it| it.queue).map(|it| Output::Reply {
-            reply: it.reply,
-            answer: Err(TransactionError::NotCoordinator),
-        }));
+        out.extend(
+            activities
+                .flat_map(|it| it.queue)
+                .map(|queued| Output::Reply {
+                    reply: queued.reply,
+                    answer: Err(TransactionError::NotCoordinator),
+                }),
+        );
         (self.waiting, self.is_fencing) = (0, false);
         self.markers.clear();
     }

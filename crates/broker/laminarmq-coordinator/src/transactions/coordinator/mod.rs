@@ -169,8 +169,8 @@ impl<R> Coordinator<R> {
         self.check_active()?;
         let mut count = 0;
         for (id, activity) in &mut self.activities {
-            if self.state.get(id).is_some_and(|it| {
-                it.record.is_ongoing() && it.participants.iter().any(&is_restored)
+            if self.state.get(id).is_some_and(|stored| {
+                stored.record.is_ongoing() && stored.participants.iter().any(&is_restored)
             }) {
                 activity.wake();
                 count += 1;

@@ -85,8 +85,8 @@ impl<R> Coordinator<R> {
     /// Records that a partition has committed a marker, or was deleted.
     pub fn on_marked(&mut self, order: &MarkerOrder, now: Now, out: &mut Outputs<R>) {
         let id = &order.transactional_id;
-        let is_current = self.state.get(id).is_some_and(|it| {
-            (it.record.writer.id, it.record.number)
+        let is_current = self.state.get(id).is_some_and(|stored| {
+            (stored.record.writer.id, stored.record.number)
                 == (order.ending.producer_id, order.ending.number)
         });
         if let Some(activity) = self.activities.get_mut(id).filter(|_| is_current)
@@ -138,9 +138,9 @@ impl<R> Coordinator<R> {
         if activity.deadline <= now.mono && !activity.unmarked.is_empty() {
             activity.deadline = now.mono.saturating_add(MARKER_RETRY);
             self.markers
-                .extend(activity.unmarked.iter().map(|it| MarkerOrder {
+                .extend(activity.unmarked.iter().map(|participant| MarkerOrder {
                     transactional_id: Arc::clone(id),
-                    participant: *it,
+                    participant: *participant,
                     ending: record.ending(record.number),
                 }));
         }

@@ -71,11 +71,13 @@ impl Acls {
         let types = ResourceType::ALL.iter().copied();
         let types = types.filter(|it| is_any_or(filter.resource_type, *it));
         let patterns = types.flat_map(move |resource_type| {
-            PatternType::ALL.iter().map(move |it| ResourcePattern {
-                resource_type,
-                pattern_type: *it,
-                name: name.clone(),
-            })
+            PatternType::ALL
+                .iter()
+                .map(move |pattern_type| ResourcePattern {
+                    resource_type,
+                    pattern_type: *pattern_type,
+                    name: name.clone(),
+                })
         });
         Box::new(patterns.flat_map(move |it| self.candidates_of(&it, filter)))
     }
@@ -96,10 +98,10 @@ impl Acls {
                 operation: Operation::ALL[0],
                 permission: Permission::ALL[0],
             };
-            let entries = entries.range(first..).take_while(move |it| {
-                is_any_or(principal, &it.principal) && is_any_or(host, &it.host)
+            let entries = entries.range(first..).take_while(move |entry| {
+                is_any_or(principal, &entry.principal) && is_any_or(host, &entry.host)
             });
-            entries.map(move |it| (&**pattern, it))
+            entries.map(move |entry| (&**pattern, entry))
         })
     }
 }

@@ -86,7 +86,7 @@ pub fn fit_to_level(
 ) -> Result<(), SettingError> {
     if !level.has(AllTopicConfigs) {
         pairs.retain(|name, value| {
-            !unknown_default(name).is_some_and(|it| it.eq_ignore_ascii_case(value))
+            !unknown_default(name).is_some_and(|default| default.eq_ignore_ascii_case(value))
         });
     }
     for (name, default, feature) in ADDED {

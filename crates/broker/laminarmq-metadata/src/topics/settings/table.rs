@@ -41,7 +41,7 @@ pub(super) static TOPIC_CONFIGS: &[Setting] = &[
         documentation: "Whether a backup has the records of the topic. Earlier restore points keep what they have.",
         rule: Rule::Field {
             get: |s| s.is_backed_up.to_string(),
-            set: |s, value| boolean_value(value).map(|it| s.is_backed_up = it),
+            set: |s, value| boolean_value(value).map(|is_on| s.is_backed_up = is_on),
         },
     },
     Setting {
@@ -130,7 +130,7 @@ pub(super) static TOPIC_CONFIGS: &[Setting] = &[
         documentation: "Whether retention, compaction and the expiry of committed offsets pause. A restore sets it.",
         rule: Rule::Field {
             get: |s| s.is_expiry_suspended.to_string(),
-            set: |s, value| boolean_value(value).map(|it| s.is_expiry_suspended = it),
+            set: |s, value| boolean_value(value).map(|is_on| s.is_expiry_suspended = is_on),
         },
     },
     stored(

@@ -22,14 +22,17 @@ impl Dispatcher {
         match atomicity {
             Atomicity::Each => list
                 .iter()
-                .map(|it| self.check(it, Offset(0)).map(|()| self.apply(it)))
+                .map(|acknowledgement| {
+                    self.check(acknowledgement, Offset(0))
+                        .map(|()| self.apply(acknowledgement))
+                })
                 .collect(),
             Atomicity::AllOrNone => {
                 let checked = list
                     .iter()
                     .try_for_each(|it| self.check(it, self.log_start));
                 list.iter()
-                    .map(|it| checked.map(|()| self.apply(it)))
+                    .map(|acknowledgement| checked.map(|()| self.apply(acknowledgement)))
                     .collect()
             }
         }
@@ -47,8 +50,13 @@ impl Dispatcher {
             return Ok(());
         }
         let mut offsets = (offsets.start.max(first).get()..offsets.end.get()).map(Offset);
-        offsets.try_for_each(
-            |offset| match self.jobs.all().get(&offset).map(|it| it.job.stage) {
+        offsets.try_for_each(|offset| {
+            match self
+                .jobs
+                .all()
+                .get(&offset)
+                .map(|tracked| tracked.job.stage)
+            {
                 Some(Stage::Held(by, _)) if by == *holder => Ok(()),
                 Some(Stage::Held(..)) => Err(Stale::HeldByOther),
                 Some(Stage::Failed(_)) => Err(Stale::Failed),
@@ -56,8 +64,8 @@ impl Dispatcher {
                 Some(Stage::Ready | Stage::Delayed(_) | Stage::Retry(_)) | None => {
                     Err(Stale::NotHeld)
                 }
-            },
-        )
+            }
+        })
     }
 
     fn apply(&mut self, acknowledgement: &Acknowledgement) {

@@ -36,7 +36,11 @@ pub(super) async fn prepare(node: &Arc<NodeContext>) -> Result<(), StartError> {
     let credentials = blocking(move || {
         let before = Secret::new(fs::read_to_string(&path).unwrap_or_default());
         // A password that is not registered may be that of another cluster, or of a node that was removed.
-        let is_valid = |it: &Secret| users.operator(id).is_some_and(|stored| matches(stored, it));
+        let is_valid = |password: &Secret| {
+            users
+                .operator(id)
+                .is_some_and(|stored| matches(stored, password))
+        };
         let kept = password_in(&before).filter(is_valid);
         let is_new = kept.is_none() && endpoint.protocol.has_sasl();
         let password = kept.unwrap_or_else(Secret::generate);
@@ -80,8 +84,8 @@ impl Endpoint {
             .find_map(|protocol| {
                 let mut protocols = listeners
                     .iter()
-                    .map(|it| config.security.protocol_of(&it.name));
-                Some((protocols.position(|it| it == protocol)?, protocol))
+                    .map(|listener| config.security.protocol_of(&listener.name));
+                Some((protocols.position(|other| other == protocol)?, protocol))
             })?;
         let port = node.clients.listeners.all()[at].port;
         let local = local_hosts(&listeners[at].listen.host).map(|host| HostPort { host, port });

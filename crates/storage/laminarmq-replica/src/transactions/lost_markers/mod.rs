@@ -183,7 +183,7 @@ fn between(places: &mut [Place], offsets: Range<Offset>) -> &mut [Place] {
 
 fn common_outcome(places: &[Place]) -> Option<Outcome> {
     let first = places.first()?.outcome;
-    first.filter(|_| places.iter().all(|it| it.outcome == first))
+    first.filter(|_| places.iter().all(|place| place.outcome == first))
 }
 
 /// Takes the first free entry among the offsets, and returns its index and its offset.

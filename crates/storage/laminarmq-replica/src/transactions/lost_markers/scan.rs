@@ -109,7 +109,7 @@ impl<E: LogEnv> Scan<'_, E> {
             return Ok(self.visit_lost(&entry, lost)?);
         }
         let log = self.log;
-        let read = || poll_ready(log.read(index)).map(|it| it.value);
+        let read = || poll_ready(log.read(index)).map(|record| record.value);
         let visited = match EntryKind::from_u8(entry.kind) {
             Some(EntryKind::Begin) => {
                 OpenTransaction::decode_begin(&read()?).map(|open| self.begin(open))
@@ -188,8 +188,8 @@ impl<E: LogEnv> Scan<'_, E> {
         let open = orphan(&header)?;
         let end = Offset(open.first_offset.get() + 1);
         let last = self.open.get(&header.producer_id).and_then(|it| it.last());
-        let continues = last.is_some_and(|it| {
-            self.place_after(it)
+        let continues = last.is_some_and(|last| {
+            self.place_after(last)
                 .is_none_or(|place| place.index >= self.possible_begin)
         });
         if last.is_some_and(|it| it.open.transaction.producer_epoch != header.producer_epoch) {

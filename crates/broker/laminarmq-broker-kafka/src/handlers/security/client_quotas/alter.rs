@@ -115,15 +115,19 @@ fn check(
 
 /// Describes an entry for the audit log.
 fn detail(entry: &EntryData, intent: Intent) -> String {
-    let parts = entry.entity.iter().take(PARTS_MAX).map(|it| {
-        let name = it.entity_name.as_deref();
+    let parts = entry.entity.iter().take(PARTS_MAX).map(|part| {
+        let name = part.entity_name.as_deref();
         let name = name.map_or_else(|| "default".to_owned(), quoted);
-        format!("{:.40} {name}", it.entity_type)
+        format!("{:.40} {name}", part.entity_type)
     });
-    let changes = entry.ops.iter().take(PARTS_MAX).map(|it| match it.remove {
-        true => format!("delete {:.40}", it.key),
-        false => format!("{:.40}={}", it.key, it.value.0),
-    });
+    let changes = entry
+        .ops
+        .iter()
+        .take(PARTS_MAX)
+        .map(|change| match change.remove {
+            true => format!("delete {:.40}", change.key),
+            false => format!("{:.40}={}", change.key, change.value.0),
+        });
     let only = (intent == Intent::Validate).then(|| "validate only".to_owned());
     let words: Vec<_> = only.into_iter().chain(parts).chain(changes).collect();
     words.join(", ")

@@ -97,7 +97,7 @@ impl<R> ConsumerStep<'_, R> {
             || !join
                 .protocols
                 .iter()
-                .any(|(name, _)| others.iter().all(|it| knows(it, name)))
+                .any(|(name, _)| others.iter().all(|other| knows(other, name)))
         {
             return Err(GroupError::InconsistentProtocol);
         }

@@ -100,9 +100,9 @@ impl<R> ConsumerStep<'_, R> {
         let ConsumerMember {
             current, profile, ..
         } = self.member(&self.identify(&commit.member)?);
-        let has_held = |it: &NewOffset| {
+        let has_held = |offset: &NewOffset| {
             current
-                .granted_in(&it.key)
+                .granted_in(&offset.key)
                 .is_some_and(|since| since <= commit.generation)
         };
         if commit.generation == current.epoch

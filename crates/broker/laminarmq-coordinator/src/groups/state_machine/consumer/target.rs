@@ -49,20 +49,21 @@ impl<R> ConsumerStep<'_, R> {
             .subscribed()
             .keys()
             .filter_map(|it| self.catalog.shape(it));
-        fnv1a(shapes.flat_map(|it| {
-            it.id
+        fnv1a(shapes.flat_map(|shape| {
+            shape
+                .id
                 .0
                 .into_iter()
-                .chain((it.partitions as u64).to_le_bytes())
+                .chain((shape.partitions as u64).to_le_bytes())
         }))
     }
 
     fn assign(&mut self) {
         let (members, topics) = (self.group.members(), self.subscribed_topics());
-        let subscribers = members.values().map(|it| Subscriber {
-            instance: it.profile.instance.as_deref(),
-            rack: it.profile.rack.as_deref(),
-            before: &it.target,
+        let subscribers = members.values().map(|member| Subscriber {
+            instance: member.profile.instance.as_deref(),
+            rack: member.profile.rack.as_deref(),
+            before: &member.target,
         });
         let assignor = Assignor::elect(members.values().filter_map(|it| it.profile.assignor));
         let targets = assignor.assign(&Vec::from_iter(subscribers), &topics, self.catalog);
