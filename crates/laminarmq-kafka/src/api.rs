@@ -301,7 +301,8 @@ macro_rules! apis {
 const NEVER: i16 = i16::MAX;
 
 const fn count(ranges: &[Option<ApiRange>]) -> usize {
-    let (mut i, mut n) = (0, 0);
+    let mut i = 0;
+    let mut n = 0;
     while i < ranges.len() {
         n += ranges[i].is_some() as usize;
         i += 1;
@@ -316,7 +317,8 @@ const fn collect<const N: usize>(ranges: &[Option<ApiRange>]) -> [ApiRange; N] {
         min_served: 0,
         max: 0,
     }; N];
-    let (mut i, mut n) = (0, 0);
+    let mut i = 0;
+    let mut n = 0;
     while i < ranges.len() {
         if let Some(range) = ranges[i] {
             assert!(range.min_advertised <= range.min_served && range.min_served <= range.max);

@@ -25,7 +25,8 @@ impl Authorization {
         let decoded = STANDARD_NO_PAD.decode(rest.trim_end_matches('=')).ok()?;
         let decoded = Secret::new(String::from_utf8(decoded).ok()?);
         let (user, password) = decoded.expose().split_once(':')?;
-        let (user, password) = (user.to_owned(), Secret::new(password));
+        let user = user.to_owned();
+        let password = Secret::new(password);
         Some(Self::Basic { user, password })
     }
 }

@@ -94,10 +94,8 @@ struct Open {
 }
 
 async fn accept(sockets: Sockets, state: Arc<AppState>, connections_max: usize) {
-    let (router, slots) = (
-        router(Arc::clone(&state)),
-        Arc::new(Semaphore::new(connections_max)),
-    );
+    let router = router(Arc::clone(&state));
+    let slots = Arc::new(Semaphore::new(connections_max));
     let mut connections = JoinSet::new();
     // Oldest first.
     let mut open: Vec<Open> = Vec::new();
@@ -107,11 +105,9 @@ async fn accept(sockets: Sockets, state: Arc<AppState>, connections_max: usize) 
         let slot = free_slot(&slots, &mut open, &state).await;
         match sockets.accept().await {
             Ok((socket, remote)) => {
-                let (state, router, standing) = (
-                    Arc::clone(&state),
-                    router.clone(),
-                    Arc::<Standing>::default(),
-                );
+                let state = Arc::clone(&state);
+                let router = router.clone();
+                let standing = Arc::<Standing>::default();
                 let its_standing = Arc::clone(&standing);
                 let task = connections.spawn(async move {
                     if let Some((stream, transport)) = Box::pin(begin(socket, remote, &state)).await
@@ -260,7 +256,9 @@ async fn serve_requests(
 ) {
     let router = TowerToHyperService::new(router);
     let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
-        let (state, peer, router) = (Arc::clone(&state), Arc::clone(&peer), router.clone());
+        let state = Arc::clone(&state);
+        let peer = Arc::clone(&peer);
+        let router = router.clone();
         // Boxed, so that a connection does not keep the state of its largest request.
         Box::pin(async move {
             let has_body = !request.body().is_end_stream();

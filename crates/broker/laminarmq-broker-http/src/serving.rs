@@ -85,11 +85,10 @@ impl Serving {
     }
 
     fn partitions(&self, out: &mut Exposition) {
-        let (context, me) = (self.internal(), self.context.node_id);
-        let (mut brokers, unreachable) = (
-            metadata::brokers(context),
-            metadata::unreachable_nodes(context),
-        );
+        let context = self.internal();
+        let me = self.context.node_id;
+        let mut brokers = metadata::brokers(context);
+        let unreachable = metadata::unreachable_nodes(context);
         brokers.retain(|broker| unreachable.iter().all(|node| node.get() != broker.id));
         let reporter = Reporter {
             me: me.cast_unsigned(),
@@ -104,7 +103,8 @@ impl Serving {
             "Always 1; the labels contain the id of this node and its address for clients.",
         );
         if let Some(own) = brokers.iter().find(|it| it.id == me) {
-            let (id, address) = (me.to_string(), own.address.to_string());
+            let id = me.to_string();
+            let address = own.address.to_string();
             info.sample(&Labels::of(&[("id", &id), ("address", &address)]), 1);
         }
     }
@@ -143,10 +143,8 @@ impl Serving {
             "Limit of fetch response bytes in flight; at the limit, fetches wait.",
             limits.fetch_bytes_in_flight.into(),
         );
-        let (catalog, registry) = (
-            &self.context.schemas.catalog,
-            self.context.schemas.catalog.read(),
-        );
+        let catalog = &self.context.schemas.catalog;
+        let registry = self.context.schemas.catalog.read();
         gauge(
             "laminarmq_schemas",
             "Schemas in the registry.",
@@ -229,7 +227,8 @@ impl Serving {
 
     fn disk_faults(&self, out: &mut Exposition) {
         let router = &self.context.router;
-        let (state, statuses) = (router.disk.state(), router.status());
+        let state = router.disk.state();
+        let statuses = router.status();
         let mut gauge = |name, help, value: u64| {
             out.family(name, Kind::Gauge, help)
                 .sample(&Labels::NONE, value);

@@ -21,7 +21,8 @@ pub(super) fn reconcile(
     gaps: Option<&Gaps>,
     now_ms: i64,
 ) -> Result<Vec<Vec<FinalEntry>>, RecoverError> {
-    let (mut ends, mut places) = (EndOffsets::new(), BTreeMap::new());
+    let mut ends = EndOffsets::new();
+    let mut places = BTreeMap::new();
     for (place, it) in partitions
         .iter()
         .enumerate()
@@ -31,7 +32,8 @@ pub(super) fn reconcile(
         ends.insert(key, it.end_offset.cast_signed());
         places.insert(key, place);
     }
-    let (mut appended, mut all_lowered) = (Vec::new(), Vec::new());
+    let mut appended = Vec::new();
+    let mut all_lowered = Vec::new();
     for (partition, log) in partitions.iter().zip(logs) {
         let commands = match (partition.topic.as_str(), log) {
             (TRANSACTIONS_TOPIC, Some(_)) => vec![transactions::recovered_command()],

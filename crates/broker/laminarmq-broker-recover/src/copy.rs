@@ -161,7 +161,8 @@ pub(super) fn copy_log(
         reason: error.to_string(),
     };
     let mut log = open_log(to, options).map_err(|error| wrong(&error))?;
-    let (mut next, mut unsynced) = (log.end_index(), 0);
+    let mut next = log.end_index();
+    let mut unsynced = 0;
     let records = from.log.records(next).map_err(|error| RecoverError::Read {
         path: from.path.clone(),
         reason: error.to_string(),

@@ -142,7 +142,8 @@ impl RecoveryPlan {
         let mut metadata = metadata.renew(&nodes);
         let term = dirs.iter().flat_map(|dir| dir.states.values());
         let mut term = term.map(|state| state.term).max().unwrap_or_default();
-        let (mut partitions, mut logs) = (Vec::new(), Vec::new());
+        let mut partitions = Vec::new();
+        let mut logs = Vec::new();
         for (((topic, partition), found), (choice, end)) in jobs.iter().zip(found).zip(chosen) {
             let mut planned = RecoveredPartition {
                 notes: found.notes,

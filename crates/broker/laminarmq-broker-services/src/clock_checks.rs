@@ -22,7 +22,8 @@ use tokio::time::{MissedTickBehavior, interval};
 pub async fn run(context: Arc<NodeContext>, dir: Arc<DataDir>) {
     let mut ticks = interval(CLOCK_CHECK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut unsaved, mut asking) = (Duration::ZERO, Asking::default());
+    let mut unsaved = Duration::ZERO;
+    let mut asking = Asking::default();
     loop {
         ticks.tick().await;
         context.time.now();

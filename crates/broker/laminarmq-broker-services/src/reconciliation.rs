@@ -62,7 +62,8 @@ pub async fn reconcile(node: &NodeContext) {
 
 /// The end offsets of the partitions that have no other replica.
 fn own_ends(node: &NodeContext) -> EndOffsets {
-    let (image, mut ends) = (node.image(), EndOffsets::new());
+    let image = node.image();
+    let mut ends = EndOffsets::new();
     for topic in image
         .topics()
         .map(|it| &it.topic)
@@ -255,7 +256,8 @@ pub fn responder(
     // The context owns the connections, which own the handler.
     let node = Arc::downgrade(node);
     move |_, request| {
-        let (node, (group, ends)) = (node.upgrade()?, decode(&request)?);
+        let node = node.upgrade()?;
+        let (group, ends) = decode(&request)?;
         Some(Box::pin(async move {
             let request = Reconcile {
                 node: &node,

@@ -110,7 +110,8 @@ async fn check_all(context: &NodeContext, check: Check) {
     let is_for_all =
         check == Check::Regular || Scarcity::of(&*context.disk.space) == Scarcity::Short;
     for topic in image.topics() {
-        let (name, retention) = (&topic.topic.name, topic.settings.retention_in_effect());
+        let name = &topic.topic.name;
+        let retention = topic.settings.retention_in_effect();
         if !is_for_all && retention.bytes.is_none() && !retention.local.is_tiered {
             continue;
         }

@@ -189,7 +189,8 @@ fn decode_unmoved(
     input: &mut Decoder<'_>,
     incarnations: &Incarnations,
 ) -> Result<TopicPartition, CommandError> {
-    let (group, nodes) = (GroupId(input.u64()?), input.list(Decoder::u32)?);
+    let group = GroupId(input.u64()?);
+    let nodes = input.list(Decoder::u32)?;
     let founders: Vec<_> = input.list(|it| it.u64().map(ReplicaId))?;
     Ok(TopicPartition::unmoved(
         group,
@@ -216,7 +217,8 @@ fn decode_partition(
 
 /// Of a state with a feature level that this program does not support, only the level is decoded.
 pub(super) fn decode_state(bytes: &[u8]) -> Result<MetadataState, CommandError> {
-    let (mut input, mut state) = (Decoder(bytes), MetadataState::new());
+    let mut input = Decoder(bytes);
+    let mut state = MetadataState::new();
     state.level = FeatureLevel(input.u16()?);
     if state.level > FeatureLevel::SUPPORTED {
         return Ok(state);
@@ -247,7 +249,8 @@ pub(super) fn decode_state(bytes: &[u8]) -> Result<MetadataState, CommandError> 
         Ok((input.resource(kind)?, Arc::new(input.settings()?)))
     })?);
     state.deleted = input.list(|it| Ok((GroupId(it.u64()?), Uuid(it.array()?))))?;
-    let (level, incarnations) = (state.level, state.incarnations());
+    let level = state.level;
+    let incarnations = state.incarnations();
     for _ in 0..input.u32()? {
         state.insert(Arc::new(Topic {
             id: Uuid(input.array()?),

@@ -223,7 +223,8 @@ impl Decoder<'_> {
     }
 
     fn members(&mut self) -> Decoded<MembershipAt> {
-        let (index, length) = (LogIndex(self.u64()?), self.u32()?);
+        let index = LogIndex(self.u64()?);
+        let length = self.u32()?;
         let members = Membership::from_bytes(self.take(length as usize)?)
             .map_err(|_| CommandError::Field("membership"))?;
         Ok(MembershipAt { index, members })

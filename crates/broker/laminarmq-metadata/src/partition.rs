@@ -214,7 +214,8 @@ impl TopicPartition {
             }
             MoveStep::Claim(report) => self.claim(report, incarnations, |_| false),
             MoveStep::Restart(report) => {
-                let (leader, is_new_term) = (report.leader, report.term > self.term);
+                let leader = report.leader;
+                let is_new_term = report.term > self.term;
                 self.claim(report, incarnations, |id| is_new_term && id != leader)
             }
             MoveStep::Finish(report) => self.finish(report),

@@ -29,7 +29,9 @@ impl ProducerIdAllocator {
 
     /// The command that allocates the next block. Pass its result to [`Self::block_of`].
     pub fn command(&self, state: &MetadataState, wall_ms: i64) -> Command {
-        let (node, count, next) = (self.node, PRODUCER_ID_BLOCK, state.next_producer_id());
+        let node = self.node;
+        let count = PRODUCER_ID_BLOCK;
+        let next = state.next_producer_id();
         // Later blocks follow the first one. A start with a wrong clock is less likely to hit one run of ids than many.
         let Some(jump) = self.jump else {
             return Command::AllocateProducerIds { node, count };

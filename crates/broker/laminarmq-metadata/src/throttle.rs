@@ -196,7 +196,8 @@ impl Buckets {
 
     /// Returns a new bucket, or a shared one if there is no space.
     fn open(&mut self, allowance: &Allowance, now: Duration) -> &mut Bucket {
-        let (mut account, mut kind) = (allowance.account.clone(), allowance.kind);
+        let mut account = allowance.account.clone();
+        let mut kind = allowance.kind;
         let user = &allowance.user;
         let opened = self.opened.get(user).copied().unwrap_or(0);
         let is_full = opened >= USER_BUCKETS_MAX || self.per_client_id >= BUCKETS_MAX;

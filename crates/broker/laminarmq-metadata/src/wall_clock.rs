@@ -223,7 +223,8 @@ impl WallClock {
         let by_ms = self.difference();
         let old = self.times[0].offset_ms;
         let current = old.saturating_add(by_ms);
-        let (mut agree, mut disagree) = (0, 0);
+        let mut agree = 0;
+        let mut disagree = 0;
         for other in others {
             let to_new = other.offset().abs_diff(current);
             let to_old = other.offset().abs_diff(old);

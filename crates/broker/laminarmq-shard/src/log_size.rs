@@ -22,7 +22,8 @@ impl LogSize {
     }
 
     pub(super) fn of<E: LogEnv>(&mut self, log: &Log<E>) -> u64 {
-        let (start, segments) = (log.start_index(), log.segments().len());
+        let start = log.start_index();
+        let segments = log.segments().len();
         let write = log.write_segment_bytes();
         if (start, segments) != (self.start, self.segments) || write < self.write {
             let sealed = log.segments().filter(|segment| !segment.is_write);

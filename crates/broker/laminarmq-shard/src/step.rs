@@ -565,7 +565,8 @@ impl<O: ShardTypeConfig> Shard<O> {
     }
 
     fn tick(&mut self, unreachable: &[NodeId], out: &mut Vec<Output<O>>) {
-        let (mut token, mut needs_ticks) = (self.token, false);
+        let mut token = self.token;
+        let mut needs_ticks = false;
         self.each_partition(|partition| {
             needs_ticks |= partition.has_transactions() || partition.replica().is_damaged();
             // The transfer is first, because each change of the members would delay it.

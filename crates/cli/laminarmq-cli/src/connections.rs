@@ -60,7 +60,9 @@ pub(super) async fn run(brokers: &BrokerArgs, format: JsonArgs) -> Result<(), Fa
             .hint("`laminarmq group describe GROUP` lists the members of a group"));
     }
     let nodes = client.cluster().await?.nodes;
-    let (mut connections, mut gaps, mut needs_upgrade) = (Vec::new(), Gaps::default(), false);
+    let mut connections = Vec::new();
+    let mut gaps = Gaps::default();
+    let mut needs_upgrade = false;
     for (node, listed) in list_all(nodes, client.options()).await {
         match listed {
             Ok(listed) => connections.extend(listed.into_iter().map(|it| (node, it))),
@@ -104,7 +106,8 @@ async fn list_all(
 
 /// Returns the connections of a node, oldest first.
 async fn list(options: &ClientOptions, node: &Node) -> Result<Vec<ClientConnection>, ListError> {
-    let (mut connections, mut before) = (Vec::new(), None);
+    let mut connections = Vec::new();
+    let mut before = None;
     loop {
         let request = Request::Connections { before };
         let page: ConnectionPage = control::call_with(options, &node.address, &request).await?;

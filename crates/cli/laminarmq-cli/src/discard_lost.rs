@@ -85,7 +85,8 @@ async fn list(client: &Client) -> Result<(Vec<Listed>, Gaps), Failure> {
     }
     let nodes = client.cluster().await?.nodes;
     let mut reports = disks::reports(client, &nodes).await;
-    let (mut listed, mut gaps) = (Vec::new(), Gaps::default());
+    let mut listed = Vec::new();
+    let mut gaps = Gaps::default();
     for node in nodes {
         match reports.remove(&node.id).expect("each node was asked") {
             Ok(report) => listed.extend(report.lost.into_iter().map(|lost| (node.clone(), lost))),
@@ -113,7 +114,8 @@ fn plan(listed: &[Listed]) -> Page {
             1 => "partition",
             _ => "partitions",
         };
-        let (numbers, topic) = (moves::list(&lost.partitions), &lost.topic);
+        let numbers = moves::list(&lost.partitions);
+        let topic = &lost.topic;
         plan.line(format_args!(
             "{noun} {numbers} of `{topic}` on node {}: {what}",
             node.id
@@ -154,7 +156,8 @@ async fn discard(client: &Client, listed: &[Listed]) -> Result<(), Failure> {
             };
             let result = control::call::<()>(client, &node.address, &request).await;
             result.map_err(|error| {
-                let (topic, node) = (&lost.topic, node.id);
+                let topic = &lost.topic;
+                let node = node.id;
                 Failure::failed(format_args!(
                     "cannot discard the lost records of `{topic}` on node {node}: {error}"
                 ))

@@ -25,7 +25,9 @@ pub(super) async fn ask_each<T: DeserializeOwned + Send + 'static>(
 ) -> BTreeMap<i32, Result<T, ControlError>> {
     let mut asking = JoinSet::new();
     for node in nodes {
-        let (client, node, request) = (client.clone(), node.clone(), request.clone());
+        let client = client.clone();
+        let node = node.clone();
+        let request = request.clone();
         asking.spawn(async move {
             (
                 node.id,

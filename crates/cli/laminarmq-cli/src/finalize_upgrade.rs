@@ -32,7 +32,8 @@ pub(super) async fn run(args: &FinalizeArgs) -> Result<(), Failure> {
         let hint = "upgrade all nodes first";
         return Err(Failure::failed("the broker has no feature levels").hint(hint));
     };
-    let (before, now) = (levels.finalized, levels.supported);
+    let before = levels.finalized;
+    let now = levels.supported;
     if before < now {
         client.finalize_level(now, args.dry_run).await?;
     }

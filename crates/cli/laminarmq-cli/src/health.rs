@@ -229,10 +229,8 @@ fn without_spare_replica<'a>(
     found: &Findings,
 ) -> impl Iterator<Item = &'a PartitionView> {
     seen.partitions.iter().filter(|partition| {
-        let (min, in_sync) = (
-            found.min_in_sync.get(&partition.topic),
-            partition.in_sync.len(),
-        );
+        let min = found.min_in_sync.get(&partition.topic);
+        let in_sync = partition.in_sync.len();
         in_sync >= 3 && min.is_some_and(|min| *min as usize >= in_sync)
     })
 }

@@ -72,7 +72,8 @@ pub(super) async fn leave(args: &NodeArgs, state: NodeState) -> Result<(), Failu
         .await?;
     let mut reached = state.name();
     if !args.cancel && !args.common.no_wait {
-        let (mut meter, mut shown) = (Meter::new(), None);
+        let mut meter = Meter::new();
+        let mut shown = None;
         reached = loop {
             let has_partitions =
                 meter.show(control.call(Request::Progress(Subject::Node(node))).await?);

@@ -83,7 +83,8 @@ impl Control {
         &mut self,
         request: Request,
     ) -> Result<T, Failure> {
-        let (began, mut first) = (clock::now(), None);
+        let began = clock::now();
+        let mut first = None;
         loop {
             match control::call(&self.client, &self.addresses[0], &request).await {
                 Ok(response) => return Ok(response),
@@ -143,7 +144,8 @@ impl Meter {
         }: Remaining,
     ) -> bool {
         self.total = self.total.max(bytes);
-        let (done, elapsed) = (self.total - bytes, clock::now() - self.began);
+        let done = self.total - bytes;
+        let elapsed = clock::now() - self.began;
         let mut left = format!("{} left", human::plural(partitions, "partition"));
         if blocked > 0 {
             left = format!("{left}, {blocked} waiting for a node that is down or full");

@@ -81,7 +81,9 @@ fn meant_by(name: &str) -> Option<String> {
 /// The regular expression that was meant, if `text` has a `*` at the start or after a letter, a digit, `-` or `_`.
 fn from_wildcards(text: &str) -> Option<String> {
     let mut meant = String::new();
-    let (mut is_wildcard, mut is_escaped, mut is_in_class) = (true, false, false);
+    let mut is_wildcard = true;
+    let mut is_escaped = false;
+    let mut is_in_class = false;
     for c in text.chars() {
         if c == '*' && is_wildcard {
             meant.push('.');

@@ -132,7 +132,8 @@ impl TopicConfig {
     /// The configs with which a topic with the configs `other` would remove records that this topic retains, as
     /// `NAME=VALUE` of this topic.
     pub(super) fn losses(&self, other: &Configs) -> Vec<String> {
-        let (own, other) = (self.cleanup(), Cleanup::of(other));
+        let own = self.cleanup();
+        let other = Cleanup::of(other);
         let deletes_earlier = other.retention_ms < own.retention_ms;
         let deletes_more = other.retention_bytes < own.retention_bytes;
         let deletes = deletes_earlier || deletes_more;

@@ -253,7 +253,8 @@ impl Transfer {
     }
 
     async fn remove(&mut self, obstacle: Obstacle) -> Result<(), Stopped> {
-        let (topic, purpose) = (&self.topic, obstacle.purpose());
+        let topic = &self.topic;
+        let purpose = obstacle.purpose();
         let applied = self.overrides.apply(obstacle.overrides()).await;
         match (applied, obstacle) {
             (_, Obstacle::Retention) => output::warn(format_args!(
@@ -285,7 +286,8 @@ impl Transfer {
     pub(super) async fn finish(mut self, is_complete: bool) -> Outcome {
         let summary = self.producer.finish().await;
         if let Err(error) = self.overrides.restore().await {
-            let (topic, configs) = (&self.topic, self.overrides.pending().join(", "));
+            let topic = &self.topic;
+            let configs = self.overrides.pending().join(", ");
             let what = format_args!("cannot restore {configs} of `{topic}`: {error}");
             let failure = Failure::failed(what).hint("run the same command again to continue");
             self.failure.get_or_insert(failure);
@@ -319,7 +321,8 @@ async fn start(
     let bounds = client.bounds(&topic.name, &topic.numbers()).await?;
     let mut positions = Positions::load(client, topic, source).await?;
     let is_continued = positions.read_ms().is_some();
-    let (count, target_count) = (source.starts.len(), topic.partitions.len());
+    let count = source.starts.len();
+    let target_count = topic.partitions.len();
     let is_by_key = count != target_count;
     if is_continued && is_by_key && !route.append {
         let name = &topic.name;

@@ -74,7 +74,8 @@ impl Stream {
         let Some(session) = &mut self.session else {
             return Ok(());
         };
-        let (broker, secret) = (session.broker.clone(), session.login.secret_blocking());
+        let broker = session.broker.clone();
+        let secret = session.login.secret_blocking();
         let mut frames = FrameReader::new(&mut self.stream);
         let mut exchange = |request: Vec<Bytes>| {
             frames.get_mut().write_all(&request.concat())?;

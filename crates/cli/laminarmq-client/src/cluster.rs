@@ -373,7 +373,8 @@ impl Client {
     pub(super) async fn writable(&self, topic: &Topic) -> Vec<usize> {
         let mut asking = JoinSet::new();
         for (node, partition) in topic.leaders() {
-            let (client, name) = (self.clone(), topic.name.clone());
+            let client = self.clone();
+            let name = topic.name.clone();
             asking.spawn(async move {
                 let connected = client.node(node, &name, partition, Purpose::Records);
                 connected.await.ok().map(|_| node)

@@ -173,7 +173,8 @@ impl Connection {
         throttle.extend(milliseconds);
         let remaining = throttle.remaining();
         if remaining >= THROTTLE_REPORTED_MIN && !IS_REPORTED.swap(true, Ordering::Relaxed) {
-            let (broker, seconds) = (&self.broker, remaining.as_secs());
+            let broker = &self.broker;
+            let seconds = remaining.as_secs();
             tracing::warn!("a quota is exceeded: {broker} delays this client by {seconds} s");
         }
     }

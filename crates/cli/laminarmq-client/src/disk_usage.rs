@@ -35,7 +35,9 @@ impl Client {
     ) -> BTreeMap<i32, Result<DiskUsage, ClientError>> {
         let mut asking = JoinSet::new();
         for node in nodes {
-            let (client, id, address) = (self.clone(), node.id, node.address.clone());
+            let client = self.clone();
+            let id = node.id;
+            let address = node.address.clone();
             asking.spawn(async move { (id, client.disk_usage_of(address).await) });
         }
         asking.join_all().await.into_iter().collect()
@@ -48,7 +50,8 @@ impl Client {
             let request = DescribeLogDirsRequest { topics: None };
             usage(&connection.call(&request).await?)
         };
-        let (api, after) = (ApiKey::DescribeLogDirs, self.options().query_timeout);
+        let api = ApiKey::DescribeLogDirs;
+        let after = self.options().query_timeout;
         let response = timeout(after, asking).await;
         response.unwrap_or(Err(ClientError::Timeout { broker, api, after }))
     }

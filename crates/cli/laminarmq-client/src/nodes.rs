@@ -53,7 +53,9 @@ impl Client {
     pub async fn silent(&self, nodes: &[Node]) -> BTreeMap<i32, ClientError> {
         let mut asking = JoinSet::new();
         for node in nodes {
-            let (client, id, address) = (self.clone(), node.id, node.address.clone());
+            let client = self.clone();
+            let id = node.id;
+            let address = node.address.clone();
             asking.spawn(async move { (id, client.to(&address, Purpose::Queries).await.err()) });
         }
         let answers = asking.join_all().await.into_iter();

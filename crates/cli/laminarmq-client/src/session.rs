@@ -156,7 +156,8 @@ impl Dialog<'_> {
         let session = &mut *self.session;
         let response = session.decode::<SaslAuthenticateRequest>(frame, session.version)?;
         if !response.error_code.is_none() {
-            let (code, message) = (response.error_code, response.error_message);
+            let code = response.error_code;
+            let message = response.error_message;
             return Err(session.failed(ApiKey::SaslAuthenticate, code, message));
         }
         let lifetime = u64::try_from(response.session_lifetime_ms).ok();

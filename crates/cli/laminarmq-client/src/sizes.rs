@@ -27,7 +27,8 @@ impl Client {
         let mut asking = JoinSet::new();
         for (leader, places) in by_leader(topics) {
             for places in places.chunks(PARTITIONS_MAX) {
-                let (client, places) = (self.clone(), places.to_vec());
+                let client = self.clone();
+                let places = places.to_vec();
                 asking.spawn(async move {
                     let ask = |timestamp| client.offsets_of_all(leader, &places, timestamp);
                     tokio::try_join!(ask(EARLIEST_TIMESTAMP), ask(LATEST_TIMESTAMP))
@@ -55,7 +56,8 @@ impl Client {
         let mut asking = JoinSet::new();
         for (leader, places) in by_leader(topics) {
             for places in places.chunks(PARTITIONS_MAX) {
-                let (client, places) = (self.clone(), places.to_vec());
+                let client = self.clone();
+                let places = places.to_vec();
                 asking.spawn(async move {
                     let offsets = client.offsets_of_all(leader, &places, timestamp.max(0));
                     offsets.await.unwrap_or_default()

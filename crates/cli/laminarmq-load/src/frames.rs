@@ -52,7 +52,8 @@ impl Frames {
         let (batch, values) = template(shape);
         // Two encodings whose partition numbers differ in every byte reveal its position.
         let [frame, other] = [0x0101_0101, 0x0202_0202].map(|index| encode(shape, &batch, index));
-        let (frame, other) = (frame?, other?);
+        let frame = frame?;
+        let other = other?;
         let start = frame
             .windows(batch.len())
             .position(|window| window == batch)

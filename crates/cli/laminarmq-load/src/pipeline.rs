@@ -125,7 +125,8 @@ impl Pipeline {
 
     /// Generates the request for a batch, and returns its size in bytes. [`Self::flush`] sends it.
     pub(super) fn push(&mut self, batch: Batch, timestamp: i64) -> usize {
-        let (partition, id) = (self.partitions[0], self.correlation_id);
+        let partition = self.partitions[0];
+        let id = self.correlation_id;
         self.partitions.rotate_left(1);
         self.correlation_id = id.wrapping_add(1);
         if self.answers != Answers::Silent {

@@ -125,7 +125,8 @@ impl Worker<'_> {
             let pause = can_send.then(|| self.waiting.front().map_or(Duration::ZERO, until_due));
             let readable = self.wait(pause);
             for number in readable.map_err(|error| Stop::lost("no response to a batch", &error))? {
-                let (produced, mut arrived) = (&mut self.produced, None);
+                let produced = &mut self.produced;
+                let mut arrived = None;
                 self.pipelines[number].receive(&mut buffer, |batch| {
                     let now = *arrived.get_or_insert_with(clock::now);
                     record(

@@ -49,7 +49,8 @@ impl ReadBack {
             self.altered += 1;
             return;
         }
-        let (word, bit) = (mark.number / 64, 1 << (mark.number % 64));
+        let word = mark.number / 64;
+        let bit = 1 << (mark.number % 64);
         let word = usize::try_from(word).expect("bounded above");
         if word >= self.seen.len() {
             self.seen.resize(word + 1, 0);

@@ -32,7 +32,8 @@ pub(super) fn start_cluster(
     router: &Arc<Router>,
     failure: &FailStop,
 ) {
-    let (it, router) = (|| cluster.clone(), || Arc::clone(router));
+    let it = || cluster.clone();
+    let router = || Arc::clone(router);
     tasks.spawn("ticks", cluster::send_ticks(it(), router()));
     tasks.spawn("leader reports", cluster::report_leaders(it(), router()));
     tasks.spawn("ISR reports", cluster::report_in_sync_replicas(it()));
@@ -90,7 +91,8 @@ pub(super) fn start_periodic(
     node: &Arc<NodeContext>,
     dir: &Arc<DataDir>,
 ) -> io::Result<()> {
-    let (it, its_dir) = (|| Arc::clone(node), || Arc::clone(dir));
+    let it = || Arc::clone(node);
+    let its_dir = || Arc::clone(dir);
     node.router.disk.set_started();
     tasks.spawn_thread("compaction", compaction::run(it(), its_dir()))?;
     tasks.spawn("producer state", producers::task::run(it()));
@@ -120,7 +122,8 @@ pub(super) fn start_monitoring(tasks: &mut Supervisor, node: &Arc<NodeContext>) 
     if node.config.http.is_some() {
         let node = Arc::clone(node);
         tasks.spawn("monitoring", async move {
-            let (context, it) = (RequestContext::internal(&node), &node.monitoring);
+            let context = RequestContext::internal(&node);
+            let it = &node.monitoring;
             tokio::join!(
                 it.catch_up.follow(context, &node.cluster),
                 it.end_offsets.follow(context, &node.cluster)

@@ -257,7 +257,8 @@ impl Start {
         mut peers: Option<(Discovery, Port)>,
         listeners: &Listeners,
     ) -> Result<(Arc<DataDir>, ClusterHandle), StartError> {
-        let (root, env) = (self.config.data_dir.clone(), self.env.clone());
+        let root = self.config.data_dir.clone();
+        let env = self.env.clone();
         let keys = self.config.security_dir();
         let search = peers
             .as_mut()
@@ -291,7 +292,8 @@ impl Start {
             queue_bytes: self.memory.peer_queue_bytes,
             ..PeerLimits::default()
         };
-        let (clients, port) = (listeners.by_name(), (sockets, limits));
+        let clients = listeners.by_name();
+        let port = (sockets, limits);
         let own = dir.meta().clone();
         let missed = async {
             match &search {
@@ -321,7 +323,8 @@ impl Start {
     ) -> Result<(Arc<NodeContext>, Vec<SocketAddr>), StartError> {
         let cluster = workers.cluster.cluster.clone();
         let (engine, started) = self.start_engine(dir, cluster.clone(), &listeners).await?;
-        let (engine, tasks) = (workers.engine.insert(engine), &mut workers.tasks);
+        let engine = workers.engine.insert(engine);
+        let tasks = &mut workers.tasks;
         workers.cluster.begin(engine.router());
         background::start_cluster(tasks, &cluster, &engine.router(), &self.failure);
         background::start_disk_checks(tasks, dir, engine.router(), cluster.clone());
@@ -365,7 +368,8 @@ impl Start {
     ) -> Result<(Engine, Started), StartError> {
         let clients = listeners.all()[0].for_other_nodes.clone();
         let joined = Joined { cluster, clients };
-        let (it, dir) = (self.clone(), Arc::clone(dir));
+        let it = self.clone();
+        let dir = Arc::clone(dir);
         self.health.enter(Phase::Recovering);
         blocking(move || {
             let files = OpenFiles::within(it.descriptors.log_files);

@@ -73,7 +73,8 @@ pub(super) async fn prepare(
     node: &Arc<NodeContext>,
     dir: &Arc<DataDir>,
 ) -> Result<(), StartError> {
-    let (config, its_dir) = (node.config.clone(), Arc::clone(dir));
+    let config = node.config.clone();
+    let its_dir = Arc::clone(dir);
     let users = Arc::clone(&node.image().security().users);
     let had_logins = NodeId::new(node.node_id).is_some_and(|it| users.operator(it).is_some());
     blocking(move || {
@@ -202,7 +203,8 @@ fn check_protocols(config: &BrokerConfig, before: &Secured) -> Result<(), Config
     let Some(name) = names.find(|name| !is_intended(name)) else {
         return Ok(());
     };
-    let (path, flags) = (config.data_dir.display(), &before.flags);
+    let path = config.data_dir.display();
+    let flags = &before.flags;
     Err(ConfigError::Security(match config.is_secured() {
         true => format!(
             "the data directory {path} is secured, and the listener `{name}` has no protocol; add --security {name}=sasl_ssl, or \
@@ -256,7 +258,8 @@ fn flags(config: &BrokerConfig) -> String {
 
 /// The flags that decide who logs in, as whom and with which rights, unless they have their defaults.
 fn login_flags(security: &SecurityConfig) -> Vec<String> {
-    let (default, mut flags) = (SecurityConfig::default(), Vec::new());
+    let default = SecurityConfig::default();
+    let mut flags = Vec::new();
     let mut add = |name: &str, value: &str| flags.push(format!("--{name} {}", quoted(value)));
     let list = |names: &BTreeSet<String>, separator| {
         Vec::from_iter(names.iter().map(String::as_str)).join(separator)

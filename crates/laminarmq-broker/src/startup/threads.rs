@@ -220,10 +220,8 @@ impl SharedFiles {
         let disk_bytes = dir.space().numbers().measure.total;
         let pieces_bytes = Memory::of_pieces(config);
         let limits = journal::limits(disk_bytes, config.limits.memory, pieces_bytes);
-        let (place, env) = (
-            JournalDir::new(dir.root(), Arc::clone(dir.space())),
-            env.clone(),
-        );
+        let place = JournalDir::new(dir.root(), Arc::clone(dir.space()));
+        let env = env.clone();
         let journal = NodeJournal::new(place, limits, Box::new(move || env.next_u64()));
         Ok(Self {
             states,
@@ -282,7 +280,8 @@ impl Storage {
         )?;
         let (applied_sender, applied) = mpsc::channel(APPLIED_QUEUE_LEN);
         let (events_sender, events) = mpsc::channel(GROUP_EVENTS_LEN);
-        let (removals, jobs) = (Arc::clone(dir.removals()), DiskJobs::new());
+        let removals = Arc::clone(dir.removals());
+        let jobs = DiskJobs::new();
         let (errands, errands_to_run) = Errands::channel();
         let job_threads = jobs.start(&router, failure)?;
         let queues = Arc::new(Queues::new(QueueBudget::new(Memory::of_queues(config))));
@@ -396,10 +395,8 @@ fn tend_files(
     failure: &FailStop,
     mut stopping: watch::Receiver<bool>,
 ) -> Work {
-    let (probe, failure) = (
-        router.disk.probe("syncing idle log files", None),
-        failure.clone(),
-    );
+    let probe = router.disk.probe("syncing idle log files", None);
+    let failure = failure.clone();
     Box::pin(async move {
         while timeout(FILES_TEND_EVERY, stopping.wait_for(|stop| *stop))
             .await

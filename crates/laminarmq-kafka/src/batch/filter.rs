@@ -80,7 +80,8 @@ pub fn retain_records_in(
     let data = records_of(body, &header, limits)?;
     // Consecutive retained records, as ranges of bytes.
     let mut retained: Vec<Range<usize>> = Vec::new();
-    let (mut records, mut tombstones) = (0, 0);
+    let mut records = 0;
+    let mut tombstones = 0;
     each_record(&data, &header, |at, key| {
         if !retain(key) {
             return;
@@ -130,7 +131,8 @@ pub fn remove_delete_horizon(
         return Ok(None);
     }
     let data = records_of(&batch[HEAD_BYTES..], &header, limits)?;
-    let (base_ms, all) = (header.max_timestamp.max(0), 0..data.len());
+    let base_ms = header.max_timestamp.max(0);
+    let all = 0..data.len();
     let Some(records) = rebase(&header, base_ms, &data, &[all]) else {
         return Ok(None);
     };

@@ -135,7 +135,8 @@ pub(crate) fn meant_setting(name: &str) -> Option<&'static str> {
 
 fn unknown(path: &Path, key: &str, mut value: &Value) -> Failure {
     // TOML reads `log.retention.hours` and `[log]` as tables.
-    let (mut name, mut last) = (key.to_owned(), key);
+    let mut name = key.to_owned();
+    let mut last = key;
     while let Some((key, inner)) = value.as_table().and_then(|table| table.iter().next()) {
         name = format!("{name}.{key}");
         (last, value) = (key, inner);
@@ -174,7 +175,8 @@ fn hint(line: &str) -> Option<String> {
         ));
     }
     let (name, value) = line.split_once(['=', ':'])?;
-    let (name, value) = (name.trim(), value.trim());
+    let name = name.trim();
+    let value = value.trim();
     if !is_setting(name) {
         return meant_setting(name).map(|meant| format!("write the setting as {meant} = \"...\""));
     }

@@ -124,13 +124,15 @@ impl Facts<'_> {
         let listening: Vec<_> = self.addresses.iter().map(SocketAddr::to_string).collect();
         let listening = listening.join(", ");
         let Self { cluster, node, .. } = self;
-        let (data, ready) = (self.data(), self.ready_line());
+        let data = self.data();
+        let ready = self.ready_line();
         let title = bold(&format!("laminarmq {}", commands::long_version()));
         let notice = self
             .build_notice
             .map(|notice| format!("{notice}\n"))
             .unwrap_or_default();
-        let (produce, consume) = (bold(&self.produce()), bold(&self.consume()));
+        let produce = bold(&self.produce());
+        let consume = bold(&self.consume());
         format!(
             "{title}\n\
              {notice}\

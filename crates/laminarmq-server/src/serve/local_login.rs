@@ -22,7 +22,8 @@ pub(super) fn publish(config: &BrokerConfig, broker: &Running) -> Option<Publish
 
 /// `None`: the broker is not secured.
 fn pointer_to(config: &BrokerConfig, broker: &Running) -> Option<Pointer> {
-    let (mut listening, mut advertised) = (Vec::new(), Vec::new());
+    let mut listening = Vec::new();
+    let mut advertised = Vec::new();
     for (listener, addresses) in config.listeners().iter().zip(by_listener(broker)) {
         if config.security.protocol_of(&listener.name) != SecurityProtocol::Plaintext {
             listening.extend(addresses);

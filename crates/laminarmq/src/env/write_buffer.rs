@@ -146,10 +146,8 @@ impl Piece {
 
     fn copy(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
-            let (number, filled) = (
-                self.length / BUFFER_BLOCK_BYTES,
-                self.length % BUFFER_BLOCK_BYTES,
-            );
+            let number = self.length / BUFFER_BLOCK_BYTES;
+            let filled = self.length % BUFFER_BLOCK_BYTES;
             if filled == 0 {
                 self.blocks.push(Vec::with_capacity(BUFFER_BLOCK_BYTES));
             }
@@ -179,7 +177,8 @@ impl Piece {
             let offset = position.clamp(self.position, self.end()) - self.position;
             usize::try_from(offset).expect("it is at most the length")
         };
-        let (mut offset, end) = (offset_of(range.start), offset_of(range.end));
+        let mut offset = offset_of(range.start);
+        let end = offset_of(range.end);
         while offset < end {
             let rest = &self.blocks[offset / BUFFER_BLOCK_BYTES][offset % BUFFER_BLOCK_BYTES..];
             let wanted = &rest[..rest.len().min(end - offset)];

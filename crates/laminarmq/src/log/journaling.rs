@@ -172,7 +172,8 @@ impl<E: LogEnv> SyncTicket<E> {
 impl<E: LogEnv> Log<E> {
     /// The tail of a ticket that has only one sync.
     pub(super) fn tail(&self) -> Option<Tail<E>> {
-        let (durable, segment) = (self.journaling.durable?, self.write_segment());
+        let durable = self.journaling.durable?;
+        let segment = self.write_segment();
         // The disk may still have the chunks of a failed write, which would look like replacements.
         let has_only_appends =
             self.continues(&durable) && durable.undone_writes == segment.undone_writes;

@@ -206,7 +206,8 @@ pub(super) trait Segments {
         max_bytes: u64,
         block: &mut Block,
     ) -> Result<Vec<(usize, Piece)>, ReadError> {
-        let (start, log_end) = (self.start(), self.end());
+        let start = self.start();
+        let log_end = self.end();
         if !(start..=log_end).contains(&range.start) {
             return Err(OutOfBounds {
                 index: range.start,
@@ -215,7 +216,8 @@ pub(super) trait Segments {
             }
             .into());
         }
-        let (mut next, end) = (range.start, range.end.min(log_end));
+        let mut next = range.start;
+        let end = range.end.min(log_end);
         let mut left = max_bytes;
         let mut pieces = Vec::new();
         while next < end {

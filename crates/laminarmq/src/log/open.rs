@@ -58,7 +58,8 @@ impl<E: SegmentEnv> Log<E> {
     ) -> Result<Self, OpenError> {
         options.validate()?;
         let begin = Begin::find(&mut env).await?;
-        let (floor, initial) = (begin.floor, options.initial_index);
+        let floor = begin.floor;
+        let initial = options.initial_index;
         let mut recovery = Recovery::default();
         let segments = match begin.bases.first().map(|base| floor.max(*base)) {
             None => {
@@ -96,7 +97,8 @@ impl<E: SegmentEnv> Log<E> {
             .map(|segment| segment.footer)
             .any(|end| end == SegmentEnd::Open);
         let start = segments.front().map_or(initial, Segment::base).max(floor);
-        let (truncations, installs) = (Arc::default(), Arc::default());
+        let truncations = Arc::default();
+        let installs = Arc::default();
         let mut log = Self {
             flush_scheduler: FlushScheduler::starting(env.now_ms()),
             removals: None,

@@ -89,7 +89,8 @@ async fn add_missing<E: SegmentEnv>(
 ) -> Result<(), OpenError> {
     let mut number = 0;
     while let Some(found) = all.get(number) {
-        let (base, named) = (found.segment.base(), found.segment.header.previous_base);
+        let base = found.segment.base();
+        let named = found.segment.header.previous_base;
         let previous = number.checked_sub(1).map(|it| all[it].segment.base());
         let missing = match previous {
             Some(previous) if previous < named && named < base => {

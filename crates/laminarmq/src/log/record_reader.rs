@@ -86,7 +86,8 @@ impl<E: SegmentEnv> RecordReader<'_, E> {
         if self.position == self.end && self.link.is_some() {
             return Ok(None);
         }
-        let (view, index) = (&self.view, self.info.index);
+        let view = &self.view;
+        let index = self.info.index;
         let is_first = self.link.is_none();
         let header_length = CHUNK_HEADER_LENGTH as u64;
         let piece = Piece::one(view, index, self.position, header_length);

@@ -54,7 +54,8 @@ pub(super) async fn probe<E: SegmentEnv>(
     on_damage: OnDamage,
 ) -> Result<VecDeque<SegmentProbe<E::File>>, OpenError> {
     let mut all = VecDeque::with_capacity(bases.len());
-    let (mut rest, mut previous) = (bases, None);
+    let mut rest = bases;
+    let mut previous = None;
     while let Some((&base, later)) = rest.split_first() {
         let found = find(env, base, previous, later.first().copied(), on_damage).await?;
         let (absorbed, later) = later.split_at(found.absorbed(later).await?);
@@ -272,7 +273,8 @@ async fn cut_tail<F: LogFile>(
     stop: Option<&'static str>,
     recovery: &mut Recovery,
 ) -> Result<(), OpenError> {
-    let (base, position) = (found.segment.base(), found.segment.store_length);
+    let base = found.segment.base();
+    let position = found.segment.store_length;
     let Some(bytes) = found
         .stored
         .checked_sub(position)
@@ -308,7 +310,8 @@ async fn trim<F: LogFile>(segment: &mut Segment<F>, end: u64) -> Result<(), Open
     if end >= segment.end() {
         return Ok(());
     }
-    let (base, kept) = (segment.base(), end - segment.base());
+    let base = segment.base();
+    let kept = end - segment.base();
     if segment.lacks_entries() {
         segment
             .rebuild_entries()

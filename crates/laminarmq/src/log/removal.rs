@@ -49,7 +49,8 @@ impl fmt::Debug for PrefixRemoval {
 
 impl Removals {
     pub(super) fn new(remover: Box<dyn Remover>) -> Self {
-        let (work, remover) = (Mutex::default(), Mutex::new(Some(remover)));
+        let work = Mutex::default();
+        let remover = Mutex::new(Some(remover));
         Self(Arc::new(Shared { work, remover }))
     }
 

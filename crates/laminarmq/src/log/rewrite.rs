@@ -280,8 +280,10 @@ impl<E: LogEnv> SegmentRewrite<E> {
         number: usize,
         visit: &mut impl FnMut(&EntryInfo),
     ) -> Result<(), ReadError> {
-        let (view, mut block) = (self.old.segment.view(number), Block::default());
-        let (mut index, end) = (view.base, view.end());
+        let view = self.old.segment.view(number);
+        let mut block = Block::default();
+        let mut index = view.base;
+        let end = view.end();
         while index < end {
             let (entry, next) = if view.framing.is_sparse {
                 let span = poll_ready(view.sparse_span(index, &mut block))?;
@@ -504,7 +506,8 @@ impl<E: LogEnv> Log<E> {
                 return Err(error);
             }
         };
-        let (header, header_crc) = (rewritten.header, rewritten.header_crc);
+        let header = rewritten.header;
+        let header_crc = rewritten.header_crc;
         let mut new = Segment::found(files, header, header_crc, old.framing.values);
         if let Some(survey) = rewritten.damage.take() {
             new.set_damaged(survey);

@@ -30,7 +30,8 @@ impl<E: SegmentEnv> Log<E> {
         }
         let forget = self.forgets_sealed();
         let old = self.write_segment_mut();
-        let (previous_base, base_index) = (old.base(), old.end());
+        let previous_base = old.base();
+        let base_index = old.end();
         let is_damaged = old.damage.is_some();
         let completed = if is_damaged {
             Ok(false)
@@ -142,7 +143,8 @@ impl<E: SegmentEnv> Log<E> {
         if !self.may_seal() {
             return;
         }
-        let (durable, forget) = (self.durable, self.forgets_sealed());
+        let durable = self.durable;
+        let forget = self.forgets_sealed();
         self.sealed_for = durable;
         let sealed = self.segments.len() - 1;
         let named = self.durable_names();

@@ -69,7 +69,8 @@ impl<F: LogFile> SegmentProbe<F> {
         on_damage: OnDamage,
         recovery: &mut Recovery,
     ) -> Result<Scan, OpenError> {
-        let (base, framing) = (self.segment.base(), self.segment.framing);
+        let base = self.segment.base();
+        let framing = self.segment.framing;
         recovery.bytes_scanned += self.stored;
         let header_crc = self.has_header.then_some(self.segment.header_crc);
         let scanned = match on_damage {
@@ -164,7 +165,8 @@ pub(crate) async fn find<E: SegmentEnv>(
         FoundHeader::Damaged if !keeps => return damaged("the file header is corrupt"),
         // The header that the file would get if it were written now.
         _ => {
-            let (created_ms, previous_base) = (env.now_ms(), previous.unwrap_or(base));
+            let created_ms = env.now_ms();
+            let previous_base = previous.unwrap_or(base);
             (
                 FileHeader {
                     base_index: base,
@@ -236,7 +238,8 @@ async fn compare<F: LogFile>(
     footer: &Footer,
     stored: u64,
 ) -> std::io::Result<Agreement> {
-    let (store, seed) = (&segment.files.store, segment.framing.seed);
+    let store = &segment.files.store;
+    let seed = segment.framing.seed;
     if footer.count == 0 {
         // Without a chunk it names the file header, which is a different one if the segment was recreated since.
         return Ok(if footer.last_chunk_crc != segment.header_crc {
@@ -271,7 +274,8 @@ async fn compare<F: LogFile>(
         return Ok(Agreement::Differs);
     }
     // An unreadable index is rebuilt; the footer has its own checksum.
-    let (base, view) = (segment.base(), segment.view());
+    let base = segment.base();
+    let view = segment.view();
     let begins_inside = view.partition_point(base, segment.end(), |entry| entry.position < stored);
     let Ok(inside) = begins_inside.await else {
         return Ok(Agreement::Differs);

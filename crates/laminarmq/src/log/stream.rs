@@ -125,7 +125,8 @@ impl Cursor {
         let (start, end) = (log.start(), log.end());
         let Range { start: next, end } = cut(range, start, end);
         if !(start..=log.end()).contains(&next) {
-            let (index, end) = (next, log.end());
+            let index = next;
+            let end = log.end();
             return Err(OutOfBounds { index, start, end });
         }
         Ok(Self {

@@ -106,7 +106,8 @@ impl<E: SegmentEnv> Log<E> {
     /// Continues a reset whose start file is durable. The count of truncations is odd.
     pub(super) async fn complete_reset(&mut self, index: u64) -> Result<(), TruncateError> {
         if let Err((segment, source)) = self.exchange_segments(index).await {
-            let (during, kind) = ("resetting", source.kind());
+            let during = "resetting";
+            let kind = source.kind();
             if is_out_of_room(&source) {
                 self.is_reset_due = true;
                 self.poisoned = Some(Poisoned { during, kind });

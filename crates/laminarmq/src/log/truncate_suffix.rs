@@ -126,7 +126,8 @@ impl<E: SegmentEnv> Log<E> {
         mut survey: Survey,
     ) -> Result<(), TruncateError> {
         let segment = &mut self.segments[target];
-        let (base, stored) = (segment.base(), segment.files.store.len());
+        let base = segment.base();
+        let stored = segment.files.store.len();
         let is_lost = survey
             .damage
             .lost

@@ -97,10 +97,8 @@ impl<E: LogEnv> Log<E> {
             .sized_segments()
             .map(|segment| segment.store_bytes)
             .sum();
-        let (excess, least) = (
-            total.saturating_sub(max_bytes),
-            max_bytes.max(RECLAIMED_BYTES_MIN),
-        );
+        let excess = total.saturating_sub(max_bytes);
+        let least = max_bytes.max(RECLAIMED_BYTES_MIN);
         let first = self.sized_segments().next().expect("a log has a segment");
         if excess < least {
             return Ok(None);
@@ -108,7 +106,9 @@ impl<E: LogEnv> Log<E> {
         if excess >= first.store_bytes {
             return Ok(Some(first.end_index));
         }
-        let (mut low, mut high, mut found) = (self.start_index(), first.end_index, None);
+        let mut low = self.start_index();
+        let mut high = first.end_index;
+        let mut found = None;
         while low < high {
             let middle = low.midpoint(high);
             let position = poll_ready(self.entry(middle))?.position;

@@ -50,7 +50,8 @@ impl<F: LogFile> Segment<F> {
 
     /// Adds a record whose chunks have all been written, and returns its index.
     pub(crate) fn finish_chunked_append(&mut self, head: &Append<'_>, extent: &Extent) -> u64 {
-        let (index, position) = (self.end(), self.store_length);
+        let index = self.end();
+        let position = self.store_length;
         let entry = IndexEntry {
             position,
             length: extent.value,

@@ -106,7 +106,8 @@ impl<F: LogFile> Segment<F> {
 
     /// CRC-32C of the first `count` entries in the file.
     async fn crc_of_entries(&self, count: u64) -> Result<u32, ReadError> {
-        let (mut crc, mut number) = (0, 0);
+        let mut crc = 0;
+        let mut number = 0;
         while number < count {
             let block = BLOCK_ENTRIES.min(count - number);
             let entries = self.view().read_entries(number, block).await?;
@@ -205,7 +206,8 @@ impl<F: LogFile> Segment<F> {
         if self.has_footer() && crc != self.entries_crc && missing == self.count {
             let what = "the checksum of the index does not match its footer;  \
                         close the log and delete the index file, opening rebuilds it";
-            let (segment, index) = (self.base(), self.base());
+            let segment = self.base();
+            let index = self.base();
             let position = index_entry_position(0);
             return Err(crate::error::Damage {
                 segment,
@@ -245,7 +247,8 @@ impl<F: LogFile> Segment<F> {
 
     /// Writes the index again from the headers in a valid store. It keeps few entries in memory, unless the disk is full.
     pub(crate) async fn reindex(&mut self) -> io::Result<()> {
-        let (base, count) = (self.base(), self.count);
+        let base = self.base();
+        let count = self.count;
         let mut scan = Scan::new(Some(self.header_crc));
         let mut window = Window::default();
         self.set_cut(0, scan.valid_length, scan.summary);

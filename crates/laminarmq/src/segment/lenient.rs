@@ -20,7 +20,8 @@ pub(crate) struct Lenient<'a, R> {
 impl<R: ReadFile> Lenient<'_, R> {
     /// Reads the longest prefix of these bytes that the file has, and fills the rest with zeros.
     async fn read_prefix(&self, position: u64, into: &mut [u8]) -> io::Result<()> {
-        let (mut readable, mut missing) = (0, into.len());
+        let mut readable = 0;
+        let mut missing = into.len();
         while missing - readable > 1 {
             let middle = readable + (missing - readable) / 2;
             match self.file.read_bytes(position, middle).await {

@@ -293,7 +293,8 @@ pub(crate) fn read_starts<R: ReadAt>(
     min: u64,
     out: &mut Vec<PartialRecord>,
 ) -> Result<(), ReadError> {
-    let (mut at, mut link) = (piece.position, None);
+    let mut at = piece.position;
+    let mut link = None;
     let end = piece.position + piece.length;
     for index in piece.first_index..piece.first_index + piece.count {
         let damaged = |what| piece.damaged(index, at, what);
@@ -356,8 +357,10 @@ pub(crate) fn parse_records(
     bytes: &Bytes,
     out: &mut Vec<impl From<Record>>,
 ) -> Result<(), ReadError> {
-    let (mut at, mut link) = (0, None);
-    let (mut index, end) = (piece.first_index, piece.first_index + piece.count);
+    let mut at = 0;
+    let mut link = None;
+    let mut index = piece.first_index;
+    let end = piece.first_index + piece.count;
     while index < end {
         let parsed = parse_record(bytes, at, index, link, piece.framing)
             .map_err(|(at, what)| piece.damaged(index, piece.position + at as u64, what))?;

@@ -148,7 +148,8 @@ impl Window {
             let length = usize::try_from(length).map_err(io::Error::other)?;
             return Ok(values.of(&self.forward(file, position, length).await?));
         }
-        let (end, mut crc) = (position + length, 0);
+        let end = position + length;
+        let mut crc = 0;
         while position < end {
             let bytes = self.at(file, position, 1).await?;
             let take = bytes
@@ -190,7 +191,8 @@ pub(crate) async fn step<F: LogFile>(
     let mut extent: Option<Extent> = None;
     loop {
         let stored = extent.map_or(0, |extent| extent.stored);
-        let (at, is_first) = (position + stored, extent.is_none());
+        let at = position + stored;
+        let is_first = extent.is_none();
         let link = extent.map_or(link, |extent| extent.last_crc);
         let left = store.len().saturating_sub(at);
         let bytes = window.at(store, at, CHUNK_HEADER_LENGTH).await?;

@@ -105,7 +105,9 @@ impl<F: LogFile> Segment<F> {
         record: &Append<'_>,
         records: u64,
     ) -> io::Result<()> {
-        let (index, position, mut summary) = (self.end(), self.store_length, self.summary);
+        let index = self.end();
+        let position = self.store_length;
+        let mut summary = self.summary;
         let mut header = ChunkHeader {
             flags: chunk::FIRST | chunk::LAST,
             length: u32::try_from(record.value_len()).expect("callers check the record's length"),

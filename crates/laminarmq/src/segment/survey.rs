@@ -95,7 +95,8 @@ impl Survey {
         end: u64,
         stored: u64,
     ) -> io::Result<()> {
-        let (start, kind) = (self.end(), known.map(|it| it.kind));
+        let start = self.end();
+        let kind = known.map(|it| it.kind);
         let unknown = IndexEntry {
             position: 0,
             length: 0,
@@ -218,9 +219,11 @@ impl<S: LogFile, R: ReadFile> Surveyor<'_, S, R> {
             is_sparse: true,
             ..self.framing
         };
-        let (mut window, mut link) = (Window::default(), None);
+        let mut window = Window::default();
+        let mut link = None;
         while survey.end() < self.limit {
-            let (position, index) = (survey.store_length, survey.end());
+            let position = survey.store_length;
+            let index = survey.end();
             let found = self.header_at(&mut window, position).await?;
             let found = found.filter(|(it, _)| it.index == index && it.end() <= self.limit);
             if let Some((header, _)) = found {

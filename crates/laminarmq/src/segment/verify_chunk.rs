@@ -22,7 +22,8 @@ pub(crate) fn verify_chunk(
     if end > range.end || u64::from(header.length) < min_bytes {
         return None;
     }
-    let (mut crc, mut left) = (0, header.length as usize);
+    let mut crc = 0;
+    let mut left = header.length as usize;
     while left > 0 {
         let piece = reader
             .read_at(end - left as u64, left.min(VERIFY_AHEAD_PIECE_BYTES))

@@ -323,7 +323,8 @@ impl<R: ReadFile> View<'_, R> {
 impl<F: LogFile> Segment<F> {
     /// Returns the length and the summary of the store after a truncation to the records below `end`.
     pub(crate) async fn cut_at(&self, end: u64) -> Result<(u64, Summary), ReadError> {
-        let (view, base) = (self.view(), self.base());
+        let view = self.view();
+        let base = self.base();
         if self.framing.is_sparse {
             let what = "the next segment begins inside this sparse segment";
             return Err(Piece::one(&view, end, 0, 0).damaged(end, 0, what));
@@ -348,7 +349,8 @@ impl<F: LogFile> Segment<F> {
             return Ok(0);
         }
         let header = CHUNK_HEADER_LENGTH as u64;
-        let (mut number, kept) = (0, end - self.base());
+        let mut number = 0;
+        let kept = end - self.base();
         let mut one_per_record = FILE_HEADER_LENGTH as u64 + kept * header;
         let view = self.view();
         while number < kept {

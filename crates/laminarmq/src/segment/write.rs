@@ -27,7 +27,8 @@ impl<F: LogFile> Segment<F> {
         durable: u64,
         behind: Option<&WriteBehind>,
     ) -> Result<(), Run> {
-        let (mut summary, mut length) = (self.summary, self.store_length);
+        let mut summary = self.summary;
+        let mut length = self.store_length;
         let first = self.end();
         let mut scratch = Scratch::take();
         for (number, record) in records.iter().enumerate() {

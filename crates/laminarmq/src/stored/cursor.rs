@@ -124,7 +124,9 @@ impl Cursor {
         )?;
         let expected =
             usize::try_from((fitting + 1).min(end - self.next)).expect("a window has few records");
-        let (mut records, mut at, mut link) = (Vec::with_capacity(expected), 0, None);
+        let mut records = Vec::with_capacity(expected);
+        let mut at = 0;
+        let mut link = None;
         while self.next < end {
             match parse_chunk(&bytes, at, self.next, true, link, store.framing) {
                 Ok((head, crc, value)) if head.is_last() && u64::from(head.length) <= max => {
@@ -144,7 +146,8 @@ impl Cursor {
     }
 
     fn read_joined(&mut self, mut chunks: Chunks, max: u64) -> Result<Vec<Record>, ReadError> {
-        let (index, bytes) = (self.next, chunks.value_len()?);
+        let index = self.next;
+        let bytes = chunks.value_len()?;
         if bytes > max {
             return Err(ReadError::TooLarge { index, bytes, max });
         }
@@ -190,7 +193,8 @@ impl Chunks {
     }
 
     fn value_len(&self) -> Result<u64, ReadError> {
-        let (mut position, mut length) = (self.position, 0);
+        let mut position = self.position;
+        let mut length = 0;
         loop {
             let header = self.header_at(position)?;
             position += header.stored_length();
@@ -206,7 +210,8 @@ impl Chunks {
         if self.has_ended {
             return Ok(None);
         }
-        let (store, index) = (&self.store, self.head.index);
+        let store = &self.store;
+        let index = self.head.index;
         let bytes = store.read(
             self.position,
             self.header_at(self.position)?.stored_length(),

@@ -34,8 +34,8 @@ impl StoredLog {
             }
             Err(error) => return Err(error),
         };
-        let (mut end, mut max_timestamp) =
-            (found.segment.end(), found.segment.summary.max_timestamp);
+        let mut end = found.segment.end();
+        let mut max_timestamp = found.segment.summary.max_timestamp;
         if !found.trusted {
             (end, max_timestamp) = headers(&found).map_err(io_in("read", base))?;
         }
@@ -62,14 +62,17 @@ impl StoredLog {
 /// End index and largest timestamp, from the headers of records without their values.
 fn headers(found: &SegmentProbe<StoredFile>) -> std::io::Result<(u64, i64)> {
     let segment = &found.segment;
-    let (mut index, mut max_timestamp) = (segment.base(), i64::MIN);
+    let mut index = segment.base();
+    let mut max_timestamp = i64::MIN;
     if !found.has_header {
         return Ok((index, max_timestamp));
     }
     let mut window = Window::default();
-    let (mut position, mut link) = (FILE_HEADER_LENGTH as u64, segment.header_crc);
+    let mut position = FILE_HEADER_LENGTH as u64;
+    let mut link = segment.header_crc;
     loop {
-        let (store, place) = (&segment.files.store, (position, index, link));
+        let store = &segment.files.store;
+        let place = (position, index, link);
         let next = step(&mut window, store, place, segment.framing, false);
         let Step::Record(extent) = poll_ready(next)? else {
             return Ok((index, max_timestamp));

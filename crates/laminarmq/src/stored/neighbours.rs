@@ -20,7 +20,8 @@ impl StoredLog {
     pub(super) fn without_absorbed(&self, stored: Vec<u64>) -> Result<Vec<u64>, OpenError> {
         let mut listing = self.listing.lock().unwrap_or_else(PoisonError::into_inner);
         if listing.stored != stored {
-            let (mut live, mut rest) = (Vec::new(), &stored[..]);
+            let mut live = Vec::new();
+            let mut rest = &stored[..];
             while let Some((base, later)) = rest.split_first() {
                 live.push(*base);
                 // A segment that cannot be read is reported when it is needed.

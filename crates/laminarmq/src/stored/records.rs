@@ -171,7 +171,8 @@ impl Current {
 
     /// Verifies the next record, and returns it if it is `wanted`.
     fn read(&mut self, wanted: bool, source: &Source) -> Result<Option<Record>, ReadError> {
-        let (segment, at) = (self.store.base, self.position);
+        let segment = self.store.base;
+        let at = self.position;
         let failed = |source| ReadError::Io {
             segment,
             position: at,
@@ -208,7 +209,8 @@ impl Current {
         if !wanted {
             return Ok(None);
         }
-        let (bytes, max) = (extent.value, RECORD_BYTES_CEILING);
+        let bytes = extent.value;
+        let max = RECORD_BYTES_CEILING;
         if bytes > max {
             return Err(ReadError::TooLarge { index, bytes, max });
         }

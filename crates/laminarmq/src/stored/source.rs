@@ -67,7 +67,8 @@ impl StoredFile {
 
 /// Reads a file that has become shorter since it was opened, as it does when its writer releases preallocated zeros.
 fn read_shortened(file: &File, position: u64, length: usize) -> io::Result<Bytes> {
-    let (mut bytes, mut filled) = (vec![0; length], 0);
+    let mut bytes = vec![0; length];
+    let mut filled = 0;
     loop {
         match std::os::unix::fs::FileExt::read_at(
             file,

@@ -166,7 +166,8 @@ impl StoredLog {
         let durable = self.source.durable_end();
         let (start, mut looks) = self.look_at_all()?;
         let bases = Vec::from_iter(looks.iter().map(|look| look.info.base_index));
-        let (skipped, floor) = (removed(start, &bases), start.map_or(0, |said| said.start));
+        let skipped = removed(start, &bases);
+        let floor = start.map_or(0, |said| said.start);
         for look in &mut looks[..skipped] {
             look.info.is_removed = true;
         }
@@ -227,7 +228,8 @@ fn walk(
     tell: &mut dyn FnMut(u64),
 ) -> io::Result<Walked> {
     let segment = &found.segment;
-    let (store, base) = (&segment.files.store, segment.base());
+    let store = &segment.files.store;
+    let base = segment.base();
     let mut walked = Walked {
         end: base,
         position: 0,

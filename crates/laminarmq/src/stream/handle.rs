@@ -205,7 +205,8 @@ impl Stream {
     /// Completes all appends and commits, closes the files, and unlocks the directory. It fails like [`Stream::flush`]. From this call on,
     /// changes through any handle fail with [`Error::Closed`]; readers end after the last record.
     pub fn close(&self) -> Pending<()> {
-        let (queue, closed) = (Arc::clone(&self.owner().queue), self.owner().closed.clone());
+        let queue = Arc::clone(&self.owner().queue);
+        let closed = self.owner().closed.clone();
         queue.enter(Phase::Closing);
         Pending::new(async move {
             closed.await?;
@@ -218,7 +219,8 @@ impl Stream {
     }
 
     fn check_length(&self, bytes: usize) -> Result<(), Error> {
-        let (bytes, max) = (bytes as u64, self.owner().record_bytes_max);
+        let bytes = bytes as u64;
+        let max = self.owner().record_bytes_max;
         if bytes > max {
             return Err(Error::AppendTooLarge { bytes, max });
         }

@@ -73,10 +73,8 @@ impl ValueWriter {
         if self.buffer.len() as u64 <= owner.record_bytes_max.min(STREAM_CHUNK_BYTES as u64) {
             return Ok(None);
         }
-        let (spool, part) = (
-            Arc::clone(self.spool.get_or_insert_default()),
-            std::mem::take(&mut self.buffer),
-        );
+        let spool = Arc::clone(self.spool.get_or_insert_default());
+        let part = std::mem::take(&mut self.buffer);
         owner
             .queue
             .submit(part.len(), Work::Spool(spool, part))

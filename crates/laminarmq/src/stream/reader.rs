@@ -131,7 +131,8 @@ impl Iterator for Records<'_> {
 
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
-        let (mut fetcher, position) = (lock(&self.0.fetcher), &self.0.position);
+        let mut fetcher = lock(&self.0.fetcher);
+        let position = &self.0.position;
         fetcher
             .take_record(position)
             .map(Ok)
@@ -216,7 +217,8 @@ impl Fetcher {
     }
 
     fn start_fetch(&mut self) {
-        let (cursor, end) = (self.cursor, self.end);
+        let cursor = self.cursor;
+        let end = self.end;
         if self.fetch.is_none() && !self.has_ended && cursor.next < end {
             self.fetch = Some(
                 self.reads

@@ -37,7 +37,8 @@ pub(super) struct View {
 impl View {
     /// Checks that the next record of a cursor may be read, and finds it.
     pub(super) fn place(&self, cursor: Cursor) -> Result<Cursor, Error> {
-        let (index, Bounds { start, end, .. }) = (cursor.next, self.bounds);
+        let index = cursor.next;
+        let Bounds { start, end, .. } = self.bounds;
         if !(start..end).contains(&index) {
             return Err(OutOfBounds { index, start, end }.into());
         }
@@ -220,7 +221,8 @@ impl Shared {
             }
             state.has_news = false;
             // The jobs are taken first, so that each sees all records that were acknowledged before its call.
-            let (jobs, view) = (std::mem::take(&mut state.jobs), state.view.clone());
+            let jobs = std::mem::take(&mut state.jobs);
+            let view = state.view.clone();
             drop(state);
             let view = match &self.end_file {
                 Some((path, file)) => self.refresh(view, path, file),

@@ -49,7 +49,8 @@ pub(super) struct Writer<E: LogEnv> {
 impl<E: LogEnv> Writer<E> {
     /// Runs until the stream is closed or fails. The directory is unlocked before a caller learns of either.
     pub(super) fn run(self, closed: Sender<()>) {
-        let (queue, reads) = (Arc::clone(&self.queue), Arc::clone(&self.reads));
+        let queue = Arc::clone(&self.queue);
+        let reads = Arc::clone(&self.reads);
         let mut round = Round::default();
         let panicked = Poisoned {
             during: "its writer thread",
@@ -200,7 +201,8 @@ impl<E: LogEnv> Writer<E> {
     fn apply_retention(&mut self) {
         let needed = self.first_needed();
         let Files { log, dir, .. } = &mut self.files;
-        let (policy, make_room) = (&self.retention.policy, &|| reserve::release(dir));
+        let policy = &self.retention.policy;
+        let make_room = &|| reserve::release(dir);
         let finished = poll_ready(log.finish_clear()).map_err(Into::into);
         if let Err(error) =
             finished.and_then(|()| log.apply_retention_below(policy, needed, make_room))

@@ -51,7 +51,8 @@ impl<'a> Documents<'a> {
     /// Adds the documents that `text` completes to `out`.
     pub(super) fn push(&mut self, text: &[u8], out: &mut Chunks) -> Result<(), ReadError> {
         // The bytes of `rest` from `text[start]` on; they follow `earlier` bytes of the same document.
-        let (mut start, mut earlier) = (0, self.rest.len());
+        let mut start = 0;
+        let mut earlier = self.rest.len();
         self.rest.extend_from_slice(text);
         let mut at = 0;
         while at < text.len() {
@@ -153,7 +154,8 @@ impl<'a> Documents<'a> {
     }
 
     fn malformed(&self, why: &str) -> ReadError {
-        let (line, name) = (self.scanner.line, self.name);
+        let line = self.scanner.line;
+        let name = self.name;
         ReadError::new(format_args!(
             "line {line} of {name} is not valid JSON: {why}"
         ))

@@ -177,7 +177,8 @@ impl<'a> Envelope<'a> {
             return pairs.collect();
         }
         let named = headers.into_iter().map(|header| {
-            let (mut key, mut value) = (None, None);
+            let mut key = None;
+            let mut value = None;
             json::fields(header, |name, raw| match &*name {
                 "key" => key = json::string(raw),
                 "value" | "value_base64" => {

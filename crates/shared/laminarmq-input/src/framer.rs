@@ -156,7 +156,8 @@ impl<'a> Framer<'a> {
 
     /// Chooses the format, if the head allows it. `is_complete`: the head will not grow.
     fn start(&mut self, is_complete: bool, out: &mut Chunks) -> Result<(), ReadError> {
-        let (origin, options) = (self.origin, self.options);
+        let origin = self.origin;
+        let options = self.options;
         let Stage::Head(head) = &mut self.stage else {
             return Ok(());
         };

@@ -62,7 +62,8 @@ impl<'a> Transcoder<'a> {
             return self.mark + length;
         }
         let mut decoder = Decoder::new(self.encoding());
-        let (mut at, mut text) = (self.mark, String::new());
+        let mut at = self.mark;
+        let mut text = String::new();
         while text.len() < length && at < source.len() {
             // A byte becomes at most three, so only steps of one byte reach the length.
             let end = source.len().min(at + ((length - text.len()) / 8).max(1));
@@ -87,7 +88,8 @@ impl<'a> Transcoder<'a> {
                 let decoded = decoder.decode(bytes, is_last, &mut text);
                 *line += text.bytes().filter(|byte| *byte == b'\n').count();
                 next(text.as_bytes())?;
-                let (name, encoding) = (self.name, decoder.encoding().name());
+                let name = self.name;
+                let encoding = decoder.encoding().name();
                 decoded.map_err(|_| {
                     ReadError::new(format_args!(
                         "line {line} of {name} is not valid {encoding}"
@@ -118,7 +120,8 @@ impl<'a> Transcoder<'a> {
 
     /// The encoding, and the length of its byte-order mark.
     fn choose(&self, detected: Start) -> Result<(Encoding, usize), ReadError> {
-        let (name, options) = (self.name, self.options);
+        let name = self.name;
+        let options = self.options;
         match (detected, options.text) {
             (Start::Marked { encoding, mark }, _) => Ok((encoding, mark)),
             (_, Text::In(named)) => Ok((named, 0)),

@@ -97,7 +97,8 @@ pub fn plain(value: &str) -> Result<Option<Cow<'_, [u8]>>, String> {
 
 /// A valid value without the white space between its tokens.
 pub fn compact(value: &str) -> Cow<'_, [u8]> {
-    let (mut is_quoted, mut is_escaped) = (false, false);
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     let mut is_token = move |byte: &u8| {
         match byte {
             _ if is_escaped => is_escaped = false,

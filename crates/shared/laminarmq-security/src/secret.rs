@@ -56,7 +56,8 @@ impl Secret {
 
     /// Reads a file with one secret in each line that is not blank. It has at least one.
     pub fn read_lines(path: &Path) -> Result<Vec<Self>, SecretFileError> {
-        let (mut bytes, path) = (Zeroizing::new(Vec::new()), path.to_owned());
+        let mut bytes = Zeroizing::new(Vec::new());
+        let path = path.to_owned();
         let read = File::open(&path)
             .and_then(|file| file.take(SECRET_BYTES_MAX + 1).read_to_end(&mut bytes));
         match read {
@@ -68,7 +69,8 @@ impl Secret {
 
     /// Reads one line, without a byte order mark and line ends. Spaces belong to it. `path` names the source in errors.
     pub fn read_from(source: impl Read, path: &Path) -> Result<Self, SecretFileError> {
-        let (mut bytes, path) = (Zeroizing::new(Vec::new()), path.to_owned());
+        let mut bytes = Zeroizing::new(Vec::new());
+        let path = path.to_owned();
         match source.take(SECRET_BYTES_MAX + 1).read_to_end(&mut bytes) {
             Ok(_) => {
                 Self::parse(&bytes).map_err(|problem| SecretFileError::Content { path, problem })

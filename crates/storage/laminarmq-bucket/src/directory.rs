@@ -39,7 +39,8 @@ impl Directory {
         action: &'static str,
         request: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
     ) -> Result<T, StoreError> {
-        let (root, location) = (Arc::clone(&self.root), self.threads.location.clone());
+        let root = Arc::clone(&self.root);
+        let location = self.threads.location.clone();
         let checked = move || {
             check_root(&root, &location)?;
             let result = request(&root);
@@ -191,7 +192,8 @@ impl Store for Directory {
         path: &'a str,
         content: Bytes,
     ) -> BoxFuture<'a, Result<Creation, StoreError>> {
-        let (path, disk) = (path.to_owned(), self.disk.clone());
+        let path = path.to_owned();
+        let disk = self.disk.clone();
         self.run("write to", move |root| {
             writing::create(root, &path, &content, disk.as_deref())
         })
@@ -209,7 +211,8 @@ impl Store for Directory {
     }
 
     fn list(&self, folder: &str, after: Option<&str>) -> BoxStream<'_, Result<Listed, StoreError>> {
-        let (folder, after) = (folder.to_owned(), after.unwrap_or_default().to_owned());
+        let folder = folder.to_owned();
+        let after = after.unwrap_or_default().to_owned();
         let opening = self.run("list", move |root| {
             let unread = found(root.join(folder).read_dir())?;
             Ok(Entries { unread, after })

@@ -133,7 +133,8 @@ impl Losses {
         &self,
         indexes: Range<u64>,
     ) -> impl DoubleEndedIterator<Item = u64> + use<> {
-        let (mut parts, mut from) = (Vec::new(), indexes.start);
+        let mut parts = Vec::new();
+        let mut from = indexes.start;
         for run in &self.runs {
             parts.push(from..run.records.start.min(indexes.end));
             from = from.max(run.records.end);

@@ -36,10 +36,8 @@ impl Controller {
         let changed = changed.map(|it| Arc::clone(&it.topic)).collect();
         self.apply_topic_configs(changed).await;
         let configs = self.wiring.policy.inherited_configs(self.metadata.state());
-        let (image, all) = (
-            &self.wiring.image,
-            Arc::clone(self.metadata.state().configs()),
-        );
+        let image = &self.wiring.image;
+        let all = Arc::clone(self.metadata.state().configs());
         image.send_modify(|image| Arc::make_mut(image).set_dynamic_configs(configs, all));
     }
 }

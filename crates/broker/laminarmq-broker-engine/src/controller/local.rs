@@ -107,7 +107,8 @@ impl LocalPartitions {
         self.opener.dir().space().make_room(partitions.sum());
         let mut results: Vec<_> = topics.iter().map(|_| Ok(())).collect();
         let mut waiting = Vec::new();
-        let (mut elsewhere, mut lost) = (BTreeSet::new(), Vec::new());
+        let mut elsewhere = BTreeSet::new();
+        let mut lost = Vec::new();
         for ((topic, partition), replica) in self.open_replicas(topics) {
             let placed = &topics[topic].image.topic.partitions[partition as usize];
             let group = &placed.group;
@@ -178,7 +179,8 @@ impl LocalPartitions {
         let open = |&(topic, partition): &Job| {
             let ToOpen { image, on_loss, .. } = &topics[topic];
             let TopicImage { topic, settings } = &**image;
-            let (disk, root) = (&self.router.disk, self.opener.dir().root());
+            let disk = &self.router.disk;
+            let root = self.opener.dir().root();
             let _watched = disk.once_started("opening a partition in", root);
             self.opener
                 .open_partition(topic, partition, settings, *on_loss)

@@ -173,10 +173,8 @@ impl Opener {
     /// Opens the replica of the metadata group.
     pub(crate) fn open_metadata(&self) -> Result<Replica<FileEnv>, OpenError> {
         let mut config = self.replicas.metadata_config(&self.registry.founders);
-        let (name, meta) = (
-            PartitionName::metadata(),
-            PartitionMeta::metadata(config.replica.get()),
-        );
+        let name = PartitionName::metadata();
+        let meta = PartitionMeta::metadata(config.replica.get());
         self.repair_meta(&name, &meta, &|_| None)?;
         let epochs = self.dir.epochs();
         let has_state = self.saved_replica(config.group).is_some();
@@ -318,7 +316,8 @@ impl Opener {
             return Ok(self.lost(&name, Loss::Directory, state, Offset(0)));
         }
         let mut recovered = self.recover(&name, &meta, config, Some((placed, settings)))?;
-        let (log, flush) = (&recovered.log, recovered.config.flush);
+        let log = &recovered.log;
+        let flush = recovered.config.flush;
         let was_unclean = self.dir.shutdown_state().was_unclean();
         let watched = only_copy.clone().filter(|_| on_loss == OnLoss::StayOffline);
         if let Some(state) = watched.filter(|state| lacks_end(log, state, flush, was_unclean)) {
@@ -555,8 +554,8 @@ impl Opener {
         if LocalReplicas::shows_unclean_shutdown(config, log.recovery()) {
             shutdown.mark_unclean()?;
         }
-        let (was_unclean, older_copy_of) =
-            (shutdown.was_unclean(), self.dir.epochs().older_copy_of());
+        let was_unclean = shutdown.was_unclean();
+        let older_copy_of = self.dir.epochs().older_copy_of();
         config.possible_data_loss = self.replicas.possible_data_loss(
             placed,
             config,

@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 impl Controller {
     pub(super) async fn publish_nodes(&mut self) {
-        let (state, wiring) = (self.metadata.state(), &mut self.wiring);
+        let state = self.metadata.state();
+        let wiring = &mut self.wiring;
         wiring
             .image
             .send_modify(|image| Arc::make_mut(image).set_nodes(state));

@@ -83,7 +83,8 @@ impl GroupCoordinators {
         });
         let before = coordinator.memory();
         let result = work(coordinator, &mut self.outputs);
-        let (after, inquiries) = (coordinator.memory(), coordinator.take_inquiries());
+        let after = coordinator.memory();
+        let inquiries = coordinator.take_inquiries();
         self.errands
             .send(inquiries.into_iter().map(|it| Errand::OfGroups(group, it)));
         if let Some(partition) = self.partitions.iter().position(|it| *it == group) {

@@ -155,7 +155,8 @@ impl CoordinatorService {
     }
 
     fn take_event(&mut self, event: LogEvent) {
-        let (group, now) = (event.group(), self.now());
+        let group = event.group();
+        let now = self.now();
         let Some(kind) = self.kind_of(group) else {
             return;
         };
@@ -207,7 +208,9 @@ impl CoordinatorService {
         if self.wiring.image.has_changed().unwrap_or(false) {
             self.refresh_image();
         }
-        let (now, router, outbox) = (self.now(), &self.wiring.router, &mut self.outbox);
+        let now = self.now();
+        let router = &self.wiring.router;
+        let outbox = &mut self.outbox;
         let groups = &mut self.kinds.groups;
         match request {
             ServiceRequest::Group {

@@ -22,17 +22,16 @@ struct Writer<'a> {
 }
 
 pub(super) fn run(shared: &Shared, journal: NodeJournal) {
-    let (probe, metrics) = (
-        shared.router.disk.probe("writing the journal", None),
-        &shared.metrics,
-    );
+    let probe = shared.router.disk.probe("writing the journal", None);
+    let metrics = &shared.metrics;
     let mut writer = Writer {
         shared,
         journal,
         probe,
         awaits_upkeep: false,
     };
-    let (mut since, mut persists) = (metrics.now(), Vec::new());
+    let mut since = metrics.now();
+    let mut persists = Vec::new();
     while let Some(jobs) = shared
         .journal
         .pop_all_within(CHECKPOINT_INTERVAL.saturating_sub(metrics.since(since)))
@@ -107,7 +106,8 @@ impl Writer<'_> {
                 .sum()
         };
         let metrics = &self.shared.metrics;
-        let (began, offered) = (metrics.now(), unsynced(jobs));
+        let began = metrics.now();
+        let offered = unsynced(jobs);
         self.write(|journal| journal.commit(jobs));
         let refused = unsynced(jobs);
         metrics

@@ -47,7 +47,9 @@ impl Shared {
 
     /// Hands jobs to the threads of their next steps, once per thread.
     pub(super) fn pass_on(&self, jobs: impl IntoIterator<Item = FlushJob>) {
-        let (mut syncs, mut revocations, mut states) = (Vec::new(), Vec::new(), Vec::new());
+        let mut syncs = Vec::new();
+        let mut revocations = Vec::new();
+        let mut states = Vec::new();
         let mut results = Handover::default();
         for it in jobs {
             match it.job.next_step() {

@@ -5,16 +5,16 @@ use super::shared::Shared;
 use laminarmq_replica::{RaftStateFile, StateFs};
 
 pub(super) fn run<F: StateFs>(shared: &Shared, mut file: RaftStateFile<F>) {
-    let (probe, metrics) = (
-        shared.router.disk.probe("saving raft-state", None),
-        &shared.metrics,
-    );
+    let probe = shared.router.disk.probe("saving raft-state", None);
+    let metrics = &shared.metrics;
     loop {
         let jobs = shared.states.pop_all();
         if jobs.is_empty() {
             return;
         }
-        let (mut saved, mut states, mut forgets) = (Vec::new(), Vec::new(), Vec::new());
+        let mut saved = Vec::new();
+        let mut states = Vec::new();
+        let mut forgets = Vec::new();
         let mut waiting = Vec::new();
         for job in jobs {
             match job {
@@ -30,7 +30,8 @@ pub(super) fn run<F: StateFs>(shared: &Shared, mut file: RaftStateFile<F>) {
             }
         }
         if !states.is_empty() {
-            let (began, groups) = (metrics.now(), states.len());
+            let began = metrics.now();
+            let groups = states.len();
             let result = probe.during(|| file.save(states));
             if let Err(error) = &result {
                 saved.iter_mut().for_each(|it| it.job.fail(error.clone()));

@@ -54,7 +54,8 @@ impl DiskJobs {
         failure: &FailStop,
     ) -> io::Result<Vec<JoinHandle<()>>> {
         let spawn = |name, queue_of: fn(&Self) -> &Queue<Job>| {
-            let (jobs, router) = (Arc::clone(self), Arc::clone(router));
+            let jobs = Arc::clone(self);
+            let router = Arc::clone(router);
             spawn_blocking_thread(name, failure, move || run(queue_of(&jobs), &router))
         };
         let readers =

@@ -93,7 +93,8 @@ impl Runner {
     }
 
     fn run(mut self) {
-        let (number, router) = (self.wiring.number, Arc::clone(&self.wiring.router));
+        let number = self.wiring.number;
+        let router = Arc::clone(&self.wiring.router);
         let probe = router.disk.probe("writing to a log", Some(number));
         while !self.shard.is_closed() {
             let mailbox = &mut self.wiring.mailbox;
@@ -210,7 +211,8 @@ impl Runner {
                 self.notify(LogEvent::LeadershipChanged { group, leads });
             }
             Output::Status { group, status } => {
-                let (term, node) = (status.epoch, status.leader.and_then(NodeId::of));
+                let term = status.epoch;
+                let node = status.leader.and_then(NodeId::of);
                 cluster.leaders.learn(group, PartitionLeader { term, node });
                 if status.has_share_groups {
                     self.wiring.queue_observer.record_share_groups();

@@ -183,10 +183,8 @@ async fn page<Response: DeserializeOwned + Into<GroupReport> + Send>(
     let is_progress_known = reports.iter().all(|report| report.is_progress_known);
     let all = reports.into_iter().flat_map(|report| report.groups);
     let all = BTreeMap::from_iter(all.map(|group| (group.name.clone(), group)));
-    let (all, limit) = (
-        first_groups(all.into_values().collect(), query),
-        query.limit - 1,
-    );
+    let all = first_groups(all.into_values().collect(), query);
+    let limit = query.limit - 1;
     let last = all.get(limit - 1).filter(|_| all.len() > limit);
     let next = last.map(|group| match query.order {
         GroupOrder::Name => group.name.clone(),

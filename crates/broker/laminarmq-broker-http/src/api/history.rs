@@ -130,7 +130,8 @@ impl History<Sum> {
         let settled_ms = call.node().env.now_ms() - millis(HISTORY_DELAY).cast_signed();
         let to = settled_ms - settled_ms.rem_euclid(interval_ms);
         let from = to - range.span_ms();
-        let (mut by_time, mut silent_nodes) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        let mut by_time = BTreeMap::<_, Vec<_>>::new();
+        let mut silent_nodes = Vec::new();
         let mut is_left_out = false;
         for (node, response) in responses {
             let Ok(recording) = response else {

@@ -215,7 +215,8 @@ pub(super) async fn replicas(
     listing: ReplicaListing,
     (): (),
 ) -> Result<Json<ReplicaPage>, Problem> {
-    let (node, limit) = (known(&call, listing.node)?.get(), page_size(listing.limit));
+    let node = known(&call, listing.node)?.get();
+    let limit = page_size(listing.limit);
     let parse = |text: &str| {
         let (topic, partition) = text.split_once('/')?;
         Some((topic.to_owned(), partition.parse().ok()?))

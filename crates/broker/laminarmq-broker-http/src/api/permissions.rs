@@ -76,7 +76,8 @@ pub(super) async fn check(
             "a request can name at most {LISTED_MAX} resources"
         )));
     }
-    let (context, image) = (call.checked_context()?, call.node().image());
+    let context = call.checked_context()?;
+    let image = call.node().image();
     // A resource without a name costs a pass over the ACLs, so a repetition is not evaluated again.
     let mut known = BTreeMap::new();
     let resources = query.resources.iter().map(|resource| {

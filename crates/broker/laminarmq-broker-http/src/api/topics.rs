@@ -131,7 +131,8 @@ async fn usage_of(
 }
 
 pub(super) async fn list(call: Call, listing: Listing, (): ()) -> Result<Json<TopicPage>, Problem> {
-    let (context, image) = (call.context(), call.node().image());
+    let context = call.context();
+    let image = call.node().image();
     let is_listed = |name: &str| !is_internal(name) && matches(name, &listing.search);
     let listed = image.topics().filter(|topic| is_listed(&topic.topic.name));
     let mut topics = Vec::from_iter(

@@ -56,7 +56,8 @@ pub(super) struct Accepted {
 
 impl Accepted {
     pub(super) async fn serve(self, socket: TcpStream, entry: Entry) {
-        let (peer, metrics) = (self.peer, &self.context.metrics.connections);
+        let peer = self.peer;
+        let metrics = &self.context.metrics.connections;
         tracing::debug!(%peer, "connected");
         let plain = |socket| Established {
             stream: Stream::Plain(socket),
@@ -74,7 +75,8 @@ impl Accepted {
             return;
         };
         open.get_or_insert_with(|| metrics.opened());
-        let (context, activity) = (Arc::clone(&self.context), Arc::clone(&place.activity));
+        let context = Arc::clone(&self.context);
+        let activity = Arc::clone(&place.activity);
         let shares = self.share_sessions.connect();
         tokio::select! {
             served = connection::serve(established, context, activity, shares) => self.closed(served, false),
@@ -154,7 +156,8 @@ impl Accepted {
     }
 
     fn closed(&self, result: Result<(), CloseReason>, is_pending: bool) {
-        let (node, peer) = (&*self.context, self.peer);
+        let node = &*self.context;
+        let peer = self.peer;
         let word = result.as_ref().map_or_else(CloseReason::word, |()| "done");
         node.metrics.connections.closed(word);
         match result {

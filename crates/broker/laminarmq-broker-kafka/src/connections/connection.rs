@@ -77,7 +77,8 @@ pub(super) async fn serve(
     activity: Arc<Activity>,
     shares: Arc<ShareConnection>,
 ) -> Result<(), CloseReason> {
-    let (remote, local) = (stream.socket().peer_addr()?, stream.socket().local_addr()?);
+    let remote = stream.socket().peer_addr()?;
+    let local = stream.socket().local_addr()?;
     let time = context.env.monotonic();
     activity.client.record_opening(Opening {
         remote,

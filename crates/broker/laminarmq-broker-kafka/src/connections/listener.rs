@@ -30,7 +30,8 @@ impl Listener {
     #[inline(never)]
     pub fn run(self, drain: Duration) -> Work {
         Box::pin(async move {
-            let (node, share_sessions) = (Arc::clone(&self.context), Arc::default());
+            let node = Arc::clone(&self.context);
+            let share_sessions = Arc::default();
             tokio::select! {
                 () = self.accept(&share_sessions, drain) => {}
                 never = share_sessions.close_abandoned(&node) => match never {},

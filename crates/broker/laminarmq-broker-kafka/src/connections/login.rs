@@ -124,10 +124,8 @@ impl Login {
         link.node.metrics.requests.received(api);
         let (response, end) = match step {
             Step::Versions(header, request) => {
-                let (name, version) = (
-                    request.client_software_name,
-                    request.client_software_version,
-                );
+                let name = request.client_software_name;
+                let version = request.client_software_version;
                 link.client.record_software(&name, &version);
                 let level = link.node.image().level();
                 (api_versions_response(&header, level)?, None)
@@ -154,7 +152,8 @@ impl Login {
             Stage::Talking(conversation) => conversation,
             Stage::TokenRejected => return Ok((reply.rejection(mechanism)?, failed)),
         };
-        let (node, began) = (link.node, link.node.env.monotonic());
+        let node = link.node;
+        let began = link.node.env.monotonic();
         link.waits(Waiting::ForBroker);
         let failure = match conversation.step(node, link.remote.ip(), message).await {
             Ok(Progress::Challenge(challenge, next)) => {

@@ -107,7 +107,8 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
     /// Gathers the parts in one buffer that stays in the cache of the CPU, so that each TLS record and each write is full.
     async fn push_in_chunks(&mut self, parts: Vec<Sendable>) -> Result<(), WriteError> {
         self.write_now(Vec::new()).await?;
-        let (mut chunk, mut filled) = (vec![0; TLS_CHUNK_BYTES], 0);
+        let mut chunk = vec![0; TLS_CHUNK_BYTES];
+        let mut filled = 0;
         for part in parts {
             let length = match &part {
                 Sendable::Memory(bytes) => bytes.len(),

@@ -43,10 +43,8 @@ pub(super) fn handle(
     peer: &Peer,
     request: &ApiVersionsRequest,
 ) -> Versions {
-    let (name, version) = (
-        &request.client_software_name,
-        &request.client_software_version,
-    );
+    let name = &request.client_software_name;
+    let version = &request.client_software_version;
     peer.activity.client.record_software(name, version);
     Versions(context.node.image().level())
 }

@@ -23,7 +23,8 @@ pub(super) async fn handle(
     let names: Vec<_> = request.topics.iter().map(|it| it.name.clone()).collect();
     let validate_only = request.validate_only;
     let permit = |topic: CreatableTopic| {
-        let (partitions, replicas) = (topic.num_partitions, topic.replication_factor);
+        let partitions = topic.num_partitions;
+        let replicas = topic.replication_factor;
         let detail =
             format!("partitions={partitions} replicas={replicas} validate_only={validate_only}");
         let permit = context.permit_for(op::Create, access::Topic(new_topic(topic)), &detail);

@@ -69,7 +69,8 @@ async fn respond(node: &NodeContext, forwarded: Forwarded) -> Option<Bytes> {
     let principal = node
         .principal_of(&forwarded)
         .filter(|it| *it != Principal::Broker)?;
-    let (frame_length, mut reader) = (forwarded.frame.len(), Reader::new(forwarded.frame));
+    let frame_length = forwarded.frame.len();
+    let mut reader = Reader::new(forwarded.frame);
     let header = RequestHeader::decode(&mut reader).ok()?;
     let HeaderCheck::Served = check_header(&header, &reader) else {
         return None;

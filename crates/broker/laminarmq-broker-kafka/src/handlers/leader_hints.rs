@@ -56,7 +56,8 @@ pub(super) async fn add_to_produce(
     peer: &Peer,
     response: &mut ProduceResponse,
 ) {
-    let (mut partitions, mut hints) = (Vec::new(), Vec::new());
+    let mut partitions = Vec::new();
+    let mut hints = Vec::new();
     for topic in &mut response.responses {
         for it in topic
             .partition_responses
@@ -96,7 +97,8 @@ pub(super) async fn add_to_fetch(
     peer: &Peer,
     response: &mut FetchResponse,
 ) {
-    let (mut partitions, mut hints) = (Vec::new(), Vec::new());
+    let mut partitions = Vec::new();
+    let mut hints = Vec::new();
     for topic in &mut response.responses {
         for it in topic
             .partitions

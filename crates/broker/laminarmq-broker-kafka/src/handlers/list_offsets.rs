@@ -54,7 +54,8 @@ pub(super) async fn handle(
             continue;
         };
         for wanted in &topic.partitions {
-            let (partition, epoch) = (wanted.partition_index, wanted.current_leader_epoch);
+            let partition = wanted.partition_index;
+            let epoch = wanted.current_leader_epoch;
             let query = query(wanted.timestamp, isolation, version);
             // Errors of the partition take precedence over those of the query.
             let sent = query.unwrap_or(OffsetQuery::Earliest);

@@ -169,10 +169,8 @@ impl StartedPartition {
         handover: Option<&mut Handover>,
     ) -> Self {
         let service = PartitionService::new(context, image);
-        let (index, records) = (
-            data.index,
-            detach(data.records.unwrap_or_default(), frame_length),
-        );
+        let index = data.index;
+        let records = detach(data.records.unwrap_or_default(), frame_length);
         let appending = match (wait, permit) {
             (Ok(wait), Ok(permit)) => {
                 service

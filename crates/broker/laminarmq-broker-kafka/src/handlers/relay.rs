@@ -53,7 +53,8 @@ async fn append(
     let starting = pin!(produce_single::start(context, request, frame.len()));
     let mut started = peer.meter.timed(context, ApiKey::Produce, starting).await;
     started.ready(&mut Timer::default()).await;
-    let (finished, mut response) = (started.finish(node).ok().flatten(), Vec::new());
+    let finished = started.finish(node).ok().flatten();
+    let mut response = Vec::new();
     finished
         .and_then(|it| it.put_for(node, &peer, &mut response).ok())
         .ok_or(RelayError::Unconfirmed)?;
@@ -69,7 +70,8 @@ async fn serve_other(
         return Ok(respond_to_control(RequestContext::new(node, &caller), &frame).await);
     }
     let invalid = |error: laminarmq_kafka::DecodeError| RelayError::Invalid(error.to_string());
-    let (length, mut reader) = (frame.len(), Reader::new(frame.clone()));
+    let length = frame.len();
+    let mut reader = Reader::new(frame.clone());
     let header = RequestHeader::decode(&mut reader).map_err(invalid)?;
     let HeaderCheck::Served = check_header(&header, &reader) else {
         return Err(RelayError::Outdated);

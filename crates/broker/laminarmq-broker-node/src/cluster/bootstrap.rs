@@ -47,7 +47,8 @@ pub async fn was_replaced(cluster: &Cluster, incarnation: u32) -> Option<bool> {
 async fn query_all(cluster: &Cluster, name: &str) -> Replies {
     let mut asking = JoinSet::new();
     for node in cluster.others() {
-        let (cluster, name) = (cluster.clone(), name.to_owned());
+        let cluster = cluster.clone();
+        let name = name.to_owned();
         let querying = async move {
             let directory = query_node(&cluster, node, &name).await?;
             Some((node, (directory, epochs::query(&cluster, node).await?)))

@@ -41,7 +41,8 @@ impl Cluster {
 
     /// Makes the known keys durable, and returns them.
     pub async fn save_keys(&self) -> Result<KnownKeys, String> {
-        let (files, trust) = (Arc::clone(&self.key_files), Arc::clone(&self.trust));
+        let files = Arc::clone(&self.key_files);
+        let trust = Arc::clone(&self.trust);
         let saved = blocking(move || files.save(&trust)).await;
         saved.unwrap_or_else(|| Err("the runtime ended".to_owned()))
     }
@@ -92,7 +93,8 @@ pub(super) async fn run(cluster: Cluster, contacts: Option<Contacts>, env: Env) 
     let contacts = contacts.map(|it| it.0).unwrap_or_default();
     let trust = Arc::clone(&cluster.trust);
     let enrollment = Enrollment { cluster, contacts };
-    let (mut rejected_since, mut logged) = (None, String::new());
+    let mut rejected_since = None;
+    let mut logged = String::new();
     let mut search_at = env.monotonic() + KEY_SEARCH_INTERVAL;
     loop {
         let began = env.monotonic();
@@ -140,7 +142,8 @@ impl Enrollment {
         addresses.extend(more.cloned().collect::<Vec<_>>());
         let request = Arc::new(request);
         let ask = |address: HostPort| {
-            let (trust, request) = (Arc::clone(&self.cluster.trust), Arc::clone(&request));
+            let trust = Arc::clone(&self.cluster.trust);
+            let request = Arc::clone(&request);
             async move { Ok(trust.ask(&address, &request).await?.0) }
         };
         addresses.into_iter().map(ask).collect()
@@ -163,8 +166,10 @@ impl Enrollment {
                 directory: self.cluster.directories.own(),
             },
         );
-        let (asked, mut denials) = (asking.len(), Vec::new());
-        let (mut later, mut silent) = (Vec::new(), Vec::new());
+        let asked = asking.len();
+        let mut denials = Vec::new();
+        let mut later = Vec::new();
+        let mut silent = Vec::new();
         while let Some(Ok(response)) = asking.join_next().await {
             match response {
                 Ok(Registered::Yes(keys)) => {

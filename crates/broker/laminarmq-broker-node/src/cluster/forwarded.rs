@@ -100,7 +100,8 @@ impl Forwarded {
             let text = (length <= bytes.len()).then(|| bytes.split_to(length))?;
             String::from_utf8(text.to_vec()).ok()
         };
-        let (listener, client) = (text()?, text()?);
+        let listener = text()?;
+        let client = text()?;
         let (client, login) = match client.split_once(' ') {
             Some((address, login)) => (address, Some(Login::decode(login)?)),
             None => (&*client, None),

@@ -17,7 +17,8 @@ impl Cluster {
         let mut nodes = leader.into_iter().chain(self.others());
         let knows_form = |node| request.login.is_none() || self.supports(node, Feature::Security);
         let node = nodes.find(|node| self.can_serve(*node) && knows_form(*node))?;
-        let (kind, bytes) = (RequestKind(Rpc::Forward as u8), request.encode()?);
+        let kind = RequestKind(Rpc::Forward as u8);
+        let bytes = request.encode()?;
         let mut call = pin!(self.peers.call(node, kind, bytes, FORWARD_WAIT_MAX));
         loop {
             match timeout(TICK, &mut call).await {

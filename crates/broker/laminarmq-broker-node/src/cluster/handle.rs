@@ -101,11 +101,14 @@ pub async fn join(
     dir: &mut DataDir,
     missed_cluster: impl Future<Output = ()>,
 ) -> Result<ClusterHandle, BootstrapError> {
-    let (me, book, trust) = (starting.me, starting.book, starting.trust);
+    let me = starting.me;
+    let book = starting.book;
+    let trust = starting.trust;
     let directories = Arc::new(directory_ids(dir, &book));
     let others = book.registry.others(me);
     let liveness = Arc::new(NodeLiveness::new(me, others.clone()));
-    let (cluster_id, address) = (dir.meta().cluster_id.clone(), starting.address.as_ref());
+    let cluster_id = dir.meta().cluster_id.clone();
+    let address = starting.address.as_ref();
     let nodes = KnownNodes::new(book, cluster_id, me, address, Arc::clone(&trust));
     let nodes = Arc::new(nodes);
     let (move_reports, reports) = mpsc::channel(MOVE_REPORTS_LEN);

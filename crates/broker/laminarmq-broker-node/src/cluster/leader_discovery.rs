@@ -114,7 +114,8 @@ fn write_response(known: &[(GroupId, Term, NodeId)]) -> Bytes {
 /// Decodes a response. `None`: invalid input.
 fn read_response(bytes: &[u8]) -> Option<Vec<(GroupId, PartitionLeader)>> {
     let read = |input: &mut Cursor<'_>| {
-        let ((group, term), node) = (read_group_term(input)?, NodeId::new(input.i32()?));
+        let (group, term) = read_group_term(input)?;
+        let node = NodeId::new(input.i32()?);
         Ok((node.is_some() && is_valid(term)).then_some((group, PartitionLeader { term, node })))
     };
     let groups: Option<Vec<_>> = Cursor::whole(bytes, |it| it.list(read))?;

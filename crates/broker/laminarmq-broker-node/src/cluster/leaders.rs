@@ -174,7 +174,8 @@ fn take(known: &mut GroupMap<Known>, group: GroupId, reported: PartitionLeader) 
         Some(before) => reported.is_newer_than(before.leading),
     };
     if is_new {
-        let (leading, isr) = (reported, None);
+        let leading = reported;
+        let isr = None;
         known.insert(group, Known { leading, isr });
     }
     is_new

@@ -59,7 +59,8 @@ impl Quorum {
     /// Decodes the response of `leader`. `None`: it does not lead, or the input is invalid.
     fn decode(leader: NodeId, bytes: &[u8]) -> Option<Self> {
         let member = |input: &mut Cursor<'_>| -> Result<_, Short> {
-            let (node, last) = (NodeId::new(input.i32()?), input.u64()?);
+            let node = NodeId::new(input.i32()?);
+            let last = input.u64()?;
             Ok(node.map(|node| (node, (last != UNKNOWN).then_some(LogIndex(last)))))
         };
         let (term, commit, voters, learners): (_, _, Option<_>, Option<_>) =
@@ -83,7 +84,8 @@ impl Quorum {
 
 /// Encodes the response to [`Rpc::Quorum`]. `None`: this node does not lead the metadata group.
 pub(super) async fn response(router: &Router) -> Option<Bytes> {
-    let (group, (reply, described)) = (METADATA_GROUP, oneshot::channel());
+    let group = METADATA_GROUP;
+    let (reply, described) = oneshot::channel();
     let reply = Box::new(|result| drop(reply.send(result)));
     let input = Input::Describe { group, reply };
     router.send(router.shard_of(group)?, input).await.ok()?;

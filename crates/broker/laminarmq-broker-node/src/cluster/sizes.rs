@@ -28,7 +28,8 @@ pub(super) fn answer(router: &Router) -> Bytes {
 impl Cluster {
     /// Nodes that do not respond soon are left out.
     pub async fn replica_sizes(&self, router: &Router) -> ReplicaSizes {
-        let (mut asking, unreachable) = (JoinSet::new(), self.liveness.unreachable_nodes());
+        let mut asking = JoinSet::new();
+        let unreachable = self.liveness.unreachable_nodes();
         for node in self.others().filter(|it| !unreachable.contains(it)) {
             let cluster = self.clone();
             asking.spawn(async move {

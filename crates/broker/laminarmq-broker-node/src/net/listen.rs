@@ -153,7 +153,8 @@ type Reserved = (Vec<TcpSocket>, Vec<SocketAddr>);
 /// Binds all candidates that are addresses of this host, at least one, to the same port.
 fn reserve_all(candidates: &[SocketAddr]) -> Result<Reserved, (SocketAddr, io::Error)> {
     let both_families = candidates.iter().any(SocketAddr::is_ipv4);
-    let (mut sockets, mut addresses) = (Vec::new(), Vec::<SocketAddr>::new());
+    let mut sockets = Vec::new();
+    let mut addresses = Vec::<SocketAddr>::new();
     let mut foreign = None;
     for candidate in candidates {
         let mut address = *candidate;

@@ -37,7 +37,8 @@ struct Current {
 impl ServerTls {
     /// Reads the configured files. The error says what to do.
     pub fn new(config: &BrokerConfig, env: &Env) -> Result<Self, String> {
-        let (settings, env) = (&config.security, env.clone());
+        let settings = &config.security;
+        let env = env.clone();
         let rules = PrincipalRules::parse(&settings.principal_rules);
         let mut this = Self {
             clock: Clock(Arc::new(move || env.now_ms() / 1000)),
@@ -149,7 +150,8 @@ impl ServerTls {
         change(current);
         if let Some(identity) = &current.identity {
             for auth in [ClientAuth::None, ClientAuth::Optional, ClientAuth::Required] {
-                let (clients, clock) = (current.clients.clone(), self.clock.clone());
+                let clients = current.clients.clone();
+                let clock = self.clock.clone();
                 current.acceptors[auth as usize] = Acceptor::new(identity, auth, clients, clock);
             }
         }
@@ -163,7 +165,8 @@ impl ServerTls {
 /// Returns a certificate that no client trusts. Probes that verify nothing, as those of Kubernetes, can then reach a node that waits for
 /// its cluster.
 fn interim(now: i64) -> Result<Identity, TlsError> {
-    let (validity, hosts) = (now..=now + 86_400, ["localhost".to_owned()]);
+    let validity = now..=now + 86_400;
+    let hosts = ["localhost".to_owned()];
     let authority = Authority::generate(validity.clone())?;
     Ok(authority
         .issue("laminarmq is starting", &hosts, validity)?

@@ -84,7 +84,8 @@ pub async fn list(
 }
 
 fn describe(context: RequestContext<'_>, part: &ListingPart, number: u64) -> ListedPoint {
-    let (listing, image) = (&part.listing, context.node.image());
+    let listing = &part.listing;
+    let image = context.node.image();
     let summary = listing.points.get(&number);
     let deleted = summary.iter().flat_map(|summary| &summary.deleted_topics);
     let is_visible = |name: &&String| context.may_in(&image, op::Describe, Topic(name)).is_some();

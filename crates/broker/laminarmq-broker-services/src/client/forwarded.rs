@@ -8,7 +8,8 @@ use laminarmq_metadata::access::Enforcement;
 impl RequestContext<'_> {
     /// `None`: the caller has no address.
     pub fn to_forward(self, frame: Bytes) -> Option<Forwarded> {
-        let (authorizer, principal) = (&self.node.security.authorizer, &self.caller.principal);
+        let authorizer = &self.node.security.authorizer;
+        let principal = &self.caller.principal;
         let mut request = Forwarded {
             listener: self.listener().name.clone(),
             client: self.caller.address()?,

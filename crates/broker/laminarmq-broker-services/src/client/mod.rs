@@ -17,7 +17,8 @@ const PREFIX: usize = size_of::<u32>();
 impl RequestContext<'_> {
     /// Takes a frame with its length, and returns the response without.
     pub async fn exchange(self, node: i32, frame: Bytes) -> Result<Bytes, RelayError> {
-        let (own, frame) = (self.node, frame.slice(PREFIX..));
+        let own = self.node;
+        let frame = frame.slice(PREFIX..);
         let response = match NodeId::new(node) {
             _ if node == own.node_id => timeout(
                 RESPONSE_WAIT_MAX,

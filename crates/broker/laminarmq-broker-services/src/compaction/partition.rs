@@ -102,10 +102,13 @@ impl Compactor {
             rules,
             &mut |bytes| pace.step(bytes),
         )?;
-        let (mut before, mut after, mut removed) = (0, 0, 0);
+        let mut before = 0;
+        let mut after = 0;
+        let mut removed = 0;
         let segments = segments.into_iter().take(pass.segments());
         for segment in merge_small(segments, merged_bytes_max(settings, image.level())) {
-            let (base, old_bytes) = (segment.info().base_index, segment.info().store_bytes);
+            let base = segment.info().base_index;
+            let old_bytes = segment.info().store_bytes;
             before += old_bytes;
             let _room = self.room_for_copy(old_bytes)?;
             let _old_store = segment.hold_old_store();
@@ -166,7 +169,8 @@ impl Compactor {
         segment: RewrittenSegment,
         pace: &mut Pace,
     ) -> Result<(), CompactError> {
-        let (group, removals) = (local.group, self.dir.removals());
+        let group = local.group;
+        let removals = self.dir.removals();
         let number = u32::try_from(local.partition).expect("the number of partitions is limited");
         let folder = self
             .dir
@@ -192,7 +196,8 @@ impl Compactor {
 
     /// Reports an error. After a failed sync, the broker stops.
     pub(super) fn report(&mut self, local: &Local, error: &CompactError) {
-        let (topic, partition) = (&local.topic, local.partition);
+        let topic = &local.topic;
+        let partition = local.partition;
         let is_gone = self.context.router.route(local.group).is_none();
         if let CompactError::Pass(
             PassError::Read(error)

@@ -78,7 +78,8 @@ impl Compactor {
         pace: &mut Pace,
     ) -> Result<bool, CompactError> {
         let compactable = self.segments(local.group).await?;
-        let (start, is_final) = (compactable.start.get(), compactable.is_start_final);
+        let start = compactable.start.get();
+        let is_final = compactable.is_start_final;
         let Some(segment) = compactable.segments.into_iter().next() else {
             return Ok(false);
         };
@@ -103,7 +104,8 @@ impl Compactor {
         self.install(local, info.base_index, copied, pace).await?;
         // This syncs the new names. Some file systems free the old blocks only then.
         self.segments(local.group).await?;
-        let (topic, partition) = (&local.topic, local.partition);
+        let topic = &local.topic;
+        let partition = local.partition;
         tracing::info!(
             topic,
             partition,
@@ -115,7 +117,8 @@ impl Compactor {
 
     /// Reports an error, and returns whether another attempt would be in vain.
     fn is_final(&mut self, local: &Local, error: &CompactError) -> bool {
-        let (topic, partition) = (&local.topic, local.partition);
+        let topic = &local.topic;
+        let partition = local.partition;
         match error {
             CompactError::Pass(
                 PassError::Rewrite(RewriteError::Sync { .. } | RewriteError::Read(_))

@@ -107,7 +107,8 @@ pub async fn alter(
     if let Err(error) = ChangeError::check_count(changes.len(), "resources") {
         return vec![Err(ConfigChangeError::Change(error)); changes.len()];
     }
-    let (mut results, mut topics) = (Vec::new(), Vec::new());
+    let mut results = Vec::new();
+    let mut topics = Vec::new();
     for (ConfigPermit(resource, _), change) in changes {
         let allowed = match &resource {
             ConfigResource::Topic(topic) => {

@@ -212,7 +212,8 @@ pub(super) fn describe(context: RequestContext<'_>) -> Vec<Described> {
         )
     }));
     for name in ["broker.id", "node.id"] {
-        let (id, nobody) = (context.node.node_id.to_string(), "-1".to_owned());
+        let id = context.node.node_id.to_string();
+        let nobody = "-1".to_owned();
         let documentation = "Id of the node in the cluster.";
         all.push(Described::of_node(
             name,

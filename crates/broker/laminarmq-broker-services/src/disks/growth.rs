@@ -171,7 +171,8 @@ pub(super) fn forecast(caller: RequestContext<'_>) -> Option<Growth> {
         .filter(|topic| !is_internal(&topic.topic.name));
     let sizes = Vec::from_iter(topics.map(|topic| (&**topic, LocalSize::of(node, topic))));
     let evictable: u64 = sizes.iter().map(|(_, size)| size.evictable_bytes).sum();
-    let (free, total) = (space.measure.free + evictable, space.measure.total);
+    let free = space.measure.free + evictable;
+    let total = space.measure.total;
     let uploads = Uploads::of(caller, free < total / SHORTAGE_FREE_PART);
     let mut trends = trends(node, &sizes, uploads, total)?;
     let seconds_left = seconds_until(free, &trends)?;

@@ -36,7 +36,8 @@ const NOT_FINALIZED: &str =
 
 /// Describes what is wrong on this node. It waits only briefly for shards and coordinators, which may be blocked.
 pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster>) -> DiskReport {
-    let (node, image) = (context.node, context.node.image());
+    let node = context.node;
+    let image = context.node.image();
     let deadline = Instant::now() + DISK_REPORT_WAIT_MAX;
     let mut corrupt = Vec::new();
     for (topic, partition, group) in all_logs(&image) {
@@ -106,7 +107,8 @@ fn name_for<'a>(context: RequestContext<'_>, image: &Image, topic: &'a str) -> &
 }
 
 fn slow_disk(node: &NodeContext) -> Option<SlowDisk> {
-    let (state, hang) = (node.router.disk.state(), node.router.disk.hang());
+    let state = node.router.disk.state();
+    let hang = node.router.disk.hang();
     (state != DiskState::Working).then(|| SlowDisk {
         is_hung: state == DiskState::Hung,
         operation: hang.operation,
@@ -128,7 +130,9 @@ pub(crate) async fn discard(
     partition: i32,
     listed: u64,
 ) -> Result<(), ControlError> {
-    let (node, image, topic) = (context.node, context.node.image(), permit.name());
+    let node = context.node;
+    let image = context.node.image();
+    let topic = permit.name();
     if is_internal(topic) {
         return Err(ControlError::refused(DiscardError::NotRecords));
     }

@@ -126,7 +126,8 @@ impl Scrubber<'_> {
     ) {
         let context = self.context;
         // The pass stops at the present end of the log, which may grow faster than it is read.
-        let (mut next, mut end) = (indexes.start, indexes.end);
+        let mut next = indexes.start;
+        let mut end = indexes.end;
         while next < end
             && let Some((scrub, log_end)) = segment(context, group, next).await
         {
@@ -158,7 +159,8 @@ impl Scrubber<'_> {
         if !self.context.image().level().has(Feature::Repair) {
             return;
         }
-        let (root, progress) = (self.context.config.data_dir.clone(), self.progress);
+        let root = self.context.config.data_dir.clone();
+        let progress = self.progress;
         if let Some(Err(error)) = blocking(move || progress.write(&root)).await {
             tracing::debug!(%error, "cannot save the position of the scrubbing; a restart repeats a part of the pass");
         }
@@ -182,7 +184,8 @@ pub(super) async fn segment(
 
 async fn verify(context: &NodeContext, mut scrub: SegmentScrub<FileEnv>) -> Result<(), ReadError> {
     loop {
-        let (before, began) = (scrub.bytes_verified(), context.disk.budget.now());
+        let before = scrub.bytes_verified();
+        let began = context.disk.budget.now();
         let reading = blocking(move || (scrub.step(SCRUB_STEP_BYTES), scrub));
         // The runtime is shutting down.
         let Some((step, rest)) = reading.await else {

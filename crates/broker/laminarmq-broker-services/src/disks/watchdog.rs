@@ -74,14 +74,16 @@ async fn sample(
 ) {
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut ages, mut disk) = (Ages::default(), SlowDisk::default());
+    let mut ages = Ages::default();
+    let mut disk = SlowDisk::default();
 
     loop {
         ticks.tick().await;
         ages.update(router.disk.sample(root));
         let oldest = ages.hung().max_by_key(|(_, age)| *age);
         if let Some((operation, age)) = oldest {
-            let (operation, duration) = (operation.to_string(), TICK * age);
+            let operation = operation.to_string();
+            let duration = TICK * age;
             router.disk.set_hang(Hang {
                 operation,
                 duration,
@@ -109,7 +111,9 @@ fn inform_shards(router: &Router, nodes: &Arc<[NodeId]>, sent: &mut [Arc<[NodeId
 }
 
 fn log(root: &Path, state: DiskState, hang: &Hang, disk: &SlowDisk, is_in_cluster: bool) {
-    let (path, operation, seconds) = (root.display(), &hang.operation, hang.duration.as_secs());
+    let path = root.display();
+    let operation = &hang.operation;
+    let seconds = hang.duration.as_secs();
     let wait_seconds = (TICK * disk.wait_ticks()).as_secs();
     match (state, is_in_cluster) {
         (DiskState::Hung, true) => tracing::warn!(

@@ -75,7 +75,8 @@ pub async fn commit_offsets(
     commit: OffsetCommit,
     transaction: Option<Join>,
 ) -> ByPartition {
-    let (mut offsets, mut results) = (Vec::new(), ByPartition::new());
+    let mut offsets = Vec::new();
+    let mut results = ByPartition::new();
     for (topic, partitions) in commit.topics {
         let permit = permit_to_read(context, &topic)
             .and_then(|permit| fence_mirror(context, image, &topic).map(|()| permit));

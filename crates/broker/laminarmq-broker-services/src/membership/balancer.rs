@@ -65,11 +65,13 @@ pub async fn run(context: Arc<NodeContext>) {
         delay: placement.rebalance_delay,
         node_timeout: placement.node_timeout,
     };
-    let (mut balancer, mut pace) = (Balancer::new(settings), interval(BALANCE_INTERVAL));
+    let mut balancer = Balancer::new(settings);
+    let mut pace = interval(BALANCE_INTERVAL);
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         pace.tick().await;
-        let (image, now) = (context.image(), context.env.monotonic());
+        let image = context.image();
+        let now = context.env.monotonic();
         let leads = context
             .router
             .route(METADATA_GROUP)
@@ -95,7 +97,8 @@ pub async fn run(context: Arc<NodeContext>) {
                 .await
                 .ok()
                 .and_then(|it| it.settled_members);
-            let (image, cluster) = (context.image(), cluster.clone());
+            let image = context.image();
+            let cluster = cluster.clone();
             let planning = blocking(move || {
                 (
                     balancer.step(observe(&cluster, &image, &sizes), members.as_ref(), now),

@@ -164,10 +164,8 @@ pub(super) async fn remaining(
     subject: &Subject,
 ) -> Handled<Remaining> {
     let cluster = founded_cluster(context)?;
-    let (sizes, image) = (
-        cluster.replica_sizes(&context.node.router).await,
-        context.node.image(),
-    );
+    let sizes = cluster.replica_sizes(&context.node.router).await;
+    let image = context.node.image();
     let view = observe(cluster, &image, &sizes);
     let is_up = |node: u32| view.condition(node) == Condition::Up;
     let mut remaining = Remaining::default();
@@ -219,10 +217,8 @@ pub(super) async fn rebalance(
     dry_run: bool,
 ) -> Handled<Vec<PartitionMove>> {
     let cluster = founded_cluster(context)?;
-    let (sizes, image) = (
-        cluster.replica_sizes(&context.node.router).await,
-        context.node.image(),
-    );
+    let sizes = cluster.replica_sizes(&context.node.router).await;
+    let image = context.node.image();
     let view = observe(cluster, &image, &sizes);
     if let Some(node) = view
         .registry
@@ -249,10 +245,8 @@ pub(super) async fn alter_replication(
     dry_run: bool,
 ) -> Handled<Vec<PartitionMove>> {
     let cluster = founded_cluster(context)?;
-    let (sizes, image) = (
-        cluster.replica_sizes(&context.node.router).await,
-        context.node.image(),
-    );
+    let sizes = cluster.replica_sizes(&context.node.router).await;
+    let image = context.node.image();
     let found = image
         .topic(topic)
         .ok_or_else(|| ControlError::refused("there is no such topic"))?;

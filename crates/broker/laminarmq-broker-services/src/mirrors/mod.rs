@@ -84,7 +84,8 @@ async fn set_source(
             "the id of the source cluster has more than {CLUSTER_ID_BYTES_MAX} bytes"
         )));
     }
-    let (before, topic_id) = (topic.settings.mirror.as_ref(), topic.topic.id);
+    let before = topic.settings.mirror.as_ref();
+    let topic_id = topic.topic.id;
     if source.may_follow(before) {
         let pair = |source: &MirrorSource| (MIRROR_SOURCE.to_owned(), source.to_string());
         let command = Command::SwapTopicConfigs {

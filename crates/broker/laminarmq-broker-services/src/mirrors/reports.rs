@@ -26,7 +26,8 @@ pub(super) fn receive(
         ));
     }
     let run: RunReport = serde_json::from_slice(json).map_err(ControlError::refused)?;
-    let (image, now) = (node.image(), node.env.monotonic());
+    let image = node.image();
+    let now = node.env.monotonic();
     let exists = |id: Uuid| image.topic_by_id(id).is_some();
     let mut reports = node.mirrors.by_topic.lock().expect("no holder panics");
     reports.retain(|id, _| exists(*id));

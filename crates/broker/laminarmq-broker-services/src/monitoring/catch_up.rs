@@ -98,7 +98,8 @@ impl Checks<'_> {
     }
 
     async fn check_partitions(&mut self) -> Result<(), Behind> {
-        let (image, me) = (self.context.node.image(), self.cluster.me.number());
+        let image = self.context.node.image();
+        let me = self.cluster.me.number();
         let mut pending = Vec::new();
         for topic in image.topics() {
             for (number, it) in topic.topic.partitions.iter().enumerate() {
@@ -123,7 +124,8 @@ impl Checks<'_> {
             return Err(Behind::Metadata);
         }
         behind.first().map_or(Ok(()), |(topic, number)| {
-            let (count, example) = (behind.len(), format!("{topic}-{number}"));
+            let count = behind.len();
+            let example = format!("{topic}-{number}");
             Err(Behind::Partitions { count, example })
         })
     }
@@ -175,7 +177,8 @@ impl Checks<'_> {
 
     /// Whether the partition has no leader, and will not get one by waiting.
     fn is_unavailable(&mut self, partition: &TopicPartition) -> bool {
-        let (cluster, group) = (self.cluster, partition.group);
+        let cluster = self.cluster;
+        let group = partition.group;
         let unreachable = cluster.liveness.unreachable_nodes();
         let is_up = |node: u32| unreachable.iter().all(|other| other.number() != node);
         let leader = leader(self.context, group).map(|(node, _)| node.cast_unsigned());

@@ -40,7 +40,8 @@ pub fn partitions_of<'a>(
     node: &'a NodeContext,
     image: &'a TopicImage,
 ) -> impl Iterator<Item = PartitionView> {
-    let (broker, topic) = (RequestContext::internal(node), &image.topic);
+    let broker = RequestContext::internal(node);
+    let topic = &image.topic;
     let permit = broker
         .permit(op::Describe, Topic(image))
         .expect("the broker may do everything");
@@ -112,10 +113,8 @@ pub(crate) fn reached_connection_limit(node: &NodeContext) -> Option<ConnectionL
 
 /// Counts the problems that the caller cannot find with Kafka's requests.
 pub(crate) async fn hidden(caller: RequestContext<'_>) -> Hidden {
-    let (partitions, down) = (
-        partitions(caller, Visibility::Hidden),
-        unreachable_nodes(caller),
-    );
+    let partitions = partitions(caller, Visibility::Hidden);
+    let down = unreachable_nodes(caller);
     let is_up = |node: &i32| down.iter().all(|other| other.get() != *node);
     let now_ms = caller.node.env.now_ms();
     let overdue =

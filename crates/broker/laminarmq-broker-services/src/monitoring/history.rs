@@ -64,10 +64,12 @@ impl History {
         replicas: &Replicas,
         groups: Option<&[GroupLag]>,
     ) {
-        let (node, image) = (context.node, context.node.image());
+        let node = context.node;
+        let image = context.node.image();
         let mebibytes = mebibytes(node);
         let own = readings::node(context, traffic, groups);
-        let (topics, queues) = (replicas.topics(&image), replicas.queues(node, &image));
+        let topics = replicas.topics(&image);
+        let queues = replicas.queues(node, &image);
         let lags = readings::groups(groups.unwrap_or_default());
 
         let mut recorded = self.lock();
@@ -105,7 +107,8 @@ impl History {
         subject: &HistorySubject,
         range: HistoryRange,
     ) -> Recording {
-        let (image, recorded) = (node.image(), self.lock());
+        let image = node.image();
+        let recorded = self.lock();
         let period = (range, node.env.now_ms());
         let id = |name: &str| image.topic(name).map(|topic| topic.topic.id);
         match subject {

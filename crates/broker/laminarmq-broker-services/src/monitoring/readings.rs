@@ -171,7 +171,8 @@ fn growth(before: &PartitionStatus, now: &PartitionStatus) -> [u64; 2] {
 pub(super) fn groups(groups: &[GroupLag]) -> BTreeMap<String, Reading<1>> {
     let reading = |group: &GroupLag| {
         let unread = group.unread()?;
-        let (row, is_active) = ([unread as f32], unread > 0);
+        let row = [unread as f32];
+        let is_active = unread > 0;
         (group.group.len() <= HISTORY_NAME_BYTES_MAX)
             .then(|| (group.group.clone(), Reading { row, is_active }))
     };

@@ -43,7 +43,8 @@ fn measured_shares(node: &NodeContext) -> Vec<MemoryShare> {
         used_bytes: Some(used_bytes),
     };
     let budget = |semaphore: &Semaphore, limit| (taken(semaphore, limit), u64::from(limit));
-    let (limits, budgets) = (&node.config.limits, &node.budgets);
+    let limits = &node.config.limits;
+    let budgets = &node.budgets;
     let requests = budget(&budgets.frame_bytes, limits.bytes_in_flight);
     let fetch_responses = budget(&budgets.fetch_bytes, limits.fetch_bytes_in_flight);
     let fetch_sessions = budget(&budgets.session_bytes, node.memory.session_bytes);
@@ -109,7 +110,8 @@ pub fn replicas(context: RequestContext<'_>, node: i32, query: &ReplicaQuery) ->
         let Some(permit) = context.may_in(&image, op::Describe, Topic(&**topic)) else {
             continue;
         };
-        let (name, placed) = (&topic.topic.name, &topic.topic.partitions);
+        let name = &topic.topic.name;
+        let placed = &topic.topic.partitions;
         let states = metadata::describe_partitions(context, permit, 0..placed.len());
         for ((partition, placed), state) in (0..).zip(placed).zip(states) {
             if rows.len() == limit {

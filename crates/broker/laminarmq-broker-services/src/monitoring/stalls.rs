@@ -32,7 +32,8 @@ impl Stalls {
     pub(super) fn observe(&mut self, groups: &[GroupLag], now: Duration, limit: usize) {
         let mut lasting = Vec::with_capacity(self.watched.len());
         // The distances from `next_key` of the nearest partitions that have no place.
-        let (mut nearest, mut waiting) = (BinaryHeap::new(), 0);
+        let mut nearest = BinaryHeap::new();
+        let mut waiting = 0;
         for group in groups {
             for (topic, partition, lag) in partitions(group).filter(|(.., lag)| self.may_last(lag))
             {

@@ -20,7 +20,8 @@ pub(crate) async fn handle(
     context: RequestContext<'_>,
     request: UsageRequest,
 ) -> Result<Value, ControlError> {
-    let (node, history) = (context.node, &context.node.monitoring.history);
+    let node = context.node;
+    let history = &context.node.monitoring.history;
     let now_ms = node.env.now_ms();
     let may_describe_node = || context.permit(op::Describe, Cluster);
     Ok(match request {
@@ -100,7 +101,8 @@ pub fn matches(name: &str, search: &str) -> bool {
 }
 
 fn of_node(node: &NodeContext) -> NodeUsage {
-    let (space, image) = (node.disk.space.numbers(), node.image());
+    let space = node.disk.space.numbers();
+    let image = node.image();
     let partitions = image.topics().flat_map(|it| &it.topic.partitions);
     let leads = Vec::from_iter(
         partitions.filter_map(|it| Some(node.router.route(it.group)?.watch.status().leads)),
@@ -119,7 +121,8 @@ fn of_topics(
     context: RequestContext<'_>,
     is_wanted: impl Fn(&str) -> bool,
 ) -> BTreeMap<String, LogUsage> {
-    let (image, mut sums) = (context.node.image(), BTreeMap::<_, LogUsage>::new());
+    let image = context.node.image();
+    let mut sums = BTreeMap::<_, LogUsage>::new();
     for topic in image.topics().filter(|topic| {
         is_wanted(&topic.topic.name)
             && context
@@ -227,10 +230,8 @@ async fn of_groups(
     }
     let lags = BTreeMap::from_iter(lags.iter().map(|lag| (&lag.group, lag)));
     listed.retain(|listing| topic.is_none() || lags.contains_key(&listing.group));
-    let (history, now) = (
-        &context.node.monitoring.history,
-        context.node.env.monotonic(),
-    );
+    let history = &context.node.monitoring.history;
+    let now = context.node.env.monotonic();
     let usage = listed.into_iter().map(|listing| {
         let lag = lags.get(&listing.group);
         let stalls = lag.map(|lag| history.stalls(lag, now)).unwrap_or_default();

@@ -262,7 +262,8 @@ fn counted_bytes(plan: &Plan) -> u64 {
 
 /// Clears the plans that exceed the size limit of the response.
 fn drop_what_does_not_fit(plans: &mut [Plan], bounds: Bounds) {
-    let (mut bytes, mut has_records) = (0, false);
+    let mut bytes = 0;
+    let mut has_records = false;
     let has_batches = |plan: &FetchPlan<_>| !plan.is_empty() && plan.tier_read().is_none();
     for plan in plans.iter_mut().flatten().filter(|plan| has_batches(plan)) {
         // A consumer may stay at an empty batch for ever, so that must not displace the first records.

@@ -99,7 +99,8 @@ impl<'a> PartitionService<'a> {
         wait: Wait<'_>,
         mut handover: Option<&mut Handover>,
     ) -> Result<Appending, ProduceError> {
-        let (context, topic) = (self.context, permit.name());
+        let context = self.context;
+        let topic = permit.name();
         if context.failure.is_set() {
             return Err(ShardError::Failed.into());
         }
@@ -112,7 +113,8 @@ impl<'a> PartitionService<'a> {
             .topic
             .partition(partition)
             .ok_or(ProduceError::UnknownPartition)?;
-        let (group, settings) = (partition.group, &topic.settings);
+        let group = partition.group;
+        let settings = &topic.settings;
         let limits = self.limits(settings);
         let has_record_checks = settings.schema_validation != SchemaValidation::None
             || batch_checks::are_checked(settings);
@@ -190,7 +192,8 @@ impl<'a> PartitionService<'a> {
         batch: Bytes,
         mut earlier: Option<&mut Handover>,
     ) -> Result<Option<Box<BatchIds>>, ProduceError> {
-        let (settings, limits) = (&topic.settings, self.limits(&topic.settings));
+        let settings = &topic.settings;
+        let limits = self.limits(&topic.settings);
         if settings.schema_validation != SchemaValidation::None
             && !self.stores_dead_letters(settings)
         {

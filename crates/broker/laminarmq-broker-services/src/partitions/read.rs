@@ -58,7 +58,8 @@ pub(super) async fn read(
     let (cached, missed) = read_cached(plans);
     let mut from_disk = Vec::new().into_iter();
     if !missed.is_empty() {
-        let (image, router) = (context.image(), Arc::clone(&context.router));
+        let image = context.image();
+        let router = Arc::clone(&context.router);
         let (results, reading) = tokio::sync::oneshot::channel();
         tokio::task::spawn_blocking(move || {
             // The disk loads the other partitions while the first one is read.
@@ -93,7 +94,9 @@ pub(super) async fn read(
 /// Reads on the connection's thread what is short and needs no disk: another thread would take longer to wake up. Also returns the
 /// plans that have no result.
 fn read_cached(plans: Vec<Plan>) -> (Vec<Option<Batches>>, Vec<Plan>) {
-    let (mut budget, mut missed, mut ahead) = (CACHED_READ_BYTES_MAX, Vec::new(), Vec::new());
+    let mut budget = CACHED_READ_BYTES_MAX;
+    let mut missed = Vec::new();
+    let mut ahead = Vec::new();
     let mut read = |plan: &FetchPlan<FileEnv>| {
         budget = budget
             .checked_sub(plan.bytes)
@@ -127,7 +130,8 @@ fn read_now(plans: Vec<Plan>, image: &Image, router: &Router) -> Vec<Result<Batc
             Err(error) => return Err(error.into()),
         };
         let known = aborted.as_deref().unwrap_or_default();
-        let (group, mut batches) = (plan.group, Batches::of(&plan, known, Vec::new()));
+        let group = plan.group;
+        let mut batches = Batches::of(&plan, known, Vec::new());
         let read = match (aborted, plan.commands_from) {
             (Err(error), _) => Err(error),
             (Ok(_), None) => plan.read_for_sending(),

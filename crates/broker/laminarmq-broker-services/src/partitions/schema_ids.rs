@@ -97,7 +97,8 @@ fn scan(
         SchemaValidation::Both => &[Part::Key, Part::Value],
     };
     // The last accepted id of each part. Most batches have only one.
-    let (mut found, mut accepted) = (Found::default(), [None; 2]);
+    let mut found = Found::default();
+    let mut accepted = [None; 2];
     for (index, record) in (0..).zip(records(batch, limits)?) {
         let record = record?;
         for (part, accepted) in parts.iter().zip(&mut accepted) {

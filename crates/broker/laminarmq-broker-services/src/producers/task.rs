@@ -18,7 +18,8 @@ pub async fn run(context: Arc<NodeContext>) {
     let share = Arc::new(ProducerShare::new(bytes_max / PRODUCER_MEMORY_BYTES));
     let metrics = &context.metrics.producer_memory;
     metrics.set_limit(bytes_max);
-    let (mut evictions, mut rejections) = (Unlogged::default(), Unlogged::default());
+    let mut evictions = Unlogged::default();
+    let mut rejections = Unlogged::default();
     let mut ticks = interval(PRODUCERS_CHECK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     ticks.tick().await;
@@ -27,7 +28,8 @@ pub async fn run(context: Arc<NodeContext>) {
     loop {
         ticks.tick().await;
         let partitions = check_shards(&context, &share).await;
-        let (usage, now) = (share.take_usage(), context.env.monotonic());
+        let usage = share.take_usage();
+        let now = context.env.monotonic();
         context
             .monitoring
             .rejects_producers
@@ -84,7 +86,8 @@ async fn check_shards(context: &NodeContext, share: &Arc<ProducerShare>) -> u64 
     for shard in 0..shards.len() {
         // An error means that the broker is shutting down.
         if let Ok(permit) = context.router.reserve(shard).await {
-            let (share, now) = (Arc::clone(share), context.env.monotonic());
+            let share = Arc::clone(share);
+            let now = context.env.monotonic();
             permit.send(Input::LimitProducers { share, now });
         }
     }

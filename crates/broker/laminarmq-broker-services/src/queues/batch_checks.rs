@@ -64,7 +64,8 @@ impl PartitionService<'_> {
         limits: BatchLimits,
         mut earlier: Option<&mut Handover>,
     ) -> Result<Option<Box<BatchIds>>, ProduceError> {
-        let (node, settings) = (self.context, topic.settings.queue);
+        let node = self.context;
+        let settings = topic.settings.queue;
         let attributes = BatchHeader::parse(&batch)?.attributes;
         let has_job_control = self.image.level().has(Feature::JobControl);
         let scan = Scan {

@@ -94,7 +94,8 @@ pub(crate) async fn check_group(
     group: &str,
     change: &SettingsChange,
 ) -> Result<(), DeadLetterDenial> {
-    let (node, image) = (context.node, context.node.image());
+    let node = context.node;
+    let image = context.node.image();
     let has_all_rights = node
         .security
         .authorizer

@@ -96,10 +96,8 @@ async fn learn_from_stored_jobs(
     if topic.settings.queue.order != Order::Key || Knowledge::of(&topic.topic.settings).is_some() {
         return None;
     }
-    let (keys, partitions) = (
-        recent_keys(node, &topic.topic.name).await,
-        topic.topic.partitions.len(),
-    );
+    let keys = recent_keys(node, &topic.topic.name).await;
+    let partitions = topic.topic.partitions.len();
     let mut matching = Knowledge::initial(sender).candidates;
     matching.retain(|partitioner| {
         keys.iter()

@@ -53,7 +53,8 @@ pub(crate) fn queue_troubles(caller: RequestContext<'_>) -> Vec<QueueTrouble> {
 }
 
 fn stall(caller: RequestContext<'_>, report: &QueueReport) -> Option<QueueCause> {
-    let (stall, image) = (report.progress.stall?, caller.node.image());
+    let stall = report.progress.stall?;
+    let image = caller.node.image();
     let order = image
         .share_policy(image.topic(&report.topic)?, &report.group)
         .order;

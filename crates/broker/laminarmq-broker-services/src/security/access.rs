@@ -87,7 +87,8 @@ impl RequestContext<'_> {
 
     /// The operations that the caller may perform, as Kafka's bit field.
     pub fn operations(self, resource: &impl Resource) -> i32 {
-        let (authorizer, image) = (&self.node.security.authorizer, self.node.image());
+        let authorizer = &self.node.security.authorizer;
+        let image = self.node.image();
         let operations = authorizer.operations(image.acl_index(), self.subject(), resource);
         operations.bits()
     }

@@ -40,7 +40,8 @@ pub fn describe(
     _: Permit<op::Describe, Cluster>,
     filter: AclFilter,
 ) -> Vec<Acl> {
-    let (image, filter) = (context.node.image(), validate::filter(filter));
+    let image = context.node.image();
+    let filter = validate::filter(filter);
     let candidates = image.security().acls.candidates(&filter);
     let selected = candidates.filter(|(pattern, entry)| filter.selects(pattern, entry));
     selected.map(owned).collect()
@@ -87,7 +88,9 @@ fn select(
     acls: &Acls,
     filters: Vec<Parsed<AclFilter>>,
 ) -> Result<Vec<Parsed<Vec<Acl>>>, AdminError> {
-    let (mut comparisons, mut count, mut bytes) = (0, 0, 0);
+    let mut comparisons = 0;
+    let mut count = 0;
+    let mut bytes = 0;
     let mut selected = Vec::with_capacity(filters.len());
     for filter in filters {
         let found = filter.map(validate::filter).map(|filter| {
@@ -107,7 +110,8 @@ fn select(
 }
 
 fn owned((pattern, entry): (&ResourcePattern, &AclEntry)) -> Acl {
-    let (pattern, entry) = (pattern.clone(), entry.clone());
+    let pattern = pattern.clone();
+    let entry = entry.clone();
     Acl { pattern, entry }
 }
 

@@ -67,7 +67,8 @@ pub(super) async fn commit_all<E: Entry>(
     entries: &[E],
     command: impl Fn(&[E]) -> SecurityCommand,
 ) -> Vec<Result<(), AdminError>> {
-    let (mut results, mut result) = (Vec::with_capacity(entries.len()), Ok(()));
+    let mut results = Vec::with_capacity(entries.len());
+    let mut result = Ok(());
     for part in split(entries) {
         if result.is_ok() {
             result = commit(context, command(part)).await;

@@ -245,7 +245,8 @@ pub(crate) async fn ask_others<T: DeserializeOwned + Send + 'static>(
     let cluster = &node.cluster;
     let mut calls = JoinSet::new();
     for other in cluster.others() {
-        let (cluster, request) = (cluster.clone(), Request::Authority(request.clone()));
+        let cluster = cluster.clone();
+        let request = Request::Authority(request.clone());
         calls.spawn(async move {
             let response = timeout(
                 AUTHORITY_CALL_WAIT_MAX,

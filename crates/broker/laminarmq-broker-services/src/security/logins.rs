@@ -101,7 +101,8 @@ async fn conclude(
 impl Failure {
     /// Returns the time that must pass between the client's message and the response.
     pub fn report(&self, node: &NodeContext, origin: Origin) -> Duration {
-        let (failures, now) = (&node.security.logins.failures, node.env.monotonic());
+        let failures = &node.security.logins.failures;
+        let now = node.env.monotonic();
         let caller = Caller::anonymous(origin);
         let (user, reason) = match self {
             Self::Rejected { user, reason } => (user.as_str(), reason.as_str()),

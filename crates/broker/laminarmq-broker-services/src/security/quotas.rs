@@ -38,7 +38,8 @@ pub async fn alter(
     changes: BTreeMap<QuotaEntity, QuotaChanges>,
     intent: Intent,
 ) -> Result<(), QuotaError> {
-    let (image, command) = (context.node.image(), QuotaCommand::Alter(changes));
+    let image = context.node.image();
+    let command = QuotaCommand::Alter(changes);
     if !image.level().has(Feature::Security) {
         return Err(SecurityRejection::Level.into());
     }

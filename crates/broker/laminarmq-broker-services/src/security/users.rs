@@ -69,7 +69,8 @@ pub async fn alter(
     if alterations.is_empty() || alterations.iter().any(|it| it.password.is_none()) {
         catch_up(context).await?;
     }
-    let (mut results, mut changes) = (ByUser::new(), Vec::new());
+    let mut results = ByUser::new();
+    let mut changes = Vec::new();
     for (name, planned) in plan(&context.node.image().security().users, alterations) {
         match planned {
             Ok(credentials) => changes.push(Change { name, credentials }),

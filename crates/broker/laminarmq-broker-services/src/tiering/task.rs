@@ -198,7 +198,8 @@ impl<'a> Downloader<'a> {
         };
         let mebibytes = u32::try_from(bytes >> 20).unwrap_or(u32::MAX);
         let time_max = REQUEST_TIME_MAX + REQUEST_TIME_PER_MIB * mebibytes;
-        let (first, repeating) = (pin!(attempt()), pin!(repeating));
+        let first = pin!(attempt());
+        let repeating = pin!(repeating);
         let result = timeout(time_max, futures_util::future::select(first, repeating)).await;
         result.map_or(Err(RequestError::Timeout), |either| either.factor_first().0)
     }

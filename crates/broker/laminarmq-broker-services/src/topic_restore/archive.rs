@@ -41,7 +41,8 @@ pub(crate) struct ArchiveDownload<'a> {
 impl ArchiveDownload<'_> {
     /// See [`Download::next`].
     pub(crate) async fn next(&mut self) -> Result<Option<(GroupId, Vec<Entry>)>, BackupError> {
-        let (archive, result) = (self.archive, self.download.next().await);
+        let archive = self.archive;
+        let result = self.download.next().await;
         if let (Err(error), Some(agent)) = (&result, &archive.agent) {
             agent
                 .report_damage(&archive.history, Some(&archive.point), error)
@@ -94,7 +95,8 @@ impl Archive {
                 BackupError::NoPoint(_) => RestoreError::NoPoint(error),
                 other => other.into(),
             })?;
-        let (number, mut newer) = (point.summary.number, None);
+        let number = point.summary.number;
+        let mut newer = None;
         if listing
             .points
             .range(number..)
@@ -267,7 +269,8 @@ impl Archive {
     }
 
     pub(super) async fn schemas(&self) -> Result<Registry, RestoreError> {
-        let (mut registry, groups) = (Registry::default(), self.partitions_of(SCHEMAS_TOPIC));
+        let mut registry = Registry::default();
+        let groups = self.partitions_of(SCHEMAS_TOPIC);
         let Some(log) = groups
             .first()
             .and_then(|it| self.point.catalog.logs.get(it))

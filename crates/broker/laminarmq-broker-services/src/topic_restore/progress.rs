@@ -64,10 +64,8 @@ pub(super) async fn retry(node: &NodeContext, id: Uuid) -> Result<(), RestoreErr
 /// Nodes that do not respond are left out. Others take over their partitions.
 async fn ask_others(node: &NodeContext, request: RestoreRequest) -> Vec<RestoreProgress> {
     let context = RequestContext::new(node, &Caller::RELAYED_BROKER);
-    let (frame, unreachable) = (
-        Request::Restore(request).encode(),
-        node.cluster.liveness.unreachable_nodes(),
-    );
+    let frame = Request::Restore(request).encode();
+    let unreachable = node.cluster.liveness.unreachable_nodes();
     let calls = Vec::from_iter(
         node.cluster
             .others()

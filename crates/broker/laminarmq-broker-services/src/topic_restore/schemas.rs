@@ -53,13 +53,15 @@ pub(super) async fn restore(
 }
 
 async fn register(context: RequestContext<'_>, saved: &SavedVersion) -> Result<(), ChangeError> {
-    let (subject, owned) = (Some(saved.subject.as_str()), saved.clone());
+    let subject = Some(saved.subject.as_str());
+    let owned = saved.clone();
     change(context, subject, "restore", move |registry| {
         registry.plan_restoration(&owned)
     })
     .await?;
     if saved.version.is_deleted {
-        let (name, which) = (saved.subject.clone(), Which::Number(saved.version.number));
+        let name = saved.subject.clone();
+        let which = Which::Number(saved.version.number);
         change(context, subject, "restore as deleted", move |registry| {
             registry
                 .read()

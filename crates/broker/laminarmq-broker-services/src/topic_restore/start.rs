@@ -263,7 +263,8 @@ fn replicas(topic: &Topic) -> usize {
 }
 
 fn describe(archive: &Archive, topic: &Topic) -> RestorePlan {
-    let (point, partitions) = (&archive.point, archive.partitions());
+    let point = &archive.point;
+    let partitions = archive.partitions();
     RestorePlan {
         topic_id: topic.id.0,
         history: archive.history.id.to_string(),

@@ -25,7 +25,8 @@ pub async fn create(
     wait: Duration,
 ) -> Changed<Arc<TopicImage>, CreateError> {
     ChangeError::check_count(topics.len(), "topics")?;
-    let (mut allowed, mut verdicts) = (Vec::new(), Vec::new());
+    let mut allowed = Vec::new();
+    let mut verdicts = Vec::new();
     for access::Topic(topic) in topics.into_iter().map(Permit::into_resource) {
         verdicts.push(
             dead_letter_rights::check_new_topic(context, &topic).map(|()| allowed.push(topic)),
@@ -121,7 +122,8 @@ pub async fn create_missing(
     context: RequestContext<'_>,
     names: BTreeSet<&str>,
 ) -> BTreeMap<String, NotCreated> {
-    let (image, mut failed) = (context.node.image(), BTreeMap::new());
+    let image = context.node.image();
+    let mut failed = BTreeMap::new();
     if !context.node.config.auto_create_topics {
         return failed;
     }

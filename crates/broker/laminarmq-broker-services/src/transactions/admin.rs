@@ -62,7 +62,8 @@ pub async fn abort(
     (topic, partition): (&str, i32),
     producer: Producer,
 ) -> Result<(), ShardError> {
-    let (node, image) = (context.node, context.node.image());
+    let node = context.node;
+    let image = context.node.image();
     let topic = &image.topic(topic).ok_or(ShardError::NoPartition)?.topic;
     let group = topic
         .partition(partition)

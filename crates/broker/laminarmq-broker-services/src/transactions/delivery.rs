@@ -137,10 +137,8 @@ impl<'a> Marking<'a> {
     fn of(node: &'a NodeContext, participant: Participant, ending: Ending) -> Option<Self> {
         let image = node.image();
         let topic = &image.topic_by_id(participant.topic)?.topic;
-        let (group, has_groups) = (
-            topic.partition(participant.partition)?.group,
-            topic.name == GROUPS_TOPIC,
-        );
+        let group = topic.partition(participant.partition)?.group;
+        let has_groups = topic.name == GROUPS_TOPIC;
         (has_groups || !is_internal(&topic.name)).then_some(Self {
             node,
             group,

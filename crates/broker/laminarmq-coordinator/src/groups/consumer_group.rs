@@ -256,7 +256,8 @@ impl ConsumerGroup {
             assignment_epoch <= epoch,
             "an assignment is ahead of its group"
         );
-        let (mut held, mut targets) = (BTreeSet::new(), BTreeSet::new());
+        let mut held = BTreeSet::new();
+        let mut targets = BTreeSet::new();
         for (id, member) in self.members().iter().take(ASSERTED_ENTRIES_MAX) {
             assert!(
                 member.current.epoch <= assignment_epoch,

@@ -94,7 +94,9 @@ pub fn record_times(entry: &Record) -> Vec<(Offset, i64)> {
 
 /// Converts consecutive entries to batches with the records from offset `from` on. Stops after the record that reaches `max_bytes`.
 pub fn to_batches(entries: &[Record], from: Offset, max_bytes: u64, image: &Image) -> Vec<Bytes> {
-    let (mut batches, mut bytes, mut end) = (Vec::new(), 0, from.get());
+    let mut batches = Vec::new();
+    let mut bytes = 0;
+    let mut end = from.get();
     let mut builder = BatchBuilder::new(Compression::None);
     for entry in entries {
         let changes = changes(entry);

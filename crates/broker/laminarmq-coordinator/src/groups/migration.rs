@@ -57,7 +57,8 @@ pub(super) fn upgrade<R>(
         Phase::Preparing(_) | Phase::Completing => return Err(GroupError::Loading),
         Phase::Stable => {}
     }
-    let (mut group, epoch) = (ConsumerGroup::after(classic.generation), classic.generation);
+    let mut group = ConsumerGroup::after(classic.generation);
+    let epoch = classic.generation;
     let mut owned_before = Vec::new();
     for member in classic.record(0).members {
         if !knows_all_of(&member.assignment, catalog) {

@@ -95,7 +95,8 @@ pub(super) fn decode_subscription<'a>(
     catalog: &dyn Catalog,
 ) -> Option<Subscription<'a>> {
     let mut input = Input(metadata);
-    let (version, topics) = (input.version()?, input.list(Input::text)?);
+    let version = input.version()?;
+    let topics = input.list(Input::text)?;
     let owned = input
         .bytes()
         .filter(|_| version >= 1)

@@ -145,7 +145,8 @@ impl<R> ShareStep<'_, R> {
 
     fn update_assignment(&mut self) {
         let queue = self.catalog.queue(self.name);
-        let (mut started, mut unstarted) = (Vec::new(), BTreeSet::new());
+        let mut started = Vec::new();
+        let mut unstarted = BTreeSet::new();
         for topic in self.subscribed_topics() {
             let id = topic.shape.id;
             // The partitions of a declared queue start its group by themselves.
@@ -207,7 +208,8 @@ impl<R> ShareStep<'_, R> {
     }
 
     fn membership(&mut self, beat: ShareHeartbeat) -> Membership {
-        let (members, timing) = (self.group.members().len(), self.group.timing);
+        let members = self.group.members().len();
+        let timing = self.group.timing;
         let heartbeat_interval =
             if self.is_assignment_outdated() || !self.group.unstarted.is_empty() {
                 timing.heartbeat_while_waiting(members, self.config)

@@ -134,7 +134,8 @@ impl<R> Coordinator<R> {
             self.report_full(group, now);
             return Err(GroupError::NoRoomForOffsets);
         }
-        let (name, mut offsets) = (Arc::from(group), Vec::from_iter(committed(commit, now)));
+        let name = Arc::from(group);
+        let mut offsets = Vec::from_iter(committed(commit, now));
         for (key, offset) in &mut offsets {
             let earlier = self
                 .participation
@@ -248,7 +249,8 @@ impl<R> Coordinator<R> {
     }
 
     pub(crate) fn fetch_stable(&self, group: &str, keys: Option<Vec<OffsetKey>>) -> Answer {
-        let (found, group) = (self.fetch(group, keys), Arc::from(group));
+        let found = self.fetch(group, keys);
+        let group = Arc::from(group);
         let keys = found.iter().map(|(key, _)| *key);
         let mut unstable: Vec<_> = keys
             .filter(|key| self.state.pending.has(&group, *key))

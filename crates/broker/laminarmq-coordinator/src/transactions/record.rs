@@ -94,7 +94,8 @@ impl Record {
             let outcome = |it: &Self| it.ending(decided(before)).outcome;
             assert_eq!(outcome(self), outcome(before), "a decision is revoked");
         }
-        let (now, then) = (self.producer, before.producer);
+        let now = self.producer;
+        let then = before.producer;
         assert!(
             now.id != then.id || now.epoch >= then.epoch,
             "{now:?} follows {then:?}"

@@ -236,7 +236,8 @@ impl StateMachine for State {
 
     fn checkpoint_chunk(&self, cursor: &mut Self::Cursor, id: u64, number: u32) -> Option<Vec<u8>> {
         let after = cursor.clone().map_or(Bound::Unbounded, Bound::Excluded);
-        let (mut changes, mut bytes) = (Vec::new(), 0);
+        let mut changes = Vec::new();
+        let mut bytes = 0;
         for (id, stored) in self.ids.range((after, Bound::Unbounded)) {
             changes.push(Change::Put {
                 id: id.to_string(),

@@ -128,7 +128,8 @@ impl Authorizer {
         _: O,
         resource: R,
     ) -> Verdict<Permit<O, R>> {
-        let (standing, target) = (self.standing(subject.principal), (R::TYPE, resource.name()));
+        let standing = self.standing(subject.principal);
+        let target = (R::TYPE, resource.name());
         let is_allowed = match standing {
             Standing::Unrestricted => true,
             Standing::Candidate => may_candidate(O::OPERATION, R::TYPE),

@@ -93,7 +93,8 @@ fn deciding(
     });
     let first = matching.min_by_key(|(_, entry)| entry.permission == Permission::Allow);
     first.map_or(Reason::NoRule, |(pattern, entry)| {
-        let (pattern, entry) = (pattern.clone(), entry.clone());
+        let pattern = pattern.clone();
+        let entry = entry.clone();
         Reason::Rule(Acl { pattern, entry })
     })
 }

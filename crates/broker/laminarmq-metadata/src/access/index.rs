@@ -116,7 +116,8 @@ impl AclIndex {
         user: &str,
         address: Option<IpAddr>,
     ) -> Option<(PatternType, &str)> {
-        let (topic, write) = (ResourceType::Topic, Operation::Write);
+        let topic = ResourceType::Topic;
+        let write = Operation::Write;
         let allows = |hosts: &Hosts| hosts.rights(address).allowed.contains(write);
         let is_open_below = |prefix: &str| {
             let mut names = self.names(user, topic);
@@ -170,7 +171,8 @@ impl Names {
         };
         let mut literals = Vec::new();
         for rules in rules.chunk_by(|a, b| a.pattern == b.pattern) {
-            let (pattern, hosts) = (rules[0].pattern, Hosts::new(rules));
+            let pattern = rules[0].pattern;
+            let hosts = Hosts::new(rules);
             match (pattern.pattern_type, pattern.name.as_str()) {
                 (PatternType::Literal, WILDCARD) => names.all = hosts,
                 (PatternType::Literal, name) => literals.push((name.into(), hosts)),
@@ -213,7 +215,8 @@ impl Names {
 
 impl Hosts {
     fn new(rules: &[Rule<'_>]) -> Self {
-        let (mut any, mut ranges) = (Rights::default(), BTreeMap::new());
+        let mut any = Rights::default();
+        let mut ranges = BTreeMap::new();
         for rule in rules {
             let all = match rule.host {
                 Host::Any => &mut any,

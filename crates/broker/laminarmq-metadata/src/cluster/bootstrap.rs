@@ -198,11 +198,9 @@ impl Bootstrap {
     /// Checks whether the directory was replaced or is an older copy. Waits for a majority of the nodes, without which no group has a
     /// leader, and a moment longer for the others. A copy waits for all nodes.
     fn check(&mut self, round: &Round<'_>) -> BootstrapStep {
-        let (replies, incarnation, size) = (
-            round.replies,
-            self.directory.incarnation,
-            self.others.len() + 1,
-        );
+        let replies = round.replies;
+        let incarnation = self.directory.incarnation;
+        let size = self.others.len() + 1;
         let was_replaced = replies.values().any(|(it, _)| it.incarnation > incarnation);
         let by_node = self.others.iter().map(|node| Some(replies.get(node)?.1));
         let found = self.directory.origin.state(by_node);

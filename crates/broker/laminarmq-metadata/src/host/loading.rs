@@ -19,7 +19,8 @@ impl<S> Default for Loading<S> {
 
 impl<S: Default> Loading<S> {
     pub fn begin(id: u64) -> Self {
-        let (chunks, state) = (0, S::default());
+        let chunks = 0;
+        let state = S::default();
         Self(Some(Box::new(Unfinished { id, chunks, state })))
     }
 

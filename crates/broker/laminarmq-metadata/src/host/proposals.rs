@@ -104,7 +104,8 @@ impl<M: StateMachine, R> Host<M, R> {
 
     fn begin_checkpoint(&mut self, random: &mut Random, out: &mut Vec<Output<R, M::Answer>>) {
         let [bytes @ .., _, _, _, _, _, _, _, _] = random();
-        let (id, token) = (u64::from_le_bytes(bytes), self.next());
+        let id = u64::from_le_bytes(bytes);
+        let token = self.next();
         let mode = self.checkpoints.mode;
         self.checkpoints.begin(id);
         self.submit_proposal(token, M::checkpoint_begin(id, mode).into(), out);

@@ -105,12 +105,14 @@ impl Acls {
             AclCommand::Create(acls) => {
                 let new: BTreeSet<_> = acls.into_iter().filter(|it| !self.contains(it)).collect();
                 if self.count + new.len() > ACLS_MAX {
-                    let (what, max) = ("ACLs", ACLS_MAX);
+                    let what = "ACLs";
+                    let max = ACLS_MAX;
                     return Err(SecurityRejection::Full { what, max });
                 }
                 let bytes = self.bytes + new.iter().map(Acl::bytes).sum::<usize>();
                 if bytes > ACLS_BYTES_MAX {
-                    let (what, max) = ("bytes of ACLs", ACLS_BYTES_MAX);
+                    let what = "bytes of ACLs";
+                    let max = ACLS_BYTES_MAX;
                     return Err(SecurityRejection::Full { what, max });
                 }
                 self.count += new.len();
@@ -139,7 +141,8 @@ impl Acls {
 
     pub(super) fn snapshot(&self) -> impl Iterator<Item = AclCommand> {
         self.iter().map(|(pattern, entry)| {
-            let (pattern, entry) = (pattern.clone(), entry.clone());
+            let pattern = pattern.clone();
+            let entry = entry.clone();
             AclCommand::Create(vec![Acl { pattern, entry }])
         })
     }

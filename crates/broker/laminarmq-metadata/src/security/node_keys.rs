@@ -140,7 +140,8 @@ impl NodeKeys {
         let public = token.verifier.public;
         let stays = |it: &JoinToken| it.expires_ms > now_ms && it.verifier.public != public;
         if self.tokens().filter(|it| stays(it)).count() >= TOKENS_MAX {
-            let (what, max) = ("join tokens", TOKENS_MAX);
+            let what = "join tokens";
+            let max = TOKENS_MAX;
             return Err(SecurityRejection::Full { what, max });
         }
         self.tokens.retain(|_, it| stays(it));

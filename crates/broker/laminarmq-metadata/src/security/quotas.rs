@@ -129,7 +129,8 @@ impl Quotas {
             results.push((entity, values));
         }
         if count > QUOTAS_MAX {
-            let (what, max) = ("quotas", QUOTAS_MAX);
+            let what = "quotas";
+            let max = QUOTAS_MAX;
             return Err(SecurityRejection::Full { what, max });
         }
         for (entity, values) in results {

@@ -173,7 +173,8 @@ impl Users {
             altered.push((name, credentials));
         }
         if others > USERS_MAX {
-            let (what, max) = ("users", USERS_MAX);
+            let what = "users";
+            let max = USERS_MAX;
             return Err(SecurityRejection::Full { what, max });
         }
         for (name, credentials) in altered {
@@ -210,7 +211,8 @@ impl Users {
             let changes = credentials
                 .iter()
                 .map(|(of, credential)| (*of, Some(credential.clone())));
-            let (name, changes) = (name.to_string(), changes.collect());
+            let name = name.to_string();
+            let changes = changes.collect();
             [before, UserCommand::Alter { name, changes }]
         });
         (first.map(UserCommand::FirstAdmin).into_iter())

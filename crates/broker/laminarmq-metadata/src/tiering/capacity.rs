@@ -84,7 +84,8 @@ impl<'a> TierCapacity<'a> {
         for (&node, wanted) in &mut totals {
             *wanted += tiered.get(&node).copied().unwrap_or(0);
             let disk_bytes = self.disks.get(&node).copied().unwrap_or(u64::MAX);
-            let (wanted, max) = (*wanted, disk_bytes / TIERED_REPLICA_DISK_BYTES);
+            let wanted = *wanted;
+            let max = disk_bytes / TIERED_REPLICA_DISK_BYTES;
             if wanted > max {
                 return Err(TierCapacityError { node, wanted, max });
             }

@@ -146,7 +146,8 @@ impl<O: ShardTypeConfig> Partition<O> {
         let Some(watched) = &mut self.watched_trims else {
             return false;
         };
-        let (requested, expired) = (watched.requested.tick(), watched.expired.tick());
+        let requested = watched.requested.tick();
+        let expired = watched.expired.tick();
         if !self.lacks_room_to_commit() {
             return false;
         }

@@ -66,7 +66,8 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     fn act_on(&mut self, effects: Effects<O::Env>, out: &mut Outputs<O>) -> Result<(), Fatal> {
-        let (group, from) = (self.group, self.replica.id());
+        let group = self.group;
+        let from = self.replica.id();
         let sent = effects.messages.into_iter();
         let replica = &self.replica;
         out.extend(sent.map(|(to, message)| {

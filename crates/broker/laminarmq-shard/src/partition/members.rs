@@ -20,7 +20,8 @@ impl<O: ShardTypeConfig> Partition<O> {
         if !replica.may_change_members() {
             return false;
         }
-        let (members, me) = (replica.members(), replica.id());
+        let members = replica.members();
+        let me = replica.id();
         let towards = |goal| reconfiguration::next_step(members, goal, me, |id| self.follower(id));
         let none = Goal::default();
         let step = match self.target.as_deref() {

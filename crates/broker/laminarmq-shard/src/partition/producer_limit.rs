@@ -67,7 +67,8 @@ impl ProducerAccount {
             self.exempt_up_to = self.exempt_up_to.max(self.idle_up_to);
             self.exempt = replica.producers_idle_after(self.exempt_up_to) as u64;
         }
-        let (index, last) = (replica.visible_index(), self.marks.back());
+        let index = replica.visible_index();
+        let last = self.marks.back();
         let is_new = index > last.map_or(self.idle_up_to, |last| last.index);
         if is_new
             && replica.producer_count() > 0
@@ -110,7 +111,8 @@ impl<O: ShardTypeConfig> Partition<O> {
         let account = self.producer_account.get_or_insert_with(new);
         account.advance_time(&self.replica, now);
         account.recharge(&self.replica);
-        let (idle_up_to, part) = (account.idle_up_to, share.part());
+        let idle_up_to = account.idle_up_to;
+        let part = share.part();
         if account.charge.producers <= part || self.check_room_for_command().is_err() {
             return false;
         }

@@ -71,7 +71,8 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     pub(crate) fn all_replicas_have_room(&self) -> bool {
-        let (members, full) = (self.replica.members(), self.space.full_nodes());
+        let members = self.replica.members();
+        let full = self.space.full_nodes();
         let mut replicas = members.voters.iter().chain(&members.learners);
         self.space.level() == Level::Open && replicas.all(|id| has_room(*id, &full))
     }
@@ -142,7 +143,8 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     fn successor_with_room(&self) -> Option<ReplicaId> {
-        let (own, full) = (self.replica.id(), self.space.full_nodes());
+        let own = self.replica.id();
+        let full = self.space.full_nodes();
         self.successor(|id| id != own && has_room(id, &full) && self.is_in_sync(id))
     }
 

@@ -8,7 +8,8 @@ use laminarmq_replica::Offset;
 impl<O: ShardTypeConfig> Partition<O> {
     /// Publishes the changed status, and reports the partition as ready once the commit index is known.
     pub(super) fn publish_status(&mut self, out: &mut Outputs<O>) {
-        let (leads, epoch) = (self.replica.is_leader(), self.replica.leader_epoch());
+        let leads = self.replica.is_leader();
+        let epoch = self.replica.leader_epoch();
         if self
             .reported
             .is_none_or(|reported| (reported.leads, reported.epoch) != (leads, epoch))

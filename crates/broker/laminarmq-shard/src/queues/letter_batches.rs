@@ -40,12 +40,11 @@ pub fn build(
     batch_bytes_max: usize,
     now_ms: i64,
 ) -> Result<Vec<Letters>, LetterError> {
-    let (mut jobs, mut built) = (
-        failed_jobs(stored, runs)?.into_iter().peekable(),
-        Vec::new(),
-    );
+    let mut jobs = failed_jobs(stored, runs)?.into_iter().peekable();
+    let mut built = Vec::new();
     while jobs.peek().is_some() {
-        let (mut batch, mut offsets) = (BatchBuilder::new(Compression::None), Vec::new());
+        let mut batch = BatchBuilder::new(Compression::None);
+        let mut offsets = Vec::new();
         while let Some((run, job)) = jobs.next_if(|(_, job)| {
             batch.is_empty() || batch.estimated_size() + letter_bytes_max(job) <= batch_bytes_max
         }) {
@@ -66,7 +65,8 @@ pub fn build(
 
 /// A job whose record is gone has an empty one, so that its letter still says where it was.
 fn failed_jobs(stored: &[Bytes], runs: &[Run]) -> Result<Vec<(Run, Record)>, LetterError> {
-    let (mut jobs, mut bytes) = (Vec::new(), 0);
+    let mut jobs = Vec::new();
+    let mut bytes = 0;
     let missing = each_job(stored, runs, |run, record| {
         if bytes < 2 * DEAD_LETTERS_PER_MOVE.bytes_max {
             bytes += letter_bytes_max(&record) as u64;

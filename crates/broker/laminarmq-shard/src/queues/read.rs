@@ -267,15 +267,14 @@ impl Scan {
 impl Scanned {
     /// Adds the jobs of a batch, up to one more than the scan wants.
     fn add(&mut self, batch: &Batch) -> Result<(), BatchError> {
-        let (
-            Scan {
-                from,
-                rules,
-                jobs_max,
-            },
-            header,
-        ) = (self.scan, batch.header());
-        let (from, wanted) = (from.get().cast_signed(), jobs_max + 1 - self.jobs.len());
+        let Scan {
+            from,
+            rules,
+            jobs_max,
+        } = self.scan;
+        let header = batch.header();
+        let from = from.get().cast_signed();
+        let wanted = jobs_max + 1 - self.jobs.len();
         self.bytes_per_job =
             (header.size as u64).div_ceil(header.record_count.max(1).unsigned_abs().into());
         if rules.needs_no_records(header) {

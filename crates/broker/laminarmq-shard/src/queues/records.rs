@@ -20,7 +20,8 @@ pub fn each_job(
     let jobs = runs
         .iter()
         .flat_map(|run| run.each_offset().map(move |offset| (offset, run)));
-    let (mut jobs, mut missing) = (jobs.peekable(), Vec::new());
+    let mut jobs = jobs.peekable();
+    let mut missing = Vec::new();
     for batch in batches {
         for record in records(batch, &STORED)? {
             let record = record?;

@@ -79,10 +79,8 @@ impl Timetables {
     pub(super) fn due_count(&self, now_ms: i64) -> u64 {
         let due = |timetable: &Timetable| {
             let after_first = |ms: i64| u128::from(ms.abs_diff(timetable.first_due_ms)) + 1;
-            let (passed, whole) = (
-                after_first(now_ms.min(timetable.last_due_ms)),
-                after_first(timetable.last_due_ms),
-            );
+            let passed = after_first(now_ms.min(timetable.last_due_ms));
+            let whole = after_first(timetable.last_due_ms);
             u64::try_from(u128::from(timetable.remaining) * passed / whole)
                 .expect("a part of a u32")
         };

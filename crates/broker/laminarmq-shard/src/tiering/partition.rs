@@ -77,7 +77,8 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     /// Whether the last point may have records from this offset on that both the log and its tier lack.
     pub(crate) fn awaits_tier_at(&self, offset: Offset) -> bool {
-        let (secured, loss_end) = (self.secured(), self.replica.loss_end());
+        let secured = self.secured();
+        let loss_end = self.replica.loss_end();
         if self.has_lost_tier() {
             return offset < secured.end();
         }

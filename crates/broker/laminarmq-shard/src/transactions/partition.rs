@@ -148,7 +148,8 @@ impl<O: ShardTypeConfig> Partition<O> {
         token: &mut Token,
         out: &mut Outputs<O>,
     ) -> Result<Token, ShardError> {
-        let (this, id) = (next(token), ending.producer_id);
+        let this = next(token);
+        let id = ending.producer_id;
         self.replica.propose_marker(ending, this)?;
         self.participation
             .registrations

@@ -118,7 +118,8 @@ fn warnings(args: &CreateArgs) -> Vec<String> {
 }
 
 fn star_warning(pattern: &Pattern) -> Option<String> {
-    let (name, flag) = (&pattern.name, pattern.type_word());
+    let name = &pattern.name;
+    let flag = pattern.type_word();
     let (start, _) = name.split_once('*')?;
     let meant = match start.trim_end_matches('.') {
         _ if name == WILDCARD && pattern.pattern_type == LITERAL => return None,

@@ -42,7 +42,8 @@ pub(crate) struct ExplainArgs {
 pub(super) async fn run(args: &ExplainArgs) -> Result<(), Failure> {
     let questions = questions(&args.selection)?;
     let client = args.brokers.connect().await?;
-    let (mut page, mut values) = (Page::default(), Vec::new());
+    let mut page = Page::default();
+    let mut values = Vec::new();
     for question in questions {
         let request = Request::Explain(ExplainRequest::Decision(question.clone()));
         let explanation = control::ask(&client, &request).await?;
@@ -137,7 +138,8 @@ impl Decision {
         let user = user.filter(|_| {
             self.explanation.reason == Reason::NoRule && !self.explanation.is_allowed
         })?;
-        let (principal, name) = (rule::principal_argument(user), &self.resource.name);
+        let principal = rule::principal_argument(user);
+        let name = &self.resource.name;
         let flag = format!("--{}", self.resource.type_word());
         let resource = match self.resource.resource_type {
             CLUSTER => vec![flag],

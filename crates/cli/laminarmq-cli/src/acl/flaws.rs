@@ -30,7 +30,8 @@ fn title(acl: &Acl) -> String {
 /// Fails before the first ACL is created, and in a dry run too.
 pub(super) async fn reject(client: &Client, acls: &[Acl]) -> Result<(), Failure> {
     // Each request takes a connection, and a flaw is in the user or in the resource.
-    let (mut users, mut patterns) = (BTreeSet::new(), BTreeSet::new());
+    let mut users = BTreeSet::new();
+    let mut patterns = BTreeSet::new();
     for acl in acls.iter().filter(|it| it.denies()) {
         let has_new_user = users.insert(&acl.principal);
         if !patterns.insert(&acl.pattern) && !has_new_user {

@@ -95,7 +95,8 @@ impl Pattern {
 
     /// Such as "topic `orders`".
     pub(super) fn text(&self) -> String {
-        let (of, name) = (self.type_word(), &self.name);
+        let of = self.type_word();
+        let name = &self.name;
         match self.pattern_type {
             _ if self.resource_type == CLUSTER => "the cluster".to_owned(),
             PREFIXED => format!("every {of} that starts with `{name}`"),

@@ -187,7 +187,8 @@ impl Selection {
 
     /// Keeps the ACLs that match one value of each kind of flag that was given. Hosts are always compared exactly.
     pub(super) fn retain(&self, acls: &mut Vec<Acl>, reach: Reach) {
-        let (patterns, is_wide) = (self.patterns(), reach == Reach::Applying);
+        let patterns = self.patterns();
+        let is_wide = reach == Reach::Applying;
         acls.retain(|acl| {
             let is_user = |name: &String| {
                 acl.user()

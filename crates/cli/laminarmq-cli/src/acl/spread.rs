@@ -32,7 +32,8 @@ impl Nodes {
             .unwrap_or_default();
         let mut connecting = JoinSet::new();
         for node in all.iter().filter(|_| all.len() > 1) {
-            let (client, node) = (client.clone(), [node.clone()]);
+            let client = client.clone();
+            let node = [node.clone()];
             connecting.spawn(async move {
                 let silent = timeout(CONNECT_WAIT, client.silent(&node)).await;
                 silent.is_ok_and(|it| it.is_empty()).then_some(node[0].id)
@@ -54,7 +55,8 @@ impl Nodes {
     pub(crate) async fn wait(&self) {
         let mut waiting = JoinSet::new();
         for node in self.all.iter().filter(|_| self.all.len() > 1) {
-            let (client, node) = (self.client.clone(), node.clone());
+            let client = self.client.clone();
+            let node = node.clone();
             let is_connected = self.connected.contains(&node.id);
             waiting.spawn(async move {
                 let request = AlterUserScramCredentialsRequest::default();

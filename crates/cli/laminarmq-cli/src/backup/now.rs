@@ -54,7 +54,8 @@ pub(super) async fn run(args: &NowArgs) -> Result<(), Failure> {
 
 /// Also returns the history.
 async fn complete_point(control: &mut Control) -> Result<(Option<String>, PointView), Failure> {
-    let (began, mut note_after) = (clock::now(), FIRST_NOTE_AFTER);
+    let began = clock::now();
+    let mut note_after = FIRST_NOTE_AFTER;
     let mut leader_changes = 0;
     let mut ticket = control.call(Request::Backup(BackupRequest::Point)).await?;
     loop {

@@ -68,7 +68,8 @@ impl ExportFile {
         let part = PathBuf::from(part);
         let is_complete = path.exists();
         if is_complete && part.exists() {
-            let (path, part) = (path.display(), part.display());
+            let path = path.display();
+            let part = part.display();
             let what = format_args!("both {path} and {part} exist");
             return Err(Failure::failed(what).hint("delete one of them"));
         }

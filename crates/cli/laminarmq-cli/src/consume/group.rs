@@ -226,7 +226,8 @@ impl Reader<'_> {
     }
 
     fn announcement(&self, partitions: &[i32]) -> String {
-        let (group, topic) = (self.group, &self.topic.name);
+        let group = self.group;
+        let topic = &self.topic.name;
         if partitions.is_empty() {
             return format!(
                 "group `{group}`: other members read all partitions of `{topic}`; Ctrl-C ends"

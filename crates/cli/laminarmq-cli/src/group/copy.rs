@@ -176,7 +176,8 @@ impl Translation {
             reported => reported?,
         };
         let original = self.source.topic(topic, Missing::Refuse).await?;
-        let (here, there) = (original.partitions.len(), copy.partitions.len());
+        let here = original.partitions.len();
+        let there = copy.partitions.len();
         if here != there {
             // Each partition of the copy has read and unread records in any order.
             let reason =
@@ -234,7 +235,8 @@ impl Moved {
     /// Keeps the group before the records of other producers, which may begin at `copied_end`, and from going back from its `present`
     /// offset. It warns of an inexact position.
     fn limit(&mut self, copied_end: Option<i64>, present: Option<i64>) {
-        let (group, found) = (&self.group, self.to.offset);
+        let group = &self.group;
+        let found = self.to.offset;
         let place = format!("partition {} of `{}`", self.partition, self.topic);
         let earliest = copied_end.map_or(found, |end| end.min(found));
         let kept = present.filter(|present| *present > earliest);

@@ -89,7 +89,8 @@ impl Groups {
             gaps = Gaps::of_list(&listed.coverage);
             names.extend(listed.groups.into_iter().map(|group| group.name));
         }
-        let (mut found, mut errors) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut errors = Vec::new();
         let ask = |name: &String| Group::fetch(Coordinator::of(client, name));
         for fetched in lag::ask_each(&names, ask).await {
             match fetched {
@@ -199,7 +200,8 @@ struct Group {
 
 impl Group {
     async fn fetch(coordinator: Coordinator) -> Result<Self, ClientError> {
-        let (node, described) = (coordinator.node().await?, coordinator.describe().await?);
+        let node = coordinator.node().await?;
+        let described = coordinator.describe().await?;
         Ok(Self {
             coordinator: node,
             progress: Progress::fetch(&coordinator, &described.protocol_type).await?,

@@ -94,7 +94,8 @@ impl Logs {
 
     /// The partitions of a group's topics, in order. Of a deleted topic, only those with an offset or a member remain.
     pub(super) fn rows(&self, progress: &Progress, members: &[DescribedMember]) -> Vec<Row> {
-        let (committed, share) = (progress.offsets(), progress.share());
+        let committed = progress.offsets();
+        let share = progress.share();
         let mut readers = BTreeMap::new();
         for member in members {
             for (topic, partitions) in &member.assignment {

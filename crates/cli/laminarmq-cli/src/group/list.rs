@@ -97,7 +97,8 @@ async fn lags(
     let patience = client.options().query_timeout;
     let ask = |group: &ListedGroup| {
         let coordinator = Coordinator::of(client, &group.name);
-        let (has_members, protocol_type) = (group.has_members(), group.protocol_type.clone());
+        let has_members = group.has_members();
+        let protocol_type = group.protocol_type.clone();
         timeout(patience, async move {
             let members = match has_members {
                 Some(false) => Vec::new(),

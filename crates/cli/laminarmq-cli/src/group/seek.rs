@@ -167,7 +167,8 @@ async fn targets(
             to = Some(time);
             known = offset_position::look_up(client, name, &chosen, to, gaps).await?;
         }
-        let (mut offsets, mut skipped) = (BTreeMap::new(), Vec::new());
+        let mut offsets = BTreeMap::new();
+        let mut skipped = Vec::new();
         for (partition, (bounds, found)) in known {
             let place = match (to, args.by, committed(partition)) {
                 (Some(to), _, _) => to,

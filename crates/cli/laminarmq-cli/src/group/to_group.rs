@@ -33,7 +33,8 @@ pub(super) async fn copy_offsets(client: &Client, copy: &OffsetCopy<'_>) -> Resu
         let what = format_args!("group `{to}` is both the source and the target");
         return Err(Failure::usage(what).hint("`laminarmq group seek NEW --to-group OLD`"));
     }
-    let (source, target) = (Coordinator::of(client, from), Coordinator::of(client, to));
+    let source = Coordinator::of(client, from);
+    let target = Coordinator::of(client, to);
     let is_source_active = !source.describe().await?.members.is_empty();
     seek::check_without_members(&target).await?;
     let offsets = select(client, copy, source.committed_with_metadata(None).await?).await?;

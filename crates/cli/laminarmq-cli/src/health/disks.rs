@@ -9,7 +9,9 @@ use crate::disks;
 
 pub(super) fn lines(found: &Findings) -> impl Iterator<Item = String> {
     let slow = found.slow_disks.iter().map(|(node, disk)| {
-            let (operation, seconds, step) = (&disk.operation, disk.seconds, slow_step(disk));
+            let operation = &disk.operation;
+let seconds = disk.seconds;
+let step = slow_step(disk);
             match disk.is_hung {
                 true => format!("the disk of node {node} hangs: {operation} has not returned for {seconds} s; {step}"),
                 false => format!("the disk of node {node} is slow: {operation} took {seconds} s; {step}"),
@@ -21,7 +23,9 @@ pub(super) fn lines(found: &Findings) -> impl Iterator<Item = String> {
             true => String::new(),
             false => format!(" ({})", disks::lost_text(&replica.lost)),
         };
-        let (topic, partition, step) = (&replica.topic, replica.partition, corrupt_step(replica));
+        let topic = &replica.topic;
+        let partition = replica.partition;
+        let step = corrupt_step(replica);
         format!("node {node} has {segments} of {topic}/{partition}{lost}: {step}")
     });
     let unknown = found.unknown_disks.iter().map(|(node, reason)| {

@@ -35,7 +35,8 @@ impl Survey {
                 .cloned(),
         );
         // After the check of the nodes: one that has just failed may have been replaced as leader by now.
-        let (topics, moving) = (client.topics().await?, client.moves().await?);
+        let topics = client.topics().await?;
+        let moving = client.moves().await?;
         // A node that cannot list its transactions has an earlier version, or has just become their coordinator.
         let transactions = Open::all(
             client

@@ -33,7 +33,8 @@ pub(super) fn credentials(text: &str) -> Result<(Option<String>, Option<Secret>)
             return Err(MODULES);
         }
     }
-    let (mut user, mut password) = (None, None);
+    let mut user = None;
+    let mut password = None;
     for option in options.chunks(3) {
         let [Token::Text(name), Token::Equals, Token::Text(value)] = option else {
             return Err(SYNTAX);
@@ -100,7 +101,8 @@ fn users_of(modules: &[Token]) -> Result<Users, &'static str> {
 
 /// Only a file has `braces`. `None`: a quote or a comment is not closed.
 fn tokens(text: &str, braces: &str) -> Option<Vec<Token>> {
-    let (mut tokens, mut chars) = (Vec::new(), text.chars().peekable());
+    let mut tokens = Vec::new();
+    let mut chars = text.chars().peekable();
     while let Some(first) = chars.next() {
         match first {
             '=' => tokens.push(Token::Equals),

@@ -66,7 +66,8 @@ impl Properties {
                 values.insert(key.trim().to_owned(), value.trim().to_owned());
                 continue;
             }
-            let (mut whole, mut last) = (String::new(), line);
+            let mut whole = String::new();
+            let mut last = line;
             while let Some(continued) = continued(last) {
                 whole.push_str(continued);
                 last = lines.next().map_or("", |(line, _)| line);
@@ -113,7 +114,8 @@ fn split(line: &str) -> (&str, &str) {
 }
 
 fn unescape(text: &str) -> Option<String> {
-    let (mut units, mut chars) = (Vec::new(), text.chars());
+    let mut units = Vec::new();
+    let mut chars = text.chars();
     while let Some(next) = chars.next() {
         let plain = match next {
             '\\' => match chars.next() {

@@ -66,7 +66,8 @@ pub(crate) fn password_to_save(
 
 /// A regular file is read again for each login, so that a long command follows its changes.
 pub(crate) fn of_file(path: &Path, what: &str) -> Result<SecretSource, Failure> {
-    let (first, path) = (read(path, what)?, path.to_owned());
+    let first = read(path, what)?;
+    let path = path.to_owned();
     Ok(match path != Path::new("-") && path.is_file() {
         true => following(first, move || Secret::read(&path).ok()),
         false => SecretSource::Fixed(first),

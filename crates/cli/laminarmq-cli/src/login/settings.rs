@@ -196,7 +196,8 @@ impl Layers {
                 ),
             );
         };
-        let (upper, own) = (&self.0[..=at], &self.0[at]);
+        let upper = &self.0[..=at];
+        let own = &self.0[at];
         let named = upper.iter().find_map(|it| it.mechanism);
         let user = match (&own.user, &own.token_file, named) {
             (_, Some(file), Some(Mechanism::OAuthBearer)) | (None, Some(file), None) => {

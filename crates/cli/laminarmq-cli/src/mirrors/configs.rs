@@ -122,7 +122,8 @@ fn is_same(one: &str, other: &str) -> bool {
 /// Changes `wanted` so that the topic keeps every record that it keeps now, or that the source keeps. Returns the names of the
 /// configs that then differ from those of the source.
 fn keep_records(present: &Configs, wanted: &mut Configs) -> Vec<&'static str> {
-    let (before, of_source) = (Cleanup::of(present), Cleanup::of(wanted));
+    let before = Cleanup::of(present);
+    let of_source = Cleanup::of(wanted);
     let mut kept = Vec::new();
     if of_source.removes_more_than(&before) {
         let text = |limit: i64| if limit == i64::MAX { -1 } else { limit }.to_string();

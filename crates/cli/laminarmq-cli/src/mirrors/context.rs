@@ -124,12 +124,14 @@ pub(super) struct Mirror {
 
 impl Mirror {
     pub(super) async fn connect(args: &MirrorArgs, role: Role) -> Result<Self, Failure> {
-        let (topics, groups) = (args.topics.parse()?, args.groups.parse()?);
+        let topics = args.topics.parse()?;
+        let groups = args.groups.parse()?;
         let follow_deletions = topic_patterns(&args.follow_deletions)?;
         let accept_gaps = topic_patterns(&args.accept_gaps)?;
         let target = args.clusters.connect_to_target().await?;
         let source = args.clusters.source.connect().await?;
-        let (of_source, of_target) = (source.cluster().await?, target.client.cluster().await?);
+        let of_source = source.cluster().await?;
+        let of_target = target.client.cluster().await?;
         let is_shared =
             |address: &BrokerAddress| of_target.nodes.iter().any(|node| node.address == *address);
         if let Some(node) = of_source.nodes.iter().find(|node| is_shared(&node.address)) {

@@ -123,10 +123,8 @@ async fn follow_acls(
                 .map(|acl| (key_of("acl", &acl.identity()), acl)),
         )
     };
-    let (mut wanted, present) = (
-        by_key(acls::list(source).await?),
-        by_key(acls::list(owned.target).await?),
-    );
+    let mut wanted = by_key(acls::list(source).await?);
+    let present = by_key(acls::list(owned.target).await?);
     let has_kept = keep_moved_users(&mut wanted, &present, owned, promoted);
     let missing = wanted.iter().filter(|(key, _)| !present.contains_key(*key));
     let removed = Vec::from_iter(
@@ -157,7 +155,8 @@ async fn follow_acls(
 }
 
 async fn follow_quotas(source: &Client, owned: &Owned<'_>) -> Result<Vec<Remark>, Hold> {
-    let (wanted, present) = (limits_of(source).await?, limits_of(owned.target).await?);
+    let wanted = limits_of(source).await?;
+    let present = limits_of(owned.target).await?;
     let mut remarks = Vec::new();
     for (
         key,

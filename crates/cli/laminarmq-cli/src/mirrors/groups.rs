@@ -88,7 +88,8 @@ pub(super) async fn follow(
     let in_target = list(&mirror.target.client).await?;
     committed.0.retain(|name, _| in_target.contains_key(name));
     let copies = stream::iter(read).map(|(name, offsets)| {
-        let (usage, before) = (Usage::of(in_target.get(&name)), committed.0.get(&name));
+        let usage = Usage::of(in_target.get(&name));
+        let before = committed.0.get(&name);
         async move {
             (
                 async { copy(mirror, &name, offsets?, usage, before).await }.await,
@@ -97,7 +98,8 @@ pub(super) async fn follow(
         }
     });
     let results: Vec<_> = copies.buffered(QUERIES_AT_ONCE).collect().await;
-    let (mut remarks, mut failure) = (Vec::new(), None);
+    let mut remarks = Vec::new();
+    let mut failure = None;
     for (result, name) in results {
         match result {
             Ok(Outcome::Unchanged) => {}

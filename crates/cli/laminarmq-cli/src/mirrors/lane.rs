@@ -178,7 +178,8 @@ impl Lane {
         wanted: Vec<Wanted>,
         bytes_max: u64,
     ) -> Result<(), Hold> {
-        let (began, asked_ms) = (clock::now(), mirror.now_ms());
+        let began = clock::now();
+        let asked_ms = mirror.now_ms();
         let response =
             fetch::fetch(&mirror.source.client, &link.connection, &wanted, bytes_max).await?;
         let mut resume_at = began + ROUND_TIME_MIN;
@@ -318,7 +319,8 @@ async fn check_history(
     position: &Position,
 ) -> Result<i64, Hold> {
     let client = &mirror.source.client;
-    let (topic, number) = (&partition.topic.name, partition.number);
+    let topic = &partition.topic.name;
+    let number = partition.number;
     let mut bounds = client.known_bounds(topic, &[number]).await;
     if let Some(error) = bounds.missing.remove(&number) {
         return Err(error.into());

@@ -136,8 +136,8 @@ fn route_of(
             Hold::Unavailable(format!("the partition has no leader in the {cluster}"))
         })
     };
-    let ((source, source_epoch), (target, _)) =
-        (leader_in(source, "source")?, leader_in(target, "target")?);
+    let (source, source_epoch) = leader_in(source, "source")?;
+    let (target, _) = leader_in(target, "target")?;
     Ok(Route {
         source,
         source_epoch,

@@ -245,7 +245,8 @@ impl Partition {
         if fetched.next == fetched.from && awaits_first_batch {
             return Ok(None);
         }
-        let (before, topic) = (position.bookmark, &self.topic);
+        let before = position.bookmark;
+        let topic = &self.topic;
         let is_empty = position.start >= position.end;
         // An empty partition has no record that a tombstone would have to delete.
         let complete_ms = if is_empty {

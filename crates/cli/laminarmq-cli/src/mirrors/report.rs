@@ -87,7 +87,8 @@ pub(super) fn all_remarks(report: &RunReport) -> impl Iterator<Item = &Remark> {
 }
 
 pub(super) fn of_run(mirror: &Mirror, lag_max: Duration) -> RunReport {
-    let (followed, promoted) = (mirror.followed.borrow(), mirror.promoted.borrow());
+    let followed = mirror.followed.borrow();
+    let promoted = mirror.promoted.borrow();
     let active = followed.values().map(|followed| {
         (
             followed.topic.target_id,

@@ -120,7 +120,8 @@ impl Schemas {
             return result.clone();
         }
         let began = clock::now();
-        let (mirrored, max_id) = (Arc::clone(&latest.mirrored), latest.max_id);
+        let mirrored = Arc::clone(&latest.mirrored);
+        let max_id = latest.max_id;
         let result = self
             .blocking(move |registries| registries.copy_new(mirrored, max_id))
             .await

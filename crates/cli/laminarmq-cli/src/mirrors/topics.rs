@@ -124,7 +124,8 @@ impl<'a> Scan<'a> {
                 results.push((name, self.begin(topic, direction).await));
             }
         }
-        let (mut remarks, mut delay) = (Vec::new(), None);
+        let mut remarks = Vec::new();
+        let mut delay = None;
         for (name, hold) in results
             .into_iter()
             .filter_map(|(name, result)| Some((name, result.err()?)))
@@ -144,7 +145,8 @@ impl<'a> Scan<'a> {
     }
 
     async fn follow(&self, view: &MirrorView) -> Result<(), Hold> {
-        let (mirror, name) = (self.mirror, &view.topic);
+        let mirror = self.mirror;
+        let name = &view.topic;
         let loss = self.loss_of(view);
         let known = mirror.followed.borrow().get(name).cloned();
         let mut followed = known.unwrap_or_else(|| Followed {
@@ -186,7 +188,8 @@ impl<'a> Scan<'a> {
 
     /// Makes a topic of the target the mirror of `topic`, unless it is or was that.
     async fn begin(&self, topic: &Topic, wanted: Direction) -> Result<(), Hold> {
-        let (mirror, name) = (self.mirror, &topic.name);
+        let mirror = self.mirror;
+        let name = &topic.name;
         let before = self.views.get(name);
         if let Some(view) = before.filter(|view| view.source.phase != Phase::Promoted) {
             let other = &view.source.cluster_id;

@@ -144,7 +144,8 @@ fn parse_new_name(text: &str) -> Result<String, String> {
 }
 
 fn create(args: &CreateArgs) -> Result<(), Failure> {
-    let (name, Brokers(addresses)) = (&args.name, Brokers::concat(&args.brokers));
+    let name = &args.name;
+    let Brokers(addresses) = Brokers::concat(&args.brokers);
     let login = saved_login::keys_of(&saved_login::complete(args.login.settings()?)?);
     let (existed, is_current) = Profiles::update(|profiles| {
         let existed = profiles.contains(name);
@@ -248,7 +249,8 @@ fn list(format: JsonArgs) -> Result<(), Failure> {
     let has_logins = logins.iter().any(Option::is_some);
     let columns = ["PROFILE", "CURRENT", "BROKERS", "LOGIN"].map(|it| (it, Align::Left));
     let columns = &columns[..if has_logins { 4 } else { 3 }];
-    let (mut table, mut objects) = (Table::new(columns), Vec::new());
+    let mut table = Table::new(columns);
+    let mut objects = Vec::new();
     for (name, login) in profiles.names().zip(logins) {
         let addresses = profiles.brokers(name).map_err(warn).unwrap_or_default();
         let is_current = profiles.current() == Some(name);

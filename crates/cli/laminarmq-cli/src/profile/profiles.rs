@@ -116,7 +116,8 @@ impl Profiles {
         let layout: Layout = toml::from_str(text).map_err(invalid)?;
         let mut brokers = BTreeMap::new();
         for (name, profile) in layout.profiles {
-            let (at, name) = (name.span().start, name.into_inner());
+            let at = name.span().start;
+            let name = name.into_inner();
             if let Some(current) = profile.current {
                 let place = place(current.span().start);
                 let what = format_args!("{place}: `current` is inside profile `{name}`");

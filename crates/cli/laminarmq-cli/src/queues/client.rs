@@ -114,7 +114,8 @@ impl QueueClient {
     }
 
     pub(super) async fn list(&self) -> Result<Vec<QueueDescription>, QueueError> {
-        let (mut queues, mut after) = (Vec::new(), None);
+        let mut queues = Vec::new();
+        let mut after = None;
         loop {
             let request = QueueRequest::List {
                 after: after.clone(),

@@ -75,7 +75,8 @@ pub(super) async fn run(args: &CreateArgs) -> Result<(), Failure> {
         result => queue.explain(result).await.map(|()| true)?,
     };
     crate::topic::two_replicas::warn(&queue.client.cluster, args.replicas.unwrap_or(0)).await;
-    let (mut out, name) = (Out::stdout(), &queue.name);
+    let mut out = Out::stdout();
+    let name = &queue.name;
     if args.target.json.json {
         out.json(&json!({ "queue": name, "created": is_created }))?;
     } else if is_created {

@@ -50,7 +50,9 @@ pub(super) async fn run(args: &JobArgs, action: JobAction) -> Result<(), Failure
         .or(args.id.clone().map(JobSelector::SentAs));
     let request = QueueAction::Job(job.expect("one of them is required"), action);
     let report: JobReport = queue.explain(queue.change(request).await).await?;
-    let (mut out, name, id) = (Out::stdout(), &queue.name, report.job.id());
+    let mut out = Out::stdout();
+    let name = &queue.name;
+    let id = report.job.id();
     match action {
         _ if args.target.json.json => out.json(&report_json(name, &report))?,
         JobAction::Cancel => out.line(format_args!("cancelled job {id} of queue `{name}`"))?,

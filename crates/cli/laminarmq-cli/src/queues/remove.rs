@@ -55,7 +55,8 @@ pub(crate) struct DeleteArgs {
 pub(super) async fn purge(args: &PurgeArgs) -> Result<(), Failure> {
     let queue = args.target.connect().await?;
     let described = queue.describe().await?;
-    let (name, unfinished) = (&queue.name, described.counts.map(Counts::unfinished));
+    let name = &queue.name;
+    let unfinished = described.counts.map(Counts::unfinished);
     let jobs = amount(unfinished, "unfinished job");
     if described.counts.is_some_and(|counts| counts.is_estimate) {
         laminarmq_text::output::note("the number of jobs is an estimate");
@@ -95,7 +96,8 @@ pub(super) async fn purge(args: &PurgeArgs) -> Result<(), Failure> {
 
 pub(super) async fn delete(args: &DeleteArgs) -> Result<(), Failure> {
     let queue = args.target.connect().await?;
-    let (mut out, name) = (Out::stdout(), &queue.name);
+    let mut out = Out::stdout();
+    let name = &queue.name;
     let described: QueueDescription = match queue.ask(QueueAction::Describe).await {
         Err(QueueError::Unknown) if args.if_exists => {
             match args.target.json.json {

@@ -110,7 +110,9 @@ async fn send_one(queue: &Queue, id: String, mut args: ProduceArgs) -> Result<()
     else {
         return outcome.report(&args, is_file);
     };
-    let (mut out, name, is_duplicate) = (Out::stdout(), &queue.name, job.offset < offset);
+    let mut out = Out::stdout();
+    let name = &queue.name;
+    let is_duplicate = job.offset < offset;
     if args.json.json {
         out.json(&json!({ "queue": name, "job": job.to_string(), "duplicate": is_duplicate }))?;
     } else if is_duplicate {

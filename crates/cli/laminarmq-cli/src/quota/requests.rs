@@ -87,7 +87,8 @@ pub(crate) async fn describe(client: &Client, filter: &Entity) -> Result<Vec<Quo
     };
     let response = client.ask(&request).await?;
     if !response.error_code.is_none() {
-        let (code, message) = (response.error_code, response.error_message);
+        let code = response.error_code;
+        let message = response.error_message;
         return Err(ClientError::refused("cannot list quotas", code, message));
     }
     let entries = response.entries.into_iter().flatten();

@@ -74,14 +74,12 @@ impl FileArgs {
 }
 
 fn read(path: &Path) -> Result<String, String> {
-    let (input, mut bytes): (Box<dyn Read>, _) = (
-        if path == Path::new("-") {
-            Box::new(io::stdin())
-        } else {
-            Box::new(File::open(path).map_err(|it| it.to_string())?)
-        },
-        Vec::new(),
-    );
+    let input: Box<dyn Read> = if path == Path::new("-") {
+        Box::new(io::stdin())
+    } else {
+        Box::new(File::open(path).map_err(|it| it.to_string())?)
+    };
+    let mut bytes = Vec::new();
     input
         .take(FILE_BYTES_MAX + 1)
         .read_to_end(&mut bytes)

@@ -68,7 +68,8 @@ pub(super) fn translate(words: &[OsString]) -> Result<Option<Vec<OsString>>, Fai
 /// `None`: these are not the flags of kcat.
 fn parse(words: &[OsString]) -> Option<Parsed> {
     let mut mode = None;
-    let (mut flags, mut others) = (Vec::new(), Vec::new());
+    let mut flags = Vec::new();
+    let mut others = Vec::new();
     let mut words = words.iter();
     while let Some(word) = words.next() {
         let Some(letters) = word
@@ -215,7 +216,9 @@ fn consume(
         let what = format_args!("`{}`: laminarmq reads one topic at a time", other.display());
         return Err(Failure::usage(what).hint("start the command once for each topic"));
     }
-    let (mut from, mut to, mut is_stored) = (None, None, false);
+    let mut from = None;
+    let mut to = None;
+    let mut is_stored = false;
     for (_, value) in flags.extract_if(.., |(letter, _)| *letter == b'o') {
         let text = value.to_string_lossy().into_owned();
         match (text.strip_prefix("s@"), text.strip_prefix("e@")) {

@@ -157,7 +157,8 @@ fn read(arguments: impl IntoIterator<Item = OsString>) -> Result<Translated, Fai
             .iter()
             .any(|word| names.iter().any(|name| word == name))
     };
-    let (asks_for_help, asks_for_json) = (has(&["--help", "-h"]), has(&["--json"]));
+    let asks_for_help = has(&["--help", "-h"]);
+    let asks_for_json = has(&["--json"]);
     let mut tool = Tool::Own;
     if let Some(translated) = kcat::translate(&words)? {
         (words, tool) = (translated, Tool::Kcat);

@@ -58,7 +58,8 @@ fn refuse_count(args: &CreateArgs) -> Result<(), Failure> {
 pub(super) async fn run(args: CreateArgs) -> Result<(), Failure> {
     refuse_count(&args)?;
     let client = args.brokers.connect().await?;
-    let (mut out, mut replicas) = (Out::stdout(), None);
+    let mut out = Out::stdout();
+    let mut replicas = None;
     for name in args.names {
         let topic = NewTopic {
             name,

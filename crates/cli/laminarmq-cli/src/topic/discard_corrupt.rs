@@ -191,7 +191,8 @@ impl Subject {
     /// Returns the partitions that have corrupt replicas, and the error of a node that has not responded.
     async fn look(&self) -> (BTreeMap<i32, Corrupt<'_>>, Option<String>) {
         let mut reports = disks::reports(&self.client, &self.nodes).await;
-        let (mut corrupt, mut silent) = (BTreeMap::<_, Corrupt<'_>>::new(), None);
+        let mut corrupt = BTreeMap::<_, Corrupt<'_>>::new();
+        let mut silent = None;
         for node in &self.nodes {
             let replicas = match reports.remove(&node.id).expect("each node was asked") {
                 Ok(report) => report.corrupt,
@@ -240,7 +241,8 @@ impl Subject {
 
     /// Returns once all replicas of the listed partitions are whole.
     async fn discard(&self, listed: &Listed) -> Result<(), Failure> {
-        let (mut fewest, mut since) = (u64::MAX, clock::now());
+        let mut fewest = u64::MAX;
+        let mut since = clock::now();
         loop {
             let (mut corrupt, mut obstacle) = self.look().await;
             corrupt.retain(|partition, _| listed.contains_key(partition));

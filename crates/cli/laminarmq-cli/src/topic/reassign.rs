@@ -75,7 +75,8 @@ async fn wait(
     is_done: impl Fn(i32, &[i32]) -> bool,
 ) -> Result<(), Failure> {
     control.wait(Subject::Topic(name.to_owned())).await?;
-    let (topic, moving) = (existing::topic(client, name).await?, client.moves().await?);
+    let topic = existing::topic(client, name).await?;
+    let moving = client.moves().await?;
     let mut settled = topic
         .partitions
         .iter()
@@ -83,7 +84,8 @@ async fn wait(
     match settled.find(|it| !is_done(it.index, &it.replicas)) {
         None => Ok(()),
         Some(it) => {
-            let (number, nodes) = (it.index, moves::list(&it.replicas));
+            let number = it.index;
+            let nodes = moves::list(&it.replicas);
             Err(Failure::failed(format_args!(
                 "the move of partition {number} of `{name}` was cancelled or replaced: it is on {nodes}"
             )))
@@ -92,7 +94,8 @@ async fn wait(
 }
 
 pub(super) async fn run_move(args: &MoveTopicArgs) -> Result<(), Failure> {
-    let (client, name) = (args.common.brokers.connect().await?, &args.name);
+    let client = args.common.brokers.connect().await?;
+    let name = &args.name;
     let mut control = Control::open(&client).await?;
     let mut numbers = partitions::choose(&existing::topic(&client, name).await?, &args.partition)?;
     if args.cancel && args.partition.is_empty() {

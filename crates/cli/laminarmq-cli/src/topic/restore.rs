@@ -79,7 +79,8 @@ pub(super) async fn run(args: &RestoreArgs) -> Result<(), Failure> {
     let mut control = Control::open(&client).await?;
     let plan: RestorePlan = control.call(args.request()).await?;
     plan.warnings.iter().for_each(output::warn);
-    let (mut text, mut progress) = (describe(args, &plan), RestoreProgress::default());
+    let mut text = describe(args, &plan);
+    let mut progress = RestoreProgress::default();
     if !args.dry_run && !args.no_wait {
         output::note(text);
         progress = follow(&mut control, &plan).await?;

@@ -105,7 +105,9 @@ impl Sizes {
         before: &Self,
         places: impl Iterator<Item = Place>,
     ) -> Option<Growth> {
-        let (mut records, mut measured_records, mut measured_bytes) = (0_u64, 0_u64, 0_u64);
+        let mut records = 0_u64;
+        let mut measured_records = 0_u64;
+        let mut measured_bytes = 0_u64;
         for place in places {
             let (start, end) = self.bounds.get(&place)?;
             let (old_start, old_end) = before.bounds.get(&place)?;

@@ -370,10 +370,8 @@ fn update_authors(
         let (start, end) = *bounds.get(partition)?;
         // The producer was alone up to its last record if its sequence numbers account for all offsets.
         let own_end = producer.and_then(|(_, trace)| {
-            let (own_end, sequence) = (
-                *trace.ends.get(partition)?,
-                *trace.sequences.get(partition)?,
-            );
+            let own_end = *trace.ends.get(partition)?;
+            let sequence = *trace.sequences.get(partition)?;
             let appended = own_end - saved.since;
             (records_before(sequence, appended).cast_signed() == appended).then_some(own_end)
         });

@@ -64,7 +64,8 @@ pub(crate) async fn describe(client: &Client, names: &[&str]) -> Result<Users, C
 /// Sets the credentials of all mechanisms, so that none keeps an old password. The password itself is not sent.
 pub(super) async fn set(client: &Client, name: &str, password: &Secret) -> Result<(), ClientError> {
     let upsertions = MECHANISMS.map(|(mechanism, hash, _)| {
-        let (salt, iterations) = (scram::generate_salt(), scram::ITERATIONS_DEFAULT);
+        let salt = scram::generate_salt();
+        let iterations = scram::ITERATIONS_DEFAULT;
         let salted = scram::salted_password(hash, password.expose(), &salt, iterations);
         ScramCredentialUpsertion {
             name: name.to_owned(),

@@ -81,7 +81,8 @@ fn acls_of<'a>(name: &str, acls: &'a [Acl]) -> Vec<&'a Acl> {
 }
 
 fn plan(client: &Client, users: &Users, acls: &[Acl]) -> Page {
-    let (mut plan, own) = (Page::default(), login::effective(client).user);
+    let mut plan = Page::default();
+    let own = login::effective(client).user;
     for name in users.keys() {
         plan.paragraph();
         plan.line(match own.as_ref() == Some(name) {
@@ -104,7 +105,8 @@ async fn delete(
     json: JsonArgs,
     out: &mut Out,
 ) -> Result<(), Failure> {
-    let (nodes, own) = (Nodes::connect(client).await, login::effective(client).user);
+    let nodes = Nodes::connect(client).await;
+    let own = login::effective(client).user;
     // The deletion of its own user ends the connections of this command, so that comes last.
     let mut users = Vec::from_iter(users);
     users.sort_by_key(|(name, _)| own.as_ref() == Some(name));

@@ -75,7 +75,8 @@ pub(super) enum Verb {
 }
 
 pub(super) async fn run(args: &PasswordArgs, verb: Verb) -> Result<(), Failure> {
-    let (name, password) = (args.name.as_str(), new_password(args)?);
+    let name = args.name.as_str();
+    let password = new_password(args)?;
     let client = connect(args).await?;
     check_existence(&client, name, verb).await?;
     let nodes = Nodes::connect(&client).await;

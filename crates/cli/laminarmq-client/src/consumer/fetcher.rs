@@ -217,7 +217,8 @@ impl Fetcher {
                 self.slot(*partition).in_flight = true;
                 self.slot(*partition).connections = self.client.connections_opened();
             }
-            let (client, topic) = (self.client.clone(), self.topic.clone());
+            let client = self.client.clone();
+            let topic = self.topic.clone();
             requests.spawn(async move {
                 let asked =
                     client.call_leader(crate::CLIENT_ID, node, &topic, partitions[0], &request);

@@ -117,7 +117,8 @@ impl Member {
                 ) => {}
                 _ if error.retriable() => self.waiting.forget().await,
                 _ => {
-                    let (topic, group) = (self.topic.as_str(), self.waiting.group());
+                    let topic = self.topic.as_str();
+                    let group = self.waiting.group();
                     return Err(
                         error.needing(Right::Consume { topic, group }, self.waiting.options())
                     );

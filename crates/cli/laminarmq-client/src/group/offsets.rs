@@ -93,7 +93,8 @@ impl Coordinator {
         // The response contains one of the two fields, depending on the version.
         for topic in &response.topics {
             for reported in &topic.partitions {
-                let (partition, offset) = (reported.partition_index, reported.committed_offset);
+                let partition = reported.partition_index;
+                let offset = reported.committed_offset;
                 let text = &reported.metadata;
                 keep(&topic.name, partition, offset, text, reported.error_code)?;
             }
@@ -106,7 +107,8 @@ impl Coordinator {
             code = group.error_code;
             for topic in &group.topics {
                 for reported in &topic.partitions {
-                    let (partition, offset) = (reported.partition_index, reported.committed_offset);
+                    let partition = reported.partition_index;
+                    let offset = reported.committed_offset;
                     let text = &reported.metadata;
                     keep(&topic.name, partition, offset, text, reported.error_code)?;
                 }

@@ -76,7 +76,9 @@ pub fn per_second(number: u64, elapsed: Duration) -> u64 {
 
 /// Formats a time as one word, with its two largest units: `59s`, `3m20s`, `2d5h`.
 pub fn elapsed(seconds: u64) -> String {
-    let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
+    let minutes = seconds / 60;
+    let hours = seconds / 3600;
+    let days = seconds / 86_400;
     match (days, hours, minutes) {
         (0, 0, 0) => format!("{seconds}s"),
         (0, 0, _) => format!("{minutes}m{}s", seconds % 60),

@@ -36,7 +36,8 @@ fn check(registry: &Registry) -> Result<(), ControlError> {
 async fn persist<T, F: Future<Output = Result<T, ControlError>>>(
     mut attempt: impl FnMut() -> F,
 ) -> Result<T, BootstrapError> {
-    let (mut pace, mut logged) = (interval(JOIN_RETRY_WAIT), String::new());
+    let mut pace = interval(JOIN_RETRY_WAIT);
+    let mut logged = String::new();
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut was_denied = false;
     loop {

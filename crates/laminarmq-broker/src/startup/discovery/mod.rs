@@ -103,7 +103,8 @@ async fn load_trust(
             },
         },
     };
-    let (config, env) = (config.clone(), env.clone());
+    let config = config.clone();
+    let env = env.clone();
     let loading = move || trust::load(&config, env, &directory).map_err(StartError::Security);
     blocking(loading).await.map(Arc::new)
 }
@@ -237,7 +238,8 @@ impl Discovery {
     /// Where this node is, if its cluster knows it by another address.
     pub(crate) fn new_location(&self, config: &BrokerConfig) -> Option<Location> {
         let cluster = config.cluster.as_ref()?;
-        let (node, address) = (cluster.node.0, cluster.own_address()?.to_string());
+        let node = cluster.node.0;
+        let address = cluster.own_address()?.to_string();
         let registered = self.stored.book.as_ref()?.registry.nodes.get(&node)?;
         let cluster_id = self.stored.meta.as_ref()?.cluster_id.clone();
         let has_moved = self.contacts.is_some() && registered.profile.address != address;
@@ -255,7 +257,8 @@ impl Discovery {
         config: &ClusterConfig,
         env: &Env,
     ) -> Result<(DataDir, StartingNodes), StartError> {
-        let (node, meta) = (config.node.0, self.stored.meta.as_ref());
+        let node = config.node.0;
+        let meta = self.stored.meta.as_ref();
         let id = match (&config.cluster_id, &self.contact, meta) {
             (Some(id), ..) => id.clone(),
             (None, Some(contact), _) => contact.cluster.cluster_id.clone(),

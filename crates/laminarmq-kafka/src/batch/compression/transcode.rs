@@ -49,7 +49,8 @@ fn each_block(
         return input.chunks(snappy::BLOCK_BYTES).try_for_each(visit);
     }
     let mut source = Decompressor::new(codec, input, u64::MAX)?;
-    let (mut block, mut end) = (vec![0; snappy::BLOCK_BYTES], 0);
+    let mut block = vec![0; snappy::BLOCK_BYTES];
+    let mut end = 0;
     loop {
         match source.read(&mut block[end..])? {
             0 => return visit(&block[..end]),

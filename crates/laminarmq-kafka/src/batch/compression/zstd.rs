@@ -171,7 +171,8 @@ fn stream(
     let mut target = OutBuffer::around(out);
     let hint = decoder.run(&mut source, &mut target);
     let hint = hint.map_err(|_| Stop::DAMAGED)?;
-    let (consumed, read) = (source.pos(), target.pos());
+    let consumed = source.pos();
+    let read = target.pos();
     *input = &input[consumed..];
     if consumed == 0 && read == 0 && hint > 0 {
         // The decoder needs more input, but there is none.

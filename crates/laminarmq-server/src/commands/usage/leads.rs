@@ -221,7 +221,8 @@ const OF_CLIENTS: &[(&[&str], &str)] = &[
 
 /// The lead for an unknown `word` after the command `path`.
 pub(super) fn find(path: &[&str], word: &str) -> Option<&'static str> {
-    let (command, word) = (path.join(" "), word.to_lowercase());
+    let command = path.join(" ");
+    let word = word.to_lowercase();
     let is_guess = |guesses: &[&str]| guesses.contains(&word.as_str());
     let own = LEADS
         .iter()

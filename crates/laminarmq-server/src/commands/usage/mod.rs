@@ -128,7 +128,8 @@ fn with_tip(error: Error, words: &[OsString]) -> Error {
 
 /// The last command that `words` name, with the names that lead to it: `topic list` for `topics ls -x`.
 fn innermost<'a>(root: &'a Command, words: &[OsString]) -> (Vec<&'a str>, &'a Command) {
-    let (mut path, mut command) = (Vec::new(), root);
+    let mut path = Vec::new();
+    let mut command = root;
     for word in words.iter().skip(1) {
         let Some(inner) = command.find_subcommand(word) else {
             break;
@@ -144,10 +145,8 @@ fn tip(error: &Error, path: &[&str], command: &Command) -> Option<String> {
         Some(ContextValue::String(text)) => text.as_str(),
         _ => "",
     };
-    let (argument, value) = (
-        text(ContextKind::InvalidArg),
-        text(ContextKind::InvalidValue),
-    );
+    let argument = text(ContextKind::InvalidArg);
+    let value = text(ContextKind::InvalidValue);
     let flag = argument.split([' ', '=']).next().unwrap_or_default();
     match error.kind() {
         ErrorKind::InvalidSubcommand => Some(for_command(

@@ -53,7 +53,8 @@ impl Given {
         if let Some(id) = variables.get("CLUSTER_ID") {
             self.add("cluster.id", id, String::from("CLUSTER_ID"));
         }
-        let (mut plain, mut of_bitnami) = (Self::default(), Self::default());
+        let mut plain = Self::default();
+        let mut of_bitnami = Self::default();
         for (name, text) in variables.with_prefix("KAFKA_") {
             let origin = format!("KAFKA_{}", name.escape_debug());
             match name.strip_prefix("CFG_") {

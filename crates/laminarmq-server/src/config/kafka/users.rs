@@ -126,7 +126,8 @@ fn add_of_bitnami(given: &Given, passwords: &mut Passwords) -> Result<(), String
                 .flat_map(|value| value.text.split([',', ';']).map(str::trim)),
         )
     };
-    let (users, secrets) = (list("client.users"), list("client.passwords"));
+    let users = list("client.users");
+    let secrets = list("client.passwords");
     if users.len() != secrets.len() {
         return Err(from.problem(
             "KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS must have the same number of items",

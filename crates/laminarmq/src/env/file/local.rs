@@ -85,7 +85,8 @@ impl<C: Calls> LocalFile<C> {
     #[inline(always)]
     fn append_now(&mut self, pieces: &mut [IoSlice<'_>]) -> io::Result<()> {
         self.write_buffer()?;
-        let (start, file) = (self.length, self.pinned()?);
+        let start = self.length;
+        let file = self.pinned()?;
         // Fast path: nearly all appends have one buffer that a single call writes.
         let (position, result) = match &*pieces {
             [piece] if piece.len() <= room_at(start) => match C::write(file, piece, start) {
@@ -127,7 +128,8 @@ impl<C: Calls> LocalFile<C> {
     /// Returns the file for mapping, and the ends of its written and preallocated parts.
     #[cfg(target_os = "linux")]
     pub(super) fn reserved_stretch(&mut self) -> io::Result<(&File, u64, u64)> {
-        let (length, reserved) = (self.length, self.reserved);
+        let length = self.length;
+        let reserved = self.reserved;
         Ok((self.pinned()?, length, reserved))
     }
 

@@ -58,7 +58,8 @@ impl Map {
     pub(super) fn of(file: &File, from: u64, written: u64, stretch: u64) -> io::Result<Self> {
         let start = from - from % ALIGNMENT;
         let length = usize::try_from((written - start).max(stretch)).map_err(io::Error::other)?;
-        let (protection, flags) = (ProtFlags::READ | ProtFlags::WRITE, MapFlags::SHARED);
+        let protection = ProtFlags::READ | ProtFlags::WRITE;
+        let flags = MapFlags::SHARED;
         // SAFETY: the system selects an unused address.
         let at = unsafe { mmap(ptr::null_mut(), length, protection, flags, file, start) }?;
         let at = NonNull::new(at).ok_or(io::ErrorKind::OutOfMemory)?;

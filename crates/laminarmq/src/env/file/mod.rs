@@ -252,10 +252,8 @@ impl<C: Calls> SegmentEnv for DirEnv<C> {
         files: SegmentFiles<LocalFile<C>>,
     ) -> io::Result<()> {
         drop(files);
-        let (store, index) = (
-            self.path(base_index, Part::Store),
-            self.path(base_index, Part::Index),
-        );
+        let store = self.path(base_index, Part::Store);
+        let index = self.path(base_index, Part::Index);
         self.change_names(|| names::remove_if_there(&store))?;
         self.change_names(|| names::remove_if_there(&index))?;
         // A rewrite of the segment may have been in progress.
@@ -275,10 +273,8 @@ impl<C: Calls> SegmentEnv for DirEnv<C> {
         _files: &mut SegmentFiles<LocalFile<C>>,
         length: u64,
     ) -> io::Result<()> {
-        let (store, new) = (
-            self.path(base_index, Part::Store),
-            self.new_store(base_index),
-        );
+        let store = self.path(base_index, Part::Store);
+        let new = self.new_store(base_index);
         let copied = self.change_names(|| copy_start(&store, &new, length));
         if copied.is_err() {
             // A partial copy would take up disk space. If it cannot be removed, the next open removes it.
@@ -294,10 +290,8 @@ impl<C: Calls> SegmentEnv for DirEnv<C> {
         files: &mut SegmentFiles<LocalFile<C>>,
         length: u64,
     ) -> io::Result<()> {
-        let (store, new) = (
-            self.path(base_index, Part::Store),
-            self.new_store(base_index),
-        );
+        let store = self.path(base_index, Part::Store);
+        let new = self.new_store(base_index);
         if self.prepared != Some((base_index, length)) {
             self.prepare_replace(base_index, files, length).await?;
         }
@@ -352,7 +346,8 @@ impl<C: Calls> LogEnv for DirEnv<C> {
     }
 
     fn remover(&self) -> Option<Box<dyn Remover>> {
-        let (dir, files) = (self.dir.clone(), self.files.clone());
+        let dir = self.dir.clone();
+        let files = self.files.clone();
         Some(Box::new(remover::DirRemover { dir, files }))
     }
 

@@ -121,7 +121,8 @@ impl Calls for Uring {
 
     fn read(file: &File, buffer: &mut Vec<u8>, position: u64) -> io::Result<usize> {
         let fd = types::Fd(file.as_raw_fd());
-        let (filled, room) = (buffer.len(), buffer.spare_capacity_mut());
+        let filled = buffer.len();
+        let room = buffer.spare_capacity_mut();
         let room_length = length(room.len());
         let entry = opcode::Read::new(fd, room.as_mut_ptr().cast(), room_length);
         let entry = entry.offset(position).build();

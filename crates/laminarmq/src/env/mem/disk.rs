@@ -322,7 +322,8 @@ impl Disk {
         let mut left = self.names_media.clone();
         let all = self.names.keys().chain(self.names_media.keys());
         for name in all.copied().collect::<std::collections::BTreeSet<_>>() {
-            let (live, media) = (self.names.get(&name), self.names_media.get(&name));
+            let live = self.names.get(&name);
+            let media = self.names_media.get(&name);
             let same = match (live, media) {
                 (Some(live), Some(media)) => Arc::ptr_eq(live, media),
                 _ => false,

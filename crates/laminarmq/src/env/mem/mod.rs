@@ -165,7 +165,8 @@ impl MemEnv {
     ///
     /// Any error of the operating system.
     pub fn write_to_dir(&self, dir: impl AsRef<Path>) -> io::Result<()> {
-        let (disk, dir) = (lock(&self.disk), dir.as_ref());
+        let disk = lock(&self.disk);
+        let dir = dir.as_ref();
         for ((base_index, part), node) in &disk.names {
             std::fs::write(dir.join(file_name(*base_index, *part)), &lock(node).live)?;
         }
@@ -176,7 +177,8 @@ impl MemEnv {
     }
 
     fn file_handle(&self, node: Node) -> MemFile {
-        let (generation, length) = (lock(&self.disk).generation, lock(&node).live.len() as u64);
+        let generation = lock(&self.disk).generation;
+        let length = lock(&node).live.len() as u64;
         MemFile {
             reader: MemReader {
                 disk: Arc::clone(&self.disk),

@@ -48,7 +48,8 @@ impl Output {
 
     /// Replaces the records up to and including `record` with placeholders.
     fn remove(&mut self, record: &RecordRef<'_>, kind: u8) -> io::Result<()> {
-        let (term, end) = (record.term, record.index + 1);
+        let term = record.term;
+        let end = record.index + 1;
         if let Some(gap) = &mut self.gap
             && self.segment.framing.is_sparse
             && (gap.placeholder.term, gap.placeholder.kind) == (term, kind)
@@ -129,7 +130,8 @@ impl<E: LogEnv> Old<E> {
                 _ if record.index > output.end() => output.remove(&record, record.kind),
                 Rewrite::Keep => output.keep(&record, record.value),
                 Rewrite::Replace(value) if value.len() as u64 > max => {
-                    let (index, bytes) = (record.index, value.len() as u64);
+                    let index = record.index;
+                    let bytes = value.len() as u64;
                     return Err(RewriteError::TooLarge { index, bytes, max });
                 }
                 Rewrite::Replace(value) => output.keep(&record, &value),

@@ -22,7 +22,8 @@ impl<E: LogEnv> SegmentRewrite<E> {
     pub fn absorb(mut self, later: impl IntoIterator<Item = Self>) -> Self {
         let mut snapshots = Vec::new();
         for next in later {
-            let (info, added) = (&mut self.old.info, next.old.info);
+            let info = &mut self.old.info;
+            let added = next.old.info;
             assert_eq!(
                 info.end_index, added.base_index,
                 "the segments are consecutive"

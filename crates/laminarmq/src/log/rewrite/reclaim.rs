@@ -59,7 +59,8 @@ impl<E: LogEnv> SegmentRewrite<E> {
         kind: u8,
         mut goes_on: impl FnMut(usize) -> bool,
     ) -> Result<RewrittenSegment, RewriteError> {
-        let (info, sparse) = (*self.info(), self.sparse());
+        let info = *self.info();
+        let sparse = self.sparse();
         let is_inside = info.base_index < start && start < info.end_index;
         if !is_inside || sparse.old.header.sparse == 0 {
             let segment = info.base_index;

@@ -83,7 +83,8 @@ impl<E: LogEnv> Log<E> {
             .segments
             .iter()
             .position(|it| it.base() == base_index)?;
-        let (segment, previous) = (&self.segments[number], number.checked_sub(1));
+        let segment = &self.segments[number];
+        let previous = number.checked_sub(1);
         let damage = segment.damage.as_ref()?;
         let mut rewrite = self.rewrite_of(number)?;
         let records = u32::try_from(segment.end() - base_index).ok()?;
@@ -166,7 +167,8 @@ impl<E: LogEnv> RepairWriter<E> {
             "only lost records are replaced, in order"
         );
         self.copy_below(index)?;
-        let (bytes, max) = (record.value_len(), self.old.value_bytes_max);
+        let bytes = record.value_len();
+        let max = self.old.value_bytes_max;
         let length = u32::try_from(bytes).ok().filter(|_| bytes <= max);
         let header = ChunkHeader {
             flags: chunk::FIRST | chunk::LAST,
@@ -253,7 +255,8 @@ impl<E: LogEnv> RepairWriter<E> {
             poll_ready(self.window.forward(&store, position, length))
                 .map_err(|error| piece.error(error))
         };
-        let (start, mut extent) = (self.output.segment.files.store.length, None::<Extent>);
+        let start = self.output.segment.files.store.length;
+        let mut extent = None::<Extent>;
         while !extent.is_some_and(|it| it.is_whole()) {
             let decoded =
                 ChunkHeader::decode(&read(position, CHUNK_HEADER_LENGTH)?, view.framing.seed);
@@ -316,7 +319,8 @@ impl Output {
 
     /// Writes a gap up to `end`, or a placeholder for the next record if the segment is not sparse.
     fn remove(&mut self, term: u32, kind: u8, end: u64) -> io::Result<()> {
-        let (index, position) = (self.survey.end(), self.segment.files.store.length);
+        let index = self.survey.end();
+        let position = self.segment.files.store.length;
         let record = Append {
             term: term.max(self.term),
             kind,

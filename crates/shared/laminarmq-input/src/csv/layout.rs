@@ -96,10 +96,8 @@ impl<'a> Sample<'a> {
         let best = &self.readings[0];
         let is_rival = |other: &&Reading| other.fitting() == best.fitting() && other.width() > 1;
         if let Some(rival) = self.readings.get(1).filter(is_rival) {
-            let (chosen, other) = (
-                best.separator.escape_ascii(),
-                rival.separator.escape_ascii(),
-            );
+            let chosen = best.separator.escape_ascii();
+            let other = rival.separator.escape_ascii();
             warnings.once("separator", format_args!(
                 "both `{chosen}` and `{other}` could separate the fields of {name}, and `{chosen}` is used: \
                  --csv-separator '{other}' uses the other"
@@ -145,7 +143,8 @@ impl<'a> Sample<'a> {
         if best.header == 0 {
             return 0;
         }
-        let (first, line) = (&best.rows[0], best.rows[best.header].line);
+        let first = &best.rows[0];
+        let line = best.rows[best.header].line;
         if best.has_clear_title() {
             let title = first.cells.iter().find(|cell| !cell.is_empty());
             warnings.once("title", format_args!(
@@ -241,7 +240,8 @@ impl Reading {
 
     /// Whether the rows before the header are set apart from it, or the header differs from the data below it.
     fn has_clear_title(&self) -> bool {
-        let (title, header) = (&self.rows[self.header - 1], &self.rows[self.header]);
+        let title = &self.rows[self.header - 1];
+        let header = &self.rows[self.header];
         let data = &self.rows[self.header + 1..];
         title.cells[0].starts_with('#')
             || header.line > title.line + 1

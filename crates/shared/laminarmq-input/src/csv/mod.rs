@@ -89,7 +89,9 @@ impl<'a> Csv<'a> {
         for line in lines {
             self.line += 1;
             let Line::Record(line) = line else {
-                let (number, name, limit) = (self.line, &self.origin.name, RECORD_BYTES_MAX >> 20);
+                let number = self.line;
+                let name = &self.origin.name;
+                let limit = RECORD_BYTES_MAX >> 20;
                 let what = format_args!("line {number} of {name} is longer than {limit} MiB");
                 return Err(ReadError::new(what).hint("remove it"));
             };

@@ -116,7 +116,8 @@ impl Rows {
 
     /// Appends a line to the text of the row. Returns whether it ends inside quotes.
     fn scan(&mut self, mut line: &[u8]) -> bool {
-        let (separator, trims) = (self.separator, self.spaces == Spaces::Trim);
+        let separator = self.separator;
+        let trims = self.spaces == Spaces::Trim;
         let text = self.reader.get_mut().get_mut();
         let mut state = State::Quoted;
         if self.open.is_empty() {

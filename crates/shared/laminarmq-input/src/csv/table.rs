@@ -94,7 +94,8 @@ impl<'a> Table<'a> {
 
     /// The record of a row that is not blank.
     pub(super) fn record(&mut self, number: u64, row: &Row<'_>) -> Line {
-        let (name, fields) = (self.name, row.fields);
+        let name = self.name;
+        let fields = row.fields;
         self.has_rows = true;
         if row.flaws.has_stray_quote {
             self.warnings.once("quote", format_args!(

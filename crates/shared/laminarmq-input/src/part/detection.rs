@@ -16,7 +16,8 @@ use crate::warnings::Warnings;
 
 /// `start` is the start of the content.
 pub(super) fn form(origin: &Origin, file: &File, start: &[u8]) -> Form {
-    let (path, csv) = (Path::new(&origin.name), &file.csv);
+    let path = Path::new(&origin.name);
+    let csv = &file.csv;
     let has_csv_option = csv.separator.is_some() || csv.spaces.is_some() || !csv.columns.is_empty();
     if has_csv_option || has_extension(path, &["csv", "tsv"]) {
         return Form::Csv;
@@ -44,7 +45,8 @@ fn text_of(file: &File, start: &[u8]) -> Vec<u8> {
 }
 
 fn starts_with_record(text: &[u8]) -> bool {
-    let (warnings, mut chunks) = (Warnings::default(), Chunks::default());
+    let warnings = Warnings::default();
+    let mut chunks = Chunks::default();
     let mut documents = Documents::new("", &warnings);
     let steps = text.chunks(super::STEP_BYTES).chain([&b"\n"[..]]);
     for step in steps {

@@ -220,7 +220,8 @@ impl File {
         let mut take = |count: usize, out: &mut dyn io::Write| {
             io::copy(&mut source.by_ref().take(count as u64), out).map_err(unreadable)
         };
-        let (mut head_bytes, mut rest) = (Vec::new(), Vec::new());
+        let mut head_bytes = Vec::new();
+        let mut rest = Vec::new();
         let is_last = if codec.is_some() {
             take(head.min(CONTENT_BYTES), &mut head_bytes)?;
             rest.extend(head_bytes.get(position..).unwrap_or_default());
@@ -387,7 +388,8 @@ impl<'a> Reader<'a> {
         let found = self.framer.boundary(&self.text, &self.chunks);
         let advanced = found.filter(|(length, _)| *length > 0);
         let Some(((length, boundary), head)) = advanced.zip(self.head) else {
-            let (name, line) = (&self.file.name, self.chunks.last() + 1);
+            let name = &self.file.name;
+            let line = self.chunks.last() + 1;
             return Err(ReadError::of_size(format_args!(
                 "the records of {name} from line {line} on are too large for one request"
             )));

@@ -27,7 +27,8 @@ impl Registry {
         let own = self.history(subject, Deleted::Include);
         let mut stack =
             Vec::from_iter(own.map(|(version, stored)| self.saved(target, version, stored)));
-        let (mut visited, mut ordered) = (BTreeSet::new(), Vec::new());
+        let mut visited = BTreeSet::new();
+        let mut ordered = Vec::new();
         while let Some(last) = stack.last() {
             let mut references = last.stored.definition.references.iter();
             let next = references
@@ -79,7 +80,8 @@ impl Registry {
 impl Catalog {
     /// The version is not deleted afterwards, even if it was.
     pub fn plan_restoration(&self, saved: &SavedVersion) -> Result<Plan, Error> {
-        let (registry, stored) = (self.read(), &saved.stored);
+        let registry = self.read();
+        let stored = &saved.stored;
         let version = saved.version.number;
         if !registry.lacks(saved)? {
             return Ok(Plan::Done(Applied::Registered {

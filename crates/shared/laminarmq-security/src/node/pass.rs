@@ -65,7 +65,8 @@ impl Pass {
     /// Returns a new token, and its text.
     pub fn generate() -> (Self, Secret) {
         let seed = Zeroizing::new(random());
-        let (pass, digits) = (Self::from_seed(&seed), Zeroizing::new(hex(&*seed)));
+        let pass = Self::from_seed(&seed);
+        let digits = Zeroizing::new(hex(&*seed));
         let text = format!("{TOKEN_PREFIX}{}-{}", pass.verifier.id(), *digits);
         (pass, Secret::new(text))
     }

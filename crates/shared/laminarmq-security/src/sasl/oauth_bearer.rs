@@ -25,7 +25,8 @@ pub struct Login {
 }
 
 pub fn encode(token: &Secret) -> Vec<u8> {
-    let (header, token) = (gs2::HEADER, token.expose());
+    let header = gs2::HEADER;
+    let token = token.expose();
     format!("{header}{SEPARATOR}auth=Bearer {token}{SEPARATOR}{SEPARATOR}").into_bytes()
 }
 

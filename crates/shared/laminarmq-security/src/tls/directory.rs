@@ -32,7 +32,8 @@ impl Content {
     /// Reads the certificates of all files. Other files are skipped, because such directories also have keys and revocation lists.
     pub fn read_directory(directory: &Path) -> Result<Self, TlsError> {
         let name = directory.display().to_string();
-        let (mut known, mut text) = (BTreeSet::new(), String::new());
+        let mut known = BTreeSet::new();
+        let mut text = String::new();
         let mut first_error = None;
         for file in files_in(directory)? {
             match Self::read(&file).and_then(|it| it.certificates()) {

@@ -51,7 +51,8 @@ impl Identity {
         let chain = chain(leaf, &all, now);
         for certificate in &chain {
             certificate.check_validity(now).map_err(|problem| {
-                let (subject, file) = (&certificate.subject, &certificates.name);
+                let subject = &certificate.subject;
+                let file = &certificates.name;
                 TlsError::new(format!("the certificate {subject:?} in {file} {problem}"))
             })?;
         }

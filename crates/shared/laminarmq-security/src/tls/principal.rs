@@ -32,7 +32,8 @@ enum Piece {
 impl PrincipalRules {
     pub fn parse(text: &str) -> Result<Self, TlsError> {
         let separator = |it: char| it == ',' || it.is_whitespace() || it == '\u{feff}';
-        let (mut rules, mut rest) = (Vec::new(), text.trim_start_matches(separator));
+        let mut rules = Vec::new();
+        let mut rest = text.trim_start_matches(separator);
         while !rest.is_empty() || rules.is_empty() {
             let (rule, after) = Rule::parse(rest).map_err(|problem| {
                 TlsError::new(format!(
@@ -173,7 +174,8 @@ fn translate(mut java: &str) -> String {
 }
 
 fn pieces(replacement: &str, pattern: &Regex) -> Result<Vec<Piece>, String> {
-    let (mut pieces, mut rest) = (Vec::new(), replacement.chars());
+    let mut pieces = Vec::new();
+    let mut rest = replacement.chars();
     while let Some(character) = rest.next() {
         pieces.push(match character {
             '\\' => Piece::Literal(rest.next().unwrap_or('\\')),
@@ -196,10 +198,8 @@ fn reference<'a>(text: &'a str, pattern: &Regex) -> Option<(Piece, &'a str)> {
         let group = pattern.capture_names().position(|it| it == Some(name))?;
         return Some((Piece::Group(group), rest));
     }
-    let (groups, digits) = (
-        pattern.captures_len(),
-        text.bytes().take_while(u8::is_ascii_digit).count(),
-    );
+    let groups = pattern.captures_len();
+    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     let longest = (1..=digits).rev().find_map(|length| {
         let group = text[..length]
             .parse()
@@ -212,7 +212,9 @@ fn reference<'a>(text: &'a str, pattern: &Regex) -> Option<(Piece, &'a str)> {
 
 /// Unlike `Regex::replace_all`, Java also replaces an empty match that directly follows another match.
 fn replace_all(subject: &str, pattern: &Regex, replacement: &[Piece]) -> String {
-    let (mut out, mut copied, mut from) = (String::new(), 0, Some(0));
+    let mut out = String::new();
+    let mut copied = 0;
+    let mut from = Some(0);
     while let Some(captures) = from.and_then(|at| pattern.captures_at(subject, at)) {
         let found = captures.get_match();
         out.push_str(&subject[copied..found.start()]);

@@ -26,7 +26,8 @@ pub(super) fn render(name: &X509Name<'_>) -> String {
 }
 
 fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
-    let (oid, value) = (attribute.attr_type().to_id_string(), attribute.attr_value());
+    let oid = attribute.attr_type().to_id_string();
+    let value = attribute.attr_value();
     let keyword = keyword(&oid);
     if let Some((keyword, text)) = keyword.zip(text(value.tag(), value.data)) {
         return format!("{keyword}={}", escape(&text));

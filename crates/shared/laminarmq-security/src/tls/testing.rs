@@ -60,7 +60,8 @@ impl Ca {
     }
 
     fn below(parent: Option<&Self>, name: &str) -> Self {
-        let (name, key) = (&format!("CN={name}"), new_key());
+        let name = &format!("CN={name}");
+        let key = new_key();
         let mut params = Subject::named(name).params();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];

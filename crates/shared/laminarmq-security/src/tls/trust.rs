@@ -77,7 +77,9 @@ impl Trust {
             }
             return verify_chain().map(|()| peer);
         }
-        let (time, not_before, not_after) = (now, unix(peer.not_before), unix(peer.not_after));
+        let time = now;
+        let not_before = unix(peer.not_before);
+        let not_after = unix(peer.not_after);
         if time > not_after {
             Err(CertificateError::ExpiredContext { time, not_after }.into())
         } else if time < not_before {

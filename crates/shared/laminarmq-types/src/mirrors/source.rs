@@ -59,7 +59,8 @@ impl Direction {
 impl MirrorSource {
     pub fn parse(text: &str) -> Option<Self> {
         let mut parts = text.splitn(5, '/');
-        let (phase, direction) = (parts.next()?, parts.next()?);
+        let phase = parts.next()?;
+        let direction = parts.next()?;
         Some(Self {
             phase: [Phase::Following, Phase::Promoting, Phase::Promoted]
                 .into_iter()
@@ -97,7 +98,8 @@ impl MirrorSource {
 
 impl fmt::Display for MirrorSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (phase, direction) = (self.phase.name(), self.direction.name());
+        let phase = self.phase.name();
+        let direction = self.direction.name();
         let topic_id = u128::from_be_bytes(self.topic_id);
         write!(
             f,

@@ -91,7 +91,8 @@ impl Question {
 
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         whole(bytes, |input| {
-            let (kind, coordinator) = (input.u8().ok()?, input.u32().ok()?);
+            let kind = input.u8().ok()?;
+            let coordinator = input.u32().ok()?;
             if let Some(protocol) = [Protocol::Classic, Protocol::Version2].get(usize::from(kind)) {
                 return Some(Self::Join(Join {
                     transactional_id: text(input)?,

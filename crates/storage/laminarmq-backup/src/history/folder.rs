@@ -173,7 +173,8 @@ impl History {
 
     /// Whether reads of an object keep failing while those of the label succeed. Each asks for one byte, so a bad link treats them alike.
     async fn fails_alone(&self, path: &str) -> bool {
-        let (store, label) = (&self.bucket.store, self.id.label());
+        let store = &self.bucket.store;
+        let label = self.id.label();
         for _ in 0..UNREADABLE_PROBES {
             for _ in 0..LABEL_READS_PER_PROBE {
                 if path == label || !matches!(store.read(&label, 0..1).await, Ok(Some(_))) {

@@ -68,7 +68,8 @@ impl History {
         remaining: &BTreeSet<u64>,
         deletion: impl Future<Output = Result<T, BackupError>>,
     ) -> Result<(T, Option<BackupError>), BackupError> {
-        let (wanted, marks) = (gaps(remaining), self.gap_marks().await?);
+        let wanted = gaps(remaining);
+        let marks = self.gap_marks().await?;
         let unmarked = &wanted - &marks;
         let marked = self.mark_gaps(&unmarked).await;
         let result = deletion.await?;

@@ -105,7 +105,8 @@ impl<'a> Leader<'a> {
     }
 
     async fn run(mut self) -> Infallible {
-        let (host, demands) = (&self.agent.host, &self.agent.demands);
+        let host = &self.agent.host;
+        let demands = &self.agent.demands;
         loop {
             let began = host.now().mono;
             let issued = demands.borrow().issued;
@@ -497,7 +498,8 @@ impl<'a> Leader<'a> {
 
     /// Returns at this monotonic time, or when a point is demanded. It announces the reports of the maintenance meanwhile.
     async fn wait_until(&mut self, due: Duration) {
-        let (agent, maintenance) = (self.agent, self.maintenance);
+        let agent = self.agent;
+        let maintenance = self.maintenance;
         loop {
             if self.take_report() {
                 self.announce().await;

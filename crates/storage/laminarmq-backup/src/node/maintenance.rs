@@ -214,7 +214,8 @@ pub(crate) async fn own_history(agent: &Agent) -> Result<Option<(History, u64)>,
     }
     let history = agent.bucket.history(HistoryId(before.history));
     let head = newest_head(&history, &before).await?;
-    let (number, after) = (head.summary.number, agent.host.claims());
+    let number = head.summary.number;
+    let after = agent.host.claims();
     // Rounds go on meanwhile, and each claim builds on a point of this cluster.
     let is_built_on = (before.number..after.number).contains(&number);
     let is_own = before.includes(number, head.id) || after.includes(number, head.id) || is_built_on;
@@ -388,7 +389,8 @@ impl Check<'_> {
             return Ok(());
         };
         let reports = reports_of_leaders(self.agent, losses.keys().copied().collect()).await;
-        let (mut repairs, mut awaited) = (Vec::new(), None);
+        let mut repairs = Vec::new();
+        let mut awaited = None;
         for (group, losses) in losses {
             // The next check tries again if the log has no leader, or must first get its tier back.
             let tiers = catalog.tier_of(*group).zip(reports.get(group));
@@ -456,7 +458,8 @@ impl Check<'_> {
         &self,
         inventory: &TierInventory<'_>,
     ) -> Result<TierLosses, BackupError> {
-        let (mut losses, mut stale_marks) = (TierLosses::new(), Vec::new());
+        let mut losses = TierLosses::new();
+        let mut stale_marks = Vec::new();
         for &id in &inventory.histories {
             for suspect in self.history.bucket().history(id).tier_suspects().await? {
                 match inventory.check_suspect(suspect).await? {

@@ -287,7 +287,8 @@ async fn create(
     object: Bytes,
     patience: Duration,
 ) -> EndedWrite {
-    let (host, bytes) = (&agent.host, object.len());
+    let host = &agent.host;
+    let bytes = object.len();
     let deadline = host.now().mono + patience;
     let mut pause = RETRY_PAUSE;
     loop {

@@ -72,7 +72,8 @@ pub(super) async fn upload(
     };
     let point = writer.next_number();
     let is_demanded = agent.demands.borrow().is_pending();
-    let (mut nodes, mut uploads) = (Vec::new(), Vec::new());
+    let mut nodes = Vec::new();
+    let mut uploads = Vec::new();
     for (node, mut orders) in plan::orders(&writer.catalog, cut, point, scope, &agent.config) {
         orders.retain(|order| !postponed.groups.contains(&order.group));
         let upload = Upload {

@@ -521,7 +521,8 @@ async fn conflict(agent: &Agent, history: HistoryId, found: &Head) -> RoundError
     if let Err(error) = agent.host.commit(BackupCommand::Barrier).await {
         return error.into();
     }
-    let (claims, number) = (agent.host.claims(), found.summary.number);
+    let claims = agent.host.claims();
+    let number = found.summary.number;
     let has_moved_on = claims.history != history.0 || claims.number > number + 1;
     if has_moved_on || claims.includes(number, found.id) {
         RoundError::Replaced

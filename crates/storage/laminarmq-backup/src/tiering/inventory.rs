@@ -127,7 +127,8 @@ impl<'a> TierInventory<'a> {
 
     /// The objects of this tier that are missing, or whose key is, up to a limit. The disks may have the records of later ones only.
     pub(crate) async fn check(&self, tier: &Tier) -> Result<Vec<TierLoss>, BackupError> {
-        let (mut losses, mut from) = (Vec::new(), tier.start);
+        let mut losses = Vec::new();
+        let mut from = tier.start;
         while losses.len() < TIER_LOSSES_MAX
             && let Some(mut loss) = self.first_loss(tier, from).await?
         {

@@ -67,7 +67,8 @@ impl History {
 
 /// Each result has at most this number of pages and sources, or a single tier.
 fn split(tiers: TiersByGroup, parts_max: usize) -> Vec<TiersByGroup> {
-    let (mut objects, mut parts) = (Vec::<TiersByGroup>::new(), 0);
+    let mut objects = Vec::<TiersByGroup>::new();
+    let mut parts = 0;
     for (group, tier) in tiers {
         let added = tier.pages.len() + tier.sources.len();
         parts += added;

@@ -247,7 +247,8 @@ impl Store for S3 {
     }
 
     fn folders(&self) -> BoxFuture<'_, Result<Vec<String>, StoreError>> {
-        let (client, prefix) = (self.client.clone(), self.prefix.clone());
+        let client = self.client.clone();
+        let prefix = self.prefix.clone();
         let request = async move {
             let folders = client
                 .list_with_delimiter(Some(&prefix))

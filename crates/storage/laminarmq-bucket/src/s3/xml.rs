@@ -62,7 +62,8 @@ pub(super) fn own_names(page: &str, query: &str) -> Result<String, ListError> {
 
 /// Removes the elements with this name whose content is not wanted.
 fn retain(mut xml: &str, name: &str, is_wanted: impl Fn(&str) -> bool) -> String {
-    let (opening, closing) = (format!("<{name}>"), format!("</{name}>"));
+    let opening = format!("<{name}>");
+    let closing = format!("</{name}>");
     let mut kept = String::with_capacity(xml.len());
     while let Some((before, rest)) = xml.split_once(&opening)
         && let Some((content, after)) = rest.split_once(&closing)

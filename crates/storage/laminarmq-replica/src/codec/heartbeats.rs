@@ -125,7 +125,8 @@ impl HeartbeatReader {
         let step = unzigzag(input.varint()?).cast_unsigned();
         self.before = self.before.wrapping_add(step);
         let (from, to) = (input.varint()?, input.varint()?);
-        let (term, commit) = (input.varint()?, input.varint()?);
+        let term = input.varint()?;
+        let commit = input.varint()?;
         let rest = input.remaining();
         bytes.advance(bytes.len() - rest);
         Ok(Some(PackedHeartbeat {

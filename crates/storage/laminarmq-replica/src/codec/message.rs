@@ -356,7 +356,8 @@ fn decode_entries(input: &mut Input<'_>) -> Result<Vec<PeerEntry>, CodecError> {
 
 #[inline]
 pub(super) fn decode_entry(input: &mut Input<'_>) -> Result<PeerEntry, CodecError> {
-    let (index, term) = (input.index()?, input.term()?);
+    let index = input.index()?;
+    let term = input.term()?;
     let number = input.u8()?;
     let kind = EntryKind::from_u8(number).ok_or(CodecError::Unknown {
         what: "kind of entry",

@@ -215,7 +215,8 @@ impl Pass {
         from: u64,
         pace: &mut impl FnMut(usize) -> bool,
     ) -> Result<Option<Offset>, PassError> {
-        let (limits, mut hashed) = (self.rules.limits, Vec::with_capacity(HASHED_KEYS_LEN));
+        let limits = self.rules.limits;
+        let mut hashed = Vec::with_capacity(HASHED_KEYS_LEN);
         let mut records = segment.records()?;
         while let Some(record) = records.next()? {
             if !pace(record.value.len()) {
@@ -350,7 +351,8 @@ impl Pass {
             EmptyBatches::Keep => segment,
             EmptyBatches::Merge { .. } => segment.sparse(),
         };
-        let (mut removed, mut failure) = (0, None);
+        let mut removed = 0;
+        let mut failure = None;
         let segment = segment.run(is_complete, |record| {
             if !pace(record.value.len()) {
                 return Rewrite::Stop;
@@ -489,7 +491,9 @@ impl Pass {
         let Self { rules, newest, .. } = self;
         let corrected = rules.without_distant_horizon(record.value);
         let batch = corrected.as_deref().unwrap_or(record.value);
-        let (mut horizon, mut is_expired, mut pending) = (None, false, None);
+        let mut horizon = None;
+        let mut is_expired = false;
+        let mut pending = None;
         // An older record of a deleted key may be in a batch that cannot be decoded.
         if self.undecodable.is_none() {
             let index = LogIndex(record.index);

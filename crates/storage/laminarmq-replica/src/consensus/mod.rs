@@ -112,7 +112,8 @@ impl<E: LogEnv> Consensus<E> {
             max_committed_size_per_ready: COMMITTED_BYTES_PER_READY,
             ..Config::default()
         };
-        let (vote_state, holds_back) = (saved.vote_state, saved.holds_back);
+        let vote_state = saved.vote_state;
+        let holds_back = saved.holds_back;
         let sole_voter = saved.members.is_sole_voter(config.replica);
         let store = Store::new(log, saved);
         // The log messages of the crate repeat the effects, so they are discarded.
@@ -512,7 +513,8 @@ fn is_membership(entry: &Entry) -> bool {
 fn stored_descriptor(kind: EntryKind) -> Bytes {
     /// Each number at its own position, so that a descriptor needs no allocation.
     const KINDS: [u8; 256] = {
-        let (mut all, mut number) = ([0; 256], u8::MAX);
+        let mut all = [0; 256];
+        let mut number = u8::MAX;
         while number > 0 {
             all[number as usize] = number;
             number -= 1;

@@ -32,7 +32,8 @@ impl Outbox {
     }
 
     pub(super) fn push(&mut self, to: ReplicaId, mut message: PeerMessage) {
-        let (at, bytes) = (self.messages.len(), message.payload_bytes());
+        let at = self.messages.len();
+        let bytes = message.payload_bytes();
         match self.latest.iter_mut().find(|latest| latest.to == to) {
             Some(latest) => {
                 let (_, earlier) = &mut self.messages[latest.at];

@@ -59,7 +59,8 @@ impl<E: LogEnv> Consensus<E> {
 
     /// A `Ready` that would only repeat what was [applied ahead](Self::applied_ahead) waits for further output.
     pub(super) fn has_ready(&self) -> bool {
-        let (raft, log) = (&self.raw.raft, &self.raw.raft.raft_log);
+        let raft = &self.raw.raft;
+        let log = &self.raw.raft.raft_log;
         let only_repeats = log.committed == self.store().applied_ahead.get()
             && log.unstable_entries().is_empty()
             && raft.msgs.is_empty()

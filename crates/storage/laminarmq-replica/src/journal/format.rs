@@ -63,7 +63,8 @@ impl Header {
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, BadHeader> {
         let mut cursor = Cursor::new(bytes);
-        let (magic, version) = (cursor.array()?, cursor.u32()?);
+        let magic = cursor.array()?;
+        let version = cursor.u32()?;
         let header = Self {
             generation: cursor.u64()?,
             salt: cursor.u64()?,
@@ -91,7 +92,8 @@ pub(super) fn frame_header(salt: u64, position: u64, records: &[u8]) -> [u8; FRA
 /// The length of the records, if these bytes may begin a frame.
 pub(super) fn records_length(salt: u64, header: &[u8]) -> Option<usize> {
     let mut cursor = Cursor::new(header);
-    let (found, length) = (cursor.u64().ok()?, cursor.u32().ok()? as usize);
+    let found = cursor.u64().ok()?;
+    let length = cursor.u32().ok()? as usize;
     (found == salt && (1..=FRAME_BYTES_MAX).contains(&length)).then_some(length)
 }
 
@@ -142,7 +144,8 @@ pub(super) enum Record<'a> {
 
 impl<'a> Record<'a> {
     pub(super) fn decode(cursor: &mut Cursor<'a>) -> Result<Self, Short> {
-        let (kind, group) = (cursor.u8()?, GroupId(cursor.u64()?));
+        let kind = cursor.u8()?;
+        let group = GroupId(cursor.u64()?);
         match kind {
             COPY => Ok(Self::Copy {
                 group,

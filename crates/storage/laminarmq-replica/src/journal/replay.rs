@@ -112,7 +112,8 @@ impl<F: JournalFile> JournalContents<F> {
 
     /// Writes the copies of a log to the store of their segment, also if it seems to have them, and syncs it.
     pub fn replay(&self, log: &JournaledLog, store: &mut impl JournalFile) -> io::Result<Replayed> {
-        let (mut replayed, mut copy) = (Replayed::Whole, Vec::new());
+        let mut replayed = Replayed::Whole;
+        let mut copy = Vec::new();
         for run in &log.runs {
             copy.clear();
             for piece in &run.pieces {
@@ -182,7 +183,9 @@ impl<F: JournalFile> JournalContents<F> {
 
     /// Returns the end of the last valid frame.
     fn read_frames(&mut self, number: u8, name: &str, file: &F, salt: u64) -> io::Result<u64> {
-        let (length, mut position, mut end) = (file.length()?, SECTOR as u64, SECTOR as u64);
+        let length = file.length()?;
+        let mut position = SECTOR as u64;
+        let mut end = SECTOR as u64;
         while position < length {
             let Some(records) = frame_at(file, salt, position)? else {
                 position += SECTOR as u64;
@@ -200,10 +203,8 @@ impl<F: JournalFile> JournalContents<F> {
     }
 
     fn add_frame(&mut self, file: u8, position: u64, records: &[u8]) -> Result<(), Short> {
-        let (mut cursor, end) = (
-            Cursor::new(records),
-            position + (FRAME_HEADER_BYTES + records.len()) as u64,
-        );
+        let mut cursor = Cursor::new(records);
+        let end = position + (FRAME_HEADER_BYTES + records.len()) as u64;
         while cursor.remaining() > 0 {
             match Record::decode(&mut cursor)? {
                 Record::Revocation(group) => drop(self.logs.remove(&group)),

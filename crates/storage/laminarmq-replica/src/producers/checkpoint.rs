@@ -128,7 +128,8 @@ impl Table {
     /// Estimates the size of the encoded producers in bytes, in constant time.
     pub(crate) fn estimate_bytes(&self) -> u64 {
         let size = |id: &i64| PRODUCER_HEADER_BYTES + self.known[id].batches.len() * BATCH_BYTES;
-        let (ids, count) = (self.by_age.values(), SAMPLED_PRODUCERS.min(self.len()));
+        let ids = self.by_age.values();
+        let count = SAMPLED_PRODUCERS.min(self.len());
         let oldest: usize = ids.clone().take(count).map(size).sum();
         let newest: usize = ids.rev().take(count).map(size).sum();
         (oldest.max(newest) * self.len() / count.max(1)) as u64

@@ -173,7 +173,8 @@ impl Producers {
         };
         let given = stamp.base_sequence;
         if stamp.epoch < producer.epoch {
-            let (current, given) = (producer.epoch, stamp.epoch);
+            let current = producer.epoch;
+            let given = stamp.epoch;
             return Err(SequenceError::OldEpoch { current, given });
         }
         let expected = if stamp.epoch > producer.epoch {

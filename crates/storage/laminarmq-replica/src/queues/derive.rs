@@ -160,7 +160,8 @@ impl DerivedState for Outcomes {
         if entry.kind != EntryKind::Outcomes {
             return Ok(());
         }
-        let (index, what) = (entry.index, "not the outcomes of a share group");
+        let index = entry.index;
+        let what = "not the outcomes of a share group";
         let update =
             Update::decode(&entry.payload.body, index).ok_or(InvalidEntry { index, what })?;
         let before = self.apply_update(index, update);

@@ -174,7 +174,8 @@ fn write_list<T>(
     elements: impl IntoIterator<Item = T>,
     write: impl Fn(&mut Vec<u8>, T),
 ) {
-    let (at, mut count) = (out.len(), 0u32);
+    let at = out.len();
+    let mut count = 0u32;
     out.extend(count.to_le_bytes());
     for element in elements {
         write(out, element);
@@ -332,7 +333,8 @@ impl<'a> Reader<'a> {
 
     fn table(&mut self) -> Result<Table, Invalid> {
         let ledgers = self.list(|reader| {
-            let (group, whole) = (reader.text()?, reader.amendment()?);
+            let group = reader.text()?;
+            let whole = reader.amendment()?;
             require(whole.scheduled.is_empty())?;
             let mut ledger = Ledger::starting_at(whole.cursor, whole.previous);
             ledger.amend(whole.previous, whole);
@@ -394,7 +396,8 @@ impl<'a> Reader<'a> {
     }
 
     fn mark(&mut self) -> Result<MirrorMark, Invalid> {
-        let (generation, finished) = (self.u32()?, self.u8()?);
+        let generation = self.u32()?;
+        let finished = self.u8()?;
         require(finished <= 1)?;
         Ok(MirrorMark {
             generation,
@@ -428,7 +431,9 @@ impl<'a> Reader<'a> {
     }
 
     fn amendment(&mut self) -> Result<Amendment, Invalid> {
-        let (previous, cursor, jobs) = (self.earlier_entry()?, self.offset()?, self.jobs()?);
+        let previous = self.earlier_entry()?;
+        let cursor = self.offset()?;
+        let jobs = self.jobs()?;
         let timetables: Vec<_> =
             self.list(|reader| Ok((reader.earlier_entry()?, reader.timetable()?)))?;
         let scheduled: Vec<_> = self.list(|reader| {
@@ -453,7 +458,9 @@ impl<'a> Reader<'a> {
     fn jobs(&mut self) -> Result<Vec<(Offset, Option<Job>)>, Invalid> {
         let mut jobs: Vec<(Offset, _)> = Vec::new();
         for _ in 0..self.u32()? {
-            let (first, count, job) = (self.offset()?, self.u32()? as usize, self.job()?);
+            let first = self.offset()?;
+            let count = self.u32()? as usize;
+            let job = self.job()?;
             require(jobs.last().is_none_or(|(last, _)| *last < first))?;
             self.jobs_left = self.jobs_left.checked_sub(count).ok_or(Invalid)?;
             jobs.extend(

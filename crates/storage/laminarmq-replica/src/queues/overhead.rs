@@ -28,7 +28,8 @@ impl Span {
 
 impl Overhead {
     pub(super) fn count(&mut self, last: LogIndex, bytes: u64) {
-        let (spans, new) = (&mut self.0, Span { last, bytes });
+        let spans = &mut self.0;
+        let new = Span { last, bytes };
         let open = spans.pop_if(|span| span.bytes < SPAN_BYTES_MIN);
         spans.push(open.map_or(new, |open| open.joined(new)));
         if spans.len() > SPANS_MAX {

@@ -56,7 +56,8 @@ impl<E: LogEnv> Replica<E> {
         if index < self.start.index {
             return Ok(None);
         }
-        let (log, index) = (self.log(), index.get());
+        let log = self.log();
+        let index = index.get();
         if self.consensus.store().losses.run_at(index).is_some() {
             return Err(FetchError::NotAvailable);
         }

@@ -195,7 +195,8 @@ impl<E: LogEnv> Replica<E> {
         self.drop_superseded(effects);
 
         let tail_cache = &self.tail_cache;
-        let (end_offset, members) = (self.end_offset, &self.members);
+        let end_offset = self.end_offset;
+        let members = &self.members;
         let mut messages = self.consensus.messages(
             &mut ready,
             |consensus, at| Ok(entry(consensus, tail_cache, at)),

@@ -181,7 +181,8 @@ impl<E: LogEnv> Replica<E> {
                 let stated = batch.offsets().start;
                 assert!(stated >= base_offset, "an import continues the log");
                 base_offset = stated;
-                let (payload, records) = (batch.payload(at.term), batch.offset_count());
+                let payload = batch.payload(at.term);
+                let records = batch.offset_count();
                 (EntryKind::Data, roll, payload, Some(batch.header), records)
             }
             Waiting::Marker(ending) => {

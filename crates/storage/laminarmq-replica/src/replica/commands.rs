@@ -53,7 +53,8 @@ impl<E: LogEnv> Replica<E> {
         &self,
         query: &FetchQuery,
     ) -> Result<Option<ReadPlan<E>>, FetchError> {
-        let (offset, Range { start, end }) = (query.offset, self.readable_offsets());
+        let offset = query.offset;
+        let Range { start, end } = self.readable_offsets();
         // In earlier versions an unused log had offsets, and consumers may have stored them.
         if offset > command_offsets(self.visible).end {
             return Err(FetchError::OutOfRange { offset, start, end });

@@ -66,8 +66,10 @@ impl<E: LogEnv> Replica<E> {
         if !self.leads_in_full() {
             return;
         }
-        let (own, term) = (self.id(), self.leader_epoch());
-        let (members, progress) = (&self.members.members, &mut self.compaction);
+        let own = self.id();
+        let term = self.leader_epoch();
+        let members = &self.members.members;
+        let progress = &mut self.compaction;
         progress
             .reports
             .retain(|id, report| members.contains(*id) && report.0 == term);

@@ -198,7 +198,8 @@ impl<E: LogEnv> Replica<E> {
             return;
         };
         self.damage.repair = Some(Box::new(Repair::new()));
-        let (losses, last) = (&self.consensus.store().losses, self.last_index());
+        let losses = &self.consensus.store().losses;
+        let last = self.last_index();
         let lost = losses
             .ranges
             .iter()
@@ -330,7 +331,8 @@ impl<E: LogEnv> Replica<E> {
                 .is_some_and(|it| it.is_writing());
             self.continue_halt(!self.damage.is_inspecting && !is_writing, effects)?;
         }
-        let (run, term) = (self.damage.nonce, self.leader_epoch().max(Term(1)));
+        let run = self.damage.nonce;
+        let term = self.leader_epoch().max(Term(1));
         let jobs = self.damage.jobs.drain(..);
         effects.jobs.extend(jobs.map(|work| DiskJob {
             run,
@@ -380,7 +382,8 @@ impl<E: LogEnv> Replica<E> {
         &self,
         offset: Offset,
     ) -> Result<Option<(EntryInfo, u64)>, FetchError> {
-        let (log, losses) = (self.log(), &self.consensus.store().losses);
+        let log = self.log();
+        let losses = &self.consensus.store().losses;
         let mut found = poll_ready(log.last_with_key_at_most(offset.get()))?;
         // Lost entries may have the key of the entry before them.
         if let Some(lost) = found.and_then(|it| losses.range_at(it.index))

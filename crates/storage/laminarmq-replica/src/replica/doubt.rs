@@ -164,7 +164,8 @@ impl<E: LogEnv> Replica<E> {
                 return true;
             }
             PeerBody::LogStatusReply { nonce, last, leads } => {
-                let (term, leader) = (self.leader_epoch(), self.leader());
+                let term = self.leader_epoch();
+                let leader = self.leader();
                 if let Some(doubt) = self.doubt.as_mut().filter(|it| it.nonce == nonce) {
                     doubt.heard.insert(from, last);
                     if leads && message.term == term && leader == Some(from) {

@@ -294,7 +294,8 @@ impl<E: LogEnv> FetchPlan<E> {
         };
         let mut filling = Filling::new(read.max_bytes, read.at_least_one);
         let mut next = read.offsets.start;
-        let (mut aborted, mut previous) = (Vec::new(), None);
+        let mut aborted = Vec::new();
+        let mut previous = None;
         'blocks: for block in blocks {
             assert!(block.offsets.start <= next, "the blocks are consecutive");
             if previous
@@ -542,7 +543,8 @@ impl<E: LogEnv> Replica<E> {
         query: &FetchQuery,
         end: Offset,
     ) -> Result<Option<(EntryInfo, ReadPlan<E>)>, FetchError> {
-        let (log, end) = (self.log(), self.entries_end_before(end)?);
+        let log = self.log();
+        let end = self.entries_end_before(end)?;
         let found = if self.is_damaged() {
             let found = self.batch_among_lost(query.offset)?;
             match (found, query.isolation) {

@@ -143,7 +143,8 @@ impl<E: LogEnv> Reader<'_, E> {
             let first = runs.end().get();
             let term = self.term(first)?;
             // Find the last entry of this term by binary search.
-            let (mut same, mut other) = (first, end);
+            let mut same = first;
+            let mut other = end;
             while other - same > 1 {
                 let middle = same + (other - same) / 2;
                 if self.term(middle)? == term {

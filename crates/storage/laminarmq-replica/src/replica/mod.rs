@@ -358,7 +358,8 @@ impl<E: LogEnv> Replica<E> {
         if self.uninitialized || self.install.is_some() || self.halt.is_some() {
             return Err(PeerError::Busy);
         }
-        let (kind, term) = (HeartbeatKind::of(&message), message.term);
+        let kind = HeartbeatKind::of(&message);
+        let term = message.term;
         let before = self.leadership();
         let wakes = !compaction_progress::is_progress(&message.body) && !message.body.is_repair();
         self.step_checked(from, message)?;

@@ -231,7 +231,9 @@ impl<E: LogEnv> OffsetSearch<E> {
         entry: &EntryInfo,
         limits: &BatchLimits,
     ) -> Result<impl Iterator<Item = Result<FoundOffset, FetchError>>, FetchError> {
-        let (start, base_offset, epoch) = (self.start, Offset(entry.key), Term(entry.term));
+        let start = self.start;
+        let base_offset = Offset(entry.key);
+        let epoch = Term(entry.term);
         let bad = move |error: batch::BatchError| FetchError::Batch {
             offset: base_offset,
             what: error.to_string(),

@@ -233,10 +233,8 @@ impl<E: LogEnv> Replica<E> {
             return false;
         }
         let journal = JournalUse::next(self.consensus.store_mut().log_mut(), None);
-        let (seen, ticket) = (
-            self.persisting.seen,
-            self.consensus.store_mut().log_mut().sync_ticket(),
-        );
+        let seen = self.persisting.seen;
+        let ticket = self.consensus.store_mut().log_mut().sync_ticket();
         self.persisting.out = Some(Out {
             vote_states: seen,
             done: seen,

@@ -242,7 +242,8 @@ impl<E: LogEnv> Replica<E> {
     /// Opens the replica again, after [`Effects::must_reopen`]. It reads the log as [`Replica::open`] does. Call
     /// [`Replica::advance`] next. The result may still be halted, and [wait for disk space](Replica::waits_for_room).
     pub fn reopen(mut self) -> Result<Self, OpenError> {
-        let (state, resumed) = (self.closing_state(), self.resumed());
+        let state = self.closing_state();
+        let resumed = self.resumed();
         let config = ReplicaConfig {
             possible_data_loss: false,
             discards_log: false,

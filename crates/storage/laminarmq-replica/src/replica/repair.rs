@@ -188,7 +188,8 @@ impl<E: LogEnv> Replica<E> {
         if round.writer.is_none() || round.search.is_some() {
             return false;
         }
-        let (next, end) = (round.next, round.end);
+        let next = round.next;
+        let end = round.end;
         let lost = self.consensus.store().losses.range_from(next);
         let Some(lost) = lost.filter(|it| it.entries.start.max(next) < end).cloned() else {
             return self.end_round();
@@ -218,9 +219,11 @@ impl<E: LogEnv> Replica<E> {
     }
 
     fn has_withdrawn(&mut self) -> bool {
-        let (sources, term) = (self.sources(), self.leader_epoch());
+        let sources = self.sources();
+        let term = self.leader_epoch();
         // A log of commands is never compacted.
-        let (leads, is_exempt) = (self.is_leader(), self.config.state_machine);
+        let leads = self.is_leader();
+        let is_exempt = self.config.state_machine;
         let repair = self.repair();
         if is_exempt || sources.iter().all(|it| repair.heard.contains_key(it)) {
             repair.withdrawn_in = Some(Term(0));
@@ -281,8 +284,10 @@ impl<E: LogEnv> Replica<E> {
     }
 
     fn begin_search(&mut self, request: RepairRequest) {
-        let (mut members, leader) = (self.sources(), self.leader());
-        let (all, repair) = (members.len(), self.repair());
+        let mut members = self.sources();
+        let leader = self.leader();
+        let all = members.len();
+        let repair = self.repair();
         members.retain(|it| repair.heard.contains_key(it));
         repair.all_replied &= members.len() == all;
         // Whole followers first, to spare the leader.
@@ -303,7 +308,8 @@ impl<E: LogEnv> Replica<E> {
 
     /// Sends the request of the search. If all members were asked, it skips the entries that none of them has.
     fn ask_member(&mut self) {
-        let (wait, round) = (self.wait_ticks(), self.round());
+        let wait = self.wait_ticks();
+        let round = self.round();
         let search = round.search.as_mut().expect("a search is in progress");
         search.left = wait;
         if let Some(member) = search.members.last() {
@@ -325,10 +331,8 @@ impl<E: LogEnv> Replica<E> {
         {
             return Ok(());
         }
-        let (left, is_from_leader) = (
-            2 * self.wait_ticks(),
-            reply.leads && term >= self.leader_epoch(),
-        );
+        let left = 2 * self.wait_ticks();
+        let is_from_leader = reply.leads && term >= self.leader_epoch();
         let repair = self.repair();
         let is_whole = reply.is_whole;
         if repair
@@ -374,10 +378,8 @@ impl<E: LogEnv> Replica<E> {
     ) -> Result<(), PeerError> {
         let (first, last) = (&copies[0].entry, &copies[copies.len() - 1].entry);
         let copied = self.round().term;
-        let (terms, losses) = (
-            self.consensus.store().terms(),
-            &self.consensus.store().losses,
-        );
+        let terms = self.consensus.store().terms();
+        let losses = &self.consensus.store().losses;
         let Some(lost) = losses
             .range_at(first.index.get())
             .filter(|it| last.index.get() < it.entries.end)

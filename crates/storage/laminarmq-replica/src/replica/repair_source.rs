@@ -95,7 +95,8 @@ impl<E: LogEnv> Replica<E> {
         request: &RepairRequest,
         end: u64,
     ) -> Result<Option<LogIndex>, PeerError> {
-        let (store, first) = (self.consensus.store(), request.first.get());
+        let store = self.consensus.store();
+        let first = request.first.get();
         let next = store
             .losses
             .intact(first..end)

@@ -62,7 +62,8 @@ impl<E: LogEnv> Replica<E> {
         else {
             return self.consensus.step(from, &message, |_| None);
         };
-        let (at, start_offset) = (*at, *offset);
+        let at = *at;
+        let start_offset = *offset;
         // Among removed batches, the leader knows only where their offsets begin.
         *offset = self.high_watermark.max(*offset);
         if members.index < self.members.index {

@@ -109,7 +109,8 @@ impl<E: LogEnv> Replica<E> {
 
     /// The same among the entries that this replica knows to be committed.
     pub(crate) fn resolve_visible(&self, to: TrimTo) -> Result<Trim, TrimError> {
-        let (start, high_watermark) = (self.start.offset, self.high_watermark());
+        let start = self.start.offset;
+        let high_watermark = self.high_watermark();
         let offset = match to {
             TrimTo::Offset(offset) => offset,
             TrimTo::HighWatermark => high_watermark,

@@ -189,7 +189,8 @@ impl<E: LogEnv> AbortSearch<E> {
 
     /// The last batch of a transaction among the entries.
     fn last_batch(&self, entries: Range<u64>) -> Result<Option<EntryInfo>, FetchError> {
-        let (mut index, mut last) = (entries.start, None);
+        let mut index = entries.start;
+        let mut last = None;
         while index < entries.end {
             let entry = self.log.entry(index)?;
             index = self.after(&entry)?;

@@ -16,7 +16,8 @@ impl DerivedState for Transactions {
     }
 
     fn apply(&mut self, entry: &Entry<'_>) -> Result<(), InvalidEntry> {
-        let (index, what) = (entry.index, "not an entry of a transaction");
+        let index = entry.index;
+        let what = "not an entry of a transaction";
         let invalid = InvalidEntry { index, what };
         if entry.kind == EntryKind::Begin {
             let open = OpenTransaction::decode_begin(&entry.payload.body).ok_or(invalid)?;

@@ -199,7 +199,8 @@ pub(in crate::api) async fn list(
     _: NoParameters,
     (): (),
 ) -> Result<Json<Restores>, Problem> {
-    let (context, image) = (call.checked_context()?, call.node().image());
+    let context = call.checked_context()?;
+    let image = call.node().image();
     context.permit(op::Describe, Cluster)?;
     let mut topics = Vec::from_iter(image.topics().filter(|topic| {
         is_listed(topic)

@@ -106,7 +106,8 @@ pub(in crate::api) async fn describe(
     (): (),
 ) -> Result<Json<BackupStatus>, Problem> {
     call.context().permit(op::Describe, Cluster)?;
-    let (mut seen, mut silent_nodes) = (Observation::default(), Vec::new());
+    let mut seen = Observation::default();
+    let mut silent_nodes = Vec::new();
     for (node, report) in call.control_all::<DiskReport>(Request::Disk).await {
         match report {
             Ok(report) => drop(seen.reports.insert(node, Ok(report))),

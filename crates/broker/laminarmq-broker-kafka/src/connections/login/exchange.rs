@@ -90,7 +90,8 @@ impl Exchange {
         }
         let mut reader = Reader::new(frame);
         let header = RequestHeader::decode(&mut reader)?;
-        let (api, version) = (header.api_key, header.api_version);
+        let api = header.api_key;
+        let version = header.api_version;
         let is_served = supported_range(api).is_some_and(|range| range.serves(version));
         let request = match api {
             ApiKey::ApiVersions if !is_served => AnyRequest::ApiVersions(Default::default()),

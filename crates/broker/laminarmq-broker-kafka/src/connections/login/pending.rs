@@ -34,7 +34,8 @@ pub(crate) async fn establish(
     client: &ClientInfo,
     seat: &Seat,
 ) -> Result<Option<Established>, CloseReason> {
-    let (remote, local) = (socket.peer_addr()?, socket.local_addr()?);
+    let remote = socket.peer_addr()?;
+    let local = socket.local_addr()?;
     let origin = Origin::Listener { remote, local };
     let link = Link {
         node,
@@ -72,7 +73,8 @@ async fn handshake(
     socket: TcpStream,
     protocol: SecurityProtocol,
 ) -> Result<(Stream, Option<Proof>), LoginEnd> {
-    let (node, tls) = (link.node, &link.node.security.tls);
+    let node = link.node;
+    let tls = &link.node.security.tls;
     let auth = match tls.has_client_ca() && !protocol.has_sasl() {
         true => ClientAuth::Required,
         false => ClientAuth::None,

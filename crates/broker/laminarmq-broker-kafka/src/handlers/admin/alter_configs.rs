@@ -109,7 +109,8 @@ async fn alter(
         *seen.entry(requested.resource.clone()).or_default() += 1;
     }
     let allowed = ChangeError::check_count(requests.len(), "resources");
-    let (mut answers, mut changes) = (Vec::new(), Vec::new());
+    let mut answers = Vec::new();
+    let mut changes = Vec::new();
     for ResourceChange { resource, change } in requests {
         let parsed = match &allowed {
             Err(error) => Err(change_error(error)),

@@ -36,7 +36,8 @@ pub(super) async fn handle(
     mut request: FetchRequest,
     version: i16,
 ) -> Fetched {
-    let (meter, before) = (&peer.meter, peer.fetch_session.take());
+    let meter = &peer.meter;
+    let before = peer.fetch_session.take();
     match meter.admit_fetch(context, interrupted(context, peer)).await {
         FetchBytes::Any => {}
         FetchBytes::AtMost(bytes) => request.max_bytes = request.max_bytes.min(bytes),
@@ -62,9 +63,11 @@ async fn fetch(
     request: &FetchRequest,
     session: &mut Session,
 ) -> Fetched {
-    let (image, id) = (context.node.image(), session.id());
+    let image = context.node.image();
+    let id = session.id();
     let service = PartitionService::new(context, &image);
-    let (options, wanted) = (Options::of(context.node, request), &mut session.partitions);
+    let options = Options::of(context.node, request);
+    let wanted = &mut session.partitions;
     let (mut outcomes, targets) = prepare(context, &image, request, options, wanted);
     let [min_bytes, max_bytes] =
         [request.min_bytes, request.max_bytes].map(|it| u64::try_from(it).unwrap_or(0));
@@ -125,7 +128,8 @@ fn prepare(
     wanted: &mut WantedPartitions,
 ) -> (BySlot<Outcome>, BySlot<Target>) {
     let service = PartitionService::new(context, image);
-    let (mut outcomes, mut targets) = (Vec::new(), Vec::new());
+    let mut outcomes = Vec::new();
+    let mut targets = Vec::new();
     let due = wanted.take_due(context.node, image, options);
     for slots in due.chunk_by(|a, b| Arc::ptr_eq(&wanted.get(*a).topic, &wanted.get(*b).topic)) {
         let permit = permit(context, image, &wanted.get(slots[0]).topic);
@@ -178,7 +182,8 @@ fn permit<'a>(
 
 /// Completes when a fetch should stop waiting.
 pub(super) async fn interrupted(context: RequestContext<'_>, peer: &Peer) {
-    let (mut stopping, mut gone) = (context.node.stopping.clone(), peer.gone.clone());
+    let mut stopping = context.node.stopping.clone();
+    let mut gone = peer.gone.clone();
     let mut request_pending = peer.request_pending.clone();
     tokio::select! {
         _ = request_pending.wait_for(|is_pending| *is_pending) => {}

@@ -60,7 +60,8 @@ impl Fetched {
         share: Option<OwnedSemaphorePermit>,
     ) -> Self {
         outcomes.sort_unstable_by_key(|(slot, _)| *slot);
-        let (mut topics, mut records) = (Vec::<(Arc<TopicRef>, Vec<_>)>::new(), Vec::new());
+        let mut topics = Vec::<(Arc<TopicRef>, Vec<_>)>::new();
+        let mut records = Vec::new();
         for (slot, outcome) in outcomes {
             let wanted = wanted.get_mut(slot);
             let has_only_offsets = matches!(&outcome, Outcome::Read(it) if it.records.is_empty());

@@ -125,7 +125,8 @@ impl WantedPartitions {
         image: &Arc<Image>,
         options: Options,
     ) -> Vec<usize> {
-        let (image, blockings) = (Arc::downgrade(image), node.router.blocking_count());
+        let image = Arc::downgrade(image);
+        let blockings = node.router.blocking_count();
         if self
             .basis
             .as_ref()

@@ -19,7 +19,8 @@ pub(crate) async fn handle(
     context: RequestContext<'_>,
     request: ConsumerGroupDescribeRequest,
 ) -> ConsumerGroupDescribeResponse {
-    let (mut groups, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut groups = Vec::new();
+    let mut seen = BTreeSet::new();
     for id in request.group_ids.iter().filter(|id| seen.insert(*id)) {
         let group = match describe(context, id).await {
             Ok(group) => DescribedGroup {

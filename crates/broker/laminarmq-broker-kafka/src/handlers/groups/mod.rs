@@ -31,7 +31,8 @@ async fn ask_patiently(
     request: Request,
 ) -> Answer {
     let gone = request.refuse(GroupError::NotCoordinator);
-    let (mut left, mut stopping) = (peer.gone.clone(), context.node.stopping.clone());
+    let mut left = peer.gone.clone();
+    let mut stopping = context.node.stopping.clone();
     tokio::select! {
         biased;
         answer = groups::ask(context, permit, request) => answer,

@@ -20,7 +20,9 @@ pub(crate) async fn handle(
         Err(error_code) => return response(failed(request.topics, error_code)),
     };
     let image = context.node.image();
-    let (mut topics, mut ids, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
+    let mut topics = Vec::new();
+    let mut ids = Vec::new();
+    let mut unknown = Vec::new();
     for topic in request.topics {
         match TopicRef::new(topic.name.clone(), topic.topic_id).name_in(&image) {
             Some(name) => {

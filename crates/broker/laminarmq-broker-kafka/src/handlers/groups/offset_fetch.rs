@@ -124,7 +124,8 @@ async fn of_several(
     group: OffsetFetchRequestGroup,
     stability: Stability,
 ) -> OffsetFetchResponseGroup {
-    let (image, mut unknown) = (context.node.image(), Vec::new());
+    let image = context.node.image();
+    let mut unknown = Vec::new();
     let wanted = group.topics.map(|topics| {
         let named = topics.into_iter().filter_map(|topic| {
             match TopicRef::new(topic.name, topic.topic_id).name_in(&image) {

@@ -38,7 +38,8 @@ async fn acknowledge(
     peer: &Peer,
     request: ShareAcknowledgeRequest,
 ) -> Result<ShareAcknowledgeResponse, RequestError> {
-    let (image, epoch) = (context.node.image(), request.share_session_epoch);
+    let image = context.node.image();
+    let epoch = request.share_session_epoch;
     let member = Member::authorize(
         context,
         &image,

@@ -43,7 +43,8 @@ impl Named {
     pub(super) fn collect(
         partitions: impl Iterator<Item = (OffsetKey, Vec<AcknowledgementBatch>)>,
     ) -> Result<Self, RequestError> {
-        let (mut named, mut outcomes) = (BTreeMap::<_, Vec<_>>::new(), 0);
+        let mut named = BTreeMap::<_, Vec<_>>::new();
+        let mut outcomes = 0;
         for (key, batches) in partitions {
             outcomes += batches
                 .iter()
@@ -117,7 +118,8 @@ fn parse(
     holder: Holder,
     renewal: Renewal,
 ) -> Result<Vec<Acknowledgement>, PartitionError> {
-    let (mut parsed, mut previous) = (Vec::new(), -1);
+    let mut parsed = Vec::new();
+    let mut previous = -1;
     for batch in batches {
         if batch.first_offset <= previous || batch.last_offset < batch.first_offset {
             return Err(PartitionError::Invalid(

@@ -64,7 +64,8 @@ impl JobReader<'_> {
             failures,
             ..Delivery::default()
         };
-        let (mut fitting, mut bytes) = (Vec::new(), 0);
+        let mut fitting = Vec::new();
+        let mut bytes = 0;
         for (key, jobs) in jobs {
             if fitting.is_empty() || bytes + bytes_of(&jobs) <= bytes_max {
                 bytes += bytes_of(&jobs);
@@ -170,7 +171,8 @@ impl JobReader<'_> {
         if offsets.is_empty() {
             return;
         }
-        let (node, holder) = (self.context.node, self.member.holder);
+        let node = self.context.node;
+        let holder = self.member.holder;
         let acknowledgement = |offsets| Acknowledgement {
             reason: None,
             holder,

@@ -172,7 +172,8 @@ impl Session {
 
     /// Ends the locks of the member. The broker asks for that, because the user may have lost its rights.
     pub(super) async fn close(self, node: &NodeContext, member: &Member, ending: Ending) {
-        let (context, image) = (RequestContext::internal(node), node.image());
+        let context = RequestContext::internal(node);
+        let image = node.image();
         let mut handover = Handover::default();
         for key in self.partitions.into_keys() {
             let request = match ending {

@@ -30,7 +30,8 @@ pub(crate) async fn describe(
     context: RequestContext<'_>,
     request: DescribeShareGroupOffsetsRequest,
 ) -> DescribeShareGroupOffsetsResponse {
-    let (mut groups, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut groups = Vec::new();
+    let mut seen = BTreeSet::new();
     for group in request.groups {
         let group_id = group.group_id.clone();
         if seen.insert(group_id.clone()) {

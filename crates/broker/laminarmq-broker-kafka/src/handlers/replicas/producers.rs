@@ -76,7 +76,8 @@ async fn find(
         .transactions
         .iter()
         .map(|it| (it.transaction.producer_id, it.first_offset));
-    let (open, found): (BTreeMap<_, _>, _) = (open.collect(), found.producers);
+    let open: BTreeMap<_, _> = open.collect();
+    let found = found.producers;
     if found.len() > max {
         let why = format!(
             "more than {DESCRIBED_PRODUCERS_MAX} producers in one response; request fewer partitions"

@@ -37,7 +37,8 @@ pub(crate) async fn describe(
     context: RequestContext<'_>,
     request: DescribeTransactionsRequest,
 ) -> DescribeTransactionsResponse {
-    let (mut transaction_states, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut transaction_states = Vec::new();
+    let mut seen = BTreeSet::new();
     for id in request
         .transactional_ids
         .iter()

@@ -33,12 +33,14 @@ pub(in crate::cluster) async fn run(
     mut stopping: watch::Receiver<bool>,
 ) {
     let following = async {
-        let (mut changes, mut saved) = (cluster.nodes.changes(), None);
+        let mut changes = cluster.nodes.changes();
+        let mut saved = None;
         loop {
             let book = changes.borrow_and_update().clone();
             if saved.as_ref() != Some(&book) {
                 cluster.connect_to(&book);
-                let (root, me) = (root.clone(), cluster.me);
+                let root = root.clone();
+                let me = cluster.me;
                 match blocking(move || save_nodes(&root, me, &book).map(|()| book)).await {
                     Some(Ok(book)) => saved = Some(book),
                     Some(Err(error)) => {

@@ -72,7 +72,8 @@ async fn ask_name(trust: Arc<Trust>, name: HostPort, wait: Duration) -> Response
     };
     let mut asking = JoinSet::new();
     for address in found.into_iter().take(PEER_ADDRESSES_MAX) {
-        let (host, port) = (address.ip().to_string(), address.port());
+        let host = address.ip().to_string();
+        let port = address.port();
         asking.spawn(timeout(
             wait,
             ask(Arc::clone(&trust), HostPort { host, port }),
@@ -125,7 +126,8 @@ impl Cluster {
 /// Searches while any node is not connected.
 pub(crate) async fn run(cluster: Cluster, contacts: Contacts) {
     let own = cluster.nodes.location().cluster_id;
-    let (mut pace, mut logged) = (interval(JOIN_RETRY_WAIT), None);
+    let mut pace = interval(JOIN_RETRY_WAIT);
+    let mut logged = None;
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // The first tick is at once, before the saved addresses have been tried.
     pace.tick().await;

@@ -237,13 +237,15 @@ async fn handshake(
                 process: hello.process.clone(),
                 address,
             };
-            let (now, timeout) = (shared.env.monotonic(), shared.limits.session);
+            let now = shared.env.monotonic();
+            let timeout = shared.limits.session;
             let is_registered = |id: &str| shared.inbox.is_registered(hello.node, id);
             let place = (hello.node, hello.lane);
             Sessions::enter(sessions, place, caller, now, timeout, is_registered)
         }),
     };
-    let (mut body, mut out) = (GatherWriter::new(), GatherWriter::new());
+    let mut body = GatherWriter::new();
+    let mut out = GatherWriter::new();
     match (session, hello) {
         (Ok(session), Some(hello)) => {
             Hello::new(us, hello.node, hello.lane).encode(&mut body);

@@ -167,10 +167,8 @@ impl Hello {
                 ),
             );
         }
-        let (lowest, highest) = (
-            self.versions.0.max(VERSIONS.0),
-            self.versions.1.min(VERSIONS.1),
-        );
+        let lowest = self.versions.0.max(VERSIONS.0);
+        let highest = self.versions.1.min(VERSIONS.1);
         if lowest > highest {
             return refuse(
                 Reason::Version,

@@ -218,7 +218,8 @@ async fn write_back(
     mut queue: mpsc::Receiver<Back>,
     stall: Duration,
 ) -> Result<(), LinkError> {
-    let (mut body, mut out) = (GatherWriter::new(), GatherWriter::new());
+    let mut body = GatherWriter::new();
+    let mut out = GatherWriter::new();
     while let Some(back) = queue.recv().await {
         let kind = match back {
             Back::Pong => FrameKind::Pong,

@@ -94,7 +94,8 @@ pub(super) async fn handshake(
     lane: Lane,
 ) -> Result<Outgoing, LinkError> {
     let (read, mut socket) = stream.into_split();
-    let (mut body, mut out) = (GatherWriter::new(), GatherWriter::new());
+    let mut body = GatherWriter::new();
+    let mut out = GatherWriter::new();
     Hello::new(us, to, lane).encode(&mut body);
     seal(FrameKind::Hello, &mut body, &mut out);
     write(&mut socket, &mut out, PEER_HELLO_WAIT_MAX).await?;

@@ -155,7 +155,8 @@ impl Peers {
     /// Each connection is woken once, after the last message, so that they share its next frame.
     pub fn send_all(&self, messages: impl IntoIterator<Item = (NodeId, Envelope)>) {
         let nodes = self.0.nodes.read().expect("no holder panics");
-        let (mut filled, mut unknown) = (Vec::new(), Vec::new());
+        let mut filled = Vec::new();
+        let mut unknown = Vec::new();
         for (to, envelope) in messages {
             let Some(node) = nodes.get(&to) else {
                 unknown.push(to);

@@ -85,7 +85,8 @@ pub(super) async fn change_of<T>(state: &mut watch::Receiver<T>) {
 
 /// Runs a report for each other node, from when it joins until it is removed or this future is dropped.
 pub(super) async fn to_each_node<R: Report>(cluster: &Cluster, report: impl Fn(Recipient) -> R) {
-    let (mut tasks, mut by_node) = (JoinSet::new(), BTreeMap::<NodeId, AbortHandle>::new());
+    let mut tasks = JoinSet::new();
+    let mut by_node = BTreeMap::<NodeId, AbortHandle>::new();
     let mut nodes = cluster.nodes.changes();
     loop {
         let mut removed = std::mem::take(&mut by_node);

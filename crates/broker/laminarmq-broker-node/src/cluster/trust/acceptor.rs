@@ -42,7 +42,8 @@ impl Trust {
         let stand_in = || self.stand_in.get_or_init(NodeKey::generate);
         let own = self.key.as_ref().unwrap_or_else(stand_in);
         let channel = own.accept(socket).await?;
-        let (mut stream, key) = (channel.stream, PublicKey(channel.peer));
+        let mut stream = channel.stream;
+        let key = PublicKey(channel.peer);
         let greeting = read_short(&mut stream, Greeting::decode).await?;
         let proved = self.verify(&greeting.proofs, &channel.binding);
         let accepted = Verdict::Accepted(proved.ok().map(|it| it.1)).encode();

@@ -42,7 +42,8 @@ pub struct Directory {
 
 /// Reads the keys and the passes of a node, and generates its key if it needs one. Blocks.
 pub fn load(config: &BrokerConfig, env: Env, directory: &Directory) -> Result<Trust, String> {
-    let (path, is_secured) = (config.security_dir(), config.is_secured());
+    let path = config.security_dir();
+    let is_secured = config.is_secured();
     let stored = match &directory.cluster_id {
         Some(cluster_id) => read(&path, cluster_id)?,
         None => None,

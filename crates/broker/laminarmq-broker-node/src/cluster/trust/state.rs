@@ -122,7 +122,8 @@ impl Trust {
 
     pub fn standing(&self) -> Standing {
         let state = self.state.borrow();
-        let (book, key) = (&state.known.book, self.own_key());
+        let book = &state.known.book;
+        let key = self.own_key();
         if state.is_removed || key.and_then(|it| book.fate_of(&it)) == Some(FormerKey::Removed) {
             Standing::Removed
         } else if key.and_then(|it| book.node_of(&it)).is_some()

@@ -137,7 +137,8 @@ impl Meta {
 
     /// Writes the file and its copy with a checksum, unless they have this content. Returns whether either was written.
     pub(super) fn write_twice(&self, root: &Path) -> Result<bool, DataDirError> {
-        let (content, mut was_written) = (json::encode(self, true), false);
+        let content = json::encode(self, true);
+        let mut was_written = false;
         for name in [FILE, META_COPY] {
             if files::read_whole(&root.join(name))?.as_ref() != Some(&content) {
                 files::write_whole(root, name, &content)?;

@@ -23,7 +23,8 @@ impl StoredCluster {
     /// Needs no lock: the files are replaced as a whole.
     pub fn read(root: &Path) -> Result<Self, DataDirError> {
         contents::check(root)?;
-        let (meta, path) = (Meta::read(root)?, root.join(FILE));
+        let meta = Meta::read(root)?;
+        let path = root.join(FILE);
         let parse = |content: Vec<u8>| {
             let book = json::decode(&path, &content)
                 .ok()

@@ -57,7 +57,8 @@ fn entries(folder: &Path) -> Vec<PathBuf> {
 /// A footer is written after its segment was synced, so it proves that also if the footer itself is only in the cache.
 fn is_sealed(store: &Path, index: &Path) -> bool {
     let check = || -> io::Result<bool> {
-        let (index, mut footer) = (File::open(index)?, [0; FOOTER_BYTES]);
+        let index = File::open(index)?;
+        let mut footer = [0; FOOTER_BYTES];
         let start = index.metadata()?.len().saturating_sub(FOOTER_BYTES as u64);
         index.read_exact_at(&mut footer, start)?;
         Ok(footer.starts_with(FOOTER_START)

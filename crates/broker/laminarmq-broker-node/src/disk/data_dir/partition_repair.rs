@@ -66,7 +66,8 @@ impl DataDir {
         }
         if found.group_id == want.group_id {
             // Another cluster has the same group ids, with topic ids that differ almost everywhere.
-            let (found, want) = (found.topic_id.as_bytes(), want.topic_id.as_bytes());
+            let found = found.topic_id.as_bytes();
+            let want = want.topic_id.as_bytes();
             let differing = found.iter().zip(want).filter(|(one, two)| one != two);
             return Ok(found.len() == want.len() && differing.count() == 1);
         }

@@ -28,7 +28,8 @@ impl Removals {
     pub async fn run(self: Arc<Self>, failure: FailStop, mut stopping: watch::Receiver<bool>) {
         let mut worker = Worker::new(&self);
         while !*stopping.borrow() {
-            let (began, urgency) = (self.budget.now(), worker.urgency());
+            let began = self.budget.now();
+            let urgency = worker.urgency();
             match worker.step(urgency) {
                 Err(error) => return failure.set(&error.to_string()),
                 Ok(true) => self.budget.pause_after(began, urgency),

@@ -345,7 +345,8 @@ impl Space {
     ) {
         let (free, step) = {
             let state = lock(&self.state);
-            let (measure, extension) = (state.measure, state.reserve.extension_bytes());
+            let measure = state.measure;
+            let extension = state.reserve.extension_bytes();
             (
                 measure.free.saturating_add(extension),
                 measure.reserve() / 2,
@@ -465,7 +466,8 @@ impl Space {
 
     /// The limits of the appends that wait in this much memory. Their blocks on the disk count as spare.
     pub fn write_behind(self: &Arc<Self>, memory_bytes: usize) -> WriteBehind {
-        let (space, reserve) = (Arc::clone(self), Arc::clone(self));
+        let space = Arc::clone(self);
+        let reserve = Arc::clone(self);
         let has_room = move |bytes| !space.is_nearly_full() && space.takes_spare(bytes);
         WriteBehind::with_reserve(memory_bytes, has_room, move || reserve.release_step())
     }
@@ -615,7 +617,8 @@ impl Space {
         if is_upkeep && state.reserve.release_extension(step) > 0 {
             return;
         }
-        let (bytes, half) = (state.reserve.bytes(), state.measure.reserve() / 2);
+        let bytes = state.reserve.bytes();
+        let half = state.measure.reserve() / 2;
         if bytes > half {
             state.reserve.shrink_to(half);
         } else if is_upkeep && bytes > 0 {

@@ -63,7 +63,8 @@ impl Reserve {
         let Ok(metadata) = file.metadata() else {
             return;
         };
-        let (wanted, allocated) = (self.file_bytes, metadata.blocks() * BLOCK_BYTES);
+        let wanted = self.file_bytes;
+        let allocated = metadata.blocks() * BLOCK_BYTES;
         if metadata.len() == wanted && allocated >= wanted {
             return;
         }
@@ -118,7 +119,8 @@ impl Reserve {
 
     /// Releases up to this number of bytes of the extension. Returns how many that were.
     pub(super) fn release_extension(&mut self, bytes: u64) -> u64 {
-        let (own_bytes, before) = (self.bytes(), self.extension_bytes);
+        let own_bytes = self.bytes();
+        let before = self.extension_bytes;
         self.truncate(self.file_bytes - bytes.min(before));
         self.extend_beyond(own_bytes);
         before - self.extension_bytes

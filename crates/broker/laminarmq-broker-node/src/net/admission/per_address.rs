@@ -28,7 +28,8 @@ impl PerAddress {
 
     /// `None` if the address is at its limit.
     pub fn count(self: &Arc<Self>, address: IpAddr) -> Option<Counted> {
-        let (mut counts, address) = (self.counts(), address.to_canonical());
+        let mut counts = self.counts();
+        let address = address.to_canonical();
         let count = counts.get(&address).copied().unwrap_or(0);
         (count < self.limit).then(|| {
             counts.insert(address, count + 1);

@@ -87,7 +87,8 @@ pub(crate) async fn prepare_restore(
     configs: BTreeMap<String, String>,
     pass: Pass,
 ) -> Result<(), QueueError> {
-    let (context, name) = (RequestContext::internal(node), &queue.topic.name);
+    let context = RequestContext::internal(node);
+    let name = &queue.topic.name;
     check_group_name(node, name).await?;
     if node
         .image()

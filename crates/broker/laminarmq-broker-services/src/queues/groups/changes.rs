@@ -22,8 +22,10 @@ pub async fn alter_share_offsets(
     permit: Permit<op::Read, Group<String>>,
     topics: Vec<(String, Vec<(i32, i64)>)>,
 ) -> Result<ByPartition, GroupError> {
-    let (image, group) = (context.node.image(), permit.name());
-    let (mut changes, mut results) = (BTreeMap::new(), ByPartition::new());
+    let image = context.node.image();
+    let group = permit.name();
+    let mut changes = BTreeMap::new();
+    let mut results = ByPartition::new();
     for (topic, offsets) in topics {
         let allowed = check_reset(context, &image, group, &topic).or(Err(OffsetError::Denied));
         let mut accept = |number, offset: i64| {
@@ -81,7 +83,8 @@ pub async fn delete_share_offsets(
     let stored = ask_coordinator(context, &permit, ShareRequest::BeginDeletion)
         .await?
         .topics;
-    let (image, group) = (context.node.image(), permit.name());
+    let image = context.node.image();
+    let group = permit.name();
     let mut deleted = BTreeSet::new();
     let mut accept = |topic: &str| {
         context
@@ -114,7 +117,8 @@ pub(crate) async fn delete_share_group(
     let mut topics = ask_coordinator(context, &permit, ShareRequest::BeginDeletion)
         .await?
         .topics;
-    let (image, group) = (context.node.image(), permit.name());
+    let image = context.node.image();
+    let group = permit.name();
     let queue = image.queue(group).map(|it| it.topic.id);
     topics.retain(|it| Some(*it) != queue);
     let changed = change_partitions(context.node, group, &deletions(&image, &topics)).await;

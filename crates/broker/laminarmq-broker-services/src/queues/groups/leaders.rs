@@ -26,7 +26,8 @@ pub(super) async fn ask_each<'a, T, F>(
 where
     F: Future<Output = Result<T, LeaderError>>,
 {
-    let (start, ask) = (Instant::now(), &ask);
+    let start = Instant::now();
+    let ask = &ask;
     let requests = Vec::from_iter(partitions.iter().map(
         |&OffsetKey { topic, partition }| async move {
             if start.elapsed() >= limit {

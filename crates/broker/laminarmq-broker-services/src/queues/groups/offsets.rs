@@ -29,7 +29,8 @@ pub async fn describe_share_offsets(
     permit: Permit<op::Describe, Group<String>>,
     wanted: Option<Partitions>,
 ) -> Result<ByPartition<Option<ShareOffset>>, GroupError> {
-    let (image, group) = (context.node.image(), permit.name());
+    let image = context.node.image();
+    let group = permit.name();
     let stored = match ask_coordinator(context, &permit, ShareRequest::Describe).await {
         Err(GroupError::NotFound | GroupError::NotShare) => Vec::new(),
         described => described?.topics,
@@ -45,7 +46,8 @@ pub async fn describe_share_offsets(
             visible.map(|topic| (topic.topic.name.clone(), numbers(topic))),
         ))
     });
-    let (mut keys, mut topics) = (BTreeSet::new(), Vec::new());
+    let mut keys = BTreeSet::new();
+    let mut topics = Vec::new();
     for (topic, numbers) in wanted {
         let is_allowed = context.permit(op::Describe, Topic(&topic)).is_ok();
         if is_allowed {

@@ -60,7 +60,8 @@ fn is_shared(partition: &LocalPartition<'_>) -> bool {
 }
 
 async fn check_partition(partition: LocalPartition<'_>) -> Vec<(SharedPartition, QueueReport)> {
-    let (name, settings) = (partition.topic_name(), &partition.topic.settings);
+    let name = partition.topic_name();
+    let settings = &partition.topic.settings;
     let retaining = async {
         // On followers too, so that they know the limits when they become leaders.
         if settings.queue.is_declared {
@@ -79,8 +80,9 @@ async fn check_partition(partition: LocalPartition<'_>) -> Vec<(SharedPartition,
 }
 
 async fn describe(partition: LocalPartition<'_>) -> Vec<(SharedPartition, QueueReport)> {
-    let (name, mut groups, mut reports) =
-        (partition.topic_name(), partition.groups().await, Vec::new());
+    let name = partition.topic_name();
+    let mut groups = partition.groups().await;
+    let mut reports = Vec::new();
     if partition.topic.settings.queue.is_declared && !groups.iter().any(|group| **group == *name) {
         groups.push(name.into());
     }
@@ -113,10 +115,8 @@ async fn describe(partition: LocalPartition<'_>) -> Vec<(SharedPartition, QueueR
 fn log_dropped(before: &[QueueReport], now: &[QueueReport]) {
     for report in now {
         let earlier = before.binary_search_by_key(&report.key(), QueueReport::key);
-        let (earlier, total) = (
-            earlier.map_or(0, |at| before[at].progress.totals.dropped),
-            report.progress.totals.dropped,
-        );
+        let earlier = earlier.map_or(0, |at| before[at].progress.totals.dropped);
+        let total = report.progress.totals.dropped;
         // The totals start again with each leadership.
         let records = total.checked_sub(earlier).unwrap_or(total);
         if records > 0 {

@@ -49,7 +49,8 @@ enum MoveError {
 /// Runs until the broker stops.
 pub async fn move_dead_letters(node: Arc<NodeContext>) {
     let signals = &node.queues.signals;
-    let (mut moves, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
+    let mut moves = FuturesUnordered::new();
+    let mut busy = BTreeSet::new();
     let mut last = (METADATA_GROUP, Arc::default());
     loop {
         while busy.len() < DEAD_LETTER_MOVES_MAX
@@ -67,7 +68,8 @@ pub async fn move_dead_letters(node: Arc<NodeContext>) {
 }
 
 async fn attempt(node: &NodeContext, source: SharedPartition) -> SharedPartition {
-    let (image, (id, group)) = (node.image(), &source);
+    let image = node.image();
+    let (id, group) = &source;
     let partition = LocalPartition::all(node, &image).find(|it| it.id == *id);
     let route = partition.and_then(|it| image.dead_letter_route(it.topic, group));
     let Some((partition, route)) = partition.zip(route) else {

@@ -68,7 +68,8 @@ impl Stamp {
 
     /// Returns a line, with its end.
     pub(super) fn line(self, parts: &[&Fields]) -> String {
-        let (time, node) = (utc(self.time_ms), self.node);
+        let time = utc(self.time_ms);
+        let node = self.node;
         let mut line = format!("{{\"time\":\"{time}\",\"node\":{node}");
         line.extend(parts.iter().map(|it| it.0.as_str()));
         line + "}\n"
@@ -78,9 +79,11 @@ impl Stamp {
 /// Formats a time as in RFC 3339.
 fn utc(time_ms: i64) -> String {
     let time_ms = time_ms.clamp(0, TIME_MS_MAX);
-    let (mut day, ms) = (time_ms / DAY_MS, time_ms % DAY_MS);
+    let mut day = time_ms / DAY_MS;
+    let ms = time_ms % DAY_MS;
     let leap_day = |year: i64| i64::from(year % 4 == 0 && (year % 100 != 0 || year % 400 == 0));
-    let (mut year, mut month) = (1970, 1);
+    let mut year = 1970;
+    let mut month = 1;
     while day >= 365 + leap_day(year) {
         day -= 365 + leap_day(year);
         year += 1;
@@ -92,8 +95,11 @@ fn utc(time_ms: i64) -> String {
         day -= days;
         month += 1;
     }
-    let (hour, minute, second) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60);
-    let (day, ms) = (day + 1, ms % 1000);
+    let hour = ms / 3_600_000;
+    let minute = ms / 60_000 % 60;
+    let second = ms / 1000 % 60;
+    let day = day + 1;
+    let ms = ms % 1000;
     format!("{year}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{ms:03}Z")
 }
 

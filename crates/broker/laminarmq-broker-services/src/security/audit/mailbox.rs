@@ -51,7 +51,8 @@ impl Mailbox {
     /// Returns the number of events that were dropped.
     pub(super) fn put(&self, stamp: Stamp, entry: Entry) -> u64 {
         let queue = &mut self.state().queue;
-        let (was_empty, dropped) = (queue.is_empty(), queue.dropped());
+        let was_empty = queue.is_empty();
+        let dropped = queue.dropped();
         queue.add(stamp, entry);
         if was_empty && !queue.is_empty() {
             self.changed.notify_one();

@@ -90,9 +90,11 @@ impl Writer {
             let Mailbox { changed, .. } = &*self.mailbox;
             let waited = changed.wait_timeout_while(self.mailbox.state(), AUDIT_TICK, is_idle);
             let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
-            let (flush, is_closed) = (state.flush.take(), state.is_closed);
+            let flush = state.flush.take();
+            let is_closed = state.is_closed;
             let is_last = flush.is_some() || is_closed;
-            let (now, stamp) = (self.env.monotonic(), Stamp::now(&self.env, self.node));
+            let now = self.env.monotonic();
+            let stamp = Stamp::now(&self.env, self.node);
             if is_last || now >= summarized + AUDIT_SUMMARY_EVERY {
                 summarized = now;
                 let dropped = state.queue.dropped();
@@ -118,7 +120,8 @@ impl Writer {
 
     /// Returns whether it has succeeded, and logs when that changes.
     fn write(&self, file: &mut AuditFile, lines: &mut VecDeque<String>, was_failing: bool) -> bool {
-        let (result, path) = (file.write(lines), self.path.display());
+        let result = file.write(lines);
+        let path = self.path.display();
         match &result {
             Ok(()) if was_failing => tracing::info!(%path, "the audit log is written again"),
             Err(error) if !was_failing => {

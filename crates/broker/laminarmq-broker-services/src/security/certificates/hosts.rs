@@ -67,7 +67,8 @@ fn names(host_name: &str, hosts_file: &str) -> Vec<String> {
 
 /// In the table of routes, an address of the machine is a line `|-- ADDRESS`, and below it `/32 host LOCAL`.
 fn ipv4_addresses(routes: &str) -> BTreeSet<String> {
-    let (mut addresses, mut last) = (BTreeSet::new(), "");
+    let mut addresses = BTreeSet::new();
+    let mut last = "";
     for line in routes.lines().map(str::trim) {
         if let Some(address) = line.strip_prefix("|-- ") {
             last = address;

@@ -123,7 +123,8 @@ impl Managed {
 
     /// Does every step even if one fails, and returns the first error.
     async fn follow(&mut self) -> Result<(), ControlError> {
-        let (state, node) = (current(&self.node), Arc::clone(&self.node));
+        let state = current(&self.node);
+        let node = Arc::clone(&self.node);
         if let Some(hosts) = blocking(move || hosts::all(&node.config)).await {
             self.hosts = hosts;
         }
@@ -133,7 +134,8 @@ impl Managed {
             move |files| (files.write_bundle(&state)).and(files.remove_obsolete_keys(&state))
         })
         .await;
-        let (mut known, mut interval) = (std::mem::take(&mut self.keys), LOOKUP_INTERVAL);
+        let mut known = std::mem::take(&mut self.keys);
+        let mut interval = LOOKUP_INTERVAL;
         self.is_key_lost = true;
         for stored in state.active().into_iter().chain(state.next()) {
             match self.obtain(stored, known.remove(&stored.number)).await {
@@ -153,7 +155,8 @@ impl Managed {
         stored: &StoredAuthority,
         known: Option<Authority>,
     ) -> Result<Option<Authority>, ControlError> {
-        let (wanted, stored) = (stored.clone(), stored.clone());
+        let wanted = stored.clone();
+        let stored = stored.clone();
         let read = with_files(&self.node, move |files| Ok(files.read_key(&wanted).ok())).await?;
         if read.is_some() {
             return Ok(read);
@@ -174,7 +177,8 @@ impl Managed {
     }
 
     async fn fetch(&mut self, stored: &StoredAuthority) -> Option<Authority> {
-        let (number, certificate) = (stored.number, certificate_of(stored).ok()?);
+        let number = stored.number;
+        let certificate = certificate_of(stored).ok()?;
         let responses =
             ask_others::<Option<String>>(&self.node, AuthorityRequest::Key { number }).await;
         for (other, response) in responses {
@@ -228,7 +232,8 @@ impl Managed {
         let Some(signer) = self.signer() else {
             return Ok(());
         };
-        let (tls, now_ms) = (&self.node.security.tls, self.node.env.now_ms());
+        let tls = &self.node.security.tls;
+        let now_ms = self.node.env.now_ms();
         let lifetime_ms = i64::try_from(self.lifetime.as_millis()).unwrap_or(i64::MAX);
         let is_current = tls.identity().is_some_and(|identity| {
             let leaf = identity.leaf();
@@ -244,7 +249,8 @@ impl Managed {
         let issued = signer.issue(&name, &self.hosts, tls.now() - BACKDATED_SECONDS..=end);
         let (identity, pem) = issued.map_err(ControlError::refused)?;
         tls.set_identity(identity);
-        let (hosts, issuer) = (self.hosts.join(","), &signer.certificate().subject);
+        let hosts = self.hosts.join(",");
+        let issuer = &signer.certificate().subject;
         tracing::info!(
             hosts,
             issuer,
@@ -259,7 +265,8 @@ impl Managed {
     }
 
     fn report(&mut self) {
-        let (tls, issuer) = (&self.node.security.tls, self.issuer());
+        let tls = &self.node.security.tls;
+        let issuer = self.issuer();
         let ends = (tls.identity().map(|it| it.expiry()))
             .into_iter()
             .chain(issuer.as_ref().map(|it| it.1.not_after));

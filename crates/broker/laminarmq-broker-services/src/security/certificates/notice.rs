@@ -18,7 +18,8 @@ impl Notice {
 
 /// Continues the name of a certificate, if at most `warning` seconds are left. The text changes daily, so a [`Notice`] repeats it.
 pub(super) fn expiry(end: i64, now: i64, warning: i64) -> Option<String> {
-    let (at, days) = (utc(end), (end - now).abs() / DAY_SECONDS);
+    let at = utc(end);
+    let days = (end - now).abs() / DAY_SECONDS;
     match end - now {
         left if left > warning => None,
         0.. => Some(format!("expires at {at} (days left: {days})")),

@@ -66,7 +66,8 @@ impl Watch {
     }
 
     fn check_identity(&mut self, node: &NodeContext, cert: &Path, key: &Path) {
-        let (tls, file) = (&node.security.tls, cert.display());
+        let tls = &node.security.tls;
+        let file = cert.display();
         let mut copy_error = None;
         self.poll(vec![read(cert), read(key)], "certificate", |contents| {
             let new = Identity::new(&contents[0], &contents[1], tls.now())?;

@@ -42,7 +42,8 @@ impl Conversation {
                 Ok(Progress::Challenge(challenge, Self::ScramProof(server)))
             }
             Self::ScramProof(server) => {
-                let (user, credential) = (server.user(), server.credential());
+                let user = server.user();
+                let credential = server.credential();
                 let signature = server.finish(message).map_err(|error| match error {
                     SaslError::WrongProof => accounts::rejection(node, user, Some(credential.hash)),
                     other => Failure::rejected(user, other.to_string()),

@@ -48,7 +48,8 @@ impl Failures {
             true => REPEATED_FAILURE_DELAY,
             false => FAILURE_DELAY,
         };
-        let (counts, address) = (&mut self.minute(now).counts, address.to_canonical());
+        let counts = &mut self.minute(now).counts;
+        let address = address.to_canonical();
         if counts.len() < FAILING_ADDRESSES_MAX || counts.contains_key(&address) {
             let count = counts.entry(address).or_default();
             *count = count.saturating_add(1);

@@ -53,7 +53,8 @@ impl Tokens {
     }
 
     pub(super) async fn refresh(&self) {
-        let (source, mut last) = (&self.source, None);
+        let source = &self.source;
+        let mut last = None;
         loop {
             let loaded = self.load().await;
             let is_readable = loaded.is_ok();

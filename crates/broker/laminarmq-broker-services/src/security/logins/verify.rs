@@ -17,7 +17,8 @@ pub(super) async fn password(
     name: &str,
     password: &Secret,
 ) -> Result<Identity, Failure> {
-    let (logins, now) = (&node.security.logins, node.env.monotonic());
+    let logins = &node.security.logins;
+    let now = node.env.monotonic();
     let passwords = &logins.passwords;
     // Kafka's API can give a user another password for each mechanism.
     let credentials = Hash::ALL.map(|hash| accounts::credential(node, name, hash));

@@ -64,7 +64,8 @@ impl<'a> Quota<'a> {
         };
         let debt = {
             // One lock for both steps, so that concurrent requests see each other.
-            let (mut buckets, now) = (throttles.buckets(), self.node.env.monotonic());
+            let mut buckets = throttles.buckets();
+            let now = self.node.env.monotonic();
             let debt = buckets.debt(allowance, now);
             if debt <= wait_max {
                 buckets.charge(allowance, bytes as f64, now);

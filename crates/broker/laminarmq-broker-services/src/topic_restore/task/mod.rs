@@ -111,7 +111,8 @@ async fn advance(
     topic: &TopicImage,
     source: &RestoreSource,
 ) -> Result<(), RestoreError> {
-    let (id, partitions) = (topic.topic.id, &topic.topic.partitions);
+    let id = topic.topic.id;
+    let partitions = &topic.topic.partitions;
     let leads = |number: usize| {
         node.router
             .route(partitions[number].group)

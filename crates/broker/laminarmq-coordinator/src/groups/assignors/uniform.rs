@@ -91,7 +91,8 @@ fn share_out_unassigned(partitions: usize, shares: &mut [Share], loads: &mut [us
 }
 
 fn balance(topics: &mut [(TopicShape, Vec<Share>)], loads: &mut [usize]) {
-    let (all, members) = (loads.iter().sum::<usize>(), loads.len().max(1));
+    let all = loads.iter().sum::<usize>();
+    let members = loads.len().max(1);
     let mut pass = |keep| {
         let moves = topics
             .iter_mut()

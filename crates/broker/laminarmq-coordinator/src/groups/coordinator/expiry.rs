@@ -111,7 +111,8 @@ impl<R> Coordinator<R> {
     ) -> Option<ProposalToken> {
         let parts = keys.chunks(KEYS_PER_COMMAND).map(|keys| {
             self.delete_pending(group, keys);
-            let (group, keys) = (group.to_owned(), keys.to_vec());
+            let group = group.to_owned();
+            let keys = keys.to_vec();
             self.host.propose(Change::RemoveOffsets { group, keys })
         });
         parts.last()

@@ -57,7 +57,8 @@ impl<R> Coordinator<R> {
         offsets: impl IntoIterator<Item = (OffsetKey, CommittedOffset)>,
         change: impl Fn(Vec<(OffsetKey, CommittedOffset)>) -> Change,
     ) -> Option<ProposalToken> {
-        let (mut offsets, mut last) = (offsets.into_iter().peekable(), None);
+        let mut offsets = offsets.into_iter().peekable();
+        let mut last = None;
         while offsets.peek().is_some() {
             let mut bytes = 0;
             let part = std::iter::from_fn(|| {

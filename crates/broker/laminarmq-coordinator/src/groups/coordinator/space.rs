@@ -58,7 +58,8 @@ impl<R> Coordinator<R> {
 
     /// Bytes that the members of this group may still use.
     pub(crate) fn space_for_members(&self, group: &str) -> u64 {
-        let (limit, reserve) = (self.config.state_bytes, self.config.reserve_bytes());
+        let limit = self.config.state_bytes;
+        let reserve = self.config.reserve_bytes();
         if self.state.group(group).is_none() {
             return limit.saturating_sub(self.memory().bytes);
         }

@@ -38,7 +38,8 @@ impl<R> GroupStep<'_, R> {
     }
 
     fn may_join(&mut self, join: &Join) -> Result<(), GroupError> {
-        let (group, id) = (&self.group, &join.member.id);
+        let group = &self.group;
+        let id = &join.member.id;
         if !group.supports(&join.protocol_type, &join.protocols) {
             return Err(GroupError::InconsistentProtocol);
         }
@@ -177,7 +178,8 @@ impl<R> GroupStep<'_, R> {
         }
         let changed =
             !is_same_subscription(&member.protocols, &join) || self.owes_rebalance(&member);
-        let (order, assignment) = (member.order, member.assignment);
+        let order = member.order;
+        let assignment = member.assignment;
         let may_skip_assignment = join.may_skip_assignment;
         let instance = join.member.instance.clone().expect("found by its instance");
         let mut member = self::member(join);
@@ -225,7 +227,8 @@ impl<R> GroupStep<'_, R> {
     /// Delays the response until the next generation starts.
     fn await_join(&mut self, id: &str, reply: R) {
         let member = self.group.members.get_mut(id).expect("the member exists");
-        let (earlier, is_new) = (member.joining.replace(reply), member.is_new);
+        let earlier = member.joining.replace(reply);
+        let is_new = member.is_new;
         if let Some(earlier) = earlier {
             // The client has sent a new request and no longer waits for this response.
             self.refuse_join(earlier, GroupError::Rebalancing, id.to_owned());

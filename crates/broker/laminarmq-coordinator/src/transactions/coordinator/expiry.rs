@@ -80,7 +80,8 @@ impl<R> Coordinator<R> {
     }
 
     fn removable(&self, now: Now) -> Vec<Arc<str>> {
-        let (mut excess, expiry) = (self.excess(), self.config.id_expiry);
+        let mut excess = self.excess();
+        let expiry = self.config.id_expiry;
         let mut candidates = Vec::new();
         for (id, stored) in self.state.all() {
             let idle = idle_time(&stored.record, now);

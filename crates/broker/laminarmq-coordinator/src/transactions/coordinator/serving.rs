@@ -182,7 +182,8 @@ impl<R> Coordinator<R> {
             draft.record.assert_follows(&record);
         }
         if draft.record != record || !answers.is_empty() {
-            let (record, added) = (draft.record, draft.added.into_iter().collect());
+            let record = draft.record;
+            let added = draft.added.into_iter().collect();
             self.propose(
                 activity,
                 Change::Put {
@@ -197,7 +198,8 @@ impl<R> Coordinator<R> {
 
     /// Transactions keep their quarter also if the ids exceed the limit, as they do after it was lowered.
     fn room_for_participants(&self) -> u64 {
-        let (limit, used) = (self.config.state_bytes, self.state.participant_bytes());
+        let limit = self.config.state_bytes;
+        let used = self.state.participant_bytes();
         let ids = (self.state.bytes() - used).min(limit);
         (limit + limit / 4 - ids).saturating_sub(used + self.host.bytes())
     }
@@ -239,7 +241,8 @@ impl<R> Coordinator<R> {
         {
             self.report_full(id, now);
         }
-        let (id, added) = (id.to_string(), Vec::new());
+        let id = id.to_string();
+        let added = Vec::new();
         let change = match created {
             Some(record) => Change::Put { id, record, added },
             None => Change::Remove { id },

@@ -21,7 +21,8 @@ impl Dispatcher {
         let jobs = &self.jobs;
         let end = replica.visible_end(self.policy.isolation);
         let start_offset = self.start_offset();
-        let (held, failed) = (jobs.held().len(), jobs.failed().len());
+        let held = jobs.held().len();
+        let failed = jobs.failed().len();
         let waiting = jobs.delayed().len() + jobs.retry_count();
         let unread = self.unread_jobs(end);
         // A queue is not empty while an open transaction holds jobs back. Kafka's lag leaves them out.

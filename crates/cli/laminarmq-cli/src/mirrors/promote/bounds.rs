@@ -16,7 +16,8 @@ pub(super) async fn check(
     view: &MirrorView,
     state: &SourceState,
 ) -> Result<u64, Hold> {
-    let (topic, name) = (mirrored(mirror, view), &view.topic);
+    let topic = mirrored(mirror, view);
+    let name = &view.topic;
     let of_target = bounds_of(&mirror.target.client, name).await?;
     let mut lag = 0;
     for (number, (source_start, source_end)) in bounds_of(&mirror.source.client, name).await? {

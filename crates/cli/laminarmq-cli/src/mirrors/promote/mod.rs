@@ -79,7 +79,8 @@ async fn confirm_and_run(
     for warning in warnings {
         page.line(format_args!("warning: {warning}"));
     }
-    let (mut out, topics) = (Out::stdout(), human::plural(views.len() as u64, "topic"));
+    let mut out = Out::stdout();
+    let topics = human::plural(views.len() as u64, "topic");
     let confirm = ConfirmArgs {
         yes: args.confirm.yes || views.is_empty(),
         ..args.confirm

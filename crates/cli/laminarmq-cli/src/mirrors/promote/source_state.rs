@@ -54,7 +54,8 @@ pub(super) async fn ends_of(client: &Client, topic: &str) -> Result<Vec<i64>, Cl
 
 impl SourceState {
     pub(super) async fn read(mirror: &Mirror, views: &[MirrorView]) -> Result<Self, Hold> {
-        let (client, mut state) = (&mirror.source.client, Self::default());
+        let client = &mirror.source.client;
+        let mut state = Self::default();
         let topics = BTreeMap::from_iter(views.iter().map(|view| (&view.topic, view)));
         let mut listed = groups::list(client).await?;
         listed.retain(|name, _| mirror.groups.has(name));
@@ -103,7 +104,8 @@ impl SourceState {
         group: &ListedGroup,
         topics: &BTreeMap<&String, &MirrorView>,
     ) -> Result<Self, ClientError> {
-        let (name, mut state) = (&group.name, Self::default());
+        let name = &group.name;
+        let mut state = Self::default();
         let coordinator = Coordinator::shared(client, name, CLIENT_ID);
         let offsets = match group.protocol_type == SHARE {
             true => state.share_offsets(client, &coordinator, topics).await?,

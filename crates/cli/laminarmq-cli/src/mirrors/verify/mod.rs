@@ -219,10 +219,8 @@ impl Pair<'_> {
 
     async fn verify_once(&self, partition: i32, copied_end: i64) -> Result<Verdict, ClientError> {
         // In this order, an intact source never ends before its mirror.
-        let (copy, original) = (
-            self.offsets(self.target, partition).await?,
-            self.offsets(self.source, partition).await?,
-        );
+        let copy = self.offsets(self.target, partition).await?;
+        let original = self.offsets(self.source, partition).await?;
         let copied_end = copied_end.min(copy.end);
         let shared = copy.start.max(original.start)..copied_end.min(original.end);
         let mut comparison = Comparison::new(self.is_compacted);
@@ -250,11 +248,10 @@ impl Pair<'_> {
         shared: Range<i64>,
         comparison: &mut Comparison,
     ) -> Result<Option<Difference>, ClientError> {
-        let (mut source, mut target) = (
-            self.reader(self.source, partition, shared.clone()),
-            self.reader(self.target, partition, shared.clone()),
-        );
-        let (mut original, mut copy) = (source.next().await?, target.next().await?);
+        let mut source = self.reader(self.source, partition, shared.clone());
+        let mut target = self.reader(self.target, partition, shared.clone());
+        let mut original = source.next().await?;
+        let mut copy = target.next().await?;
         while let Some(offset) = original
             .iter()
             .chain(&copy)

@@ -54,10 +54,8 @@ impl RunningJobs {
         let conflict = self.jobs.iter().find(|running| {
             running.id == job.id() || running.key.is_some() && running.key == job.record.key
         })?;
-        let (is_same_job, mut ending) = (
-            conflict.id == job.id() && conflict.record == job.record,
-            conflict.ending.clone(),
-        );
+        let is_same_job = conflict.id == job.id() && conflict.record == job.record;
+        let mut ending = conflict.ending.clone();
         Some(async move {
             let ended = ending
                 .wait_for(Option::is_some)

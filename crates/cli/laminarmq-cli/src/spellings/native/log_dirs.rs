@@ -54,7 +54,8 @@ struct Replica {
 
 pub(super) async fn run(args: &LogDirsArgs) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
-    let (mut brokers, mut gaps) = (Vec::new(), Gaps::default());
+    let mut brokers = Vec::new();
+    let mut gaps = Gaps::default();
     for node in nodes(&client, &args.node_list).await? {
         match client
             .ask_node(&node, &DescribeLogDirsRequest { topics: None })

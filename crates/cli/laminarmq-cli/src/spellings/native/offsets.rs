@@ -136,7 +136,8 @@ pub(super) async fn get(args: &GetOffsetsArgs) -> Result<(), Failure> {
             Failure::failed("no partition matches").hint("`laminarmq topic list` lists the topics")
         );
     }
-    let (mut out, mut gaps) = (Out::stdout(), Gaps::default());
+    let mut out = Out::stdout();
+    let mut gaps = Gaps::default();
     for (topic, chosen) in selected {
         let found = match args.time {
             Wanted::Position(at) => offsets(&client, &topic, &chosen, at, &mut gaps).await?,
@@ -160,7 +161,8 @@ pub(super) async fn get(args: &GetOffsetsArgs) -> Result<(), Failure> {
 
 pub(super) async fn query(args: &QueryArgs) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
-    let (mut out, mut gaps) = (Out::stdout(), Gaps::default());
+    let mut out = Out::stdout();
+    let mut gaps = Gaps::default();
     for (name, partition, at) in &args.topic {
         let topic = client.topic(name, Missing::Refuse).await?;
         let chosen = partitions::choose(&topic, &[*partition])?;

@@ -156,8 +156,9 @@ async fn describe(
         .and_then(|min| min.value.as_ref()?.parse().ok())
         .unwrap_or(1);
     for partition in &topic.partitions {
-        let (leader, replicas, in_sync) =
-            (partition.leader, &partition.replicas, &partition.in_sync);
+        let leader = partition.leader;
+        let replicas = &partition.replicas;
+        let in_sync = &partition.in_sync;
         if !problems.selects(leader.is_some(), replicas.len(), in_sync.len(), min) {
             continue;
         }

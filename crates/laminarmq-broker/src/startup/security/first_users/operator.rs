@@ -32,7 +32,8 @@ pub(super) async fn prepare(node: &Arc<NodeContext>) -> Result<(), StartError> {
         return Ok(());
     };
     let id = NodeId::new(node.node_id).expect("checked when the data directory was opened");
-    let (path, users) = (node.config.operator_file(), users(node));
+    let path = node.config.operator_file();
+    let users = users(node);
     let credentials = blocking(move || {
         let before = Secret::new(fs::read_to_string(&path).unwrap_or_default());
         // A password that is not registered may be that of another cluster, or of a node that was removed.

@@ -144,7 +144,8 @@ where
             return false;
         }
         let [prefix, bytes] = metadata.pieces();
-        let (all, alone) = ([prefix, bytes, value], [value]);
+        let all = [prefix, bytes, value];
+        let alone = [value];
         let record = Append {
             flags: metadata.flags(),
             key: segment.summary.last_key,
@@ -172,7 +173,8 @@ where
         }
         let head = self.head(metadata.flags());
         let [prefix, bytes] = metadata.pieces();
-        let (all, alone) = ([prefix, bytes, value], [value]);
+        let all = [prefix, bytes, value];
+        let alone = [value];
         let value = if bytes.is_empty() { &alone[..] } else { &all };
         let appended = self.log.append(Append { value, ..head }).await;
         appended.map_err(|error| SegmentedLogError::of_append(error, self.aside()))?;

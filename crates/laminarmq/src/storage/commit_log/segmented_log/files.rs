@@ -344,7 +344,8 @@ where
         &mut self,
         files: &mut Files<S, M, H, Idx, Size, SERP>,
     ) -> io::Result<SegmentStorage<S>> {
-        let (store, index) = (files.store.storage.take(), files.index.storage.take());
+        let store = files.store.storage.take();
+        let index = files.index.storage.take();
         Ok(SegmentStorage {
             store: store.ok_or_else(gone)?,
             index: index.ok_or_else(gone)?,

@@ -127,7 +127,8 @@ where
         let from = from.ok_or(SegmentedLogError::IndexOutOfBounds)?;
         let place = self.place_of(from);
         let segments = self.log.all_segments();
-        let (count, was_read) = (segments.len(), place + 1 < segments.len());
+        let count = segments.len();
+        let was_read = place + 1 < segments.len();
         let at_base = segments[place].base() == from;
         let was_cached = segments[place].is_index_cached();
 

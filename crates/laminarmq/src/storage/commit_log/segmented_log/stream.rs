@@ -244,7 +244,8 @@ where
         cursor: &Cursor<S, M, SERP>,
     ) -> Result<Window<S::Content>, SegmentError<S::Error, SERP::Error>> {
         let segment = &self.log.all_segments()[cursor.place];
-        let (store, index) = (&segment.files.store, &segment.files.index);
+        let store = &segment.files.store;
+        let index = &segment.files.index;
         let view = segment.view();
         let most = STREAM_WINDOW_BYTES as u64;
         let piece = locate(&view, cursor.next, cursor.end, most, &mut Block::default()).await;

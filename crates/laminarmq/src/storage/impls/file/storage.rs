@@ -184,7 +184,8 @@ impl<C: Calls> Storage for PathStorage<C> {
     type Error = FileStorageError;
 
     async fn append_slice(&mut self, slice: &[u8]) -> Result<(u64, u64), FileStorageError> {
-        let (start, pieces) = (self.file.len(), &mut [IoSlice::new(slice)]);
+        let start = self.file.len();
+        let pieces = &mut [IoSlice::new(slice)];
         if !self.put(pieces) {
             self.file.append(pieces).await?;
         }

@@ -52,7 +52,8 @@ impl<Idx> fmt::Debug for InMemSegmentStorageProvider<Idx> {
 
 impl<Idx> Default for InMemSegmentStorageProvider<Idx> {
     fn default() -> Self {
-        let (segments, start) = (BTreeMap::new(), None);
+        let segments = BTreeMap::new();
+        let start = None;
         Self {
             held: Arc::new(Mutex::new(Held { segments, start })),
         }

@@ -68,7 +68,8 @@ impl Server {
     #[doc(hidden)]
     pub fn with_nonce(first: ClientFirst, credential: Credential, own: &str) -> Self {
         let nonce = [&first.nonce, own].concat();
-        let (salt, iterations) = (to_base64(&credential.salt), credential.iterations);
+        let salt = to_base64(&credential.salt);
+        let iterations = credential.iterations;
         Self {
             challenge: format!("r={nonce},s={salt},i={iterations}"),
             first,
@@ -105,7 +106,8 @@ impl Server {
         if nonce != self.nonce && nonce.strip_prefix(&self.first.nonce) != Some(&self.nonce) {
             return Err(SaslError::Malformed("the nonce is wrong"));
         }
-        let (proof, hash) = (from_base64(proof)?, self.credential.hash);
+        let proof = from_base64(proof)?;
+        let hash = self.credential.hash;
         let signed = format!("{},{},{last}", self.first.bare, self.challenge);
         let signature = hash.hmac(&self.credential.stored_key, signed.as_bytes());
         let client_key = Zeroizing::new(xor(&proof, &signature));

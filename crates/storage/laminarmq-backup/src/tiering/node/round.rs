@@ -173,7 +173,8 @@ impl TierUploads {
     ) -> Postponed {
         let mut postponed = Postponed::default();
         for (group, (node, report)) in &cut.reports {
-            let (known, rules) = (writer.known_tier(*group), cut.layout.tiers.get(group));
+            let known = writer.known_tier(*group);
+            let rules = cut.layout.tiers.get(group);
             let is_behind = rules.is_some_and(|rules| rules.is_copied)
                 && report.bounds.bytes > DUPLICATED_RUNS_MAX * agent.config.block_bytes as u64
                 && !self.current.contains(group);

@@ -123,7 +123,8 @@ fn awaits_round(agent: &Agent, heard: &Heard, group: GroupId, report: &TierRepor
 
 fn needs_point(agent: &Agent, layout: &Layout, reports: &Reports, space: FreeSpace) -> bool {
     let heard = agent.heard.borrow();
-    let (mut pinned, mut available) = (0, space.free);
+    let mut pinned = 0;
+    let mut available = space.free;
     let mut awaits_check = false;
     for (group, report) in reports {
         let secured = heard.tier_of(*group).unwrap_or_default();

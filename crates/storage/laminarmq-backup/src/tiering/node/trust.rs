@@ -81,7 +81,8 @@ impl TierTrust {
 
     /// Returns the result if it is news, and if no round has raised a doubt meanwhile.
     pub(crate) fn end_check(&self, begun: BegunCheck, tiers: CheckedTiers) -> Option<TierCheck> {
-        let (mut state, check) = (self.state(), TierCheck::Done(tiers));
+        let mut state = self.state();
+        let check = TierCheck::Done(tiers);
         if begun != BegunCheck(state.doubts) || state.check == check {
             return None;
         }

@@ -253,7 +253,8 @@ impl TierUpload<'_> {
             }
         }
         let mut changes = Vec::new();
-        let (mut errors, mut damaged) = (Vec::new(), Vec::new());
+        let mut errors = Vec::new();
+        let mut damaged = Vec::new();
         let mut plans = stream::iter(plans).buffered(TIER_PAGE_REQUESTS_MAX);
         while let Some((group, plan)) = plans.next().await {
             match plan {
@@ -318,11 +319,9 @@ impl TierUpload<'_> {
 
     /// A page costs requests, so the records of a slow partition wait in the packs of the backup until they are worth one.
     fn is_due(&self, group: GroupId) -> bool {
-        let (config, rules, report) = (
-            &self.agent.config,
-            &self.rules[&group],
-            &self.reports[&group],
-        );
+        let config = &self.agent.config;
+        let rules = &self.rules[&group];
+        let report = &self.reports[&group];
         if self.upload_end(group) <= report.next_offset {
             return false;
         }
@@ -354,7 +353,8 @@ impl TierUpload<'_> {
 
     /// Uploads the stable records of a partition. Returns false if it has stopped before their end, and can continue.
     async fn copy(&mut self, group: GroupId) -> bool {
-        let (owner, report) = (self.owner(group), &self.reports[&group]);
+        let owner = self.owner(group);
+        let report = &self.reports[&group];
         let end = self.upload_end(group);
         let writer = self.writers.entry(group);
         let writer = writer.or_insert_with(|| TierWriter::new(group, owner, report.next_offset));
@@ -384,7 +384,8 @@ impl TierUpload<'_> {
 
     /// Whether the records that have arrived since the last pass are worth another one.
     fn has_backlog(&self, group: GroupId) -> bool {
-        let (config, report) = (&self.agent.config, &self.reports[&group]);
+        let config = &self.agent.config;
+        let report = &self.reports[&group];
         let Some(copied) = self
             .copied
             .get(&group)

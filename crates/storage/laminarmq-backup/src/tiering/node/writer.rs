@@ -194,7 +194,8 @@ impl TierWriter {
             blocks,
         };
         let path = TierObject::of_run(self.owner, &run).to_string();
-        let (mut unsealed, mut position) = (0, 0);
+        let mut unsealed = 0;
+        let mut position = 0;
         for block in &mut run.blocks {
             let length = usize::try_from(block.bytes).expect("it is in memory");
             // A trailer may be shorter than the space that was left for it.

@@ -192,10 +192,8 @@ fn changes(ops: &[OpData]) -> Result<QuotaChanges, Rejection> {
             // As in Kafka: what cannot be set is deleted already.
             None if op.remove => continue,
             None => {
-                let (key, keys) = (
-                    quoted(&op.key),
-                    QuotaKey::ALL.map(QuotaKey::name).join(", "),
-                );
+                let key = quoted(&op.key);
+                let keys = QuotaKey::ALL.map(QuotaKey::name).join(", ");
                 return invalid(format!(
                     "the quota {key} is not supported; it must be one of {keys}"
                 ));

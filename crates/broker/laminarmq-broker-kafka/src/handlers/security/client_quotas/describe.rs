@@ -56,7 +56,8 @@ fn entries(
 ) -> Result<Vec<EntryData>, Rejection> {
     let permit = context.permit(op::DescribeConfigs, Cluster);
     let permit = permit.map_err(|it| (error_codes::denied(&it), it.to_string()))?;
-    let (filter, quotas) = (Filter::of(request)?, quotas::list(context, permit));
+    let filter = Filter::of(request)?;
+    let quotas = quotas::list(context, permit);
     let found = quotas.iter().filter(|(entity, _)| filter.matches(entity));
     Ok(found.map(|(entity, it)| entry(entity, it)).collect())
 }

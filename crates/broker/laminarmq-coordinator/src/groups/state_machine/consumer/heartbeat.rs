@@ -56,7 +56,8 @@ impl<R> ConsumerStep<'_, R> {
                 .check_epoch(&beat)
                 .map(|id| (Arc::clone(&id), Some(id)))?,
         };
-        let (known_epoch, owned) = (beat.epoch, beat.owned.take());
+        let known_epoch = beat.epoch;
+        let owned = beat.owned.take();
         let was_full = beat.rebalance_timeout_ms.is_some() && owned.is_some();
         let resolved = self.take_in_resolution(&mut beat, before.as_deref());
         if let Some(profile) = self.changed_profile(&id, beat) {
@@ -175,11 +176,9 @@ impl<R> ConsumerStep<'_, R> {
     }
 
     fn membership(&self, id: &str, assignment: Option<Partitions>) -> Membership {
-        let (member, members, timing) = (
-            self.member(id),
-            self.group.members().len(),
-            self.group.catalog.timing,
-        );
+        let member = self.member(id);
+        let members = self.group.members().len();
+        let timing = self.group.catalog.timing;
         Membership {
             member_id: id.to_owned(),
             epoch: member.current.epoch,

@@ -14,7 +14,8 @@ impl<R> ConsumerStep<'_, R> {
         known_epoch: i32,
         owned: Option<&Partitions>,
     ) -> bool {
-        let (member, epoch) = (self.member(id), self.group.header().assignment_epoch);
+        let member = self.member(id);
+        let epoch = self.group.header().assignment_epoch;
         if member.is_reconciled(epoch) || may_own_any(owned, &member.current.revoking) {
             return false;
         }

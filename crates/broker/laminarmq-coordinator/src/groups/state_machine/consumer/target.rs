@@ -59,7 +59,8 @@ impl<R> ConsumerStep<'_, R> {
     }
 
     fn assign(&mut self) {
-        let (members, topics) = (self.group.members(), self.subscribed_topics());
+        let members = self.group.members();
+        let topics = self.subscribed_topics();
         let subscribers = members.values().map(|member| Subscriber {
             instance: member.profile.instance.as_deref(),
             rack: member.profile.rack.as_deref(),
@@ -76,7 +77,8 @@ impl<R> ConsumerStep<'_, R> {
         {
             self.set_target(&id, target);
         }
-        let (header, topics_hash) = (self.group.header(), self.topics_hash());
+        let header = self.group.header();
+        let topics_hash = self.topics_hash();
         *self.group.header_mut() = Header {
             assignment_epoch: header.epoch,
             assignor,

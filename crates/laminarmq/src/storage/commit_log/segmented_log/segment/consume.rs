@@ -38,7 +38,8 @@ where
         Idx: FromPrimitive + ToPrimitive,
         SSP: SegmentStorageProvider<S, Idx>,
     {
-        let (limits, aside) = (*self.files.store.limits(), self.files.store.aside().clone());
+        let limits = *self.files.store.limits();
+        let aside = self.files.store.aside().clone();
         let mut env = ProviderEnv::with(provider, limits, aside);
         let base = self.base();
         let written = self.flush_index().await;
@@ -90,7 +91,8 @@ where
     type ConsumeError = SegmentOpError<S, SERP>;
 
     async fn remove(self) -> Result<(), Self::ConsumeError> {
-        let (store, index) = (self.files.store, self.files.index);
+        let store = self.files.store;
+        let index = self.files.index;
         for file in [store, index] {
             if let Some(storage) = file.into_storage() {
                 let removed = storage.remove().await;
@@ -113,7 +115,8 @@ where
             written.map_err(|error| self.storage_error(&error))?;
             let _: Synced = self.sync_part(Part::Index).await?;
         }
-        let (store, index) = (self.files.store, self.files.index);
+        let store = self.files.store;
+        let index = self.files.index;
         for file in [store, index] {
             if let Some(storage) = file.into_storage() {
                 let closed = storage.close().await;

@@ -232,7 +232,9 @@ where
         let behind = places.array_windows().take_while(|pair| follow(pair));
         let last = places[behind.count()];
         let length = last.one_chunk_end().saturating_sub(first.position);
-        let (mut at, mut link, mut next) = (0, None, index);
+        let mut at = 0;
+        let mut link = None;
+        let mut next = index;
         let read = self.files.store.read_parts(
             first.position,
             length,
@@ -311,7 +313,8 @@ where
         if at >= end {
             return Ok(None);
         }
-        let (view, store) = (self.view(), &self.files.store);
+        let view = self.view();
+        let store = &self.files.store;
         let is_first = link.is_none();
         let piece = Piece::one(&view, index, at, 0);
         let failed = |error: ReadError| SegmentError::of_store(&error, store.aside());
