@@ -64,9 +64,10 @@ pub fn check(input: &[u8]) {
             continue;
         }
         let base = store::base_index(&bytes).unwrap_or(BASE);
-        let found = match index.is_empty() {
-            true => store::records(&bytes),
-            false => store::records_anywhere(&bytes),
+        let found = if index.is_empty() {
+            store::records(&bytes)
+        } else {
+            store::records_anywhere(&bytes)
         };
         expected.entry(base).or_insert_with(Vec::new).extend(found);
         disk.set_file(base, Part::Store, Some(bytes));

@@ -96,13 +96,12 @@ impl Cluster {
             replica.is_some_and(|it| other.marks.has_copy(it, &up.replica, &harm.entries))
         });
         let is_last_copy = !harm.entries.is_empty() && !is_copied;
-        let is_allowed = match is_last_copy {
-            true => {
-                harm.entries.start > self.invariants.committed.len()
-                    && !self.forgets()
-                    && others.all(|it| !it.marks.is_suspect() && !it.in_doubt)
-            }
-            false => others.all(|it| !it.marks.has_lost_last_copy),
+        let is_allowed = if is_last_copy {
+            harm.entries.start > self.invariants.committed.len()
+                && !self.forgets()
+                && others.all(|it| !it.marks.is_suspect() && !it.in_doubt)
+        } else {
+            others.all(|it| !it.marks.has_lost_last_copy)
         };
         if !is_allowed || !self.has_all_voters() {
             return;

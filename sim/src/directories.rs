@@ -155,9 +155,10 @@ impl Cluster {
         let others: Vec<_> = self.nodes.keys().filter(|other| **other != id).collect();
         let replies = others.iter().map(|other| self.query(id, **other));
         let replies: Vec<_> = replies.collect();
-        let state = match node.epochs.is_older {
-            true => DirectoryState::Older,
-            false => node.origin.state(replies.iter().copied()),
+        let state = if node.epochs.is_older {
+            DirectoryState::Older
+        } else {
+            node.origin.state(replies.iter().copied())
         };
         let responded = replies.iter().flatten().count();
         match state {

@@ -194,13 +194,14 @@ impl World {
         for (group, PartitionDirectory { log, .. }) in &mut directory.partitions {
             let (copy, state) = &restores.backup[&(id, *group)];
             *log = root.another_log(Some(copy));
-            states.push(match restores.is_snapshot {
-                true => state.clone(),
-                false => GroupState {
+            states.push(if restores.is_snapshot {
+                state.clone()
+            } else {
+                GroupState {
                     term: term_after(state.term, wall_ms),
                     vote: None,
                     ..state.clone()
-                },
+                }
             });
         }
         directory.root = root.clone();

@@ -27,10 +27,12 @@ enum Interface {
 impl Interface {
     fn of(request: &Request) -> Option<Self> {
         let path = request.uri().path();
-        match path == DOCUMENT || path == "/v1" || path.starts_with("/v1/") {
-            true if path.starts_with("/v1/metadata/") => Some(Self::Registry),
-            true => Some(Self::Api),
-            false => registry::claims(request).then_some(Self::Registry),
+        if path.starts_with("/v1/metadata/") {
+            Some(Self::Registry)
+        } else if path == DOCUMENT || path == "/v1" || path.starts_with("/v1/") {
+            Some(Self::Api)
+        } else {
+            registry::claims(request).then_some(Self::Registry)
         }
     }
 

@@ -45,12 +45,13 @@ impl Origins {
             .unwrap_or_default()
             .trim_end_matches('.')
             .to_ascii_lowercase();
-        match name == "localhost" || name.parse::<IpAddr>().is_ok() || self.hosts.contains(&name) {
-            true => Ok(()),
-            false => Err(
+        if name == "localhost" || name.parse::<IpAddr>().is_ok() || self.hosts.contains(&name) {
+            Ok(())
+        } else {
+            Err(
                 "the request has no login, and the broker does not know its host name; use localhost or an IP address, or add \
                  the name to --http-hosts",
-            ),
+            )
         }
     }
 

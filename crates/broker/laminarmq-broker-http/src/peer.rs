@@ -64,9 +64,10 @@ impl Peer {
     pub(super) async fn become_client(&self, admission: &Arc<Admission>, path: &str) {
         let entering = async || {
             let activity = Arc::clone(&self.activity);
-            match path == "/v1/cluster" && self.remote.ip().to_canonical().is_loopback() {
-                true => admission.enter_as_command(activity).await,
-                false => admission.enter(activity).await,
+            if path == "/v1/cluster" && self.remote.ip().to_canonical().is_loopback() {
+                admission.enter_as_command(activity).await
+            } else {
+                admission.enter(activity).await
             }
         };
         self.place.get_or_init(entering).await;

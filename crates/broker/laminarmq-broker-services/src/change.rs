@@ -20,9 +20,10 @@ pub enum ChangeError {
 impl ChangeError {
     /// `what` is the plural of what is counted.
     pub fn check_count(count: usize, what: &'static str) -> Result<(), Self> {
-        match count > TOPICS_PER_CHANGE_MAX {
-            true => Err(Self::TooMany { count, what }),
-            false => Ok(()),
+        if count > TOPICS_PER_CHANGE_MAX {
+            Err(Self::TooMany { count, what })
+        } else {
+            Ok(())
         }
     }
 }

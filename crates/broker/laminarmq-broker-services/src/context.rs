@@ -135,10 +135,11 @@ pub struct Disk {
 impl NodeContext {
     /// The error for a partition that is in the metadata but not open on this node.
     pub fn elsewhere(&self) -> ShardError {
-        match self.cluster.is_alone() && self.cluster.leaders.offline.own_count() == 0 {
-            false => ShardError::NotLeader,
+        if self.cluster.is_alone() && self.cluster.leaders.offline.own_count() == 0 {
             // The partition is being deleted.
-            true => ShardError::NoPartition,
+            ShardError::NoPartition
+        } else {
+            ShardError::NotLeader
         }
     }
 

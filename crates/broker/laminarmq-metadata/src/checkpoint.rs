@@ -156,9 +156,10 @@ pub(super) fn encode_state(state: &MetadataState) -> Vec<u8> {
         out.settings(&topic.settings);
         out.count(topic.partitions.len());
         for partition in &topic.partitions {
-            match has_membership {
-                true => out.partition(partition),
-                false => encode_unmoved(partition, &mut out),
+            if has_membership {
+                out.partition(partition);
+            } else {
+                encode_unmoved(partition, &mut out);
             }
             if state.level.has(Feature::NonVotingReplicas) {
                 out.voting(partition);

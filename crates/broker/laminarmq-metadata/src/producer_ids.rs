@@ -40,13 +40,14 @@ impl ProducerIdAllocator {
             by_clock if by_clock > next => by_clock,
             _ => next + jump,
         };
-        match state.level().has(Feature::Restores) {
-            true => Command::AllocateProducerIdsFrom { floor, count },
+        if state.level().has(Feature::Restores) {
+            Command::AllocateProducerIdsFrom { floor, count }
+        } else {
             // Nodes that do this at the same time each skip the whole distance, which puts the counter ahead of the clock.
-            false => Command::AllocateProducerIds {
+            Command::AllocateProducerIds {
                 node,
                 count: floor - next + count,
-            },
+            }
         }
     }
 

@@ -79,9 +79,10 @@ impl LocalReplicas {
         tuning: Tuning,
     ) -> ReplicaConfig {
         let replica = self.assignment(placed).id;
-        let members = match placed.is_alone() {
-            true => Membership::of_voters([replica]),
-            false => placed.members.members.clone(),
+        let members = if placed.is_alone() {
+            Membership::of_voters([replica])
+        } else {
+            placed.members.members.clone()
         };
         let group = placed.group;
         let mut config = replica_config(group, replica, members);
@@ -260,16 +261,17 @@ pub fn tuning(settings: &TopicSettings, disk_bytes: u64) -> Tuning {
         flush: settings.flush,
         segment_bytes: settings.segment_bytes_on(disk_bytes),
         // A queue of dead letters applies its limit only to clients, when it validates their batches.
-        entry_bytes_max: match settings.queue.is_declared && settings.queue.takes_dead_letters {
-            true => BATCH_BYTES_MAX,
-            false => settings.max_message_bytes,
+        entry_bytes_max: if settings.queue.is_declared && settings.queue.takes_dead_letters {
+            BATCH_BYTES_MAX
+        } else {
+            settings.max_message_bytes
         },
-        tier_use: match settings.tiering.is_enabled {
-            false => TierUse::Off,
-            true if settings.follows_source() || settings.restore.is_some() => {
-                TierUse::SourceOffsets
-            }
-            true => TierUse::OwnOffsets,
+        tier_use: if !settings.tiering.is_enabled {
+            TierUse::Off
+        } else if settings.follows_source() || settings.restore.is_some() {
+            TierUse::SourceOffsets
+        } else {
+            TierUse::OwnOffsets
         },
     }
 }

@@ -103,9 +103,10 @@ impl WallClock {
     /// The time by which jobs become due: that of the wall clock, unless other nodes contradict it. By the earliest possible time,
     /// a node that was off overnight would deliver late for a day.
     pub fn due_time(&self, now: Reading) -> i64 {
-        match self.contradicted && !self.is_settled() {
-            true => now.steady_ms.saturating_add(self.times[0].offset_ms),
-            false => now.wall_ms,
+        if self.contradicted && !self.is_settled() {
+            now.steady_ms.saturating_add(self.times[0].offset_ms)
+        } else {
+            now.wall_ms
         }
     }
 

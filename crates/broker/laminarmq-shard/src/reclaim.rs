@@ -21,9 +21,10 @@ pub enum Scarcity {
 
 impl Scarcity {
     pub fn of(space: &dyn DiskSpace) -> Self {
-        match space.is_nearly_full() || space.has_full_nodes() {
-            true => Self::Short,
-            false => Self::Plenty,
+        if space.is_nearly_full() || space.has_full_nodes() {
+            Self::Short
+        } else {
+            Self::Plenty
         }
     }
 
@@ -53,9 +54,10 @@ fn entry<E: LogEnv>(log: &Log<E>, index: u64) -> Option<EntryInfo> {
 
 /// The size of the entries before `index` in their segment.
 pub(super) fn bytes_before<E: LogEnv>(log: &Log<E>, index: u64, segment: &SegmentInfo) -> u64 {
-    match index < segment.end_index {
-        true => entry(log, index).map_or(0, |entry| entry.position),
-        false => segment.store_bytes,
+    if index < segment.end_index {
+        entry(log, index).map_or(0, |entry| entry.position)
+    } else {
+        segment.store_bytes
     }
 }
 
@@ -161,9 +163,10 @@ fn end_of<E: LogEnv>(
 ) -> u64 {
     while !entries.is_empty() {
         let middle = entries.start.midpoint(entries.end);
-        match entry(log, middle).is_some_and(|entry| holds(&entry)) {
-            true => entries.start = middle + 1,
-            false => entries.end = middle,
+        if entry(log, middle).is_some_and(|entry| holds(&entry)) {
+            entries.start = middle + 1;
+        } else {
+            entries.end = middle;
         }
     }
     entries.start

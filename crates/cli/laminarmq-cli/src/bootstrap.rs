@@ -132,9 +132,10 @@ impl Bootstrap {
         ));
         let flag = self.source.flag();
         if local.addresses.iter().any(|it| is_same(broker, *it)) {
-            let cause = match reason.contains("refused") {
-                true => "is still starting",
-                false => "does not respond, or too many clients wait at its limit of connections",
+            let cause = if reason.contains("refused") {
+                "is still starting"
+            } else {
+                "does not respond, or too many clients wait at its limit of connections"
             };
             return failure.hint(format_args!(
                 "{reason}; the broker with this address {cause}: check its log"

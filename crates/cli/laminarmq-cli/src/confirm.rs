@@ -52,9 +52,10 @@ impl ConfirmArgs {
         if can_ask() && !is_visible {
             plan.lines().iter().for_each(output::note);
         }
-        Ok(match ask(question) {
-            true => Decision::Apply,
-            false => Decision::Declined,
+        Ok(if ask(question) {
+            Decision::Apply
+        } else {
+            Decision::Declined
         })
     }
 }

@@ -81,11 +81,13 @@ pub(super) async fn run(brokers: &BrokerArgs, format: JsonArgs) -> Result<(), Fa
         out.table(&table(&connections))?;
     }
     out.flush()?;
-    gaps.report("the list is incomplete")
-        .map_err(|failure| match needs_upgrade {
-            true => failure.hint("upgrade the nodes with an earlier version"),
-            false => failure,
-        })
+    gaps.report("the list is incomplete").map_err(|failure| {
+        if needs_upgrade {
+            failure.hint("upgrade the nodes with an earlier version")
+        } else {
+            failure
+        }
+    })
 }
 
 /// Asks all nodes concurrently, each for at most the timeout of a query.

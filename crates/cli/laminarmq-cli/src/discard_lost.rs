@@ -51,9 +51,10 @@ pub(super) async fn run(args: &DiscardLostArgs) -> Result<(), Failure> {
     listed.retain(|(_, lost)| args.topic.is_empty() || args.topic.contains(&lost.topic));
     let mut out = Out::stdout();
     if listed.is_empty() {
-        match args.json.json {
-            true => out.json(&json!({ "discarded": false, "lost": [] }))?,
-            false => out.line("no lost partitions are known")?,
+        if args.json.json {
+            out.json(&json!({ "discarded": false, "lost": [] }))?;
+        } else {
+            out.line("no lost partitions are known")?;
         }
         out.flush()?;
         return gaps.report("the list is incomplete");

@@ -21,9 +21,10 @@ pub(super) fn is_leader_blocked(error: &ClientError) -> bool {
 
 /// The failure of a command that has got this error from all partitions.
 pub(super) fn failure(error: ClientError) -> Failure {
-    match is_leader_blocked(&error) {
-        true => Failure::from(error).hint(BLOCKED_LEADER_HINT),
-        false => error.into(),
+    if is_leader_blocked(&error) {
+        Failure::from(error).hint(BLOCKED_LEADER_HINT)
+    } else {
+        error.into()
     }
 }
 

@@ -148,15 +148,14 @@ async fn set(args: &SetArgs) -> Result<(), Failure> {
     let client = args.common.connect().await?;
     let quota = requests::alter(&client, entity, &changes).await?;
     let mut out = Out::stdout();
-    match args.common.json.json {
-        true => out.json(&quota.json())?,
-        false => {
-            let limits = changes
-                .iter()
-                .map(|(key, it)| format!("{key}={}", text(key, *it)));
-            let limits = limits.collect::<Vec<_>>().join(", ");
-            out.line(format_args!("set {limits} for {}", quota.entity))?;
-        }
+    if args.common.json.json {
+        out.json(&quota.json())?;
+    } else {
+        let limits = changes
+            .iter()
+            .map(|(key, it)| format!("{key}={}", text(key, *it)));
+        let limits = limits.collect::<Vec<_>>().join(", ");
+        out.line(format_args!("set {limits} for {}", quota.entity))?;
     }
     out.flush()
 }

@@ -88,9 +88,12 @@ impl Cleanup {
     pub(super) fn of(configs: &Configs) -> Self {
         let policy = configs.get("cleanup.policy");
         let policy = policy.map_or("delete", String::as_str).to_ascii_lowercase();
-        let retention = |name| match policy.contains("delete") {
-            true => limit(configs, name),
-            false => i64::MAX,
+        let retention = |name| {
+            if policy.contains("delete") {
+                limit(configs, name)
+            } else {
+                i64::MAX
+            }
         };
         Self {
             compacts: policy.contains("compact"),

@@ -161,10 +161,12 @@ struct Screen {
 impl Screen {
     fn new(interval: Duration, json: JsonArgs) -> Self {
         let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
-        let mode = match json.json {
-            true => Mode::Json,
-            false if Out::stdout().is_terminal() && !is_dumb => Mode::Redraw,
-            false => Mode::Append,
+        let mode = if json.json {
+            Mode::Json
+        } else if Out::stdout().is_terminal() && !is_dumb {
+            Mode::Redraw
+        } else {
+            Mode::Append
         };
         Self {
             mode,

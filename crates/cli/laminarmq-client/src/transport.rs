@@ -34,9 +34,10 @@ pub struct BrokerAddress {
 
 impl fmt::Display for BrokerAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.host.contains(':') {
-            true => write!(f, "[{}]:{}", self.host, self.port),
-            false => write!(f, "{}:{}", self.host, self.port),
+        if self.host.contains(':') {
+            write!(f, "[{}]:{}", self.host, self.port)
+        } else {
+            write!(f, "{}:{}", self.host, self.port)
         }
     }
 }
@@ -221,9 +222,10 @@ impl<'a> Line<'a> {
         if !error.is_transient() {
             return Err(SecurityError::Tls(error).at(broker));
         }
-        Err(match speaks_plaintext(broker).await {
-            true => SecurityError::NoTls.at(broker),
-            false => ClientError::lost(broker, error.to_string()),
+        Err(if speaks_plaintext(broker).await {
+            SecurityError::NoTls.at(broker)
+        } else {
+            ClientError::lost(broker, error.to_string())
         })
     }
 

@@ -34,12 +34,14 @@ impl Stop {
 
     /// A response has an error code.
     pub(super) fn rejected(code: ErrorCode, what: impl Display, hint: &str) -> Self {
-        match code.retriable() {
-            true => Self::Interrupted(what.to_string()),
-            false if code == ErrorCode::TOPIC_AUTHORIZATION_FAILED => Self::Failed(Failure::failed(what).hint(
+        if code.retriable() {
+            Self::Interrupted(what.to_string())
+        } else if code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
+            Self::Failed(Failure::failed(what).hint(
                 "an administrator allows it with `laminarmq acl create --principal USER --operation all --topic TOPIC`",
-            )),
-            false => Self::Failed(Failure::failed(what).hint(hint)),
+            ))
+        } else {
+            Self::Failed(Failure::failed(what).hint(hint))
         }
     }
 
@@ -70,9 +72,10 @@ impl From<Failure> for Stop {
 
 impl From<ClientError> for Stop {
     fn from(error: ClientError) -> Self {
-        match error.retriable() {
-            true => Self::Interrupted(error.to_string()),
-            false => Self::Failed(error.into()),
+        if error.retriable() {
+            Self::Interrupted(error.to_string())
+        } else {
+            Self::Failed(error.into())
         }
     }
 }

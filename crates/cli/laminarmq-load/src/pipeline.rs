@@ -150,9 +150,10 @@ impl Pipeline {
                 _ => Ok(()),
             };
         }
-        let bytes = match self.joined.is_empty() {
-            true => self.frames.current(),
-            false => &self.joined,
+        let bytes = if self.joined.is_empty() {
+            self.frames.current()
+        } else {
+            &self.joined
         };
         match self.stream.write(&bytes[bytes.len() - self.unsent..]) {
             Ok(count) => self.unsent -= count,

@@ -205,15 +205,16 @@ fn check_protocols(config: &BrokerConfig, before: &Secured) -> Result<(), Config
     };
     let path = config.data_dir.display();
     let flags = &before.flags;
-    Err(ConfigError::Security(match config.is_secured() {
-        true => format!(
+    Err(ConfigError::Security(if config.is_secured() {
+        format!(
             "the data directory {path} is secured, and the listener `{name}` has no protocol; add --security {name}=sasl_ssl, or \
              --security {name}=plaintext to leave it open"
-        ),
-        false => format!(
+        )
+    } else {
+        format!(
             "the data directory {path} is secured; start it with {flags} as before, or with --security plaintext to open it to \
              every client"
-        ),
+        )
     }))
 }
 

@@ -180,9 +180,10 @@ fn hint(line: &str) -> Option<String> {
     if !is_setting(name) {
         return meant_setting(name).map(|meant| format!("write the setting as {meant} = \"...\""));
     }
-    let shown = match setting(name).is_some_and(Setting::is_sensitive) {
-        true => "...",
-        false => value,
+    let shown = if setting(name).is_some_and(Setting::is_sensitive) {
+        "..."
+    } else {
+        value
     };
     (!value.is_empty() && !value.contains(['"', '\'', '[', '=']))
         .then(|| format!("text needs quotes: {name} = \"{shown}\""))

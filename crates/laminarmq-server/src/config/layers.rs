@@ -144,9 +144,10 @@ impl Resolved {
         };
         let mut kafka = read_kafka_settings(sources)?;
         let mut resolved = Self {
-            settings: match sources.has(named("temp")) {
-                true => ServeSettings::temporary(),
-                false => ServeSettings::default(),
+            settings: if sources.has(named("temp")) {
+                ServeSettings::temporary()
+            } else {
+                ServeSettings::default()
             },
             entries: Vec::with_capacity(SETTINGS.len()),
             warnings: std::mem::take(&mut kafka.warnings),

@@ -19,11 +19,12 @@ fn origin(text: &str) -> Result<String, String> {
         && host
             .chars()
             .all(|it| it.is_ascii_alphanumeric() || "-._:[]".contains(it));
-    match matches!(scheme, "http" | "https") && is_host {
-        true => Ok(format!("{scheme}://{host}")),
-        false => Err(format!(
+    if matches!(scheme, "http" | "https") && is_host {
+        Ok(format!("{scheme}://{host}"))
+    } else {
+        Err(format!(
             "{text:?} is not an origin (want http://HOST or https://HOST:PORT, without a path or `*`)"
-        )),
+        ))
     }
 }
 

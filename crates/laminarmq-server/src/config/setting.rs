@@ -215,9 +215,10 @@ impl Setting {
 
     /// The value in `settings` as text; `None` where the setting has none.
     pub(crate) fn text(&self, settings: &ServeSettings) -> Option<String> {
-        match self.hides_value(settings) {
-            true => Some(String::from(secret_path::HIDDEN)),
-            false => (self.get)(settings),
+        if self.hides_value(settings) {
+            Some(String::from(secret_path::HIDDEN))
+        } else {
+            (self.get)(settings)
         }
     }
 

@@ -156,9 +156,10 @@ impl Facts<'_> {
     }
 
     fn data(&self) -> String {
-        match self.is_temporary {
-            true => format!("{} (deleted when the broker stops)", self.data_dir),
-            false => self.data_dir.clone(),
+        if self.is_temporary {
+            format!("{} (deleted when the broker stops)", self.data_dir)
+        } else {
+            self.data_dir.clone()
         }
     }
 

@@ -62,9 +62,10 @@ fn open(addresses: &[SocketAddr]) -> Option<SocketAddr> {
 }
 
 fn about_missing_logins(address: SocketAddr, settings: &ServeSettings) {
-    let fix = match settings.broker.is_secured() {
-        true => "--security sasl_ssl or --tls-client-ca",
-        false => "--secure",
+    let fix = if settings.broker.is_secured() {
+        "--security sasl_ssl or --tls-client-ca"
+    } else {
+        "--secure"
     };
     match settings.log_format {
         LogFormat::Text => {

@@ -154,9 +154,10 @@ pub(super) fn write(kind: Kind, line: Vec<u8>) {
             .name("log".to_owned())
             .spawn(run_writer)
     };
-    match HAS_WRITER.get_or_init(|| spawn().is_ok()) {
-        true => QUEUE.push(kind, line),
-        false => write_now(kind, &line),
+    if *HAS_WRITER.get_or_init(|| spawn().is_ok()) {
+        QUEUE.push(kind, line);
+    } else {
+        write_now(kind, &line);
     }
 }
 

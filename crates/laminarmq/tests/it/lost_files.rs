@@ -82,9 +82,10 @@ fn segment_that_is_already_gone_is_deleted() {
         poll_ready(log.roll()).unwrap();
         write(&mut log);
         fs::remove_file(store(dir.path())).unwrap();
-        match is_detached {
-            true => log.detach_prefix(1).unwrap().run().unwrap(),
-            false => poll_ready(log.truncate_prefix(1)).unwrap(),
+        if is_detached {
+            log.detach_prefix(1).unwrap().run().unwrap();
+        } else {
+            poll_ready(log.truncate_prefix(1)).unwrap();
         }
         write(&mut log);
         poll_ready(log.close()).unwrap();

@@ -146,9 +146,10 @@ impl<'a> Documents<'a> {
         if document.ends_with(b"\r") {
             document.truncate(length - 1);
         }
-        let line = match std::mem::take(&mut self.is_skipping) {
-            true => Line::TooLong,
-            false => Line::Record(document),
+        let line = if std::mem::take(&mut self.is_skipping) {
+            Line::TooLong
+        } else {
+            Line::Record(document)
         };
         out.put(self.scanner.first_line, line);
     }

@@ -182,9 +182,12 @@ mod tests {
     use super::*;
 
     fn utf16(text: &str, encoding: Encoding) -> Vec<u8> {
-        let bytes = |unit: u16| match encoding == UTF_16BE {
-            true => unit.to_be_bytes(),
-            false => unit.to_le_bytes(),
+        let bytes = |unit: u16| {
+            if encoding == UTF_16BE {
+                unit.to_be_bytes()
+            } else {
+                unit.to_le_bytes()
+            }
         };
         text.encode_utf16().flat_map(bytes).collect()
     }

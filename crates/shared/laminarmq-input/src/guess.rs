@@ -40,9 +40,10 @@ pub fn has_extension(file: &Path, extensions: &[&str]) -> bool {
             .iter()
             .any(|wanted| found.eq_ignore_ascii_case(wanted))
     };
-    match is_any(file, &["gz", "zst", "zstd"]) {
-        true => is_any(&file.with_extension(""), extensions),
-        false => is_any(file, extensions),
+    if is_any(file, &["gz", "zst", "zstd"]) {
+        is_any(&file.with_extension(""), extensions)
+    } else {
+        is_any(file, extensions)
     }
 }
 

@@ -104,9 +104,10 @@ pub(super) fn unpack<'a>(
         )),
         _ => failure.hint(advice),
     };
-    Err(match options.is_structured() {
-        true => failure,
-        false => failure.also("--input whole writes it as one record"),
+    Err(if options.is_structured() {
+        failure
+    } else {
+        failure.also("--input whole writes it as one record")
     })
 }
 

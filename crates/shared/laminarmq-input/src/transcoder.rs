@@ -106,12 +106,13 @@ impl<'a> Transcoder<'a> {
                 let start = std::mem::take(start);
                 let (encoding, mark) = self.choose(detected)?;
                 self.mark = mark;
-                self.stage = match encoding == UTF_8 {
-                    true => Stage::Unchanged,
-                    false => Stage::Decoded {
+                self.stage = if encoding == UTF_8 {
+                    Stage::Unchanged
+                } else {
+                    Stage::Decoded {
                         decoder: Decoder::new(encoding),
                         line: 1,
-                    },
+                    }
                 };
                 self.push(&start[mark..], is_last, next)
             }
@@ -128,9 +129,10 @@ impl<'a> Transcoder<'a> {
             (Start::Utf32, _) => {
                 let failure = ReadError::new(format_args!("{name} is UTF-32"))
                     .hint("convert it (`iconv -f UTF-32 -t UTF-8`)");
-                Err(match options.is_structured() {
-                    true => failure,
-                    false => failure.also("--raw writes its bytes as they are"),
+                Err(if options.is_structured() {
+                    failure
+                } else {
+                    failure.also("--raw writes its bytes as they are")
                 })
             }
             // UTF-16 contains zeros, and so does an input with zeros as delimiters.

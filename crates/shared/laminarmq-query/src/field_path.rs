@@ -83,9 +83,10 @@ impl FieldPath {
         self.look_up(document).map_err(not_json)?.ok_or_else(|| {
             let mut names = Vec::new();
             let _ = json::fields(document, |name, _| names.push(name));
-            let has = match names.is_empty() {
-                true => String::new(),
-                false => format!("it has {}; ", listed(names)),
+            let has = if names.is_empty() {
+                String::new()
+            } else {
+                format!("it has {}; ", listed(names))
             };
             format!("it has no field `.{path}` ({has}--literal-key takes a key as it is)")
         })

@@ -129,8 +129,9 @@ fn describe(error: &serde_json::Error, document: &str) -> String {
         .nth(error.line().saturating_sub(1))
         .unwrap_or("");
     let rest = &line[line.floor_char_boundary(error.column().saturating_sub(1))..];
-    match error.is_eof() {
-        true => String::from("it is not JSON: it ends inside a value"),
-        false => format!("it is not JSON: {why} at {}", quoted(rest.trim_ascii_end())),
+    if error.is_eof() {
+        String::from("it is not JSON: it ends inside a value")
+    } else {
+        format!("it is not JSON: {why} at {}", quoted(rest.trim_ascii_end()))
     }
 }

@@ -87,9 +87,12 @@ impl KeyText {
     }
 
     pub(crate) fn names(&self, key: &[u8]) -> bool {
-        let fits = |key: &[u8], reading: &[u8]| match self.is_prefix {
-            true => key.starts_with(reading),
-            false => key == reading,
+        let fits = |key: &[u8], reading: &[u8]| {
+            if self.is_prefix {
+                key.starts_with(reading)
+            } else {
+                key == reading
+            }
         };
         fits(key, &self.typed)
             || fits(key, &self.unescaped)

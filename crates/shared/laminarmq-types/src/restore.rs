@@ -31,9 +31,10 @@ pub fn skipped_offsets(known_ms: i64, wall_ms: i64) -> u64 {
 pub fn offset_after_loss(known: Offset, wall_ms: i64) -> Offset {
     let by_clock = elapsed_ms(wall_ms) * RECOVERED_OFFSETS_PER_MS + RECOVERED_OFFSETS;
     // A partition that ran ahead of the clock would use offsets again if it lost its whole log next.
-    match known.get() < by_clock && elapsed_ms(wall_ms) > 0 {
-        true => Offset(by_clock.max(known.get() + SKIPPED_OFFSETS_MIN)),
-        false => Offset(known.get() + RECOVERED_OFFSETS),
+    if known.get() < by_clock && elapsed_ms(wall_ms) > 0 {
+        Offset(by_clock.max(known.get() + SKIPPED_OFFSETS_MIN))
+    } else {
+        Offset(known.get() + RECOVERED_OFFSETS)
     }
 }
 

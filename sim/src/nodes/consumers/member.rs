@@ -89,9 +89,10 @@ impl Member {
     }
 
     pub(super) fn is_settled(&self) -> bool {
-        match self.is_classic() {
-            true => self.stage == Stage::Stable,
-            false => self.is_known && !self.must_acknowledge && self.owned == self.assignment,
+        if self.is_classic() {
+            self.stage == Stage::Stable
+        } else {
+            self.is_known && !self.must_acknowledge && self.owned == self.assignment
         }
     }
 

@@ -181,12 +181,12 @@ impl World {
     /// The protocol that new members mostly use changes twice, as in a deployment and its rollback.
     fn start_member(&mut self, member: usize) {
         let is_classic_turn = self.clock.now().millis() * 4 / self.calm_at.millis() != 1;
-        let protocol = match self.consumers.has_classic_members
-            && is_classic_turn != self.random.per_mille(50)
-        {
-            true => self.random.pick(&[Protocol::Eager, Protocol::Cooperative]),
-            false => Protocol::Consumer,
-        };
+        let protocol =
+            if self.consumers.has_classic_members && is_classic_turn != self.random.per_mille(50) {
+                self.random.pick(&[Protocol::Eager, Protocol::Cooperative])
+            } else {
+                Protocol::Consumer
+            };
         let instance = (member == 0).then(|| "static".to_owned());
         self.consumers.members[member] =
             Member::start(protocol, self.consumers.serial, instance, &mut self.random);

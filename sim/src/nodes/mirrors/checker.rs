@@ -26,21 +26,23 @@ pub(super) struct Expected {
 impl Expected {
     pub(super) fn produced(&mut self, offset: u64) -> Result<(), Broken> {
         self.own.push(offset);
-        match self.may_be_finished && offset >= self.source_end {
-            true => Ok(()),
-            false => Err(format!(
+        if self.may_be_finished && offset >= self.source_end {
+            Ok(())
+        } else {
+            Err(format!(
                 "a producer was admitted at offset {offset}, before the end of the mirror"
-            )),
+            ))
         }
     }
 
     pub(super) fn check_group(&self, offset: u64) -> Result<(), Broken> {
-        match offset <= self.committed_end {
-            true => Ok(()),
-            false => Err(format!(
+        if offset <= self.committed_end {
+            Ok(())
+        } else {
+            Err(format!(
                 "a group at offset {offset} is ahead of its records, which end at {}",
                 self.committed_end
-            )),
+            ))
         }
     }
 

@@ -39,9 +39,10 @@ pub(in crate::nodes) struct Identities {
 
 impl Identities {
     pub(in crate::nodes) fn issue_id(&mut self, id: i64) -> Result<(), Broken> {
-        match self.ids.insert(id) {
-            true => Ok(()),
-            false => Err(format!("producer id {id} is issued twice")),
+        if self.ids.insert(id) {
+            Ok(())
+        } else {
+            Err(format!("producer id {id} is issued twice"))
         }
     }
 
@@ -115,11 +116,11 @@ impl Attempt {
 
     /// A consumer has got a stable result for its offset, after that was acknowledged.
     pub(super) fn offset_read(&mut self, is_there: bool) {
-        match is_there {
-            true => self.committed.get_or_insert("its offset is committed"),
-            false if self.may_be_torn => return,
-            false => self.aborted.get_or_insert("its offset is not committed"),
-        };
+        if is_there {
+            self.committed.get_or_insert("its offset is committed");
+        } else if !self.may_be_torn {
+            self.aborted.get_or_insert("its offset is not committed");
+        }
     }
 
     pub(super) fn check(&self, number: usize) -> Result<(), Broken> {
@@ -149,14 +150,16 @@ pub(super) fn fetched(attempts: &mut [Attempt], records: &[Fetched]) -> Result<(
             .and_then(|it| Some((it, attempts.get_mut(it)?)));
         let (number, attempt) =
             found.ok_or_else(|| format!("nobody has written {:?}", record.value))?;
-        match record.is_aborted {
-            true if attempt.may_be_torn => continue,
-            true => attempt
-                .aborted
-                .get_or_insert("one of its records is read as aborted"),
-            false => attempt
+        if !record.is_aborted {
+            attempt
                 .committed
-                .get_or_insert("one of its records is read as committed"),
+                .get_or_insert("one of its records is read as committed")
+        } else if attempt.may_be_torn {
+            continue;
+        } else {
+            attempt
+                .aborted
+                .get_or_insert("one of its records is read as aborted")
         };
         attempt.check(number)?;
     }

@@ -47,10 +47,11 @@ impl Controller {
     /// Whether every node runs for the first time, so that none has run an earlier version.
     fn is_new(&self) -> bool {
         let cluster = &self.wiring.cluster;
-        match cluster.has_port {
-            true => self.metadata.state().registrations() <= cluster.others().len() + 1,
+        if cluster.has_port {
+            self.metadata.state().registrations() <= cluster.others().len() + 1
+        } else {
             // Such a node does not register.
-            false => self.wiring.local.opener.dir().is_new(),
+            self.wiring.local.opener.dir().is_new()
         }
     }
 

@@ -331,9 +331,12 @@ impl Opener {
         }
         if let Some(state) = only_copy.filter(|_| on_loss == OnLoss::Discard) {
             tracing::warn!(partition = %name, "discarding the lost records");
-            let next = |known| match settings.queue.has_jobs() || settings.follows_source() {
-                true => known,
-                false => offset_after_loss(known, self.env.now_ms()),
+            let next = |known| {
+                if settings.queue.has_jobs() || settings.follows_source() {
+                    known
+                } else {
+                    offset_after_loss(known, self.env.now_ms())
+                }
             };
             self.discard(&name, placed, &mut recovered, state, next)?;
         }
@@ -421,9 +424,10 @@ impl Opener {
         };
         let state = self.replicas.saved_state(Some(placed), config, stored);
         let state = state.ok().flatten().expect("it is current and alone");
-        let skipped = match is_internal(&name.topic) {
-            true => continue_internal(log, state),
-            false => Replica::skip_lost_offsets(config, log, &state, next),
+        let skipped = if is_internal(&name.topic) {
+            continue_internal(log, state)
+        } else {
+            Replica::skip_lost_offsets(config, log, &state, next)
         };
         let path = path.clone();
         *saved = Some(skipped.map_err(|source| OpenError::Replica { path, source })?);

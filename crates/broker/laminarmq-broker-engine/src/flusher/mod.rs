@@ -107,7 +107,7 @@ impl Flusher {
     ) -> io::Result<FlushThreads> {
         let pool = (0..threads).map(|number| {
             self.spawn(&format!("flush-{number}"), move |shared| {
-                shared.sync_logs(threads)
+                shared.sync_logs(threads);
             })
         });
         let schedule = journal.pieces().clone();

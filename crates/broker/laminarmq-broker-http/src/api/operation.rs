@@ -192,9 +192,10 @@ impl Operation {
                 let shared = Arc::clone(&call.shared);
                 let input = I::read(&call, request).await?;
                 call.quota(QuotaKey::Request).admit(0).await?;
-                let _turn = match I::IS_BUDGETED {
-                    true => None,
-                    false => shared.administration.acquire().await.ok(),
+                let _turn = if I::IS_BUDGETED {
+                    None
+                } else {
+                    shared.administration.acquire().await.ok()
                 };
                 Ok(match handler(call, parameters, input).await?.respond() {
                     Reply::Json(status, bytes) => (

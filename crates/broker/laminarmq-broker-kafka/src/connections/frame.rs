@@ -180,9 +180,12 @@ impl<R: AsyncRead + Unpin> Input<R> {
         };
         let claimed = claim.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
         let length = length as usize;
-        let step_after = |paid: usize| match paid + PERMIT_STEP_BYTES as usize <= claimed {
-            true => PERMIT_STEP_BYTES,
-            false => u32::try_from(length - paid).expect("the length of a frame is a u32"),
+        let step_after = |paid: usize| {
+            if paid + PERMIT_STEP_BYTES as usize <= claimed {
+                PERMIT_STEP_BYTES
+            } else {
+                u32::try_from(length - paid).expect("the length of a frame is a u32")
+            }
         };
         let mut share = self.share(step_after(0)).await;
         let head = self.ahead.len().min(length);

@@ -27,9 +27,10 @@ pub(super) async fn wait(
         peeked = stream.peek(&mut start) => peeked.ok().filter(|length| *length > 0)?,
     };
     let is_command = start.ends_with(CLIENT_ID) || start[4..].starts_with(MAGIC);
-    Some(match is_command && is_local(stream.socket()) {
-        true => admission.enter_as_command(activity).await,
-        false => admission.enter(activity).await,
+    Some(if is_command && is_local(stream.socket()) {
+        admission.enter_as_command(activity).await
+    } else {
+        admission.enter(activity).await
     })
 }
 

@@ -25,9 +25,10 @@ where
     let verdicts: Vec<_> = permits
         .map(|verdict| verdict.map(|permit| permitted.push(permit)))
         .collect();
-    let results = match permitted.is_empty() {
-        true => Ok(Vec::new()),
-        false => change(permitted).await,
+    let results = if permitted.is_empty() {
+        Ok(Vec::new())
+    } else {
+        change(permitted).await
     };
     let mut results = results.map(Vec::into_iter);
     let result = |verdict: Result<(), Refused>| {

@@ -27,9 +27,10 @@ pub(super) async fn handle(
     request: FindCoordinatorRequest,
     version: i16,
 ) -> FindCoordinatorResponse {
-    let keys = match version < MANY_KEYS_FROM {
-        true => std::slice::from_ref(&request.key),
-        false => &request.coordinator_keys[..],
+    let keys = if version < MANY_KEYS_FROM {
+        std::slice::from_ref(&request.key)
+    } else {
+        &request.coordinator_keys[..]
     };
     let mut found = match request.key_type {
         KEY_TYPE_GROUP => of_groups(context, keys).await,
@@ -87,9 +88,10 @@ async fn of_transactions(
         is_there
             .clone()
             .map_err(|why| (ErrorCode::COORDINATOR_NOT_AVAILABLE, why))?;
-        match is_enabled {
-            true => broker(&brokers, transactions::coordinator(context, permit)),
-            false => broker(&brokers, Some(context.node.node_id)),
+        if is_enabled {
+            broker(&brokers, transactions::coordinator(context, permit))
+        } else {
+            broker(&brokers, Some(context.node.node_id))
         }
     });
     found.collect()

@@ -7,16 +7,18 @@ use laminarmq_metadata::access::Resource;
 const NOT_REQUESTED: i32 = i32::MIN;
 
 pub(super) fn operations(context: RequestContext<'_>, asked: bool, of: &impl Resource) -> i32 {
-    match asked {
-        true => context.operations(of),
-        false => NOT_REQUESTED,
+    if asked {
+        context.operations(of)
+    } else {
+        NOT_REQUESTED
     }
 }
 
 /// A caller that may not describe the cluster learns of no operation on it, as in Kafka.
 pub(super) fn cluster_operations(context: RequestContext<'_>, asked: bool) -> i32 {
-    match asked && context.may(op::Describe, Cluster).is_none() {
-        true => 0,
-        false => operations(context, asked, &Cluster),
+    if asked && context.may(op::Describe, Cluster).is_none() {
+        0
+    } else {
+        operations(context, asked, &Cluster)
     }
 }

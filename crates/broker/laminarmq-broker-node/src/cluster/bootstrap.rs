@@ -150,9 +150,10 @@ async fn wait_for_nodes(
 fn continue_older_copy(dir: &DataDir, replies: &Replies) -> Result<(), BootstrapError> {
     let epochs = dir.epochs();
     let lost = epochs.lost_files();
-    match lost.epochs || lost.is_only_sign {
-        true => epochs.assume_older_copy()?,
-        false => epochs.set_older_copy()?,
+    if lost.epochs || lost.is_only_sign {
+        epochs.assume_older_copy()?;
+    } else {
+        epochs.set_older_copy()?;
     }
     for (node, (_, reply)) in replies {
         epochs.continue_after(*node, reply.received)?;

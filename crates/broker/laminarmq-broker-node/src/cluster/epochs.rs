@@ -105,9 +105,10 @@ impl EpochReports {
         };
         let epochs = Arc::clone(&self.epochs);
         // A query saves nothing.
-        let turn = match epoch == DirectoryEpoch::default() {
-            true => None,
-            false => Arc::clone(&self.saving).acquire_owned().await.ok(),
+        let turn = if epoch == DirectoryEpoch::default() {
+            None
+        } else {
+            Arc::clone(&self.saving).acquire_owned().await.ok()
         };
         let save = move || {
             let _turn = turn;

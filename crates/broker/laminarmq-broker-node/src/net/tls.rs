@@ -186,9 +186,10 @@ pub fn read(path: &Path) -> Result<Content, TlsError> {
 
 /// Like [`read`], for a file or a directory.
 pub fn read_authorities(path: &Path) -> Result<Content, TlsError> {
-    match path.is_dir() {
-        true => Content::read_directory(path),
-        false => read(path),
+    if path.is_dir() {
+        Content::read_directory(path)
+    } else {
+        read(path)
     }
 }
 

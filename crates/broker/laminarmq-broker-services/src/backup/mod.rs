@@ -73,9 +73,10 @@ fn backup_of(node: &NodeContext) -> Result<&Backup, ControlError> {
 pub(crate) fn agent(node: &NodeContext) -> Result<Arc<Agent>, ControlError> {
     // No refusal, because a new cluster gets its level a moment after its start.
     backup_of(node)?.agent().ok_or_else(|| {
-        ControlError::unavailable(match node.image().level().has(Feature::Backups) {
-            true => "the node is starting or stopping",
-            false => "the upgrade of the cluster is not finalized; run `laminarmq cluster finalize-upgrade`",
+        ControlError::unavailable(if node.image().level().has(Feature::Backups) {
+            "the node is starting or stopping"
+        } else {
+            "the upgrade of the cluster is not finalized; run `laminarmq cluster finalize-upgrade`"
         })
     })
 }
@@ -346,8 +347,9 @@ fn visible_error(context: RequestContext<'_>, status: &Status) -> Option<String>
         ErrorSubject::Topic(topic) => may_describe(topic),
         ErrorSubject::Unknown => image.topics().all(|image| may_describe(&image.topic.name)),
     };
-    Some(match is_visible {
-        true => error.clone(),
-        false => "a topic that this user may not describe cannot be backed up".to_owned(),
+    Some(if is_visible {
+        error.clone()
+    } else {
+        "a topic that this user may not describe cannot be backed up".to_owned()
     })
 }

@@ -17,9 +17,10 @@ impl RequestContext<'_> {
             frame,
         };
         if authorizer.enforcement() != Enforcement::Off || *principal == Principal::Broker {
-            let enforcement = match self.caller.origin.enforces() {
-                true => Enforcement::Enforce,
-                false => authorizer.enforcement_for(principal),
+            let enforcement = if self.caller.origin.enforces() {
+                Enforcement::Enforce
+            } else {
+                authorizer.enforcement_for(principal)
             };
             request.set_login(principal.clone(), enforcement);
         }

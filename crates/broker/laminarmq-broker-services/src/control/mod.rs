@@ -100,9 +100,10 @@ fn admit(context: RequestContext<'_>, request: &Request) -> Result<(), ControlEr
 fn permit_to_find_nodes(
     context: RequestContext<'_>,
 ) -> Result<Permit<op::Describe, Cluster>, Denied> {
-    match is_unregistered(context) {
-        true => RequestContext::internal(context.node).permit(op::Describe, Cluster),
-        false => context.permit(op::Describe, Cluster),
+    if is_unregistered(context) {
+        RequestContext::internal(context.node).permit(op::Describe, Cluster)
+    } else {
+        context.permit(op::Describe, Cluster)
     }
 }
 
@@ -136,10 +137,7 @@ async fn handle(
             includes_pinned,
         } => {
             let permit = alter(format!("dry_run={dry_run}"))?;
-            let scope = match includes_pinned {
-                true => Scope::All,
-                false => Scope::Balance,
-            };
+            let scope = scope_of_rebalance(includes_pinned);
             json!(membership::rebalance(context, permit, scope, dry_run).await?)
         }
         Request::AlterReplication {
@@ -220,6 +218,14 @@ async fn serve_other_node(
         ));
     }
     Ok(json!(leaders::serve(context.node, request).await))
+}
+
+fn scope_of_rebalance(includes_pinned: bool) -> Scope {
+    if includes_pinned {
+        Scope::All
+    } else {
+        Scope::Balance
+    }
 }
 
 fn cluster_action_denied(principal: &Principal) -> Denied {

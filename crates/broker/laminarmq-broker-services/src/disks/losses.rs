@@ -99,9 +99,10 @@ async fn accept_drops(node: &NodeContext, groups: &BTreeSet<GroupId>) -> Result<
         Some((*group, status.tier_dropped_from?))
     };
     let drops = BTreeMap::from_iter(groups.iter().filter_map(dropped_from));
-    match backup::agent(node)?.accept_drops(&drops).await {
-        true => Ok(()),
-        false => Err(ControlError::unavailable(ShardError::Unconfirmed)),
+    if backup::agent(node)?.accept_drops(&drops).await {
+        Ok(())
+    } else {
+        Err(ControlError::unavailable(ShardError::Unconfirmed))
     }
 }
 

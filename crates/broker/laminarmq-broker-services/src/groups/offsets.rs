@@ -116,9 +116,10 @@ fn fence_mirror(
     topic: &str,
 ) -> Result<(), OffsetError> {
     let phase = || Some(image.topic(topic)?.settings.mirror.as_ref()?.phase);
-    match context.client_id == mirrors::CLIENT_ID && phase() != Some(Phase::Following) {
-        true => Err(OffsetError::NotMirrored),
-        false => Ok(()),
+    if context.client_id == mirrors::CLIENT_ID && phase() != Some(Phase::Following) {
+        Err(OffsetError::NotMirrored)
+    } else {
+        Ok(())
     }
 }
 

@@ -203,10 +203,11 @@ async fn in_time<T>(work: impl Future<Output = Result<T, ShardError>>) -> Result
 }
 
 fn check_count(partitions: usize) -> Result<(), ControlError> {
-    match partitions > ITEMS_MAX {
-        true => Err(ControlError::refused(format_args!(
+    if partitions > ITEMS_MAX {
+        Err(ControlError::refused(format_args!(
             "a request may have at most {ITEMS_MAX} partitions"
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }

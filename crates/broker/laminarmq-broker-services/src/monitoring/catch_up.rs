@@ -30,9 +30,10 @@ impl Default for CatchUp {
 impl CatchUp {
     /// The result of the last check. Waits for nothing.
     pub fn get(&self, context: RequestContext<'_>) -> Result<(), Behind> {
-        match context.node.cluster.has_port {
-            true => self.0.lock().expect("no holder panics").clone(),
-            false => Ok(()),
+        if context.node.cluster.has_port {
+            self.0.lock().expect("no holder panics").clone()
+        } else {
+            Ok(())
         }
     }
 

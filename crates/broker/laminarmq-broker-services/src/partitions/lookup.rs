@@ -95,12 +95,13 @@ impl PartitionService<'_> {
             OffsetAnswer::Tiered(..) => unreachable!("the answer for the local log has no tier"),
         };
         let stable = search.last_stable_offset();
-        let searching = self
-            .context
-            .run_batch_job(|| match search.is_of_commands() {
-                true => search.run_on_commands(record_times),
-                false => search.run(&LIMITS),
-            });
+        let searching = self.context.run_batch_job(|| {
+            if search.is_of_commands() {
+                search.run_on_commands(record_times)
+            } else {
+                search.run(&LIMITS)
+            }
+        });
         let found = searching.await??;
         Ok(found.filter(|it| isolation == Isolation::ReadUncommitted || it.offset < stable))
     }

@@ -206,12 +206,11 @@ impl<'a> PartitionService<'a> {
             )
             .await?;
         }
-        match batch_checks::are_checked(settings) {
-            true => {
-                self.check_jobs(topic, partition, batch, limits, earlier)
-                    .await
-            }
-            false => Ok(None),
+        if batch_checks::are_checked(settings) {
+            self.check_jobs(topic, partition, batch, limits, earlier)
+                .await
+        } else {
+            Ok(None)
         }
     }
 
@@ -224,12 +223,14 @@ impl<'a> PartitionService<'a> {
     /// Each job that a queue takes fits among the dead letters, whatever their topic allows its producers.
     #[inline]
     fn limits(self, settings: &TopicSettings) -> BatchLimits {
-        limits_of_size(match settings.queue.is_declared {
-            true if self.stores_dead_letters(settings) => BATCH_BYTES_MAX,
-            true => settings
+        limits_of_size(if !settings.queue.is_declared {
+            settings.max_message_bytes
+        } else if self.stores_dead_letters(settings) {
+            BATCH_BYTES_MAX
+        } else {
+            settings
                 .max_message_bytes
-                .min(BATCH_BYTES_MAX - dead_letter::HEADER_BYTES_MAX),
-            false => settings.max_message_bytes,
+                .min(BATCH_BYTES_MAX - dead_letter::HEADER_BYTES_MAX)
         })
     }
 }

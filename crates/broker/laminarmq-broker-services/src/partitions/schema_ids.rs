@@ -47,9 +47,10 @@ pub(super) async fn check(
         if let Some(earlier) = earlier.as_mut().filter(|_| is_compressed) {
             earlier.send(&node.router).await;
         }
-        let found = match is_compressed {
-            true => scan_compressed(node, Arc::clone(topic), batch.clone(), limits).await?,
-            false => scan(&node.schemas.catalog, topic, &batch, &limits)?,
+        let found = if is_compressed {
+            scan_compressed(node, Arc::clone(topic), batch.clone(), limits).await?
+        } else {
+            scan(&node.schemas.catalog, topic, &batch, &limits)?
         };
         if found.rejected.is_empty() {
             return Ok(());

@@ -25,8 +25,9 @@ pub async fn describe(
     let partition = image.partition(permit.name(), partition);
     let group = partition.ok_or(ShardError::NoPartition)?.group;
     let found = context.node.describe_replica(group).await?;
-    match found.is_leader {
-        true => Ok(found),
-        false => Err(ShardError::NotLeader),
+    if found.is_leader {
+        Ok(found)
+    } else {
+        Err(ShardError::NotLeader)
     }
 }

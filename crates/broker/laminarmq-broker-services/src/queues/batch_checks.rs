@@ -72,11 +72,12 @@ impl PartitionService<'_> {
             settings,
             now_ms: node.time.for_queues().wall_ms,
             arrival: self.arrival(settings),
-            against_ids: match has_job_control {
-                true => attributes
+            against_ids: if has_job_control {
+                attributes
                     .is_transactional()
-                    .then_some(InvalidId::InTransaction),
-                false => Some(InvalidId::Disabled),
+                    .then_some(InvalidId::InTransaction)
+            } else {
+                Some(InvalidId::Disabled)
             },
             ids: Vec::new(),
             record_bytes: 0,
@@ -127,9 +128,10 @@ impl Scan {
         {
             invalid.push((0, InvalidJob::TooManyIds));
         }
-        match invalid.is_empty() {
-            true => Ok(self),
-            false => Err(InvalidJobs(invalid).into()),
+        if invalid.is_empty() {
+            Ok(self)
+        } else {
+            Err(InvalidJobs(invalid).into())
         }
     }
 

@@ -96,9 +96,10 @@ impl SeenKeys {
                 seen.get(key)
                     .is_some_and(|partition| *partition != placement.partition)
             };
-            return match placement.first_keys.iter().any(has_moved) {
-                true => Err(known.rejection()),
-                false => Ok(next),
+            return if placement.first_keys.iter().any(has_moved) {
+                Err(known.rejection())
+            } else {
+                Ok(next)
             };
         }
         if seen.len() < CERTAINTY_BITS {

@@ -45,9 +45,10 @@ async fn skip_ids(node: &NodeContext) {
     }
     let cluster = &node.cluster_id;
     let now_ms = node.env.now_ms();
-    let commands = match node.image().level().has(Feature::Restores) {
-        true => vec![Command::skip_ids(cluster, now_ms)],
-        false => Command::skip_ids_as_recoveries(cluster, now_ms),
+    let commands = if node.image().level().has(Feature::Restores) {
+        vec![Command::skip_ids(cluster, now_ms)]
+    } else {
+        Command::skip_ids_as_recoveries(cluster, now_ms)
     };
     let reserved = node.reconciliation.last_schema_id.map(|last| Command {
         token: 0,

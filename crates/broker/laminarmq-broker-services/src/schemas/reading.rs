@@ -69,12 +69,13 @@ pub async fn job<T: Send + 'static>(
     work: impl FnOnce(&Catalog) -> T + Send + 'static,
 ) -> Result<T, Unavailable> {
     let permit = Arc::clone(&node.schemas.jobs).acquire_owned().await;
-    let turn = match node.memory.has_single_job {
-        true => Arc::clone(&node.budgets.batch_jobs)
+    let turn = if node.memory.has_single_job {
+        Arc::clone(&node.budgets.batch_jobs)
             .acquire_owned()
             .await
-            .ok(),
-        false => None,
+            .ok()
+    } else {
+        None
     };
     let catalog = Arc::clone(&node.schemas.catalog);
     let (reply, result) = oneshot::channel();

@@ -28,9 +28,10 @@ pub type Deleted = Result<Vec<(Acl, Result<(), AdminError>)>, AdminError>;
 /// ACLs on a node that does not read them would only seem to protect. An operator who names the anonymous super user knows that.
 pub fn check_enabled(context: RequestContext<'_>) -> Result<(), AdminError> {
     let config = &context.node.config;
-    match config.has_logins() || config.security.trusts_anonymous() {
-        true => Ok(()),
-        false => Err(AdminError::NoAuthorizer),
+    if config.has_logins() || config.security.trusts_anonymous() {
+        Ok(())
+    } else {
+        Err(AdminError::NoAuthorizer)
     }
 }
 

@@ -44,9 +44,10 @@ pub enum AdminError {
 impl AdminError {
     /// `what` is the plural of what is counted.
     pub fn check_count(count: usize, what: &'static str) -> Result<(), Self> {
-        match count > ADMIN_ENTRIES_MAX {
-            true => Err(Self::TooMany(what)),
-            false => Ok(()),
+        if count > ADMIN_ENTRIES_MAX {
+            Err(Self::TooMany(what))
+        } else {
+            Ok(())
         }
     }
 }

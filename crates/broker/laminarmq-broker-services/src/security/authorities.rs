@@ -149,12 +149,13 @@ fn is_managed(node: &NodeContext) -> bool {
 
 /// Another node would not hand the key on, or keep it current.
 fn require_managed(node: &NodeContext) -> Handled<()> {
-    match is_managed(node) {
-        true => Ok(()),
-        false => Err(ControlError::unavailable(format_args!(
+    if is_managed(node) {
+        Ok(())
+    } else {
+        Err(ControlError::unavailable(format_args!(
             "node {} does not use the cluster's certificate authority; connect to one that runs with --secure and without --tls-cert",
             node.node_id
-        ))),
+        )))
     }
 }
 

@@ -42,9 +42,10 @@ pub fn describe(
 ) -> ByUser<Described> {
     let image = context.node.image();
     let users = &image.security().users;
-    let names = match names.is_empty() {
-        true => users.iter().map(|(name, _)| name.to_string()).collect(),
-        false => names,
+    let names = if names.is_empty() {
+        users.iter().map(|(name, _)| name.to_string()).collect()
+    } else {
+        names
     };
     let mut results = ByUser::new();
     for name in names {

@@ -79,9 +79,10 @@ impl RestoreError {
 
 impl From<RestoreError> for ControlError {
     fn from(error: RestoreError) -> Self {
-        match error.is_transient() {
-            true => Self::unavailable(error),
-            false => Self::refused(error),
+        if error.is_transient() {
+            Self::unavailable(error)
+        } else {
+            Self::refused(error)
         }
     }
 }

@@ -176,9 +176,10 @@ impl Transactional<'_> {
             .first()
             .is_none_or(|first| producer.id < first);
         let needs_id = is_inherited || producer.epoch >= PRODUCER_EPOCH_MAX;
-        let spare_id = match protocol == Protocol::Version2 && needs_id {
-            true => Some(spare_id(node).await?),
-            false => None,
+        let spare_id = if protocol == Protocol::Version2 && needs_id {
+            Some(spare_id(node).await?)
+        } else {
+            None
         };
         self.send_for_producer(
             node,

@@ -118,9 +118,10 @@ impl Draft<'_> {
     /// Replaces a producer id of which a later epoch may have been issued before a restore. The epoch continues, because Flink takes
     /// 0 for an id that was never used.
     fn unique(&self, next: Producer, spare_id: Option<i64>) -> Option<Producer> {
-        match next.id < self.first_producer_id {
-            true => spare_id.map(|id| Producer { id, ..next }),
-            false => Some(next),
+        if next.id < self.first_producer_id {
+            spare_id.map(|id| Producer { id, ..next })
+        } else {
+            Some(next)
         }
     }
 
@@ -217,11 +218,11 @@ impl Draft<'_> {
             }
             (_, checked) => return Some(checked.and(Err(TransactionError::InvalidState))),
         }
-        let next = match is_bumped {
-            true => self
-                .next_producer(true, spare_id)
-                .and_then(|it| self.unique(it, spare_id)),
-            false => Some(producer),
+        let next = if is_bumped {
+            self.next_producer(true, spare_id)
+                .and_then(|it| self.unique(it, spare_id))
+        } else {
+            Some(producer)
         };
         let Some(next) = next else {
             return Some(Err(TransactionError::Concurrent));

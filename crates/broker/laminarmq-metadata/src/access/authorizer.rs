@@ -114,9 +114,10 @@ impl Authorizer {
             Principal::Anonymous => "ANONYMOUS",
             Principal::User(name) => name,
         };
-        match self.enforcement == Enforcement::Off || self.super_users.contains(user) {
-            true => Standing::Unrestricted,
-            false => Standing::User(user),
+        if self.enforcement == Enforcement::Off || self.super_users.contains(user) {
+            Standing::Unrestricted
+        } else {
+            Standing::User(user)
         }
     }
 

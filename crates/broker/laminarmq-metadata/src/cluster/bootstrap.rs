@@ -204,9 +204,10 @@ impl Bootstrap {
         let was_replaced = replies.values().any(|(it, _)| it.incarnation > incarnation);
         let by_node = self.others.iter().map(|node| Some(replies.get(node)?.1));
         let found = self.directory.origin.state(by_node);
-        let state = match was_replaced || self.directory.is_outdated {
-            true => DirectoryState::Older,
-            false => found,
+        let state = if was_replaced || self.directory.is_outdated {
+            DirectoryState::Older
+        } else {
+            found
         };
         let keeps_ids = round.registry.voters == [self.node]
             && !was_replaced

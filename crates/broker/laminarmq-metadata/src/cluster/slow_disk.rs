@@ -52,9 +52,10 @@ impl SlowDisk {
             (self.state, self.quiet) = (DiskState::Hung, 0);
         } else {
             self.quiet = self.quiet.saturating_add(1);
-            self.state = match self.quiet < self.wait {
-                true => DiskState::Recovering,
-                false => DiskState::Working,
+            self.state = if self.quiet < self.wait {
+                DiskState::Recovering
+            } else {
+                DiskState::Working
             };
         }
         self.state

@@ -134,9 +134,10 @@ impl Quotas {
             return Err(SecurityRejection::Full { what, max });
         }
         for (entity, values) in results {
-            match values.is_empty() {
-                true => self.entities.remove(&entity),
-                false => self.entities.insert(entity, Arc::new(values)),
+            if values.is_empty() {
+                self.entities.remove(&entity)
+            } else {
+                self.entities.insert(entity, Arc::new(values))
             };
         }
         debug_assert_eq!(count, self.entities.len());

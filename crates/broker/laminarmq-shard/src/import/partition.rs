@@ -10,9 +10,10 @@ impl<O: ShardTypeConfig> Partition<O> {
     /// The metadata of this node may not show yet that the topic is a mirror.
     #[inline]
     pub(crate) fn check_not_mirror(&self) -> Result<(), ShardError> {
-        match self.replica.is_mirror() && self.replica.is_leader() {
-            true => Err(ShardError::Mirror),
-            false => Ok(()),
+        if self.replica.is_mirror() && self.replica.is_leader() {
+            Err(ShardError::Mirror)
+        } else {
+            Ok(())
         }
     }
 

@@ -257,9 +257,10 @@ impl Scan {
                 break;
             }
         }
-        match scanned.end > self.from {
-            true => Ok(scanned),
-            false => Err(ScanError::NoBatch(self.from)),
+        if scanned.end > self.from {
+            Ok(scanned)
+        } else {
+            Err(ScanError::NoBatch(self.from))
         }
     }
 }

@@ -188,9 +188,10 @@ impl<O: ShardTypeConfig> ShareGroups<O> {
             self.groups.remove(at).end(&error, out);
             out.reply(reply, Err(error));
         } else if matches!(request.request, Request::Purge(_) | Request::Job(..)) {
-            match group.lookups.len() < DEFERRED_MAX {
-                true => group.lookups.push_back((request.request, reply)),
-                false => out.reply(reply, Err(ShardError::NotAvailable)),
+            if group.lookups.len() < DEFERRED_MAX {
+                group.lookups.push_back((request.request, reply));
+            } else {
+                out.reply(reply, Err(ShardError::NotAvailable));
             }
         } else if group.dispatcher.is_reading_for(&request.request)
             && group.deferred.len() < DEFERRED_MAX

@@ -91,10 +91,11 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
         let tier_end = self.replica.tier().map(|tier| tier.end).unwrap_or_default();
         let local_start = self.replica.local_start_offset();
-        match self.has_heard_tiers {
-            true => tier_end.max(local_start).max(offset) < secured.end().min(loss_end),
+        if self.has_heard_tiers {
+            tier_end.max(local_start).max(offset) < secured.end().min(loss_end)
+        } else {
             // A log that begins after its loss has had its tier since, even if the retention has emptied that.
-            false => tier_end < loss_end && local_start <= loss_end,
+            tier_end < loss_end && local_start <= loss_end
         }
     }
 

@@ -52,9 +52,10 @@ pub(super) async fn run(args: &ExplainArgs) -> Result<(), Failure> {
         values.push(decision.json());
     }
     let mut out = Out::stdout();
-    match args.json.json {
-        true => values.iter().try_for_each(|it| out.json(it))?,
-        false => page.print(&mut out)?,
+    if args.json.json {
+        values.iter().try_for_each(|it| out.json(it))?;
+    } else {
+        page.print(&mut out)?;
     }
     out.flush()
 }

@@ -62,9 +62,10 @@ pub(crate) async fn create(client: &Client, acls: &[Acl]) -> Result<(), ClientEr
     for (at, part) in acls.chunks(ACLS_PER_REQUEST).enumerate() {
         let creations = part.iter().map(creation).collect();
         let results = client.ask(&CreateAclsRequest { creations }).await?.results;
-        let what = match at > 0 || results.iter().any(|it| it.error_code.is_none()) {
-            true => "only some of the ACLs were created",
-            false => "cannot create the ACLs",
+        let what = if at > 0 || results.iter().any(|it| it.error_code.is_none()) {
+            "only some of the ACLs were created"
+        } else {
+            "cannot create the ACLs"
         };
         check(
             what,

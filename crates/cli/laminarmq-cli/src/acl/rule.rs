@@ -248,9 +248,10 @@ pub(super) fn principal(user: &str) -> String {
 
 /// The shortest argument that [`parse_user`] and the parser of flags read as this user.
 pub(crate) fn principal_argument(user: &str) -> String {
-    match parse_user(user).as_deref() == Ok(user) && !user.starts_with('-') {
-        true => user.to_owned(),
-        false => principal(user),
+    if parse_user(user).as_deref() == Ok(user) && !user.starts_with('-') {
+        user.to_owned()
+    } else {
+        principal(user)
     }
 }
 

@@ -59,9 +59,10 @@ fn parse_topic(text: &str) -> Result<String, String> {
 }
 
 fn parse_name(text: &str) -> Result<String, String> {
-    match text.trim().is_empty() {
-        true => Err("the name is empty (is a shell variable unset?)".to_owned()),
-        false => Ok(text.to_owned()),
+    if text.trim().is_empty() {
+        Err("the name is empty (is a shell variable unset?)".to_owned())
+    } else {
+        Ok(text.to_owned())
     }
 }
 

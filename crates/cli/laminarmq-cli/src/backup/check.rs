@@ -77,12 +77,13 @@ pub(super) async fn run(CheckArgs { point, store, json }: CheckArgs) -> Result<(
         }
     }
     out.flush()?;
-    match is_usable {
-        true => Ok(()),
-        false => Err(Failure::failed(format_args!(
+    if is_usable {
+        Ok(())
+    } else {
+        Err(Failure::failed(format_args!(
             "{} lacks something that a backup needs",
             source.location
-        ))),
+        )))
     }
 }
 

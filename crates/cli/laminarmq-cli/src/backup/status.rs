@@ -45,9 +45,10 @@ pub(super) async fn run(args: &StatusArgs) -> Result<(), Failure> {
         }
     }
     out.flush()?;
-    match found.has_healthy_backup() {
-        true => Ok(()),
-        false => Err(Failure::failed("the backup is not healthy")),
+    if found.has_healthy_backup() {
+        Ok(())
+    } else {
+        Err(Failure::failed("the backup is not healthy"))
     }
 }
 

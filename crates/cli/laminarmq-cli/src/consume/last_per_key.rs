@@ -54,9 +54,10 @@ impl LastPerKey<'_> {
         let mut scan = Scan::new(filter);
         let add = |partition, record: &Record| {
             scan.add(partition, record);
-            match scan.bytes <= bytes_max {
-                true => Ok(()),
-                false => Err(too_many_keys(self.topic, bytes_max)),
+            if scan.bytes <= bytes_max {
+                Ok(())
+            } else {
+                Err(too_many_keys(self.topic, bytes_max))
             }
         };
         self.read(self.assignments, add).await?;

@@ -85,9 +85,10 @@ impl Node {
         let said = log.lines().rev().find(|line| line.contains("error"));
         let said = said.map_or_else(String::new, |line| format!(": {}", line.trim()));
         let failure = Failure::failed(format_args!("node {} {what}{said}", self.id));
-        match self.is_temporary {
-            true => failure.hint("--data-dir DIR keeps the logs of the nodes"),
-            false => failure.hint(format_args!("its log is {}", self.log.display())),
+        if self.is_temporary {
+            failure.hint("--data-dir DIR keeps the logs of the nodes")
+        } else {
+            failure.hint(format_args!("its log is {}", self.log.display()))
         }
     }
 

@@ -44,9 +44,10 @@ pub(crate) struct DeleteArgs {
 
 pub(super) async fn run(args: &DeleteArgs) -> Result<(), Failure> {
     let mut out = Out::stdout();
-    let done = match args.regex {
-        true => delete_matching(args, &mut out).await,
-        false => delete_named(args, &mut out).await,
+    let done = if args.regex {
+        delete_matching(args, &mut out).await
+    } else {
+        delete_named(args, &mut out).await
     };
     done.and(out.flush())
 }
@@ -106,9 +107,10 @@ async fn matching(client: &Client, patterns: &Patterns) -> Result<Vec<ListedGrou
 }
 
 fn verb(args: &DeleteArgs) -> &'static str {
-    match args.confirm.dry_run {
-        true => "would delete",
-        false => "deleted",
+    if args.confirm.dry_run {
+        "would delete"
+    } else {
+        "deleted"
     }
 }
 
@@ -119,14 +121,15 @@ async fn delete(
     out: &mut Out,
 ) -> Result<(), Failure> {
     let coordinator = Coordinator::of(client, name);
-    let deleted = match args.confirm.dry_run {
-        false => coordinator.delete().await,
-        true => coordinator.describe().await.and_then(|group| {
+    let deleted = if args.confirm.dry_run {
+        coordinator.describe().await.and_then(|group| {
             let is_empty = group.members.is_empty();
             is_empty
                 .then_some(())
                 .ok_or(ClientError::GroupInUse(group.name))
-        }),
+        })
+    } else {
+        coordinator.delete().await
     };
     deleted.map_err(
         |error| match (&error, pattern::hint("group", "delete", name)) {

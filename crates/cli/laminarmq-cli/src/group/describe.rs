@@ -57,9 +57,10 @@ pub(super) async fn run(args: &DescribeArgs) -> Result<(), Failure> {
     let mut page = Page::default();
     for group in &groups.found {
         let view = group.view(&groups.logs);
-        match args.json.json {
-            true => out.json(&view.json())?,
-            false => view.write(&mut page),
+        if args.json.json {
+            out.json(&view.json())?;
+        } else {
+            view.write(&mut page);
         }
     }
     page.print(&mut out)?;

@@ -64,9 +64,10 @@ impl Logs {
         client: &Client,
         names: BTreeSet<&String>,
     ) -> Result<Self, ClientError> {
-        let mut topics = match names.is_empty() {
-            true => Vec::new(),
-            false => client.topics().await?,
+        let mut topics = if names.is_empty() {
+            Vec::new()
+        } else {
+            client.topics().await?
         };
         topics.retain(|topic| names.contains(&topic.name));
         let taken_at = clock::now();

@@ -12,16 +12,18 @@ pub(super) fn lines(found: &Findings) -> impl Iterator<Item = String> {
             let operation = &disk.operation;
 let seconds = disk.seconds;
 let step = slow_step(disk);
-            match disk.is_hung {
-                true => format!("the disk of node {node} hangs: {operation} has not returned for {seconds} s; {step}"),
-                false => format!("the disk of node {node} is slow: {operation} took {seconds} s; {step}"),
-            }
+            if disk.is_hung {
+format!("the disk of node {node} hangs: {operation} has not returned for {seconds} s; {step}")
+} else {
+format!("the disk of node {node} is slow: {operation} took {seconds} s; {step}")
+}
         });
     let corrupt = found.corrupt.iter().map(|(node, replica)| {
         let segments = human::plural(replica.segments.into(), "corrupt segment");
-        let lost = match replica.lost.is_empty() {
-            true => String::new(),
-            false => format!(" ({})", disks::lost_text(&replica.lost)),
+        let lost = if replica.lost.is_empty() {
+            String::new()
+        } else {
+            format!(" ({})", disks::lost_text(&replica.lost))
         };
         let topic = &replica.topic;
         let partition = replica.partition;

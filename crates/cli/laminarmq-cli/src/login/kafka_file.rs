@@ -46,11 +46,12 @@ impl Keys<'_> {
         let Some((key, value)) = keys.iter().copied().find_map(value) else {
             return Ok(None);
         };
-        let parsed = match value.contains("${") && self.0.get("config.providers").is_some() {
-            true => Err(String::from(
+        let parsed = if value.contains("${") && self.0.get("config.providers").is_some() {
+            Err(String::from(
                 "config providers are not supported; write the value itself",
-            )),
-            false => parse(value),
+            ))
+        } else {
+            parse(value)
         };
         parsed.map(Some).map_err(|why| format!("`{key}`: {why}"))
     }

@@ -29,11 +29,10 @@ impl Properties {
     /// `-` is standard input. The error continues the name of the file.
     pub fn read(path: &Path) -> Result<Self, String> {
         let mut bytes = Vec::new();
-        let read = match path == Path::new("-") {
-            true => io::stdin().take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes),
-            false => {
-                File::open(path).and_then(|it| it.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
-            }
+        let read = if path == Path::new("-") {
+            io::stdin().take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)
+        } else {
+            File::open(path).and_then(|it| it.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
         };
         if read.map_err(|error| error.to_string())? as u64 > FILE_BYTES_MAX {
             return Err(String::from("it exceeds the limit of 1 MiB"));

@@ -68,9 +68,10 @@ pub(crate) fn password_to_save(
 pub(crate) fn of_file(path: &Path, what: &str) -> Result<SecretSource, Failure> {
     let first = read(path, what)?;
     let path = path.to_owned();
-    Ok(match path != Path::new("-") && path.is_file() {
-        true => following(first, move || Secret::read(&path).ok()),
-        false => SecretSource::Fixed(first),
+    Ok(if path != Path::new("-") && path.is_file() {
+        following(first, move || Secret::read(&path).ok())
+    } else {
+        SecretSource::Fixed(first)
     })
 }
 
@@ -90,13 +91,13 @@ fn following(
 }
 
 fn read(path: &Path, what: &str) -> Result<Secret, Failure> {
-    let read = match path == Path::new("-") {
-        true if io::stdin().is_terminal() => {
-            let typed = prompt(&format!("{what}: "))?;
-            return typed.ok_or_else(|| Failure::usage("cannot read from the terminal"));
-        }
-        true => Secret::read_from(io::stdin(), Path::new("standard input")),
-        false => Secret::read(path),
+    let read = if path != Path::new("-") {
+        Secret::read(path)
+    } else if io::stdin().is_terminal() {
+        let typed = prompt(&format!("{what}: "))?;
+        return typed.ok_or_else(|| Failure::usage("cannot read from the terminal"));
+    } else {
+        Secret::read_from(io::stdin(), Path::new("standard input"))
     };
     read.map_err(|error| match error {
         // It may be the secret itself, in the place of its file.
@@ -119,15 +120,17 @@ fn ask(user: &str) -> Result<Option<Secret>, Failure> {
 
 /// Reads a line without echo. `None`: there is no terminal.
 fn prompt(question: &str) -> Result<Option<Secret>, Failure> {
-    let terminal = match io::stdin().is_terminal() {
-        true => io::stdin()
+    let terminal = if io::stdin().is_terminal() {
+        io::stdin()
             .as_fd()
             .try_clone_to_owned()
             .map(File::from)
-            .ok(),
+            .ok()
+    } else if io::stderr().is_terminal() {
         // Standard input may have the records of the command.
-        false if io::stderr().is_terminal() => File::open("/dev/tty").ok(),
-        false => None,
+        File::open("/dev/tty").ok()
+    } else {
+        None
     };
     let Some(terminal) = terminal else {
         return Ok(None);

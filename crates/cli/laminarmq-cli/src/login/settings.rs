@@ -116,9 +116,10 @@ impl Layers {
             .first(|it| it.protocol)
             .is_none_or(|it| Some(it) == local.protocol);
         let is_operator = fits && !self.0.iter().any(has_credentials);
-        let brokers = match is_operator || (fits && is_default_address) {
-            true => local.brokers()?,
-            false => None,
+        let brokers = if is_operator || (fits && is_default_address) {
+            local.brokers()?
+        } else {
+            None
         };
         if is_operator {
             // A variable may have the password of another user.
@@ -142,13 +143,14 @@ impl Layers {
 
     /// Checks the files of TLS, for a profile whose commands may add the rest of a login.
     pub(crate) fn check(&self) -> Result<(), Failure> {
-        match self
+        if self
             .0
             .iter()
             .any(|it| it.ca.is_some() || it.certificate.is_some() || it.key.is_some())
         {
-            true => self.tls().map(drop),
-            false => Ok(()),
+            self.tls().map(drop)
+        } else {
+            Ok(())
         }
     }
 

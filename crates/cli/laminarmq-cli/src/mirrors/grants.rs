@@ -272,9 +272,10 @@ impl<'a> Owned<'a> {
             for record in delivery?.records() {
                 let record = record?;
                 let key = String::from_utf8_lossy(&record.key.unwrap_or_default()).into_owned();
-                match record.value.is_some_and(|owner| owner == cluster_id) {
-                    true => keys.insert(key),
-                    false => keys.remove(&key),
+                if record.value.is_some_and(|owner| owner == cluster_id) {
+                    keys.insert(key)
+                } else {
+                    keys.remove(&key)
                 };
             }
         }

@@ -218,9 +218,10 @@ impl Partition {
     pub(super) fn check_start(&self, position: &Position, source_start: i64) -> Result<bool, Hold> {
         let wanted = position.end.max(position.bookmark.start);
         let has_gap = source_start > wanted && !position.is_untouched();
-        match has_gap && !self.topic.accepts_gaps && !self.topic.follows_deletions {
-            true => Err(Hold::Expired(wanted)),
-            false => Ok(has_gap),
+        if has_gap && !self.topic.accepts_gaps && !self.topic.follows_deletions {
+            Err(Hold::Expired(wanted))
+        } else {
+            Ok(has_gap)
         }
     }
 
@@ -238,9 +239,10 @@ impl Partition {
             return Err(Hold::Diverged);
         }
         // Other partitions may have filled the response. The start of the source can be inside a batch, and can still move.
-        let awaits_first_batch = match fetched.from > position.end {
-            true => fetched.from < fetched.end,
-            false => position.is_untouched() && fetched.from < fetched.stable_end,
+        let awaits_first_batch = if fetched.from > position.end {
+            fetched.from < fetched.end
+        } else {
+            position.is_untouched() && fetched.from < fetched.stable_end
         };
         if fetched.next == fetched.from && awaits_first_batch {
             return Ok(None);
@@ -258,9 +260,10 @@ impl Partition {
         if fetched.has_holes && now_ms - complete_ms > tombstone_ms && !topic.accepts_gaps {
             return Err(Hold::MissedTombstones);
         }
-        let start = match topic.follows_deletions || position.is_untouched() {
-            true => before.start.max(fetched.start),
-            false => before.start,
+        let start = if topic.follows_deletions || position.is_untouched() {
+            before.start.max(fetched.start)
+        } else {
+            before.start
         };
         let next = Position {
             term: position.term,

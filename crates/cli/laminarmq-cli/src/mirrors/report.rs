@@ -28,9 +28,10 @@ pub(super) async fn run(mirror: &Mirror, lag_max: Duration) {
         let report = of_run(mirror, lag_max);
         let remarks: BTreeSet<_> = all_remarks(&report).cloned().collect();
         for remark in remarks.difference(&printed) {
-            match remark.is_problem() {
-                true => output::warn(&remark.text),
-                false => output::note(&remark.text),
+            if remark.is_problem() {
+                output::warn(&remark.text);
+            } else {
+                output::note(&remark.text);
             }
         }
         if printed.iter().any(Remark::is_problem) && !remarks.iter().any(Remark::is_problem) {

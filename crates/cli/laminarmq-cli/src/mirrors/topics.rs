@@ -131,9 +131,10 @@ impl<'a> Scan<'a> {
             .filter_map(|(name, result)| Some((name, result.err()?)))
         {
             let text = format!("cannot mirror `{name}`: {hold}");
-            match hold.is_transient() {
-                true => (is_complete, delay) = (false, Some(Hold::Unavailable(text))),
-                false => remarks.push(Remark::problem(text)),
+            if hold.is_transient() {
+                (is_complete, delay) = (false, Some(Hold::Unavailable(text)));
+            } else {
+                remarks.push(Remark::problem(text));
             }
         }
         if is_complete {
@@ -358,11 +359,12 @@ fn is_followed(mirror: &Mirror, view: &MirrorView) -> bool {
 }
 
 fn check_partitions(source: &Topic, target: &Topic) -> Result<(), Hold> {
-    match target.partitions.len() > source.partitions.len() {
-        true => Err(Hold::Refused(
+    if target.partitions.len() > source.partitions.len() {
+        Err(Hold::Refused(
             "it has more partitions in the target, so keys would move; delete it there, or add partitions in the source".to_owned(),
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 

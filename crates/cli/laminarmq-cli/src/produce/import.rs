@@ -151,9 +151,10 @@ async fn open(
             starts: topic.numbers().into_iter().map(|p| (p, 0)).collect(),
             reading: Reading::File,
         },
-        origin: match first.is_some_and(has_offset) {
-            true => Origin::Topic(config.as_ref()),
-            false => Origin::Other,
+        origin: if first.is_some_and(has_offset) {
+            Origin::Topic(config.as_ref())
+        } else {
+            Origin::Other
         },
         append: args.append,
     };

@@ -230,9 +230,10 @@ fn delete(args: &DeleteArgs) -> Result<(), Failure> {
         let was_current = profiles.current() == Some(name);
         profiles.remove(name).map(|()| was_current)
     })?;
-    let text = match was_current {
-        true => format!("deleted profile `{name}`; {}", no_current_profile()),
-        false => format!("deleted profile `{name}`"),
+    let text = if was_current {
+        format!("deleted profile `{name}`; {}", no_current_profile())
+    } else {
+        format!("deleted profile `{name}`")
     };
     print(
         args.json,
@@ -307,9 +308,10 @@ fn profile_json(name: &str, addresses: &[BrokerAddress], is_current: bool) -> Va
 
 fn print(format: JsonArgs, text: &str, json: &Value) -> Result<(), Failure> {
     let mut out = Out::stdout();
-    match format.json {
-        true => out.json(json)?,
-        false => out.line(text)?,
+    if format.json {
+        out.json(json)?;
+    } else {
+        out.line(text)?;
     }
     out.flush()
 }

@@ -212,9 +212,10 @@ impl Profiles {
     /// No similar name is suggested: `prod-1` and `prod-2` are different clusters.
     fn unknown(&self, name: &str) -> Failure {
         let failure = Failure::usage(format_args!("there is no profile `{name}`"));
-        failure.hint(match self.brokers.is_empty() {
-            true => "`laminarmq profile create NAME -b HOST:PORT` creates one",
-            false => "`laminarmq profile list` lists all profiles",
+        failure.hint(if self.brokers.is_empty() {
+            "`laminarmq profile create NAME -b HOST:PORT` creates one"
+        } else {
+            "`laminarmq profile list` lists all profiles"
         })
     }
 }

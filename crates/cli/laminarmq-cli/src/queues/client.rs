@@ -179,9 +179,10 @@ fn of_client(
     error: ClientError,
     transient: fn(String) -> QueueError,
 ) -> QueueError {
-    match error.retriable() {
-        true => transient(error.to_string()),
-        false => of_control(control::unanswered(node, error)),
+    if error.retriable() {
+        transient(error.to_string())
+    } else {
+        of_control(control::unanswered(node, error))
     }
 }
 

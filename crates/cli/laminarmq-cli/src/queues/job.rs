@@ -67,12 +67,13 @@ pub(super) async fn run(args: &JobArgs, action: JobAction) -> Result<(), Failure
 }
 
 fn report_json(queue: &str, JobReport { job, has_record }: &JobReport) -> Value {
-    match has_record {
-        true => job_json(queue, job),
-        false => state_json(
+    if *has_record {
+        job_json(queue, job)
+    } else {
+        state_json(
             json!({ "topic": queue, "partition": job.partition, "offset": job.record.offset }),
             job,
-        ),
+        )
     }
 }
 

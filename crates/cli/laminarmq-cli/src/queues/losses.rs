@@ -90,9 +90,10 @@ impl Loss {
         let unfinished = progress.counts.unfinished();
         let most = unfinished.min(span(progress.start_offset, kept));
         let least = unfinished.saturating_sub(span(kept, progress.end_offset));
-        match least < most || progress.counts.is_estimate && most > 0 {
-            true => Self::AtMost(most),
-            false => Self::Exactly(most),
+        if least < most || progress.counts.is_estimate && most > 0 {
+            Self::AtMost(most)
+        } else {
+            Self::Exactly(most)
         }
     }
 

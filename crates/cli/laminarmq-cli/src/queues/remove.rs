@@ -75,13 +75,12 @@ pub(super) async fn purge(args: &PurgeArgs) -> Result<(), Failure> {
         args.target.json,
         &mut out,
     )?;
-    let removed: u64 = match decision.applies() && !has_nothing_to_do {
-        true => {
-            queue
-                .explain(queue.change(QueueAction::Purge).await)
-                .await?
-        }
-        false => 0,
+    let removed: u64 = if decision.applies() && !has_nothing_to_do {
+        queue
+            .explain(queue.change(QueueAction::Purge).await)
+            .await?
+    } else {
+        0
     };
     if args.target.json.json {
         out.json(&json!({ "queue": name, "purged": decision.applies(), "unfinished": unfinished, "removed": removed }))?;
@@ -100,19 +99,21 @@ pub(super) async fn delete(args: &DeleteArgs) -> Result<(), Failure> {
     let name = &queue.name;
     let described: QueueDescription = match queue.ask(QueueAction::Describe).await {
         Err(QueueError::Unknown) if args.if_exists => {
-            match args.target.json.json {
-                true => out.json(&json!({ "queue": name, "deleted": false }))?,
-                false => out.line(format_args!("there is no queue `{name}`"))?,
+            if args.target.json.json {
+                out.json(&json!({ "queue": name, "deleted": false }))?;
+            } else {
+                out.line(format_args!("there is no queue `{name}`"))?;
             }
             return out.flush();
         }
         result => queue.explain(result).await?,
     };
-    let (dead_letters, dead) = match args.keep_dead_letters
+    let (dead_letters, dead) = if args.keep_dead_letters
         || described.policy.dead_letter_topic != Some(format!("{DEAD_LETTER_PREFIX}{name}"))
     {
-        true => (DeadLetters::Keep, Some(0)),
-        false => (DeadLetters::Delete, described.dead),
+        (DeadLetters::Keep, Some(0))
+    } else {
+        (DeadLetters::Delete, described.dead)
     };
     let unfinished = described.counts.map(Counts::unfinished);
     let jobs = format!(

@@ -278,13 +278,14 @@ impl Session<'_> {
             return self.out.json(&self.registry.get(&path)?);
         }
         let Definition { format, text, .. } = self.registry.get(&path)?;
-        match self.out.is_terminal() {
-            true if format == Format::Protobuf => text
-                .replace('\t', "    ")
+        if !self.out.is_terminal() {
+            self.out.bytes(format!("{}\n", text.trim_end()).as_bytes())
+        } else if format == Format::Protobuf {
+            text.replace('\t', "    ")
                 .lines()
-                .try_for_each(|it| self.out.line(it)),
-            true => self.out.line(text),
-            false => self.out.bytes(format!("{}\n", text.trim_end()).as_bytes()),
+                .try_for_each(|it| self.out.line(it))
+        } else {
+            self.out.line(text)
         }
     }
 
@@ -332,17 +333,19 @@ impl Session<'_> {
                 .filter_map(Value::as_str)
                 .try_for_each(|it| self.out.line(it))?;
         }
-        match result["is_compatible"] == true {
-            true if self.json.json => Ok(()),
-            true => self.out.line(format_args!(
-                "the schema is compatible with `{}`",
-                file.subject
-            )),
-            false => Err(Failure::failed(format_args!(
+        if result["is_compatible"] != true {
+            Err(Failure::failed(format_args!(
                 "the schema is incompatible with `{}`",
                 file.subject
             ))
-            .hint("change it, or register it with another --compatibility")),
+            .hint("change it, or register it with another --compatibility"))
+        } else if self.json.json {
+            Ok(())
+        } else {
+            self.out.line(format_args!(
+                "the schema is compatible with `{}`",
+                file.subject
+            ))
         }
     }
 

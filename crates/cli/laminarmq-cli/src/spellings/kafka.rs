@@ -160,9 +160,10 @@ fn bootstrap_server(to: &mut Command, addresses: &str) -> Added {
 }
 
 fn without_escapes(property: &str) -> String {
-    match property.contains(".separator=") {
-        true => property.replace('\\', r"\\"),
-        false => property.to_owned(),
+    if property.contains(".separator=") {
+        property.replace('\\', r"\\")
+    } else {
+        property.to_owned()
     }
 }
 

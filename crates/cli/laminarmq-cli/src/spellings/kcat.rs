@@ -47,11 +47,10 @@ pub(super) fn translate(words: &[OsString]) -> Result<Option<Vec<OsString>>, Fai
         return Ok(None);
     }
     let Some(parsed) = parse(rest) else {
-        return match is_named {
-            true => {
-                Err(Failure::usage("these are not the flags of kcat").hint("`kcat -h` lists them"))
-            }
-            false => Ok(None),
+        return if is_named {
+            Err(Failure::usage("these are not the flags of kcat").hint("`kcat -h` lists them"))
+        } else {
+            Ok(None)
         };
     };
     let has_topic = parsed.flags.iter().any(|(letter, _)| *letter == b't');

@@ -201,9 +201,10 @@ fn leading_brokers(words: &mut Vec<OsString>) -> Vec<OsString> {
     let (flag, length) = first
         .split_once('=')
         .map_or((first, 2), |(flag, _)| (flag, 1));
-    match BROKERS.contains(&flag) && words.len() > length {
-        true => words.drain(..length).collect(),
-        false => Vec::new(),
+    if BROKERS.contains(&flag) && words.len() > length {
+        words.drain(..length).collect()
+    } else {
+        Vec::new()
     }
 }
 

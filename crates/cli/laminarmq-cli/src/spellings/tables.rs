@@ -521,9 +521,10 @@ fn text_only(_: &mut Command, class: &str) -> Added {
 
 /// Adds the flag, unless its value is the one that stands for the default.
 pub(super) fn unless(to: &mut Command, default: &str, flag: &str, value: &str) -> Added {
-    match value == default {
-        true => Ok(()),
-        false => to.push([flag, value]),
+    if value == default {
+        Ok(())
+    } else {
+        to.push([flag, value])
     }
 }
 

@@ -48,9 +48,10 @@ pub(crate) struct DeleteArgs {
 
 pub(super) async fn run(args: &DeleteArgs) -> Result<(), Failure> {
     let mut out = Out::stdout();
-    let done = match args.regex {
-        true => delete_matching(args, &mut out).await,
-        false => delete_named(args, &mut out).await,
+    let done = if args.regex {
+        delete_matching(args, &mut out).await
+    } else {
+        delete_named(args, &mut out).await
     };
     done.and(out.flush())
 }
@@ -135,9 +136,10 @@ async fn delete(
     out: &mut Out,
 ) -> Result<(), Failure> {
     let dry_run = args.confirm.dry_run;
-    let result = match dry_run {
-        true => client.topic(name, Missing::Refuse).await.map(drop),
-        false => client.delete_topic(name).await,
+    let result = if dry_run {
+        client.topic(name, Missing::Refuse).await.map(drop)
+    } else {
+        client.delete_topic(name).await
     };
     let (is_deleted, text) = match result {
         Ok(()) if dry_run => (false, "would delete topic"),

@@ -111,10 +111,11 @@ pub(super) async fn run(args: &DiscardArgs) -> Result<(), Failure> {
         ))?;
     }
     out.flush()?;
-    match is_confirmed || listed.is_empty() {
-        true => Ok(()),
-        false => Err(Failure::failed("nothing was discarded")
-            .hint("to discard the listed records permanently, repeat the command with --yes")),
+    if is_confirmed || listed.is_empty() {
+        Ok(())
+    } else {
+        Err(Failure::failed("nothing was discarded")
+            .hint("to discard the listed records permanently, repeat the command with --yes"))
     }
 }
 
@@ -157,16 +158,13 @@ fn without_copy<'a>(replicas: &'a Corrupt<'_>) -> Result<(&'a Node, &'a CorruptR
     let found = replicas
         .iter()
         .find(|(_, it)| it.is_leader && it.has_no_copy);
-    let reason = match replicas
+    let reason = if replicas
         .iter()
         .all(|(_, it)| it.is_stalled && it.has_no_copy)
     {
-        true => {
-            "the lost entries include internal state, without which there is no leader; restore the files from a backup"
-        }
-        false => {
-            "another replica may have a copy; start all nodes of the partition, and wait for the repair"
-        }
+        "the lost entries include internal state, without which there is no leader; restore the files from a backup"
+    } else {
+        "another replica may have a copy; start all nodes of the partition, and wait for the repair"
     };
     found
         .map(|(node, it)| (*node, it))

@@ -111,9 +111,10 @@ async fn empty(args: &EmptyArgs, out: &mut Out) -> Result<(), Failure> {
 async fn select(client: &Client, args: &EmptyArgs) -> Result<Vec<Topic>, Failure> {
     if args.regex {
         let topics = existing::matching(client, &Patterns::parse(&args.names)?).await?;
-        return match topics.is_empty() {
-            true => Err(pattern::no_match("topic", &args.names)),
-            false => Ok(topics),
+        return if topics.is_empty() {
+            Err(pattern::no_match("topic", &args.names))
+        } else {
+            Ok(topics)
         };
     }
     existing::reject_patterns("empty", &args.names)?;

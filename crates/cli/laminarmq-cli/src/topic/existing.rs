@@ -13,9 +13,10 @@ pub(crate) async fn topic(client: &Client, name: &str) -> Result<Topic, Failure>
 pub(crate) fn failure(error: ClientError) -> Failure {
     let is_missing = matches!(error, ClientError::NoSuchTopic(_));
     let failure = Failure::from(error);
-    match is_missing {
-        true => failure.hint("`laminarmq topic list` lists all topics"),
-        false => failure,
+    if is_missing {
+        failure.hint("`laminarmq topic list` lists all topics")
+    } else {
+        failure
     }
 }
 

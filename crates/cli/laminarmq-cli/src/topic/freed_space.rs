@@ -61,9 +61,10 @@ impl FreedByTopic {
 
     /// Writes to stderr, so that the output of the command is the same with every broker.
     pub(super) fn report(&self, topic: &str, is_dry_run: bool) {
-        let (frees, stay) = match is_dry_run {
-            true => ("would free", "would stay"),
-            false => ("frees", "stay"),
+        let (frees, stay) = if is_dry_run {
+            ("would free", "would stay")
+        } else {
+            ("frees", "stay")
         };
         let space = self.0.get(topic).copied().unwrap_or_default();
         let amount = |bytes: u64| (bytes >= REPORTED_BYTES_MIN).then(|| human::bytes(bytes));

@@ -65,9 +65,10 @@ pub(crate) struct ListArgs {
 }
 
 pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
-    let patterns = match args.regex {
-        true => Some(Patterns::parse(&args.names)?),
-        false => existing::reject_patterns("list", &args.names).map(|()| None)?,
+    let patterns = if args.regex {
+        Some(Patterns::parse(&args.names)?)
+    } else {
+        existing::reject_patterns("list", &args.names).map(|()| None)?
     };
     let client = args.brokers.connect().await?;
     let select = async || Selected::fetch(&client, args, patterns.as_ref()).await;
@@ -85,9 +86,10 @@ pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
         return print(&client, &selected.topics, args, &mut out).await;
     }
     let mut names = selected.topics.iter().map(|topic| topic.name.as_str());
-    match args.json.json {
-        true => out.json(&names.collect())?,
-        false => names.try_for_each(|name| out.line(name))?,
+    if args.json.json {
+        out.json(&names.collect())?;
+    } else {
+        names.try_for_each(|name| out.line(name))?;
     }
     out.flush()
 }

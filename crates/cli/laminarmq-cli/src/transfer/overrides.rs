@@ -146,12 +146,13 @@ impl Overrides {
             .configs
             .retain(|name, it| has(&now, name, &it.value));
         let configs = &self.saved.configs;
-        let changes = configs
-            .iter()
-            .map(|(name, config)| match config.is_inherited {
-                true => SettingChange::Unset { name: name.clone() },
-                false => set(name, &config.original),
-            });
+        let changes = configs.iter().map(|(name, config)| {
+            if config.is_inherited {
+                SettingChange::Unset { name: name.clone() }
+            } else {
+                set(name, &config.original)
+            }
+        });
         let changes: Vec<_> = changes.collect();
         if !changes.is_empty() {
             self.client

@@ -85,9 +85,10 @@ fn plan(client: &Client, users: &Users, acls: &[Acl]) -> Page {
     let own = login::effective(client).user;
     for name in users.keys() {
         plan.paragraph();
-        plan.line(match own.as_ref() == Some(name) {
-            true => format!("user `{name}` to delete; this command has logged in as that user"),
-            false => format!("user `{name}` to delete"),
+        plan.line(if own.as_ref() == Some(name) {
+            format!("user `{name}` to delete; this command has logged in as that user")
+        } else {
+            format!("user `{name}` to delete")
         });
         let acls = acls_of(name, acls);
         if !acls.is_empty() {
@@ -112,14 +113,18 @@ async fn delete(
     users.sort_by_key(|(name, _)| own.as_ref() == Some(name));
     for (name, credentials) in &users {
         let deleted = credentials::delete(client, name, credentials).await;
-        deleted.map_err(|error| match own.as_ref() == Some(name) {
-            true => Failure::from(error)
-                .also("the deletion of its own user may have logged this command out"),
-            false => error.into(),
+        deleted.map_err(|error| {
+            if own.as_ref() == Some(name) {
+                Failure::from(error)
+                    .also("the deletion of its own user may have logged this command out")
+            } else {
+                error.into()
+            }
         })?;
-        match json.json {
-            true => out.json(&result(name, true, acls))?,
-            false => out.line(format_args!("deleted user `{name}`"))?,
+        if json.json {
+            out.json(&result(name, true, acls))?;
+        } else {
+            out.line(format_args!("deleted user `{name}`"))?;
         }
     }
     if users.iter().all(|(name, _)| own.as_ref() != Some(name)) {

@@ -148,13 +148,14 @@ async fn connect(args: &PasswordArgs) -> Result<Client, Failure> {
     let may_be_mistaken =
         args.brokers.login.has_password_file() && args.new_password_file.is_none();
     let connected = args.brokers.connect().await;
-    connected.map_err(|failure| match may_be_mistaken && !is_about_tls(&failure) {
-        true => failure.also(format_args!(
+    connected.map_err(|failure| if may_be_mistaken && !is_about_tls(&failure) {
+failure.also(format_args!(
             "--password-file is the login of this command, --new-password-file sets the password of `{}`",
             args.name
-        )),
-        false => failure,
-    })
+        ))
+} else {
+failure
+})
 }
 
 fn is_about_tls(failure: &Failure) -> bool {
@@ -246,14 +247,15 @@ async fn note_rights(client: &Client, name: &str) {
     let principal = rule::principal_argument(name);
     let command =
         |verb| spellings::command_line(&["acl", verb, "--principal", &principal].map(Into::into));
-    output::note(match acls.iter().any(|it| it.user() == Some(name)) {
-        true => format!(
+    output::note(if acls.iter().any(|it| it.user() == Some(name)) {
+        format!(
             "ACLs for this name exist already: `{}` lists them",
             command("list")
-        ),
-        false => format!(
+        )
+    } else {
+        format!(
             "the user needs ACLs, such as: {} --produce --topic TOPIC",
             command("create")
-        ),
+        )
     });
 }

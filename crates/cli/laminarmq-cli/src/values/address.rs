@@ -32,9 +32,12 @@ pub fn parse_list(text: &str) -> Result<Vec<HostPort>, String> {
         })
         .unwrap_or(text);
     let parse = |item: &str| {
-        parse_or_default_port(item).map_err(|why| match why.contains(item) {
-            true => why,
-            false => format!("`{item}`: {why}"),
+        parse_or_default_port(item).map_err(|why| {
+            if why.contains(item) {
+                why
+            } else {
+                format!("`{item}`: {why}")
+            }
         })
     };
     let brokers = typed::items(text)

@@ -75,9 +75,10 @@ impl FilterArgs {
     }
 
     fn regex(&self, pattern: &str) -> Result<Regex, Failure> {
-        let mut builder = match self.fixed_strings {
-            true => RegexBuilder::new(&regex::escape(pattern)),
-            false => RegexBuilder::new(pattern),
+        let mut builder = if self.fixed_strings {
+            RegexBuilder::new(&regex::escape(pattern))
+        } else {
+            RegexBuilder::new(pattern)
         };
         let regex = builder.case_insensitive(self.ignore_case).build();
         regex.map_err(|error| {

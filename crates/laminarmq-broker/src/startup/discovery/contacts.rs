@@ -24,11 +24,12 @@ pub(super) struct Contact {
 }
 
 fn check(registry: &Registry) -> Result<(), ControlError> {
-    match registry.is_founded() && registry.is_valid() {
-        true => Ok(()),
-        false => Err(ControlError::refused(
+    if registry.is_founded() && registry.is_valid() {
+        Ok(())
+    } else {
+        Err(ControlError::refused(
             "the response has an invalid list of nodes",
-        )),
+        ))
     }
 }
 

@@ -148,12 +148,14 @@ impl Discovery {
             && config.join.is_none()
             && (trust.own_key().is_none() || trust.own_secret().is_some());
         let is_looking = !is_member && !contacts.is_empty();
-        let contact = match may_found {
-            _ if !is_looking => None,
-            false => Some(Contact::wait_for(&contacts, wanted.as_deref(), &trust).await?),
-            true => Contact::find(&contacts, wanted.as_deref(), &trust)
+        let contact = if !is_looking {
+            None
+        } else if may_found {
+            Contact::find(&contacts, wanted.as_deref(), &trust)
                 .await
-                .ok(),
+                .ok()
+        } else {
+            Some(Contact::wait_for(&contacts, wanted.as_deref(), &trust).await?)
         };
         if let Some(keys) = contact.as_ref().and_then(|it| it.keys.as_ref()) {
             trust.adopt(keys);
@@ -283,16 +285,19 @@ impl Discovery {
         }
         let key_files = KeyFiles::create(security_dir, dir.meta().cluster_id.clone(), &self.trust);
         let key_files = key_files.map_err(StartError::Security)?;
-        let mut book = stored.book.unwrap_or_else(|| match stored.is_used {
-            true => AddressBook::of_founders(
-                dir.meta()
-                    .directories
-                    .keys()
-                    .copied()
-                    .filter_map(NodeId::new)
-                    .chain([node]),
-            ),
-            false => AddressBook::of_founders(config.members.iter().map(|member| member.node.0)),
+        let mut book = stored.book.unwrap_or_else(|| {
+            if stored.is_used {
+                AddressBook::of_founders(
+                    dir.meta()
+                        .directories
+                        .keys()
+                        .copied()
+                        .filter_map(NodeId::new)
+                        .chain([node]),
+                )
+            } else {
+                AddressBook::of_founders(config.members.iter().map(|member| member.node.0))
+            }
         });
         config
             .members

@@ -84,8 +84,9 @@ fn needs_level(config: &BrokerConfig) -> bool {
 /// After an interrupted first start, the controller no longer takes the cluster for new. It still is if it has no topics.
 fn request(node: &NodeContext) -> LevelRequest {
     let image = node.image();
-    match image.topics().all(|it| it.topic.name.starts_with("__")) {
-        true => LevelRequest::Finalize(FeatureLevel::SUPPORTED),
-        false => LevelRequest::FinalizeIfNew(FeatureLevel::SUPPORTED),
+    if image.topics().all(|it| it.topic.name.starts_with("__")) {
+        LevelRequest::Finalize(FeatureLevel::SUPPORTED)
+    } else {
+        LevelRequest::FinalizeIfNew(FeatureLevel::SUPPORTED)
     }
 }

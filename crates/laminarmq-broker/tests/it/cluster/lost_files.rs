@@ -112,9 +112,10 @@ async fn single_node_keeps_its_records_after_any_lost_file() {
     ];
     let mut expected = Vec::new();
     for (name, is_deleted) in names.into_iter().flat_map(|it| [(it, false), (it, true)]) {
-        match is_deleted {
-            true => fs::remove_file(dir.path().join(name)).unwrap(),
-            false => fs::write(dir.path().join(name), "").unwrap(),
+        if is_deleted {
+            fs::remove_file(dir.path().join(name)).unwrap();
+        } else {
+            fs::write(dir.path().join(name), "").unwrap();
         }
         let broker = common::start(dir.path()).await;
         let mut client = Client::connect(broker.kafka_addr()).await;

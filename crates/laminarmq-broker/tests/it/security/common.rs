@@ -143,9 +143,10 @@ impl Secured {
     /// A connection to the first listener, with TLS if that has it, and without a login.
     pub(crate) async fn connect(&self) -> Client {
         let protocol = self.config.security.protocol_of(&self.config.listener_name);
-        match protocol.has_tls() {
-            true => (connect_tls(self.address(), &self.connector(None)).await).unwrap(),
-            false => Client::connect(self.address()).await,
+        if protocol.has_tls() {
+            (connect_tls(self.address(), &self.connector(None)).await).unwrap()
+        } else {
+            Client::connect(self.address()).await
         }
     }
 

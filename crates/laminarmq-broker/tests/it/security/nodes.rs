@@ -388,9 +388,10 @@ async fn a_recovered_cluster_gets_new_keys_with_the_secret() {
 async fn keep_producing(addresses: [SocketAddr; 3], acknowledged: watch::Sender<Vec<String>>) {
     let mut at = 0;
     for number in (0..).take_while(|_| !acknowledged.is_closed()) {
-        match try_produce(addresses[at], number.to_string()).await {
-            true => acknowledged.send_modify(|it| it.push(number.to_string())),
-            false => at = (at + 1) % addresses.len(),
+        if try_produce(addresses[at], number.to_string()).await {
+            acknowledged.send_modify(|it| it.push(number.to_string()));
+        } else {
+            at = (at + 1) % addresses.len();
         }
         pause().await;
     }

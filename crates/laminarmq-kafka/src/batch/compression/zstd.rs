@@ -114,9 +114,10 @@ impl<'a> Decoder<'a> {
             return Ok(false);
         }
         if !self.rest.starts_with(&MAGIC) {
-            return Err(match is_first {
-                true => Stop::DAMAGED,
-                false => Stop::Fault(CompressedFault::BytesAfterEnd),
+            return Err(if is_first {
+                Stop::DAMAGED
+            } else {
+                Stop::Fault(CompressedFault::BytesAfterEnd)
             });
         }
         self.frame = if has_large_window(self.rest) {

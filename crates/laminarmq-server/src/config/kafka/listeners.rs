@@ -69,9 +69,10 @@ impl<'a> Listeners<'a> {
                 listen,
                 protocol,
             };
-            match is_for_controllers {
-                true => all.for_controllers.push(listener),
-                false => all.for_clients.push(listener),
+            if is_for_controllers {
+                all.for_controllers.push(listener);
+            } else {
+                all.for_clients.push(listener);
             }
         }
         match advertised.keys().next().zip(all.advertised_from) {

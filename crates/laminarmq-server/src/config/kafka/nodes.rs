@@ -179,9 +179,13 @@ fn parse_voters(value: &Value) -> Result<BTreeMap<i128, HostPort>, String> {
 }
 
 fn check_is_only_server(servers: &Value, listeners: &Listeners<'_>) -> Result<(), String> {
-    match servers.items().all(|item| address::parse(item).is_ok_and(|server| is_this_node(&server, listeners))) {
-        true => Ok(()),
-        false => Err(servers.problem(format_args!("it may name other nodes, and lacks their ids; for a single broker, remove it; {ALL_AS_VOTERS}"))),
+    if servers
+        .items()
+        .all(|item| address::parse(item).is_ok_and(|server| is_this_node(&server, listeners)))
+    {
+        Ok(())
+    } else {
+        Err(servers.problem(format_args!("it may name other nodes, and lacks their ids; for a single broker, remove it; {ALL_AS_VOTERS}")))
     }
 }
 

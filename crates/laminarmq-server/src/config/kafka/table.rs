@@ -467,13 +467,14 @@ impl Row {
     pub(super) fn for_value(&'static self, text: &str) -> &'static Self {
         static HARMLESS: Row = needless("", "this value changes nothing here");
         let text = text.replace(' ', "");
-        match self
+        if self
             .treatment
             .harmless_values()
             .any(|it| it.eq_ignore_ascii_case(&text))
         {
-            true => &HARMLESS,
-            false => self,
+            &HARMLESS
+        } else {
+            self
         }
     }
 

@@ -449,9 +449,10 @@ impl<C: Calls> ReadAt for LocalReader<C> {
         let file = self.held.as_ref()?.file();
         let read_file = |length| {
             let mut bytes = vec![0; length];
-            match super::slice::read_cached(file, position, &mut bytes) {
-                true => Ok(bytes.into()),
-                false => Err(io::ErrorKind::WouldBlock.into()),
+            if super::slice::read_cached(file, position, &mut bytes) {
+                Ok(bytes.into())
+            } else {
+                Err(io::ErrorKind::WouldBlock.into())
             }
         };
         self.slot.buffer.read(position, length, read_file).ok()

@@ -134,9 +134,10 @@ fn write_that_finds_the_disk_full_is_repeated_while_the_reserve_lasts() {
         let written = store.buffer.write(WriteBuffer::ALL, |position, slices| {
             assert_eq!((position, slices[0].len()), (7, BLOCK));
             slices[0].advance(1);
-            match released.load(Ordering::Relaxed) < needed {
-                true => Err(io::ErrorKind::StorageFull.into()),
-                false => Ok(()),
+            if released.load(Ordering::Relaxed) < needed {
+                Err(io::ErrorKind::StorageFull.into())
+            } else {
+                Ok(())
             }
         });
         assert_eq!(written.is_ok(), succeeds);

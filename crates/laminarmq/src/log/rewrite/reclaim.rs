@@ -78,9 +78,12 @@ impl<E: LogEnv> SegmentRewrite<E> {
         sparse.run_after(
             Some(Gap { placeholder, end }),
             info.is_compacted,
-            |record| match goes_on(record.value.len()) {
-                true => Rewrite::Keep,
-                false => Rewrite::Stop,
+            |record| {
+                if goes_on(record.value.len()) {
+                    Rewrite::Keep
+                } else {
+                    Rewrite::Stop
+                }
             },
         )
     }

@@ -27,12 +27,13 @@ fn write_merged(
     is_removed: fn(u64) -> bool,
 ) -> Result<RewrittenSegment, RewriteError> {
     let [first, later @ ..] = [11, 21, 31].map(|base| log.rewrite(base).unwrap());
-    first
-        .absorb(later)
-        .run(true, |record| match is_removed(record.index) {
-            true => Rewrite::Remove { kind: PLACEHOLDER },
-            false => Rewrite::Keep,
-        })
+    first.absorb(later).run(true, |record| {
+        if is_removed(record.index) {
+            Rewrite::Remove { kind: PLACEHOLDER }
+        } else {
+            Rewrite::Keep
+        }
+    })
 }
 
 fn merge(log: &mut Log<MemEnv>, is_removed: fn(u64) -> bool) -> Result<(), RewriteError> {

@@ -330,11 +330,10 @@ impl Findings {
                 .filter(|it| !leaderless.contains(it))
                 .cloned(),
         );
-        let step = match self.nodes.is_empty() && !self.broken_links.is_empty() {
-            true => "repair the broken links; stop no further node",
-            false => {
-                "start the nodes that are down, or wait until they have caught up; stop no further node"
-            }
+        let step = if self.nodes.is_empty() && !self.broken_links.is_empty() {
+            "repair the broken links; stop no further node"
+        } else {
+            "start the nodes that are down, or wait until they have caught up; stop no further node"
         };
         all.add_list(
             Kind::UnderReplicated,
@@ -437,9 +436,10 @@ fn share_texts(share: Share) -> (&'static str, &'static str) {
 }
 
 pub fn slow_step(disk: &SlowDisk) -> &'static str {
-    match disk.is_hung {
-        true => "check the disk and the kernel's log, and replace the disk if it does not recover",
-        false => "it responds again, and counts as working after a wait; check the kernel's log",
+    if disk.is_hung {
+        "check the disk and the kernel's log, and replace the disk if it does not recover"
+    } else {
+        "it responds again, and counts as working after a wait; check the kernel's log"
     }
 }
 

@@ -98,9 +98,10 @@ impl Rows {
     /// Rejects the first line of an incomplete row, and reads each of its other lines as a row.
     pub(super) fn finish(&mut self, sink: &mut impl Sink) {
         for (at, (number, line)) in std::mem::take(&mut self.open).into_iter().enumerate() {
-            match at == 0 || self.scan(&line) {
-                true => sink(number, Err(NOT_CLOSED)),
-                false => sink(number, self.split()),
+            if at == 0 || self.scan(&line) {
+                sink(number, Err(NOT_CLOSED));
+            } else {
+                sink(number, self.split());
             }
         }
     }

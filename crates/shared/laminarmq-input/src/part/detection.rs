@@ -25,10 +25,12 @@ pub(super) fn form(origin: &Origin, file: &File, start: &[u8]) -> Form {
     let text = text_of(file, start);
     let is_json = has_extension(path, &["json", "jsonl", "ndjson"])
         || shape(text.trim_ascii_start(), true, origin) != Some(Shape::Text);
-    match is_json {
-        true if starts_with_record(&text) => Form::Json,
-        true => Form::JsonValues,
-        false => Form::Text,
+    if !is_json {
+        Form::Text
+    } else if starts_with_record(&text) {
+        Form::Json
+    } else {
+        Form::JsonValues
     }
 }
 

@@ -128,18 +128,20 @@ impl Limits {
         const COPIES: usize = 7;
         let length = content_length(bytes);
         let last_step = 2 * self.rows_bytes + length.min(STEP_BYTES) * RECORD_OVERHEAD_BYTES;
-        let decoder = match is_compressed(bytes) {
-            true => bytes.len() + (1 << WINDOW_LOG_MAX),
-            false => 0,
+        let decoder = if is_compressed(bytes) {
+            bytes.len() + (1 << WINDOW_LOG_MAX)
+        } else {
+            0
         };
         stream::READ_BYTES + decoder + COPIES * length + self.records_bytes + last_step
     }
 }
 
 fn content_length(bytes: &[u8]) -> usize {
-    match is_compressed(bytes) {
-        true => CONTENT_BYTES,
-        false => bytes.len(),
+    if is_compressed(bytes) {
+        CONTENT_BYTES
+    } else {
+        bytes.len()
     }
 }
 
@@ -240,9 +242,10 @@ impl File {
     }
 
     fn next(&self, bytes: &[u8], cursor: Cursor) -> Next {
-        let (head, position) = match is_compressed(bytes) {
-            true => (self.size, self.size),
-            false => (cursor.head, cursor.position),
+        let (head, position) = if is_compressed(bytes) {
+            (self.size, self.size)
+        } else {
+            (cursor.head, cursor.position)
         };
         Next {
             cursor,

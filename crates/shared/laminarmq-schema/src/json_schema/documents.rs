@@ -111,9 +111,10 @@ impl Schema {
         };
         let document = &self.documents[at];
         let fragment = percent_decode_str(fragment).decode_utf8().ok()?;
-        let path = match fragment.is_empty() || fragment.starts_with('/') {
-            true => format!("{start}{fragment}"),
-            false => document.named.get(&format!("#{fragment}"))?.clone(),
+        let path = if fragment.is_empty() || fragment.starts_with('/') {
+            format!("{start}{fragment}")
+        } else {
+            document.named.get(&format!("#{fragment}"))?.clone()
         };
         document
             .root

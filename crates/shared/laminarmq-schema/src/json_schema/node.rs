@@ -88,10 +88,12 @@ impl<'a> Node<'a> {
 
     /// The keywords for the first items of an array, and for the others.
     fn item_keywords(self) -> [&'static str; 2] {
-        match self.value["items"].is_array() {
-            true => ["items", "additionalItems"],
-            false if self.document.draft == Draft::Draft202012 => ["prefixItems", "items"],
-            false => ["", "items"],
+        if self.value["items"].is_array() {
+            ["items", "additionalItems"]
+        } else if self.document.draft == Draft::Draft202012 {
+            ["prefixItems", "items"]
+        } else {
+            ["", "items"]
         }
     }
 

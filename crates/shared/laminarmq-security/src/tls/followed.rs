@@ -53,9 +53,10 @@ impl<T> Followed<T> {
 fn revisions(paths: &[PathBuf]) -> Option<Vec<Revision>> {
     let mut files = Vec::new();
     for path in paths {
-        match path.is_dir() {
-            true => files.extend(files_in(path).ok()?),
-            false => files.push(path.clone()),
+        if path.is_dir() {
+            files.extend(files_in(path).ok()?);
+        } else {
+            files.push(path.clone());
         }
     }
     files.iter().map(|it| revision(it)).collect()

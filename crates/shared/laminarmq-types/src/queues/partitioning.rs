@@ -140,9 +140,10 @@ impl Knowledge {
             .retain(|candidate| matching.contains(candidate));
         next.sole_sender
             .take_if(|sole| sole != sender && sole != UNKNOWN_SENDER);
-        match next.candidates.is_empty() && next.sole_sender.is_none() {
-            true => Err(self.rejection()),
-            false => Ok(next),
+        if next.candidates.is_empty() && next.sole_sender.is_none() {
+            Err(self.rejection())
+        } else {
+            Ok(next)
         }
     }
 

@@ -188,9 +188,10 @@ async fn read_run(history: &History, group: GroupId, run: &Run) -> Blocks {
 async fn read_pack(history: &History, pack: &Pack, wanted: Arc<Wanted<'_>>) -> Blocks {
     let path = history.id.data(pack.id);
     let altered = || BackupError::Altered(path.clone());
-    let whole = match pack.bytes <= SMALL_PACK_BYTES {
-        true => Some(history.read_sealed(&path, 0..u64::MAX).await?),
-        false => None,
+    let whole = if pack.bytes <= SMALL_PACK_BYTES {
+        Some(history.read_sealed(&path, 0..u64::MAX).await?)
+    } else {
+        None
     };
     let index = read_part(
         history,

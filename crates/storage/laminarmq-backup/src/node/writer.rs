@@ -70,10 +70,12 @@ impl<'a> Writer<'a> {
         let head = newest_head(&history, &claims).await.map_err(unreadable)?;
         let number = head.summary.number;
         if !claims.includes(number, head.id) {
-            return Err(match number + 1 < claims.number {
-                true if !agent.leads() || claims != agent.host.claims() => RoundError::Replaced,
-                true => RoundError::Vanished(number),
-                false => conflict(agent, history.id, &head).await,
+            return Err(if number + 1 >= claims.number {
+                conflict(agent, history.id, &head).await
+            } else if !agent.leads() || claims != agent.host.claims() {
+                RoundError::Replaced
+            } else {
+                RoundError::Vanished(number)
             });
         }
         let mut writer = Self {

@@ -246,9 +246,10 @@ impl TierReader {
         let last = self
             .read(&extent.run, &extent.source, end.saturating_sub(1)..end)
             .await?;
-        match last.is_empty() {
-            true => Err(damaged(&extent.run, &extent.source, TierDamage::Altered)),
-            false => Ok(()),
+        if last.is_empty() {
+            Err(damaged(&extent.run, &extent.source, TierDamage::Altered))
+        } else {
+            Ok(())
         }
     }
 

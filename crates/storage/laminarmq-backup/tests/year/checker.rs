@@ -346,11 +346,12 @@ impl Checker {
                 .is_some_and(|number| self.points[&number].time + 3 * HOUR > node.now()),
             _ => newest.is_complete,
         };
-        match is_recent && is_intact && is_whole {
-            true => Ok(()),
-            false => Err(format!(
+        if is_recent && is_intact && is_whole {
+            Ok(())
+        } else {
+            Err(format!(
                 "point {number} is the newest: recent {is_recent}, intact {is_intact}, whole {is_whole}"
-            )),
+            ))
         }
     }
 
@@ -402,11 +403,12 @@ impl Checker {
         let needed_bytes = needed_bytes as u64 + entries * VALUE_BYTES as u64;
         let factor = total_bytes(&store.objects) as f64 / needed_bytes as f64;
         self.report.stored_factor = self.report.stored_factor.max(factor);
-        match factor <= STORED_FACTOR_MAX {
-            true => Ok(()),
-            false => Err(format!(
+        if factor <= STORED_FACTOR_MAX {
+            Ok(())
+        } else {
+            Err(format!(
                 "the store has {factor:.1} times the {needed_bytes} bytes that its points need"
-            )),
+            ))
         }
     }
 
@@ -441,11 +443,12 @@ impl Checker {
         let appended = lock(&node.state).appended_entries * VALUE_BYTES as u64;
         self.report.uploaded_factor = lock(&store.state).uploaded_bytes as f64 / appended as f64;
         self.report.requests_per_hour = self.requests / (millis(node.now()) / millis(HOUR));
-        match self.report.uploaded_factor <= UPLOADED_FACTOR_MAX
+        if self.report.uploaded_factor <= UPLOADED_FACTOR_MAX
             && self.report.requests_per_hour <= MEAN_REQUESTS_PER_HOUR_MAX
         {
-            true => Ok(self.report),
-            false => Err(format!("the agent has done too much: {:?}", self.report)),
+            Ok(self.report)
+        } else {
+            Err(format!("the agent has done too much: {:?}", self.report))
         }
     }
 }

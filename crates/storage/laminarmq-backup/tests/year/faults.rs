@@ -81,9 +81,10 @@ impl Year {
             self.schedule.ended += 1;
             (
                 Fault::None,
-                match self.schedule.due.is_empty() {
-                    true => retention + 5 * DAY,
-                    false => self.random.pick(&[3 * HOUR, DAY, 2 * DAY]),
+                if self.schedule.due.is_empty() {
+                    retention + 5 * DAY
+                } else {
+                    self.random.pick(&[3 * HOUR, DAY, 2 * DAY])
                 },
             )
         };

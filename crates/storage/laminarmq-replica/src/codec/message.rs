@@ -176,9 +176,10 @@ impl PeerMessage {
                 last,
                 has_lost_files,
             } => {
-                out.u8(match has_lost_files {
-                    true => LOG_STATUS_AFTER_LOSS,
-                    false => LOG_STATUS_REQUEST,
+                out.u8(if *has_lost_files {
+                    LOG_STATUS_AFTER_LOSS
+                } else {
+                    LOG_STATUS_REQUEST
                 });
                 out.u64(*nonce);
                 out.point(*last);

@@ -358,9 +358,10 @@ impl Pass {
                 return Rewrite::Stop;
             }
             // A compacted segment has no aborted records.
-            let is_aborted = match info.is_compacted {
-                true => Ok(false),
-                false => self.aborted.contains(record, info.end_index),
+            let is_aborted = if info.is_compacted {
+                Ok(false)
+            } else {
+                self.aborted.contains(record, info.end_index)
             };
             match is_aborted {
                 Ok(true) => self.remove_aborted(record, &removable, &mut removed),

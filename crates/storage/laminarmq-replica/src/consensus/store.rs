@@ -312,9 +312,10 @@ impl<E: LogEnv> Storage for Store<E> {
         let mut indexes = low..high;
         while let Some(index) = indexes.next().filter(|_| (entries.len() as u64) < count) {
             let is_applied = !sending && index <= self.applied_ahead.get();
-            let skipped_end = match is_applied {
-                true => Some(self.applied_ahead.get() + 1),
-                false => self.losses.run_at(index).map(|lost| lost.records.end),
+            let skipped_end = if is_applied {
+                Some(self.applied_ahead.get() + 1)
+            } else {
+                self.losses.run_at(index).map(|lost| lost.records.end)
             };
             if let Some(end) = skipped_end {
                 indexes.start = end.min(high);

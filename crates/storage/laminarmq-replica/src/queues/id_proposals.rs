@@ -47,11 +47,12 @@ impl<E: LogEnv> Replica<E> {
                 (claim, Vec::new())
             }
         };
-        let batch = match duplicates.is_empty() {
-            true => batch,
-            false => batch
+        let batch = if duplicates.is_empty() {
+            batch
+        } else {
+            batch
                 .without_records(&duplicates)
-                .expect("the batch was validated"),
+                .expect("the batch was validated")
         };
         let new_ids = Vec::from_iter(claim.ids.iter().map(|(_, id)| *id));
         // Also without new ids: by the CRC, a backup knows that compaction has not made the gaps of the batch.

@@ -301,9 +301,10 @@ impl<E: LogEnv> Replica<E> {
         let index = cached.at.index;
         let base_offset = cached.base_offset;
         let bytes = cached.payload.len() as u64;
-        let answered = match cached.kind.has_offsets() {
-            true => Answered::Committed,
-            false => Answered::Applied,
+        let answered = if cached.kind.has_offsets() {
+            Answered::Committed
+        } else {
+            Answered::Applied
         };
         self.tracked.push_back(Tracked {
             index,

@@ -205,11 +205,10 @@ impl<E: LogEnv> Replica<E> {
             .iter()
             .map(|it| it.entries.end - it.entries.start)
             .sum::<u64>();
-        let what = match self.is_only_member() && lost > 0 {
-            true => {
-                "segments are corrupt, and there is no other replica: see `laminarmq cluster health`, and check the disk"
-            }
-            false => "segments are corrupt: repairing them; check the disk",
+        let what = if self.is_only_member() && lost > 0 {
+            "segments are corrupt, and there is no other replica: see `laminarmq cluster health`, and check the disk"
+        } else {
+            "segments are corrupt: repairing them; check the disk"
         };
         tracing::error!(
             group = self.config.group.get(),
@@ -257,9 +256,10 @@ impl<E: LogEnv> Replica<E> {
         self.decide_campaigns();
         if let Some((term, successor)) = self.damage.successor {
             let waits = self.consensus.ticks_without_leader() < self.config.election_ticks as usize;
-            match waits && term == self.leader_epoch() {
-                true => self.damage.messages.push((successor, PeerBody::TimeoutNow)),
-                false => self.damage.successor = None,
+            if waits && term == self.leader_epoch() {
+                self.damage.messages.push((successor, PeerBody::TimeoutNow));
+            } else {
+                self.damage.successor = None;
             }
         }
         if self.is_damaged() {

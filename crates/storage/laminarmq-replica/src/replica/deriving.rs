@@ -57,9 +57,10 @@ impl<E: LogEnv> Replica<E> {
             payload: &cached.payload,
             header,
         };
-        let applied = match self.is_leader() {
-            true => self.derived.apply_own(&entry),
-            false => self.derived.apply(&entry),
+        let applied = if self.is_leader() {
+            self.derived.apply_own(&entry)
+        } else {
+            self.derived.apply(&entry)
         };
         applied.map_err(|InvalidEntry { index, what }| Fatal::Entry { index, what })
     }

@@ -52,9 +52,12 @@ impl<E: LogEnv> Replica<E> {
     /// Describes the replica.
     pub fn describe(&self) -> ReplicaDescription {
         let me = self.config.replica;
-        let last_of = |id: &ReplicaId| match *id == me {
-            true => Some(self.last_index()),
-            false => self.progress(*id).map(|progress| progress.matched),
+        let last_of = |id: &ReplicaId| {
+            if *id == me {
+                Some(self.last_index())
+            } else {
+                self.progress(*id).map(|progress| progress.matched)
+            }
         };
         let voters = self.members().voters.iter();
         ReplicaDescription {

@@ -114,9 +114,10 @@ impl<E: LogEnv> Replica<E> {
         let was_in_doubt = |id| id == self.config.replica || doubt.others.contains(&id);
         let is_same_leader = doubt.led.map(|(term, _)| term) == doubt.first_term;
         let is_majority = self.members.members.has_quorum(was_in_doubt);
-        match is_majority && !is_same_leader && self.config.flush == Flush::Sync {
-            true => DoubtOutcome::Unproven,
-            false => DoubtOutcome::Complete,
+        if is_majority && !is_same_leader && self.config.flush == Flush::Sync {
+            DoubtOutcome::Unproven
+        } else {
+            DoubtOutcome::Complete
         }
     }
 

@@ -56,9 +56,10 @@ impl LogFacts {
             .into_iter()
             .map(describe)
             .collect::<Result<_, _>>()?;
-        let markers = match derived.transactions.table().is_used() {
-            true => LostMarkers::find(log, &losses)?,
-            false => LostMarkers::default(),
+        let markers = if derived.transactions.table().is_used() {
+            LostMarkers::find(log, &losses)?
+        } else {
+            LostMarkers::default()
         };
         if markers
             .replacements

@@ -125,9 +125,10 @@ impl<E: LogEnv> Replica<E> {
             last.max().unwrap_or(LogIndex(0))
         };
         let new = on(&members.voters);
-        Some(match members.is_joint() {
-            true => new.min(on(&members.outgoing)),
-            false => new,
+        Some(if members.is_joint() {
+            new.min(on(&members.outgoing))
+        } else {
+            new
         })
     }
 

@@ -169,9 +169,10 @@ impl<E: LogEnv> Replica<E> {
             .latest_tier()
             .recovered(recovery, self.start.offset, first_new);
         // Local records stay until they are evicted, because the store may have lost their objects.
-        let first_kept = match self.has_records_before(recovered.end)? {
-            true => recovered.start,
-            false => recovered.end,
+        let first_kept = if self.has_records_before(recovered.end)? {
+            recovered.start
+        } else {
+            recovered.end
         };
         if self.proposed_end() < known.end {
             // Consumers that have read the dropped records would skip further new ones. A stored loss would prefer the dropped ones.

@@ -204,9 +204,12 @@ impl PageRef {
         let before = pages
             .iter()
             .take_while(|page| page.summary.offsets.start < end);
-        let clip = |page: &Self| match page.summary.offsets.end > end {
-            true => page.clipped(end, 0),
-            false => page.clone(),
+        let clip = |page: &Self| {
+            if page.summary.offsets.end > end {
+                page.clipped(end, 0)
+            } else {
+                page.clone()
+            }
         };
         before.map(clip).collect()
     }

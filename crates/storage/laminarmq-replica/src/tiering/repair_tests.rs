@@ -89,9 +89,12 @@ impl Model {
         let end = parent.summary.offsets.end;
         let lower = self.stored(parent).lower.iter();
         let used = lower.filter(|page| page.summary.offsets.start < end);
-        let clip = |page: &PageRef| match page.summary.offsets.end > end {
-            true => page.clipped(end, 0),
-            false => page.clone(),
+        let clip = |page: &PageRef| {
+            if page.summary.offsets.end > end {
+                page.clipped(end, 0)
+            } else {
+                page.clone()
+            }
         };
         used.map(clip).collect()
     }

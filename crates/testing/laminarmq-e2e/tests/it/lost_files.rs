@@ -18,9 +18,10 @@ const STARTED_AGAIN: &str = "starting the broker again";
 type Harm = fn(&Path);
 
 fn remove(path: &Path) {
-    match path.is_dir() {
-        true => fs::remove_dir_all(path).expect("it exists"),
-        false => fs::remove_file(path).expect("it exists"),
+    if path.is_dir() {
+        fs::remove_dir_all(path).expect("it exists");
+    } else {
+        fs::remove_file(path).expect("it exists");
     }
 }
 

@@ -191,9 +191,10 @@ pub(super) async fn check(
     let (request, _memory) = registration(call, subject, query, body).await?;
 
     let messages = job(call.node(), move |catalog| catalog.check(&request, against)).await??;
-    reply(&match query.flag("verbose") || !messages.is_empty() {
-        true => json!({ "is_compatible": messages.is_empty(), "messages": messages }),
-        false => json!({ "is_compatible": messages.is_empty() }),
+    reply(&if query.flag("verbose") || !messages.is_empty() {
+        json!({ "is_compatible": messages.is_empty(), "messages": messages })
+    } else {
+        json!({ "is_compatible": messages.is_empty() })
     })
 }
 
@@ -206,9 +207,10 @@ pub(super) async fn delete(
     let subject = &permitted(call, op::DeleteRecords, subject).await?;
     let which = which.map(query::version).transpose()?;
     let name = subject.clone();
-    let (deletion, action) = match query.flag("permanent") {
-        true => (Deletion::Permanent, "permanent delete"),
-        false => (Deletion::Soft, "soft delete"),
+    let (deletion, action) = if query.flag("permanent") {
+        (Deletion::Permanent, "permanent delete")
+    } else {
+        (Deletion::Soft, "soft delete")
     };
     let Applied::Deleted(versions) =
         change(call.context(), Some(subject), action, move |catalog| {

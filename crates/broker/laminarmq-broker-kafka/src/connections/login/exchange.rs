@@ -76,9 +76,10 @@ impl Exchange {
     }
 
     pub(super) fn check_length(length: usize) -> Result<(), Violation> {
-        match length <= LOGIN_FRAME_BYTES_MAX as usize {
-            true => Ok(()),
-            false => Err(Violation::Length(length)),
+        if length <= LOGIN_FRAME_BYTES_MAX as usize {
+            Ok(())
+        } else {
+            Err(Violation::Length(length))
         }
     }
 

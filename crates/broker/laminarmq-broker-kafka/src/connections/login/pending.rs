@@ -49,9 +49,10 @@ pub(crate) async fn establish(
         return Ok(None);
     }
     seat.waits(Waiting::ForClient);
-    let (mut stream, mut proof) = match protocol.has_tls() {
-        true => handshake(link, socket, protocol).await?,
-        false => (Stream::Plain(socket), None),
+    let (mut stream, mut proof) = if protocol.has_tls() {
+        handshake(link, socket, protocol).await?
+    } else {
+        (Stream::Plain(socket), None)
     };
     if protocol.has_sasl() {
         proof = log_in(link, &mut stream).await?;
@@ -75,9 +76,10 @@ async fn handshake(
 ) -> Result<(Stream, Option<Proof>), LoginEnd> {
     let node = link.node;
     let tls = &link.node.security.tls;
-    let auth = match tls.has_client_ca() && !protocol.has_sasl() {
-        true => ClientAuth::Required,
-        false => ClientAuth::None,
+    let auth = if tls.has_client_ca() && !protocol.has_sasl() {
+        ClientAuth::Required
+    } else {
+        ClientAuth::None
     };
     let fail = |failure: Failure| {
         failure.report(node, link.origin);

@@ -52,9 +52,10 @@ impl Session {
         if self.renewal.is_some() || (self.mechanism.is_some() && frame.starts_with(&HANDSHAKE)) {
             return Ok(true);
         }
-        match Instant::now() < *self.end.borrow() {
-            true => Ok(false),
-            false => Err(Ending::Expired.into()),
+        if Instant::now() < *self.end.borrow() {
+            Ok(false)
+        } else {
+            Err(Ending::Expired.into())
         }
     }
 

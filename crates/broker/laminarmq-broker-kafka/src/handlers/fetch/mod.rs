@@ -105,15 +105,13 @@ async fn fetch(
             .zip(name_in(&image, &wanted.get(slot).topic));
         name.is_some_and(|(latest, name)| context.permit_in(latest, op::Read, Topic(name)).is_err())
     };
-    outcomes.extend(
-        slots
-            .into_iter()
-            .zip(results)
-            .map(|(slot, result)| match is_revoked(slot) {
-                true => (slot, Outcome::Failed(ErrorCode::TOPIC_AUTHORIZATION_FAILED)),
-                false => (slot, Outcome::from(result)),
-            }),
-    );
+    outcomes.extend(slots.into_iter().zip(results).map(|(slot, result)| {
+        if is_revoked(slot) {
+            (slot, Outcome::Failed(ErrorCode::TOPIC_AUTHORIZATION_FAILED))
+        } else {
+            (slot, Outcome::from(result))
+        }
+    }));
     Fetched::new(id, wanted, outcomes, options.isolation, share)
 }
 

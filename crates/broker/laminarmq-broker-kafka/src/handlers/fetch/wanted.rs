@@ -23,9 +23,10 @@ impl Options {
                 1 => Isolation::ReadCommitted,
                 _ => Isolation::ReadUncommitted,
             },
-            from: match node.config.placement.rack.as_ref() == Some(&request.rack_id) {
-                true => ReadFrom::AnyVoter,
-                false => ReadFrom::Leader,
+            from: if node.config.placement.rack.as_ref() == Some(&request.rack_id) {
+                ReadFrom::AnyVoter
+            } else {
+                ReadFrom::Leader
             },
         }
     }

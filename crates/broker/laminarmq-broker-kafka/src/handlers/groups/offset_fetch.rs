@@ -27,9 +27,10 @@ pub(crate) async fn handle(
     request: OffsetFetchRequest,
     version: i16,
 ) -> OffsetFetchResponse {
-    let stability = match request.require_stable {
-        true => Stability::Required,
-        false => Stability::Any,
+    let stability = if request.require_stable {
+        Stability::Required
+    } else {
+        Stability::Any
     };
     if version < SEVERAL_FROM {
         let topics = request.topics.map(|topics| {
@@ -74,9 +75,10 @@ async fn fetch(
     let found = found.into_iter().map(|(name, partitions)| {
         let unstable = unstable.get(&name);
         let offsets = partitions.into_iter().map(|(number, found)| {
-            match unstable.is_some_and(|all| all.contains(&number)) {
-                true => (number, NEVER_COMMITTED, ErrorCode::UNSTABLE_OFFSET_COMMIT),
-                false => (number, found.unwrap_or(NEVER_COMMITTED), ErrorCode::NONE),
+            if unstable.is_some_and(|all| all.contains(&number)) {
+                (number, NEVER_COMMITTED, ErrorCode::UNSTABLE_OFFSET_COMMIT)
+            } else {
+                (number, found.unwrap_or(NEVER_COMMITTED), ErrorCode::NONE)
             }
         });
         (name, offsets.collect())

@@ -52,11 +52,10 @@ impl Demand {
             .map(|it| it.offsets.end.0 - it.offsets.start.0)
             .sum();
         // Whole batches seldom reach the limit of bytes exactly.
-        match records >= self.amount.records_max as u64
-            || bytes_of(jobs) > self.amount.bytes_max / 2
-        {
-            true => Supply::Backlog,
-            false => Supply::Few,
+        if records >= self.amount.records_max as u64 || bytes_of(jobs) > self.amount.bytes_max / 2 {
+            Supply::Backlog
+        } else {
+            Supply::Few
         }
     }
 }

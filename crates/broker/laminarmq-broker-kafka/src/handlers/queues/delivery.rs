@@ -109,10 +109,11 @@ impl JobReader<'_> {
     async fn download(self, acquired: &mut Acquired) {
         let image = self.context.node.image();
         let service = PartitionService::new(self.context, &image);
-        let wait = match acquired.jobs.iter().all(|(_, jobs)| needs_download(jobs)) {
-            true => self.member.lock_duration(&image) / 4,
+        let wait = if acquired.jobs.iter().all(|(_, jobs)| needs_download(jobs)) {
+            self.member.lock_duration(&image) / 4
+        } else {
             // Local jobs do not wait. The downloads continue for the next fetch.
-            false => Duration::ZERO,
+            Duration::ZERO
         };
         let downloads =
             (acquired.jobs.iter_mut()).map(|(_, jobs)| service.download_jobs(jobs, pause(wait)));

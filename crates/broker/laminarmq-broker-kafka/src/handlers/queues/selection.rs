@@ -103,9 +103,10 @@ fn needs_trim(header: &BatchHeader, runs: &[Run]) -> bool {
     let offsets = range(header.base_offset, header.last_offset());
     let length = |it: &Range<Offset>| it.end.0 - it.start.0;
     let records = u64::from(header.record_count.unsigned_abs());
-    let bytes_min = match is_compressed(header) {
-        true => SHARE_TRIM_COMPRESSED_BYTES_MIN,
-        false => SHARE_TRIM_BYTES_MIN,
+    let bytes_min = if is_compressed(header) {
+        SHARE_TRIM_COMPRESSED_BYTES_MIN
+    } else {
+        SHARE_TRIM_BYTES_MIN
     };
     let is_compacted = records < length(&offsets);
     let acquired = || {

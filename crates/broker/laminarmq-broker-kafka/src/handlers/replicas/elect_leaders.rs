@@ -94,9 +94,10 @@ fn denied(request: ElectLeadersRequest, version: i16) -> ElectLeadersResponse {
         partition_result: topic.partitions.into_iter().map(partition).collect(),
     });
     ElectLeadersResponse {
-        error_code: match version < ERROR_FROM {
-            true => ErrorCode::NONE,
-            false => error_code,
+        error_code: if version < ERROR_FROM {
+            ErrorCode::NONE
+        } else {
+            error_code
         },
         replica_election_results: results.collect(),
         ..ElectLeadersResponse::default()

@@ -91,9 +91,10 @@ impl Report for Epoch {
             self.failure.set(OLDER);
             return Next::AtChange;
         }
-        Next::Within(match cluster.epochs.is_confirmed(*node) {
-            true => EPOCH_LENGTH,
-            false => EPOCH_REPORT_RETRY,
+        Next::Within(if cluster.epochs.is_confirmed(*node) {
+            EPOCH_LENGTH
+        } else {
+            EPOCH_REPORT_RETRY
         })
     }
 }

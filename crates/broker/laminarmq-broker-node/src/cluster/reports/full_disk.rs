@@ -31,9 +31,10 @@ impl Report for OwnDisk {
             // If this is lost, the node receives the next report, or its entry for this node expires.
             self.to.update(Rpc::Room, Bytes::from_static(word)).await;
         }
-        match is_full {
-            true => Next::Within(FULL_DISK_REPORT_INTERVAL),
-            false => Next::AtChange,
+        if is_full {
+            Next::Within(FULL_DISK_REPORT_INTERVAL)
+        } else {
+            Next::AtChange
         }
     }
 

@@ -26,9 +26,10 @@ impl Report for OwnReplicas {
         let Some(groups) = self.groups.borrow_and_update().clone() else {
             return Next::AtChange;
         };
-        let groups = match self.to.supports(Feature::LostPartitions) {
-            true => groups,
-            false => groups.in_one_list(),
+        let groups = if self.to.supports(Feature::LostPartitions) {
+            groups
+        } else {
+            groups.in_one_list()
         };
         if !self.to.supports(Feature::OfflineReplicas)
             || !self.to.update(Rpc::OfflineReplicas, groups.encode()).await

@@ -33,9 +33,10 @@ impl Report for OwnDisk {
             // If this is lost, the node receives the next report, or its entry for this node expires.
             self.to.update(Rpc::SlowDisk, encode(state)).await;
         }
-        match is_slow {
-            true => Next::Within(SLOW_DISK_REPORT_INTERVAL),
-            false => Next::AtChange,
+        if is_slow {
+            Next::Within(SLOW_DISK_REPORT_INTERVAL)
+        } else {
+            Next::AtChange
         }
     }
 

@@ -75,12 +75,13 @@ impl Trust {
     async fn connect(&self, socket: TcpStream) -> Result<Channel, GreetingError> {
         let key = self.key.as_ref();
         let key = key.ok_or_else(|| io::Error::other(ONLY_WITH_KEY))?;
-        key.connect(socket)
-            .await
-            .map_err(|error| match is_other_protocol(&error) {
-                true => GreetingError::OtherProtocol,
-                false => error.into(),
-            })
+        key.connect(socket).await.map_err(|error| {
+            if is_other_protocol(&error) {
+                GreetingError::OtherProtocol
+            } else {
+                error.into()
+            }
+        })
     }
 
     /// Returns whether the other end has confirmed one of `passes`.
@@ -143,13 +144,15 @@ impl Trust {
             .iter()
             .filter(|_| self.with(KnownKeys::is_founding));
         let secret: Vec<_> = secret.collect();
-        let credential = match self.greet(&mut channel, Some(me), &secret).await? {
-            true => Credential::Founder(key),
-            false => Credential::Key(key),
+        let credential = if self.greet(&mut channel, Some(me), &secret).await? {
+            Credential::Founder(key)
+        } else {
+            Credential::Key(key)
         };
-        match self.admits(me, to, credential) {
-            true => Ok((channel.stream, credential)),
-            false => Err(GreetingError::Impostor),
+        if self.admits(me, to, credential) {
+            Ok((channel.stream, credential))
+        } else {
+            Err(GreetingError::Impostor)
         }
     }
 
@@ -167,9 +170,10 @@ impl Trust {
             }
             Responder::Node(_) | Responder::Any => Vec::new(),
         };
-        match self.greet(&mut channel, None, &passes).await? || member.is_some() {
-            true => Ok(channel.stream),
-            false => Err(GreetingError::Impostor),
+        if self.greet(&mut channel, None, &passes).await? || member.is_some() {
+            Ok(channel.stream)
+        } else {
+            Err(GreetingError::Impostor)
         }
     }
 

@@ -63,9 +63,10 @@ pub fn load(config: &BrokerConfig, env: Env, directory: &Directory) -> Result<Tr
     let needs_pass = trust.standing() == Standing::Unregistered;
     // A registered key is used whatever the settings are.
     if !is_secured && needs_pass {
-        return match is_required {
-            true => Err(super::state::ONLY_WITH_KEY.to_owned()),
-            false => Ok(Trust::plain(env)),
+        return if is_required {
+            Err(super::state::ONLY_WITH_KEY.to_owned())
+        } else {
+            Ok(Trust::plain(env))
         };
     }
     let settings = &config.security;
@@ -85,9 +86,10 @@ pub fn load(config: &BrokerConfig, env: Env, directory: &Directory) -> Result<Tr
     // A recovered cluster has no tokens.
     let needs_secret = directory.begins && directory.cluster_id.is_some();
     let has_pass = trust.secret.is_some() || (trust.token.is_some() && !needs_secret);
-    match needs_pass && directory.has_others && !has_pass {
-        true => Err(NEEDS_PASS.to_owned()),
-        false => Ok(trust),
+    if needs_pass && directory.has_others && !has_pass {
+        Err(NEEDS_PASS.to_owned())
+    } else {
+        Ok(trust)
     }
 }
 

@@ -33,9 +33,10 @@ impl BackupHold {
 
     /// For a node without a backup. A later one gets its own day.
     pub fn remove(root: &Path) -> Result<(), DataDirError> {
-        match root.join(BACKUP).exists() {
-            true => files::remove(root, BACKUP),
-            false => Ok(()),
+        if root.join(BACKUP).exists() {
+            files::remove(root, BACKUP)
+        } else {
+            Ok(())
         }
     }
 }

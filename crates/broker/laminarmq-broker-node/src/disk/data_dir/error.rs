@@ -190,12 +190,13 @@ impl DataDirError {
                 .ancestors()
                 .find(|path| path.exists())
                 .is_some_and(lacks_inodes);
-        let source = match has_no_inodes {
-            true => io::Error::new(
+        let source = if has_no_inodes {
+            io::Error::new(
                 source.kind(),
                 format!("the file system has no free inodes: {source}"),
-            ),
-            false => source,
+            )
+        } else {
+            source
         };
         Self::Io {
             what,

@@ -135,9 +135,10 @@ impl FileWatch {
         if !self.suspects.is_empty() || !is_missing(&path) {
             return;
         }
-        let written = match json::has_checksums(root) {
-            true => meta.write_twice(root).map(drop),
-            false => meta.write(root),
+        let written = if json::has_checksums(root) {
+            meta.write_twice(root).map(drop)
+        } else {
+            meta.write(root)
         };
         if written.is_ok() {
             tracing::warn!(path = %path.display(), "another program has removed this file, and it was written again; keep that program out of the data directory");

@@ -94,9 +94,10 @@ impl StoppedJournal {
             };
             self.contents.replay(log, &mut store)?;
             let length = store.length()?;
-            Ok(match store.patches.is_empty() {
-                true => stored,
-                false => stored.with_store(log.segment, store, length),
+            Ok(if store.patches.is_empty() {
+                stored
+            } else {
+                stored.with_store(log.segment, store, length)
             })
         };
         replay().map_err(|source| OpenError::Io {

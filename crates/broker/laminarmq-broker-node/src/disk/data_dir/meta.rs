@@ -129,9 +129,10 @@ impl Meta {
     }
 
     pub(super) fn write(&self, root: &Path) -> Result<(), DataDirError> {
-        match json::has_checksums(root) {
-            true => self.write_twice(root).map(drop),
-            false => json::write(root, FILE, self),
+        if json::has_checksums(root) {
+            self.write_twice(root).map(drop)
+        } else {
+            json::write(root, FILE, self)
         }
     }
 

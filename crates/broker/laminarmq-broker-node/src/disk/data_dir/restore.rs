@@ -188,9 +188,10 @@ impl Restore {
                 .unwrap_or_default(),
         };
         // A start that was interrupted has removed the signs.
-        let evidence = match pending.contains(&LowerOffsets) && evidence == RestoreEvidence::Copy {
-            true => earlier.unwrap_or(RestoreEvidence::Certain),
-            false => evidence,
+        let evidence = if pending.contains(&LowerOffsets) && evidence == RestoreEvidence::Copy {
+            earlier.unwrap_or(RestoreEvidence::Certain)
+        } else {
+            evidence
         };
         let path = root.display();
         match provenance {

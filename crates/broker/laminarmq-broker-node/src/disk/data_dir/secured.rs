@@ -102,9 +102,10 @@ impl FirstStart {
     }
 
     pub fn finish(root: &Path) -> Result<(), DataDirError> {
-        match Self::is_marked(root) {
-            true => files::remove(&root.join(SECURITY), FIRST_START),
-            false => Ok(()),
+        if Self::is_marked(root) {
+            files::remove(&root.join(SECURITY), FIRST_START)
+        } else {
+            Ok(())
         }
     }
 }

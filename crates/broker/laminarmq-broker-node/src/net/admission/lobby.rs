@@ -93,9 +93,10 @@ impl Lobby {
             }
             let is_leaving = self.guests().evict(Instant::now());
             let acquiring = Arc::clone(&self.seats).acquire_owned();
-            let acquired = match is_leaving {
-                true => Ok(acquiring.await),
-                false => timeout(LOOK_EVERY, acquiring).await,
+            let acquired = if is_leaving {
+                Ok(acquiring.await)
+            } else {
+                timeout(LOOK_EVERY, acquiring).await
             };
             if let Ok(permit) = acquired {
                 return permit.expect("the semaphore is never closed");

@@ -56,9 +56,10 @@ pub async fn acknowledge(
             .filter(|_| queue.policy.has_job_control)?;
         Some(shorten(reason).to_owned())
     };
-    let per_request = match outcomes.iter().any(|verdict| verdict.reason.is_some()) {
-        true => REASONS_PER_REQUEST,
-        false => JOBS_MAX,
+    let per_request = if outcomes.iter().any(|verdict| verdict.reason.is_some()) {
+        REASONS_PER_REQUEST
+    } else {
+        JOBS_MAX
     };
     let deadline = queue.node.env.monotonic() + LEADER_WAIT_MAX;
     let mut requests = Vec::new();

@@ -415,9 +415,10 @@ pub async fn purge(context: RequestContext<'_>, name: &str) -> Result<Counts, Qu
     );
     let requests = Vec::from_iter(ends.map(|(partition, end)| async move {
         // A leader of an earlier version can only start the group again, which repeats later jobs that are finished.
-        let change = match queue.policy.has_job_control {
-            true => Change::Purge(end),
-            false => Change::Reset(Position::At(end)),
+        let change = if queue.policy.has_job_control {
+            Change::Purge(end)
+        } else {
+            Change::Reset(Position::At(end))
         };
         let result = queue
             .partition(partition, deadline)

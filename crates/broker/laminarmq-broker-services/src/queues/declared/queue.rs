@@ -95,9 +95,10 @@ impl<'a, O: Op> Queue<'a, O> {
 
     /// A mirror cannot copy jobs again that were removed here, so its promotion would lose them.
     pub(super) fn check_not_mirror(&self) -> Result<(), QueueError> {
-        match self.topic.settings.is_mirror() {
-            true => Err(QueueError::Invalid(ShardError::Mirror.to_string())),
-            false => Ok(()),
+        if self.topic.settings.is_mirror() {
+            Err(QueueError::Invalid(ShardError::Mirror.to_string()))
+        } else {
+            Ok(())
         }
     }
 

@@ -90,9 +90,10 @@ impl SharePartition<'_> {
         reasons: Vec<Option<String>>,
     ) -> Result<Vec<Result<(), RefusedOutcome>>, LeaderError> {
         let count = acknowledgements.len();
-        let action = match reasons.iter().any(Option::is_some) {
-            true => PartitionAction::Report(acknowledgements, reasons),
-            false => PartitionAction::Acknowledge(acknowledgements),
+        let action = if reasons.iter().any(Option::is_some) {
+            PartitionAction::Report(acknowledgements, reasons)
+        } else {
+            PartitionAction::Acknowledge(acknowledgements)
         };
         match self.ask(group, action).await? {
             ShareAnswer::Acknowledged(results) if results.len() == count => Ok(results),

@@ -44,9 +44,10 @@ impl Failures {
 
     /// Returns the delay of this failure.
     pub(super) fn count(&self, address: IpAddr, now: Duration) -> Duration {
-        let delay = match self.is_beyond_limit(address, now) {
-            true => REPEATED_FAILURE_DELAY,
-            false => FAILURE_DELAY,
+        let delay = if self.is_beyond_limit(address, now) {
+            REPEATED_FAILURE_DELAY
+        } else {
+            FAILURE_DELAY
         };
         let counts = &mut self.minute(now).counts;
         let address = address.to_canonical();

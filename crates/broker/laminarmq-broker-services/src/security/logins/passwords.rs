@@ -40,9 +40,10 @@ impl Passwords {
         credentials: [Credential; 2],
         is_suspect: bool,
     ) -> Option<Option<Credential>> {
-        let turn = match is_suspect {
-            true => Some(Arc::clone(&self.suspects).acquire_owned().await.ok()?),
-            false => None,
+        let turn = if is_suspect {
+            Some(Arc::clone(&self.suspects).acquire_owned().await.ok()?)
+        } else {
+            None
         };
         let job = Arc::clone(&self.jobs).acquire_owned().await.ok()?;
         blocking(move || {

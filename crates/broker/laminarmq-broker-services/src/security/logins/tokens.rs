@@ -69,9 +69,10 @@ impl Tokens {
                 ),
             }
             last = Some(loaded);
-            let interval = match is_readable && !source.is_file() {
-                true => KEYS_DOWNLOAD_INTERVAL,
-                false => KEYS_RETRY_INTERVAL,
+            let interval = if is_readable && !source.is_file() {
+                KEYS_DOWNLOAD_INTERVAL
+            } else {
+                KEYS_RETRY_INTERVAL
             };
             pause(KEYS_PAUSE_MIN).await;
             let _ = timeout(interval - KEYS_PAUSE_MIN, self.wanted.notified()).await;
@@ -86,9 +87,10 @@ impl Tokens {
             .inspect_err(|_| self.keys.send_modify(|_| {}))?;
         let is_empty = keys.is_empty();
         self.keys.send_replace(Some(Arc::new(keys)));
-        match is_empty {
-            true => Err("it has no public key for signatures with RSA (2048 to 8192 bits), P-256, P-384 or Ed25519".into()),
-            false => Ok(()),
+        if is_empty {
+            Err("it has no public key for signatures with RSA (2048 to 8192 bits), P-256, P-384 or Ed25519".into())
+        } else {
+            Ok(())
         }
     }
 }

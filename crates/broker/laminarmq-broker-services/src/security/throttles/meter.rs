@@ -159,9 +159,10 @@ impl Meter {
         };
         sleep(context.node, wait.min(throttle_max(produce))).await;
         // The client would time out before its turn. Nothing was charged, so its retries do not add to the debt.
-        match wait <= throttle_max(produce) {
-            true => Ok(()),
-            false => Err(overdrawn(context)),
+        if wait <= throttle_max(produce) {
+            Ok(())
+        } else {
+            Err(overdrawn(context))
         }
     }
 

@@ -110,9 +110,10 @@ impl PartitionCopy<'_> {
     }
 
     async fn end_pass(&mut self) -> Result<Pass, RestoreError> {
-        let decisions = match self.source.has_open_transactions() {
-            true => Some(self.archive.decisions().await?),
-            false => None,
+        let decisions = if self.source.has_open_transactions() {
+            Some(self.archive.decisions().await?)
+        } else {
+            None
         };
         let pass = self.source.end_pass(|open| {
             decisions.is_some_and(|decisions| decisions.is_committed(open.into()))

@@ -63,11 +63,13 @@ impl<R> Coordinator<R> {
             return out.push(Output::Reply { reply, answer });
         }
         let name = Arc::from(name);
-        let has_group = match self.has_consumer_protocol(&name) {
-            true => Ok(()),
-            false if beat.joins() => self.upgrade(&name, now, out),
+        let has_group = if self.has_consumer_protocol(&name) {
+            Ok(())
+        } else if beat.joins() {
+            self.upgrade(&name, now, out)
+        } else {
             // Not `NotFound`, which librdkafka takes for a fatal error.
-            false => Err(GroupError::UnknownMember),
+            Err(GroupError::UnknownMember)
         };
         match has_group {
             Ok(()) => self.run_consumer_step(&name, now, out, |step| step.heartbeat(beat, reply)),

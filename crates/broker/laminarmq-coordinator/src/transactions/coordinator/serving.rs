@@ -305,9 +305,10 @@ impl<R> Coordinator<R> {
     /// The latest time for the next [tick](Self::tick).
     pub fn next_deadline(&self) -> Option<Duration> {
         self.check_active().ok()?;
-        Some(match self.activities.is_empty() {
-            true => self.expiry_due,
-            false => self.next_tick,
+        Some(if self.activities.is_empty() {
+            self.expiry_due
+        } else {
+            self.next_tick
         })
     }
 }

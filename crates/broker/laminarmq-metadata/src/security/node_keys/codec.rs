@@ -111,9 +111,12 @@ fn verifier(input: &mut Decoder<'_>) -> Result<PassVerifier, CommandError> {
 }
 
 fn book(input: &mut Decoder<'_>) -> Result<KeyBook, CommandError> {
-    let fate = |is_removed| match is_removed {
-        true => FormerKey::Removed,
-        false => FormerKey::Replaced,
+    let fate = |is_removed| {
+        if is_removed {
+            FormerKey::Removed
+        } else {
+            FormerKey::Replaced
+        }
     };
     Ok(KeyBook {
         revision: input.u64()?,

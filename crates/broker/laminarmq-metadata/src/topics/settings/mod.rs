@@ -234,9 +234,10 @@ impl TopicSettings {
             .retention_in_effect()
             .fitted_segment_bytes
             .unwrap_or(u64::MAX);
-        let largest = match self.tiering.is_enabled {
-            true => limits::TIERED_SEGMENT_BYTES,
-            false => self.segment_bytes,
+        let largest = if self.tiering.is_enabled {
+            limits::TIERED_SEGMENT_BYTES
+        } else {
+            self.segment_bytes
         };
         (largest.min(of_retention)).min(limits::segment_bytes_of_disk(disk_bytes))
     }

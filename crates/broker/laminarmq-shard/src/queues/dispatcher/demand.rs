@@ -53,9 +53,10 @@ impl Dispatcher {
 
     /// A read adds jobs until this number is deliverable. The rest of its records are read again later.
     pub(super) fn deliverable_max(&self) -> usize {
-        match self.demand.is_idle() {
-            true => self.refill_level(),
-            false => self.limits.ready_max,
+        if self.demand.is_idle() {
+            self.refill_level()
+        } else {
+            self.limits.ready_max
         }
     }
 

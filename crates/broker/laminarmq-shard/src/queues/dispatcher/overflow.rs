@@ -43,9 +43,10 @@ impl Dispatcher {
 
     /// The delayed jobs move once they are many, or fill the memory. The next few stay, so that they can be listed.
     fn delayed_to_move(&self, room: Room) -> Option<Vec<DueJob>> {
-        let threshold = match self.is_nearly_full(room) {
-            true => self.limits.timetable_jobs.min(room.jobs / 2),
-            false => self.limits.timetable_jobs,
+        let threshold = if self.is_nearly_full(room) {
+            self.limits.timetable_jobs.min(room.jobs / 2)
+        } else {
+            self.limits.timetable_jobs
         };
         let kept = threshold.min(self.limits.jobs_guaranteed) / 4;
         let delayed = self.jobs.delayed();

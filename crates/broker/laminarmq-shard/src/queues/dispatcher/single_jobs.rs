@@ -137,9 +137,10 @@ impl Dispatcher {
             Place::Unread(job) => job.due_ms,
         };
         let due_ms = due_ms.filter(|due_ms| *due_ms > self.now.wall_ms);
-        let state = match due_ms.is_some() || offset >= replica.visible_end(self.policy.isolation) {
-            true => JobState::Delayed,
-            false => JobState::Ready,
+        let state = if due_ms.is_some() || offset >= replica.visible_end(self.policy.isolation) {
+            JobState::Delayed
+        } else {
+            JobState::Ready
         };
         Run {
             due_ms,

@@ -59,9 +59,10 @@ impl Pair<'_> {
             }
             oldest = oldest.min(record.timestamp);
             neighbors.unread.insert(fingerprint, 0);
-            match neighbors.unread.len() < unread_max {
-                true => ControlFlow::Continue(()),
-                false => ControlFlow::Break(()),
+            if neighbors.unread.len() < unread_max {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
             }
         };
         self.read(self.source, position..bounds.end, add_unread)

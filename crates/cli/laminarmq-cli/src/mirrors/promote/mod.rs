@@ -58,9 +58,10 @@ pub(crate) struct PromoteArgs {
 }
 
 pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
-    match args.force {
-        true => Box::pin(forced::run(args)).await,
-        false => Box::pin(planned::run(args)).await,
+    if args.force {
+        Box::pin(forced::run(args)).await
+    } else {
+        Box::pin(planned::run(args)).await
     }
 }
 

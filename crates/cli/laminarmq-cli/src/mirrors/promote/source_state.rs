@@ -107,9 +107,10 @@ impl SourceState {
         let name = &group.name;
         let mut state = Self::default();
         let coordinator = Coordinator::shared(client, name, CLIENT_ID);
-        let offsets = match group.protocol_type == SHARE {
-            true => state.share_offsets(client, &coordinator, topics).await?,
-            false => state.consumer_offsets(&coordinator, topics).await?,
+        let offsets = if group.protocol_type == SHARE {
+            state.share_offsets(client, &coordinator, topics).await?
+        } else {
+            state.consumer_offsets(&coordinator, topics).await?
         };
 
         let reads_topics = match coordinator.describe().await {

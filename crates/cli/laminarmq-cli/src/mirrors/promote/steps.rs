@@ -35,11 +35,12 @@ pub(super) async fn enter(target: &Nodes, views: &[MirrorView], phase: Phase) ->
             .iter()
             .map(|node| target.call::<Vec<MirrorView>>(&node.address, MirrorRequest::List, &[]));
         let mut known = join_all(lists).await.into_iter().flatten().flatten();
-        match known.any(|view| ids.contains(&view.topic_id) && view.source.phase != phase) {
-            true => Err(Hold::Unavailable(
+        if known.any(|view| ids.contains(&view.topic_id) && view.source.phase != phase) {
+            Err(Hold::Unavailable(
                 "a node of the target has outdated metadata".to_owned(),
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     })
     .await

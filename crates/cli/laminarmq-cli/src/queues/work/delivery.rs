@@ -166,13 +166,14 @@ impl Delivery {
         reason: Option<String>,
     ) -> Result<(), QueueError> {
         let receipt = self.receipt.clone();
-        let action = match self.queue.client.has_job_control {
-            true => QueueAction::Report(vec![Verdict {
+        let action = if self.queue.client.has_job_control {
+            QueueAction::Report(vec![Verdict {
                 receipt,
                 outcome,
                 reason,
-            }]),
-            false => QueueAction::Acknowledge(vec![(receipt, outcome)]),
+            }])
+        } else {
+            QueueAction::Acknowledge(vec![(receipt, outcome)])
         };
         let mut retries = Retries::begin();
         loop {

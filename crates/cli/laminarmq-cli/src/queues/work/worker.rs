@@ -93,11 +93,12 @@ impl<'a> Worker<'a> {
         while let Some(ended) = self.deliveries.join_next().await {
             self.count(ended);
         }
-        match self.interrupt.has_arrived_twice() {
-            true => Err(Failure::failed(
+        if self.interrupt.has_arrived_twice() {
+            Err(Failure::failed(
                 "killed the running commands; their jobs are retried",
-            )),
-            false => Ok(self.tally),
+            ))
+        } else {
+            Ok(self.tally)
         }
     }
 
@@ -181,9 +182,10 @@ impl<'a> Worker<'a> {
             self.end = Some(Ok(()));
             return Ok(());
         }
-        let wait_ms = millis(match self.args.until_empty {
-            true => EMPTY_CHECK_INTERVAL,
-            false => JOB_WAIT,
+        let wait_ms = millis(if self.args.until_empty {
+            EMPTY_CHECK_INTERVAL
+        } else {
+            JOB_WAIT
         });
         let poll = self
             .queue

@@ -128,12 +128,13 @@ async fn describe(
     out: &mut Out,
 ) -> Result<(), Failure> {
     let is_whole = *problems == Problems::default();
-    let configs = match is_whole || problems.under_min_isr || problems.at_min_isr {
-        true => client
+    let configs = if is_whole || problems.under_min_isr || problems.at_min_isr {
+        client
             .topic_settings(&topic.name)
             .await?
-            .unwrap_or_default(),
-        false => Vec::new(),
+            .unwrap_or_default()
+    } else {
+        Vec::new()
     };
     let name = shown::text(&topic.name, Keep::Nothing);
     if is_whole {

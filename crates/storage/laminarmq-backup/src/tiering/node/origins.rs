@@ -100,9 +100,10 @@ async fn tiers_to_pass_on(agent: &Agent, reports: &Reports) -> Result<TiersByGro
         }
         Err(error) => is_awaited && !error.is_damage(),
     };
-    match is_needed {
-        true => Err(RestartError::Awaited),
-        false => Ok(TiersByGroup::new()),
+    if is_needed {
+        Err(RestartError::Awaited)
+    } else {
+        Ok(TiersByGroup::new())
     }
 }
 

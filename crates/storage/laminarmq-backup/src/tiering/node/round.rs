@@ -213,9 +213,10 @@ async fn return_lost_tiers(agent: &Agent, writer: &Writer<'_>, cut: &Cut) {
             );
             let recovery = TierChange::Recover(TierRecovery {
                 // Turning tiering off has deleted the remote records.
-                tier: match cut.layout.tiers.contains_key(group) {
-                    true => Arc::clone(known),
-                    false => Arc::new(known.cleared()),
+                tier: if cut.layout.tiers.contains_key(group) {
+                    Arc::clone(known)
+                } else {
+                    Arc::new(known.cleared())
                 },
                 point: writer.point_with_tier(*group),
                 next_offset: offset_after_loss(known.end, agent.host.now().wall_ms),

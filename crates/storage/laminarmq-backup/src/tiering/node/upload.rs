@@ -325,9 +325,10 @@ impl TierUpload<'_> {
         if self.upload_end(group) <= report.next_offset {
             return false;
         }
-        let bytes_min = match self.upload.is_demanded {
-            true => config.tier_demand_bytes_min(),
-            false => config.run_bytes_min() as u64,
+        let bytes_min = if self.upload.is_demanded {
+            config.tier_demand_bytes_min()
+        } else {
+            config.run_bytes_min() as u64
         };
         let local = rules.retention.local;
         let age_max_ms = millis(config.tail_age).min(local.age_ms.unwrap_or(u64::MAX));

@@ -262,9 +262,10 @@ impl<E: LogEnv> Scan<'_, E> {
             let before = self.entry(first.index - 1)?;
             from = from.max(before.key + u64::from(is_marker(&before)));
         }
-        let to = match end < lost.entries.end {
-            true => self.entry(end)?.key,
-            false => lost.offsets.end.get(),
+        let to = if end < lost.entries.end {
+            self.entry(end)?.key
+        } else {
+            lost.offsets.end.get()
         };
         let entries = end - first.index;
         let offsets = to.saturating_sub(from);

@@ -35,14 +35,18 @@ pub(crate) async fn alter(
     context: RequestContext<'_>,
     request: AlterClientQuotasRequest,
 ) -> AlterClientQuotasResponse {
-    let intent = match request.validate_only {
-        true => Intent::Validate,
-        false => Intent::Apply,
+    let intent = if request.validate_only {
+        Intent::Validate
+    } else {
+        Intent::Apply
     };
     let is_too_long = request.entries.len() > QUOTA_ALTERATIONS_MAX;
-    let checked = request.entries.iter().map(|entry| match is_too_long {
-        true => invalid(format!("more than {QUOTA_ALTERATIONS_MAX} entities")),
-        false => check(context, entry, intent),
+    let checked = request.entries.iter().map(|entry| {
+        if is_too_long {
+            invalid(format!("more than {QUOTA_ALTERATIONS_MAX} entities"))
+        } else {
+            check(context, entry, intent)
+        }
     });
     let mut results: Vec<_> = checked.collect();
     reject_duplicates(&mut results);
@@ -120,14 +124,13 @@ fn detail(entry: &EntryData, intent: Intent) -> String {
         let name = name.map_or_else(|| "default".to_owned(), quoted);
         format!("{:.40} {name}", part.entity_type)
     });
-    let changes = entry
-        .ops
-        .iter()
-        .take(PARTS_MAX)
-        .map(|change| match change.remove {
-            true => format!("delete {:.40}", change.key),
-            false => format!("{:.40}={}", change.key, change.value.0),
-        });
+    let changes = entry.ops.iter().take(PARTS_MAX).map(|change| {
+        if change.remove {
+            format!("delete {:.40}", change.key)
+        } else {
+            format!("{:.40}={}", change.key, change.value.0)
+        }
+    });
     let only = (intent == Intent::Validate).then(|| "validate only".to_owned());
     let words: Vec<_> = only.into_iter().chain(parts).chain(changes).collect();
     words.join(", ")

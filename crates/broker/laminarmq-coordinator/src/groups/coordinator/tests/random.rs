@@ -241,9 +241,10 @@ impl World {
                         )
                     };
                     let leads = joined.leader == joined.member_id && !joined.skip_assignment;
-                    let assignments = match leads {
-                        true => joined.members.iter().map(assign).collect(),
-                        false => vec![],
+                    let assignments = if leads {
+                        joined.members.iter().map(assign).collect()
+                    } else {
+                        vec![]
                     };
                     let sync = Sync {
                         generation,

@@ -50,11 +50,11 @@ impl<R> ConsumerStep<'_, R> {
     }
 
     fn stay(&mut self, mut beat: ConsumerHeartbeat) -> Result<Membership, GroupError> {
-        let (id, before) = match beat.joins() {
-            true => self.place_of_joiner(&beat)?,
-            false => self
-                .check_epoch(&beat)
-                .map(|id| (Arc::clone(&id), Some(id)))?,
+        let (id, before) = if beat.joins() {
+            self.place_of_joiner(&beat)?
+        } else {
+            self.check_epoch(&beat)
+                .map(|id| (Arc::clone(&id), Some(id)))?
         };
         let known_epoch = beat.epoch;
         let owned = beat.owned.take();
@@ -140,12 +140,13 @@ impl<R> ConsumerStep<'_, R> {
         {
             return None;
         }
-        let before = match beat.joins() {
-            true => Profile {
+        let before = if beat.joins() {
+            Profile {
                 instance: beat.member.instance,
                 ..Profile::default()
-            },
-            false => self.member(id).profile.clone(),
+            }
+        } else {
+            self.member(id).profile.clone()
         };
         let (pattern, matches) = match (beat.resolved, beat.pattern) {
             (Some(resolved), _) => (Some(resolved.pattern), resolved.matches),
@@ -182,9 +183,10 @@ impl<R> ConsumerStep<'_, R> {
         Membership {
             member_id: id.to_owned(),
             epoch: member.current.epoch,
-            heartbeat_interval: match member.is_reconciled(self.group.header().epoch) {
-                true => timing.heartbeat(members, self.config),
-                false => timing.heartbeat_while_waiting(members, self.config),
+            heartbeat_interval: if member.is_reconciled(self.group.header().epoch) {
+                timing.heartbeat(members, self.config)
+            } else {
+                timing.heartbeat_while_waiting(members, self.config)
             },
             assignment,
         }
