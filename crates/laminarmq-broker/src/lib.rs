@@ -18,7 +18,7 @@ pub mod test_util;
 
 pub use laminarmq_broker_engine::controller::{ControllerError, OpenError};
 pub use laminarmq_broker_node::base::env::{Clock, Entropy, Env};
-pub use laminarmq_broker_node::base::failure::BrokerFailure;
+pub use laminarmq_broker_node::base::failure::{BrokerFailure, FailureKind};
 pub use laminarmq_broker_node::base::log_levels::LogLevels;
 pub use laminarmq_broker_node::base::node_id::{NodeId, NodeIdError};
 pub use laminarmq_broker_node::cluster::BootstrapError;

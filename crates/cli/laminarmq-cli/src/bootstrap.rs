@@ -1,6 +1,7 @@
 //! The bootstrap brokers of a command with their source, and the error if none of them can be reached.
 
 use std::fmt;
+use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -112,10 +113,10 @@ impl Bootstrap {
     /// Adds the source of the address and the next step, if `failure` is that one of these brokers cannot be reached.
     pub(super) fn explain(&self, failure: Failure) -> Failure {
         match failure.cause() {
-            Some(ClientError::Unreachable { broker, reason })
+            Some(ClientError::Unreachable { broker, kind, reason })
                 if self.addresses.contains(broker) =>
             {
-                self.unreachable(broker, reason, &LocalBrokers::find())
+                self.unreachable(broker, *kind, reason, &LocalBrokers::find())
             }
             Some(ClientError::Security { .. }) if self.source.flag() == "--to-brokers" => failure.also(
                 "the destination takes --to-user, --to-password-file, --to-tls-ca, --to-security and --to-command-config",
@@ -125,14 +126,20 @@ impl Bootstrap {
     }
 
     /// The brokers of this machine are only named: a command never turns to a broker that the user has not chosen.
-    fn unreachable(&self, broker: &BrokerAddress, reason: &str, local: &LocalBrokers) -> Failure {
+    fn unreachable(
+        &self,
+        broker: &BrokerAddress,
+        kind: ErrorKind,
+        reason: &str,
+        local: &LocalBrokers,
+    ) -> Failure {
         let failure = Failure::failed(format_args!(
             "cannot reach {broker}{}",
             self.source.suffix()
         ));
         let flag = self.source.flag();
         if local.addresses.iter().any(|it| is_same(broker, *it)) {
-            let cause = if reason.contains("refused") {
+            let cause = if kind == ErrorKind::ConnectionRefused {
                 "is still starting"
             } else {
                 "does not respond, or too many clients wait at its limit of connections"
@@ -248,7 +255,12 @@ mod tests {
             has_unbound: local.contains(&"?"),
         };
         let bootstrap = Bootstrap::new(addresses, source);
-        let failure = bootstrap.unreachable(&bootstrap.addresses[0], "refused", &local);
+        let failure = bootstrap.unreachable(
+            &bootstrap.addresses[0],
+            ErrorKind::ConnectionRefused,
+            "refused",
+            &local,
+        );
         failure.render(false).unwrap()
     }
 

@@ -2,15 +2,13 @@
 //! the missing parts.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
+use std::fmt::{self, Display};
 
 use laminarmq_client::{ClientError, Coverage};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_text::failure::Failure;
 use serde_json::{Value, json};
 
-const NO_COORDINATOR: &str = "no coordinator";
-const BLOCKED_LEADER: &str = "the new leader has not committed yet";
 const BLOCKED_LEADER_HINT: &str = "if `laminarmq cluster health` reports full disks, lower the retention, or run \
     `laminarmq topic trim` with an offset or `--to end`";
 
@@ -28,11 +26,33 @@ pub(super) fn failure(error: ClientError) -> Failure {
     }
 }
 
+/// Why a partition is missing.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Reason {
+    NoCoordinator,
+    NoLeader,
+    SilentLeader,
+    BlockedLeader,
+    Other(String),
+}
+
+impl Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NoCoordinator => "no coordinator",
+            Self::NoLeader => "no leader",
+            Self::SilentLeader => "no response from a leader",
+            Self::BlockedLeader => "the new leader has not committed yet",
+            Self::Other(text) => text,
+        })
+    }
+}
+
 /// The missing parts of a result.
 #[derive(Debug, Default)]
 pub(super) struct Gaps {
     /// Partitions by topic and reason.
-    partitions: BTreeMap<(String, String), Vec<i32>>,
+    partitions: BTreeMap<(String, Reason), Vec<i32>>,
     /// Nodes that do not respond, with the reason.
     nodes: BTreeMap<i32, String>,
 }
@@ -45,7 +65,7 @@ impl Gaps {
             gaps.node(*node, error);
         }
         if let Some(partitions) = coverage.uncoordinated.clone().filter(|it| !it.is_empty()) {
-            let key = (coverage.topic.to_owned(), String::from(NO_COORDINATOR));
+            let key = (coverage.topic.to_owned(), Reason::NoCoordinator);
             gaps.partitions.insert(key, partitions);
         }
         gaps
@@ -54,9 +74,9 @@ impl Gaps {
     pub(super) fn partitions(&mut self, topic: &str, missing: BTreeMap<i32, ClientError>) {
         for (partition, error) in missing {
             let reason = match error {
-                ClientError::NoLeader { .. } => String::from("no leader"),
-                error if is_leader_blocked(&error) => String::from(BLOCKED_LEADER),
-                error => error.to_string(),
+                ClientError::NoLeader { .. } => Reason::NoLeader,
+                error if is_leader_blocked(&error) => Reason::BlockedLeader,
+                error => Reason::Other(error.to_string()),
             };
             let named = self.partitions.entry((topic.to_owned(), reason));
             named.or_default().push(partition);
@@ -70,7 +90,7 @@ impl Gaps {
         partitions: impl IntoIterator<Item = i32>,
     ) {
         for partition in partitions {
-            let key = (topic.to_owned(), String::from("no response from a leader"));
+            let key = (topic.to_owned(), Reason::SilentLeader);
             self.partitions.entry(key).or_default().push(partition);
         }
     }
@@ -82,7 +102,7 @@ impl Gaps {
     pub(super) fn has_blocked_leaders(&self) -> bool {
         self.partitions
             .keys()
-            .any(|(_, reason)| reason == BLOCKED_LEADER)
+            .any(|(_, reason)| *reason == Reason::BlockedLeader)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -110,7 +130,7 @@ impl Gaps {
             .iter()
             .flat_map(|((topic, reason), numbers)| {
                 numbers.iter().map(move |partition| {
-                json!({ "topic": topic, "partition": partition, "reason": reason })
+                json!({ "topic": topic, "partition": partition, "reason": reason.to_string() })
             })
             });
         let nodes = self.nodes.iter();
@@ -126,13 +146,14 @@ impl Gaps {
         }
         let failure = Failure::failed(format_args!("{what}, without {}", self.names()));
         let mut reasons = self.partitions.keys().map(|(_, reason)| reason);
-        let hint = if self.nodes.is_empty() && reasons.all(|reason| reason == NO_COORDINATOR) {
-            "`laminarmq cluster health` says why there is no leader"
-        } else if self.has_blocked_leaders() {
-            BLOCKED_LEADER_HINT
-        } else {
-            "start the nodes that are down; `laminarmq cluster health` names them"
-        };
+        let hint =
+            if self.nodes.is_empty() && reasons.all(|reason| *reason == Reason::NoCoordinator) {
+                "`laminarmq cluster health` says why there is no leader"
+            } else if self.has_blocked_leaders() {
+                BLOCKED_LEADER_HINT
+            } else {
+                "start the nodes that are down; `laminarmq cluster health` names them"
+            };
         Err(failure.hint(hint).detail("missing", self.json()))
     }
 }

@@ -26,10 +26,7 @@ pub struct Stream {
 impl Stream {
     /// Must not be called from an asynchronous task.
     pub fn connect(broker: &BrokerAddress, options: &ClientOptions) -> Result<Self, ClientError> {
-        let unusable = |error: io::Error| ClientError::Unreachable {
-            broker: broker.clone(),
-            reason: error.to_string(),
-        };
+        let unusable = |error: io::Error| ClientError::unreachable(broker, &error);
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build();

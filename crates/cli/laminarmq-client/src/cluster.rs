@@ -420,10 +420,7 @@ impl Client {
             answered = connection.call_as(client_id, request) => answered,
             () = watching => {
                 connection.give_up();
-                Err(ClientError::Lost {
-                    broker: connection.broker().clone(),
-                    reason: String::from("another node is the leader of the partition now"),
-                })
+                Err(ClientError::lost(connection.broker(), "another node is the leader of the partition now"))
             }
         }
     }

@@ -14,9 +14,18 @@ use laminarmq_security::tls;
 
 pub use self::acl::Right;
 pub use self::security::SecurityError;
-use super::frames::{HTTP, TLS};
+use super::frames::OtherProtocol;
 
 const STORAGE_HINT: &str = "run `laminarmq cluster health`, and check the log of the broker";
+
+/// Why a connection has ended.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum Disconnect {
+    #[error(transparent)]
+    OtherProtocol(OtherProtocol),
+    #[error("{0}")]
+    Other(String),
+}
 
 /// The reason why a request or an operation failed.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -25,6 +34,7 @@ pub enum ClientError {
     #[error("cannot reach {broker}")]
     Unreachable {
         broker: BrokerAddress,
+        kind: io::ErrorKind,
         /// The system's error message.
         reason: String,
     },
@@ -32,7 +42,7 @@ pub enum ClientError {
     #[error("lost the connection to {broker} ({reason})")]
     Lost {
         broker: BrokerAddress,
-        reason: String,
+        reason: Disconnect,
     },
     /// TLS or the login failed.
     #[error("{broker} {error}")]
@@ -129,17 +139,29 @@ impl ClientError {
     /// The error for a failed read or write.
     pub(crate) fn broken(broker: &BrokerAddress, error: &io::Error) -> Self {
         // With TLS 1.3, a broker rejects the certificate of a client only after the handshake.
-        match (tls::explain(error), error.to_string()) {
+        match (tls::explain(error), OtherProtocol::of(error)) {
             (Some(error), _) if !error.is_transient() => SecurityError::Tls(error).at(broker),
-            (_, reason) if reason == TLS => SecurityError::NeedsTls.at(broker),
-            (_, reason) => Self::lost(broker, reason),
+            (_, Some(OtherProtocol::Tls)) => SecurityError::NeedsTls.at(broker),
+            (_, Some(protocol)) => Self::Lost {
+                broker: broker.clone(),
+                reason: Disconnect::OtherProtocol(protocol),
+            },
+            (_, None) => Self::lost(broker, error.to_string()),
         }
     }
 
     pub(crate) fn lost(broker: &BrokerAddress, reason: impl Into<String>) -> Self {
         Self::Lost {
             broker: broker.clone(),
-            reason: reason.into(),
+            reason: Disconnect::Other(reason.into()),
+        }
+    }
+
+    pub(crate) fn unreachable(broker: &BrokerAddress, error: &io::Error) -> Self {
+        Self::Unreachable {
+            broker: broker.clone(),
+            kind: error.kind(),
+            reason: error.to_string(),
         }
     }
 
@@ -220,9 +242,10 @@ impl ClientError {
             Self::Unreachable { reason, .. } => {
                 format!("{reason}; check that the broker is running, and reachable at this address")
             }
-            Self::Lost { reason, .. } if reason == HTTP => {
-                String::from("-b needs the port for Kafka clients, usually 9092")
-            }
+            Self::Lost {
+                reason: Disconnect::OtherProtocol(OtherProtocol::Http),
+                ..
+            } => String::from("-b needs the port for Kafka clients, usually 9092"),
             Self::Lost { .. } => String::from("check the log of the broker, then try again"),
             Self::Withheld { .. } => String::from(STORAGE_HINT),
             Self::Timeout { .. } => String::from("is the broker overloaded? try again later"),

@@ -17,11 +17,20 @@ const FIRST_ROOM_BYTES: usize = 64 * 1024;
 /// Maximum number of buffers in one vectored write.
 const SLICES_MAX: usize = 64;
 
-/// The error message for a peer that responds like a web server.
-pub(super) const HTTP: &str = "it speaks HTTP";
+/// The protocol of a peer whose response is no frame of Kafka's.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum OtherProtocol {
+    #[error("it speaks HTTP")]
+    Http,
+    #[error("it speaks TLS")]
+    Tls,
+}
 
-/// The error message for a peer that responds with an alert of TLS.
-pub(super) const TLS: &str = "it speaks TLS";
+impl OtherProtocol {
+    pub(crate) fn of(error: &io::Error) -> Option<Self> {
+        error.get_ref()?.downcast_ref().copied()
+    }
+}
 
 /// Reads frames from a stream.
 #[derive(Debug)]
@@ -48,11 +57,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
         self.stream.read_exact(&mut prefix[1..]).await?;
         if &prefix == b"HTTP" {
-            return Err(io::Error::new(ErrorKind::InvalidData, HTTP));
+            return Err(io::Error::new(ErrorKind::InvalidData, OtherProtocol::Http));
         }
         // As a length it would exceed the limit.
         if prefix.starts_with(&[0x15, 0x03]) {
-            return Err(io::Error::new(ErrorKind::InvalidData, TLS));
+            return Err(io::Error::new(ErrorKind::InvalidData, OtherProtocol::Tls));
         }
         let length = parse_len(prefix, FRAME_BYTES_MAX)
             .map_err(|error| io::Error::new(ErrorKind::InvalidData, error.to_string()))?;

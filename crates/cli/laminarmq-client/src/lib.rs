@@ -78,8 +78,9 @@ pub use consumer::{
     record_digest,
 };
 pub use disk_usage::{DiskSpace, DiskUsage};
-pub use error::{ClientError, Right, SecurityError};
+pub use error::{ClientError, Disconnect, Right, SecurityError};
 pub use features::FeatureLevels;
+pub use frames::OtherProtocol;
 pub use group::{
     AnnotatedOffsets, Committer, Coordinator, DescribedGroup, DescribedMember, Heartbeats,
     ListedGroup, Member, SHARE, ShareOffsets, TopicOffsets,

@@ -82,10 +82,10 @@ impl Session {
         let broker = || self.broker.clone();
         match decode_response::<R>(frame, version) {
             Ok((CORRELATION_ID, response)) => Ok(response),
-            Ok((id, _)) => Err(ClientError::Lost {
-                broker: broker(),
-                reason: format!("a response to request {id} during a login"),
-            }),
+            Ok((id, _)) => Err(ClientError::lost(
+                &broker(),
+                format!("a response to request {id} during a login"),
+            )),
             Err(source) => Err(ClientError::Decode {
                 broker: broker(),
                 source,

@@ -188,10 +188,7 @@ async fn connect(broker: &BrokerAddress) -> Result<TcpStream, ClientError> {
     let connected = TcpStream::connect((broker.host.as_str(), broker.port)).await;
     // Requests are written completely; Nagle's algorithm would only delay them.
     let connected = connected.and_then(|stream| stream.set_nodelay(true).map(|()| stream));
-    connected.map_err(|error| ClientError::Unreachable {
-        broker: broker.clone(),
-        reason: error.to_string(),
-    })
+    connected.map_err(|error| ClientError::unreachable(broker, &error))
 }
 
 async fn within<T>(
@@ -203,6 +200,7 @@ async fn within<T>(
     timeout(patience, Box::pin(work)).await.unwrap_or_else(|_| {
         Err(ClientError::Unreachable {
             broker: broker.clone(),
+            kind: std::io::ErrorKind::TimedOut,
             reason: format!("no response within {} s", patience.as_secs()),
         })
     })
@@ -267,7 +265,7 @@ impl<'a> Line<'a> {
             }
             Ok((id, _)) => {
                 let reason = format!("a response to request {id} instead of 0");
-                Err(ClientError::Lost { broker, reason })
+                Err(ClientError::lost(&broker, reason))
             }
             Err(source) => Err(ClientError::Decode { broker, source }),
         }

@@ -262,6 +262,7 @@ mod client_error_tests {
     fn unreachable_broker_error_has_the_reason() {
         let error = ClientError::Unreachable {
             broker: broker(),
+            kind: io::ErrorKind::ConnectionRefused,
             reason: String::from("connection refused"),
         };
         assert!(error.retriable());

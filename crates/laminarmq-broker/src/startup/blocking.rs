@@ -8,8 +8,7 @@ use laminarmq_broker_node::base::supervisor;
 pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StartError> + Send + 'static,
 ) -> Result<T, StartError> {
-    supervisor::blocking(work).await.unwrap_or_else(|| {
-        let reason = "the runtime ended".to_owned();
-        Err(BrokerFailure { reason }.into())
-    })
+    supervisor::blocking(work)
+        .await
+        .unwrap_or_else(|| Err(BrokerFailure::new("the runtime ended").into()))
 }

@@ -328,9 +328,9 @@ impl Start {
         workers.cluster.begin(engine.router());
         background::start_cluster(tasks, &cluster, &engine.router(), &self.failure);
         background::start_disk_checks(tasks, dir, engine.router(), cluster.clone());
-        let image = started.await.map_err(|_| BrokerFailure {
-            reason: "the controller stopped".to_owned(),
-        })??;
+        let image = started
+            .await
+            .map_err(|_| BrokerFailure::new("the controller stopped"))??;
         let sockets = Sockets::open(kafka, LISTEN_BACKLOG)
             .map_err(|ListenError { address, source }| StartError::Listen { address, source })?;
         let node = self.context(dir, engine, image, cluster, listeners, tasks)?;

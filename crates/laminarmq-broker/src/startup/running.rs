@@ -174,7 +174,7 @@ impl Running {
         let closed = closed
             .await
             .unwrap_or_else(|| Err("the runtime ended".to_owned()));
-        closed.map_err(|reason| BrokerFailure { reason })
+        closed.map_err(BrokerFailure::new)
     }
 }
 

@@ -13,7 +13,7 @@ use laminarmq_broker_engine::errands::{Errand, Errands};
 use laminarmq_broker_engine::flusher::{FlushThreads, Flusher, NodeJournal};
 use laminarmq_broker_engine::shards::{DiskJobs, ShardThread, ShardWiring};
 use laminarmq_broker_node::base::env::Env;
-use laminarmq_broker_node::base::failure::FailStop;
+use laminarmq_broker_node::base::failure::{BrokerFailure, FailStop};
 use laminarmq_broker_node::base::routing::Router;
 use laminarmq_broker_node::base::supervisor::{Work, spawn_thread};
 use laminarmq_broker_node::cluster::Cluster;
@@ -402,9 +402,14 @@ fn tend_files(
             .await
             .is_err()
         {
-            let tend = || files.tend().err().map(|error| error.to_string());
-            if let Some(reason) = probe.during(|| watched.check().or_else(tend)) {
-                return failure.set(&reason);
+            let tend = || {
+                files
+                    .tend()
+                    .err()
+                    .map(|error| BrokerFailure::new(error.to_string()))
+            };
+            if let Some(cause) = probe.during(|| watched.check().or_else(tend)) {
+                return failure.stop(&cause);
             }
         }
     })

@@ -3,9 +3,10 @@
 use std::error::Error;
 use std::io::{self, ErrorKind};
 
-use laminarmq_broker::{BrokerConfig, BrokerFailure, ConfigError, DataDirError, StartError};
+use laminarmq_broker::{
+    BrokerConfig, BrokerFailure, ConfigError, DataDirError, FailureKind, StartError,
+};
 use laminarmq_text::failure::Failure;
-use rustix::io::Errno;
 
 use super::threads;
 
@@ -52,37 +53,27 @@ pub(super) fn explain(error: &StartError, config: &BrokerConfig) -> Failure {
 
 /// Converts a fatal error of a running broker to a failure with a hint.
 pub(super) fn explain_failure(failure: &BrokerFailure) -> Failure {
-    if failure.reason.contains("was removed from its cluster") {
-        return Failure::failed(&failure.reason);
-    }
-    if failure.is_lost_directory() {
-        return Failure::failed(failure).hint(
-            "put it back before the next start. Otherwise that creates a new one, and only the records that other nodes have return",
-        );
-    }
-    if failure.is_lost_file() {
-        return Failure::failed(failure).hint(
-            "keep other programs out of the data directory, and restart the broker; `laminarmq cluster health` then names what is lost",
-        );
-    }
-    // The reason is only available as text here. It contains either the system's error number, or the error kind if a
-    // log returned the error again later.
-    let errno = [Errno::NOSPC, Errno::DQUOT].map(|no| format!("(os error {})", no.raw_os_error()));
-    let kinds = [ErrorKind::StorageFull, ErrorKind::QuotaExceeded].map(|kind| format!("({kind})"));
-    let full = [errno, kinds]
-        .as_flattened()
-        .iter()
-        .any(|words| failure.reason.contains(words));
-    let explained = if failure.is_failed_sync() {
-        Failure::failed_sync(failure)
-    } else {
-        Failure::failed(failure)
+    let hint = match failure.kind {
+        // The reason says what to do.
+        FailureKind::Removed => return Failure::failed(&failure.reason),
+        FailureKind::LostDirectory => {
+            "put it back before the next start. Otherwise that creates a new one, and only the records that other nodes have return"
+        }
+        FailureKind::LostFile => {
+            "keep other programs out of the data directory, and restart the broker; `laminarmq cluster health` then names what is lost"
+        }
+        FailureKind::FullDisk | FailureKind::FailedSync { is_disk_full: true } => {
+            "the disk is full: free some space, then restart the broker; acknowledged records are kept"
+        }
+        _ => {
+            "see the log above, check the disk, then restart the broker; acknowledged records are kept unless their files are lost"
+        }
     };
-    explained.hint(if full {
-        "the disk is full: free some space, then restart the broker; acknowledged records are kept"
+    if failure.is_failed_sync() {
+        Failure::failed_sync(failure).hint(hint)
     } else {
-        "see the log above, check the disk, then restart the broker; acknowledged records are kept unless their files are lost"
-    })
+        Failure::failed(failure).hint(hint)
+    }
 }
 
 /// The kind of the first I/O error in the chain of causes.
@@ -198,6 +189,8 @@ impl Listening {
 
 #[cfg(test)]
 mod tests {
+    use rustix::io::Errno;
+
     use laminarmq_broker::DataDirError;
 
     use super::*;
@@ -251,7 +244,7 @@ mod tests {
         assert_eq!(code(data_dir("sync the directory")), 74);
         assert_eq!(code(data_dir("read")), 1);
         let reason = "the task `ticks` panicked".to_owned();
-        assert_eq!(code(BrokerFailure { reason }.into()), 1);
+        assert_eq!(code(BrokerFailure::new(reason).into()), 1);
         assert_eq!(code(ConfigError::Cluster(String::new()).into()), 2);
     }
 
@@ -267,7 +260,7 @@ mod tests {
                 format!("syncing the log: {later}"),
             ]
             .map(|reason| {
-                let failure = explain_failure(&BrokerFailure { reason });
+                let failure = explain_failure(&BrokerFailure::new(reason));
                 failure.render(false).expect("a failure has a text")
             })
         };

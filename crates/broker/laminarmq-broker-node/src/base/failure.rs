@@ -2,13 +2,9 @@
 
 use tokio::sync::watch;
 
+use rustix::io::Errno;
+use std::io::ErrorKind;
 use std::sync::Arc;
-
-/// Follows the path of a file in the reason of a failure.
-pub(crate) const LOST_FILE: &str = "was removed, replaced or changed by another program";
-/// Follows the path of the data directory.
-pub(crate) const LOST_DIRECTORY: &str =
-    "is no longer the data directory of this node: it was removed, moved or emptied";
 
 #[derive(Debug, Clone)]
 pub struct FailStop(Arc<watch::Sender<Option<BrokerFailure>>>);
@@ -26,18 +22,21 @@ impl FailStop {
 
     /// Records a fatal error. Only the first reason is kept.
     pub fn set(&self, reason: &str) {
+        self.stop(&BrokerFailure::new(reason));
+    }
+
+    /// As [`Self::set`], for a failure whose kind the caller knows.
+    pub fn stop(&self, cause: &BrokerFailure) {
         let first = self.0.send_if_modified(|failure| {
             let first = failure.is_none();
             if first {
-                *failure = Some(BrokerFailure {
-                    reason: reason.to_owned(),
-                });
+                *failure = Some(cause.clone());
             }
             first
         });
         if first {
             tracing::error!(
-                reason,
+                reason = cause.reason.as_str(),
                 "fatal error, shutting down: no further requests are acknowledged; fix the cause in `reason`, then restart the broker"
             );
         }
@@ -69,32 +68,84 @@ impl FailStop {
 pub struct BrokerFailure {
     /// Human-readable reason.
     pub reason: String,
+    /// What the operator must do before the next start depends on this.
+    pub kind: FailureKind,
+}
+
+/// The cause of a [`BrokerFailure`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FailureKind {
+    /// A sync failed, so that the state of the disk is unknown.
+    FailedSync {
+        /// Whether it failed for lack of space.
+        is_disk_full: bool,
+    },
+    /// A write failed for lack of space, and could not be repeated.
+    FullDisk,
+    /// A file of the data directory has disappeared, or another program has changed it.
+    LostFile,
+    /// The whole data directory has disappeared.
+    LostDirectory,
+    /// The node was removed from its cluster.
+    Removed,
+    /// Any other cause.
+    Other,
+}
+
+impl FailureKind {
+    /// Errors of the disk cross threads and crates as text. It has the system's error number, or the kind of the error if a log has
+    /// returned it again later.
+    fn of_message(message: &str) -> Self {
+        let has_errno =
+            |errno: Errno| message.contains(&format!("(os error {})", errno.raw_os_error()));
+        let has_kind = |kind: ErrorKind| message.contains(&format!("({kind})"));
+        let is_disk_full = [Errno::NOSPC, Errno::DQUOT].into_iter().any(has_errno)
+            || [ErrorKind::StorageFull, ErrorKind::QuotaExceeded]
+                .into_iter()
+                .any(has_kind);
+        if names_failed_sync(message) {
+            Self::FailedSync { is_disk_full }
+        } else if has_errno(Errno::NOENT) {
+            Self::LostFile
+        } else if is_disk_full {
+            Self::FullDisk
+        } else {
+            Self::Other
+        }
+    }
 }
 
 impl BrokerFailure {
+    /// A failure with the message of any error, from which its kind follows.
+    #[doc(hidden)]
+    pub fn new(reason: impl Into<String>) -> Self {
+        let reason = reason.into();
+        let kind = FailureKind::of_message(&reason);
+        Self { reason, kind }
+    }
+
     /// Whether a sync failed, so that the state of the disk is unknown. It should be checked before the broker starts again.
     #[must_use]
     pub fn is_failed_sync(&self) -> bool {
-        names_failed_sync(&self.reason)
+        matches!(self.kind, FailureKind::FailedSync { .. })
     }
 
     /// Whether a file of the data directory has disappeared. After a shutdown, the next start repairs that or reports what is lost.
     #[must_use]
     pub fn is_lost_file(&self) -> bool {
-        let not_found = format!("(os error {})", rustix::io::Errno::NOENT.raw_os_error());
-        let is_named = self.reason.contains(LOST_FILE) || self.reason.contains(&not_found);
-        is_named && !self.is_failed_sync()
+        self.kind == FailureKind::LostFile
     }
 
     /// Whether the whole data directory has disappeared. The next start would create a new one.
     #[must_use]
     pub fn is_lost_directory(&self) -> bool {
-        self.reason.contains(LOST_DIRECTORY)
+        self.kind == FailureKind::LostDirectory
     }
 }
 
-/// Whether an error message is that of a failed sync, or of a log that stopped in an unknown state, which can hide one. Failures
-/// cross the threads and crates as text; the test below ties these phrases to the errors.
+/// Whether an error message is that of a failed sync, or of a log that stopped in an unknown state, which can hide one. The test
+/// below ties these phrases to the errors.
 pub fn names_failed_sync(message: &str) -> bool {
     const PHRASES: [&str; 6] = [
         "cannot sync ",

@@ -6,7 +6,7 @@
 //! continues.
 
 use super::{BootstrapError, Cluster};
-use crate::base::failure::FailStop;
+use crate::base::failure::{BrokerFailure, FailStop, FailureKind};
 use crate::base::node_id::NodeId;
 use crate::cluster::peer::Rejection;
 use crate::cluster::trust::Standing;
@@ -68,7 +68,12 @@ pub async fn run(cluster: Cluster, failure: FailStop) {
     loop {
         pace.tick().await;
         if let Err(error) = check_membership(&cluster) {
-            return failure.set(&error.to_string());
+            let kind = match error {
+                BootstrapError::Removed { .. } => FailureKind::Removed,
+                _ => FailureKind::Other,
+            };
+            let reason = error.to_string();
+            return failure.stop(&BrokerFailure { reason, kind });
         }
         let rejections = cluster.peers.rejections();
         let is_second = |it: &&Rejection| !it.was_accepted && it.lasted >= REJECTED_WAIT_MAX;

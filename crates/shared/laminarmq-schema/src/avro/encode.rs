@@ -2,6 +2,7 @@
 //! writes, and also unions as `{"type": value}`.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -22,7 +23,7 @@ pub(crate) fn encode(schema: &Schema, json: &str, out: &mut Vec<u8>) -> Result<(
     if let root @ Type::Bytes(decimal) = &schema.types[schema.root] {
         // Confluent's serializers write no length here.
         let bytes = bytes(&value, *decimal, None, place.origin);
-        out.extend(bytes.ok_or_else(|| mismatch(root, &value))?);
+        out.extend(bytes.ok_or_else(|| mismatch(root, &value).text)?);
         return Ok(());
     }
     let mut encoder = Encoder {
@@ -31,7 +32,10 @@ pub(crate) fn encode(schema: &Schema, json: &str, out: &mut Vec<u8>) -> Result<(
         steps: 0,
         bytes_max: DECODED_BYTES_MAX + 8 * json.len(),
     };
-    encoder.value(schema.root, &value, place).map(drop)
+    encoder
+        .value(schema.root, &value, place)
+        .map(drop)
+        .map_err(|unfit| unfit.text)
 }
 
 struct Encoder<'a> {
@@ -66,21 +70,53 @@ enum Fit {
     RoundedToFloat,
 }
 
+/// Why a value cannot be encoded.
+struct Unfit {
+    /// The path to the offending part, and the reason.
+    text: String,
+    /// The number of elements of that path.
+    depth: usize,
+    /// Whether only null would have fit the value as a whole. That says less than the reason of any other branch of a union.
+    expects_null: bool,
+}
+
+impl Unfit {
+    fn new(reason: impl Into<String>) -> Self {
+        Self {
+            text: reason.into(),
+            depth: 0,
+            expects_null: false,
+        }
+    }
+
+    /// The error of the value that has the offending one as this field, key or item.
+    fn within(self, part: impl Display) -> Self {
+        Self {
+            text: format!("{part}: {}", self.text),
+            depth: self.depth + 1,
+            expects_null: false,
+        }
+    }
+}
+
 impl Encoder<'_> {
-    fn value(&mut self, of: usize, value: &Datum, place: Place) -> Result<Fit, String> {
+    fn value(&mut self, of: usize, value: &Datum, place: Place) -> Result<Fit, Unfit> {
         self.steps += match value {
             Datum::String(text) | Datum::Number(text) => 1 + text.len() / 16,
             _ => 1,
         };
         if place.depth > NESTING_MAX || self.steps > STEPS_MAX {
-            return Err(format!("{}, or its unions are too ambiguous", too_deep()));
+            return Err(Unfit::new(format!(
+                "{}, or its unions are too ambiguous",
+                too_deep()
+            )));
         }
         if self.out.len() > self.bytes_max {
             self.steps += STEPS_MAX;
-            return Err(format!(
+            return Err(Unfit::new(format!(
                 "its encoding is larger than {} bytes",
                 self.bytes_max
-            ));
+            )));
         }
         let inner = Place {
             depth: place.depth + 1,
@@ -95,7 +131,7 @@ impl Encoder<'_> {
                 self.block(items.iter().enumerate(), |encoder, (index, item)| {
                     encoder
                         .value(*of, item, inner)
-                        .map_err(|why| format!("item {index}: {why}"))
+                        .map_err(|why| why.within(format_args!("item {index}")))
                 })
             }
             (Type::Map(of), Datum::Object(members)) => {
@@ -103,7 +139,7 @@ impl Encoder<'_> {
                     encoder.bytes(name.as_bytes());
                     encoder
                         .value(*of, member, inner)
-                        .map_err(|why| format!("{name}: {why}"))
+                        .map_err(|why| why.within(name))
                 })
             }
             (of, _) => self
@@ -115,8 +151,8 @@ impl Encoder<'_> {
     fn block<T>(
         &mut self,
         items: impl ExactSizeIterator<Item = T>,
-        write: impl Fn(&mut Self, T) -> Result<Fit, String>,
-    ) -> Result<Fit, String> {
+        write: impl Fn(&mut Self, T) -> Result<Fit, Unfit>,
+    ) -> Result<Fit, Unfit> {
         if items.len() > 0 {
             write_length(items.len(), self.out);
         }
@@ -181,7 +217,7 @@ impl Encoder<'_> {
     }
 
     /// Takes the branch that the value names, or else the first of those that fit best.
-    fn union(&mut self, branches: &[usize], value: &Datum, place: Place) -> Result<Fit, String> {
+    fn union(&mut self, branches: &[usize], value: &Datum, place: Place) -> Result<Fit, Unfit> {
         let start = self.out.len();
         let named = self.named_branch(branches, value);
         let candidates = named
@@ -225,7 +261,7 @@ impl Encoder<'_> {
         fields: &[Field],
         members: &BTreeMap<String, Datum>,
         place: Place,
-    ) -> Result<Fit, String> {
+    ) -> Result<Fit, Unfit> {
         let given = fields
             .iter()
             .filter(|field| members.contains_key(&field.name))
@@ -233,7 +269,7 @@ impl Encoder<'_> {
         if given < members.len() && place.origin == Origin::Record {
             let is_unknown = |name: &&String| fields.iter().all(|field| field.name != **name);
             let unknown = members.keys().find(is_unknown).expect("counted above");
-            return Err(format!("{unknown}: the schema has no such field"));
+            return Err(Unfit::new("the schema has no such field").within(unknown));
         }
         let mut fit = Fit::Exact;
         for field in fields {
@@ -241,13 +277,13 @@ impl Encoder<'_> {
                 Some(value) => self.value(field.of, value, place),
                 None => self.missing(field, place).map(|_| Fit::Converted),
             };
-            fit = fit.max(written.map_err(|why| format!("{}: {why}", field.name))?);
+            fit = fit.max(written.map_err(|why| why.within(&field.name))?);
         }
         Ok(fit)
     }
 
     /// Writes the default of the field, or else null if its type allows that.
-    fn missing(&mut self, field: &Field, place: Place) -> Result<Fit, String> {
+    fn missing(&mut self, field: &Field, place: Place) -> Result<Fit, Unfit> {
         let place = Place {
             origin: Origin::Default,
             ..place
@@ -263,17 +299,17 @@ impl Encoder<'_> {
             Some(default) => self.value(field.of, default, place),
             None => self
                 .value(field.of, &Datum::Null, place)
-                .map_err(|_| "it is missing, and has no default".to_owned()),
+                .map_err(|_| Unfit::new("it is missing, and has no default")),
         }
     }
 }
 
 /// The branch of a union that got furthest has the longest path in its reason.
-fn most_specific(reasons: Vec<String>) -> String {
+fn most_specific(reasons: Vec<Unfit>) -> Unfit {
     reasons
         .into_iter()
-        .max_by_key(|why| (why.matches(": ").count(), !why.starts_with("expected null")))
-        .unwrap_or_else(|| "the union is empty".to_owned())
+        .max_by_key(|why| (why.depth, !why.expects_null))
+        .unwrap_or_else(|| Unfit::new("the union is empty"))
 }
 
 fn double(value: &Datum) -> Option<(f64, Fit)> {
@@ -315,7 +351,7 @@ fn bytes(
     }
 }
 
-fn mismatch(of: &Type, value: &Datum) -> String {
+fn mismatch(of: &Type, value: &Datum) -> Unfit {
     let expected = match of {
         Type::Bytes(Some(decimal)) | Type::Fixed(_, _, Some(decimal)) => decimal.to_string(),
         Type::Bytes(None) => "bytes in base64".to_owned(),
@@ -323,5 +359,8 @@ fn mismatch(of: &Type, value: &Datum) -> String {
         Type::Enum(name, _) => format!("a symbol of {}", name.full),
         other => other.name().to_owned(),
     };
-    format!("expected {expected}, not {value}")
+    Unfit {
+        expects_null: matches!(of, Type::Null),
+        ..Unfit::new(format!("expected {expected}, not {value}"))
+    }
 }

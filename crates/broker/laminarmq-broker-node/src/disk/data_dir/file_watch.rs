@@ -2,7 +2,7 @@
 
 use super::names::{RAFT_STATE, TOPICS};
 use super::{DataDir, DataDirError, PartitionMeta, json, meta};
-use crate::base::failure::{BrokerFailure, LOST_DIRECTORY, LOST_FILE};
+use crate::base::failure::{BrokerFailure, FailureKind};
 use laminarmq::{LostFile, OpenFiles, StoreLoss};
 use laminarmq_replica::journal::JOURNAL_FILES;
 use laminarmq_replica::{GroupId, GroupState, RaftStateFile, StateDir};
@@ -52,8 +52,8 @@ impl FileWatch {
         })
     }
 
-    /// Returns the reason for which the node must stop, if a file is lost. Blocks.
-    pub fn check(&mut self) -> Option<String> {
+    /// Returns the failure with which the node must stop, if a file is lost. Blocks.
+    pub fn check(&mut self) -> Option<BrokerFailure> {
         // A shutdown replaces the files of the journal.
         if self.is_stopping.load(Ordering::SeqCst) {
             return None;
@@ -79,7 +79,13 @@ impl FileWatch {
             self.rewrite_meta();
             return None;
         };
-        Some(format!("{} {LOST_FILE}", path.display()))
+        Some(BrokerFailure {
+            reason: format!(
+                "{} was removed, replaced or changed by another program",
+                path.display()
+            ),
+            kind: FailureKind::LostFile,
+        })
     }
 
     /// Keeps the files that are lost open for [`DataDir::put_back_lost_files`]. Call it before the logs are closed, for any reason: a
@@ -157,8 +163,7 @@ impl DataDir {
     pub fn put_back_lost_files(&self) -> Option<BrokerFailure> {
         let files = std::mem::take(&mut *self.lost_files.lock().expect("no holder panics"));
         if is_missing(&self.topics()) {
-            let reason = self.lost_directory();
-            return Some(BrokerFailure { reason });
+            return Some(self.lost_directory());
         }
         let altered = std::mem::take(&mut *self.altered_stores.lock().expect("no holder panics"));
         for store in &altered {
@@ -208,7 +213,13 @@ impl DataDir {
         Ok(states.save(doubted)?)
     }
 
-    fn lost_directory(&self) -> String {
-        format!("{} {LOST_DIRECTORY}", self.root.display())
+    fn lost_directory(&self) -> BrokerFailure {
+        BrokerFailure {
+            reason: format!(
+                "{} is no longer the data directory of this node: it was removed, moved or emptied",
+                self.root.display()
+            ),
+            kind: FailureKind::LostDirectory,
+        }
     }
 }
