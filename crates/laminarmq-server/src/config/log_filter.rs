@@ -153,8 +153,8 @@ mod tests {
     fn a_module_can_be_named_with_and_without_its_layer() {
         for (name, module) in [
             ("controller", "laminarmq_broker_engine::controller::service"),
-            ("controller", "laminarmq_core::metadata"),
-            ("engine::controller", "laminarmq_core::metadata"),
+            ("groups", "laminarmq_coordinator::groups::coordinator"),
+            ("engine::groups", "laminarmq_coordinator::queues::step"),
             (
                 "net::listener",
                 "laminarmq_broker_kafka::connections::listener",
@@ -180,13 +180,50 @@ mod tests {
     }
 
     #[test]
-    fn present_names_reach_the_core_and_refine_former_ones() {
+    fn present_names_refine_former_ones() {
         let text = "off,laminarmq_broker::services=warn,laminarmq_broker_services::queues=debug,\
-                    laminarmq_broker_engine::controller=info";
+                    laminarmq_core=warn,laminarmq_shard::queues=debug";
         let targets = LogFilter::parse(text).expect("a good filter").targets();
         assert!(targets.would_enable("laminarmq_broker_services::queues::groups", &Level::DEBUG));
         assert!(!targets.would_enable("laminarmq_broker_services::backup", &Level::INFO));
-        assert!(targets.would_enable("laminarmq_core::metadata", &Level::INFO));
+        assert!(targets.would_enable("laminarmq_shard::queues::share_groups", &Level::DEBUG));
+        assert!(!targets.would_enable("laminarmq_shard::partition", &Level::INFO));
+    }
+
+    #[test]
+    fn former_names_reach_modules_that_have_moved() {
+        for (name, module) in [
+            ("laminarmq_broker", "laminarmq_shard::partition::members"),
+            (
+                "laminarmq_broker::cluster",
+                "laminarmq_metadata::cluster::bootstrap",
+            ),
+            ("laminarmq_core", "laminarmq_coordinator::life_cycle"),
+            (
+                "laminarmq_core::shard",
+                "laminarmq_shard::tiering::partition",
+            ),
+            (
+                "laminarmq_core::shard::partition",
+                "laminarmq_shard::tiering::partition",
+            ),
+            (
+                "laminarmq_core::transactions",
+                "laminarmq_coordinator::transactions::coordinator",
+            ),
+            (
+                "laminarmq_backup::node",
+                "laminarmq_backup::tiering::node::round",
+            ),
+        ] {
+            let filter = LogFilter::parse(&format!("off,{name}=info"));
+            let targets = filter.expect("a good filter").targets();
+            assert!(targets.would_enable(module, &Level::INFO), "{name}");
+            assert!(
+                !targets.would_enable("laminarmq_backup::history", &Level::INFO),
+                "{name}"
+            );
+        }
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! The modules that a name in a log filter stands for. Released versions logged under other module paths, and filters keep using them.
 //!
-//! A filter matches the start of a path as text, so `laminarmq_broker` alone covers all crates of the broker.
+//! A filter matches the start of a path as text, so `laminarmq_broker` alone covers all crates whose names begin with that.
 
+const CRATE_PREFIX: &str = "laminarmq_";
 const BROKER: &str = "laminarmq_broker";
 const ENGINE: &str = "laminarmq_broker_engine";
 
@@ -76,26 +77,66 @@ const LAYER_NAMES: [(&str, &str); 35] = [
     ("tasks::watchdog", "services::disks::watchdog"),
 ];
 
+/// The modules of version 0.3.0 that log and have moved, and their present paths. Both follow `laminarmq_`.
+const MOVED_MODULES: [(&str, &str); 18] = [
+    ("core", "shard"),
+    ("core", "metadata"),
+    ("core", "coordinator"),
+    ("core::shard", "shard"),
+    ("core::shard::partition::tier", "shard::tiering::partition"),
+    ("core::shard::share_groups", "shard::queues::share_groups"),
+    (
+        "core::groups::coordinator::shares",
+        "coordinator::queues::coordinator",
+    ),
+    ("core::groups::share", "coordinator::queues"),
+    ("core::host::life_cycle", "coordinator::life_cycle"),
+    (
+        "broker_services::partitions::key_placement",
+        "broker_services::queues::key_placement",
+    ),
+    ("backup::history::origins", "backup::tiering::origins"),
+    ("backup::node::tier_damage", "backup::tiering::node::damage"),
+    (
+        "backup::node::tier_origins",
+        "backup::tiering::node::origins",
+    ),
+    (
+        "backup::node::tier_records",
+        "backup::tiering::node::records",
+    ),
+    ("backup::node::tier_round", "backup::tiering::node::round"),
+    ("backup::node::tier_space", "backup::tiering::node::space"),
+    ("backup::node::tier_upload", "backup::tiering::node::upload"),
+    ("replica::replica::tier_losses", "replica::tiering::losses"),
+];
+
 /// The modules that the level of a name applies to.
 pub(super) fn modules_of(name: &str) -> Vec<String> {
     let mut modules = vec![name.to_owned()];
     modules.extend(in_core(name));
     if let Some(path) = below(BROKER, name).and_then(|path| path.strip_prefix("::")) {
         for with_layer in with_layers(path) {
-            modules.extend(in_crates(&with_layer));
+            modules.extend(translate(&with_layer, &LAYER_NAMES, "laminarmq_broker_"));
             modules.push(format!("{BROKER}::{with_layer}"));
         }
     }
+    let moved: Vec<_> = modules
+        .iter()
+        .filter_map(|module| module.strip_prefix(CRATE_PREFIX))
+        .flat_map(|path| translate(path, &MOVED_MODULES, CRATE_PREFIX))
+        .collect();
+    modules.extend(moved);
     modules
 }
 
-/// The module of the core that makes the decisions for a module of the broker.
+/// The module that makes the decisions for a module of the broker, by its name in [`MOVED_MODULES`].
 fn in_core(name: &str) -> Option<String> {
     let path = below(BROKER, name).or_else(|| below(ENGINE, name))?;
-    let path = path
-        .replace("::engine::", "::")
-        .replace("::controller", "::metadata");
-    Some(format!("laminarmq_core{path}"))
+    Some(format!(
+        "laminarmq_core{}",
+        path.replace("::engine::", "::")
+    ))
 }
 
 /// The path itself, and what it means if it is a short name.
@@ -107,12 +148,15 @@ fn with_layers(path: &str) -> impl Iterator<Item = String> {
         .chain([path.to_owned()])
 }
 
-/// The present modules of a path with a layer, and those of its submodules that have moved elsewhere.
-fn in_crates(path: &str) -> Vec<String> {
-    let translate = |(name, module)| Some(format!("{BROKER}_{module}{}", below(name, path)?));
-    let mut modules: Vec<_> = LAYER_NAMES.into_iter().filter_map(translate).collect();
-    for (name, module) in LAYER_NAMES {
-        let module = format!("{BROKER}_{module}");
+/// The modules that a table of former names has for a path, and for those of its submodules that have moved elsewhere. Each gets
+/// the prefix.
+fn translate(path: &str, table: &[(&str, &str)], prefix: &str) -> Vec<String> {
+    let mut modules: Vec<_> = table
+        .iter()
+        .filter_map(|(name, module)| Some(format!("{prefix}{module}{}", below(name, path)?)))
+        .collect();
+    for (name, module) in table {
+        let module = format!("{prefix}{module}");
         // A level of its own would override that of a parent which the filter names too.
         let is_covered = modules
             .iter()
@@ -134,19 +178,24 @@ fn below<'a>(parent: &str, path: &'a str) -> Option<&'a str> {
 mod tests {
     use super::*;
 
+    /// `module` follows `laminarmq_`.
+    fn exists(module: &str) -> bool {
+        let (name, within) = module.split_once("::").unwrap_or((module, ""));
+        let sources = format!("laminarmq-{}/src", name.replace('_', "-"));
+        ["crates/broker", "crates/storage"].iter().any(|directory| {
+            let root = laminarmq_testkit::workspace_root().join(directory);
+            let path = root.join(&sources).join(within.replace("::", "/"));
+            path.is_dir() || path.with_extension("rs").is_file()
+        })
+    }
+
     #[test]
     fn each_name_leads_to_a_module_that_exists() {
-        let crates = laminarmq_testkit::workspace_root().join("crates/broker");
         for (name, module) in LAYER_NAMES {
-            let (part, within) = module.split_once("::").unwrap_or((module, ""));
-            let path = crates.join(format!(
-                "laminarmq-broker-{part}/src/{}",
-                within.replace("::", "/")
-            ));
-            assert!(
-                path.is_dir() || path.with_extension("rs").is_file(),
-                "{name}: {module}"
-            );
+            assert!(exists(&format!("broker_{module}")), "{name}: {module}");
+        }
+        for (name, module) in MOVED_MODULES {
+            assert!(exists(module), "{name}: {module}");
         }
     }
 }
