@@ -123,7 +123,7 @@ def test_a_json_schema_that_would_take_for_ever_is_not_applied(node):
 
 @pytest.mark.long
 def test_winston_and_the_cloudevents_sdk_need_only_a_url(node):
-    variables = os.environ | {"NODE_PATH": f"{os.environ['HTTP_TESTS_DIR']}/node_modules"}
+    variables = os.environ | {"NODE_PATH": f"{os.environ['SYSTEM_TESTS_DIR']}/node_modules"}
     events = json.loads(
         subprocess.check_output(["node", Path(__file__).with_name("senders.cjs"), node.url], env=variables, timeout=120)
     )

@@ -3,7 +3,7 @@ from brokers import cluster
 
 
 def pytest_configure(config):
-    config.addinivalue_line("markers", "long: runs with ci/http/run --long")
+    config.addinivalue_line("markers", "long: runs with ci/system-tests/run --long")
 
 
 @pytest.fixture(scope="session")

@@ -41,7 +41,7 @@ def compatible_pairs(node, kind):
 
 
 def java_reads(pairs, text=json.dumps):
-    directory, source = Path(os.environ["HTTP_TESTS_DIR"], "avro"), ROOT / "ci/http/avro"
+    directory, source = Path(os.environ["SYSTEM_TESTS_DIR"], "avro"), ROOT / "ci/system-tests/avro"
     copy = ["mvn", "-q", "-B", "-f", source / "pom.xml", "dependency:copy-dependencies", f"-DoutputDirectory={directory}"]
     subprocess.run(copy, check=True)
     lines = "".join(f"{text(reader)}\t{text(writer)}\n" for reader, writer in pairs)

@@ -11,7 +11,7 @@ from pathlib import Path
 from brokers import ADMIN, eventually, reserved_port
 from playwright.sync_api import expect, sync_playwright
 
-TOOLS = Path(os.environ["HTTP_TESTS_DIR"])
+TOOLS = Path(os.environ["SYSTEM_TESTS_DIR"])
 FLAGS = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update"]
 expect.set_options(timeout=30_000)
 

@@ -141,8 +141,8 @@ def environment(node):
 
 @pytest.mark.long
 def test_the_registry_client_for_kafkajs(nodes):
-    modules = {"NODE_PATH": f"{os.environ['HTTP_TESTS_DIR']}/node_modules"}
-    command = ["node", ROOT / "ci/http/tests/kafkajs.cjs", nodes[0].url, nodes[-1].url]
+    modules = {"NODE_PATH": f"{os.environ['SYSTEM_TESTS_DIR']}/node_modules"}
+    command = ["node", ROOT / "ci/system-tests/tests/kafkajs.cjs", nodes[0].url, nodes[-1].url]
     subprocess.run(command, env={**environment(nodes[0]), **modules}, check=True)
 
 
