@@ -1,10 +1,13 @@
 """What the tests of backups share."""
 
+import contextlib
+import json
 import os
 import secrets
+import shutil
 import subprocess
 
-from brokers import BINARY
+from brokers import BINARY, cluster
 
 
 class Backup:
@@ -32,6 +35,28 @@ class Backup:
     def objects(self, folder):
         """The files of all histories in `points` or `data`, the oldest first."""
         return sorted(path for path in self.directory.glob(f"*/{folder}/*") if "#" not in path.name)
+
+
+def recover(backup, new, *flags, status=0):
+    return backup.run("cluster", "recover", "--data-dir", new, *flags, status=status)
+
+
+@contextlib.contextmanager
+def restored(backup, directory, *flags, size=1, settings=(), is_awaited=True):
+    """Yields the running nodes, and the first partition of each topic in the report."""
+
+    def move_directories(nodes):
+        by_id = {new["node"]: new["data_dir"] for new in report["directories"]}
+        for node, node_id in zip(nodes, sorted(by_id), strict=True):
+            shutil.move(by_id[node_id], node.directory / "data")
+
+    ids = ["--nodes", ",".join(str(number + 1) for number in range(size))] if size > 1 else []
+    report = json.loads(recover(backup, directory / "new", "--yes", "--json", *ids, *flags).stdout)
+    assert not (directory / "new/recovery.download").exists()
+    if size > 1:
+        settings = [*settings, "--cluster-id", report["cluster_id"]]
+    with cluster(directory / "restored", size, settings, prepare=move_directories, is_awaited=is_awaited) as nodes:
+        yield nodes, {entry["topic"]: entry for entry in report["partitions"] if entry["partition"] == 0}
 
 
 def use_s3(monkeypatch, port, key="test", secret="testsecret"):

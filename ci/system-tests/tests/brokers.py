@@ -1,4 +1,7 @@
-"""Real brokers, and a plain HTTP client for them."""
+"""The launcher of real brokers, and a plain HTTP client for them.
+
+Tests get their nodes from `cluster`. A test that starts a `Node` by itself wraps it in `supervised`.
+"""
 
 import base64
 import contextlib
@@ -15,6 +18,8 @@ from urllib.parse import urlencode
 
 ROOT = Path(__file__).resolve().parents[3]
 BINARY = os.path.abspath(os.environ["LAMINARMQ_BIN"])
+# The binary of an earlier release, for the tests of upgrades. Without it, their nodes are only restarted.
+OLD_BINARY = os.path.abspath(os.environ.get("OLD_BIN", BINARY))
 ADMIN = ("admin", "the password of admin")
 LINES = {"Content-Type": "application/jsonl"}
 
@@ -42,8 +47,13 @@ def reserved_port():
     return holder
 
 
+def serve(flags, variables, binary=BINARY, **options):
+    """Starts the process of a broker, with only these variables. The options are those of `Popen`."""
+    return subprocess.Popen([binary, "serve", *flags], env=variables, **options)
+
+
 class Node:
-    def __init__(self, directory, flags, binary=BINARY):
+    def __init__(self, directory, flags=(), binary=BINARY):
         self.binary = binary
         self.directory, self.flags, self.holders = directory, list(flags), [reserved_port() for _ in range(3)]
         self.kafka, self.http, self.peer = (f"127.0.0.1:{it.getsockname()[1]}" for it in self.holders)
@@ -51,23 +61,20 @@ class Node:
         directory.mkdir(parents=True)
 
     def start(self, *flags):
-        command = [
-            self.binary,
-            "serve",
-            "--data-dir",
-            self.directory / "data",
-            "--listen",
-            self.kafka,
-            "--http",
-            self.http,
-            *self.flags,
-            *flags,
-        ]
+        places = ["--data-dir", self.directory / "data", "--listen", self.kafka]
+        return self.start_with([*places, *self.flags, *flags], os.environ)
+
+    def start_with(self, flags, variables):
+        """Adds only the HTTP port to these flags."""
+        variables = {**variables, "XDG_STATE_HOME": str(self.directory)}
         with open(self.directory / "log", "ab") as log:
-            self.process = subprocess.Popen(
-                command, stdout=log, stderr=log, env={**os.environ, "XDG_STATE_HOME": str(self.directory)}
-            )
+            self.process = serve(["--http", self.http, *flags], variables, self.binary, stdout=log, stderr=log)
         return self
+
+    def restart(self, binary=None):
+        self.stop()
+        self.binary = binary or self.binary
+        return self.start().ready()
 
     def ready(self):
         def probe():
@@ -183,35 +190,10 @@ class Node:
 
 
 @contextlib.contextmanager
-def cluster(directory, size=1, flags=(), logins=False, binary=BINARY, certificate=None, prepare=None):
-    """`logins` are with passwords. If the flags ask for certificates instead, `certificate` is that of a super user.
-
-    `prepare` gets the nodes before they start.
-    """
-    if logins:
-        (directory / "password").write_text(ADMIN[1])
-        flags = [*flags, "--security", "sasl_plaintext", "--admin-password-file", directory / "password"]
-    nodes = [Node(directory / str(number), flags, binary) for number in range(1, size + 1)]
-    if prepare:
-        prepare(nodes)
+def supervised(*nodes):
+    """Kills the nodes at the end, and fails if one of them has panicked. It starts none."""
     try:
-        for number, node in enumerate(nodes, 1):
-            node.login = ADMIN if logins else certificate
-            if size > 1:
-                node.flags += [
-                    "--cluster",
-                    ",".join(f"{at}@{it.peer}" for at, it in enumerate(nodes, 1)),
-                    "--node-id",
-                    str(number),
-                ]
-            if size > 1 and node.login:
-                (directory / "secret").write_text("the nodes of this test share this secret")
-                node.flags += ["--cluster-secret-file", directory / "secret"]
-            node.start()
-        for node in nodes:
-            node.ready()
-        healthy(nodes)
-        yield nodes
+        yield
         for node in nodes:
             assert "panicked" not in (node.directory / "log").read_text()
     finally:
@@ -220,7 +202,46 @@ def cluster(directory, size=1, flags=(), logins=False, binary=BINARY, certificat
 
 
 @contextlib.contextmanager
+def cluster(directory, size=1, flags=(), logins=False, binary=BINARY, certificate=None, prepare=None, disks=(), is_awaited=True):
+    """Yields ready nodes. Unless `is_awaited` is false, the cluster is healthy too.
+
+    `logins` are with passwords. If the flags ask for certificates instead, `certificate` is that of a super user.
+    `disks` has the options of `small_disk`, or None, for each of the first nodes. Its directory is then such a file system.
+    `prepare` gets the nodes before they start.
+    """
+    nodes = [Node(directory / str(number), flags, binary) for number in range(1, size + 1)]
+    with contextlib.ExitStack() as stack:
+        for node, options in zip(nodes, disks, strict=False):
+            if options:
+                node.directory = stack.enter_context(small_disk(node.directory, options))
+        if prepare:
+            prepare(nodes)
+        stack.enter_context(supervised(*nodes))
+        members = ",".join(f"{number}@{node.peer}" for number, node in enumerate(nodes, 1))
+        for number, node in enumerate(nodes, 1):
+            node.login = ADMIN if logins else certificate
+            if logins:
+                node.flags += ["--security", "sasl_plaintext", "--admin-password-file", directory / "password"]
+            if size > 1:
+                node.flags += ["--cluster", members, "--node-id", str(number)]
+            if size > 1 and node.login:
+                node.flags += ["--cluster-secret-file", directory / "secret"]
+        if logins:
+            (directory / "password").write_text(ADMIN[1])
+        if size > 1 and nodes[0].login:
+            (directory / "secret").write_text("the nodes of this test share this secret")
+        for node in nodes:
+            node.start()
+        for node in nodes:
+            node.ready()
+        if is_awaited:
+            healthy(nodes)
+        yield nodes
+
+
+@contextlib.contextmanager
 def small_disk(directory, options="size=16m"):
+    directory.mkdir(exist_ok=True)
     mount = f'mount -t tmpfs -o {options} tmpfs "$0" && echo mounted && exec cat'
     command = ["unshare", *(["--map-root-user"] if os.getuid() else []), "--mount", "sh", "-c", mount, directory]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:

@@ -1,5 +1,6 @@
 import pytest
-from brokers import cluster
+from brokers import cluster, small_disk
+from tiered_topics import tiered_node
 
 
 def pytest_configure(config):
@@ -18,3 +19,10 @@ def node(tmp_path_factory):
 def trio(tmp_path_factory):
     with cluster(tmp_path_factory.mktemp("trio"), 3) as nodes:
         yield nodes
+
+
+@pytest.fixture
+def roomy_node(tmp_path):
+    """A node with a backup that evicts nothing for lack of space, however full the disk of the tests is."""
+    with small_disk(tmp_path, "size=256m") as disk, tiered_node(disk) as node:
+        yield node

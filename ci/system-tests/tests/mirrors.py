@@ -26,9 +26,9 @@ class Pair:
         return self.run("promote", "--yes", "--quiet-time", "100ms", *flags, status=status)
 
     @contextlib.contextmanager
-    def running(self, *flags):
-        """Ends with a kill."""
-        with subprocess.Popen([BINARY, *self.words("run", *flags)]) as process:
+    def running(self, *flags, binary=BINARY):
+        """Runs `mirror run`, and ends it with a kill."""
+        with subprocess.Popen([binary, *self.words("run", *flags)]) as process:
             try:
                 yield process
                 assert process.poll() is None
@@ -55,8 +55,6 @@ class Pair:
 
 @contextlib.contextmanager
 def pair(directory, **options):
-    for name in ["source", "target"]:
-        (directory / name).mkdir()
     with cluster(directory / "source", **options) as [source], cluster(directory / "target", **options) as [target]:
         yield Pair(source, target)
 

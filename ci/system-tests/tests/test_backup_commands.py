@@ -6,7 +6,7 @@ import threading
 
 import pytest
 from backups import Backup, use_s3
-from brokers import ADMIN, BINARY, Node, cluster, eventually, healthy, kafka_settings, known_to_all
+from brokers import ADMIN, BINARY, cluster, eventually, healthy, kafka_settings, known_to_all
 from browser import console_of
 from faulty_s3 import error, faulty_s3
 
@@ -228,20 +228,14 @@ def test_a_stalled_upload_is_reported_and_awaited_longer_than_a_request_lasts(tm
 def test_an_upgrade_that_is_not_finalized_is_reported(tmp_path):
     # A single node would begin at the highest level.
     flags = [*Backup(tmp_path).flags(), "--finalize-upgrade-delay", "none"]
-    first, second = nodes = [Node(tmp_path / number, [*flags, "--node-id", number]) for number in "12"]
-    try:
+    with cluster(tmp_path, 2, flags, is_awaited=False) as nodes:
+        first, second = nodes
         for node in nodes:
-            node.start("--cluster", f"1@{first.peer},2@{second.peer}")
-        for node in nodes:
-            assert "not finalized" in node.ready().run("cluster", "health", status=1).stdout
+            assert "not finalized" in node.run("cluster", "health", status=1).stdout
             assert metric(node, "failing") == 1
-        finalize = [BINARY, "cluster", "finalize-upgrade", "-b", first.kafka]
-        eventually("the new level", lambda: subprocess.run(finalize, timeout=60).returncode == 0)
+        eventually("the new level", lambda: first.run("cluster", "finalize-upgrade", status=None).returncode == 0)
         second.run("backup", "now")
         healthy(nodes)
-    finally:
-        for node in nodes:
-            node.kill()
 
 
 def test_health_reminds_of_suspended_expiry_until_it_is_resumed(tmp_path):

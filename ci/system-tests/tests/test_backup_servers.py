@@ -6,8 +6,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from backups import Backup, use_s3
-from brokers import BINARY, Node, cluster, eventually, known_to_all, values
+from backups import Backup, restored, use_s3
+from brokers import BINARY, cluster, eventually, known_to_all, values
 
 sys.path.append(str(Path(__file__).parents[3] / "bench/scripts"))
 from object_stores import minio_with_object_lock, seaweedfs, seaweedfs_with_versioning  # noqa: E402
@@ -41,12 +41,8 @@ def test_three_nodes_are_restored_as_one_after_an_expiry(tmp_path, monkeypatch, 
             nodes[0].append(path, [{"value": value}])
         eventually("the expiry", lambda: any("expired restore points" in (it.directory / "log").read_text() for it in nodes))
         nodes[1].run("backup", "now")
-    restored = Node(tmp_path / "restored", [])
-    backup.run("cluster", "recover", "--data-dir", restored.directory / "data", "--yes")
-    try:
-        assert sorted(values(restored.start().ready().read(path, offset="start"))) == sorted(written)
-    finally:
-        restored.kill()
+    with restored(backup, tmp_path, is_awaited=False) as ([node], _):
+        assert sorted(values(node.read(path, offset="start"))) == sorted(written)
 
     assert "does not exist" in Backup(tmp_path / "other", url="s3://missing").run("backup", "list", status=1).stderr
     use_s3(monkeypatch, port, secret="wrong")

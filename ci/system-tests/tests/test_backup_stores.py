@@ -9,8 +9,8 @@ import time
 from pathlib import Path
 
 import pytest
-from backups import Backup, use_s3
-from brokers import BINARY, Node, cluster, eventually, healthy, small_disk, values, wait_for_log
+from backups import Backup, restored, use_s3
+from brokers import BINARY, OLD_BINARY, Node, cluster, eventually, healthy, small_disk, supervised, values, wait_for_log
 from faulty_s3 import CUT_RESPONSE, IGNORE_CONDITION, LOSE_RESPONSE, error, faulty_s3
 
 
@@ -110,10 +110,8 @@ def test_an_older_copy_of_a_directory_changes_nothing_in_the_history(tmp_path):
         shutil.copytree(node.directory / "data", copy.directory / "data")
         node.start().ready().run("backup", "now")
         before = backup.objects("*")
-        try:
+        with supervised(copy):
             fails_with(copy.start().ready(), "this cluster has not written point")
-        finally:
-            copy.kill()
         assert backup.objects("*") == before
         node.run("backup", "now")
 
@@ -172,8 +170,7 @@ def test_foreign_keys_are_ignored_and_status_has_the_size(tmp_path, store, backu
         for key in ["/notes", "../x/y", f"{history}/points//9", f"{history}/data/./x", f"{history}/points/x/000000000999"]:
             store.objects[f"some/prefix/{key}"] = b""
         node.run("backup", "now")
-        node.stop()
-        node.start().ready()
+        node.restart()
         stored = eventually("the size", lambda: json.loads(node.run("backup", "status", "--json").stdout)["stored_bytes"])
         assert size < stored < size + 20_000
     backup.run("backup", "verify")
@@ -306,13 +303,11 @@ def test_a_backup_of_an_earlier_release_is_continued_expired_and_restored(tmp_pa
         return json.loads(node.run("backup", "now", "--json").stdout)
 
     backup, written = Backup(tmp_path, encrypted=True), []
-    with cluster(tmp_path, flags=backup.flags(), binary=os.environ.get("OLD_BIN", BINARY)) as [node]:
-        path, old_binary = node.create("t"), node.binary
+    with cluster(tmp_path, flags=backup.flags(), binary=OLD_BINARY) as [node]:
+        path = node.create("t")
         old = [add(str(number) * size) for number, size in enumerate([10, 900_000, 10])]
         backup.run("backup", "keep", "--point", old[0]["point"])
-        node.stop()
-        node.binary = BINARY
-        node.start().ready().run("topic", "restore", "t", "--as", "before", "--point", str(old[1]["point"]))
+        node.restart(BINARY).run("topic", "restore", "t", "--as", "before", "--point", str(old[1]["point"]))
         assert values(node.read("topics/before/records", offset="start")) == written[:2]
         assert add("continued")["history"] == old[0]["history"]
         node.stop()
@@ -321,13 +316,9 @@ def test_a_backup_of_an_earlier_release_is_continued_expired_and_restored(tmp_pa
         last_old = backup.objects("points")[-1]
         eventually("the expiry", lambda: add("later") and not last_old.exists())
         backup.run("backup", "verify", "--point", old[0]["point"])
-        subprocess.run([old_binary, "backup", "verify", "--from", backup.url, *backup.key_flags], check=True)
-    restored = Node(tmp_path / "restored", [])
-    backup.run("cluster", "recover", "--data-dir", restored.directory / "data", "--yes")
-    try:
-        assert values(restored.start().ready().read(path, offset="start")) == written
-    finally:
-        restored.kill()
+        subprocess.run([OLD_BINARY, "backup", "verify", "--from", backup.url, *backup.key_flags], check=True)
+    with restored(backup, tmp_path, is_awaited=False) as ([node], _):
+        assert values(node.read(path, offset="start")) == written
 
 
 def test_no_point_builds_on_one_that_is_gone(tmp_path):
@@ -449,7 +440,6 @@ def test_the_point_of_a_paused_restore_does_not_expire(tmp_path, store, backup):
 
 def test_the_plan_of_a_restore_warns_of_a_lack_of_space(tmp_path):
     backup = Backup(tmp_path)
-    (tmp_path / "disk").mkdir()
     with small_disk(tmp_path / "disk", "size=32m") as disk, cluster(disk, flags=backup.flags()) as [node]:
         path = node.create("t")
         for _ in range(20):
@@ -488,8 +478,7 @@ def test_an_altered_object_that_a_restore_finds_is_reported_and_replaced(tmp_pat
         eventually("the report", lambda: name in str(node.get("cluster")["problems"]))
         new_point(node)
         backup.run("backup", "verify")
-        node.stop()
-        node.start().ready()
+        node.restart()
         eventually("the report of the next leader", lambda: "prune --damaged" in problems_after_a_point(node))
         store.objects[key] = intact
         eventually("the end of the report", lambda: "prune --damaged" not in problems_after_a_point(node))

@@ -1,6 +1,5 @@
 """`cluster recover --from`."""
 
-import contextlib
 import json
 import resource
 import shutil
@@ -8,8 +7,8 @@ import subprocess
 from types import SimpleNamespace
 
 import pytest
-from backups import Backup
-from brokers import BINARY, Node, cluster, eventually, healthy, kafka_settings, small_disk, values
+from backups import Backup, recover, restored
+from brokers import BINARY, cluster, eventually, kafka_settings, small_disk, values
 from confluent_kafka import Producer
 
 ORDERS = "topics/orders/records"
@@ -49,35 +48,8 @@ def transact(node, topic, value):
     return producer
 
 
-def recover(backup, new, *flags, status=0):
-    return backup.run("cluster", "recover", "--data-dir", new, *flags, status=status)
-
-
 def files_in(directory):
     return {path: path.stat().st_mtime_ns for path in directory.rglob("*")}
-
-
-@contextlib.contextmanager
-def restored(backup, directory, *flags, size=1, settings=(), is_awaited=True):
-    """Yields the running nodes, and the first partition of each topic in the report."""
-    ids = ["--nodes", ",".join(str(it + 1) for it in range(size))] if size > 1 else []
-    report = json.loads(recover(backup, directory / "new", "--yes", "--json", *ids, *flags).stdout)
-    assert not (directory / "new/recovery.download").exists()
-    nodes = [Node(directory / f"restored-{it}", settings) for it in range(size)]
-    members = ",".join(f"{number}@{it.peer}" for number, it in enumerate(nodes, 1))
-    try:
-        for node, new in zip(nodes, report["directories"], strict=True):
-            shutil.move(new["data_dir"], node.directory / "data")
-            if size > 1:
-                node.flags += ["--cluster", members, "--node-id", str(new["node"]), "--cluster-id", report["cluster_id"]]
-            node.start()
-        ready = [node.ready() for node in nodes]
-        if is_awaited:
-            healthy(ready)
-        yield nodes, {it["topic"]: it for it in report["partitions"] if it["partition"] == 0}
-    finally:
-        for node in nodes:
-            node.kill()
 
 
 @pytest.fixture(scope="module")

@@ -377,8 +377,7 @@ def test_on_the_default_node(tmp_path):
         common_tasks(console, [node])
 
         def restart():
-            node.stop()
-            node.start().ready()
+            node.restart()
 
         event_source(console, node, restart)
 

@@ -25,8 +25,6 @@ enabled = false
 def test_every_curl_line_of_the_manual_succeeds(tmp_path):
     lines = re.findall(r"^    (.*\bcurl .*)$", (ROOT / "docs/guides/http-api.md").read_text(), re.MULTILINE)
     assert len(lines) > 15
-    for name in ("open", "logins"):
-        (tmp_path / name).mkdir()
     with cluster(tmp_path / "open") as [plain], cluster(tmp_path / "logins", logins=True) as [secured]:
         receipt = ""
         for line in lines:

@@ -11,10 +11,9 @@ import subprocess
 
 import pytest
 from backups import Backup
-from brokers import BINARY, Node, cluster, eventually, healthy, known_to_all, values
+from brokers import BINARY, OLD_BINARY, Node, cluster, eventually, healthy, known_to_all, supervised, values
 from queues import Queue
 
-OLD = os.environ.get("OLD_BIN", BINARY)
 DAY_SECONDS = 86_400
 PARTITIONS = 12
 
@@ -24,23 +23,21 @@ def recovered_queue(binary, backup, point, directory):
     node = Node(directory, [], binary)
     recover = [binary, "cluster", "recover", "--from", backup.url, *backup.key_flags, "--point", str(point), "--yes"]
     subprocess.run([*recover, "--data-dir", directory / "data"], check=True, capture_output=True, timeout=120)
-    try:
+    with supervised(node):
         node.start().ready()
         queue = Queue(node, "mails")
         ready = values(queue.take(1))
         return ready, queue.describe()["delayed"], values(queue.dead_letters.peek())
-    finally:
-        node.kill()
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("size", [1, 3])
 def test_queues_and_backups_continue_with_either_version(tmp_path, size):
     backup = Backup(tmp_path, encrypted=True)
-    with cluster(tmp_path, size, flags=backup.flags(), binary=OLD) as nodes:
+    with cluster(tmp_path, size, flags=backup.flags(), binary=OLD_BINARY) as nodes:
         queue = Queue.create(nodes, "mails", partitions=1)
         letters, points = [], []
-        for step, (binary, node) in enumerate((binary, node) for binary in (BINARY, OLD, BINARY) for node in nodes):
+        for step, (binary, node) in enumerate((binary, node) for binary in (BINARY, OLD_BINARY, BINARY) for node in nodes):
             queue.send(f"good {step}", f"bad {step}")
             queue.send(f"later {step}", delay=DAY_SECONDS)
             good, bad = queue.take(2)
@@ -67,7 +64,7 @@ def test_queues_and_backups_continue_with_either_version(tmp_path, size):
         assert {point["point"] for point in history["points"]} >= set(points)
 
     # Each version restores a point that the other one has written.
-    for binary, step in (OLD, size - 1), (BINARY, 2 * size - 1):
+    for binary, step in (OLD_BINARY, size - 1), (BINARY, 2 * size - 1):
         restored = recovered_queue(binary, backup, points[step], tmp_path / f"restored-{step}")
         assert restored == ([f"ready {step}"], step + 1, letters[: step + 1])
 
@@ -93,14 +90,14 @@ def freeze_with_unwritten_records(node, written):
 @pytest.mark.long
 @pytest.mark.parametrize("size", [1, 3])
 def test_either_version_replays_the_journal_of_the_other_after_sigkill(tmp_path, size):
-    with cluster(tmp_path, size, binary=OLD) as nodes:
+    with cluster(tmp_path, size, binary=OLD_BINARY) as nodes:
         path, written = nodes[0].create("many", PARTITIONS), []
         known_to_all(nodes, "many")
-        for binary in (BINARY, OLD, BINARY):
+        for binary in (BINARY, OLD_BINARY, BINARY):
             for _ in range(5):
                 append_to_each_partition(nodes[0], written)
             # While an earlier release can return, segments are written at once.
-            if OLD == BINARY:
+            if OLD_BINARY == BINARY:
                 eventually("a record that waits in memory", lambda: freeze_with_unwritten_records(nodes[0], written))
             for node in nodes:
                 node.kill()
@@ -115,11 +112,9 @@ def test_either_version_replays_the_journal_of_the_other_after_sigkill(tmp_path,
 
 @pytest.mark.long
 def test_no_offset_is_used_again_before_the_upgrade_is_finalized(tmp_path):
-    with cluster(tmp_path, binary=OLD) as [node]:
+    with cluster(tmp_path, binary=OLD_BINARY) as [node]:
         path = node.create("t", PARTITIONS)
-        node.stop()
-        node.binary = BINARY
-        node.start().ready()
+        node.restart(BINARY)
         for number in range(20):
             node.append(path, [{"partition": partition, "value": number} for partition in range(PARTITIONS)])
         node.kill()

@@ -11,7 +11,7 @@ import time
 
 import pytest
 import wire
-from brokers import Node, cluster, eventually, healthy, kafka_settings, small_disk
+from brokers import Node, cluster, eventually, healthy, kafka_settings, small_disk, supervised
 from brokers import fill as fill_disk
 from confluent_kafka import Producer
 
@@ -98,12 +98,9 @@ def image_at_each_sync(node, image):
 @contextlib.contextmanager
 def node_on(image, directory):
     """Only its data directory is in the image."""
-    node = Node(directory, [])
-    with mounted(image, directory / "data"):
-        try:
-            yield node.start().ready()
-        finally:
-            node.kill()
+    node = Node(directory)
+    with mounted(image, directory / "data"), supervised(node):
+        yield node.start().ready()
 
 
 @pytest.mark.long
@@ -213,8 +210,7 @@ def test_trim_of_many_small_partitions_frees_a_full_disk(tmp_path, obstacle):
             producer.abort_transaction(60)
         else:
             for _ in range(2):
-                node.stop()
-                node.start().ready()
+                node.restart()
         eventually("free space", lambda: node.get("cluster")["healthy"], seconds=120)
 
 
@@ -268,11 +264,8 @@ def test_compaction_frees_a_full_disk(tmp_path):
 
 @pytest.mark.long
 def test_trim_frees_a_full_follower_while_the_third_node_is_down(tmp_path):
-    def move_first(nodes):
-        nodes[0].directory = disk
-
-    (tmp_path / "disk").mkdir()
-    with small_disk(tmp_path / "disk", "size=128m") as disk, cluster(tmp_path, 3, prepare=move_first) as nodes:
+    with cluster(tmp_path, 3, disks=["size=128m"]) as nodes:
+        disk = nodes[0].directory
         nodes[1].create("t", configs={"segment.bytes": str(1 << 20)})
         healthy(nodes)
         eventually("a write", lambda: write(nodes[1], 0))
@@ -289,15 +282,11 @@ def test_trim_frees_a_full_follower_while_the_third_node_is_down(tmp_path):
 @pytest.mark.long
 @pytest.mark.parametrize("has_election", [False, True])
 def test_trim_of_a_small_partition_frees_a_follower_that_is_full_and_behind(tmp_path, has_election):
-    def move_first(nodes):
-        nodes[0].directory = disk
-
     def write_some():
         for _ in range(15):
             eventually("a write", lambda: write(leader, 0))
 
-    (tmp_path / "disk").mkdir()
-    with small_disk(tmp_path / "disk") as disk, cluster(tmp_path, 3, prepare=move_first) as nodes:
+    with cluster(tmp_path, 3, disks=["size=16m"]) as nodes:
         follower, leader, other = nodes
         leader.create("t")
         healthy(nodes)
@@ -306,7 +295,7 @@ def test_trim_of_a_small_partition_frees_a_follower_that_is_full_and_behind(tmp_
         write_some()
         eventually("a smaller ISR", lambda: "under_replicated" in str(leader.get("cluster")["problems"]))
         write_some()
-        fill_disk(disk)
+        fill_disk(follower.directory)
         follower.start()
         eventually("a full disk", lambda: "full_disk" in str(leader.get("cluster")["problems"]))
         other.stop()
@@ -320,16 +309,7 @@ def test_trim_of_a_small_partition_frees_a_follower_that_is_full_and_behind(tmp_
 @contextlib.contextmanager
 def cluster_on_small_disks(tmp_path, size):
     """Yields the nodes, with the leader of the topic first. The topic takes half of each disk."""
-
-    def move_all(nodes):
-        for node, disk in zip(nodes, disks, strict=True):
-            node.directory = disk
-
-    with contextlib.ExitStack() as stack:
-        for name in "abc"[:size]:
-            (tmp_path / name).mkdir()
-        disks = [stack.enter_context(small_disk(tmp_path / name, "size=24m")) for name in "abc"[:size]]
-        nodes = stack.enter_context(cluster(tmp_path, size, prepare=move_all))
+    with cluster(tmp_path, size, disks=["size=24m"] * size) as nodes:
         nodes[0].create("t", configs={"segment.bytes": str(100 << 20)})
         healthy(nodes)
         for _ in range(12):

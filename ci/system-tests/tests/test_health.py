@@ -272,7 +272,6 @@ def growing_topic(directory):
 @contextlib.contextmanager
 def stalled_uploads(directory):
     backup = Backup(directory)
-    (directory / "disk").mkdir()
     with small_disk(directory / "disk") as disk, cluster(disk, flags=backup.flags("1s")) as [node]:
         path = node.create("events", configs={ENABLE: "true"})
         node.run("backup", "now")

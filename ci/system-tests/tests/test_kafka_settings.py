@@ -6,7 +6,7 @@ import socket
 import subprocess
 
 import pytest
-from brokers import BINARY, Node, eventually, healthy, kafka_settings, known_to_all, values
+from brokers import BINARY, Node, eventually, healthy, kafka_settings, known_to_all, supervised, values
 from confluent_kafka import Producer
 from confluent_kafka.admin import AclBinding, AdminClient
 
@@ -35,16 +35,10 @@ def shown(text, *flags):
 
 @contextlib.contextmanager
 def serving(node, text):
-    """Only the HTTP port comes from a flag."""
-    settings = {**variables(text), "KAFKA_LOG_DIRS": node.directory / "data", "XDG_STATE_HOME": node.directory}
-    with open(node.directory / "log", "wb") as log:
-        node.process = subprocess.Popen(
-            [BINARY, "serve", "--kafka-env", "--http", node.http], env=settings, stdout=log, stderr=log
-        )
-    try:
-        yield node
-    finally:
-        node.kill()
+    """Only the HTTP port comes from a flag. The log has only the lines of this start."""
+    (node.directory / "log").unlink(missing_ok=True)
+    with supervised(node):
+        yield node.start_with(["--kafka-env"], variables(text) | {"KAFKA_LOG_DIRS": node.directory / "data"})
 
 
 @pytest.mark.parametrize(
@@ -155,7 +149,7 @@ def test_the_data_of_kafka_stays_untouched(tmp_path):
 
 
 def test_passwords_follow_the_settings_and_an_authorizer_enforces_acls(tmp_path):
-    node, jaas = Node(tmp_path / "node", []), tmp_path / "jaas.conf"
+    node, jaas = Node(tmp_path / "node"), tmp_path / "jaas.conf"
     listener = f"LISTENERS=SASL_PLAINTEXT://{node.kafka}"
     node.login = ("shop", SECRET)
     with serving(node, f"{listener} | CLIENT_USERS=shop,other | CLIENT_PASSWORDS=hunter2,second | CREATE_TOPICS=t:1:1"):
@@ -173,7 +167,7 @@ def test_passwords_follow_the_settings_and_an_authorizer_enforces_acls(tmp_path)
 
 
 def test_a_resource_is_open_until_it_has_an_acl(tmp_path):
-    node = Node(tmp_path / "node", [])
+    node = Node(tmp_path / "node")
     node.login = ("shop", SECRET)
     given = f"LISTENERS=SASL_PLAINTEXT://{node.kafka} | CLIENT_USERS=shop | CLIENT_PASSWORDS=hunter2 | CREATE_TOPICS=t,u"
     with serving(node, f"{given} | {AUTHORIZER} | ALLOW_EVERYONE_IF_NO_ACL_FOUND=true"):
@@ -185,7 +179,7 @@ def test_a_resource_is_open_until_it_has_an_acl(tmp_path):
 
 
 def test_changed_defaults_delete_nothing_silently(tmp_path):
-    node = Node(tmp_path / "node", [])
+    node = Node(tmp_path / "node")
     (node.directory / "data").mkdir()
     (node.directory / "data/.gitkeep").touch()
     listener = f"LISTENERS=PLAINTEXT://{node.kafka}"
@@ -197,7 +191,7 @@ def test_changed_defaults_delete_nothing_silently(tmp_path):
 
 
 def test_topics_that_delete_what_the_settings_would_keep_are_named(tmp_path):
-    node = Node(tmp_path / "node", [])
+    node = Node(tmp_path / "node")
     listener, log = f"LISTENERS=PLAINTEXT://{node.kafka}", node.directory / "log"
     with serving(node, f"{listener} | CREATE_TOPICS=events"):
         unlimited = ["--entity-type", "brokers", "--entity-default", "--add-config", "log.retention.ms=-1"]
@@ -230,14 +224,14 @@ def test_data_in_a_later_directory_stops_the_start(tmp_path, mark):
 
 
 def test_a_listener_on_the_port_for_nodes_is_named(tmp_path):
-    node = Node(tmp_path / "node", [])
+    node = Node(tmp_path / "node")
     given = f"LOG_DIRS={tmp_path}/data | LISTENERS=PLAINTEXT://{node.kafka}"
     flags = ["--cluster", f"1@{node.kafka},2@{node.peer}", "--node-id", "1", "--http", "off"]
     assert "another port for the nodes" in run(given, "serve", "--kafka-env", *flags, status=2).stderr
 
 
 def test_three_voters_become_one_cluster(tmp_path):
-    nodes = [Node(tmp_path / str(number), []) for number in range(3)]
+    nodes = [Node(tmp_path / str(number)) for number in range(3)]
     voters = ",".join(f"{number}@{it.peer}" for number, it in enumerate(nodes))
     common = f"CONTROLLER_QUORUM_VOTERS={voters} | KRAFT_CLUSTER_ID=shop== | CREATE_TOPICS=prices:2:3:compact"
     with contextlib.ExitStack() as stack:

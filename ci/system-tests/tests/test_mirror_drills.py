@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from apache_kafka import Kafka, java
 from backups import Backup
-from brokers import ADMIN, ROOT, Node, cluster, eventually, healthy, kafka_settings
+from brokers import ADMIN, ROOT, Node, cluster, eventually, healthy, kafka_settings, supervised
 from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException, Producer
 from confluent_kafka.admin import AdminClient
 from mirrors import Pair, commit, committed, consumer, records, register, write
@@ -209,7 +209,6 @@ def test_secured_standby_with_a_backup_is_promoted_by_force(tmp_path):
 
     with contextlib.ExitStack() as stack:
         backup = Backup(tmp_path / "target", encrypted=True)
-        (tmp_path / "source").mkdir()
         sources = stack.enter_context(cluster(tmp_path / "source", 3, logins=True))
         targets = stack.enter_context(cluster(tmp_path / "target", 3, backup.flags("2s"), logins=True))
         source, target, stop = sources[0], targets[0], threading.Event()
@@ -242,7 +241,7 @@ def test_secured_standby_with_a_backup_is_promoted_by_force(tmp_path):
         restored = Node(tmp_path / "restored", ["--security", "sasl_plaintext"])
         restored.login = ADMIN
         backup.run("cluster", "recover", "--point", point, "--data-dir", restored.directory / "data", "--yes")
-        stack.callback(restored.kill)
+        stack.enter_context(supervised(restored))
         assert records(restored.start().ready(), "transactions") == copied != {}
         Pair(source, restored, flags).promote()
         assert records(restored, "transactions") == records(source, "transactions")

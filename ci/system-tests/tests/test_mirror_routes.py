@@ -10,8 +10,6 @@ from test_permissions import SHOP, grant
 @contextlib.contextmanager
 def mirrored(directory, size=1, logins=False):
     """Yields the clusters, and the nodes of the target. The source has the topics `orders` and `payments`."""
-    for name in ["source", "target"]:
-        (directory / name).mkdir()
     with cluster(directory / "source") as [source], cluster(directory / "target", size, logins=logins) as nodes:
         for topic in ["orders", "payments"]:
             source.create(topic)

@@ -217,7 +217,6 @@ def test_mirror_continues_with_a_node_down_and_honours_min_insync_replicas(tmp_p
 @pytest.mark.long
 def test_mirror_waits_for_a_full_disk(tmp_path):
     with contextlib.ExitStack() as stack:
-        (tmp_path / "disk").mkdir()
         disk = stack.enter_context(small_disk(tmp_path / "disk"))
         both = Pair(*stack.enter_context(cluster(tmp_path / "source")), *stack.enter_context(cluster(disk)))
         both.source.create("t")

@@ -1,14 +1,13 @@
 """Single jobs, ids, pauses, reasons and partitioners, over HTTP, the command line and Kafka's protocol."""
 
 import json
-import os
 import random
 import signal
 import subprocess
 import zlib
 
 import pytest
-from brokers import BINARY, cluster, eventually, healthy, kafka_settings, values
+from brokers import BINARY, OLD_BINARY, cluster, eventually, healthy, kafka_settings, values
 from confluent_kafka import KafkaError, Producer, ShareConsumer
 from confluent_kafka.admin import AdminClient, ConfigResource
 from queues import Queue
@@ -201,7 +200,7 @@ def test_a_large_job_becomes_a_dead_letter_on_any_node(tmp_path):
 @pytest.mark.long
 def test_the_queues_of_an_earlier_release_continue(tmp_path):
     """OLD_BIN names the binary of that release."""
-    with cluster(tmp_path, binary=os.environ.get("OLD_BIN", BINARY)) as [node]:
+    with cluster(tmp_path, binary=OLD_BINARY) as [node]:
         queue = Queue.create([node], "old")
         queue.send(*map(str, range(5000)), delay=3600)
         queue.send("accepted", "rejected", "released", "held", "ready")
@@ -210,10 +209,8 @@ def test_the_queues_of_an_earlier_release_continue(tmp_path):
         queue.finish(rejected, "reject")
         queue.finish(released, "release", delay=3600)
         queue.reaches(ready=1, held=1, delayed=5001, dead=1)
-        for binary in [BINARY, node.binary, BINARY]:
-            node.stop()
-            node.binary = binary
-            node.start().ready()
+        for binary in [BINARY, OLD_BINARY, BINARY]:
+            node.restart(binary)
             queue.reaches(ready=1, held=1, delayed=5001, dead=1)
             command(queue, "work", "-n", "1", "--", "false")
         node.run("cluster", "finalize-upgrade")

@@ -7,7 +7,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from brokers import ROOT, Node, cluster, eventually, fill, kafka_settings, small_disk, values
+from brokers import ROOT, Node, cluster, eventually, fill, kafka_settings, small_disk, supervised, values
 from confluent_kafka import Producer
 from queues import Queue
 
@@ -261,13 +261,11 @@ def test_queues_begin_with_the_end_of_an_upgrade(tmp_path):
     with tarfile.open(ROOT / "tests/fixtures/data-v1.tar.gz") as archive:
         archive.extractall(tmp_path)
     (tmp_path / "data-v1/broker").rename(node.directory / "data")
-    try:
+    with supervised(node):
         node.start().ready()
         assert node.failure("POST", "queues", {"name": "early"}) == node.failure("GET", "queues") == (409, "queues_disabled")
         node.run("cluster", "finalize-upgrade")
         Queue.create([node], "early").reaches(dead=0)
-    finally:
-        node.kill()
 
 
 def test_jobs_behind_an_open_transaction_are_counted_and_purged(node):

@@ -11,7 +11,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from brokers import Node, cluster, eventually, fill, healthy, small_disk
+from brokers import Node, cluster, eventually, fill, healthy, small_disk, supervised
 from registry import Registry, body, record
 
 LOG = "topics/__laminarmq_schemas"
@@ -38,14 +38,12 @@ def test_a_node_loads_a_trimmed_log_and_a_recovery_keeps_the_schemas(tmp_path):
         before = registry.everything()
         nodes[1].kill()
         assert Registry(nodes[1].start().ready()).everything() == before
-    recovered = Node(tmp_path / "recovered", [])
+    recovered = Node(tmp_path / "recovered")
     recovered.run("cluster", "recover", "--data-dir", recovered.directory / "data", nodes[1].directory / "data", "--yes")
-    try:
+    with supervised(recovered):
         registry = Registry(recovered.start("--http-api", "true").ready())
         assert (registry.everything(), registry.get("config/kept")) == (before, {"compatibilityLevel": "FULL"})
         assert registry.register("new", "int") > last + 100_000
-    finally:
-        recovered.kill()
 
 
 def test_a_node_that_was_frozen_does_not_respond_with_an_older_version(tmp_path):

@@ -8,7 +8,7 @@ from decimal import Decimal
 
 import fastavro
 import pytest
-from brokers import ADMIN, BINARY, Node, cluster, known_to_all
+from brokers import ADMIN, BINARY, Node, cluster, known_to_all, supervised
 from changes import closed, enum, fixed, message, of
 from registry import Registry, record, reference
 
@@ -101,8 +101,6 @@ def test_json_is_encoded_and_decoded_with_references_and_keys(node, kind):
 
 
 def test_copy_keeps_ids_versions_references_deletions_and_levels(tmp_path):
-    for name in ("from", "to"):
-        (tmp_path / name).mkdir()
     with cluster(tmp_path / "from", logins=True) as [old], cluster(tmp_path / "to") as [new]:
         source, target = Registry(old), Registry(new)
         source.register("gap", "int")
@@ -142,12 +140,10 @@ def test_commands_use_no_registry_of_another_cluster(node, tmp_path):
     """The other broker has the same HTTP port on another address, so its host for Kafka leads to the wrong registry."""
     other = Node(tmp_path / "other", ["--http-api", "true"])
     other.http = node.http.replace("127.0.0.1", "127.0.0.2")
-    try:
+    with supervised(other):
         other.start().ready()
         other.run("schema", "register", "lost", "-", input='"int"')
         assert Registry(other).get("subjects") == ["lost"] and "lost" not in Registry(node).get("subjects")
-    finally:
-        other.kill()
 
 
 def test_a_flag_reads_bytes_with_the_length_that_earlier_versions_wrote(node):

@@ -104,8 +104,7 @@ def test_commands_reject_such_a_denial_and_report_stored_ones(secured):
     Registry(secured).remove("odd*")
     assert [it["acl"]["name"] for it in secured.get("acls")["flaws"]] == ["odd*"]
     assert run_as_admin(secured, "acl", "list").stderr.count("can never match") == 1
-    secured.stop()
-    secured.start().ready()
+    secured.restart()
     eventually("the warning", lambda: re.search(r"can never match.*odd\*", (secured.directory / "log").read_text()))
     secured.call("DELETE", "acls", **DENIAL | {"principal": "User:till", "name": "odd*"})
 

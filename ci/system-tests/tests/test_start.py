@@ -5,7 +5,7 @@ import subprocess
 from urllib.request import ProxyHandler, build_opener
 
 import pytest
-from brokers import BINARY, cluster, eventually, fill, healthy, small_disk
+from brokers import BINARY, cluster, eventually, fill, healthy, serve, small_disk
 
 
 @pytest.fixture
@@ -13,8 +13,8 @@ def start(tmp_path):
     started = []
 
     def start_one(*flags, **variables):
-        command, environment = [BINARY, "serve", "--temp", *flags], {"TMPDIR": tmp_path, **variables}
-        started.append(subprocess.Popen(command, cwd=tmp_path, env=environment, stdout=subprocess.PIPE, text=True))
+        variables["TMPDIR"] = tmp_path
+        started.append(serve(["--temp", *flags], variables, cwd=tmp_path, stdout=subprocess.PIPE, text=True))
         return started[-1]
 
     yield start_one

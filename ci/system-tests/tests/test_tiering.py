@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import wire
 from backups import Backup
-from brokers import Node, cluster, eventually, fill, healthy, kafka_settings, small_disk, values, wait_for_log
+from brokers import Node, cluster, eventually, fill, healthy, kafka_settings, small_disk, supervised, values, wait_for_log
 from confluent_kafka import KafkaError, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 from tiered_topics import (
@@ -59,13 +59,6 @@ def node(tmp_path_factory):
 @pytest.fixture
 def own_node(tmp_path):
     with tiered_node(tmp_path) as node:
-        yield node
-
-
-@pytest.fixture
-def roomy_node(tmp_path):
-    """It evicts nothing for lack of space, however full the disk of the tests is."""
-    with small_disk(tmp_path, "size=256m") as disk, tiered_node(disk) as node:
         yield node
 
 
@@ -469,8 +462,7 @@ def test_a_mark_fails_health_without_a_request_and_after_a_new_history(tmp_path)
         assert "is marked" in verify(node, "--repair").stderr
         eventually("the failure of health", names_the_object)
         begin_history(node)
-        node.stop()
-        node.start().ready()
+        node.restart()
         eventually("the failure of health", names_the_object)
 
 
@@ -484,14 +476,12 @@ def test_a_missing_local_object_is_uploaded_again_behind_an_evicted_one(roomy_no
     for run in min(evicted), *(known - evicted):
         run.unlink()
     # A start checks the backup.
-    roomy_node.stop()
-    roomy_node.start().ready()
+    roomy_node.restart()
     eventually("a new upload", lambda: roomy_node.run("backup", "now", status=None) and runs_of(roomy_node) - known)
 
 
 @pytest.mark.parametrize("size", [1, 3])
 def test_a_batch_that_is_corrupt_on_all_disks_is_read_from_the_tier(tmp_path, size):
-    (tmp_path / "disk").mkdir()
     with small_disk(tmp_path / "disk", "size=512m") as disk, cluster(disk, size, Backup(tmp_path).flags()) as nodes:
         nodes[0].create("corrupt", configs=TIERED)
         written = write(nodes[0], "corrupt", 256)
@@ -546,7 +536,6 @@ def assert_space_is_freed(node, producer):
 @pytest.mark.parametrize("takes_the_rest", ["nobody", "another program"])
 def test_many_partitions_free_a_disk_that_has_filled_during_an_outage(tmp_path, takes_the_rest):
     backup, away = Backup(tmp_path), tmp_path / "away"
-    (tmp_path / "disk").mkdir()
     with small_disk(tmp_path / "disk", "size=24m") as disk, cluster(disk, flags=backup.flags()) as [node]:
         node.create("wide", partitions=WIDE_PARTITIONS, configs={"remote.storage.enable": "true"})
         node.run("backup", "now")
@@ -560,7 +549,6 @@ def test_many_partitions_free_a_disk_that_has_filled_during_an_outage(tmp_path, 
 
 @pytest.mark.parametrize("limits", [[], ["-c", "local.retention.ms=1"]], ids=["as much as fits", "local retention"])
 def test_many_partitions_free_a_disk_that_was_full_before_they_had_a_tier(tmp_path, limits):
-    (tmp_path / "disk").mkdir()
     with small_disk(tmp_path / "disk", "size=16m") as disk, cluster(disk, flags=Backup(tmp_path).flags()) as [node]:
         node.create("wide", partitions=WIDE_PARTITIONS)
         producer = write_until_full(node)
@@ -570,7 +558,6 @@ def test_many_partitions_free_a_disk_that_was_full_before_they_had_a_tier(tmp_pa
 
 
 def test_many_partitions_keep_accepting_records_in_a_small_part_of_a_disk(tmp_path):
-    (tmp_path / "disk").mkdir()
     with small_disk(tmp_path / "disk", "size=16m") as disk, cluster(disk, flags=Backup(tmp_path).flags()) as [node]:
         # Beside the reserve and the margins, this leaves about 25 KiB for each partition.
         (disk / "other").write_bytes(bytes(25 * MIB // 2))
@@ -586,12 +573,8 @@ def test_many_partitions_keep_accepting_records_in_a_small_part_of_a_disk(tmp_pa
 
 @pytest.mark.long
 def test_a_follower_with_a_smaller_disk_is_freed_after_an_outage(tmp_path):
-    def move_last(nodes):
-        nodes[-1].directory = disk
-
     backup, away, partitions = Backup(tmp_path), tmp_path / "away", 128
-    (tmp_path / "disk").mkdir()
-    with small_disk(tmp_path / "disk", "size=16m") as disk, cluster(tmp_path, 3, backup.flags("5s"), prepare=move_last) as nodes:
+    with cluster(tmp_path, 3, backup.flags("5s"), disks=[None, None, "size=16m"]) as nodes:
         nodes[0].create("wide", partitions=partitions, configs={"remote.storage.enable": "true"})
         healthy(nodes)
         eventually("a point", lambda: nodes[0].run("backup", "now", status=None).returncode == 0)
@@ -613,7 +596,6 @@ def test_partitions_with_many_idempotent_producers_free_a_full_disk(tmp_path, fr
         return not any(connection.produce_to_all("busy", partitions, batch))
 
     backup, away, partitions = Backup(tmp_path), tmp_path / "away", 24
-    (tmp_path / "disk").mkdir()
     with small_disk(tmp_path / "disk", "size=16m") as disk, cluster(disk, flags=backup.flags()) as [node]:
         node.create("busy", partitions=partitions, configs={"remote.storage.enable": "true"})
         node.run("backup", "now")
@@ -642,7 +624,6 @@ def test_evictions_of_an_idle_partition_end_although_a_checkpoint_fills_a_segmen
         time.sleep(2.5)
         return before == set(node.directory.glob("data/topics/idle-0/*.log"))
 
-    (tmp_path / "disk").mkdir()
     with small_disk(tmp_path / "disk", "size=16m") as disk, cluster(disk, flags=Backup(tmp_path).flags()) as [node]:
         (disk / "other").write_bytes(bytes(12 * MIB))
         node.create("idle", configs={"remote.storage.enable": "true", "segment.bytes": "1024"})
@@ -669,7 +650,6 @@ def test_a_node_accepts_no_more_producers_than_a_trim_can_write(tmp_path):
 
 def test_a_node_gets_no_more_tiered_partitions_than_its_disk_holds(tmp_path):
     tiered = ["-c", "remote.storage.enable=true"]
-    (tmp_path / "disk").mkdir()
     with small_disk(tmp_path / "disk", "size=16m") as disk, cluster(disk, flags=Backup(tmp_path).flags()) as [node]:
 
         def assert_rejected(*command):
@@ -700,7 +680,7 @@ def test_a_joining_node_copies_no_records_of_the_tier(own_node, tmp_path):
     assert offset(own_node, "moved", EARLIEST_LOCAL) == 0
 
     joined = Node(tmp_path / "joined", [*own_node.flags, "--join", own_node.peer])
-    try:
+    with supervised(joined):
         joined.start("--cluster-listen", joined.peer).ready()
         healthy([own_node, joined])
         own_node.run("topic", "move", "moved", "--to", "2")
@@ -708,5 +688,3 @@ def test_a_joining_node_copies_no_records_of_the_tier(own_node, tmp_path):
         # The last segment may stay.
         assert offset(joined, "moved", EARLIEST_LOCAL) >= len(written) - MIB // RECORD_BYTES
         assert read_values(joined, "moved") == written
-    finally:
-        joined.kill()

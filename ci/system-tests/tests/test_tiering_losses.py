@@ -7,13 +7,12 @@ import shutil
 
 import pytest
 import wire
-from backups import Backup, use_s3
+from backups import Backup, restored, use_s3
 from brokers import cluster, eventually, healthy, kafka_settings, small_disk
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from faulty_s3 import error, faulty_s3
 from mirrors import Pair
-from test_cluster_restore import restored
 from tiered_topics import (
     EARLIEST,
     KAFKA_STORAGE_ERROR,
@@ -34,7 +33,6 @@ from tiered_topics import (
     read_values,
     rest_of,
     segments_of,
-    tiered_node,
     write,
 )
 
@@ -43,10 +41,8 @@ PARTITION = f"data/topics/{TOPIC}-0"
 
 
 @pytest.fixture
-def node(tmp_path):
-    """It evicts nothing for lack of space, however full the disk of the tests is."""
-    with small_disk(tmp_path, "size=256m") as disk, tiered_node(disk) as node:
-        yield node
+def node(roomy_node):
+    return roomy_node
 
 
 def with_three_uploads(node):
@@ -334,7 +330,6 @@ def copy_unless_renamed(source, target):
 @contextlib.contextmanager
 def stopped_cluster(tmp_path, losers, flush):
     """Yields three nodes and the values. The first nodes have all of those and a tier; the others have only the first 64."""
-    (tmp_path / "disk").mkdir()
     backup = Backup(tmp_path)
     with small_disk(tmp_path / "disk", "size=512m") as disk, cluster(disk, 3, backup.flags()) as nodes:
         first = nodes[0]

@@ -3,12 +3,12 @@
 import contextlib
 import json
 import random
-import subprocess
 
 import pytest
 from backups import Backup
-from brokers import BINARY, cluster, eventually, kafka_settings, values
+from brokers import cluster, eventually, kafka_settings, values
 from confluent_kafka import AcknowledgeType, ShareConsumer
+from mirrors import Pair
 
 TIERED = {"remote.storage.enable": "true", "segment.bytes": str(1 << 20), "local.retention.bytes": "1"}
 RECORDS = "topics/t/records"
@@ -48,12 +48,7 @@ def filled(tmp_path_factory, backup):
 @pytest.fixture
 def cold(filled):
     """The same node with an empty cache."""
-    return restart(filled)
-
-
-def restart(node):
-    node.stop()
-    return node.start().ready()
+    return filled.restart()
 
 
 @contextlib.contextmanager
@@ -172,7 +167,7 @@ def test_an_export_continues_after_a_record_of_the_tier(cold, tmp_path):
     lines = file.read_text().splitlines(keepends=True)
     assert len(lines) >= COUNT
     file.write_text("".join(lines[:20]))
-    restart(cold).run("topic", "export", "t", file)
+    cold.restart().run("topic", "export", "t", file)
     assert file.read_text() == "".join(lines)
 
 
@@ -182,17 +177,15 @@ def test_copies_and_mirrors_are_complete(cold, tmp_path):
     with cluster(tmp_path / "copy") as [target]:
         cold.run("topic", "copy", "t", "t", "--to-brokers", target.kafka)
         assert values(target.read(RECORDS)) == TEXTS
-        restart(cold).run("group", "copy", "moving", "--to-brokers", target.kafka, "--yes")
+        cold.restart().run("group", "copy", "moving", "--to-brokers", target.kafka, "--yes")
         assert consumed(target, "-g", "moving", "-e") == NUMBERS[35:]
     with cluster(tmp_path / "mirror") as [target]:
-        flags = ["--topics", "t", "-b", restart(cold).kafka, "--to-brokers", target.kafka]
-        with subprocess.Popen([BINARY, "mirror", "run", *flags]) as mirror:
-            try:
-                eventually("the topic", lambda: target.send("GET", f"/v1/{RECORDS}").status == 200)
-                eventually("the records", lambda: values(target.read(RECORDS)) == TEXTS)
-            finally:
-                mirror.kill()
-        restart(cold).run("mirror", "verify", *flags)
+        both = Pair(cold.restart(), target, ["--topics", "t"])
+        with both.running():
+            eventually("the topic", lambda: target.send("GET", f"/v1/{RECORDS}").status == 200)
+            eventually("the records", lambda: values(target.read(RECORDS)) == TEXTS)
+        cold.restart()
+        both.run("verify")
 
 
 @pytest.mark.parametrize("bytes_max", [150_000, 50 << 20])
@@ -238,14 +231,13 @@ def test_jobs_that_were_found_before_the_tier_went_missing_keep_their_deliveries
     with worker_of(cold, "retrying") as worker:
         first = eventually("the first jobs", lambda: work(worker, release_first))
     logged = (cold.directory / "log").read_text().count("cannot read records from the tier")
-    restart(cold)
+    cold.restart()
     with worker_of(cold, "retrying") as worker:
         with without_tier(backup):
             eventually("the failure", has_failed)
         assert (0, 2) in work_until(COUNT - len(first) + 1, worker)
 
 
-@pytest.mark.long
 @pytest.mark.long
 def test_readers_fail_and_point_to_health_while_the_tier_is_missing(cold, backup):
     with without_tier(backup):

@@ -5,11 +5,11 @@ import secrets
 import shutil
 
 import pytest
-from backups import Backup, use_s3
+from backups import Backup, recover, restored, use_s3
 from brokers import cluster, eventually, healthy, kafka_settings, known_to_all, metadata_leader, values
 from confluent_kafka import Producer, ShareConsumer
 from faulty_s3 import error, faulty_s3
-from test_cluster_restore import ask, commit, committed, recover, restored, write
+from test_cluster_restore import ask, commit, committed, write
 from test_topic_restore import contents, send, transactional
 from tiered_topics import evictable_bytes
 
@@ -341,8 +341,7 @@ def test_nodes_that_do_not_share_their_store_evict_nothing(tmp_path, monkeypatch
     def restart_others(server):
         use_s3(monkeypatch, server.server_port)
         for node in others:
-            node.stop()
-            node.start().ready()
+            node.restart()
 
     def check_all_records_are_local():
         for _ in range(2):

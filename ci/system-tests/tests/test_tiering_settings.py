@@ -157,7 +157,6 @@ def test_forecast_names_only_the_topic_that_is_not_uploaded(tmp_path):
         node.try_append(local, {"value": secrets.token_hex(1000)})
         return node.get("cluster")["reminders"]
 
-    (tmp_path / "disk").mkdir()
     with small_disk(tmp_path / "disk") as disk, cluster(disk, flags=Backup(tmp_path).flags("1s")) as [node]:
         tiered, local = node.create("tiered", configs={ENABLE: "true"}), node.create("local")
         [reminder] = eventually("the forecast", grow_until_reminded)

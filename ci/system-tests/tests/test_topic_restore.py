@@ -266,7 +266,6 @@ def test_another_cluster_restores_a_compacted_topic(tmp_path):
 @pytest.mark.long
 def test_a_full_disk_pauses_a_restore(tmp_path):
     backup = Backup(tmp_path)
-    (tmp_path / "disk").mkdir()
     with small_disk(tmp_path / "disk") as disk, cluster(disk, flags=backup.flags()) as [node]:
         node.create("large")
         assert not send(Producer(kafka_settings(node)), "large", *[bytes(100_000)] * 100)

@@ -3,15 +3,12 @@
 OLD_BIN names the binary of a release that has all of these. Without it, the nodes are only restarted.
 """
 
-import os
-
 import pytest
-from brokers import BINARY, cluster, eventually, healthy, kafka_settings, known_to_all, values
+from brokers import BINARY, OLD_BINARY, cluster, eventually, healthy, kafka_settings, known_to_all, values
 from changes import TABLES, table
 from confluent_kafka import Consumer, Producer
 from registry import Registry, body, record
 
-OLD = os.environ.get("OLD_BIN", BINARY)
 WAIT_SECONDS = 60
 
 
@@ -34,30 +31,24 @@ def begin_with(producer, value):
     assert producer.flush(WAIT_SECONDS) == 0
 
 
-def restart(node, binary):
-    node.stop()
-    node.binary = binary
-    node.start().ready()
-
-
 @pytest.mark.long
 @pytest.mark.parametrize("size", [1, 3])
 def test_state_survives_an_upgrade_and_the_way_back(tmp_path, size):
-    with cluster(tmp_path, size, logins=True, binary=OLD) as nodes:
+    with cluster(tmp_path, size, logins=True, binary=OLD_BINARY) as nodes:
         path = nodes[0].create("orders")
         known_to_all(nodes, "orders")
         settings = kafka_settings(nodes[0]) | {"bootstrap.servers": ",".join(node.kafka for node in nodes)}
         producer = Producer(settings | {"transactional.id": "shop", "transaction.timeout.ms": 600_000})
         producer.init_transactions(WAIT_SECONDS)
         schema_ids, committed = [], []
-        for binary, node in [(binary, node) for binary in (BINARY, OLD, BINARY) for node in nodes]:
+        for binary, node in [(binary, node) for binary in (BINARY, OLD_BINARY, BINARY) for node in nodes]:
             value = f"order {len(committed)}"
             schema_ids.append(Registry(node).register("orders-value", record(doc=value)))
             begin_with(producer, "aborted")
             producer.abort_transaction(WAIT_SECONDS)
             begin_with(producer, value)
 
-            restart(node, binary)
+            node.restart(binary)
             healthy(nodes)
 
             assert values(node.read(path)) == committed
@@ -79,7 +70,7 @@ def test_schemas_keep_their_ids_and_new_syntax_waits_for_the_finalized_upgrade(t
         for row in rows.values()
     ]
     bodies += [body("int", metadata={"properties": {"a": "b"}}), *(content for _, content in syntax)]
-    with cluster(tmp_path, binary=OLD) as [node]:
+    with cluster(tmp_path, binary=OLD_BINARY) as [node]:
 
         def register(prefix, contents):
             return [
@@ -89,10 +80,10 @@ def test_schemas_keep_their_ids_and_new_syntax_waits_for_the_finalized_upgrade(t
 
         ids = register("old", bodies)
         assert len(set(ids)) > 100
-        restart(node, BINARY)
+        node.restart(BINARY)
         assert register("old", bodies) == register("new", bodies) == ids
-        restart(node, OLD)
+        node.restart(OLD_BINARY)
         assert register("new", bodies) == ids
-        restart(node, BINARY)
+        node.restart(BINARY)
         node.run("cluster", "finalize-upgrade")
         assert all(register("later", [content for verdict, content in syntax if verdict == "extension"]))
