@@ -1,0 +1,131 @@
+"""Tiers, mirrors and the ids of jobs survive an upgrade, and the way back.
+
+OLD_BIN names the binary of a release that has all three. Without it, the nodes are only restarted.
+"""
+
+import mirrors
+import pytest
+import tiered_topics
+from backups import Backup
+from brokers import BINARY, OLD_BINARY, cluster, eventually, healthy, known_to_all, values
+from queues import Queue
+
+DAY_SECONDS = 86_400
+# These records fill more than one segment.
+TIERED_RECORDS = 80
+
+
+class TieredTopic:
+    NAME = "archive"
+
+    def __init__(self, nodes):
+        self.nodes = nodes
+        self.written = []
+        nodes[0].create(self.NAME, configs={**tiered_topics.TIERED, "local.retention.bytes": "1"})
+        known_to_all(nodes, self.NAME)
+
+    def is_on_a_disk(self, value):
+        return any(value in path.read_bytes() for node in self.nodes for path in tiered_topics.segments_of(node, self.NAME))
+
+    def add(self, node):
+        """Returns once the first of the new records is only in the tier."""
+        added = tiered_topics.write(node, self.NAME, TIERED_RECORDS)
+        self.written += added
+        eventually("the eviction", lambda: node.run("backup", "now", status=None) and not self.is_on_a_disk(added[0]))
+
+    def check(self, node):
+        records = [(offset, value) for offset, *_, value in tiered_topics.read(node, self.NAME)]
+        assert records == list(enumerate(self.written))
+
+
+class MirroredTopic:
+    NAME = "orders"
+    # The source is trimmed, so a copy that assigned its own offsets would have other ones.
+    START = 3
+
+    def __init__(self, source, target):
+        self.pair = mirrors.Pair(source, target, ["--topics", self.NAME])
+        source.create(self.NAME)
+        self.offsets = mirrors.write(source, self.NAME, 5)[self.START :]
+        source.run("topic", "trim", self.NAME, "--to", str(self.START))
+
+    def add(self, _node):
+        self.offsets += mirrors.write(self.pair.source, self.NAME, 5)
+        self.pair.await_ends(self.NAME)
+
+    def check(self, node):
+        copied = mirrors.records(node, self.NAME)
+        assert list(copied) == [(0, offset) for offset in self.offsets]
+        assert copied == mirrors.records(self.pair.source, self.NAME)
+
+
+class QueueWithIds:
+    def __init__(self, nodes):
+        self.queue = Queue.create(nodes, "mails", partitions=1, id_window=DAY_SECONDS)
+        self.offsets = {}
+        self.delayed = 0
+
+    def send(self, node, job_id, **query):
+        return self.queue.at(node).post("jobs", job_id.encode(), id=job_id, **query)
+
+    def add(self, node):
+        """Adds a job that is finished, and one that is not."""
+        finished = f"finished-{self.delayed}"
+        for job_id, query in (finished, {}), (f"delayed-{self.delayed}", {"delay": DAY_SECONDS}):
+            response = self.send(node, job_id, **query)
+            assert not response["duplicate"]
+            self.offsets[job_id] = response["offset"]
+        self.delayed += 1
+        jobs = self.queue.at(node).take(1)
+        assert values(jobs) == [finished]
+        self.queue.at(node).finish_all(jobs, "accept")
+
+    def check(self, node):
+        for job_id, offset in self.offsets.items():
+            assert self.send(node, job_id) == {"partition": 0, "offset": offset, "duplicate": True}
+        self.queue.at(node).reaches(delayed=self.delayed)
+
+
+def check_and_add(features, node):
+    for feature in features:
+        feature.check(node)
+        feature.add(node)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("size", [1, 3])
+def test_tiers_mirrors_and_ids_of_jobs_continue_with_either_version(tmp_path, size):
+    backup = Backup(tmp_path, encrypted=True)
+    with (
+        cluster(tmp_path / "source", binary=OLD_BINARY) as [source],
+        cluster(tmp_path / "target", size, backup.flags(), binary=OLD_BINARY) as nodes,
+    ):
+        mirrored = MirroredTopic(source, nodes[0])
+        features = [TieredTopic(nodes), mirrored, QueueWithIds(nodes)]
+        with mirrored.pair.running(binary=OLD_BINARY):
+            for feature in features:
+                feature.add(nodes[0])
+
+        # The mirror runs while the nodes change, and gets their version after them.
+        for previous, binary in (OLD_BINARY, BINARY), (BINARY, OLD_BINARY), (OLD_BINARY, BINARY):
+            with mirrored.pair.running(binary=previous):
+                # A mirror needs both clusters for its start.
+                mirrored.add(nodes[0])
+                for node in nodes:
+                    node.restart(binary)
+                    healthy(nodes)
+                    check_and_add(features, node)
+
+        with mirrored.pair.running():
+            mirrored.add(nodes[0])
+            eventually("the new level", lambda: nodes[0].run("cluster", "finalize-upgrade", status=None).returncode == 0)
+            check_and_add(features, nodes[0])
+            for node in nodes:
+                node.kill()
+            for node in nodes:
+                node.start()
+            healthy([node.ready() for node in nodes])
+            for feature in features:
+                feature.check(nodes[0])
+        eventually("a point", lambda: nodes[0].run("backup", "now", status=None).returncode == 0)
+        backup.run("backup", "verify")
