@@ -6,6 +6,7 @@ Tests get their nodes from `cluster`. A test that starts a `Node` by itself wrap
 import base64
 import contextlib
 import http.client
+import itertools
 import json
 import os
 import re
@@ -26,12 +27,13 @@ LINES = {"Content-Type": "application/jsonl"}
 
 def eventually(what, probe, seconds=60):
     deadline = time.monotonic() + seconds
-    while True:
+    # Most conditions hold after a few milliseconds, so the first pauses are short.
+    for pause in itertools.chain([0.005, 0.01, 0.02, 0.02, 0.03], itertools.repeat(0.05)):
         with contextlib.suppress(OSError, http.client.HTTPException):
             if result := probe():
                 return result
         assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.05)
+        time.sleep(pause)
 
 
 def wait_for_log(node, pattern):

@@ -2,6 +2,9 @@ import pytest
 from brokers import cluster, small_disk
 from tiered_topics import tiered_node
 
+# A new group would otherwise wait for further members.
+SHARED_FLAGS = ["--group-initial-rebalance-delay", "0s"]
+
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "long: runs with ci/system-tests/run --long")
@@ -9,15 +12,14 @@ def pytest_configure(config):
 
 @pytest.fixture(scope="session")
 def node(tmp_path_factory):
-    with cluster(
-        tmp_path_factory.mktemp("node"), flags=["--http-hosts", "Broker.test", "--http-origins", "https://shop.test/"]
-    ) as nodes:
+    flags = [*SHARED_FLAGS, "--http-hosts", "Broker.test", "--http-origins", "https://shop.test/"]
+    with cluster(tmp_path_factory.mktemp("node"), flags=flags) as nodes:
         yield nodes[0]
 
 
 @pytest.fixture(scope="session")
 def trio(tmp_path_factory):
-    with cluster(tmp_path_factory.mktemp("trio"), 3) as nodes:
+    with cluster(tmp_path_factory.mktemp("trio"), 3, SHARED_FLAGS) as nodes:
         yield nodes
 
 

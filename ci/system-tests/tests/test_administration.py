@@ -1,6 +1,6 @@
 """Topics, groups, nodes and health."""
 
-from brokers import cluster, eventually, healthy, known_to_all, values
+from brokers import eventually, known_to_all, values
 from confluent_kafka import Consumer
 
 
@@ -68,18 +68,6 @@ def test_a_partition_moves(trio):
     eventually("the move", lambda: trio[0].send("PUT", "/v1/topics/moved/partitions/0/move", {"to": [target]}).status == 204)
     eventually("its end", lambda: trio[0].get("topics/moved")["partition_states"][0]["replicas"] == [target])
     assert values(trio[0].read(path)) == ["kept"]
-
-
-def test_health_names_a_node_that_is_down(tmp_path):
-    with cluster(tmp_path, 3) as nodes:
-        nodes[0].create("replicated")
-        nodes[2].kill()
-        health = nodes[0].get("cluster")
-        assert not health["healthy"] and "Node 3" in health["problems"][0]["summary"]
-        eventually("the partition", lambda: "replicated/0" in str(nodes[0].get("cluster")["problems"]))
-        assert [it["version"] is None for it in nodes[1].get("nodes")["nodes"]] == [False, False, True]
-        nodes[2].start()
-        healthy(nodes)
 
 
 def test_mistakes_get_problems(node):

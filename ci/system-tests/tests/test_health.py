@@ -163,9 +163,14 @@ def dead_node(directory):
         nodes[0].create("replicated")
         topic_on_last_node(nodes)
         nodes[2].kill()
+        at_once = nodes[0].get("cluster")
+        assert not at_once["healthy"] and "Node 3" in at_once["problems"][0]["summary"]
         client = Producer({**kafka_settings(nodes[0]), "log_level": 0})
         eventually("no leader in Metadata", lambda: client.list_topics(timeout=60).topics["single"].partitions[0].leader == -1)
         yield nodes[0]
+        assert [node["version"] is None for node in nodes[1].get("nodes")["nodes"]] == [False, False, True]
+        nodes[2].start()
+        healthy(nodes)
 
 
 @contextlib.contextmanager
