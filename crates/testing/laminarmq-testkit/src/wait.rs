@@ -6,8 +6,11 @@
 use std::fmt;
 use std::time::{Duration, Instant};
 
-/// The pause between two probes of a condition.
-const PROBE_PAUSE: Duration = Duration::from_millis(2);
+/// Bounds of the pause between two probes of a condition.
+const PROBE_PAUSE_MIN: Duration = Duration::from_millis(2);
+const PROBE_PAUSE_MAX: Duration = Duration::from_millis(200);
+/// A pause is this many times as long as the probe before it, so that probes that start a process do not keep a core busy.
+const PAUSE_PER_PROBE_TIME: u32 = 4;
 
 #[expect(
     clippy::disallowed_methods,
@@ -88,6 +91,7 @@ impl Deadline {
         mut probe: impl FnMut() -> Option<T>,
     ) -> Result<T, TimedOut> {
         loop {
+            let stopwatch = Stopwatch::start();
             if let Some(found) = probe() {
                 return Ok(found);
             }
@@ -98,7 +102,12 @@ impl Deadline {
                     limit: self.limit,
                 });
             }
-            pause(PROBE_PAUSE.min(remaining));
+            let wanted = stopwatch.elapsed() * PAUSE_PER_PROBE_TIME;
+            pause(
+                wanted
+                    .clamp(PROBE_PAUSE_MIN, PROBE_PAUSE_MAX)
+                    .min(remaining),
+            );
         }
     }
 }
@@ -115,7 +124,7 @@ pub fn eventually<T>(what: &str, deadline: Deadline, probe: impl FnMut() -> Opti
     }
 }
 
-/// Measures a duration to print it; a test must not assert on it.
+/// Measures a duration; a test must not assert on it.
 #[derive(Debug, Clone, Copy)]
 pub struct Stopwatch(Instant);
 

@@ -3,7 +3,7 @@
 use std::io::{BufRead as _, BufReader, Read, Write as _};
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
 use std::time::Duration;
 
@@ -31,7 +31,11 @@ impl Running {
             .spawn()
             .expect("the binary starts");
         let stdout = BufReader::new(child.stdout.take().expect("piped"));
-        let (send, lines) = sync_channel(1 << 20);
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "the process must never wait for the test, and a bounded channel allocates all of its slots at once"
+        )]
+        let (send, lines) = channel();
         thread::spawn(move || {
             for line in stdout.lines() {
                 if send.send(line.expect("text")).is_err() {
