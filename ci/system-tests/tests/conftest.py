@@ -7,6 +7,7 @@ SHARED_FLAGS = ["--group-initial-rebalance-delay", "0s"]
 
 
 def pytest_configure(config):
+    config.addinivalue_line("markers", "slow: runs with ci/system-tests/run --slow")
     config.addinivalue_line("markers", "long: runs with ci/system-tests/run --long")
 
 

@@ -111,6 +111,7 @@ def test_wrong_keys_and_damaged_objects_are_named(tmp_path, monkeypatch):
     assert "1 point cannot be read" in failure(backup, "list")
 
 
+@pytest.mark.slow
 def test_a_long_list_is_short_and_a_prune_spares_what_is_kept(tmp_path):
     backup = Backup(tmp_path)
     with cluster(tmp_path, flags=backup.flags()) as [node]:
@@ -141,6 +142,7 @@ def test_a_long_list_is_short_and_a_prune_spares_what_is_kept(tmp_path):
     assert numbers(backup) == [61] and result(backup, "verify")["topics"] == 0
 
 
+@pytest.mark.slow
 def test_a_new_key_needs_a_new_history_and_no_command_guesses_between_two(tmp_path):
     plain = Backup(tmp_path)
     encrypted = Backup(tmp_path / "key", encrypted=True, url=plain.url)
@@ -181,6 +183,7 @@ def test_a_lost_store_fails_health_but_not_readiness(tmp_path):
         healthy([node])
 
 
+@pytest.mark.slow
 def test_a_lost_setting_fails_health_until_the_backup_is_ended(tmp_path):
     backup = Backup(tmp_path)
     with cluster(tmp_path, flags=backup.flags()) as [node]:
@@ -198,6 +201,7 @@ def test_a_lost_setting_fails_health_until_the_backup_is_ended(tmp_path):
     backup.run("backup", "verify", "--history", old)
 
 
+@pytest.mark.slow
 def test_a_failing_expiry_is_reported(tmp_path, monkeypatch):
     backup = Backup(tmp_path, url="s3://bucket")
     with faulty_s3() as store:
@@ -225,6 +229,7 @@ def test_a_stalled_upload_is_reported_and_awaited_longer_than_a_request_lasts(tm
                 assert waiting.wait(60) == 0
 
 
+@pytest.mark.slow
 def test_an_upgrade_that_is_not_finalized_is_reported(tmp_path):
     # A single node would begin at the highest level.
     flags = [*Backup(tmp_path).flags(), "--finalize-upgrade-delay", "none"]
@@ -251,6 +256,7 @@ def test_health_reminds_of_suspended_expiry_until_it_is_resumed(tmp_path):
         assert node.get("cluster")["reminders"] == result(node, "resume-expiry")["topics"] == []
 
 
+@pytest.mark.slow
 def test_health_reminds_of_an_unfinished_restore(tmp_path):
     backup = Backup(tmp_path)
     with cluster(tmp_path, flags=backup.flags()) as [node]:
@@ -285,6 +291,7 @@ def test_rights_and_the_audit_log(tmp_path):
             node.audited(request=request, principal="User:watcher")
 
 
+@pytest.mark.slow
 def test_three_nodes_with_one_down_or_with_other_settings(tmp_path):
     backup = Backup(tmp_path, encrypted=True)
     with cluster(tmp_path, 3, flags=backup.flags(), logins=True) as nodes:

@@ -173,6 +173,7 @@ def test_pages_have_each_point_once_and_mark_kept_and_damaged_ones(tmp_path):
         assert "altered or truncated" in points[0]["damage"]
 
 
+@pytest.mark.slow
 def test_a_page_reads_few_of_10_000_points_and_a_failure_is_named(tmp_path, store):
     with cluster(tmp_path, flags=Backup(tmp_path, url="s3://bucket/prefix").flags()) as [node]:
         write_point(node)
@@ -225,6 +226,7 @@ def test_each_of_three_nodes_serves_the_routes(tmp_path):
         assert state["silent_nodes"] == [3] and state["backup"]["last_point"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("role", ["leader", "follower"])
 def test_the_backup_is_not_healthy_without_a_quorum(tmp_path, role):
     with cluster(tmp_path, 3, Backup(tmp_path).flags()) as nodes:

@@ -73,6 +73,7 @@ def test_a_store_that_hangs_stops_neither_deletions_nor_the_shutdown(tmp_path, s
         released.set()
 
 
+@pytest.mark.slow
 def test_requests_follow_neither_the_partitions_nor_the_old_records(tmp_path, store, backup):
     with cluster(tmp_path, flags=backup.flags()) as [node]:
         path = node.create("t", 100)
@@ -162,6 +163,7 @@ def test_stores_that_need_or_reject_checksums_work(store, backup, needs_checksum
     assert store.requests.count(next(request for request in store.requests if request[1].endswith("/2"))) == 1
 
 
+@pytest.mark.slow
 def test_foreign_keys_are_ignored_and_status_has_the_size(tmp_path, store, backup):
     with cluster(tmp_path, flags=backup.flags()) as [node]:
         node.append(node.create("t"), [{"value": "v" * 50_000}])
@@ -195,6 +197,7 @@ def test_a_damaged_point_stops_nothing_and_can_be_removed(tmp_path):
         healthy([node])
 
 
+@pytest.mark.slow
 def test_the_part_of_a_log_before_a_corrupt_batch_is_stored_once(tmp_path):
     backup = Backup(tmp_path)
     written = [f"{number}:" + "v" * 100_000 for number in range(40)]
@@ -213,6 +216,7 @@ def test_the_part_of_a_log_before_a_corrupt_batch_is_stored_once(tmp_path):
         assert values(node.read("topics/copy/records", offset="start")) == written[:37]
 
 
+@pytest.mark.slow
 def test_a_backup_on_the_data_disk_leaves_room_for_records(tmp_path):
     with small_disk(tmp_path, "size=32m") as disk:
         backup = Backup(disk)
@@ -226,6 +230,7 @@ def test_a_backup_on_the_data_disk_leaves_room_for_records(tmp_path):
             fails_with(node, "the disk of the data directory")
 
 
+@pytest.mark.slow
 def test_each_deletion_without_a_point_is_logged_with_its_topic(tmp_path):
     backup = Backup(tmp_path)
     with cluster(tmp_path, flags=backup.flags()) as [node]:
@@ -237,6 +242,7 @@ def test_each_deletion_without_a_point_is_logged_with_its_topic(tmp_path):
             wait_for_log(node, f'may lack.*topic="{topic}"')
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can write for another user")
 def test_a_mark_of_root_belongs_to_the_owner_of_the_history(tmp_path):
     backup = Backup(tmp_path)
@@ -263,6 +269,7 @@ def test_the_plan_of_a_restore_does_not_grow_with_the_points(tmp_path, store, ba
         assert max(requests_of_a_plan(points) for points in [119, 600, 1463]) < 150
 
 
+@pytest.mark.slow
 def test_a_download_continues_where_it_was_cut_off(tmp_path, store, backup):
     with cluster(tmp_path, flags=backup.flags()) as [node]:
         node.append(node.create("t"), [{"value": "v" * 900_000}])
@@ -272,6 +279,7 @@ def test_a_download_continues_where_it_was_cut_off(tmp_path, store, backup):
         assert values(node.read("topics/copy/records", offset="start")) == ["v" * 900_000]
 
 
+@pytest.mark.slow
 def test_a_small_restore_does_not_wait_for_a_large_one(tmp_path, store, backup):
     released = threading.Event()
     try:
@@ -331,6 +339,7 @@ def test_no_point_builds_on_one_that_is_gone(tmp_path):
         backup.run("backup", "verify")
 
 
+@pytest.mark.slow
 def test_a_404_of_a_proxy_is_no_missing_object(tmp_path, store, backup):
     with cluster(tmp_path, flags=backup.flags()) as [node]:
         node.run("backup", "now")
@@ -340,6 +349,7 @@ def test_a_404_of_a_proxy_is_no_missing_object(tmp_path, store, backup):
     assert store.objects == before
 
 
+@pytest.mark.slow
 def test_objects_shrink_if_the_store_rejects_large_ones(tmp_path, store, backup):
     store.check_headers = lambda _, headers: (413, b"", {}) if int(headers.get("Content-Length", 0)) > 1 << 20 else None
     with cluster(tmp_path, flags=backup.flags()) as [node]:
@@ -350,6 +360,7 @@ def test_objects_shrink_if_the_store_rejects_large_ones(tmp_path, store, backup)
     backup.run("backup", "verify")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("harm", [Path.unlink, lambda path: path.write_bytes(b"")])
 def test_the_last_intact_point_stays_if_a_later_one_has_lost_an_object(tmp_path, harm):
     backup = Backup(tmp_path)
@@ -366,6 +377,7 @@ def test_the_last_intact_point_stays_if_a_later_one_has_lost_an_object(tmp_path,
     assert removed["damaged_points"] == list(range(intact + 1, 61))
 
 
+@pytest.mark.slow
 def test_a_kept_point_that_is_missing_is_reported_and_keeps_its_objects(tmp_path):
     backup = Backup(tmp_path)
     with cluster(tmp_path, flags=[*backup.flags("200ms"), "--backup-retention", "2s"]) as [node]:
@@ -383,6 +395,7 @@ def test_a_kept_point_that_is_missing_is_reported_and_keeps_its_objects(tmp_path
         healthy([node])
 
 
+@pytest.mark.slow
 def test_an_object_that_only_the_middle_of_a_chain_needs_is_checked(tmp_path):
     backup = Backup(tmp_path)
     with cluster(tmp_path, flags=[*backup.flags(), "--memory", "128MiB"]) as [node]:
@@ -401,6 +414,7 @@ def test_an_object_that_only_the_middle_of_a_chain_needs_is_checked(tmp_path):
     backup.run("backup", "verify")
 
 
+@pytest.mark.slow
 def test_no_point_follows_those_that_the_store_has_lost(tmp_path, store, backup):
     with cluster(tmp_path, flags=backup.flags()) as [node]:
         path = node.create("t")
@@ -438,6 +452,7 @@ def test_the_point_of_a_paused_restore_does_not_expire(tmp_path, store, backup):
         assert values(node.read("topics/t/records", offset="start")) == ["v" * 900_000, "new"]
 
 
+@pytest.mark.slow
 def test_the_plan_of_a_restore_warns_of_a_lack_of_space(tmp_path):
     backup = Backup(tmp_path)
     with small_disk(tmp_path / "disk", "size=32m") as disk, cluster(disk, flags=backup.flags()) as [node]:
@@ -448,6 +463,7 @@ def test_the_plan_of_a_restore_warns_of_a_lack_of_space(tmp_path):
         assert "add space" in node.run("topic", "restore", "t", "--as", "copy", "--dry-run").stderr
 
 
+@pytest.mark.slow
 def test_a_point_that_the_store_cannot_read_is_named_and_hides_no_other(tmp_path, store, backup):
     with cluster(tmp_path, flags=backup.flags()) as [node]:
         intact, rotten = (json.loads(node.run("backup", "now", "--json").stdout)["point"] for _ in range(2))
@@ -466,6 +482,7 @@ def problems_after_a_point(node):
     return str(node.get("cluster")["problems"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [20_000, 900_000])
 def test_an_altered_object_that_a_restore_finds_is_reported_and_replaced(tmp_path, store, backup, size):
     with cluster(tmp_path, flags=[*backup.flags(), "--memory", "128MiB"]) as [node]:
@@ -485,6 +502,7 @@ def test_an_altered_object_that_a_restore_finds_is_reported_and_replaced(tmp_pat
         assert not any("/suspects/" in key for key in store.objects.copy())
 
 
+@pytest.mark.slow
 def test_an_unreadable_newest_point_is_followed_by_others_and_can_be_pruned(tmp_path, store, backup):
     with cluster(tmp_path, flags=backup.flags()) as [node]:
         node.append(node.create("t"), [{"value": "v"}])
@@ -501,6 +519,7 @@ def test_an_unreadable_newest_point_is_followed_by_others_and_can_be_pruned(tmp_
         eventually("the end of the report", lambda: "damaged" not in problems_after_a_point(node))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("harm", ["lost", "altered"])
 def test_a_damaged_point_that_a_restore_finds_is_reported(tmp_path, store, backup, harm):
     with cluster(tmp_path, flags=backup.flags()) as [node]:

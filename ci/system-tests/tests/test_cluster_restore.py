@@ -10,6 +10,7 @@ import pytest
 from backups import Backup, recover, restored
 from brokers import BINARY, cluster, eventually, kafka_settings, small_disk, values
 from confluent_kafka import Producer
+from marks import slow
 
 ORDERS = "topics/orders/records"
 IMPORTED_ID = 500_000_000
@@ -80,7 +81,7 @@ def lost(tmp_path_factory):
     return SimpleNamespace(backup=backup, flags=["--history", point["history"], "--point", point["point"]])
 
 
-@pytest.mark.parametrize("size", [1, 2])
+@pytest.mark.parametrize("size", [1, slow(2)])
 def test_a_point_continues_after_a_gap(tmp_path, lost, size):
     before = files_in(lost.backup.directory)
     with restored(lost.backup, tmp_path, *lost.flags, size=size) as ([node, *_], topics):
@@ -108,6 +109,7 @@ def test_without_the_gap_groups_are_lowered(tmp_path, lost):
         assert "lowered from 1" in topics["cache"]["notes"][1]
 
 
+@pytest.mark.slow
 def test_a_second_restore_exceeds_the_first_and_its_gap_is_backed_up(tmp_path, lost):
     backup = Backup(tmp_path, encrypted=True)
     shutil.copytree(lost.backup.directory, backup.directory, dirs_exist_ok=True)
@@ -150,6 +152,7 @@ def back_up_large_topic(node, backup):
     return sorted(runs, key=lambda path: int.from_bytes(path.read_bytes()[:8], "little"))
 
 
+@pytest.mark.slow
 def test_an_interrupted_restore_keeps_its_point_and_its_download(tmp_path):
     backup, new = Backup(tmp_path), tmp_path / "new"
     with cluster(tmp_path, flags=[*backup.flags(), "--memory", "256MiB"]) as [node]:
@@ -171,6 +174,7 @@ def test_an_interrupted_restore_keeps_its_point_and_its_download(tmp_path):
         assert downloaded in [path.stat().st_ino for path in node.directory.glob("data/topics/large-0/*.log")]
 
 
+@pytest.mark.slow
 def test_a_lost_object_costs_only_its_topic(tmp_path):
     backup, new = Backup(tmp_path), tmp_path / "new"
     with cluster(tmp_path, flags=[*backup.flags(), "--memory", "256MiB"]) as [node]:
@@ -186,6 +190,7 @@ def test_a_lost_object_costs_only_its_topic(tmp_path):
             assert node.run("consume", topic, "-o", "start", "-e", "-f", "%s").stdout == value
 
 
+@pytest.mark.slow
 def test_more_partitions_than_file_descriptors(tmp_path):
     backup = Backup(tmp_path)
     with cluster(tmp_path, flags=backup.flags()) as [node]:

@@ -10,6 +10,7 @@ import ways
 import wire
 from brokers import ROOT, cluster, eventually, known_to_all
 from credentials import Certificate, Provider, key_set, oauth_flags
+from marks import slow
 from registry import Registry
 
 # Seconds until a login expires. If the machine needs longer to begin all ways, the test starts again with the next one.
@@ -208,7 +209,7 @@ def check_other_operations(client, expected):
     assert dict(zip(rows, statuses, strict=True)) == wanted
 
 
-@pytest.mark.parametrize("kind", [AclRemoved, UserDeleted, TokenExpired, CertificateExpired])
+@pytest.mark.parametrize("kind", [AclRemoved, slow(UserDeleted), slow(TokenExpired), slow(CertificateExpired)])
 def test_no_way_outlasts_the_end_of_its_right(request, kind):
     nodes, issuer = request.getfixturevalue("with_certificates" if kind is CertificateExpired else "with_sasl")
     attempts = (kind(nodes, issuer, lifetime) for lifetime in LIFETIMES)

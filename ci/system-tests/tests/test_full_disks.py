@@ -14,6 +14,7 @@ import wire
 from brokers import Node, cluster, eventually, healthy, kafka_settings, small_disk, supervised
 from brokers import fill as fill_disk
 from confluent_kafka import Producer
+from marks import slow
 
 RECORDS = "topics/t/records"
 DAY_MS = 86_400_000
@@ -183,17 +184,16 @@ def test_emptying_does_not_promise_the_space_of_small_segments(tmp_path):
         assert space["freed_bytes"] == 0 < space["shared_bytes"]
 
 
-@pytest.mark.parametrize("obstacle", ["transaction", "restarts"])
-def test_trim_of_many_small_partitions_frees_a_full_disk(tmp_path, obstacle):
+@pytest.mark.parametrize(("partitions", "obstacle"), [(20, "restarts"), slow(700, "transaction"), slow(700, "restarts")])
+def test_trim_of_many_small_partitions_frees_a_full_disk(tmp_path, partitions, obstacle):
     def write_to_all(producer, value):
         for partition in range(partitions):
             producer.produce("t", value, partition=partition)
         assert producer.flush(60) == 0
 
-    partitions = 700
     with small_disk(tmp_path, "size=32m") as disk, cluster(disk) as [node]:
         node.create("t", partitions=partitions)
-        write_to_all(Producer(kafka_settings(node)), bytes(26_000))
+        write_to_all(Producer(kafka_settings(node)), bytes(18_200_000 // partitions))
         if obstacle == "transaction":
             producer = Producer(kafka_settings(node) | {"transactional.id": "open", "transaction.timeout.ms": 600_000})
             producer.init_transactions(60)

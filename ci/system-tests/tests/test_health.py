@@ -15,6 +15,7 @@ from backups import Backup
 from brokers import BINARY, cluster, eventually, fill, healthy, kafka_settings, known_to_all, small_disk, wait_for_log
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from links import relay_links
+from marks import long, slow
 from tiered_topics import ENABLE, create_evicted_topic
 
 SMALL = ["--memory", "128MiB"]
@@ -437,18 +438,14 @@ def command_health(node, tmp_path):
     return health
 
 
-def long(*values):
-    return pytest.param(*values, marks=pytest.mark.long)
-
-
 @pytest.mark.parametrize(
     "state, expected",
     [
         (full_disk, {"full_disk": "node 1"}),
         long(full_queue, {"queue": "unfinished job at offset 0"}),
-        (long_backlog, {"queue": "reject new jobs"}),
+        slow(long_backlog, {"queue": "reject new jobs"}),
         (blocked_dead_letter, {"queue": "Queue mails/0 cannot store its dead letters"}),
-        (many_transactional_ids, {"full_share": "--transactional-id-expiry"}),
+        slow(many_transactional_ids, {"full_share": "--transactional-id-expiry"}),
         long(many_offsets, {"full_share": "--offsets-retention"}),
         long(many_schemas, {"full_share": "schemas"}),
         (corrupt_coordinator, {"leaderless": "__transaction_state/", "corrupt": "backup"}),
@@ -463,19 +460,19 @@ def long(*values):
         long(overdue_transaction, {"overdue_transaction": "billing"}),
         long(hidden_topic, {"hidden": "1 have replicas missing"}),
         long(hidden_corrupt_topic, {"corrupt": "<hidden>/0"}),
-        (no_inodes, {"full_disk": "no free inodes"}),
+        slow(no_inodes, {"full_disk": "no free inodes"}),
         long(growing_topic, {"filling_disk": "grow most: events."}),
         long(stalled_uploads, {"filling_disk": "stalled or slower than the producers"}),
         (tiers_without_backup, {"tiered_storage": "--backup"}),
         long(lost_tier, {"tiered_storage": "cannot read t/0 from tiered storage at offset 0"}),
         long(hidden_lost_tier, {"tiered_storage": "cannot read <hidden>/0"}),
-        (busy_connections, {"connection_limit": "--max-connections"}),
+        slow(busy_connections, {"connection_limit": "--max-connections"}),
         long(busy_connections_with_logins, {"connection_limit": "limit of 4 connections"}),
-        (broken_link, {"broken_link": "Nodes 1 and 2"}),
+        slow(broken_link, {"broken_link": "Nodes 1 and 2"}),
         long(link_broken_in_one_direction, {"broken_link": "Nodes 1 and 2"}),
         long(two_replicas, {"leaderless": "pair/0"}),
         long(replica_in_doubt, {"leaderless": "t/0"}),
-        (lost_journals, {"lost_records": "most of their replicas have lost files"}),
+        slow(lost_journals, {"lost_records": "most of their replicas have lost files"}),
         long(lost_metadata, {"lost_records": "__cluster_metadata/0"}),
     ],
 )

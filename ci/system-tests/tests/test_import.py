@@ -123,6 +123,7 @@ def test_appended_text_in_utf_16_is_converted_or_rejected(node):
     assert node.read(path, offset=offset)[0]["value_base64"] == "//5hAA=="
 
 
+@pytest.mark.slow
 def test_a_preview_shares_the_memory_of_a_small_node_with_an_append(tmp_path):
     with cluster(tmp_path, flags=["--memory", "128MiB"]) as [node]:
         path = node.create("busy")

@@ -230,6 +230,7 @@ def test_a_listener_on_the_port_for_nodes_is_named(tmp_path):
     assert "another port for the nodes" in run(given, "serve", "--kafka-env", *flags, status=2).stderr
 
 
+@pytest.mark.slow
 def test_three_voters_become_one_cluster(tmp_path):
     nodes = [Node(tmp_path / str(number)) for number in range(3)]
     voters = ",".join(f"{number}@{it.peer}" for number, it in enumerate(nodes))

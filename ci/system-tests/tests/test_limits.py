@@ -61,6 +61,7 @@ def test_a_response_before_the_body_announces_the_end_of_the_connection(small, l
             assert response.getheader("Connection") == expected
 
 
+@pytest.mark.slow
 def test_slow_senders_are_refused_and_the_probes_still_answer(small):
     clients = [begin(small, "Content-Length: 3000000\r\n", b"x" * (1_000_000 if it % 2 else 1)) for it in range(400)]
     assert [small.send("GET", path).status for path in ("/livez", "/metrics")] == [200, 200]

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 from brokers import cluster, eventually, healthy, kafka_settings, known_to_all
 from confluent_kafka import Consumer, Producer, TopicPartition
+from marks import slow
 
 SMALL_FILES = ["LOCK", "meta.json", "meta.copy.json", "boot.json", "clock.json", "epoch.json", "nodes.json", "scrub.json"]
 PARTITION = "topics/t-0"
@@ -30,6 +31,14 @@ KINDS = {name: (name, 0) for name in [*SMALL_FILES, "reserve", "raft-state", "jo
     "sealed-index": (f"{PARTITION}/*.index", 1),
     "last-segment": (f"{PARTITION}/*.log", -1),
     "last-index": (f"{PARTITION}/*.index", -1),
+}
+# The other rows of the matrix are long tests.
+QUICK_ROWS = {"last-segment-empty-running-1", "metadata-segment-remove-stopped-1"}
+SLOW_ROWS = {
+    "last-segment-empty-stopped-1",
+    "metadata-segment-remove-running-1",
+    "partition-remove-running-1",
+    "partition-remove-stopped-1",
 }
 RECORDS = "topics/t/records"
 START = 1
@@ -139,9 +148,12 @@ def rows():
         # An empty directory is that of a new node. docs/operations/failures.md lists this exception.
         if kind == "data" and harm is not replace and not is_running and size == 1:
             continue
-        is_quick = (kind, harm, size) in {("last-segment", empty, 1), ("partition", remove, 1), ("metadata-segment", remove, 1)}
         name = f"{kind}-{harm.__name__}-{'running' if is_running else 'stopped'}-{size}"
-        yield pytest.param(kind, harm, is_running, size, id=name, marks=[] if is_quick else [pytest.mark.long])
+        if name in QUICK_ROWS:
+            marks = []
+        else:
+            marks = [pytest.mark.slow if name in SLOW_ROWS else pytest.mark.long]
+        yield pytest.param(kind, harm, is_running, size, id=name, marks=marks)
 
 
 @pytest.mark.parametrize("kind, harm, is_running, size", rows())
@@ -182,6 +194,7 @@ def test_loss_is_repaired_or_named(tmp_path, kind, harm, is_running, size):
         healthy(nodes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("harm", [halve, *(pytest.param(harm, marks=pytest.mark.long) for harm in [remove, empty])])
 def test_loss_in_an_idle_partition_is_noticed(tmp_path, harm):
     def is_closed():
@@ -239,7 +252,7 @@ def test_lost_journal_is_no_restore_if_the_lock_and_the_reserve_are_removed_too(
         eventually("the report", lambda: b"discard-lost" in node.send("GET", "/v1/cluster").body)
 
 
-@pytest.mark.parametrize("lost", [[PARTITION], [PARTITION, "journal-0"]], ids=["directory", "journal-too"])
+@pytest.mark.parametrize("lost", [[PARTITION], slow([PARTITION, "journal-0"])], ids=["directory", "journal-too"])
 def test_group_skips_no_new_job_of_a_lost_queue(tmp_path, lost):
     with cluster(tmp_path) as [node]:
         node.run("queue", "create", "t")

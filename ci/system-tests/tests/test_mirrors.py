@@ -246,6 +246,7 @@ def test_backup_does_not_take_the_gaps_of_a_mirror_for_compaction(tmp_path):
         assert sizes[-1] - sizes[5] < 5_400_000 <= sizes[5]
 
 
+@pytest.mark.slow
 def test_partitions_that_wait_for_their_turn_may_start_inside_a_batch(both):
     both.source.create("wide", 6)
     for partition in range(6):
@@ -298,6 +299,7 @@ def test_moved_application_keeps_its_rights(tmp_path):
         assert "moved" in listed and "staying" not in listed
 
 
+@pytest.mark.slow
 def test_clients_cannot_remove_the_config_of_a_mirror(both):
     with both.running():
         both.await_ends("t")

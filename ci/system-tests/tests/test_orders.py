@@ -109,6 +109,7 @@ def check_orders(node, topic, logs, choices):
     assert by_command("-o", f"-{last}", "-n", str(last)) == places(merged(logs, "newest")[:last])[::-1]
 
 
+@pytest.mark.slow
 def test_pages_of_each_order_have_every_record_once(node):
     choices = random.Random(FIRST_SEED)
     node.create("ordered", 12)
@@ -201,6 +202,7 @@ def test_a_page_names_the_partition_that_a_transaction_holds_back(node):
     producer.abort_transaction(60)
 
 
+@pytest.mark.slow
 def test_with_a_node_down_the_other_partitions_are_read_and_written(tmp_path):
     with cluster(tmp_path, 3) as [node, _, lost]:
         path = node.create("single", 3, replication_factor=1)

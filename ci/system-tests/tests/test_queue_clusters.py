@@ -28,6 +28,7 @@ def test_workers_on_all_nodes_get_each_job_once(trio):
     queue.reaches(dead=0)
 
 
+@pytest.mark.slow
 def test_a_large_job_passes_between_nodes_and_a_larger_one_becomes_a_dead_letter(trio):
     queue = Queue.create(trio, "large-jobs", max_deliveries=1, configs={"max.message.bytes": 4 << 20})
     queue = queue.at(trio[queue.leaders()[0] % 3])
@@ -73,6 +74,7 @@ def test_leases_outlast_their_leader_and_a_restart_of_all_nodes(tmp_path):
         queue.reaches(held=1)
 
 
+@pytest.mark.slow
 def test_a_worker_needs_read_on_topic_and_group_also_while_it_waits(tmp_path):
     with cluster(tmp_path, 3, logins=True) as nodes:
         admin, worker = nodes[0], ("worker", "its password")

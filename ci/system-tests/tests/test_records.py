@@ -197,6 +197,7 @@ def test_a_stream_follows_new_partitions(node):
     assert sorted(values(next_records(stream, 2))) == ["0", "1"]
 
 
+@pytest.mark.slow
 def test_live_readers_share_their_fetches_and_a_slow_one_misses_nothing(node):
     def fetched():
         return int(node.send("GET", "/metrics").body.split(b"\nlaminarmq_fetched_records_total ")[1].split()[0])

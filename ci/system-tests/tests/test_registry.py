@@ -201,6 +201,7 @@ def chain(length, last):
     return {"$ref": "#/definitions/0", "definitions": {**links, str(length): last}}
 
 
+@pytest.mark.slow
 def test_size_nesting_work_and_memory_are_bounded(tmp_path):
     with cluster(tmp_path, flags=["--memory", "256MiB"]) as [node]:
         registry = Registry(node)

@@ -22,6 +22,7 @@ def partition(node):
     return node.get(LOG)["partition_states"][0]
 
 
+@pytest.mark.slow
 def test_a_node_loads_a_trimmed_log_and_a_recovery_keeps_the_schemas(tmp_path):
     with cluster(tmp_path, 2) as nodes:
         registry = Registry(nodes[1])
@@ -46,6 +47,7 @@ def test_a_node_loads_a_trimmed_log_and_a_recovery_keeps_the_schemas(tmp_path):
         assert registry.register("new", "int") > last + 100_000
 
 
+@pytest.mark.slow
 def test_a_node_that_was_frozen_does_not_respond_with_an_older_version(tmp_path):
     with cluster(tmp_path, 3) as nodes:
         Registry(nodes[0]).register("s", record())

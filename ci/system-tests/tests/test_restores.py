@@ -6,6 +6,7 @@ import subprocess
 
 import pytest
 from brokers import cluster
+from marks import slow
 
 
 def register(node, name):
@@ -15,7 +16,7 @@ def register(node, name):
     return response.data["id"]
 
 
-@pytest.mark.parametrize("schemas", [0, 2])
+@pytest.mark.parametrize("schemas", [slow(0), 2])
 def test_restores_of_one_backup_keep_the_registry_on_and_reuse_no_id(tmp_path, schemas):
     with cluster(tmp_path) as [node]:
         data, backup = node.directory / "data", tmp_path / "backup"

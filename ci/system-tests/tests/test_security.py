@@ -146,6 +146,7 @@ def test_changes_of_the_registry_are_audited_and_logins_are_summarized(secured):
     assert len(secured.audit_lines(request="Login", detail="Basic")) < len(logins) + 10
 
 
+@pytest.mark.slow
 def test_clients_keep_working_while_their_cluster_is_secured(tmp_path):
     with cluster(tmp_path, 3) as nodes:
         path, shop = nodes[0].create("orders", partitions=3, replication_factor=1), ("shop", "p")

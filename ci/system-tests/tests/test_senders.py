@@ -78,6 +78,7 @@ def test_a_rejected_append_creates_no_topic(node):
         assert node.failure("GET", "topics/never")[0] == 404
 
 
+@pytest.mark.slow
 def test_a_body_that_expands_to_a_gibibyte_is_rejected_within_the_memory(tmp_path):
     with cluster(tmp_path, flags=["--memory", "256MiB"]) as [node]:
         for name, compress in [("gzip", gzip.compress), ("zstd", zstandard.compress)]:

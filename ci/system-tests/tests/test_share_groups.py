@@ -2,6 +2,7 @@
 
 import json
 
+import pytest
 from brokers import cluster, eventually, kafka_settings
 from confluent_kafka import ShareConsumer
 
@@ -48,6 +49,7 @@ def test_a_share_group_outlasts_a_crash_and_is_described_and_deleted(tmp_path):
         assert node.failure("GET", "groups/workers") == (404, "group_id_not_found")
 
 
+@pytest.mark.slow
 def test_a_queue_reports_workers_with_another_group(node):
     def problems():
         node.run("queue", "send", "misread", "--value", "job")

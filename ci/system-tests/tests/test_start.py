@@ -87,6 +87,7 @@ def test_the_first_use_creates_a_topic_as_the_settings_describe_it(tmp_path):
         assert node.get("topics/orders")["partitions"] == 3
 
 
+@pytest.mark.slow
 def test_health_names_nodes_that_delete_by_other_rules(tmp_path):
     with cluster(tmp_path, 3) as nodes:
         assert nodes[0].get("cluster")["reminders"] == []

@@ -13,6 +13,7 @@ from backups import Backup
 from brokers import Node, cluster, eventually, fill, healthy, kafka_settings, small_disk, supervised, values, wait_for_log
 from confluent_kafka import KafkaError, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
+from marks import slow
 from tiered_topics import (
     EARLIEST,
     EARLIEST_LOCAL,
@@ -243,6 +244,7 @@ def test_verify_has_an_altered_object_replaced_while_its_records_are_local(roomy
     assert read_values(roomy_node, "repaired") == written
 
 
+@pytest.mark.slow
 def test_verify_repairs_a_local_object_behind_an_evicted_one_that_health_names(roomy_node):
     filled(roomy_node, "damaged")
     roomy_node.run("topic", "alter-config", "damaged", "-c", "local.retention.bytes=-2")
@@ -272,7 +274,7 @@ def check_nothing_is_evicted(node, topic):
         assert offset(node, topic, EARLIEST_LOCAL) == before
 
 
-@pytest.mark.parametrize("store", ["missing", "empty"])
+@pytest.mark.parametrize("store", [slow("missing"), "empty"])
 def test_records_stay_local_until_a_lost_store_has_them_again(roomy_node, store):
     roomy_node.create("kept", configs=TIERED)
     written = []
@@ -290,6 +292,7 @@ def test_records_stay_local_until_a_lost_store_has_them_again(roomy_node, store)
     assert read_values(roomy_node, "kept") == written
 
 
+@pytest.mark.slow
 def test_a_read_of_a_missing_object_saves_the_local_records_of_others(roomy_node):
     filled(roomy_node, "noticed")
     roomy_node.run("topic", "alter-config", "noticed", "-c", "local.retention.bytes=-2")
@@ -332,7 +335,9 @@ def evict_after_the_repair(node, topic, beyond):
     eventually("the eviction", lambda: node.run("backup", "now") and offset(node, topic, EARLIEST_LOCAL) > beyond)
 
 
-@pytest.mark.parametrize(("level", "damage"), [(0, Path.unlink), (0, alter), (1, alter)], ids=["run", "altered run", "page"])
+@pytest.mark.parametrize(
+    ("level", "damage"), [(0, Path.unlink), slow(0, alter), slow(1, alter)], ids=["run", "altered run", "page"]
+)
 def test_local_rest_of_a_damaged_upload_is_uploaded_again_and_no_record_is_deleted(roomy_node, level, damage):
     written, local_start = partly_evicted(roomy_node, "rest")
     [damaged] = objects_with(roomy_node, level, local_start)
@@ -359,6 +364,7 @@ def local_start_after_a_round(node, topic):
     return -1 if error else found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("lost_run", "corrupt", "records", "config"),
     [
@@ -394,6 +400,7 @@ def test_a_repair_takes_corrupt_local_records_from_the_objects_that_it_replaces(
     eventually("health", lambda: roomy_node.run("backup", "now") and roomy_node.get("cluster")["healthy"])
 
 
+@pytest.mark.slow
 def test_a_repair_that_lacks_both_copies_of_a_record_ends_once_its_object_is_back(roomy_node):
     written, local_start = partly_evicted(roomy_node, "rest")
     roomy_node.stop()
@@ -416,6 +423,7 @@ def is_marked(node):
     return list(node.backup.directory.glob("*/suspects/*"))
 
 
+@pytest.mark.slow
 def test_the_retention_marks_an_altered_page(roomy_node):
     filled(roomy_node, "sized")
     [page] = objects_with(roomy_node, 1, 0)
@@ -424,6 +432,7 @@ def test_the_retention_marks_an_altered_page(roomy_node):
     eventually("the mark", lambda: is_marked(roomy_node))
 
 
+@pytest.mark.slow
 def test_the_search_for_failed_uploads_marks_an_altered_page(roomy_node):
     filled(roomy_node, "twice")
     [run], [page] = (objects_with(roomy_node, level, 0) for level in (0, 1))
@@ -437,6 +446,7 @@ def test_the_search_for_failed_uploads_marks_an_altered_page(roomy_node):
     eventually("the mark", lambda: is_marked(roomy_node))
 
 
+@pytest.mark.slow
 def test_a_trim_of_the_evicted_records_ends_the_loss_of_a_store(roomy_node):
     written, local_start = partly_evicted(roomy_node, "rest")
     for tier in roomy_node.backup.directory.glob("*/tier"):
@@ -449,6 +459,7 @@ def test_a_trim_of_the_evicted_records_ends_the_loss_of_a_store(roomy_node):
     assert read_values(roomy_node, "rest") == written[local_start:]
 
 
+@pytest.mark.slow
 def test_a_mark_fails_health_without_a_request_and_after_a_new_history(tmp_path):
     def names_the_object():
         return run.name in node.run("cluster", "health", status=None).stdout
@@ -466,6 +477,7 @@ def test_a_mark_fails_health_without_a_request_and_after_a_new_history(tmp_path)
         eventually("the failure of health", names_the_object)
 
 
+@pytest.mark.slow
 def test_a_missing_local_object_is_uploaded_again_behind_an_evicted_one(roomy_node):
     filled(roomy_node, "lost")
     roomy_node.run("topic", "alter-config", "lost", "-c", "local.retention.bytes=-2")
@@ -480,7 +492,7 @@ def test_a_missing_local_object_is_uploaded_again_behind_an_evicted_one(roomy_no
     eventually("a new upload", lambda: roomy_node.run("backup", "now", status=None) and runs_of(roomy_node) - known)
 
 
-@pytest.mark.parametrize("size", [1, 3])
+@pytest.mark.parametrize("size", [1, slow(3)])
 def test_a_batch_that_is_corrupt_on_all_disks_is_read_from_the_tier(tmp_path, size):
     with small_disk(tmp_path / "disk", "size=512m") as disk, cluster(disk, size, Backup(tmp_path).flags()) as nodes:
         nodes[0].create("corrupt", configs=TIERED)
@@ -498,6 +510,7 @@ def test_a_batch_that_is_corrupt_on_all_disks_is_read_from_the_tier(tmp_path, si
         healthy(nodes)
 
 
+@pytest.mark.slow
 def test_a_batch_of_20_mib_is_read_from_the_tier(node):
     node.create("large", configs={**EVICTED, "max.message.bytes": str(32 * MIB)})
     written = [*write(node, "large", 1), *write(node, "large", 1, size=20 * MIB), *write(node, "large", 128)]
@@ -533,6 +546,32 @@ def assert_space_is_freed(node, producer):
         eventually("free space", lambda: write_to_all(producer) == WIDE_PARTITIONS, seconds=180)
 
 
+def test_a_disk_that_has_filled_during_an_outage_is_freed(tmp_path):
+    def is_accepted():
+        value, results = random.randbytes(MIB // 2), []
+        producer.produce("events", value, on_delivery=lambda error, message: results.append((error, message.offset())))
+        assert producer.flush(60) == 0
+        [(error, position)] = results
+        if not error:
+            acknowledged[position] = value
+        return not error
+
+    backup, away, acknowledged = Backup(tmp_path), tmp_path / "away", {}
+    with cluster(tmp_path, flags=backup.flags(), disks=["size=16m"]) as [node]:
+        node.create("events", configs=TIERED)
+        node.run("backup", "now")
+        backup.directory.rename(away)
+        producer = Producer(kafka_settings(node) | {"retries": 0})
+        eventually("a full disk", lambda: not is_accepted() and "full_disk" in str(node.get("cluster")["problems"]))
+        away.rename(backup.directory)
+        eventually("a point", lambda: node.run("backup", "now", status=None).returncode == 0)
+        # More than the disk can hold.
+        while len(acknowledged) < 40:
+            eventually("free space", is_accepted, seconds=180)
+        assert acknowledged.items() <= {position: value for position, *_, value in read(node, "events")}.items()
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("takes_the_rest", ["nobody", "another program"])
 def test_many_partitions_free_a_disk_that_has_filled_during_an_outage(tmp_path, takes_the_rest):
     backup, away = Backup(tmp_path), tmp_path / "away"
@@ -547,6 +586,7 @@ def test_many_partitions_free_a_disk_that_has_filled_during_an_outage(tmp_path, 
         assert_space_is_freed(node, producer)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limits", [[], ["-c", "local.retention.ms=1"]], ids=["as much as fits", "local retention"])
 def test_many_partitions_free_a_disk_that_was_full_before_they_had_a_tier(tmp_path, limits):
     with small_disk(tmp_path / "disk", "size=16m") as disk, cluster(disk, flags=Backup(tmp_path).flags()) as [node]:
@@ -557,6 +597,7 @@ def test_many_partitions_free_a_disk_that_was_full_before_they_had_a_tier(tmp_pa
         assert_space_is_freed(node, producer)
 
 
+@pytest.mark.slow
 def test_many_partitions_keep_accepting_records_in_a_small_part_of_a_disk(tmp_path):
     with small_disk(tmp_path / "disk", "size=16m") as disk, cluster(disk, flags=Backup(tmp_path).flags()) as [node]:
         # Beside the reserve and the margins, this leaves about 25 KiB for each partition.
@@ -617,6 +658,7 @@ def test_partitions_with_many_idempotent_producers_free_a_full_disk(tmp_path, fr
             eventually("free space", lambda: is_accepted(plain))
 
 
+@pytest.mark.slow
 def test_evictions_of_an_idle_partition_end_although_a_checkpoint_fills_a_segment(tmp_path):
     def is_at_rest():
         before = set(node.directory.glob("data/topics/idle-0/*.log"))
@@ -635,6 +677,7 @@ def test_evictions_of_an_idle_partition_end_although_a_checkpoint_fills_a_segmen
         eventually("the end of the evictions", is_at_rest)
 
 
+@pytest.mark.slow
 def test_a_node_accepts_no_more_producers_than_a_trim_can_write(tmp_path):
     with small_disk(tmp_path, "size=16m") as disk, cluster(disk) as [node]:
         node.create("busy", partitions=WIDE_PARTITIONS)
@@ -648,6 +691,7 @@ def test_a_node_accepts_no_more_producers_than_a_trim_can_write(tmp_path):
         assert 16_000 < next(producer_ids) * WIDE_PARTITIONS
 
 
+@pytest.mark.slow
 def test_a_node_gets_no_more_tiered_partitions_than_its_disk_holds(tmp_path):
     tiered = ["-c", "remote.storage.enable=true"]
     with small_disk(tmp_path / "disk", "size=16m") as disk, cluster(disk, flags=Backup(tmp_path).flags()) as [node]:
@@ -671,6 +715,7 @@ def test_a_node_gets_no_more_tiered_partitions_than_its_disk_holds(tmp_path):
         node.run("topic", "add-partitions", "local", "-n", "9")
 
 
+@pytest.mark.slow
 def test_a_joining_node_copies_no_records_of_the_tier(own_node, tmp_path):
     own_node.stop()
     own_node.start("--cluster-listen", own_node.peer).ready()

@@ -12,6 +12,7 @@ from brokers import cluster, eventually, healthy, kafka_settings, small_disk
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from faulty_s3 import error, faulty_s3
+from marks import slow
 from mirrors import Pair
 from tiered_topics import (
     EARLIEST,
@@ -109,7 +110,7 @@ def test_local_records_of_a_lost_object_outlast_the_loss_of_the_last_segments(no
     await_health(node)
 
 
-@pytest.mark.parametrize("lose", [lose_last_segments, lose_directory])
+@pytest.mark.parametrize("lose", [slow(lose_last_segments), lose_directory])
 def test_no_consumer_skips_lost_offsets_while_the_store_is_away(node, lose):
     written, local_start = with_three_uploads(node)
     node.kill()
@@ -150,6 +151,7 @@ def test_no_offset_is_used_again_after_several_losses(node):
     assert read_values(node, TOPIC) == written
 
 
+@pytest.mark.slow
 def test_a_restored_topic_gets_a_point_for_its_tier_at_once(node):
     node.create("original", configs=TIERED)
     written = write(node, "original", 64)
@@ -163,6 +165,7 @@ def test_a_restored_topic_gets_a_point_for_its_tier_at_once(node):
     assert read_values(node, TOPIC) == written
 
 
+@pytest.mark.slow
 def test_a_partition_continues_after_the_loss_of_its_end_and_of_the_store(node):
     node.create(TOPIC, configs=TIERED)
     written = write(node, TOPIC, 256)
@@ -178,6 +181,7 @@ def test_a_partition_continues_after_the_loss_of_its_end_and_of_the_store(node):
     await_health(node)
 
 
+@pytest.mark.slow
 def test_no_records_return_once_tiering_is_turned_off_during_the_wait(node):
     node.create(TOPIC, configs=TIERED)
     write(node, TOPIC, 64)
@@ -197,6 +201,7 @@ def start_with_new_key(node, earlier_keys):
     assert "key" in node.start().ready().run("backup", "now", status=1).stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("encrypted", [True, pytest.param(False, marks=pytest.mark.long)], ids=["replaced", "added"])
 def test_the_key_can_change_although_a_repaired_loss_is_not_uploaded(tmp_path, encrypted):
     backup = Backup(tmp_path, encrypted=encrypted)
@@ -218,6 +223,7 @@ def test_the_key_can_change_although_a_repaired_loss_is_not_uploaded(tmp_path, e
         assert read_values(node, TOPIC) == written
 
 
+@pytest.mark.slow
 def test_a_new_history_needs_no_object_of_the_old_one_without_a_loss(tmp_path, monkeypatch):
     backup = Backup(tmp_path, url="s3://bucket/prefix")
     with faulty_s3() as server:
@@ -235,6 +241,7 @@ def test_a_new_history_needs_no_object_of_the_old_one_without_a_loss(tmp_path, m
             assert read_values(node, TOPIC) == written
 
 
+@pytest.mark.slow
 def test_a_new_history_takes_over_the_tier_for_which_a_partition_waits(node):
     node.create(TOPIC, configs=TIERED)
     written = write(node, TOPIC, 64)
@@ -259,6 +266,7 @@ def test_a_new_history_takes_over_the_tier_for_which_a_partition_waits(node):
     await_health(node)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("end", [Producer.commit_transaction, Producer.abort_transaction], ids=["commit", "abort"])
 def test_a_transaction_whose_marker_is_only_in_the_tier_keeps_its_outcome(node, end):
     node.create(TOPIC, configs=TIERED)
@@ -291,6 +299,7 @@ def test_a_transaction_whose_marker_is_only_in_the_tier_keeps_its_outcome(node, 
     assert offset(node, TOPIC, last_time) == found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("corrupt", [corrupt_records, erase_segment])
 def test_a_discard_takes_only_the_records_that_the_tier_lacks_too(node, corrupt):
     def has_discarded():
@@ -360,6 +369,7 @@ def write_before_the_recovery(nodes, count):
     return written
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("losers", "lose", "flush"),
     [
@@ -402,6 +412,7 @@ def put_back_older_copy(node):
     (node.directory / "older").rename(node.directory / PARTITION)
 
 
+@pytest.mark.slow
 def test_records_that_a_tier_drops_are_reported_and_kept(tmp_path):
     with stopped_cluster(tmp_path, 2, "os") as (nodes, written):
         first = nodes[0]
@@ -474,6 +485,7 @@ def test_a_new_key_is_rejected_while_an_emptied_mirror_waits(node, tmp_path_fact
     eventually("the rejection", lambda: "waits for its tier" in node.run("backup", "restart", "--yes", status=1).stderr)
 
 
+@pytest.mark.slow
 def test_a_forced_promotion_during_the_wait_for_the_tier_drops_nothing(node, tmp_path_factory):
     both, written = empty_a_tiered_mirror(node, tmp_path_factory)
     with without(node.backup.directory):
@@ -505,6 +517,7 @@ def after_backup_restart(node, _):
     yield node
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("take_over", [after_topic_restore, after_cluster_restore, after_backup_restart])
 def test_a_tier_outlasts_a_loss_before_its_first_point(tmp_path, monkeypatch, take_over):
     backup = Backup(tmp_path, encrypted=True, url="s3://bucket/prefix")

@@ -8,6 +8,7 @@ import pytest
 from backups import Backup
 from brokers import cluster, eventually, kafka_settings, values
 from confluent_kafka import AcknowledgeType, ShareConsumer
+from marks import slow
 from mirrors import Pair
 
 TIERED = {"remote.storage.enable": "true", "segment.bytes": str(1 << 20), "local.retention.bytes": "1"}
@@ -112,10 +113,10 @@ def work_until(count, worker, *outcome):
     ("query", "expected"),
     [
         ({"offset": "start"}, NUMBERS),
-        ({"order": "oldest"}, NUMBERS),
+        slow({"order": "oldest"}, NUMBERS),
         ({"order": "newest"}, NUMBERS[::-1]),
         ({"key": "k17"}, [17]),
-        ({"contains": "<3>", "order": "newest"}, [3]),
+        slow({"contains": "<3>", "order": "newest"}, [3]),
         ({"offset": f"@{FIRST_MS + 25}"}, NUMBERS[25:]),
     ],
     ids=lambda value: "-".join(value) if isinstance(value, dict) else "",
@@ -126,6 +127,7 @@ def test_pages_have_all_records(cold, query, expected):
     assert values(records) == [TEXTS[offset] for offset in expected]
 
 
+@pytest.mark.slow
 def test_a_follower_serves_pages_from_the_tier_of_the_leader(tmp_path):
     with cluster(tmp_path, 3, flags=Backup(tmp_path).flags()) as nodes:
         fill(nodes[0])
@@ -147,12 +149,12 @@ def test_a_stream_begins_in_the_tier(cold):
     ("words", "expected"),
     [
         ("-o start -e", NUMBERS),
-        ("-o start --timeout 2s", NUMBERS),
-        ("-o start -e -g readers", NUMBERS),
+        slow("-o start --timeout 2s", NUMBERS),
+        slow("-o start -e -g readers", NUMBERS),
         ("--order newest", NUMBERS[::-1]),
-        ("--key k17", [17]),
-        ("--last-per-key", NUMBERS),
-        (f"-o -{COUNT - 5} -e", NUMBERS[5:]),
+        slow("--key k17", [17]),
+        slow("--last-per-key", NUMBERS),
+        slow(f"-o -{COUNT - 5} -e", NUMBERS[5:]),
         (f"-o @{FIRST_MS + 25} -e", NUMBERS[25:]),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
@@ -161,6 +163,7 @@ def test_consume_prints_all_records(cold, words, expected):
     assert consumed(cold, *words.split()) == expected
 
 
+@pytest.mark.slow
 def test_an_export_continues_after_a_record_of_the_tier(cold, tmp_path):
     file = tmp_path / "export.jsonl"
     cold.run("topic", "export", "t", file)
@@ -188,7 +191,7 @@ def test_copies_and_mirrors_are_complete(cold, tmp_path):
         both.run("verify")
 
 
-@pytest.mark.parametrize("bytes_max", [150_000, 50 << 20])
+@pytest.mark.parametrize("bytes_max", [150_000, slow(50 << 20)])
 def test_a_share_group_delivers_retries_and_stores_dead_letters(cold, bytes_max):
     def outcome(offset, deliveries):
         if offset in released and deliveries == 1:
@@ -219,6 +222,7 @@ def test_a_share_group_stalls_while_the_tier_is_missing(cold, backup):
         assert work_until(COUNT, worker) == [(offset, 1) for offset in NUMBERS]
 
 
+@pytest.mark.slow
 def test_jobs_that_were_found_before_the_tier_went_missing_keep_their_deliveries(cold, backup):
     def has_failed():
         assert work(worker) == []

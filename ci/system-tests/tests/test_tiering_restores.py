@@ -9,6 +9,7 @@ from backups import Backup, recover, restored, use_s3
 from brokers import cluster, eventually, healthy, kafka_settings, known_to_all, metadata_leader, values
 from confluent_kafka import Producer, ShareConsumer
 from faulty_s3 import error, faulty_s3
+from marks import slow
 from test_cluster_restore import ask, commit, committed, write
 from test_topic_restore import contents, send, transactional
 from tiered_topics import evictable_bytes
@@ -72,7 +73,7 @@ def delete_history(backup, history, *words, status=0):
     return backup.run("backup", "delete", "--history", history, "--yes", *words, status=status)
 
 
-@pytest.mark.parametrize("size", [1, 2])
+@pytest.mark.parametrize("size", [1, slow(2)])
 def test_a_restored_cluster_keeps_its_records_while_the_old_one_deletes_them(tmp_path, size):
     backup = Backup(tmp_path, encrypted=True)
     with cluster(tmp_path, flags=flags(backup)) as [old]:
@@ -107,6 +108,7 @@ def test_a_restored_cluster_keeps_its_records_while_the_old_one_deletes_them(tmp
             new.run("backup", "verify", *backup.key_flags)
 
 
+@pytest.mark.slow
 def test_the_mark_of_a_restored_cluster_protects_it_before_its_first_start(tmp_path):
     backup = Backup(tmp_path)
     with cluster(tmp_path, flags=flags(backup)) as [node]:
@@ -154,6 +156,7 @@ def test_a_trim_and_a_deletion_are_undone(tmp_path):
         assert not tier_objects(backup)
 
 
+@pytest.mark.slow
 def test_health_names_a_missing_object_of_a_restored_topic(tmp_path):
     backup = Backup(tmp_path)
     with cluster(tmp_path, flags=flags(backup)) as [node]:
@@ -167,6 +170,7 @@ def test_health_names_a_missing_object_of_a_restored_topic(tmp_path):
         eventually("the failure of health", lambda: "is missing" in node.run("cluster", "health", status=None).stdout)
 
 
+@pytest.mark.slow
 def test_a_share_group_continues_in_the_tier_of_a_restored_topic(tmp_path):
     def has_first_job(received):
         """librdkafka can hang if a worker is closed while it joins, so this one gets a job once its group has a start."""
@@ -194,6 +198,7 @@ def test_a_share_group_continues_in_the_tier_of_a_restored_topic(tmp_path):
         assert work("copy", lambda received: len(received) > COUNT) == list(range(1, COUNT + 2))
 
 
+@pytest.mark.slow
 def test_restores_hide_aborted_and_open_transactions(tmp_path):
     backup = Backup(tmp_path)
     with cluster(tmp_path, flags=flags(backup)) as [node]:
@@ -219,6 +224,7 @@ def test_restores_hide_aborted_and_open_transactions(tmp_path):
         assert contents(new, "copy", isolation="read_committed")[0][2] == expected
 
 
+@pytest.mark.slow
 def test_a_topic_is_restored_from_the_history_of_another_cluster(tmp_path):
     backup = Backup(tmp_path)
     with cluster(tmp_path / "old", flags=flags(backup)) as [old], cluster(tmp_path / "new", 3, flags(backup)) as nodes:
@@ -232,6 +238,7 @@ def test_a_topic_is_restored_from_the_history_of_another_cluster(tmp_path):
         assert read(nodes[1]) == texts
 
 
+@pytest.mark.slow
 def test_a_new_history_with_a_new_key_borrows_the_tier(tmp_path):
     backup = Backup(tmp_path, encrypted=True)
     old_key, new_key = backup.key_file.read_text(), secrets.token_hex(32)
@@ -285,6 +292,7 @@ def test_the_only_copy_is_verified_and_not_deleted_by_mistake(tmp_path):
     assert not list(backup.directory.iterdir())
 
 
+@pytest.mark.slow
 def test_a_recovery_from_a_data_directory_keeps_the_tier(tmp_path):
     backup = Backup(tmp_path)
     with cluster(tmp_path, flags=flags(backup)) as [node]:
@@ -301,6 +309,7 @@ def test_a_recovery_from_a_data_directory_keeps_the_tier(tmp_path):
         node.run("backup", "verify")
 
 
+@pytest.mark.slow
 def test_a_new_location_needs_the_objects_of_the_tiers(tmp_path):
     backup, other = Backup(tmp_path / "first"), Backup(tmp_path / "second")
     with cluster(tmp_path, flags=flags(backup)) as [node]:
@@ -317,6 +326,7 @@ def test_a_new_location_needs_the_objects_of_the_tiers(tmp_path):
         assert read(node) == texts
 
 
+@pytest.mark.slow
 def test_a_lost_store_is_replaced_at_another_location_after_tiering_is_turned_off(tmp_path):
     backup, other = Backup(tmp_path / "first"), Backup(tmp_path / "second")
     with cluster(tmp_path, flags=flags(backup)) as [node]:
@@ -337,6 +347,7 @@ def test_a_lost_store_is_replaced_at_another_location_after_tiering_is_turned_of
         assert read(node) == texts[state["local_start_offset"] :]
 
 
+@pytest.mark.slow
 def test_nodes_that_do_not_share_their_store_evict_nothing(tmp_path, monkeypatch):
     def restart_others(server):
         use_s3(monkeypatch, server.server_port)
@@ -381,6 +392,7 @@ def test_nodes_that_do_not_share_their_store_evict_nothing(tmp_path, monkeypatch
             healthy(nodes)
 
 
+@pytest.mark.slow
 def test_a_restore_from_s3_needs_its_mark_and_its_point(tmp_path, monkeypatch):
     def lose_points(method, key):
         if method == "PUT" and "/borrowed/" in key:

@@ -99,6 +99,7 @@ def test_command_says_what_the_end_of_tiering_deletes_and_asks(backed_up):
     assert config(backed_up, "ending", CONSENT) == "false", "the next end of tiering must ask again"
 
 
+@pytest.mark.slow
 def test_command_api_and_metrics_show_the_same_sizes(tmp_path):
     def agree():
         [state] = nodes[0].get("topics/t")["partition_states"]
@@ -125,6 +126,7 @@ def test_command_api_and_metrics_show_the_same_sizes(tmp_path):
         assert nodes[0].run("kafka-get-offsets", "--topic", "t", "--time", "latest-tiered").stdout == f"t:0:{RECORDS - 1}\n"
 
 
+@pytest.mark.slow
 def test_downloads_are_counted(backed_up):
     def downloaded():
         return int(re.search(rb"^laminarmq_tier_downloaded_bytes_total (\d+)", backed_up.send("GET", "/metrics").body, re.M)[1])
@@ -135,6 +137,7 @@ def test_downloads_are_counted(backed_up):
     assert downloaded() > before
 
 
+@pytest.mark.slow
 def test_trim_of_remote_records_promises_no_disk_space(backed_up):
     create_evicted_topic(backed_up, "trimmed")
     space = json.loads(backed_up.run("topic", "trim", "trimmed", "--to", "3", "--json").stdout)["space"]
@@ -142,6 +145,7 @@ def test_trim_of_remote_records_promises_no_disk_space(backed_up):
     assert f"{RECORDS - 3} records in tiered storage" in backed_up.run("topic", "delete", "trimmed").stderr
 
 
+@pytest.mark.slow
 def test_copy_has_the_remote_records(backed_up, node):
     create_evicted_topic(backed_up, "original")
     for target in [node, backed_up]:

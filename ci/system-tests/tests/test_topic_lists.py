@@ -1,5 +1,6 @@
 """The health, the retention and the traits of topics."""
 
+import pytest
 from backups import Backup
 from brokers import cluster, eventually, known_to_all
 from test_permissions import SHOP, grant
@@ -45,6 +46,7 @@ def create_fragile_topics(nodes):
     eventually("replicas in sync", lambda: nodes[0].get("topics")["unhealthy"] == 0)
 
 
+@pytest.mark.slow
 def test_the_loss_of_a_node_shows_at_once_and_on_every_page(tmp_path):
     with cluster(tmp_path, 3) as nodes:
         node = nodes[0]

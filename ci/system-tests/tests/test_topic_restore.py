@@ -205,6 +205,7 @@ def assert_fenced(node, name):
         assert RESTORING in node.run("topic", command, name, *flags, status=1).stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [1, 3])
 def test_an_interrupted_restore_rejects_clients_and_continues_with_its_point(tmp_path, monkeypatch, size):
     backup = Backup(tmp_path, encrypted=True)
@@ -276,6 +277,7 @@ def test_a_full_disk_pauses_a_restore(tmp_path):
         eventually("the next attempt", lambda: contents(node, "copy") == before, 180)
 
 
+@pytest.mark.slow
 def test_a_topic_without_copies_is_restored_after_the_loss_of_its_node(tmp_path):
     with cluster(tmp_path, 3, flags=Backup(tmp_path).flags()) as nodes:
         path = nodes[0].create("single", 3, replication_factor=1)

@@ -11,6 +11,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 from brokers import ROOT, cluster, eventually
 from credentials import Certificate, Provider, key_set, oauth_flags
+from marks import slow
 
 
 @contextlib.contextmanager
@@ -43,7 +44,7 @@ def server_and_trust(root, kind):
     return server, directory
 
 
-@pytest.mark.parametrize("kind", ["self-signed", "pinned", "directory"])
+@pytest.mark.parametrize("kind", ["self-signed", slow("pinned"), slow("directory")])
 def test_commands_trust_the_registry_as_they_trust_the_broker(tmp_path, kind):
     root = Certificate(tmp_path, "root")
     server, trust = server_and_trust(root, kind)
