@@ -18,8 +18,9 @@ def node(tmp_path_factory):
         yield nodes[0]
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def trio(tmp_path_factory):
+    """The heartbeats of an idle cluster cost more processor time than its start, so it ends with each file."""
     with cluster(tmp_path_factory.mktemp("trio"), 3, SHARED_FLAGS) as nodes:
         yield nodes
 
