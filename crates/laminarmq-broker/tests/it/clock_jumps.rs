@@ -85,7 +85,7 @@ impl Machine {
 async fn until_start(client: &mut Client, topic: &str, start: i64) {
     let asking = async {
         while client.offset(topic, 0, -2).await.1 != start {
-            tokio::task::yield_now().await;
+            pause().await;
         }
     };
     in_time("the expiry", asking).await;
@@ -220,7 +220,7 @@ async fn clock_jump_is_confirmed_by_other_nodes() {
             .error_code
             != ErrorCode::NONE
         {
-            tokio::task::yield_now().await;
+            pause().await;
         }
     };
     in_time("a leader", producing).await;

@@ -18,7 +18,7 @@ pub(crate) mod older_copies;
 mod preferred_leaders;
 mod share_groups;
 
-use crate::common::{self, Client, batch, config, in_time, stop};
+use crate::common::{self, Client, batch, config, in_time, pause, stop};
 use laminarmq_broker::{Broker, BrokerConfig, ClusterConfig, HostPort, Member, NodeId, Running};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
@@ -34,7 +34,6 @@ use laminarmq_kafka::messages::{
 };
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::time::Duration;
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 
@@ -258,11 +257,6 @@ fn short(page: &str) -> Vec<String> {
     };
     let short = page.lines().filter(is_short);
     short.map(str::to_owned).collect()
-}
-
-#[expect(clippy::disallowed_methods, reason = "the pace of asking again")]
-pub(crate) async fn pause() {
-    tokio::time::sleep(Duration::from_millis(20)).await;
 }
 
 async fn describe(client: &mut Client, topic: &str) -> Vec<MetadataResponsePartition> {

@@ -108,7 +108,7 @@ async fn newest_value_survives(flush: FlushMode) {
     // The records of full segments are superseded by later ones in full segments.
     let compacted = async {
         while read_all(&mut client, "t", end).await.len() > 4 * newest.len() {
-            tokio::task::yield_now().await;
+            pause().await;
         }
     };
     in_time("the compaction", compacted).await;
@@ -237,7 +237,7 @@ async fn write(client: &mut Client, partition: i32, keys: &str, value_bytes: usi
 async fn until_shape(client: &mut Client, partition: i32, offset: i64, want: &[(i64, i32)]) {
     in_time("the compaction", async {
         while shape(&client.fetch("t", partition, offset).await) != want {
-            tokio::task::yield_now().await;
+            pause().await;
         }
     })
     .await;
@@ -386,13 +386,17 @@ async fn emptied_segments_are_merged_unless_they_expire() {
         for _ in 0..2 * SEGMENTS {
             let batch = keyed(Compression::None, &[("key".into(), "x".repeat(3000))]);
             let end = client.produce(topic, 0, batch).await.base_offset + 1;
-            let compacted = async { while read_all(&mut client, topic, end).await.len() > 3 {} };
+            let compacted = async {
+                while read_all(&mut client, topic, end).await.len() > 3 {
+                    pause().await;
+                }
+            };
             in_time("the compaction", compacted).await;
         }
     }
     let merged = async {
         while stores("kept") > 5 {
-            tokio::task::yield_now().await;
+            pause().await;
         }
     };
     in_time("the removal of merged segments", merged).await;

@@ -59,7 +59,7 @@ async fn full_segments_are_closed_with_flush_os() {
     }
     let closed = async {
         while open_in(&dir) > before + 4 {
-            tokio::task::yield_now().await;
+            pause().await;
         }
     };
     in_time("closing full segments", closed).await;

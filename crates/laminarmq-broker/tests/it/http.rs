@@ -135,7 +135,7 @@ async fn held_start(dir: &Path, port: u16, phase: &str) -> (Running, [String; 3]
     let http = SocketAddr::from(([127, 0, 0, 1], port));
     in_time("the HTTP port", async {
         while tokio::net::TcpStream::connect(http).await.is_err() {
-            tokio::task::yield_now().await;
+            pause().await;
         }
     })
     .await;
@@ -260,7 +260,7 @@ async fn failed_start_closes_http_port() {
             .await
             .is_ok()
         {
-            tokio::task::yield_now().await;
+            pause().await;
         }
     })
     .await;

@@ -85,7 +85,7 @@ async fn wait_until_free(dir: &std::path::Path) {
             if file.try_lock().is_ok() {
                 return;
             }
-            tokio::task::yield_now().await;
+            pause().await;
         }
     })
     .await;

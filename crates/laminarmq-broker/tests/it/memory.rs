@@ -44,6 +44,7 @@ async fn unread_responses_hold_their_memory_and_delay_others() {
             if of("laminarmq_fetch_bytes_in_flight") > most - 1_000_000.0 {
                 return;
             }
+            pause().await;
         }
     };
     in_time("all shares", filled).await;
@@ -101,6 +102,7 @@ async fn until_positive(http: SocketAddr, metric: &str) -> f64 {
             if of(metric) > 0.0 {
                 return of("bytes") / of("bytes_max");
             }
+            pause().await;
         }
     };
     in_time(metric, waiting).await
@@ -140,6 +142,7 @@ async fn producers_of_all_partitions_stay_within_their_share() {
     let accepted = async {
         while first_batches(&mut client, id + 1).await.is_err() {
             manual.seconds.fetch_add(10, Relaxed);
+            pause().await;
         }
     };
     in_time("an eviction", accepted).await;

@@ -54,7 +54,7 @@ async fn looking(now_ms: i64) -> (Fixture, Arc<Hand>) {
 async fn until<T: PartialEq + std::fmt::Debug>(want: T, mut ask: impl AsyncFnMut() -> T) {
     let asking = async {
         while ask().await != want {
-            tokio::task::yield_now().await;
+            pause().await;
         }
     };
     in_time(&format!("{want:?}"), asking).await;

@@ -1,6 +1,7 @@
 //! What the scrubbing reads after a restart.
 
 use crate::common::exposition::Page;
+use crate::common::pause;
 use crate::common::{self, Client, batch, config, in_time, segment_files, stop};
 use laminarmq_broker::Broker;
 use std::fs;
@@ -35,7 +36,7 @@ async fn first_saved(dir: &Path) -> serde_json::Value {
         loop {
             match saved(dir) {
                 Some(now) if Some(&now) != before.as_ref() => return now,
-                _ => crate::cluster::pause().await,
+                _ => pause().await,
             }
         }
     };

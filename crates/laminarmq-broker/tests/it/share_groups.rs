@@ -1,8 +1,8 @@
 //! Where share groups start, and what resets and deletions do to their partitions.
 
-use crate::cluster::pause;
 use crate::common::exposition::Page;
 use crate::common::http::get;
+use crate::common::pause;
 use crate::common::*;
 use crate::share_consumers::membership::{
     alter_offset, delete_offsets, describe_offset, heartbeat,

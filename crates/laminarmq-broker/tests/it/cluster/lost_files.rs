@@ -17,7 +17,7 @@ impl Trio {
 
     async fn trim_metadata(&self, nodes: &[i32]) {
         let dirs: Vec<_> = nodes.iter().map(|node| self.dir(*node)).collect();
-        // Hundreds of commands take much longer through another node.
+        // The commands take longer through another node.
         let leader = self
             .client(nodes[0])
             .await

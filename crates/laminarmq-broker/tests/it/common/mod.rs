@@ -6,6 +6,7 @@ pub(crate) mod http;
 use bytes::Bytes;
 use laminarmq_broker::{Broker, BrokerConfig, FlushMode, HostPort, Running};
 use laminarmq_kafka::batch::{BatchBuilder, BatchLimits, Compression, NewRecord, batches};
+use laminarmq_kafka::messages::alter_client_quotas::{EntityData, EntryData, OpData};
 use laminarmq_kafka::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
 use laminarmq_kafka::messages::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
@@ -13,7 +14,7 @@ use laminarmq_kafka::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, TopicProduceData,
 };
 use laminarmq_kafka::messages::{
-    CreateTopicsRequest, FetchRequest, ListOffsetsRequest, ProduceRequest,
+    AlterClientQuotasRequest, CreateTopicsRequest, FetchRequest, ListOffsetsRequest, ProduceRequest,
 };
 use laminarmq_kafka::{ErrorCode, Request, decode_response, encode_request};
 use laminarmq_security::Stream;
@@ -32,6 +33,12 @@ pub(crate) async fn in_time<F: Future>(what: &str, future: F) -> F::Output {
     timeout(DEADLINE, future)
         .await
         .unwrap_or_else(|_| panic!("{what} took too long"))
+}
+
+/// Separates two probes of a condition.
+#[expect(clippy::disallowed_methods, reason = "the pace of asking again")]
+pub(crate) async fn pause() {
+    tokio::time::sleep(Duration::from_millis(20)).await;
 }
 
 pub(crate) fn config(dir: &Path) -> BrokerConfig {
@@ -403,23 +410,38 @@ pub(crate) fn segment_files(dir: &Path, partition: &str) -> Vec<std::path::PathB
     files
 }
 
-/// Changes a config until the nodes with these directories have removed the first segment of the metadata log.
+/// Writes commands until the nodes with these directories have removed the first segment of the metadata log.
 pub(crate) async fn trim_metadata(client: &mut Client, dirs: &[&Path]) {
     let first: Vec<_> = dirs
         .iter()
         .map(|dir| segment_files(dir, "__cluster_metadata-0").remove(0))
         .collect();
-    let group = "g".repeat(laminarmq_broker::limits::GROUP_ID_BYTES_MAX);
+    let request = large_change();
     let changing = async {
-        for value in ["50000", "51000"]
-            .iter()
-            .cycle()
-            .take_while(|_| first.iter().any(|it| it.exists()))
-        {
-            client
-                .set_config((32, &group), "consumer.session.timeout.ms", Some(value))
-                .await;
+        while first.iter().any(|segment| segment.exists()) {
+            // A new cluster rejects the request until it has reached its feature level.
+            client.ask(1, &request).await;
+            pause().await;
         }
     };
     in_time("a checkpoint of the metadata", changing).await;
+}
+
+/// Removes quotas that do not exist. That is a command of 32 KB, which leaves the metadata as it is.
+fn large_change() -> AlterClientQuotasRequest {
+    let removal = |number| EntryData {
+        entity: vec![EntityData {
+            entity_type: "client-id".to_owned(),
+            entity_name: Some(format!("{number:01000}")),
+        }],
+        ops: vec![OpData {
+            key: "producer_byte_rate".to_owned(),
+            remove: true,
+            ..OpData::default()
+        }],
+    };
+    AlterClientQuotasRequest {
+        entries: (0..32).map(removal).collect(),
+        validate_only: false,
+    }
 }

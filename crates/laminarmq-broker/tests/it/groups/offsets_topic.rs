@@ -179,6 +179,8 @@ async fn consumer_offsets_log_is_truncated() {
     let mut fixture = group_fixture().await;
     let client = &mut fixture.client;
     client.create("t", 2, &[]).await;
+    // Nine further offsets make each commit large. The monitor ignores their topic.
+    client.create("u", 9, &[]).await;
     let metadata = "m".repeat(4000);
     let folder = |fixture: &Fixture| -> u64 {
         let topics = fixture.dir.path().join("topics");
@@ -194,11 +196,12 @@ async fn consumer_offsets_log_is_truncated() {
     let before = folder(&fixture);
     commit(&mut fixture.client, "g", (-1, ""), &[("t", 1, 77, None)]).await;
     let (mut monitor, mut followed) = (Monitor::default(), BTreeSet::new());
-    for n in 0..3000 {
+    for n in 0..300 {
         let client = &mut fixture.client;
-        let codes = commit(client, "g", (-1, ""), &[("t", 0, n, Some(&metadata))]).await;
-        assert_eq!(codes, [NONE]);
-        if n % 100 == 99 {
+        let mut offsets = vec![("t", 0, n, Some(metadata.as_str()))];
+        offsets.extend((0..9).map(|partition| ("u", partition, n, Some(metadata.as_str()))));
+        assert_eq!(commit(client, "g", (-1, ""), &offsets).await, [NONE; 10]);
+        if n % 10 == 9 {
             followed.extend(
                 monitor
                     .poll(client)
@@ -210,22 +213,24 @@ async fn consumer_offsets_log_is_truncated() {
         }
     }
     assert!(
-        followed.into_iter().eq((0..3000).map(Some)),
+        followed.into_iter().eq((0..300).map(Some)),
         "a reader has missed a commit"
     );
     // The commits wrote twelve million bytes.
     in_time("cutting the log", async {
         while folder(&fixture) > before + 5_000_000 {
-            tokio::task::yield_now().await;
+            pause().await;
         }
     })
     .await;
     fixture = again(fixture).await;
-    let want = [("t".to_owned(), 0, 2999, Some(metadata))];
-    assert_eq!(offsets(&mut fixture.client, "g").await[..1], want);
+    let want = [("t".to_owned(), 0, 299, Some(metadata))];
+    let mut kept = offsets(&mut fixture.client, "g").await;
+    kept.retain(|(topic, ..)| topic == "t");
+    assert_eq!(kept[..1], want);
     let all = Monitor::default().poll(&mut fixture.client).await;
     let newest: BTreeMap<_, _> = all.iter().map(|it| (it.partition, it.committed)).collect();
-    assert_eq!(newest, [(0, Some(2999)), (1, Some(77))].into());
+    assert_eq!(newest, [(0, Some(299)), (1, Some(77))].into());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,6 +1,6 @@
 //! A cluster in this process, whose nodes can be missing, and its clients.
 
-pub(crate) use crate::cluster::pause;
+pub(crate) use crate::common::pause;
 use crate::common::{self, Client, batch, create_request, in_time, records, stop};
 use laminarmq_broker::{Broker, BrokerConfig, ClusterConfig, HostPort, Member, NodeId, Running};
 use laminarmq_kafka::ErrorCode;

@@ -1,6 +1,7 @@
 //! Certificates from files and from the cluster's own authority, while the nodes run.
 
-use super::common::{Secured, connect_tls, pause};
+use super::common::{Secured, connect_tls};
+use crate::common::pause;
 use crate::common::{self, Client, in_time};
 use laminarmq_broker::control::authorities::{AuthorityRequest, ListedAuthority};
 use laminarmq_broker::control::{ControlError, Request};

@@ -21,7 +21,6 @@ use laminarmq_security::{Secret, Stream};
 use std::fs;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 use tempfile::TempDir;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -184,10 +183,6 @@ pub(crate) async fn connect_tls(
 }
 
 /// Lets some time pass between two looks at a condition.
-pub(crate) async fn pause() {
-    let _ = tokio::time::timeout(Duration::from_millis(20), std::future::pending::<()>()).await;
-}
-
 impl Client {
     pub(crate) async fn handshake(&mut self, version: i16, name: &str) -> SaslHandshakeResponse {
         let mechanism = name.to_owned();

@@ -2,7 +2,7 @@
 
 mod cluster;
 
-use crate::cluster::pause;
+use crate::common::pause;
 use crate::common::{self, Client, in_time};
 use cluster::{Nodes, SECRET, With, host_port, refusal, try_produce};
 use laminarmq_broker::control::tokens::{Adoption, TokenInfo, TokenRequest};

@@ -3,8 +3,8 @@
 use super::table::trim;
 use super::{SECRET, TOPIC_DENIED, World, allow, deny, metadata_request};
 use crate::common::exposition::Page;
+use crate::common::pause;
 use crate::common::{batch, fetch_request, http, in_time, produce_request, values};
-use crate::security::common::pause;
 use bytes::Bytes;
 use laminarmq_broker::AclMode;
 use laminarmq_kafka::ErrorCode;

@@ -1,7 +1,7 @@
 //! More connections without a login than the broker has space for.
 
 use super::*;
-use crate::security::common::pause;
+use crate::common::pause;
 use laminarmq_broker::limits::MEMORY_MIN;
 
 /// The broker has less than 80 seats with the least memory.

@@ -1,6 +1,6 @@
 //! Nodes in this process. A secured one has a listener with TLS beside the plaintext one that the tests use.
 
-use crate::cluster::pause;
+use crate::common::pause;
 use crate::common::{self, Client, batch, in_time};
 use laminarmq_broker::control::tokens::{
     Adoption, PublicKey, TokenInfo, TokenRequest, TokenVerifier,
