@@ -40,6 +40,8 @@ def tiered_node(directory):
     backup = Backup(directory, encrypted=True)
     with cluster(directory, flags=[*backup.flags(), "--memory", "256MiB"]) as [node]:
         node.backup = backup
+        # A topic that is created during the first check of the store may need a further point for its evictions.
+        eventually("the first check", lambda: (node.get("backup")["backup"] or {}).get("stored_bytes"))
         yield node
 
 
