@@ -716,19 +716,19 @@ def test_a_node_gets_no_more_tiered_partitions_than_its_disk_holds(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_joining_node_copies_no_records_of_the_tier(own_node, tmp_path):
-    own_node.stop()
-    own_node.start("--cluster-listen", own_node.peer).ready()
-    own_node.create("moved", configs=TIERED)
-    written = write(own_node, "moved", 512)
-    own_node.run("backup", "now")
-    assert offset(own_node, "moved", EARLIEST_LOCAL) == 0
+def test_a_joining_node_copies_no_records_of_the_tier(roomy_node, tmp_path):
+    roomy_node.stop()
+    roomy_node.start("--cluster-listen", roomy_node.peer).ready()
+    roomy_node.create("moved", configs=TIERED)
+    written = write(roomy_node, "moved", 512)
+    roomy_node.run("backup", "now")
+    assert offset(roomy_node, "moved", EARLIEST_LOCAL) == 0
 
-    joined = Node(tmp_path / "joined", [*own_node.flags, "--join", own_node.peer])
+    joined = Node(tmp_path / "joined", [*roomy_node.flags, "--join", roomy_node.peer])
     with supervised(joined):
         joined.start("--cluster-listen", joined.peer).ready()
-        healthy([own_node, joined])
-        own_node.run("topic", "move", "moved", "--to", "2")
+        healthy([roomy_node, joined])
+        roomy_node.run("topic", "move", "moved", "--to", "2")
         eventually("the new leader", lambda: wire.Connection(joined, None).list_offset("moved", EARLIEST) == (0, 0))
         # The last segment may stay.
         assert offset(joined, "moved", EARLIEST_LOCAL) >= len(written) - MIB // RECORD_BYTES
