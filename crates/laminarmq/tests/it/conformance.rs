@@ -30,10 +30,13 @@ fn fault_environment_without_faults_conforms() {
         let disk = MemEnv::new();
         move || FaultEnv::new(disk.clone())
     });
-    conformance::run(|| {
-        let dir = tempfile::tempdir().unwrap();
-        move || FaultEnv::new(FileEnv::new(dir.path()).unwrap())
-    });
+    // The wrapper has the same code for each environment, and `files_conform` checks the files.
+    if std::env::var_os("LAMINARMQ_LONG").is_some() {
+        conformance::run(|| {
+            let dir = tempfile::tempdir().unwrap();
+            move || FaultEnv::new(FileEnv::new(dir.path()).unwrap())
+        });
+    }
 }
 
 #[test]

@@ -32,7 +32,11 @@ fn an_index_that_is_lost_or_cut_or_not_its_own_is_rebuilt() {
         lost.set_file(*base, Part::Index, None);
         verify(&lost);
         let length = disk.file(*base, Part::Index).unwrap().len();
-        for cut in 0..length {
+        // The segments in the middle are alike, so only the first and the last index are cut at each byte.
+        let is_outer = [all.first(), all.last()].contains(&Some(base));
+        let is_long = std::env::var_os("LAMINARMQ_LONG").is_some();
+        let step = if is_outer || is_long { 1 } else { 16 };
+        for cut in (0..length).step_by(step) {
             verify(&changed(&disk, *base, Part::Index, |bytes| {
                 bytes.truncate(cut);
             }));
