@@ -71,8 +71,9 @@ fn delayed_appends_are_limited() {
     let mut cluster = TestCluster::new();
     cluster.stuck.insert(3);
     let delayed = i32::try_from(laminarmq_types::limits::DELAYED_APPENDS_MAX).unwrap();
-    for number in 0..delayed {
-        cluster.append(1, number, ALL_THREE, 1);
+    // Each step of the shard visits all delayed appends, so a step for each would take quadratic time.
+    for numbers in Vec::from_iter(0..delayed).chunks(64) {
+        cluster.append_all(1, numbers, ALL_THREE);
     }
     assert_eq!(cluster.appended(), []);
     for ack in [ALL_THREE, QUORUM] {

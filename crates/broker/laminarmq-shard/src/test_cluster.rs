@@ -242,6 +242,13 @@ impl TestCluster {
         self.input(node, produce(7, 0, number, ack, reply));
     }
 
+    /// Appends these batches in one step of the shard. Each has the reply 1.
+    pub(super) fn append_all(&mut self, node: u64, numbers: &[i32], ack: Ack) {
+        let inputs = numbers.iter().map(|number| produce(7, 0, *number, ack, 1));
+        self.step(node, inputs.collect());
+        self.run();
+    }
+
     /// Results of appends since the last call.
     pub(super) fn appended(&mut self) -> Vec<(u32, Result<u64, ShardError>)> {
         std::mem::take(&mut self.appended)

@@ -218,6 +218,8 @@ mod tests {
             "{taken}"
         );
         assert!(listen(ErrorKind::PermissionDenied).contains("below 1024"));
+        // A name that cannot be resolved has no advice of its own.
+        assert!(listen(ErrorKind::NotFound).contains("check --listen HOST:PORT"));
         let http = text(&StartError::Http {
             address: String::from("127.0.0.1:8080"),
             source: ErrorKind::AddrInUse.into(),
