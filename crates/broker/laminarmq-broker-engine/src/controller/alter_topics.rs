@@ -127,7 +127,12 @@ impl Controller {
                 },
             });
         }
-        let partitions = grown.iter().flatten().flat_map(|topic| &topic.partitions);
+        // The response for a topic that could not be opened is an error, whether or not it gets leaders.
+        let partitions = grown
+            .iter()
+            .flatten()
+            .filter(|topic| !failed.contains_key(&topic.id))
+            .flat_map(|topic| &topic.partitions);
         self.wiring
             .local
             .wait_for_leaders(partitions.map(|p| p.group))
