@@ -18,7 +18,7 @@ PYTEST_SUMMARY = re.compile(r"^\d+ \w+(?:, \d+ \w+)* in [\d.]+s", re.MULTILINE)
 FAILED_TEST_PANIC = re.compile(r"(?ms)^---- \S+ stdout ----$.*?^(thread [^\n]* panicked at [^\n]*\n[^\n]{0,500})")
 PRODUCT_TESTS = "cargo test --locked"
 # The packages that are no default members. Always together, because each selection has its own features, and so its own build.
-OTHER_PACKAGES = "--package laminarmq-e2e --package laminarmq-testkit --package laminarmq-bench"
+OTHER_PACKAGES = " ".join(f"--package laminarmq-{name}" for name in ("e2e", "testkit", "bench", "codec-comparison"))
 OTHER_TESTS = f"cargo test --locked {OTHER_PACKAGES}"
 IO_URING_TESTS = "cargo test --locked --features laminarmq/io_uring --test io_uring"
 EXHAUSTIVE_LOG_TESTS = "cargo test --locked --profile sim --package laminarmq --test exhaustive"

@@ -14,7 +14,6 @@ mod decoding;
 mod encoding;
 mod golden;
 mod hostile;
-mod reference;
-mod security;
 mod served_page;
 mod single_produce;
+mod throttle_times;

@@ -1,15 +1,12 @@
-//! What logins and quotas need of the codec: hidden secrets, and throttle times.
+//! Passwords and tokens that the other codec has written are decoded, and are not shown.
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages as theirs;
 use kafka_protocol::protocol::Encodable;
-use laminarmq_kafka::generate::{self, Source};
+use laminarmq_kafka::Message;
 use laminarmq_kafka::messages::{
-    AlterUserScramCredentialsRequest, FetchResponse, SaslAuthenticateRequest,
-    SaslAuthenticateResponse,
+    AlterUserScramCredentialsRequest, SaslAuthenticateRequest, SaslAuthenticateResponse,
 };
-use laminarmq_kafka::schema::Wire;
-use laminarmq_kafka::{Message, Writer, supported_apis};
 
 fn decoded<M: Message>(theirs: &impl Encodable) -> M {
     let mut bytes = BytesMut::new();
@@ -40,31 +37,4 @@ fn secrets_are_decoded_and_not_shown() {
     let shown = format!("{request:?} {response:#?} {alter:?}");
     assert_eq!(shown.matches("<secret>").count(), 4, "{shown}");
     assert!(!shown.contains("hunter2") && !shown.contains("pepper"));
-}
-
-#[test]
-fn throttle_time_is_read_from_its_field() {
-    let response = FetchResponse {
-        throttle_time_ms: 250,
-        session_id: 7,
-        ..FetchResponse::default()
-    };
-    assert_eq!(response.throttle_time_ms(), 250);
-    assert_eq!(SaslAuthenticateResponse::default().throttle_time_ms(), 0);
-}
-
-#[test]
-fn throttle_time_can_be_set_in_every_version() {
-    for range in supported_apis() {
-        for version in range.min_served..=range.max {
-            let mut response = generate::response(range.api, version, &mut Source::new(&[]))
-                .expect("a version of the table");
-            let expected =
-                format!("{response:?}").replace("throttle_time_ms: 0", "throttle_time_ms: 250");
-            response.set_throttle_time_ms(250);
-            assert_eq!(format!("{response:?}"), expected);
-            let encoded = response.encode(&mut Writer::new(), version);
-            assert_eq!(encoded, Ok(()), "{} {version}", range.api);
-        }
-    }
 }
