@@ -56,7 +56,8 @@ def prepare(cache: Path, clone: Path) -> Workspace:
     (tree / ".git").write_text(f"gitdir: {git(clone, 'rev-parse', '--absolute-git-dir')}\n")
     # Without it, the build script would watch the commit of the clone for which it ran last.
     commit = git(clone, "rev-parse", "--short=12", "HEAD")
-    return Workspace(tree, {"CARGO_TARGET_DIR": str(target), "LAMINARMQ_COMMIT": commit})
+    # The variable CARGO_INCREMENTAL would apply to the release build too.
+    return Workspace(tree, {"CARGO_TARGET_DIR": str(target), "LAMINARMQ_COMMIT": commit, "CARGO_PROFILE_DEV_INCREMENTAL": "true"})
 
 
 def git(clone: Path, *arguments: str) -> str:

@@ -3,7 +3,15 @@
 from dataclasses import replace
 
 from .scheduler import Lane, Step
-from .test_programs import EXHAUSTIVE_LOG_TESTS, IO_URING_TESTS, OTHER_PACKAGES, OTHER_TESTS, PRODUCT_TESTS, SIMULATOR_TESTS
+from .test_programs import (
+    EXHAUSTIVE_LOG_TESTS,
+    IO_URING_TESTS,
+    OTHER_PACKAGES,
+    OTHER_TESTS,
+    PRODUCT_TESTS,
+    SEEDED_LOG_TESTS,
+    SIMULATOR_TESTS,
+)
 
 # Two computing steps overlap, because parts of each use only one core.
 CAPACITY = {Lane.COMPUTES: 2, Lane.WAITS: 3}
@@ -11,7 +19,7 @@ CAPACITY = {Lane.COMPUTES: 2, Lane.WAITS: 3}
 TOOLS = """
 ci/deps go javac mvn npm openssl shellcheck
 ci/clients/run --install
-ci/http/run --install
+ci/system-tests/run --install
 ci/ecosystem/run --classpath
 """
 
@@ -85,20 +93,26 @@ OLD_BIN=$old ci/security/run adoption
 FROM_25664DB = """
 old=$(ci/drills/build-release 25664db)
 OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade
-OLD_BIN=$old ci/http/run -k upgrade
+OLD_BIN=$old ci/system-tests/run -k upgrade
 """
 
 FROM_86932E4D = """
 old=$(ci/drills/build-release 86932e4d)
 OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade
-OLD_BIN=$old ci/http/run -k "upgrade or earlier_release"
+OLD_BIN=$old ci/system-tests/run -k "upgrade or earlier_release"
+"""
+
+FROM_B6999339 = """
+old=$(ci/drills/build-release b6999339)
+OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade
+OLD_BIN=$old ci/system-tests/run -k "upgrade or earlier_release or across_releases"
 """
 
 # The tests of SHORT that start the binary.
 WITH_RELEASE_BINARY = f"""
 ci/test --test it
 ci/test {OTHER_PACKAGES}
-ci/http/run
+ci/system-tests/run
 ci/clients/run
 ci/drills/run
 """
@@ -157,16 +171,15 @@ SHORT = [
     # The builds of ci/test. As steps of their own, they let other steps start earlier.
     computes("binary", "cargo build --locked"),
     computes("test-programs", TEST_PROGRAMS, "binary"),
-    computes("simulator-program", f"{SIMULATOR_TESTS} --no-run; {EXHAUSTIVE_LOG_TESTS} --no-run"),
     computes("clippy", CLIPPY),
     computes("rustdoc", RUSTDOC, "clippy"),
     # The longest step starts first.
-    waits("test", "ci/test", "tools", "test-programs", "simulator-program", weight=2),
+    waits("test", "ci/test --short", "tools", "test-programs", weight=2),
     waits("drills", "ci/drills/run", "tools", weight=2),
     waits("clients", "ci/clients/run", "tools"),
     waits("security", "ci/security/run clients", "tools", "clients"),
     waits("tasks", "ci/tasks/run", "tools"),
-    computes("console", "ci/http/run --lint", "tools"),
+    computes("console", "ci/system-tests/run --lint", "tools"),
     waits("docs", "ci/docs/check.py", "tools"),
     waits("walkthroughs", "ci/docs/walkthroughs.py", "tools"),
     waits("examples", 'RUST_EXAMPLES_DIR="$CARGO_TARGET_DIR/debug/examples" ci/docs/examples.py', "tools", "test-programs"),
@@ -177,12 +190,17 @@ SHORT = [
 
 # With the binary that users run.
 _LONG = [
+    computes("simulator-program", f"{SIMULATOR_TESTS} --no-run"),
+    computes("simulator", f"{SIMULATOR_TESTS} --no-fail-fast", "simulator-program"),
+    computes("log-crashes", SEEDED_LOG_TESTS),
+    waits("system-slow", "ci/system-tests/run --slow", "tools"),
     computes("release-binary", "cargo build --locked --release"),
     waits("test-release", WITH_RELEASE_BINARY, "tools", "test-programs", weight=2),
     computes("release-090c0b5", "ci/drills/build-release 090c0b5"),
     computes("release-bab95ba", "ci/drills/build-release bab95ba"),
     computes("release-25664db", "ci/drills/build-release 25664db"),
     computes("release-86932e4d", "ci/drills/build-release 86932e4d"),
+    computes("release-b6999339", "ci/drills/build-release b6999339"),
     computes("licences", "ci/audit licenses"),
     Step("advisories", "ci/audit advisories", Lane.WAITS, needs=("licences",), needs_internet=True),
     waits("ecosystem", "ci/ecosystem/run", "tools"),
@@ -205,7 +223,7 @@ _LONG = [
     computes("cargo-install", "ci/systems/run cargo-install", "binary"),
     computes("macos", "ci/systems/run macos"),
     computes("arm64", "ci/systems/run arm64", "tools", "binary", "macos"),
-    waits("http-long", "ci/http/run --long", "tools", "console", weight=2),
+    waits("system-long", "ci/system-tests/run --long", "tools", "console", weight=2),
     # The benchmark scripts still run, and read back what they wrote. Their figures are not checked.
     waits(
         "bench-scripts",
@@ -230,11 +248,12 @@ _LONG = [
     waits("upgrade-bab95ba", FROM_BAB95BA, "tools", "release-bab95ba"),
     waits("upgrade-25664db", FROM_25664DB, "tools", "console", "release-25664db"),
     waits("upgrade-86932e4d", FROM_86932E4D, "tools", "console", "release-86932e4d"),
+    waits("upgrade-b6999339", FROM_B6999339, "tools", "console", "release-b6999339"),
     # Their tests have deadlines, and must run with the binaries of the mutants.
     Step("mutants", "env -u LAMINARMQ_BIN ci/mutants/run", Lane.WAITS, weight=2, needs=("tools", "test-programs")),
     computes("fuzz", FUZZ),
     computes("clippy-rivals", f"{LINT_TARGET}; cargo clippy --manifest-path bench/rivals/Cargo.toml --locked -- -D warnings"),
-    computes("log-models", f"{EXHAUSTIVE_LOG_TESTS} model::", "simulator-program"),
+    computes("log-models", f"{EXHAUSTIVE_LOG_TESTS} model::", "log-crashes"),
     computes("backup-year", "LAMINARMQ_LONG=1 cargo test --locked --profile sim --package laminarmq-backup --test year"),
     computes("simulator-syncs", f"{SIMULATOR} --scenario journal-syncs --seed 2000 --seeds 3", "simulator-program"),
     computes("simulator-long", simulator(first_seed=2000, seeds=200, nodes=100), "simulator-program"),

@@ -41,12 +41,15 @@ def main() -> int:
     os.environ.setdefault("RUST_TEST_THREADS", str(THREADS))
     steps = [
         Step("cargo test", f"{PRODUCT_TESTS} --no-fail-fast", Lane.WAITS, limit_seconds=LIMIT_SECONDS),
-        Step("HTTP API and schema registry", "ci/http/run", Lane.WAITS),
+        Step("system tests", "ci/system-tests/run", Lane.WAITS),
         Step("real clients and tools", f"{OTHER_TESTS} --no-fail-fast", Lane.WAITS, limit_seconds=LIMIT_SECONDS),
-        Step("simulator", f"{SIMULATOR_TESTS} --no-fail-fast", Lane.COMPUTES, limit_seconds=LIMIT_SECONDS),
-        Step("crash matrices and models of the log", SEEDED_LOG_TESTS, Lane.COMPUTES, limit_seconds=LIMIT_SECONDS),
         Step("io_uring", IO_URING_TESTS, Lane.COMPUTES),
     ]
+    if "--short" not in sys.argv[1:]:
+        steps += [
+            Step("simulator", f"{SIMULATOR_TESTS} --no-fail-fast", Lane.COMPUTES, limit_seconds=LIMIT_SECONDS),
+            Step("crash matrices and models of the log", SEEDED_LOG_TESTS, Lane.COMPUTES, limit_seconds=LIMIT_SECONDS),
+        ]
     results = scheduler.run(steps, {Lane.WAITS: 2, Lane.COMPUTES: 2})
     scheduler.print_times(results)
     output = "".join(result.output for result in results)

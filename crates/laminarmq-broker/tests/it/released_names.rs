@@ -1,4 +1,4 @@
-//! Each public name of this crate in the release `86932e4d`. This file compiles only while all of them exist.
+//! Each public name of this crate in the releases up to `b6999339`. This file compiles only while all of them exist.
 //!
 //! `cargo semver-checks` cannot replace it: it does not follow exports from other crates, and those are most of the names.
 //! Add the names of each new release, and remove none. The fuzzers use those of `test_util`.
@@ -93,10 +93,11 @@ mod limits {
 
 mod control_requests {
     use laminarmq_broker::control::{
-        BACKUP_LEVEL, BlockedNode, ClientConnection, ConnectionPage, ControlError, CorruptReplica,
-        DISK_LEVEL, Description, DiskReport, Hidden, InvalidNodeId, LEVEL, Location, MAGIC, NodeId,
-        NodeState, PartitionMove, Registry, Remaining, Request, SECURITY_LEVEL, Share, SlowDisk,
-        Subject, authorities, backups, call, explain, frame, is_internal, queues, restores, shares,
+        BACKUP_LEVEL, BlockedNode, ClientConnection, ConnectionLimit, ConnectionPage, ControlError,
+        CorruptReplica, DISK_LEVEL, Description, DiskReport, Growth, Hidden, InvalidNodeId, LEVEL,
+        LimitSource, Location, Loss, LostPartitions, MAGIC, NodeId, NodeState, PartitionMove,
+        Registry, Remaining, Request, SECURITY_LEVEL, Share, SlowDisk, Subject, authorities,
+        backups, call, explain, frame, health, is_internal, mirrors, queues, restores, shares,
         tokens, usage,
     };
 }
@@ -153,7 +154,7 @@ const _: () = {
             end_logins, audit_log, join_token_file, cluster_secret_file, connections_per_address, failed_logins_per_minute;
     }
     variants! {
-        AclMode: Enforce, Log;
+        AclMode: Enforce, Log, AllowIfNone;
         BootstrapError: Replaced, Rejected, NotRecovered, DataDir, Join, Expected, MissedCluster, Removed;
         Certificates: Managed, Files;
         ConfigError: Range, Cluster, Listeners, Security, Backup, Topic;
@@ -162,18 +163,20 @@ const _: () = {
             Unfinished, HasData, NoData, Foreign, OfKafka, SameName;
         FlushMode: Sync, Os;
         OffsetGap: Leave, Omit;
-        OpenError: DataDir, Files, Log, Emptied, Replica;
-        PointError: Recover, Backup, Damaged, UnknownTopic, OtherPoint, InUse, InsideBackup, Space, Download;
+        OpenError: DataDir, Files, Log, Emptied, Replica, MetadataShort;
+        PointError: Recover, Backup, Damaged, UnknownTopic, OtherPoint, InUse, InsideBackup, Space, Download, Mark,
+            Expired;
         RecoverError: DataDir, Running, Twice, OtherCluster, OtherHistory, Inside, NoMetadata, Metadata, Read, Write, Space, Io;
         SecurityProtocol: Plaintext, Ssl, SaslPlaintext, SaslSsl;
         StartError: Config, DataDir, RaftState, Controller, Listen, Http, Peers, Bootstrap, Security, Backup, Topic, Thread,
             Failed;
     }
     functions_and_constants! {
+        AclMode: name;
         Broker: start, start_with;
         BrokerConfig: listeners, for_tests, validate, is_secured, has_tls, has_sasl, has_logins, security_dir,
             generated_password_file, operator_file;
-        BrokerFailure: is_failed_sync;
+        BrokerFailure: is_failed_sync, is_lost_file, is_lost_directory;
         ClusterConfig: own_address;
         DefaultConfigs: set, by_broker_names;
         Env: new, system, now_ms, monotonic, since_boot, boot_id, next_u64, next_bytes16;
@@ -185,12 +188,13 @@ const _: () = {
         LogLevels: changed;
         NodeId: ALONE, new, get, of, first_replica;
         Passwords: add;
-        PointRecovery: check_space, interrupted_in, prepare, partitions, next_offsets, notes, security_flags, write;
+        PointRecovery: check_space, interrupted_in, prepare, partitions, next_offsets, notes, security_flags, write,
+            set_read_only, tier_bytes;
         RecoveryPlan: prepare, partitions, notes, security_flags, cluster_id, write;
         RecoveryTarget: directories;
         Running: kafka_addr, kafka_addrs, http_addr, http_addrs, has_http_api, cluster_id, node_id, data_dir, log_levels,
             warn_of_earlier_expiry, failed, shutdown;
-        SecurityConfig: protocol_of;
+        SecurityConfig: protocol_of, trusts_anonymous;
         SecurityProtocol: as_str, has_tls, has_sasl;
         StartError: is_failed_sync;
         TempBroker: start, start_with, kafka_addr, http_addr, data_dir;
