@@ -1,6 +1,6 @@
-//! The threads that run the core: shards, flusher, controller and coordinators.
+//! The threads of a node: shards, flusher, controller and coordinators.
 //!
-//! The generic code of the core, the replica and the log is compiled here.
+//! The generic code of the shard, the replica and the log is compiled here.
 //!
 //! This crate is internal: its interface may change in any release, except for the items that `laminarmq-broker` exports.
 

@@ -62,10 +62,11 @@ pub use node::host::{
     AttachedFiles, AttachmentError, Config, FreeSpace, Host, Layout, StableBatches,
 };
 pub use node::messages::{ErrorSubject, Progress, Status, Ticket};
-pub use node::{run_holds, run_leader, run_tiers, run_uploads};
+pub use node::{run_holds, run_leader, run_uploads};
 pub use store::{Creation, Listed, Store, StoreError};
 pub use tiering::borrowing::Borrowed;
 pub use tiering::format::TierObject;
+pub use tiering::node::space::run_tiers;
 pub use tiering::origins::TiersByGroup;
 pub use tiering::reader::{Extent, TierReader};
 pub use tiering::time_search::TimeSearch;

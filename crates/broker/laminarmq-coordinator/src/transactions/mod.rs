@@ -7,6 +7,8 @@
 //! - An id has one transaction at a time. The next one begins once every partition has committed the marker; until then its
 //!   requests wait.
 //! - The coordinator reads no clock and does not depend on the async runtime.
+//!
+//! `group_offsets` and `participation` have the other side: the coordinator of groups as a participant of transactions.
 
 mod command;
 mod coordinator;

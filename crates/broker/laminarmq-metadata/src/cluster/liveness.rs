@@ -64,7 +64,7 @@ impl NodeLiveness {
         self.processed[shard].fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Records that a shard has reported [`Output::NeedsTicks`](laminarmq_shard::Output::NeedsTicks).
+    /// Records that a shard has reported `Output::NeedsTicks`.
     pub fn record_demand(&self) {
         self.has_demand.store(true, Ordering::Relaxed);
     }

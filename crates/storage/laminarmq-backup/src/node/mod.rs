@@ -27,7 +27,6 @@ mod trimmed_runs;
 mod upload;
 pub(crate) mod writer;
 
-pub use crate::tiering::node::space::run_tiers;
 pub use holds::run_holds;
 pub use leader::run_leader;
 pub use upload::run_uploads;

@@ -1,4 +1,5 @@
-//! Reads the tiers of partitions (`docs/adr/0048-tiered-storage.md`). It needs only the store, the key and the committed tier.
+//! The tiers of partitions in the store: their format, and what writes, reads, checks and expires them
+//! (`docs/adr/0048-tiered-storage.md`). Only `node` needs a cluster; reads need the store, the key and the committed tier.
 
 pub(crate) mod borrowing;
 pub(crate) mod expiry;

@@ -1,4 +1,4 @@
-//! The requests of share consumers (KIP-932) to the leaders of partitions. Those to the coordinator are in [`super::groups`].
+//! The requests of share consumers (KIP-932). Those in `share_group_*` go to the coordinator, the others to the leaders of partitions.
 //!
 //! The partitions decide which member gets a record. This module has the sessions, and translates.
 
