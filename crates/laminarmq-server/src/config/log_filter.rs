@@ -182,12 +182,14 @@ mod tests {
     #[test]
     fn present_names_refine_former_ones() {
         let text = "off,laminarmq_broker::services=warn,laminarmq_broker_services::queues=debug,\
-                    laminarmq_core=warn,laminarmq_shard::queues=debug";
+                    laminarmq_core=warn,laminarmq_shard::queues=debug,\
+                    laminarmq_backup=warn,laminarmq_backup::tiering=debug";
         let targets = LogFilter::parse(text).expect("a good filter").targets();
         assert!(targets.would_enable("laminarmq_broker_services::queues::groups", &Level::DEBUG));
         assert!(!targets.would_enable("laminarmq_broker_services::backup", &Level::INFO));
         assert!(targets.would_enable("laminarmq_shard::queues::share_groups", &Level::DEBUG));
         assert!(!targets.would_enable("laminarmq_shard::partition", &Level::INFO));
+        assert!(targets.would_enable("laminarmq_backup::tiering::node::round", &Level::DEBUG));
     }
 
     #[test]

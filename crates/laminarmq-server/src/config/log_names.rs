@@ -125,6 +125,8 @@ pub(super) fn modules_of(name: &str) -> Vec<String> {
         .iter()
         .filter_map(|module| module.strip_prefix(CRATE_PREFIX))
         .flat_map(|path| translate(path, &MOVED_MODULES, CRATE_PREFIX))
+        // As in `translate`: a level of its own would override that of a closer parent.
+        .filter(|module| !modules.iter().any(|parent| below(parent, module).is_some()))
         .collect();
     modules.extend(moved);
     modules
