@@ -44,6 +44,7 @@ mod losses;
 mod membership;
 mod memory;
 mod message;
+mod mirrors;
 mod payload_queue;
 mod persist_job;
 mod producers;

@@ -6,8 +6,8 @@
 //! | [`groups`] | The members and the offsets of share groups, through their coordinators. |
 //! | [`leaders`] | Takes a request about jobs to the leaders of partitions, on any node. |
 //! | `partitions` | Takes such a request to the shards of this node, and reads the jobs. |
-//! | [`tasks`] | Timers, periodic checks, dead letters, and the search for jobs in a tier. |
-//! | `tiered_jobs` | Downloads the records of jobs that are only in a tier. |
+//! | [`tasks`] | Timers, periodic checks and dead letters. |
+//! | `batch_checks`, `key_placement` | Check the jobs of a batch before it is appended. |
 
 pub(crate) mod batch_checks;
 pub mod dead_letter_rights;

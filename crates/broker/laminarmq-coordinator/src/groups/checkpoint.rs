@@ -4,9 +4,9 @@
 //! chunks: the cursor visits every record and offset that does not change, and the changes have the others.
 
 use super::command::Change;
-use super::pending::{PendingKey, pending_size};
 use super::record::OffsetKey;
 use super::state::{State, Stored};
+use crate::transactions::pending_offsets::{PendingKey, pending_size};
 use laminarmq_types::limits::GROUP_CHUNK_BYTES;
 use std::ops::Bound;
 

@@ -33,7 +33,6 @@ mod lag;
 pub(crate) mod member_names;
 mod migration;
 mod partitioner;
-pub(crate) mod pending;
 pub(crate) mod record;
 pub(crate) mod request;
 mod restored;

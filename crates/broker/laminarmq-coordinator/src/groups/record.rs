@@ -104,7 +104,7 @@ impl CommittedOffset {
         Self::size_with(self.metadata.as_deref())
     }
 
-    pub(super) fn size_with(metadata: Option<&str>) -> u64 {
+    pub(crate) fn size_with(metadata: Option<&str>) -> u64 {
         64 + metadata.map_or(0, str::len) as u64
     }
 }

@@ -8,9 +8,9 @@
 
 use super::command::{Change, Command};
 use super::consumer_record::{ConsumerRecord, Delta};
-use super::pending::PendingOffsets;
 use super::record::{CommittedOffset, GroupRecord, OffsetKey};
 use crate::queues::record::ShareRecord;
+use crate::transactions::pending_offsets::PendingOffsets;
 use laminarmq_kafka::Uuid;
 use laminarmq_metadata::host::{CheckpointMode, Loading};
 use std::collections::BTreeMap;

@@ -15,6 +15,7 @@ mod coordinator;
 mod decisions;
 mod group_offsets;
 pub(crate) mod participation;
+pub(crate) mod pending_offsets;
 mod record;
 mod request;
 mod rules;

@@ -1,7 +1,7 @@
 //! The state of a coordinator as a participant of transactions.
 
-use crate::groups::pending::PendingOffsets;
 use crate::groups::request::Commit;
+use crate::transactions::pending_offsets::PendingOffsets;
 use laminarmq_types::transactions::{Inquiry, Registrations};
 use std::time::Duration;
 

@@ -21,7 +21,7 @@ pub struct ImportedBatch {
 
 impl ImportedBatch {
     /// The producer id may belong to another producer by now, whose batches would count as duplicates.
-    pub(super) fn without_producer(mut header: BatchHeader, batch: &[u8]) -> Self {
+    pub(crate) fn without_producer(mut header: BatchHeader, batch: &[u8]) -> Self {
         // A slice would keep a whole download in the cache of the partition.
         let body = Bytes::copy_from_slice(&batch[HEAD_BYTES..]);
         if header.producer_id != NO_PRODUCER_ID || header.attributes.is_transactional() {

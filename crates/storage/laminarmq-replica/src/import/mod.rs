@@ -7,14 +7,13 @@
 
 mod aborts;
 mod batch;
-mod mirror;
 mod replica;
 mod source;
 #[cfg(test)]
 mod tests;
 
+pub use crate::mirrors::{BOOKMARK_BYTES_MAX, InvalidStep, MirrorMark, MirrorState, MirrorStep};
 pub use batch::ImportedBatch;
-pub use mirror::{BOOKMARK_BYTES_MAX, InvalidStep, MirrorMark, MirrorState, MirrorStep};
 pub use source::{InvalidSource, Pass, SourceLog};
 
 use std::sync::Arc;

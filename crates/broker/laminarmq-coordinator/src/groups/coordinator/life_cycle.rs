@@ -2,11 +2,11 @@
 
 use super::Coordinator;
 use crate::groups::command::{Change, Command};
-use crate::groups::pending::PendingOffsets;
 use crate::groups::request::{Answer, GroupError, GroupStateName, JoinRefused};
 use crate::groups::state::State;
 use crate::groups::{Output, Outputs};
 use crate::life_cycle::{LifeCycle, Parts};
+use crate::transactions::pending_offsets::PendingOffsets;
 use laminarmq_metadata::host::ProposalToken;
 use laminarmq_replica::LogIndex;
 use laminarmq_types::limits::{

@@ -1,6 +1,6 @@
 //! The offsets of open transactions. They are kept by transaction, so that a late marker cannot commit those of the next one.
 
-use super::record::{CommittedOffset, OffsetKey};
+use crate::groups::record::{CommittedOffset, OffsetKey};
 use laminarmq_kafka::Uuid;
 use laminarmq_types::transactions::TransactionRef;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 /// A transaction, a group and a partition.
-pub(super) type PendingKey = (TransactionRef, Arc<str>, OffsetKey);
+pub(crate) type PendingKey = (TransactionRef, Arc<str>, OffsetKey);
 
 const FIRST_KEY: OffsetKey = OffsetKey {
     topic: Uuid([0; 16]),
@@ -34,7 +34,7 @@ pub(crate) fn pending_size(group: &str, metadata: Option<&str>) -> u64 {
 }
 
 impl PendingOffsets {
-    pub(super) fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         self.bytes
     }
 
@@ -131,7 +131,7 @@ impl PendingOffsets {
     }
 
     /// The partitions for which a group has pending offsets, once for each transaction.
-    pub(super) fn keys_of(&self, group: &str) -> impl Iterator<Item = OffsetKey> {
+    pub(crate) fn keys_of(&self, group: &str) -> impl Iterator<Item = OffsetKey> {
         let from = self
             .by_group
             .range((Arc::from(group), FIRST_KEY, FIRST_TRANSACTION)..);

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use laminarmq_kafka::batch::{self, Batch, BatchError, BatchLimits};
 
-use super::{ImportPosition, ImportedBatch};
 use crate::Offset;
+use crate::import::{ImportPosition, ImportedBatch};
 
 /// Maximum length of [`MirrorMark::bookmark`].
 pub const BOOKMARK_BYTES_MAX: usize = 255;
