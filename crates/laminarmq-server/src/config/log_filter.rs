@@ -214,6 +214,10 @@ mod tests {
                 "laminarmq_coordinator::transactions::coordinator",
             ),
             (
+                "laminarmq_backup::node::tier",
+                "laminarmq_backup::tiering::node::upload",
+            ),
+            (
                 "laminarmq_backup::node",
                 "laminarmq_backup::tiering::node::round",
             ),
@@ -226,6 +230,16 @@ mod tests {
                 "{name}"
             );
         }
+    }
+
+    #[test]
+    fn former_names_do_not_reach_the_new_neighbours_of_their_modules() {
+        let text = "info,laminarmq_core::queues=off,laminarmq_core::groups::share::step=off";
+        let targets = LogFilter::parse(text).expect("a good filter").targets();
+        assert!(!targets.would_enable("laminarmq_shard::queues::dispatcher::intake", &Level::WARN));
+        assert!(!targets.would_enable("laminarmq_coordinator::queues::step", &Level::WARN));
+        assert!(targets.would_enable("laminarmq_shard::queues::share_groups", &Level::INFO));
+        assert!(targets.would_enable("laminarmq_coordinator::queues::coordinator", &Level::INFO));
     }
 
     #[test]

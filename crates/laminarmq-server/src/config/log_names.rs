@@ -4,6 +4,7 @@
 
 const CRATE_PREFIX: &str = "laminarmq_";
 const BROKER: &str = "laminarmq_broker";
+const CORE: &str = "laminarmq_core";
 const ENGINE: &str = "laminarmq_broker_engine";
 
 /// Names below `laminarmq_broker::` without their layer, and the same with it.
@@ -78,19 +79,20 @@ const LAYER_NAMES: [(&str, &str); 35] = [
 ];
 
 /// The modules of version 0.3.0 that log and have moved, and their present paths. Both follow `laminarmq_`.
-const MOVED_MODULES: [(&str, &str); 18] = [
-    ("core", "shard"),
-    ("core", "metadata"),
-    ("core", "coordinator"),
-    ("core::shard", "shard"),
-    ("core::shard::partition::tier", "shard::tiering::partition"),
-    ("core::shard::share_groups", "shard::queues::share_groups"),
+const MOVED_MODULES: [(&str, &str); 19] = [
+    ("core::cluster", "metadata::cluster"),
+    ("core::groups", "coordinator::groups"),
     (
         "core::groups::coordinator::shares",
         "coordinator::queues::coordinator",
     ),
-    ("core::groups::share", "coordinator::queues"),
+    ("core::groups::share::step", "coordinator::queues::step"),
     ("core::host::life_cycle", "coordinator::life_cycle"),
+    ("core::queues::dispatcher", "shard::queues::dispatcher"),
+    ("core::shard::partition", "shard::partition"),
+    ("core::shard::partition::tier", "shard::tiering::partition"),
+    ("core::shard::share_groups", "shard::queues::share_groups"),
+    ("core::transactions", "coordinator::transactions"),
     (
         "broker_services::partitions::key_placement",
         "broker_services::queues::key_placement",
@@ -111,34 +113,54 @@ const MOVED_MODULES: [(&str, &str); 18] = [
     ("replica::replica::tier_losses", "replica::tiering::losses"),
 ];
 
+/// The crates that have taken the place of [`CORE`].
+const CORE_PARTS: [&str; 3] = [
+    "laminarmq_coordinator",
+    "laminarmq_metadata",
+    "laminarmq_shard",
+];
+
 /// The modules that the level of a name applies to.
 pub(super) fn modules_of(name: &str) -> Vec<String> {
     let mut modules = vec![name.to_owned()];
     modules.extend(in_core(name));
     if let Some(path) = below(BROKER, name).and_then(|path| path.strip_prefix("::")) {
         for with_layer in with_layers(path) {
-            modules.extend(translate(&with_layer, &LAYER_NAMES, "laminarmq_broker_"));
+            modules.extend(in_crates(&with_layer));
             modules.push(format!("{BROKER}::{with_layer}"));
         }
     }
-    let moved: Vec<_> = modules
-        .iter()
-        .filter_map(|module| module.strip_prefix(CRATE_PREFIX))
-        .flat_map(|path| translate(path, &MOVED_MODULES, CRATE_PREFIX))
-        // As in `translate`: a level of its own would override that of a closer parent.
-        .filter(|module| !modules.iter().any(|parent| below(parent, module).is_some()))
+    if modules.iter().any(|module| CORE.starts_with(module)) {
+        modules.extend(CORE_PARTS.map(str::to_owned));
+    }
+    let moved = modules.iter().flat_map(|module| present_paths(module));
+    // A level of its own would override that of a closer parent which the filter names too.
+    let uncovered: Vec<_> = moved
+        .filter(|path| !modules.iter().any(|parent| path.starts_with(parent)))
         .collect();
-    modules.extend(moved);
+    modules.extend(uncovered);
     modules
+}
+
+/// Where the modules are that this name matched before they moved.
+fn present_paths(name: &str) -> impl Iterator<Item = String> {
+    MOVED_MODULES
+        .into_iter()
+        .filter_map(move |(former, present)| {
+            let path = name.strip_prefix(CRATE_PREFIX)?;
+            let rest = if former.starts_with(path) {
+                ""
+            } else {
+                below(former, path)?
+            };
+            Some(format!("{CRATE_PREFIX}{present}{rest}"))
+        })
 }
 
 /// The module that makes the decisions for a module of the broker, by its name in [`MOVED_MODULES`].
 fn in_core(name: &str) -> Option<String> {
     let path = below(BROKER, name).or_else(|| below(ENGINE, name))?;
-    Some(format!(
-        "laminarmq_core{}",
-        path.replace("::engine::", "::")
-    ))
+    Some(format!("{CORE}{}", path.replace("::engine::", "::")))
 }
 
 /// The path itself, and what it means if it is a short name.
@@ -150,15 +172,12 @@ fn with_layers(path: &str) -> impl Iterator<Item = String> {
         .chain([path.to_owned()])
 }
 
-/// The modules that a table of former names has for a path, and for those of its submodules that have moved elsewhere. Each gets
-/// the prefix.
-fn translate(path: &str, table: &[(&str, &str)], prefix: &str) -> Vec<String> {
-    let mut modules: Vec<_> = table
-        .iter()
-        .filter_map(|(name, module)| Some(format!("{prefix}{module}{}", below(name, path)?)))
-        .collect();
-    for (name, module) in table {
-        let module = format!("{prefix}{module}");
+/// The present modules of a path with a layer, and those of its submodules that have moved elsewhere.
+fn in_crates(path: &str) -> Vec<String> {
+    let translate = |(name, module)| Some(format!("{BROKER}_{module}{}", below(name, path)?));
+    let mut modules: Vec<_> = LAYER_NAMES.into_iter().filter_map(translate).collect();
+    for (name, module) in LAYER_NAMES {
+        let module = format!("{BROKER}_{module}");
         // A level of its own would override that of a parent which the filter names too.
         let is_covered = modules
             .iter()
