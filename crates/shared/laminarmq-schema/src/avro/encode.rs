@@ -76,8 +76,9 @@ struct Unfit {
     text: String,
     /// The number of elements of that path.
     depth: usize,
-    /// Whether only null would have fit the value as a whole. That says less than the reason of any other branch of a union.
-    expects_null: bool,
+    /// Whether the value as a whole seems to be of another type: null was expected, or it has an unknown field. In a union, that says
+    /// less than the reason of any other branch that got as far.
+    suggests_other_branch: bool,
 }
 
 impl Unfit {
@@ -85,7 +86,7 @@ impl Unfit {
         Self {
             text: reason.into(),
             depth: 0,
-            expects_null: false,
+            suggests_other_branch: false,
         }
     }
 
@@ -94,7 +95,7 @@ impl Unfit {
         Self {
             text: format!("{part}: {}", self.text),
             depth: self.depth + 1,
-            expects_null: false,
+            suggests_other_branch: false,
         }
     }
 }
@@ -269,7 +270,10 @@ impl Encoder<'_> {
         if given < members.len() && place.origin == Origin::Record {
             let is_unknown = |name: &&String| fields.iter().all(|field| field.name != **name);
             let unknown = members.keys().find(is_unknown).expect("counted above");
-            return Err(Unfit::new("the schema has no such field").within(unknown));
+            return Err(Unfit {
+                suggests_other_branch: true,
+                ..Unfit::new("the schema has no such field").within(unknown)
+            });
         }
         let mut fit = Fit::Exact;
         for field in fields {
@@ -308,7 +312,7 @@ impl Encoder<'_> {
 fn most_specific(reasons: Vec<Unfit>) -> Unfit {
     reasons
         .into_iter()
-        .max_by_key(|why| (why.depth, !why.expects_null))
+        .max_by_key(|why| (why.depth, !why.suggests_other_branch))
         .unwrap_or_else(|| Unfit::new("the union is empty"))
 }
 
@@ -360,7 +364,7 @@ fn mismatch(of: &Type, value: &Datum) -> Unfit {
         other => other.name().to_owned(),
     };
     Unfit {
-        expects_null: matches!(of, Type::Null),
+        suggests_other_branch: matches!(of, Type::Null),
         ..Unfit::new(format!("expected {expected}, not {value}"))
     }
 }

@@ -220,6 +220,17 @@ fn a_union_takes_the_branch_that_holds_a_value_best() {
 }
 
 #[test]
+fn a_value_that_fits_no_branch_of_a_union_gets_the_reason_of_the_closest() {
+    let union = r#"["null",
+        {"type": "record", "name": "A", "fields": [{"name": "x", "type": "int"}]},
+        {"type": "record", "name": "B", "fields": [{"name": "z", "type": "string"}]}]"#;
+    for json in [r#"{"x": "s"}"#, r#"{"A": {"x": "s"}}"#] {
+        let reason = encode(Format::Avro, union, json).unwrap_err();
+        assert!(reason.contains("x: expected int"), "{json}: {reason}");
+    }
+}
+
+#[test]
 fn decimals_keep_all_digits_within_their_precision() {
     let schema = r#"{"type": "bytes", "logicalType": "decimal", "precision": 60, "scale": 2}"#;
     let largest = format!("{}.99", "9".repeat(58));
