@@ -1,5 +1,5 @@
 import pytest
-from brokers import cluster, small_disk
+from brokers import cluster
 from tiered_topics import tiered_node
 
 # A new group would otherwise wait for further members.
@@ -26,7 +26,7 @@ def trio(tmp_path_factory):
 
 
 @pytest.fixture
-def roomy_node(tmp_path):
+def own_node(tmp_path):
     """A node with a backup that evicts nothing for lack of space, however full the disk of the tests is."""
-    with small_disk(tmp_path, "size=256m") as disk, tiered_node(disk) as node:
+    with tiered_node(tmp_path) as node:
         yield node

@@ -57,12 +57,6 @@ def node(tmp_path_factory):
         yield node
 
 
-@pytest.fixture
-def own_node(tmp_path):
-    with tiered_node(tmp_path) as node:
-        yield node
-
-
 def filled(node, topic, count=256):
     node.create(topic, configs=EVICTED)
     written = write(node, topic, count)
@@ -224,40 +218,40 @@ def verify(node, *flags):
     return node.run("backup", "verify", *node.backup.key_flags, *flags, status=None)
 
 
-def test_verify_has_an_altered_object_replaced_while_its_records_are_local(roomy_node):
-    roomy_node.create("repaired", configs=TIERED)
-    written = write(roomy_node, "repaired", 128)
-    roomy_node.run("backup", "now")
-    alter(max(roomy_node.backup.directory.glob("*/tier/*"), key=lambda path: path.stat().st_size))
-    assert "backup verify --repair" in verify(roomy_node).stderr
-    assert not list(roomy_node.backup.directory.glob("*/suspects/*"))
-    assert "is marked" in verify(roomy_node, "--repair").stderr
+def test_verify_has_an_altered_object_replaced_while_its_records_are_local(own_node):
+    own_node.create("repaired", configs=TIERED)
+    written = write(own_node, "repaired", 128)
+    own_node.run("backup", "now")
+    alter(max(own_node.backup.directory.glob("*/tier/*"), key=lambda path: path.stat().st_size))
+    assert "backup verify --repair" in verify(own_node).stderr
+    assert not list(own_node.backup.directory.glob("*/suspects/*"))
+    assert "is marked" in verify(own_node, "--repair").stderr
 
     def is_repaired():
-        roomy_node.run("backup", "now")
-        return verify(roomy_node).returncode == 0 and not list(roomy_node.backup.directory.glob("*/suspects/*"))
+        own_node.run("backup", "now")
+        return verify(own_node).returncode == 0 and not list(own_node.backup.directory.glob("*/suspects/*"))
 
     eventually("the repair", is_repaired)
-    healthy([roomy_node])
-    roomy_node.run("topic", "alter-config", "repaired", "-c", "local.retention.bytes=1")
-    evict(roomy_node, "repaired", 0)
-    assert read_values(roomy_node, "repaired") == written
+    healthy([own_node])
+    own_node.run("topic", "alter-config", "repaired", "-c", "local.retention.bytes=1")
+    evict(own_node, "repaired", 0)
+    assert read_values(own_node, "repaired") == written
 
 
 @pytest.mark.slow
-def test_verify_repairs_a_local_object_behind_an_evicted_one_that_health_names(roomy_node):
-    filled(roomy_node, "damaged")
-    roomy_node.run("topic", "alter-config", "damaged", "-c", "local.retention.bytes=-2")
-    evicted = runs_of(roomy_node)
-    write(roomy_node, "damaged", 64)
-    roomy_node.run("backup", "now")
-    damaged = runs_of(roomy_node)
+def test_verify_repairs_a_local_object_behind_an_evicted_one_that_health_names(own_node):
+    filled(own_node, "damaged")
+    own_node.run("topic", "alter-config", "damaged", "-c", "local.retention.bytes=-2")
+    evicted = runs_of(own_node)
+    write(own_node, "damaged", 64)
+    own_node.run("backup", "now")
+    damaged = runs_of(own_node)
     for run in min(evicted), *(damaged - evicted):
         alter(run)
-    assert "is marked" in verify(roomy_node, "--repair").stderr
-    eventually("a new upload", lambda: roomy_node.run("backup", "now", status=None) and runs_of(roomy_node) > damaged)
-    eventually("the failure of health", lambda: min(evicted).name in roomy_node.run("cluster", "health", status=None).stdout)
-    roomy_node.run("cluster", "health", status=1)
+    assert "is marked" in verify(own_node, "--repair").stderr
+    eventually("a new upload", lambda: own_node.run("backup", "now", status=None) and runs_of(own_node) > damaged)
+    eventually("the failure of health", lambda: min(evicted).name in own_node.run("cluster", "health", status=None).stdout)
+    own_node.run("cluster", "health", status=1)
 
 
 def check_nothing_is_evicted(node, topic):
@@ -275,33 +269,33 @@ def check_nothing_is_evicted(node, topic):
 
 
 @pytest.mark.parametrize("store", [slow("missing"), "empty"])
-def test_records_stay_local_until_a_lost_store_has_them_again(roomy_node, store):
-    roomy_node.create("kept", configs=TIERED)
+def test_records_stay_local_until_a_lost_store_has_them_again(own_node, store):
+    own_node.create("kept", configs=TIERED)
     written = []
     for _ in range(2):
-        written += write(roomy_node, "kept", 128)
-        roomy_node.run("backup", "now")
-    shutil.rmtree(roomy_node.backup.directory)
+        written += write(own_node, "kept", 128)
+        own_node.run("backup", "now")
+    shutil.rmtree(own_node.backup.directory)
     if store == "empty":
-        roomy_node.backup.directory.mkdir()
-    roomy_node.run("backup", "now", status=1)
-    check_nothing_is_evicted(roomy_node, "kept")
-    roomy_node.backup.directory.mkdir(exist_ok=True)
-    roomy_node.run("backup", "restart", "--yes")
-    eventually("the eviction", lambda: roomy_node.run("backup", "now") and offset(roomy_node, "kept", EARLIEST_LOCAL) > 128)
-    assert read_values(roomy_node, "kept") == written
+        own_node.backup.directory.mkdir()
+    own_node.run("backup", "now", status=1)
+    check_nothing_is_evicted(own_node, "kept")
+    own_node.backup.directory.mkdir(exist_ok=True)
+    own_node.run("backup", "restart", "--yes")
+    eventually("the eviction", lambda: own_node.run("backup", "now") and offset(own_node, "kept", EARLIEST_LOCAL) > 128)
+    assert read_values(own_node, "kept") == written
 
 
 @pytest.mark.slow
-def test_a_read_of_a_missing_object_saves_the_local_records_of_others(roomy_node):
-    filled(roomy_node, "noticed")
-    roomy_node.run("topic", "alter-config", "noticed", "-c", "local.retention.bytes=-2")
-    write(roomy_node, "noticed", 64)
-    roomy_node.run("backup", "now")
-    for run in runs_of(roomy_node):
+def test_a_read_of_a_missing_object_saves_the_local_records_of_others(own_node):
+    filled(own_node, "noticed")
+    own_node.run("topic", "alter-config", "noticed", "-c", "local.retention.bytes=-2")
+    write(own_node, "noticed", 64)
+    own_node.run("backup", "now")
+    for run in runs_of(own_node):
         run.unlink()
-    eventually("the failed read", lambda: fetch_error(roomy_node, "noticed", 0) == KAFKA_STORAGE_ERROR)
-    eventually("a new upload", lambda: roomy_node.run("backup", "now", status=None) and runs_of(roomy_node))
+    eventually("the failed read", lambda: fetch_error(own_node, "noticed", 0) == KAFKA_STORAGE_ERROR)
+    eventually("a new upload", lambda: own_node.run("backup", "now", status=None) and runs_of(own_node))
 
 
 def has_found_a_loss(node):
@@ -309,24 +303,24 @@ def has_found_a_loss(node):
 
 
 @pytest.mark.long
-def test_evictions_continue_after_more_lost_objects_than_a_check_lists(roomy_node):
-    roomy_node.create("aged", configs=EVICTED)
+def test_evictions_continue_after_more_lost_objects_than_a_check_lists(own_node):
+    own_node.create("aged", configs=EVICTED)
     for _ in range(110):
-        write(roomy_node, "aged", 1)
-        roomy_node.run("backup", "now")
-    lost = [path for path in roomy_node.backup.directory.glob("*/tier/*") if path.stat().st_size > RECORD_BYTES]
+        write(own_node, "aged", 1)
+        own_node.run("backup", "now")
+    lost = [path for path in own_node.backup.directory.glob("*/tier/*") if path.stat().st_size > RECORD_BYTES]
     assert len(lost) > 100
-    write(roomy_node, "aged", 128)
-    evict(roomy_node, "aged", 110)
-    roomy_node.run("topic", "alter-config", "aged", "-c", "local.retention.bytes=-2")
-    write(roomy_node, "aged", 128)
-    roomy_node.run("backup", "now")
+    write(own_node, "aged", 128)
+    evict(own_node, "aged", 110)
+    own_node.run("topic", "alter-config", "aged", "-c", "local.retention.bytes=-2")
+    write(own_node, "aged", 128)
+    own_node.run("backup", "now")
     for run in lost:
         run.unlink()
-    eventually("the failed read", lambda: fetch_error(roomy_node, "aged", 0) == KAFKA_STORAGE_ERROR)
-    eventually("the check", lambda: has_found_a_loss(roomy_node))
-    roomy_node.run("topic", "alter-config", "aged", "-c", "local.retention.bytes=1")
-    evict(roomy_node, "aged", 110 + 128)
+    eventually("the failed read", lambda: fetch_error(own_node, "aged", 0) == KAFKA_STORAGE_ERROR)
+    eventually("the check", lambda: has_found_a_loss(own_node))
+    own_node.run("topic", "alter-config", "aged", "-c", "local.retention.bytes=1")
+    evict(own_node, "aged", 110 + 128)
 
 
 def evict_after_the_repair(node, topic, beyond):
@@ -338,23 +332,23 @@ def evict_after_the_repair(node, topic, beyond):
 @pytest.mark.parametrize(
     ("level", "damage"), [(0, Path.unlink), slow(0, alter), slow(1, alter)], ids=["run", "altered run", "page"]
 )
-def test_local_rest_of_a_damaged_upload_is_uploaded_again_and_no_record_is_deleted(roomy_node, level, damage):
-    written, local_start = partly_evicted(roomy_node, "rest")
-    [damaged] = objects_with(roomy_node, level, local_start)
+def test_local_rest_of_a_damaged_upload_is_uploaded_again_and_no_record_is_deleted(own_node, level, damage):
+    written, local_start = partly_evicted(own_node, "rest")
+    [damaged] = objects_with(own_node, level, local_start)
     original = damaged.read_bytes()
     damage(damaged)
     first = int(damaged.name.split("-")[-5])
-    eventually("the failed read", lambda: fetch_error(roomy_node, "rest", first) == KAFKA_STORAGE_ERROR)
-    evict_after_the_repair(roomy_node, "rest", local_start)
-    assert f"before offset {local_start} " in roomy_node.run("cluster", "health", status=1).stdout
-    assert [fetch_error(roomy_node, "rest", position) for position in (0, local_start)] == [0, 0]
+    eventually("the failed read", lambda: fetch_error(own_node, "rest", first) == KAFKA_STORAGE_ERROR)
+    evict_after_the_repair(own_node, "rest", local_start)
+    assert f"before offset {local_start} " in own_node.run("cluster", "health", status=1).stdout
+    assert [fetch_error(own_node, "rest", position) for position in (0, local_start)] == [0, 0]
 
     damaged.write_bytes(original)
-    roomy_node.kill()
-    roomy_node.start().ready()
-    assert read_values(roomy_node, "rest") == written
-    assert verify(roomy_node).returncode == 0
-    healthy([roomy_node])
+    own_node.kill()
+    own_node.start().ready()
+    assert read_values(own_node, "rest") == written
+    assert verify(own_node).returncode == 0
+    healthy([own_node])
 
 
 def local_start_after_a_round(node, topic):
@@ -374,48 +368,48 @@ def local_start_after_a_round(node, topic):
     ],
     ids=["one record", "a segment without uploads", "the first records"],
 )
-def test_a_repair_takes_corrupt_local_records_from_the_objects_that_it_replaces(roomy_node, lost_run, corrupt, records, config):
+def test_a_repair_takes_corrupt_local_records_from_the_objects_that_it_replaces(own_node, lost_run, corrupt, records, config):
     if lost_run == "local":
-        roomy_node.create("rest", configs=TIERED)
-        written, local_start = write(roomy_node, "rest", 64), 0
-        roomy_node.run("backup", "now")
+        own_node.create("rest", configs=TIERED)
+        written, local_start = write(own_node, "rest", 64), 0
+        own_node.run("backup", "now")
     else:
-        written, local_start = partly_evicted(roomy_node, "rest")
-    later = write(roomy_node, "rest", 256)
-    roomy_node.run("backup", "now")
-    roomy_node.run("topic", "alter-config", "rest", "-c", config)
-    roomy_node.stop()
-    corrupt(roomy_node, "rest", later[records])
-    [lost] = objects_with(roomy_node, 0, local_start)
+        written, local_start = partly_evicted(own_node, "rest")
+    later = write(own_node, "rest", 256)
+    own_node.run("backup", "now")
+    own_node.run("topic", "alter-config", "rest", "-c", config)
+    own_node.stop()
+    corrupt(own_node, "rest", later[records])
+    [lost] = objects_with(own_node, 0, local_start)
     original = lost.read_bytes()
     lost.unlink()
-    roomy_node.start().ready()
+    own_node.start().ready()
 
     # The corruption causes the eviction.
     beyond = len(written) + records.stop
-    eventually("the eviction", lambda: local_start_after_a_round(roomy_node, "rest") > beyond)
+    eventually("the eviction", lambda: local_start_after_a_round(own_node, "rest") > beyond)
     if local_start > 0:
         lost.write_bytes(original)
-    assert read_values(roomy_node, "rest") == written + later
-    eventually("health", lambda: roomy_node.run("backup", "now") and roomy_node.get("cluster")["healthy"])
+    assert read_values(own_node, "rest") == written + later
+    eventually("health", lambda: own_node.run("backup", "now") and own_node.get("cluster")["healthy"])
 
 
 @pytest.mark.slow
-def test_a_repair_that_lacks_both_copies_of_a_record_ends_once_its_object_is_back(roomy_node):
-    written, local_start = partly_evicted(roomy_node, "rest")
-    roomy_node.stop()
-    corrupt_records(roomy_node, "rest", [written[local_start + 10]])
-    [lost] = objects_with(roomy_node, 0, local_start + 10)
+def test_a_repair_that_lacks_both_copies_of_a_record_ends_once_its_object_is_back(own_node):
+    written, local_start = partly_evicted(own_node, "rest")
+    own_node.stop()
+    corrupt_records(own_node, "rest", [written[local_start + 10]])
+    [lost] = objects_with(own_node, 0, local_start + 10)
     original = lost.read_bytes()
     lost.unlink()
-    roomy_node.start().ready()
-    eventually("the repair", lambda: "is under repair" in roomy_node.run("backup", "now", status=None).stderr)
-    eventually("the advice", lambda: "discard-corrupt" in roomy_node.run("cluster", "health", status=1).stdout)
-    assert "is under repair" in roomy_node.run("backup", "restart", "--yes", status=1).stderr
+    own_node.start().ready()
+    eventually("the repair", lambda: "is under repair" in own_node.run("backup", "now", status=None).stderr)
+    eventually("the advice", lambda: "discard-corrupt" in own_node.run("cluster", "health", status=1).stdout)
+    assert "is under repair" in own_node.run("backup", "restart", "--yes", status=1).stderr
 
     lost.write_bytes(original)
-    eventually("health", lambda: roomy_node.run("backup", "now", status=None) and roomy_node.get("cluster")["healthy"])
-    assert read_values(roomy_node, "rest") == written
+    eventually("health", lambda: own_node.run("backup", "now", status=None) and own_node.get("cluster")["healthy"])
+    assert read_values(own_node, "rest") == written
 
 
 def is_marked(node):
@@ -424,39 +418,39 @@ def is_marked(node):
 
 
 @pytest.mark.slow
-def test_the_retention_marks_an_altered_page(roomy_node):
-    filled(roomy_node, "sized")
-    [page] = objects_with(roomy_node, 1, 0)
+def test_the_retention_marks_an_altered_page(own_node):
+    filled(own_node, "sized")
+    [page] = objects_with(own_node, 1, 0)
     alter(page)
-    roomy_node.run("topic", "alter-config", "sized", "-c", f"retention.bytes={2 * MIB}")
-    eventually("the mark", lambda: is_marked(roomy_node))
+    own_node.run("topic", "alter-config", "sized", "-c", f"retention.bytes={2 * MIB}")
+    eventually("the mark", lambda: is_marked(own_node))
 
 
 @pytest.mark.slow
-def test_the_search_for_failed_uploads_marks_an_altered_page(roomy_node):
-    filled(roomy_node, "twice")
-    [run], [page] = (objects_with(roomy_node, level, 0) for level in (0, 1))
+def test_the_search_for_failed_uploads_marks_an_altered_page(own_node):
+    filled(own_node, "twice")
+    [run], [page] = (objects_with(own_node, level, 0) for level in (0, 1))
     # A failed upload has left this copy, for a point that has expired.
     name, point, _ = run.name.rsplit("-", 2)
     shutil.copy(run, run.with_name(f"{name}-{point}-{1:016x}"))
-    roomy_node.stop()
+    own_node.stop()
     alter(page)
-    roomy_node.flags = [*roomy_node.backup.flags("1s"), "--backup-retention", "1s"]
-    roomy_node.start().ready()
-    eventually("the mark", lambda: is_marked(roomy_node))
+    own_node.flags = [*own_node.backup.flags("1s"), "--backup-retention", "1s"]
+    own_node.start().ready()
+    eventually("the mark", lambda: is_marked(own_node))
 
 
 @pytest.mark.slow
-def test_a_trim_of_the_evicted_records_ends_the_loss_of_a_store(roomy_node):
-    written, local_start = partly_evicted(roomy_node, "rest")
-    for tier in roomy_node.backup.directory.glob("*/tier"):
+def test_a_trim_of_the_evicted_records_ends_the_loss_of_a_store(own_node):
+    written, local_start = partly_evicted(own_node, "rest")
+    for tier in own_node.backup.directory.glob("*/tier"):
         shutil.rmtree(tier)
-    begin_history(roomy_node)
-    eventually("the failed read", lambda: fetch_error(roomy_node, "rest", local_start - 1) == KAFKA_STORAGE_ERROR)
-    evict_after_the_repair(roomy_node, "rest", local_start)
-    roomy_node.run("topic", "trim", "rest", "--to", str(local_start))
-    eventually("health", lambda: roomy_node.run("backup", "now") and roomy_node.get("cluster")["healthy"])
-    assert read_values(roomy_node, "rest") == written[local_start:]
+    begin_history(own_node)
+    eventually("the failed read", lambda: fetch_error(own_node, "rest", local_start - 1) == KAFKA_STORAGE_ERROR)
+    evict_after_the_repair(own_node, "rest", local_start)
+    own_node.run("topic", "trim", "rest", "--to", str(local_start))
+    eventually("health", lambda: own_node.run("backup", "now") and own_node.get("cluster")["healthy"])
+    assert read_values(own_node, "rest") == written[local_start:]
 
 
 @pytest.mark.slow
@@ -478,18 +472,18 @@ def test_a_mark_fails_health_without_a_request_and_after_a_new_history(tmp_path)
 
 
 @pytest.mark.slow
-def test_a_missing_local_object_is_uploaded_again_behind_an_evicted_one(roomy_node):
-    filled(roomy_node, "lost")
-    roomy_node.run("topic", "alter-config", "lost", "-c", "local.retention.bytes=-2")
-    evicted = runs_of(roomy_node)
-    write(roomy_node, "lost", 64)
-    roomy_node.run("backup", "now")
-    known = runs_of(roomy_node)
+def test_a_missing_local_object_is_uploaded_again_behind_an_evicted_one(own_node):
+    filled(own_node, "lost")
+    own_node.run("topic", "alter-config", "lost", "-c", "local.retention.bytes=-2")
+    evicted = runs_of(own_node)
+    write(own_node, "lost", 64)
+    own_node.run("backup", "now")
+    known = runs_of(own_node)
     for run in min(evicted), *(known - evicted):
         run.unlink()
     # A start checks the backup.
-    roomy_node.restart()
-    eventually("a new upload", lambda: roomy_node.run("backup", "now", status=None) and runs_of(roomy_node) - known)
+    own_node.restart()
+    eventually("a new upload", lambda: own_node.run("backup", "now", status=None) and runs_of(own_node) - known)
 
 
 @pytest.mark.parametrize("size", [1, slow(3)])
@@ -716,19 +710,19 @@ def test_a_node_gets_no_more_tiered_partitions_than_its_disk_holds(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_joining_node_copies_no_records_of_the_tier(roomy_node, tmp_path):
-    roomy_node.stop()
-    roomy_node.start("--cluster-listen", roomy_node.peer).ready()
-    roomy_node.create("moved", configs=TIERED)
-    written = write(roomy_node, "moved", 512)
-    roomy_node.run("backup", "now")
-    assert offset(roomy_node, "moved", EARLIEST_LOCAL) == 0
+def test_a_joining_node_copies_no_records_of_the_tier(own_node, tmp_path):
+    own_node.stop()
+    own_node.start("--cluster-listen", own_node.peer).ready()
+    own_node.create("moved", configs=TIERED)
+    written = write(own_node, "moved", 512)
+    own_node.run("backup", "now")
+    assert offset(own_node, "moved", EARLIEST_LOCAL) == 0
 
-    joined = Node(tmp_path / "joined", [*roomy_node.flags, "--join", roomy_node.peer])
+    joined = Node(tmp_path / "joined", [*own_node.flags, "--join", own_node.peer])
     with supervised(joined):
         joined.start("--cluster-listen", joined.peer).ready()
-        healthy([roomy_node, joined])
-        roomy_node.run("topic", "move", "moved", "--to", "2")
+        healthy([own_node, joined])
+        own_node.run("topic", "move", "moved", "--to", "2")
         eventually("the new leader", lambda: wire.Connection(joined, None).list_offset("moved", EARLIEST) == (0, 0))
         # The last segment may stay.
         assert offset(joined, "moved", EARLIEST_LOCAL) >= len(written) - MIB // RECORD_BYTES

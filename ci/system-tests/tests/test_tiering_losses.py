@@ -42,8 +42,8 @@ PARTITION = f"data/topics/{TOPIC}-0"
 
 
 @pytest.fixture
-def node(roomy_node):
-    return roomy_node
+def node(own_node):
+    return own_node
 
 
 def with_three_uploads(node):

@@ -7,7 +7,7 @@ import time
 
 import wire
 from backups import Backup
-from brokers import cluster, eventually, kafka_settings
+from brokers import cluster, eventually, kafka_settings, small_disk
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
 LATEST, EARLIEST, NEWEST_TIME, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING_UPLOAD = range(-1, -7, -1)
@@ -37,12 +37,14 @@ def create_evicted_topic(node, name, login_flags=()):
 
 @contextlib.contextmanager
 def tiered_node(directory):
-    backup = Backup(directory, encrypted=True)
-    with cluster(directory, flags=[*backup.flags(), "--memory", "256MiB"]) as [node]:
-        node.backup = backup
-        # A topic that is created during the first check of the store may need a further point for its evictions.
-        eventually("the first check", lambda: (node.get("backup")["backup"] or {}).get("stored_bytes"))
-        yield node
+    """It has a disk of its own, because it would evict records if that of the machine had less than a third free."""
+    with small_disk(directory, "size=1g") as disk:
+        backup = Backup(disk, encrypted=True)
+        with cluster(disk, flags=[*backup.flags(), "--memory", "256MiB"]) as [node]:
+            node.backup = backup
+            # A topic that is created during the first check of the store may need a further point for its evictions.
+            eventually("the first check", lambda: (node.get("backup")["backup"] or {}).get("stored_bytes"))
+            yield node
 
 
 def now_ms():
