@@ -11,6 +11,7 @@ from .test_programs import (
     PRODUCT_TESTS,
     SEEDED_LOG_TESTS,
     SIMULATOR_TESTS,
+    STRESS_TESTS,
 )
 
 # Two computing steps overlap, because parts of each use only one core.
@@ -78,6 +79,7 @@ before=$(cksum <"$LAMINARMQ_BIN")
 # The long forms that mostly wait. The others are limited by the processor, and run only with `LAMINARMQ_LONG=1 ci/test`.
 LONG_TESTS = f"""
 LAMINARMQ_LONG=1 ci/test {OTHER_PACKAGES} --test it -- --test-threads 3 group_stress:: idempotent:: cluster_chaos::
+LAMINARMQ_LONG=1 ci/test --test it -- invalid_start_options fault_environment_without_faults an_index_that_is_lost
 """
 
 GROUP_STRESS = f"""
@@ -193,7 +195,6 @@ _LONG = [
     computes("simulator-program", f"{SIMULATOR_TESTS} --no-run"),
     computes("simulator", f"{SIMULATOR_TESTS} --no-fail-fast", "simulator-program"),
     computes("log-crashes", SEEDED_LOG_TESTS),
-    waits("system-slow", "ci/system-tests/run --slow", "tools"),
     computes("release-binary", "cargo build --locked --release"),
     waits("test-release", WITH_RELEASE_BINARY, "tools", "test-programs", weight=2),
     computes("release-090c0b5", "ci/drills/build-release 090c0b5"),
@@ -258,4 +259,11 @@ _LONG = [
     computes("simulator-syncs", f"{SIMULATOR} --scenario journal-syncs --seed 2000 --seeds 3", "simulator-program"),
     computes("simulator-long", simulator(first_seed=2000, seeds=200, nodes=100), "simulator-program"),
 ]
-LONG = [with_release(step) for step in _LONG]
+
+# With the binary of `cargo run`, in which replicas and coordinators assert their invariants.
+_WITH_ASSERTIONS = [
+    waits("system-slow", "ci/system-tests/run --slow", "tools"),
+    waits("stress", f"ci/test {OTHER_PACKAGES} --test it -- {' '.join(STRESS_TESTS)}", "tools", "test-programs", weight=2),
+]
+
+LONG = [*_WITH_ASSERTIONS, *map(with_release, _LONG)]

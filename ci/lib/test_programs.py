@@ -20,6 +20,8 @@ PRODUCT_TESTS = "cargo test --locked"
 # The packages that are no default members. Always together, because each selection has its own features, and so its own build.
 OTHER_PACKAGES = " ".join(f"--package laminarmq-{name}" for name in ("e2e", "testkit", "bench", "codec-comparison"))
 OTHER_TESTS = f"cargo test --locked {OTHER_PACKAGES}"
+# Modules of laminarmq-e2e, each of which keeps a core busy for up to a minute.
+STRESS_TESTS = ("cluster_chaos::", "group_stress::", "hostile_bytes::")
 IO_URING_TESTS = "cargo test --locked --features laminarmq/io_uring --test io_uring"
 EXHAUSTIVE_LOG_TESTS = "cargo test --locked --profile sim --package laminarmq --test exhaustive"
 # The same cases each time, so that only a change of the code can make them fail. The step "log-models" of ci/all tries new ones.
@@ -39,13 +41,15 @@ def count(output: str) -> Counter[str]:
 
 def main() -> int:
     os.environ.setdefault("RUST_TEST_THREADS", str(THREADS))
+    is_short = "--short" in sys.argv[1:]
+    skipped = " ".join(f"--skip {module}" for module in STRESS_TESTS if is_short)
     steps = [
         Step("cargo test", f"{PRODUCT_TESTS} --no-fail-fast", Lane.WAITS, limit_seconds=LIMIT_SECONDS),
         Step("system tests", "ci/system-tests/run", Lane.WAITS),
-        Step("real clients and tools", f"{OTHER_TESTS} --no-fail-fast", Lane.WAITS, limit_seconds=LIMIT_SECONDS),
+        Step("real clients and tools", f"{OTHER_TESTS} --no-fail-fast -- {skipped}", Lane.WAITS, limit_seconds=LIMIT_SECONDS),
         Step("io_uring", IO_URING_TESTS, Lane.COMPUTES),
     ]
-    if "--short" not in sys.argv[1:]:
+    if not is_short:
         steps += [
             Step("simulator", f"{SIMULATOR_TESTS} --no-fail-fast", Lane.COMPUTES, limit_seconds=LIMIT_SECONDS),
             Step("crash matrices and models of the log", SEEDED_LOG_TESTS, Lane.COMPUTES, limit_seconds=LIMIT_SECONDS),
