@@ -681,7 +681,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             return;
         }
         let State::Closing(reply) = std::mem::replace(&mut self.state, State::Closed) else {
-            unreachable!("looked at above")
+            unreachable!("the state was checked above")
         };
         let mut result = Ok(());
         for (group, mut partition) in std::mem::take(&mut self.partitions) {
