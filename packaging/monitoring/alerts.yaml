@@ -59,6 +59,33 @@ groups:
         annotations:
           summary: "The group {{ $labels.consumergroup }} falls behind in {{ $labels.topic }}"
           action: "Check its consumers with `laminarmq group describe {{ $labels.consumergroup }}`."
+      - alert: LaminarmqRequestsWait
+        expr: laminarmq_request_wait_seconds >= 30
+        labels: {severity: critical}
+        annotations:
+          summary: "A request has waited {{ $value }} s on {{ $labels.instance }} for {{ $labels.resource }}"
+          action: "`laminarmq cluster health` names the clients that hold it, with the next step."
+      - alert: LaminarmqSlowClientsEvicted
+        expr: increase(laminarmq_connections_evicted_total[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps closing connections of slow clients, because others need their memory"
+          action: "The log of the broker names them. Check their network, or raise --memory."
+      - alert: LaminarmqClockDiffers
+        expr: laminarmq_clock_difference_seconds != 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} differs from those of other nodes by {{ $value }} s"
+          action: "`laminarmq cluster health` says which clock to set."
+      - alert: LaminarmqRetentionHeld
+        expr: laminarmq_partitions_retention_held > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} partitions of {{ $labels.instance }} keep expired records, because its time is in doubt"
+          action: "`laminarmq cluster health` says whether to set a clock, or to run `laminarmq cluster confirm-time`."
       - alert: LaminarmqCorruptSegments
         expr: laminarmq_corrupt_segments > 0
         for: 1m

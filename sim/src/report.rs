@@ -46,6 +46,8 @@ counts! {
     journal_releases: "parts of a journal released",
     /// Wall clocks that jumped.
     clock_jumps: "clock jumps",
+    /// Nodes whose wall clock was wrong at their first start.
+    wrong_clocks: "clocks that were wrong from the start",
     /// Data directories that were registered again.
     rejoins: "nodes that rejoined",
     /// Nodes that joined a running cluster.
@@ -432,6 +434,7 @@ impl Counts {
                 (self.clock_jumps, "clock jumps"),
                 (self.offset_checks, "offset checks"),
             ]),
+            Scenario::WrongClocks => absent(&[(self.wrong_clocks, "wrong clocks")]),
             Scenario::GroupJoins => absent(&[(self.granted_partitions, "granted partitions")]),
             Scenario::Scripted(Script::StaleLeader) => {
                 absent(&[(self.views_stale, "reads of a replaced leader")])

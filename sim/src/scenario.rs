@@ -60,6 +60,8 @@ pub enum Scenario {
     Pair,
     /// As [`Self::Nodes`], but at each fault all wall clocks jump a month ahead.
     ClockJumps,
+    /// As [`Self::Nodes`] or [`Self::Pair`], but all clocks except one may be wrong from their first start, and none jumps.
+    WrongClocks,
     /// Members of the consumer protocol join one after another, and wait for partitions. No fault causes a further rebalance, which
     /// would hide a member that is stuck.
     GroupJoins,
@@ -86,6 +88,7 @@ const SCENARIOS: &[(Scenario, &str)] = &[
     (Scenario::Tiers, "tiers"),
     (Scenario::Pair, "pair"),
     (Scenario::ClockJumps, "clock-jumps"),
+    (Scenario::WrongClocks, "wrong-clocks"),
     (Scenario::GroupJoins, "group-joins"),
     (
         Scenario::Scripted(Script::WipeAfterCommit),
@@ -139,7 +142,7 @@ pub enum Canary {
     EarlyWatermark,
     /// Compaction also removes the newest record of a key.
     RemovedNewest,
-    /// Whole nodes expire records by a wall clock that has jumped.
+    /// Whole nodes expire records by a wall clock that has jumped, or differs from the others.
     TrustedClock,
     /// Whole nodes expire committed offsets by such a clock.
     ExpiredOffsets,
@@ -402,7 +405,7 @@ fn run_scenario(options: &Options) -> Ended {
         Scenario::Scripted(script) => Cluster::new(script.plan(plan)).run(),
         Scenario::Nodes | Scenario::Membership | Scenario::Disks | Scenario::Pair => nodes(plan),
         // Short, because suspensions that add up to a day confirm the new time.
-        Scenario::ClockJumps => nodes(with_faults_for(15_000)),
+        Scenario::ClockJumps | Scenario::WrongClocks => nodes(with_faults_for(15_000)),
         Scenario::Single => single(&plan),
         Scenario::Restores => nodes(with_faults_for(40_000)),
         Scenario::Backups | Scenario::Tiers => nodes(with_faults_for(22_000)),

@@ -348,3 +348,12 @@ fn data_that_expires_after_a_clock_jump_is_detected() {
         "the committed offset of consumer",
     );
 }
+
+#[test]
+fn records_that_expire_by_a_wrong_clock_are_detected() {
+    assert_detected_only_with_canary(
+        Scenario::WrongClocks,
+        Canary::TrustedClock,
+        "no client requested that deletion",
+    );
+}

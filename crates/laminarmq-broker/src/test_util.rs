@@ -2,16 +2,16 @@
 //! product.
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
-use std::sync::Arc;
 
 use bytes::Bytes;
 use laminarmq_security::sasl::Mechanism;
 use tokio::io::AsyncRead;
-use tokio::sync::Semaphore;
 
 use laminarmq_broker_http::Authorization;
 use laminarmq_broker_kafka::connections::frame::FrameReader;
 use laminarmq_broker_kafka::connections::login::exchange::{Exchange, Step};
+use laminarmq_broker_node::base::budget::{Account, Budget};
+use laminarmq_broker_node::cluster::control::Resource;
 use laminarmq_broker_node::cluster::peer;
 use laminarmq_broker_node::limits::{BYTES_IN_FLIGHT_DEFAULT, IDLE_DEFAULT};
 
@@ -26,12 +26,13 @@ impl<R: RefUnwindSafe> RefUnwindSafe for Frames<R> {}
 impl<R: AsyncRead + Unpin> Frames<R> {
     /// Creates a reader with the default limits and this maximum frame size.
     pub fn new(socket: R, frame_bytes_max: u32) -> Self {
-        let in_flight = Arc::new(Semaphore::new(BYTES_IN_FLIGHT_DEFAULT as usize));
+        let budget = Budget::new(Resource::RequestMemory, BYTES_IN_FLIGHT_DEFAULT);
+        let account = Account::open(&budget, None);
         Self(FrameReader::new(
             socket,
             frame_bytes_max,
             IDLE_DEFAULT,
-            in_flight,
+            account,
         ))
     }
 

@@ -32,9 +32,42 @@ pub struct SingleProduce {
 pub struct ResponseTo {
     api_version: i16,
     correlation_id: i32,
-    /// A slice of the frame: the id of the topic, or its name, which is valid UTF-8 and not longer than the protocol allows.
-    topic: Bytes,
+    /// The id of the topic, or its name, which is valid UTF-8 and not longer than the protocol allows.
+    topic: Copied,
     partition: i32,
+}
+
+/// Bytes that do not keep their frame in memory while its response waits. Most need no allocation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Copied {
+    Short(u8, [u8; Self::SHORT_BYTES_MAX]),
+    Long(Box<[u8]>),
+}
+
+impl Copied {
+    const SHORT_BYTES_MAX: usize = 46;
+
+    fn new(bytes: &[u8]) -> Self {
+        match u8::try_from(bytes.len()) {
+            Ok(length) if bytes.len() <= Self::SHORT_BYTES_MAX => {
+                let mut short = [0; Self::SHORT_BYTES_MAX];
+                short[..bytes.len()].copy_from_slice(bytes);
+                Self::Short(length, short)
+            }
+            _ => Self::Long(bytes.into()),
+        }
+    }
+}
+
+impl std::ops::Deref for Copied {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        match self {
+            Self::Short(length, bytes) => &bytes[..usize::from(*length)],
+            Self::Long(bytes) => bytes,
+        }
+    }
 }
 
 impl SingleProduce {
@@ -106,7 +139,7 @@ impl SingleProduce {
             to: ResponseTo {
                 api_version,
                 correlation_id,
-                topic,
+                topic: Copied::new(&topic),
                 partition,
             },
             acks,

@@ -404,6 +404,11 @@ impl World {
     pub(super) fn check_retention(&mut self, id: NodeId) {
         let now = self.now(id, Canary::TrustedClock);
         self.allow_retention(now.expiry_ms);
+        let steady_ms = self.read_clocks(id).steady_ms;
+        let latest_ms = self.nodes[&id]
+            .wall_clock
+            .possible_times(steady_ms)
+            .latest_ms;
         let engine = self.running(id);
         for topic in engine.metadata.state().topics() {
             let settings = settings_of(topic);
@@ -415,7 +420,7 @@ impl World {
                     .is_declared
                     .then(|| topic.name.as_str().into()),
                 now_ms: now.expiry_ms,
-                latest_ms: now.wall_ms,
+                latest_ms,
                 steady: now.mono,
                 reply: None,
             });

@@ -7,7 +7,6 @@ use laminarmq_coordinator::groups::{self, Coordinator};
 use laminarmq_metadata::balance::Balancer;
 use laminarmq_metadata::cluster::NodeLiveness;
 use laminarmq_metadata::host::{self, LogEvent, ProposalToken};
-use laminarmq_metadata::wall_clock::Reading;
 use laminarmq_metadata::{Command, MetadataMachine, OpenReplicas};
 use laminarmq_replica::journal::Journal;
 use laminarmq_replica::{FetchPlan, GroupId, LogIndex, PersistJob, RaftStateFile, TrimTo};
@@ -154,21 +153,19 @@ impl Engine {
 impl World {
     /// Reads the clocks of a node. With the canary `trusting`, data expires by the wall clock as it is.
     pub(super) fn now(&mut self, id: NodeId, trusting: Canary) -> Now {
-        let (elapsed, trusts) = (
-            self.clock.now().millis().cast_signed(),
-            self.canary == Some(trusting),
-        );
-        let node = self.node(id);
-        let now = Reading {
-            wall_ms: node.offset.wall_ms + elapsed,
-            steady_ms: node.offset.steady_ms + elapsed,
-        };
-        node.wall_clock.observe(now);
-        let (earliest, wall_ms) = node.wall_clock.range(now.steady_ms);
+        let trusts = self.canary == Some(trusting);
+        let now = self.read_clocks(id);
+        let clock = &mut self.node(id).wall_clock;
+        clock.observe(now);
+        let times = clock.possible_times(now.steady_ms);
         Now {
             mono: Duration::from_millis(now.steady_ms.unsigned_abs()),
-            wall_ms,
-            expiry_ms: if trusts { now.wall_ms } else { earliest },
+            wall_ms: times.present_ms,
+            expiry_ms: if trusts {
+                now.wall_ms
+            } else {
+                times.earliest_ms
+            },
         }
     }
 
@@ -225,6 +222,7 @@ impl World {
     }
 
     fn tick(&mut self, id: NodeId) -> Result<(), Broken> {
+        self.compare_clocks(id);
         let engine = self.running(id);
         let ticks = engine.liveness.advance();
         engine.inputs.extend([

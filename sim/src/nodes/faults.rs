@@ -7,6 +7,7 @@ use laminarmq_types::ids::NodeId;
 use laminarmq_types::limits::GROUP_EXPIRY_INTERVAL;
 use laminarmq_types::time::millis;
 
+use super::clocks::ClockFaults;
 use super::directory::Directory;
 use super::world::{Changes, DAY_MS, Event, START_MS, World, number};
 use crate::disk::Disk;
@@ -17,7 +18,7 @@ impl World {
             return;
         }
         self.within(2 * self.fault_every_millis, Event::Fault);
-        if self.only_jumps_clocks {
+        if self.clock_faults == ClockFaults::OnlyJumps {
             return self.jump_all_clocks();
         }
         let (id, other) = (self.random.pick(&self.ids), self.random.pick(&self.ids));
@@ -67,7 +68,7 @@ impl World {
                 }
             }
             42..48 if id != other => self.block(id, other),
-            48..62 => self.jump_clock(id),
+            48..62 if self.clock_faults == ClockFaults::AmongOthers => self.jump_clock(id),
             // A proxy restarts: the node seems to have ended, and goes on.
             62..66 => self.reset_connections(id),
             _ => {

@@ -6,6 +6,7 @@
 
 mod backup;
 mod checks;
+mod clocks;
 mod consumers;
 mod controller;
 mod directory;

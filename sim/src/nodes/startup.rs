@@ -35,6 +35,7 @@ impl World {
         node.known = Some(DirectoryIds::of(&facts.id, facts.known.clone()));
         node.bootstrap = Some(Bootstrap::new(facts, id, next_id));
         let tick = Event::Local(id, node.lifetime, Local::Tick);
+        self.forget_clocks(id);
         self.follow_nodes(id);
         self.within(1, tick);
         self.note(format_args!("{id} starts"));

@@ -1,5 +1,6 @@
 //! Clients of topics: an administrator, idempotent producers, and consumers.
 
+use laminarmq_replica::TailCacheUse;
 use std::collections::BTreeMap;
 
 use laminarmq_kafka::Uuid;
@@ -370,6 +371,7 @@ impl World {
                     query,
                     epoch: None,
                     from: ReadFrom::Leader,
+                    tail_cache: TailCacheUse::Allowed,
                 }],
                 reply: ReadCall::Consumer(reply),
             }

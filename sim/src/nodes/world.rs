@@ -14,6 +14,7 @@ use laminarmq_shard::queues::ReadJob;
 use laminarmq_types::ids::NodeId;
 
 use super::backup::{Agents, BackupEvent, Backups, Tiers};
+use super::clocks::ClockFaults;
 use super::consumers::{self, Consumers};
 use super::directory::Directory;
 use super::disks::{Hang, LastHang};
@@ -123,8 +124,7 @@ pub(super) struct World {
     pub(super) disk_faults: DiskFaults,
     /// Whether disks corrupt files and hang.
     pub(super) has_bad_disks: bool,
-    /// Whether the faults are those of [`Scenario::ClockJumps`].
-    pub(super) only_jumps_clocks: bool,
+    pub(super) clock_faults: ClockFaults,
     /// Whether each log is checked against its [promises](super::promises).
     pub(super) checks_logs: bool,
     pub(super) last_hang: LastHang,
@@ -204,6 +204,7 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
         Scenario::Restores | Scenario::Backups | Scenario::Tiers => {
             (Changes::Any, random.pick(&[1, 3]))
         }
+        Scenario::WrongClocks if plan.seed.is_multiple_of(4) => (Changes::Pair, 2),
         Scenario::Membership if plan.seed.is_multiple_of(8) => (Changes::Pair, 2),
         Scenario::Membership => random.pick(&[
             (Changes::Any, 1),
@@ -228,7 +229,6 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
     };
     let mut world = World::new(plan, changes, founders, random);
     world.canary = options.canary;
-    world.only_jumps_clocks = options.scenario == Scenario::ClockJumps;
     if matches!(options.scenario, Scenario::Journal | Scenario::JournalSyncs) {
         world.checks_logs = true;
         world.topics = TopicClients::new(6, &[2, 2, 2, 2, 24]);
@@ -244,6 +244,8 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
         world.topics = TopicClients::new(consumers::PARTITIONS, &[2]);
     }
     match options.scenario {
+        Scenario::ClockJumps => world.clock_faults = ClockFaults::OnlyJumps,
+        Scenario::WrongClocks => world.set_wrong_clocks(),
         Scenario::Restores => world.prepare_restores(),
         Scenario::Queues => world.prepare_queues(),
         Scenario::Backups => world.prepare_backups(plan),
@@ -275,7 +277,7 @@ impl World {
         };
         Self {
             canary: None,
-            only_jumps_clocks: false,
+            clock_faults: ClockFaults::AmongOthers,
             checks_logs: false,
             traffic: BTreeMap::new(),
             changes,

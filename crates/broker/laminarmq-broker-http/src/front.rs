@@ -11,7 +11,7 @@ use super::routes::AppState;
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use laminarmq_broker_node::limits::api::SPACE_WAIT_MAX;
+use laminarmq_broker_node::limits::api::PLACE_WAIT_MAX;
 use std::sync::Arc;
 use tokio::time::timeout;
 
@@ -184,7 +184,7 @@ async fn with_login(
     let login = Login::begin(api.node(), Arc::clone(&peer), claim?).await?;
     peer.trust();
     let entering = peer.become_client(&api.node().clients.admission, request.uri().path());
-    if timeout(SPACE_WAIT_MAX, entering).await.is_err() {
+    if timeout(PLACE_WAIT_MAX, entering).await.is_err() {
         let limit = api.node().clients.limit;
         return Ok((
             [(header::CONNECTION, "close")],

@@ -3,6 +3,7 @@
 use super::authorization::Authorization;
 use super::peer::{Peer, Transport};
 use axum::http::{HeaderMap, header};
+use laminarmq_broker_node::base::budget::Accounts;
 use laminarmq_broker_node::limits::HTTP_LOGIN_WAIT_MAX;
 use laminarmq_broker_services::security::audit::{self, Outcome};
 use laminarmq_broker_services::security::logins::{self, Ending, Identity, LoginError};
@@ -111,6 +112,10 @@ impl Login {
 
     pub(super) fn claim(&self) -> Option<&Claim> {
         self.proof.as_ref().map(|proof| &proof.claim)
+    }
+
+    pub(super) fn accounts(&self, node: &NodeContext) -> &Accounts {
+        self.peer.accounts(node)
     }
 
     pub(super) fn has_tls(&self) -> bool {

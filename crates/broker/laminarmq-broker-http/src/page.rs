@@ -1,8 +1,9 @@
-//! A response body that is sent in chunks. It counts towards the limit of concurrent pages until the last chunk is
-//! sent, so that slow clients cannot fill the memory with pages.
+//! A response body that is sent in chunks. Until the last chunk is sent, it holds spare memory for responses, or else
+//! counts towards the limit of concurrent pages. So slow clients cannot fill the memory with pages.
 
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
+use laminarmq_broker_node::base::budget::{Account, Reservation};
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -15,15 +16,22 @@ const PIECE_BYTES: usize = 64 << 10;
 #[derive(Debug)]
 pub(super) struct Page {
     rest: Bytes,
-    /// Released on drop.
-    _place: OwnedSemaphorePermit,
+    /// It has one of these.
+    _memory: Option<Reservation>,
+    _place: Option<OwnedSemaphorePermit>,
 }
 
 impl Page {
-    pub(super) fn new(text: String, place: OwnedSemaphorePermit) -> Self {
+    pub(super) fn new(
+        text: String,
+        place: OwnedSemaphorePermit,
+        account: Option<&Account>,
+    ) -> Self {
+        let memory = account.and_then(|account| account.try_take_spare(text.capacity()));
         Self {
             rest: text.into(),
-            _place: place,
+            _place: memory.is_none().then_some(place),
+            _memory: memory,
         }
     }
 }

@@ -1,11 +1,13 @@
 //! A connection to the HTTP port, and its share of the limits.
 
+use laminarmq_broker_node::base::budget::Accounts;
 use laminarmq_broker_node::net::{Activity, Admission, Place};
+use laminarmq_broker_services::NodeContext;
 use laminarmq_security::tls::ClientCertificate;
 use laminarmq_types::access::Principal;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use tokio::sync::{OnceCell, OwnedSemaphorePermit};
 
 /// How a client has connected.
@@ -30,6 +32,8 @@ pub(super) struct Peer {
     pub(super) transport: Transport,
     pub(super) standing: Arc<Standing>,
     pub(super) activity: Arc<Activity>,
+    /// Opened by its first request that needs them. The stream tells them when the client does not read.
+    pub(super) accounts: Arc<OnceLock<Accounts>>,
     /// Whether its last request was rejected, maybe before the end of its body.
     pub(super) has_unread_body: AtomicBool,
     /// One of the port's own connections, until it has a place among the clients.
@@ -50,7 +54,8 @@ impl Peer {
             remote,
             transport,
             standing,
-            activity: Arc::default(),
+            activity: Arc::new(Activity::of_http(remote)),
+            accounts: Arc::default(),
             has_unread_body: AtomicBool::new(false),
             slot: Mutex::new(Some(slot)),
             place: OnceCell::new(),
@@ -73,6 +78,11 @@ impl Peer {
         self.place.get_or_init(entering).await;
         self.standing.is_client.store(true, Ordering::Relaxed);
         self.slot.lock().expect("no holder panics").take();
+    }
+
+    pub(super) fn accounts(&self, node: &NodeContext) -> &Accounts {
+        self.accounts
+            .get_or_init(|| node.budgets.open(Some(&self.activity)))
     }
 
     pub(super) fn is_client(&self) -> bool {

@@ -217,7 +217,11 @@ fn health(word: &str, state: Result<(), NotReady>, guard: Guard) -> Response {
     )
 }
 
-async fn metrics(State(state): State<Arc<AppState>>) -> Response {
+async fn metrics(
+    State(state): State<Arc<AppState>>,
+    Extension(peer): Extension<Arc<Peer>>,
+) -> Response {
+    let account = state.node().map(|node| &peer.accounts(node).responses);
     let place = timeout(PAGE_WAIT_MAX, Arc::clone(&state.places).acquire_owned()).await;
     let Ok(place) = place else {
         let busy = "too many concurrent scrapes; try again\n";
@@ -242,7 +246,7 @@ async fn metrics(State(state): State<Arc<AppState>>) -> Response {
         Ok(page) => typed(
             StatusCode::OK,
             "text/plain; version=0.0.4; charset=utf-8",
-            Body::new(Page::new(page, place)),
+            Body::new(Page::new(page, place, account)),
         ),
         // The task panicked, which was logged, or the runtime is shutting down.
         Err(_) => text(

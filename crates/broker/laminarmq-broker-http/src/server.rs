@@ -136,22 +136,21 @@ async fn accept(sockets: Sockets, state: Arc<AppState>, connections_max: usize) 
     }
 }
 
-/// Waits for a slot. Where clients may come in crowds, it closes a connection for that.
+/// Waits for a slot. It closes a connection for that, so that no probe waits behind idle or slow ones.
 async fn free_slot(
     slots: &Arc<Semaphore>,
     open: &mut Vec<Open>,
     state: &AppState,
 ) -> OwnedSemaphorePermit {
     let grace = match (state.guard.is_secured(), state.has_api()) {
-        (false, false) => None,
-        (true, false) => Some(Duration::ZERO),
-        (true, true) => Some(GRACE_IF_SECURED),
-        (false, true) => Some(GRACE),
+        (true, false) => Duration::ZERO,
+        (true, true) => GRACE_IF_SECURED,
+        (false, _) => GRACE,
     };
     let mut waiting = pin!(Arc::clone(slots).acquire_owned());
     loop {
         open.retain(|it| !it.task.is_finished() && !it.standing.is_client.load(Ordering::Relaxed));
-        let Some((victim, grace)) = victim(open).zip(grace) else {
+        let Some(victim) = victim(open) else {
             return waiting.await.expect("the semaphore is never closed");
         };
         if let Ok(slot) = timeout_at(victim.since + grace, &mut waiting).await {
@@ -231,9 +230,13 @@ async fn certificate_expired(peer: &Peer, state: &AppState) {
 }
 
 async fn serve(stream: Stream, peer: Peer, state: Arc<AppState>, router: Router) {
-    let mut stream = Watched::new(stream);
+    let mut stream = Watched::new(stream, Arc::clone(&peer.accounts));
     let peer = Arc::new(peer);
-    serve_requests(&mut stream, Arc::clone(&peer), state, router).await;
+    tokio::select! {
+        biased;
+        () = serve_requests(&mut stream, Arc::clone(&peer), state, router) => {}
+        () = peer.activity.evicted() => return,
+    }
     if peer.has_unread_body.load(Ordering::Relaxed) {
         let _ = timeout(BODY_WAIT_MAX, Box::pin(discard_input(stream))).await;
     }
@@ -390,15 +393,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn idle_strangers_do_not_keep_a_probe_waiting() {
-        let server = server_with(&with_logins(), FailStop::new()).await;
-        let mut idle = Vec::new();
-        for _ in 0..HTTP_CONNECTIONS_MAX + 10 {
-            idle.push(connect(&server).await);
+    async fn idle_connections_do_not_keep_a_probe_waiting() {
+        for config in [with_logins(), BrokerConfig::default()] {
+            let server = server_with(&config, FailStop::new()).await;
+            let mut idle = Vec::new();
+            for _ in 0..HTTP_CONNECTIONS_MAX + 10 {
+                idle.push(connect(&server).await);
+            }
+            // None of them times out before.
+            let answer = timeout(HTTP_IDLE_MAX / 2, ask(&server, "GET /livez", "")).await;
+            assert!(answer.unwrap().starts_with("HTTP/1.1 200 "));
         }
-        // None of them times out before.
-        let answer = timeout(HTTP_IDLE_MAX / 2, ask(&server, "GET /livez", "")).await;
-        assert!(answer.unwrap().starts_with("HTTP/1.1 200 "));
     }
 
     #[tokio::test]
@@ -440,7 +445,7 @@ mod tests {
         tokio::select! {
             biased;
             length = client.read_to_end(&mut received) => assert_eq!(length.unwrap(), 0),
-            () = discard_input(Watched::new(Stream::Plain(socket))) => panic!("it looked open until the end"),
+            () = discard_input(Watched::new(Stream::Plain(socket), Arc::default())) => panic!("it looked open until the end"),
         }
     }
 
@@ -478,26 +483,5 @@ mod tests {
         }
         let most = HTTP_CONNECTION_LIFE_MAX + HTTP_FINISH_MAX + Duration::from_secs(2);
         assert!(answers > 10 && start.elapsed() <= most, "{answers}");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn connection_beyond_limit_waits() {
-        let server = server().await;
-        let mut idle = Vec::new();
-        for _ in 0..HTTP_CONNECTIONS_MAX {
-            idle.push(connect(&server).await);
-        }
-        let mut late = connect(&server).await;
-        let start = Instant::now();
-        late.write_all(b"GET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
-            .await
-            .unwrap();
-        let mut answer = String::new();
-        late.read_to_string(&mut answer).await.unwrap();
-        assert!(answer.starts_with("HTTP/1.1 200 "), "{answer}");
-        assert!(
-            start.elapsed() >= HTTP_IDLE_MAX,
-            "one of the idle had to end"
-        );
     }
 }

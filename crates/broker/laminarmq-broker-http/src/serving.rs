@@ -12,11 +12,11 @@ use laminarmq_broker_node::disk::space::SpaceNumbers;
 use laminarmq_broker_node::limits::GROUP_METRICS_WAIT_MAX;
 use laminarmq_broker_node::metrics::exposition::{Exposition, Kind, Labels};
 use laminarmq_broker_node::metrics::{Reporter, groups, partitions, peers};
-use laminarmq_broker_services::monitoring::Behind;
-use laminarmq_broker_services::monitoring::resources::taken;
+use laminarmq_broker_services::monitoring::{Behind, waits};
 use laminarmq_broker_services::{
-    NodeContext, RequestContext, backup, metadata, mirrors, queues, tiering,
+    NodeContext, RequestContext, backup, clock_checks, metadata, mirrors, queues, tiering,
 };
+use laminarmq_control::messages::Resource;
 use laminarmq_coordinator::groups::GroupLag;
 use laminarmq_metadata::cluster::DiskState;
 use std::sync::Arc;
@@ -54,6 +54,8 @@ impl Serving {
 
     pub fn write(&self, groups: Option<&[GroupLag]>, out: &mut Exposition) {
         self.bounds(out);
+        self.waits(out);
+        self.clock(out);
         self.shards(out);
         self.storage(out);
         self.disk(out);
@@ -122,25 +124,22 @@ impl Serving {
         );
         gauge(
             "laminarmq_request_bytes_in_flight",
-            "Bytes of requests in memory, until their responses are written.",
-            taken(&self.context.budgets.frame_bytes, limits.bytes_in_flight),
+            "Bytes of requests in memory, until they have run or their batches are written.",
+            self.context.budgets.requests.used_bytes(),
         );
         gauge(
             "laminarmq_request_bytes_in_flight_max",
-            "Limit of request bytes in flight; at the limit, no requests are read.",
+            "Limit of request bytes in flight; at the limit, only small requests are read.",
             limits.bytes_in_flight.into(),
         );
         gauge(
             "laminarmq_fetch_bytes_in_flight",
-            "Bytes of fetch responses in memory, until they are written.",
-            taken(
-                &self.context.budgets.fetch_bytes,
-                limits.fetch_bytes_in_flight,
-            ),
+            "Bytes of responses in memory, until they are written.",
+            self.context.budgets.responses.used_bytes(),
         );
         gauge(
             "laminarmq_fetch_bytes_in_flight_max",
-            "Limit of fetch response bytes in flight; at the limit, fetches wait.",
+            "Limit of response bytes in flight; towards the limit, fetches return less.",
             limits.fetch_bytes_in_flight.into(),
         );
         let catalog = &self.context.schemas.catalog;
@@ -160,6 +159,49 @@ impl Serving {
             "Memory of the schemas and subjects at which the node rejects new ones.",
             catalog.bytes_max() as u64,
         );
+    }
+
+    fn waits(&self, out: &mut Exposition) {
+        let labels = |resource: Resource| Labels::of(&[("resource", resource.name())]);
+        let mut longest = out.family(
+            "laminarmq_request_wait_seconds",
+            Kind::Gauge,
+            "Longest time for which a request is waiting for a resource of the node.",
+        );
+        for (resource, wait) in waits::longest(&self.context) {
+            longest.sample(&labels(resource), wait.as_secs());
+        }
+        let budgets = &self.context.budgets;
+        let mut evictions = out.family(
+            "laminarmq_connections_evicted_total",
+            Kind::Counter,
+            "Connections of slow clients that were closed because others waited for their memory.",
+        );
+        evictions.sample(
+            &labels(Resource::RequestMemory),
+            budgets.requests.evictions(),
+        );
+        evictions.sample(
+            &labels(Resource::ResponseMemory),
+            budgets.responses.evictions(),
+        );
+    }
+
+    fn clock(&self, out: &mut Exposition) {
+        let disagreement = self.context.time.disagreement();
+        out.family(
+            "laminarmq_clock_difference_seconds",
+            Kind::Gauge,
+            "How far the clock is ahead of those of the other nodes; 0 while they agree within a minute.",
+        )
+        .sample(&Labels::NONE, disagreement.map_or(0, |it| it.ahead_ms() / 1000));
+        let report = clock_checks::report(&self.context);
+        out.family(
+            "laminarmq_partitions_retention_held",
+            Kind::Gauge,
+            "Partitions that keep expired records because the time is not confirmed.",
+        )
+        .sample(&Labels::NONE, report.map_or(0, |it| it.held_partitions));
     }
 
     fn shards(&self, out: &mut Exposition) {

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use laminarmq_broker_engine::controller::{ControllerHandle, ProducerIds};
 use laminarmq_broker_engine::coordinators::GroupsHandle;
-use laminarmq_broker_node::base::budget::{LongFrames, byte_budget};
+use laminarmq_broker_node::base::budget::{Account, Accounts, Budget, Turns, byte_budget};
 use laminarmq_broker_node::base::env::Env;
 use laminarmq_broker_node::base::failure::FailStop;
 use laminarmq_broker_node::base::routing::{Router, ShardInput};
@@ -25,10 +25,11 @@ use laminarmq_broker_node::disk::data_dir::{MajorityLosses, Restore};
 use laminarmq_broker_node::disk::space::Space;
 use laminarmq_broker_node::disk::timekeeping::Timekeeper;
 use laminarmq_broker_node::limits::Limits;
+use laminarmq_broker_node::limits::api::ADMINISTRATION_MAX;
 use laminarmq_broker_node::metrics::Metrics;
 use laminarmq_broker_node::net::listeners::{Listener, Listeners};
-use laminarmq_broker_node::net::{Admission, ClientInfo};
-use laminarmq_control::messages::ConnectionLimit;
+use laminarmq_broker_node::net::{Activity, Admission, ClientInfo};
+use laminarmq_control::messages::{ConnectionLimit, Resource};
 use laminarmq_metadata::Image;
 use laminarmq_metadata::access::Enforcement;
 use laminarmq_replica::{GroupId, ReplicaDescription};
@@ -41,9 +42,13 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use tokio::sync::{Semaphore, oneshot, watch};
 
-/// Serves a request of Kafka's protocol on this node.
-pub(crate) type Serve =
-    for<'a> fn(&'a NodeContext, Caller, Bytes) -> BoxFuture<'a, Result<Bytes, RelayError>>;
+/// Serves a request of Kafka's protocol on this node. Its response is charged to the accounts, or else to the node.
+pub(crate) type Serve = for<'a> fn(
+    &'a NodeContext,
+    Caller,
+    Option<Accounts>,
+    Bytes,
+) -> BoxFuture<'a, Result<Bytes, RelayError>>;
 
 /// State that all connections, services and tasks of a node share.
 #[derive(Debug)]
@@ -95,28 +100,41 @@ pub struct Clients {
     pub limit: ConnectionLimit,
 }
 
-/// The memory that requests take while they are served. At a limit, they wait.
+/// What requests take while they are served. At a limit, they wait.
 #[derive(Debug)]
 pub struct RequestBudgets {
-    /// The unused part of `limits.bytes_in_flight`.
-    pub frame_bytes: Arc<Semaphore>,
-    pub long_frames: LongFrames,
-    /// The unused part of `limits.fetch_bytes_in_flight`.
-    pub fetch_bytes: Arc<Semaphore>,
+    /// It has `limits.bytes_in_flight`.
+    pub requests: Arc<Budget>,
+    /// It has `limits.fetch_bytes_in_flight`.
+    pub responses: Arc<Budget>,
     /// The unused part of the memory for fetch sessions, in bytes.
     pub session_bytes: Arc<Semaphore>,
-    /// Permits for jobs that take long and much memory: searches by timestamp, conversions to another codec, and patterns of topics.
-    pub(crate) batch_jobs: Arc<Semaphore>,
+    /// For jobs that take long and much memory: searches by timestamp, conversions to another codec, and patterns of topics.
+    pub(crate) batch_jobs: Turns,
+    /// For the work on bodies of HTTP requests.
+    pub decompressions: Turns,
+    /// For HTTP requests that take no memory from the budgets while they run.
+    pub administration: Turns,
 }
 
 impl RequestBudgets {
     pub fn new(limits: &Limits, memory: &Memory) -> Self {
         Self {
-            frame_bytes: byte_budget(limits.bytes_in_flight),
-            long_frames: LongFrames::within(limits.bytes_in_flight),
-            fetch_bytes: byte_budget(limits.fetch_bytes_in_flight),
+            requests: Budget::new(Resource::RequestMemory, limits.bytes_in_flight),
+            responses: Budget::new(Resource::ResponseMemory, limits.fetch_bytes_in_flight),
             session_bytes: byte_budget(memory.session_bytes),
-            batch_jobs: Arc::new(Semaphore::new(memory.searches)),
+            batch_jobs: Turns::new(memory.searches),
+            decompressions: Turns::new(memory.searches),
+            administration: Turns::new(ADMINISTRATION_MAX),
+        }
+    }
+
+    /// Opens the accounts of a connection; without one, those for work of the node.
+    pub fn open(&self, connection: Option<&Arc<Activity>>) -> Accounts {
+        let client = || connection.map(|activity| Arc::clone(activity) as _);
+        Accounts {
+            requests: Account::open(&self.requests, client()),
+            responses: Account::open(&self.responses, client()),
         }
     }
 }
@@ -180,7 +198,7 @@ impl NodeContext {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ShardError> {
-        let permit = Arc::clone(&self.budgets.batch_jobs).acquire_owned().await;
+        let permit = self.budgets.batch_jobs.take().await;
         let running = blocking(move || {
             // The thread holds the permit, because it goes on if the client disconnects.
             let _permit = permit;
@@ -287,6 +305,8 @@ pub struct RequestContext<'a> {
     pub request: &'a str,
     /// What the client has said about itself, if the request has come over Kafka's protocol.
     pub client: Option<&'a ClientInfo>,
+    /// Those of the client's connection, if the request has come over HTTP.
+    pub accounts: Option<&'a Accounts>,
 }
 
 impl<'a> RequestContext<'a> {
@@ -298,6 +318,7 @@ impl<'a> RequestContext<'a> {
             client_id: "",
             request: "",
             client: None,
+            accounts: None,
         }
     }
 
@@ -314,6 +335,13 @@ impl<'a> RequestContext<'a> {
     pub fn with_client(self, client: &'a ClientInfo) -> Self {
         Self {
             client: Some(client),
+            ..self
+        }
+    }
+
+    pub fn with_accounts(self, accounts: &'a Accounts) -> Self {
+        Self {
+            accounts: Some(accounts),
             ..self
         }
     }

@@ -27,6 +27,7 @@ pub mod mirrors;
 pub mod monitoring;
 pub mod partitions;
 pub mod patterns;
+pub mod power_loss;
 pub mod producers;
 pub mod queues;
 pub mod reconciliation;

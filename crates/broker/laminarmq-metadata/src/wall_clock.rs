@@ -10,6 +10,14 @@
 //! A time is confirmed if the wall clock has not fallen behind it for a day, or if other nodes have the same time.
 //! Earlier times are then dropped. So a host that is shut down every night has a few possible times, and confirms each
 //! of them in turn.
+//!
+//! A clock that was wrong from its first start has never jumped. Only the [clocks of the other nodes](peers) reveal it.
+
+mod peers;
+
+use laminarmq_types::ids::NodeId;
+pub use peers::{Claim, Disagreement};
+use peers::{Comparison, Peers};
 
 /// A smaller difference is a clock correction, not a jump.
 pub const JUMP_MS: i64 = 60_000;
@@ -27,6 +35,17 @@ const TIMES_MAX: usize = 16;
 pub struct Reading {
     pub wall_ms: i64,
     pub steady_ms: i64,
+}
+
+/// What the time may be, in milliseconds since 1970-01-01 UTC. All are the same unless a clock has jumped or differs from the others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Times {
+    /// Records and offsets expire by this time. It is 0 while too few of the other nodes have told theirs.
+    pub earliest_ms: i64,
+    /// The timestamps that the broker sets.
+    pub present_ms: i64,
+    /// The limit for timestamps in the future starts here.
+    pub latest_ms: i64,
 }
 
 /// A possible time.
@@ -63,6 +82,9 @@ pub struct WallClock {
     was_off: bool,
     /// `Contradicted` has been reported; it is reported once per jump.
     contradicted: bool,
+    peers: Peers,
+    /// The result of the last [`Self::compare`].
+    comparison: Comparison,
 }
 
 impl WallClock {
@@ -85,6 +107,8 @@ impl WallClock {
             steady_ms,
             was_off,
             contradicted: false,
+            peers: Peers::default(),
+            comparison: Comparison::default(),
         }
     }
 
@@ -93,7 +117,74 @@ impl WallClock {
         (&self.times, self.behind.as_ref())
     }
 
-    /// Returns the earliest and the latest possible time.
+    /// Returns the possible times by the clocks of all nodes. No other clock makes anything expire sooner.
+    pub fn possible_times(&self, steady_ms: i64) -> Times {
+        let (earliest_ms, latest_ms) = self.range(steady_ms);
+        let at = |offset_ms: i64| steady_ms.saturating_add(offset_ms);
+        let others = &self.comparison;
+        Times {
+            earliest_ms: if others.is_incomplete {
+                0
+            } else {
+                others
+                    .earliest_ms
+                    .map_or(earliest_ms, |it| earliest_ms.min(at(it)))
+            },
+            present_ms: others.majority_ms.map_or(latest_ms, at),
+            latest_ms: others
+                .latest_ms
+                .map_or(latest_ms, |it| latest_ms.max(at(it))),
+        }
+    }
+
+    /// Sets the other nodes of the cluster, and compares the clocks with what they have last told.
+    pub fn compare(
+        &mut self,
+        others: impl IntoIterator<Item = NodeId>,
+        claims: &[(NodeId, Claim)],
+    ) -> Option<Event> {
+        self.peers.update(others, claims, self.steady_ms);
+        let certain = claims.iter().filter(|(_, claim)| claim.is_certain);
+        let event = self.record_peer_time(&Vec::from_iter(certain.map(|(_, claim)| claim.time)));
+        self.comparison =
+            self.peers
+                .compare(self.current().offset_ms, self.is_settled(), self.steady_ms);
+        event
+    }
+
+    /// How the wall clock differs from those of the other nodes.
+    pub fn disagreement(&self) -> Option<Disagreement> {
+        self.comparison.disagreement
+    }
+
+    /// Whether the time is neither confirmed by this node's history, nor by enough of the others.
+    pub fn is_unconfirmed(&self) -> bool {
+        !self.is_settled() || self.comparison.is_incomplete
+    }
+
+    /// Accepts the wall clock on the word of an operator, unless other nodes contradict it.
+    pub fn confirm(&mut self) -> Result<(), Disagreement> {
+        self.disagreement().map_or(Ok(()), Err)?;
+        self.settle_at(self.current().offset_ms);
+        self.peers.stop_waiting();
+        self.comparison.is_incomplete = false;
+        Ok(())
+    }
+
+    fn settle_at(&mut self, offset_ms: i64) {
+        self.behind = None;
+        self.times = vec![Time {
+            offset_ms,
+            even_ms: 0,
+        }];
+    }
+
+    /// The time of the wall clock.
+    fn current(&self) -> &Time {
+        self.behind.as_ref().unwrap_or(self.last())
+    }
+
+    /// Returns the earliest and the latest possible time by this node's own clock.
     pub fn range(&self, steady_ms: i64) -> (i64, i64) {
         let earliest = self.behind.as_ref().unwrap_or(&self.times[0]);
         let at = |time: &Time| steady_ms.saturating_add(time.offset_ms);
@@ -103,7 +194,9 @@ impl WallClock {
     /// The time by which jobs become due: that of the wall clock, unless other nodes contradict it. By the earliest possible time,
     /// a node that was off overnight would deliver late for a day.
     pub fn due_time(&self, now: Reading) -> i64 {
-        if self.contradicted && !self.is_settled() {
+        if let Some(majority_ms) = self.comparison.majority_ms {
+            now.steady_ms.saturating_add(majority_ms)
+        } else if self.contradicted && !self.is_settled() {
             now.steady_ms.saturating_add(self.times[0].offset_ms)
         } else {
             now.wall_ms
@@ -125,8 +218,9 @@ impl WallClock {
 
     /// Difference between the wall clock and the time before the jump.
     fn difference(&self) -> i64 {
-        let current = self.behind.as_ref().unwrap_or(self.last());
-        current.offset_ms.saturating_sub(self.times[0].offset_ms)
+        self.current()
+            .offset_ms
+            .saturating_sub(self.times[0].offset_ms)
     }
 
     /// Processes a reading of the clocks.
@@ -217,7 +311,7 @@ impl WallClock {
     }
 
     /// Processes the times `others` of nodes whose clocks have not jumped. The majority decides.
-    pub fn record_peer_time(&mut self, others: &[Reading]) -> Option<Event> {
+    fn record_peer_time(&mut self, others: &[Reading]) -> Option<Event> {
         if self.is_settled() {
             return None;
         }
@@ -233,11 +327,7 @@ impl WallClock {
             disagree += usize::from(to_old < to_new);
         }
         if agree > disagree {
-            self.behind = None;
-            self.times = vec![Time {
-                offset_ms: current,
-                even_ms: 0,
-            }];
+            self.settle_at(current);
             return Some(Event::Confirmed { by_ms });
         }
         if disagree > agree {

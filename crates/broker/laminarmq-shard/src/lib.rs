@@ -19,6 +19,7 @@
 pub mod backup;
 mod caches;
 mod delayed_appends;
+mod doubtful_time;
 pub mod envelope;
 mod import;
 mod in_sync;
@@ -80,8 +81,8 @@ use laminarmq_replica::import::Import;
 use laminarmq_replica::queues::BatchIds;
 use laminarmq_replica::{
     AbortSearch, Corruption, FetchQuery, GroupId, JobDone, LogIndex, Offset, OffsetQuery,
-    OpenTransaction, PersistDone, PointRef, Replica, ReplicaDescription, ReplicaId, Term, TrimTo,
-    Tuning,
+    OpenTransaction, PersistDone, PointRef, Replica, ReplicaDescription, ReplicaId, TailCacheUse,
+    Term, TrimTo, Tuning,
 };
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::moves::Target;
@@ -111,6 +112,15 @@ pub trait ShardTypeConfig {
     type ChangeReply;
     /// Reply handle of a request of a share group.
     type QueueReply;
+
+    /// Called once the batch of an append is in the log. Its wait for the replicas needs no memory of its client.
+    fn release_memory(_reply: &mut Self::AppendReply) {}
+
+    /// Called at each tick while a batch has long waited for the replicas before it can be written. Returns whether other clients need
+    /// its memory, in which case it is rejected.
+    fn record_backlog(_reply: &Self::AppendReply) -> bool {
+        false
+    }
 }
 
 /// Called each time that a replica in doubt has recovered its entries, and when any replica is reopened without a doubt, or removed.
@@ -347,6 +357,8 @@ pub enum Input<O: ShardTypeConfig> {
         /// Reply handle.
         reply: O::ChangeReply,
     },
+    /// No consumer group is beyond the end that the leader of this term has published with [`PartitionStatus::awaits_groups`].
+    GroupsLowered(GroupId, Term),
     /// Disk space may be available again, on this node or on others.
     Room,
     /// A job from [`Output::Persist`] has finished.
@@ -455,6 +467,7 @@ pub struct Read {
     /// The query.
     pub query: FetchQuery,
     pub from: ReadFrom,
+    pub tail_cache: TailCacheUse,
     /// The leader epoch that the client expects.
     pub epoch: Option<i32>,
 }
@@ -519,6 +532,10 @@ pub struct PartitionStatus {
     pub in_doubt: bool,
     /// Number of segments of this replica that are known to be corrupt.
     pub corrupt_segments: u32,
+    /// Whether it leads, and its last check of the retention has kept expired records because the time is in doubt.
+    pub holds_expired_records: bool,
+    /// Whether it leads, and takes no batches before an [`Input::GroupsLowered`].
+    pub awaits_groups: bool,
     pub has_share_groups: bool,
     /// Whether its log has the unfinished mark of a mirror.
     pub is_mirror: bool,

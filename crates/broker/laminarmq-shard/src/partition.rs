@@ -9,19 +9,22 @@ mod damage;
 mod effects;
 mod members;
 mod nodes;
+mod power_loss;
 mod producer_limit;
 mod room;
 mod sequence_gaps;
 mod status;
 
+use self::power_loss::PowerLoss;
 use self::producer_limit::ProducerAccount;
 use self::sequence_gaps::SequenceGaps;
 use super::caches::Caching;
 use super::delayed_appends::DelayedAppends;
+use super::doubtful_time::{self, Sightings};
 use super::in_sync::InSync;
 use super::log_size::LogSize;
 use super::reclaim::{self, Scarcity};
-use super::retention::{Observed, RetentionTime};
+use super::retention::{Observed, RetentionTime, Since};
 use super::watched_trims::{TrimCause, WatchedTrims};
 use super::{
     Ack, Append, AssignedPartition, Lookup, NextScrub, OnRecovered, Output, PartitionStatus, Read,
@@ -35,6 +38,7 @@ use crate::space::DiskSpace;
 use crate::tiering::state::Tiering;
 use crate::transactions::participation::Participation;
 use bytes::Bytes;
+use laminarmq::SegmentInfo;
 use laminarmq_replica::{
     ConfigError, DoubtOutcome, Fatal, FetchPlan, GroupId, Offset, OffsetAnswer, OffsetQuery,
     PersistDone, Replica, ReplicaDescription, Term, Token, TrimProposed, TrimTo, Tuning,
@@ -56,6 +60,8 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     /// Appends for which the replica had no room, oldest first. Later appends must not be appended before
     /// them. Bounded by the request bytes in flight: each append holds its frame's share.
     pub(crate) backlog: VecDeque<Append<O>>,
+    /// The ticks for which the backlog has not been empty.
+    backlog_ticks: u32,
     /// Delayed appends, which are in the log and not acknowledged yet: duplicates of uncommitted batches,
     /// and committed batches that too few replicas have persisted. At
     /// [`DELAYED_APPENDS_MAX`](laminarmq_types::limits::DELAYED_APPENDS_MAX) new appends that might be delayed are
@@ -89,6 +95,10 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     pub(crate) queue_resources: Arc<QueueResources>,
     pub(crate) space: Arc<dyn DiskSpace>,
     observed: Observed,
+    pub(crate) sightings: Sightings,
+    /// See [`PartitionStatus::holds_expired_records`].
+    holds_expired_records: bool,
+    power_loss: PowerLoss,
     pub(crate) hold: BackupHold,
     /// Set once the topic is tiered.
     pub(crate) tiering: Option<Box<Tiering>>,
@@ -147,10 +157,12 @@ impl<O: ShardTypeConfig> Partition<O> {
             reply,
         } = assigned;
         Self {
+            power_loss: PowerLoss::at_open(&replica),
             group,
             replica,
             waiting: BTreeMap::new(),
             backlog: VecDeque::new(),
+            backlog_ticks: 0,
             delayed: DelayedAppends::NONE,
             assigning: Some((answer, reply)),
             reported: None,
@@ -170,6 +182,8 @@ impl<O: ShardTypeConfig> Partition<O> {
             queue_resources,
             space,
             observed: Observed::default(),
+            sightings: Sightings::default(),
+            holds_expired_records: false,
             hold: BackupHold::default(),
             tiering: None,
             has_heard_tiers: false,
@@ -282,7 +296,10 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
         let segments: Vec<_> = self.replica.log().segments().collect();
         let since = self.observed.update(&segments, time.steady);
+        self.sightings
+            .update(&segments, self.replica.leader_epoch(), time);
         self.apply_local_retention(&segments, time, since, token);
+        self.holds_expired_records = self.holds_expired(&segments, time, since, rules);
         // Outcomes must not push records out.
         let outcome_bytes = self.replica.outcome_bytes_from(self.replica.start_index());
         let rules = Retention {
@@ -290,7 +307,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             bytes: rules.bytes.map(|max| max.saturating_add(outcome_bytes)),
             ..*rules
         };
-        let mut plan = retention::plan(&segments, time, since, &rules);
+        let mut plan = self.sightings.plan(&segments, time, since, &rules);
         let scarcity = Scarcity::of(&*self.space).for_segment(&segments[0], &rules);
         if scarcity == Scarcity::Short
             && plan.trim.is_none()
@@ -322,6 +339,31 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
     }
 
+    /// Whether records are overdue by the latest possible time, and are not deleted.
+    fn holds_expired(
+        &self,
+        segments: &[SegmentInfo],
+        time: &RetentionTime,
+        since: Since,
+        rules: &Retention,
+    ) -> bool {
+        let Some(overdue) = doubtful_time::overdue(time).filter(|_| !rules.is_suspended) else {
+            return false;
+        };
+        let start = |trim: Option<TrimTo>| {
+            let start = trim.and_then(|to| self.replica.visible_start_after(to).ok());
+            start.map_or(self.replica.local_start_offset(), |(_, offset)| offset)
+        };
+        let rules_at = |time| Retention {
+            age_ms: self.age_limit_after_tier(rules.age_ms, time),
+            ..*rules
+        };
+        let deleted = self.sightings.plan(segments, time, since, &rules_at(time));
+        let due = retention::plan(segments, &overdue, since, &rules_at(&overdue));
+        start(due.trim) > start(deleted.trim)
+            || self.expired_pages(rules.age_ms, &overdue) > self.expired_pages(rules.age_ms, time)
+    }
+
     /// Handles a message from another replica.
     pub(super) fn step(&mut self, peer: Envelope, out: &mut Outputs<O>) {
         let Envelope {
@@ -335,6 +377,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         if to != self.replica.id() || self.has_no_room_for(&message) {
             return;
         }
+        self.power_loss.observe(&self.replica, &message);
         if let Err(error) = self.replica.step(from, message)
             && !error.is_harmless()
         {
@@ -359,21 +402,22 @@ impl<O: ShardTypeConfig> Partition<O> {
                 && replica.members().is_voter(replica.id())
                 && !replica.is_in_doubt()
         };
+        let fetch = || replica.fetch_with(read.query, read.tail_cache);
         match self.check_reader(read.epoch) {
             // Only the leader can tell that an offset is out of range, and only it reads the tier.
             Err(ShardError::NotLeader)
                 if read.from == ReadFrom::AnyVoter && is_local && follows() =>
             {
-                replica.fetch(read.query).map_err(|_| ShardError::NotLeader)
+                fetch().map_err(|_| ShardError::NotLeader)
             }
             Ok(()) if !is_local && read.from != ReadFrom::LeaderLog => {
                 self.check_tier_is_known()?;
                 if self.awaits_tier_at(offset) {
                     return Err(ShardError::NotAvailable);
                 }
-                Ok(replica.fetch(read.query)?)
+                Ok(fetch()?)
             }
-            checked => checked.and_then(|()| Ok(replica.fetch(read.query)?)),
+            checked => checked.and_then(|()| Ok(fetch()?)),
         }
     }
 

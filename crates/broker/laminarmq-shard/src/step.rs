@@ -379,6 +379,11 @@ impl<O: ShardTypeConfig> Shard<O> {
                     .and_then(|(partition, _)| partition.discard_lost(&listed));
                 out.push(Output::Changed { reply, result });
             }
+            Input::GroupsLowered(group, term) => {
+                if let Ok((partition, _)) = self.partition(group) {
+                    partition.groups_lowered(term);
+                }
+            }
             Input::Room => self.each_partition(Partition::make_use_of_room),
             Input::Target(group, target) => {
                 if let Some(partition) = self.partitions.get_mut(&group) {

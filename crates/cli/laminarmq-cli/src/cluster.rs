@@ -11,6 +11,7 @@ use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{self, Out, human};
 use serde_json::{Value, json};
 
+use super::confirm_time::{self, ConfirmTimeArgs};
 use super::demo::{self, DemoArgs};
 use super::discard_lost::{self, DiscardLostArgs};
 use super::finalize_upgrade::{self, FinalizeArgs};
@@ -73,6 +74,9 @@ pub(super) enum ClusterCommand {
     /// Let partitions continue whose only replica has lost records
     #[command(after_help = discard_lost::EXAMPLES)]
     DiscardLost(DiscardLostArgs),
+    /// Let records expire by a clock that has jumped, or after a long downtime
+    #[command(after_help = confirm_time::EXAMPLES)]
+    ConfirmTime(ConfirmTimeArgs),
     /// Recover the data of a cluster after the loss of most nodes, or from backups
     #[command(after_help = recover::EXAMPLES)]
     Recover(RecoverArgs),
@@ -115,6 +119,7 @@ impl ClusterCommand {
             Self::Connections(args) => args.json.json,
             Self::FinalizeUpgrade(args) => args.json.json,
             Self::DiscardLost(args) => args.json.json,
+            Self::ConfirmTime(args) => args.json.json,
             Self::Recover(args) => args.json.json,
             Self::Drain(args) | Self::Remove(args) => args.common.json.json,
             Self::Rebalance(args) => args.json.json,
@@ -142,6 +147,7 @@ pub(super) async fn run(command: ClusterCommand) -> Result<(), Failure> {
         ClusterCommand::Rebalance(args) => membership::rebalance(&args).await,
         ClusterCommand::FinalizeUpgrade(args) => finalize_upgrade::run(&args).await,
         ClusterCommand::DiscardLost(args) => discard_lost::run(&args).await,
+        ClusterCommand::ConfirmTime(args) => confirm_time::run(&args).await,
         ClusterCommand::Recover(args) => (data_dirs::get().recover)(&args),
         ClusterCommand::Token(args) => token::run(args).await,
         ClusterCommand::Ca(args) => authority::run(args).await,

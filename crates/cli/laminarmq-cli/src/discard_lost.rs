@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use laminarmq_client::{Client, Node};
-use laminarmq_control::messages::{ControlError, Loss, LostPartitions, Request};
+use laminarmq_control::messages::{Loss, LostPartitions, Request};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::{Out, human};
@@ -78,22 +78,10 @@ pub(super) async fn run(args: &DiscardLostArgs) -> Result<(), Failure> {
 }
 
 async fn list(client: &Client) -> Result<(Vec<Listed>, Gaps), Failure> {
-    // Kafka has no levels, and would log the request as an error.
-    if client.feature_levels().await?.is_none() {
-        let what =
-            "the broker does not report lost partitions: it is not laminarmq, or an early version";
-        return Err(Failure::failed(what));
-    }
-    let nodes = client.cluster().await?.nodes;
-    let mut reports = disks::reports(client, &nodes).await;
+    let (reports, gaps) = disks::permitted_reports(client, "lost partitions").await?;
     let mut listed = Vec::new();
-    let mut gaps = Gaps::default();
-    for node in nodes {
-        match reports.remove(&node.id).expect("each node was asked") {
-            Ok(report) => listed.extend(report.lost.into_iter().map(|lost| (node.clone(), lost))),
-            Err(ControlError::Denied(reason)) => return Err(Failure::failed(reason)),
-            Err(error) => gaps.node(node.id, &error),
-        }
+    for (node, report) in reports {
+        listed.extend(report.lost.into_iter().map(|lost| (node.clone(), lost)));
     }
     Ok((listed, gaps))
 }

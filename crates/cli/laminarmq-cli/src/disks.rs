@@ -1,5 +1,7 @@
 //! Asks nodes about their disks.
 
+use super::gaps::Gaps;
+use laminarmq_text::failure::Failure;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -36,6 +38,31 @@ pub(super) async fn ask_each<T: DeserializeOwned + Send + 'static>(
         });
     }
     asking.join_all().await.into_iter().collect()
+}
+
+/// The reports of all nodes that respond, for a command that acts on their `subject`. It fails if the caller lacks the right.
+pub(super) async fn permitted_reports(
+    client: &Client,
+    subject: &str,
+) -> Result<(Vec<(Node, DiskReport)>, Gaps), Failure> {
+    // Kafka has no levels, and would log the request as an error.
+    if client.feature_levels().await?.is_none() {
+        return Err(Failure::failed(format_args!(
+            "the broker does not report {subject}: it is not laminarmq, or an early version"
+        )));
+    }
+    let nodes = client.cluster().await?.nodes;
+    let mut results = reports(client, &nodes).await;
+    let mut found = Vec::new();
+    let mut gaps = Gaps::default();
+    for node in nodes {
+        match results.remove(&node.id).expect("each node was asked") {
+            Ok(report) => found.push((node, report)),
+            Err(ControlError::Denied(reason)) => return Err(Failure::failed(reason)),
+            Err(error) => gaps.node(node.id, &error),
+        }
+    }
+    Ok((found, gaps))
 }
 
 /// Names lost records by their first and last offsets.

@@ -171,6 +171,8 @@ fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<()
             problem.kind,
             Kind::BrokenLink
                 | Kind::ConnectionLimit
+                | Kind::WaitingRequests
+                | Kind::Clock
                 | Kind::FullDisk
                 | Kind::LostRecords
                 | Kind::FullShare

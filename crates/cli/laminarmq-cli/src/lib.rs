@@ -16,6 +16,7 @@ mod brokers;
 mod cluster;
 mod command;
 mod confirm;
+mod confirm_time;
 mod connections;
 mod consume;
 mod data_dirs;

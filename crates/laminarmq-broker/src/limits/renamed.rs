@@ -85,3 +85,7 @@ pub const COMPACTION_PAUSE_MAX: Duration = super::BACKGROUND_PAUSE_MAX;
 /// Not used: each message from another node is delivered when it is decoded.
 #[deprecated(note = "it has no effect")]
 pub const PEER_DELIVER_LEN: usize = 256;
+
+/// No longer used: a request has released its memory before its response is written.
+#[deprecated(note = "it limits nothing")]
+pub const JOINED_SHARE_MAX: usize = 1 << 20;

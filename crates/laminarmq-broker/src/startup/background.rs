@@ -18,8 +18,8 @@ use laminarmq_broker_services::membership::{balancer, feature_levels};
 use laminarmq_broker_services::tiering;
 use laminarmq_broker_services::transactions::{delivery, errands};
 use laminarmq_broker_services::{
-    NodeContext, RequestContext, backup, clock_checks, compaction, leaders, producers, queues,
-    reconciliation, retention, schemas, topic_restore,
+    NodeContext, RequestContext, backup, clock_checks, compaction, leaders, power_loss, producers,
+    queues, reconciliation, retention, schemas, topic_restore,
 };
 use std::io;
 use std::sync::Arc;
@@ -95,6 +95,14 @@ pub(super) fn start_periodic(
     let its_dir = || Arc::clone(dir);
     node.router.disk.set_started();
     tasks.spawn_thread("compaction", compaction::run(it(), its_dir()))?;
+    tasks.spawn(
+        "request memory",
+        Arc::clone(&node.budgets.requests).supervise(),
+    );
+    tasks.spawn(
+        "response memory",
+        Arc::clone(&node.budgets.responses).supervise(),
+    );
     tasks.spawn("producer state", producers::task::run(it()));
     tasks.spawn("schemas", schemas::follow(it()));
     tasks.spawn("retention", retention::run(it()));
@@ -107,12 +115,10 @@ pub(super) fn start_periodic(
     tasks.spawn("sealed segments", sealed_segments::run(it()));
     tasks.spawn("preferred leaders", leaders::task::run(it()));
     tasks.spawn("feature levels", feature_levels::run(it()));
+    tasks.spawn("power losses", power_loss::run(it()));
     tasks.spawn("clock checks", clock_checks::run(it(), its_dir()));
     if dir.shutdown_state().was_unclean() {
-        tasks.spawn(
-            "recovery mark",
-            mark_recovered(its_dir(), node.failure.clone()),
-        );
+        tasks.spawn("recovery mark", mark_recovered(its_dir(), it()));
     }
     Ok(())
 }
@@ -192,8 +198,10 @@ pub(super) fn start_listener(tasks: &mut Supervisor, node: &Arc<NodeContext>, so
 }
 
 /// After a host crash: records when all entries that may have been lost are recovered.
-async fn mark_recovered(dir: Arc<DataDir>, failure: FailStop) {
+async fn mark_recovered(dir: Arc<DataDir>, node: Arc<NodeContext>) {
+    // Until then, a restart must come to the same result.
+    power_loss::wait_until_lowered(&node).await;
     if let Err(error) = dir.mark_recovered().await {
-        failure.set(&error.to_string());
+        node.failure.set(&error.to_string());
     }
 }

@@ -32,7 +32,9 @@ use laminarmq_broker_services::security::Security;
 use laminarmq_broker_services::tiering::Tiering;
 use laminarmq_broker_services::topic_restore::TopicRestores;
 use laminarmq_broker_services::topics::InternalTopics;
-use laminarmq_broker_services::{Clients, Disk, NodeContext, RequestBudgets, reconciliation};
+use laminarmq_broker_services::{
+    Clients, Disk, NodeContext, RequestBudgets, power_loss, reconciliation,
+};
 use laminarmq_metadata::Image;
 use laminarmq_types::time::millis;
 use std::future::pending;
@@ -322,6 +324,8 @@ impl Start {
         kafka: Vec<Port>,
     ) -> Result<(Arc<NodeContext>, Vec<SocketAddr>), StartError> {
         let cluster = workers.cluster.cluster.clone();
+        // Nothing may expire by a clock that was not compared yet.
+        dir.time().compare(cluster.nodes_with_clocks(), &[]);
         let (engine, started) = self.start_engine(dir, cluster.clone(), &listeners).await?;
         let engine = workers.engine.insert(engine);
         let tasks = &mut workers.tasks;
@@ -337,6 +341,8 @@ impl Start {
         background::start_transactions(&mut workers.carriers, &node, engine.take_errands());
         // Before any client can write, also over HTTP.
         reconciliation::reconcile(&node).await;
+        // Before any consumer can read its offsets. After a failure, a task continues.
+        power_loss::lower_groups(&node).await;
         background::start_monitoring(tasks, &node);
         self.http.serve(Serving {
             context: Arc::clone(&node),

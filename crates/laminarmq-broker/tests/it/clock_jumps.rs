@@ -1,4 +1,4 @@
-//! Wall clock jumps: no record expires by a time that is not certain, and no current timestamp is rejected.
+//! Wall clocks that jump or differ: no record expires by a time that is not certain, and no current timestamp is rejected.
 
 use crate::common::*;
 use laminarmq_broker::{
@@ -199,14 +199,14 @@ async fn cluster(machines: &[Arc<Machine>], dirs: &[tempfile::TempDir]) -> Vec<(
     started
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn clock_jump_is_confirmed_by_other_nodes() {
-    // The clock of the first node is wrong, and is then corrected.
-    let machines = [NOW, NOW + 9 * DAY, NOW + 9 * DAY].map(Machine::new);
-    let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
-    let mut nodes = cluster(&machines, &dirs).await;
-    let client = &mut nodes[0].1;
-    let mut request = create_request("t", -1, &[]);
+/// Creates a topic on the first node, and stores a record with this timestamp.
+async fn store_on_first_node(
+    client: &mut Client,
+    topic: &str,
+    configs: &[(&str, &str)],
+    time_ms: i64,
+) {
+    let mut request = create_request(topic, -1, configs);
     request.topics[0].assignments = vec![CreatableReplicaAssignment {
         partition_index: 0,
         broker_ids: vec![1],
@@ -215,7 +215,7 @@ async fn clock_jump_is_confirmed_by_other_nodes() {
     assert_eq!(created.topics[0].error_code, ErrorCode::NONE);
     let producing = async {
         while client
-            .produce("t", 0, batch_at(NOW, &["a"]))
+            .produce(topic, 0, batch_at(time_ms, &["a"]))
             .await
             .error_code
             != ErrorCode::NONE
@@ -223,10 +223,40 @@ async fn clock_jump_is_confirmed_by_other_nodes() {
             pause().await;
         }
     };
-    in_time("a leader", producing).await;
+    in_time("an accepted record", producing).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clock_that_is_wrong_from_the_start_expires_nothing_early_and_rejects_nothing_current() {
+    for (error_ms, size) in [(9 * DAY, 3), (9 * DAY, 2), (-9 * DAY, 3)] {
+        let machines = [NOW + error_ms, NOW, NOW].map(Machine::new);
+        let dirs = Vec::from_iter((0..size).map(|_| tempfile::tempdir().unwrap()));
+        let mut nodes = cluster(&machines[..size], &dirs).await;
+        let client = &mut nodes[0].1;
+        store_on_first_node(client, "t", &[], NOW).await;
+        let earliest_ms = NOW.min(NOW + error_ms);
+        store_on_first_node(client, "u", &[("retention.ms", "1000")], earliest_ms - 2000).await;
+        looked(client, earliest_ms).await;
+        assert_eq!(client.offset("t", 0, -2).await.1, 0);
+        stop_all(nodes).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clock_jump_is_confirmed_by_other_nodes() {
+    // The clock of the first node is wrong, and is then corrected.
+    let machines = [NOW, NOW + 9 * DAY, NOW + 9 * DAY].map(Machine::new);
+    let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let mut nodes = cluster(&machines, &dirs).await;
+    let client = &mut nodes[0].1;
+    store_on_first_node(client, "t", &[], NOW).await;
     assert_eq!(client.offset("t", 0, -2).await.1, 0);
     machines[0].jump(9 * DAY);
     until_start(client, "t", 1).await;
+    stop_all(nodes).await;
+}
+
+async fn stop_all(nodes: Vec<(Running, Client)>) {
     let stopping: Vec<_> = (nodes.into_iter())
         .map(|(broker, _)| tokio::spawn(stop(broker)))
         .collect();

@@ -11,9 +11,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn unread_responses_hold_their_memory_and_delay_others() {
+async fn fetch_returns_less_while_unread_responses_hold_the_memory() {
     let mut fixture = fixture_with(|config| {
         config.limits.memory = limits::MEMORY_MIN;
+        config.default_flush = FlushMode::Os;
         config.http = Some(HostPort {
             host: "127.0.0.1".to_owned(),
             port: 0,
@@ -22,35 +23,30 @@ async fn unread_responses_hold_their_memory_and_delay_others() {
     .await;
     let http = fixture.broker.http_addr().expect("it is on");
     fixture.client.create("t", 1, &[]).await;
-    let value = "x".repeat(900_000);
-    for _ in 0..2 {
+    let value = "x".repeat(30_000);
+    for _ in 0..30 {
         fixture.client.produce("t", 0, batch(&[&value])).await;
     }
+    assert_eq!(record_count(&fixture.client.fetch("t", 0, 0).await), 30);
     let mut stalled = Vec::new();
-    for _ in 0..20 {
+    for _ in 0..12 {
         let mut client = Client::connect(fixture.broker.kafka_addr()).await;
         // More responses than the socket buffers hold for a client that does not read.
-        for _ in 0..20 {
+        for _ in 0..100 {
             client.send(12, &fetch_request("t", &[(0, 0)])).await;
         }
         stalled.push(client);
     }
-    let filled = async {
-        loop {
-            let page = Page::parse(&get(http, "/metrics").await.body);
-            let of = |name: &str| page.value(name, &[]);
-            let most = of("laminarmq_fetch_bytes_in_flight_max");
-            assert!(most < f64::from(32 << 20), "{most}");
-            if of("laminarmq_fetch_bytes_in_flight") > most - 1_000_000.0 {
-                return;
-            }
+    let shortened = async {
+        while record_count(&fixture.client.fetch("t", 0, 0).await) == 30 {
             pause().await;
         }
     };
-    in_time("all shares", filled).await;
-    drop(stalled);
-    let read = values(&fixture.client.fetch("t", 0, 1).await);
-    assert_eq!(read, [value]);
+    in_time("a shorter response", shortened).await;
+    assert_eq!(values(&fixture.client.fetch("t", 0, 29).await), [value]);
+    let page = Page::parse(&get(http, "/metrics").await.body);
+    let of = |name: &str| page.value(name, &[]);
+    assert!(of("laminarmq_fetch_bytes_in_flight") < of("laminarmq_fetch_bytes_in_flight_max"));
 }
 
 /// A monotonic clock that the test advances, and numbers that do not repeat.

@@ -36,6 +36,7 @@ fn help_explains_every_verb_with_examples() {
         &["group", "delete"],
         &["cluster", "info"],
         &["cluster", "health"],
+        &["cluster", "confirm-time"],
         &["cluster", "discard-lost"],
         &["cluster", "finalize-upgrade"],
         &["produce"],

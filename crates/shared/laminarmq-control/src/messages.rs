@@ -91,6 +91,8 @@ pub enum Request {
         loss: Option<Loss>,
         partitions: BTreeSet<u32>,
     },
+    /// Lets records expire by the wall clock of the node that responds. Returns nothing.
+    ConfirmTime,
     /// Returns a [`ConnectionPage`] of the node that responds, at any feature level. A single node responds too.
     Connections {
         /// [`ConnectionPage::next`] of the previous page.
@@ -167,6 +169,10 @@ pub struct DiskReport {
     #[serde(default)]
     pub connection_limit: Option<ConnectionLimit>,
     #[serde(default)]
+    pub long_waits: Vec<LongWait>,
+    #[serde(default)]
+    pub clock: Option<ClockReport>,
+    #[serde(default)]
     pub growth: Option<Growth>,
     #[serde(default)]
     pub full_shares: Vec<Share>,
@@ -189,6 +195,75 @@ pub struct DiskReport {
     /// The values of the settings that should be the same on all nodes.
     #[serde(default)]
     pub settings: BTreeMap<String, String>,
+}
+
+/// The time of a node is in doubt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClockReport {
+    pub doubt: ClockDoubt,
+    /// Its wall clock, in milliseconds since 1970-01-01 UTC.
+    pub wall_ms: i64,
+    /// The partitions that it leads, and that keep records which have expired by that clock.
+    pub held_partitions: usize,
+}
+
+/// `ahead_ms` is negative if the clock is behind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ClockDoubt {
+    /// A majority of the nodes agrees on another time.
+    Outvoted { ahead_ms: i64 },
+    /// It differs from the clock of another node, and no majority agrees.
+    Undecided { other: i32, ahead_ms: i64 },
+    /// It has jumped, the node was off for long, or too few other nodes have told their time.
+    Unconfirmed,
+}
+
+/// A request has waited too long for a resource of its node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LongWait {
+    pub resource: Resource,
+    pub seconds: u64,
+    /// For memory: the clients that hold the most of it, the largest first.
+    pub holders: Vec<Holder>,
+}
+
+/// What requests share, and wait for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Resource {
+    RequestMemory,
+    ResponseMemory,
+    /// The threads that search, convert and decompress.
+    BatchJobs,
+    /// The turns of HTTP requests that are not about records.
+    Administration,
+    /// The mailboxes of the shards.
+    Shards,
+    /// One that a later version knows.
+    #[serde(other)]
+    Other,
+}
+
+impl Resource {
+    /// Its name in metrics and in the log.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::RequestMemory => "request_memory",
+            Self::ResponseMemory => "response_memory",
+            Self::BatchJobs => "batch_jobs",
+            Self::Administration => "administration",
+            Self::Shards => "shards",
+            Self::Other => "other",
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Holder {
+    /// Its address, with its user and its client id if it has them.
+    pub client: String,
+    pub bytes: u64,
 }
 
 /// The number of client connections that a node serves.

@@ -87,7 +87,7 @@ pub use replica::{
     CommittedTier, Damage, DoubtOutcome, EarlyTrim, FetchPlan, FetchQuery, FileRange, FoundOffset,
     Isolation, OFFSETS_PER_COMMAND, OffsetAfterLoss, OffsetAnswer, OffsetQuery, OffsetSearch,
     PeerProgress, Piece, ProducerDescription, Proposed, Replica, ReplicaDescription, Sendable,
-    TimeTarget, TrimProposed, command_offsets,
+    TailCacheUse, TimeTarget, TrimProposed, command_offsets,
 };
 pub use state::{
     GroupState, LogStart, RaftStateFile, StateDir, StateError, StateFs, StateRecovery,

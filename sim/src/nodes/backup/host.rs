@@ -1,5 +1,6 @@
 //! The node and the store as an agent sees them. A call leaves a request, and waits for its reply. A dropped reply is a lost one.
 
+use laminarmq_replica::TailCacheUse;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -68,6 +69,7 @@ impl StableRead {
             query: self.query,
             epoch: None,
             from: ReadFrom::LeaderLog,
+            tail_cache: TailCacheUse::Allowed,
         };
         Input::Read {
             reads: vec![read],

@@ -176,7 +176,7 @@ impl Runner {
             Output::Job { group, job } => self.submit(group, Work::OfReplica(job)),
             Output::Queue(group, output) => self.perform_for_queues(group, *output),
             Output::Backup(output) => output.deliver(),
-            Output::Appended { reply, result } => drop(reply.send(result)),
+            Output::Appended { reply, result } => drop(reply.result.send(result)),
             Output::Read { reply, results } => drop(reply.send(results)),
             Output::Lookup { reply, result } => drop(reply.send(result)),
             Output::Measured { reply, results } => drop(reply.send(results)),
@@ -219,6 +219,9 @@ impl Runner {
                 }
                 if let Some(route) = self.wiring.router.route(group) {
                     route.watch.update(status);
+                }
+                if status.awaits_groups {
+                    self.wiring.router.awaiting_groups.notify_one();
                 }
             }
             Output::InSync {

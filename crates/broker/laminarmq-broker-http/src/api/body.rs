@@ -1,18 +1,19 @@
 //! Reads the body of a request, within limits of size, time and memory.
 
 use std::io::{self, Read};
-use std::sync::Arc;
+use std::time::Duration;
 
-use super::budget::{Budget, Share};
+use super::budget::{grow_to, in_time};
 use super::call::Call;
 use super::problem::Problem;
 use axum::body::{Body, HttpBody};
 use axum::http::{HeaderMap, StatusCode, header};
 use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
 use futures_util::StreamExt;
+use laminarmq_broker_node::base::budget::{ALLOWANCE_BYTES, Reservation};
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_broker_node::limits::api::{BODY_PAUSE_MAX, BODY_WAIT_MAX};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 
 /// A body is parsed or built into batches, and these are copied into a request.
 pub(super) const COPIES: usize = 3;
@@ -23,7 +24,7 @@ const WINDOW_LOG_MAX: u32 = 23;
 
 pub(super) struct Received {
     pub(super) bytes: Vec<u8>,
-    share: Share,
+    memory: Reservation,
 }
 
 impl Received {
@@ -34,13 +35,18 @@ impl Received {
             .unwrap_or(&self.bytes)
     }
 
-    /// Sets the memory that the body and the work on it take.
-    pub(super) fn reserve(&mut self, budget: &Budget, bytes: usize) -> Result<(), Problem> {
-        budget.resize(&mut self.share, bytes)
+    /// Waits for the memory that the body and the work on it take.
+    pub(super) async fn reserve(&mut self, bytes: usize) -> Result<(), Problem> {
+        grow_to(&mut self.memory, bytes).await
+    }
+
+    /// As [`Self::reserve`], for a thread that must not wait.
+    pub(super) fn try_reserve(&mut self, bytes: usize) -> bool {
+        bytes <= self.memory.bytes() || self.memory.try_resize(bytes)
     }
 }
 
-/// Memory is taken as the bytes arrive, so that a slow sender holds no more than it has sent.
+/// Takes memory as the bytes arrive.
 pub(super) async fn receive(
     call: &Call,
     body: Body,
@@ -63,25 +69,47 @@ pub(super) async fn receive(
     if body.size_hint().lower() > bytes_max as u64 {
         return Err(too_large());
     }
-    let budget = &call.shared.requests;
+    let announced = body
+        .size_hint()
+        .exact()
+        .and_then(|it| usize::try_from(it).ok());
+    let most = COPIES * announced.unwrap_or(bytes_max);
+    let account = &call.accounts.requests;
     let mut parts = body.into_data_stream();
     let mut bytes = Vec::new();
-    let mut share = budget.try_take(0)?;
-    let receiving = async {
-        while let Some(part) = timeout(BODY_PAUSE_MAX, parts.next()).await.map_err(slow)? {
-            let part =
-                part.map_err(|error| Problem::malformed(format!("cannot read the body: {error}")))?;
-            if bytes.len() + part.len() > bytes_max {
-                return Err(too_large());
-            }
-            budget.resize(&mut share, COPIES * (bytes.len() + part.len()))?;
-            bytes.extend_from_slice(&part);
+    let mut memory = account.empty();
+    let mut deadline = Instant::now() + BODY_WAIT_MAX;
+    loop {
+        let part_deadline = deadline.min(Instant::now() + BODY_PAUSE_MAX);
+        let arriving = timeout_at(part_deadline, account.stalled_by(parts.next()));
+        let Some(part) = arriving.await.map_err(slow)? else {
+            break;
+        };
+        let part =
+            part.map_err(|error| Problem::malformed(format!("cannot read the body: {error}")))?;
+        if bytes.len() + part.len() > bytes_max {
+            return Err(too_large());
         }
-        Ok(())
-    };
-    timeout(BODY_WAIT_MAX, receiving).await.map_err(slow)??;
+        account.record_progress(part.len() as u64);
+        deadline += grow(&mut memory, COPIES * (bytes.len() + part.len()), most).await?;
+        bytes.extend_from_slice(&part);
+    }
+    memory.resize(COPIES * bytes.len());
     call.check_login()?;
-    Ok(Received { bytes, share })
+    Ok(Received { bytes, memory })
+}
+
+/// Grows the memory of a body that needs up to `most` bytes in the end. Returns the time that it has waited.
+async fn grow(memory: &mut Reservation, needed: usize, most: usize) -> Result<Duration, Problem> {
+    // A small body must not wait for the memory of a large one only because its length is unknown.
+    if needed <= ALLOWANCE_BYTES {
+        memory.resize(needed);
+    }
+    let began = Instant::now();
+    while memory.bytes() < needed {
+        in_time(memory.grow(most.max(needed) - memory.bytes())).await?;
+    }
+    Ok(began.elapsed())
 }
 
 #[derive(Clone, Copy)]
@@ -137,57 +165,79 @@ pub(super) async fn receive_decoded(
     bytes_max: usize,
 ) -> Result<Received, Problem> {
     let coding = Coding::of(headers)?;
-    let received = receive(call, body, bytes_max).await?;
+    let mut received = receive(call, body, bytes_max).await?;
     let Some(coding) = coding else {
         return Ok(received);
     };
-    let work = move |budget: &Budget| decompress(budget, coding, received, bytes_max);
-    unpack(call, work).await
+    // The second attempt has its memory.
+    loop {
+        match unpack(call, move || decompress(coding, received, bytes_max)).await? {
+            Decompression::Done(decoded) => return Ok(decoded),
+            Decompression::Needs(input, bytes) => {
+                received = input;
+                received.reserve(bytes).await?;
+            }
+        }
+    }
 }
 
 /// Runs work on a body outside the runtime, and few at a time: even input that expands to nothing can take long.
 pub(super) async fn unpack<T: Send + 'static>(
     call: &Call,
-    work: impl FnOnce(&Budget) -> Result<T, Problem> + Send + 'static,
+    work: impl FnOnce() -> Result<T, Problem> + Send + 'static,
 ) -> Result<T, Problem> {
-    let permit = Arc::clone(&call.shared.decompressions)
-        .acquire_owned()
-        .await;
-    let shared = Arc::clone(&call.shared);
+    let permit = call.node().budgets.decompressions.take().await;
     let done = blocking(move || {
         let _permit = permit;
-        work(&shared.requests)
+        work()
     });
     done.await
         .ok_or_else(|| Problem::unavailable("the node is stopping"))?
 }
 
+enum Decompression {
+    Done(Received),
+    /// The compressed body, and the memory with which another attempt succeeds.
+    Needs(Received, usize),
+}
+
+/// If the memory runs out, it only measures the rest.
 fn decompress(
-    budget: &Budget,
     coding: Coding,
-    received: Received,
+    mut received: Received,
     bytes_max: usize,
-) -> Result<Received, Problem> {
-    let Received {
-        bytes: input,
-        mut share,
-    } = received;
+) -> Result<Decompression, Problem> {
     let invalid = |error| {
         Problem::malformed(format!(
             "cannot decompress the body: {error}; check its Content-Encoding"
         ))
     };
+    let input = std::mem::take(&mut received.bytes);
+    let needed = |length: usize| (input.len() + length).max(COPIES * length);
     let mut decoder = coding.decoder(&input).map_err(invalid)?;
-    let mut bytes = Vec::new();
-    while bytes.len() <= bytes_max {
+    let (mut bytes, mut length) = (Vec::new(), 0);
+    loop {
         let mut step = decoder.by_ref().take(STEP_BYTES as u64);
-        if step.read_to_end(&mut bytes).map_err(invalid)? == 0 {
-            budget.resize(&mut share, COPIES * bytes.len())?;
-            return Ok(Received { bytes, share });
+        match step.read_to_end(&mut bytes).map_err(invalid)? {
+            0 => break,
+            added => length += added,
         }
-        budget.resize(&mut share, input.len() + bytes.len())?;
+        if length > bytes_max {
+            return Err(Problem::too_large(format!(
+                "the decompressed body is larger than {bytes_max} bytes; send less in one request"
+            )));
+        }
+        if bytes.len() < length || !received.try_reserve(needed(length)) {
+            bytes = Vec::new();
+        }
     }
-    Err(Problem::too_large(format!(
-        "the decompressed body is larger than {bytes_max} bytes; send less in one request"
-    )))
+    drop(decoder);
+    if bytes.len() < length {
+        let needed = needed(length);
+        received.bytes = input;
+        return Ok(Decompression::Needs(received, needed));
+    }
+    received.memory.resize(COPIES * length);
+    received.bytes = bytes;
+    Ok(Decompression::Done(received))
 }

@@ -3,6 +3,7 @@
 use super::problem::Problem;
 use super::shared::Shared;
 use crate::login::Login;
+use laminarmq_broker_node::base::budget::Accounts;
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_broker_services::security::access::{Topic, op};
 use laminarmq_broker_services::security::throttles::Quota;
@@ -20,6 +21,7 @@ pub(super) const CLIENT_ID: &str = "laminarmq-http";
 pub(super) struct Call {
     pub(super) shared: Arc<Shared>,
     pub(super) caller: Caller,
+    pub(super) accounts: Accounts,
     /// The id of the operation.
     pub(super) name: &'static str,
     /// `None` for the broker.
@@ -31,6 +33,7 @@ pub(super) struct Call {
 impl Call {
     pub(super) fn new(shared: Arc<Shared>, login: Login) -> Self {
         Self {
+            accounts: login.accounts(&shared.node).clone(),
             shared,
             caller: login.caller(),
             name: "",
@@ -42,6 +45,7 @@ impl Call {
     /// For work that several clients share. Each of them must have been authorized.
     pub(super) fn of_broker(shared: Arc<Shared>) -> Self {
         Self {
+            accounts: shared.node.budgets.open(None),
             shared,
             caller: Caller::RELAYED_BROKER,
             name: "",
@@ -57,6 +61,7 @@ impl Call {
     pub(super) fn context(&self) -> RequestContext<'_> {
         RequestContext::new(self.node(), &self.caller)
             .with_client_id(Some(CLIENT_ID))
+            .with_accounts(&self.accounts)
             .with_request(self.name)
     }
 

@@ -139,6 +139,17 @@ impl Call {
         partitions: Vec<i32>,
         query: &Q,
     ) -> ByPartition<Q::Result> {
+        // The request keeps its memory for retries. A single node waits only for its own disk.
+        let _stall = self.node().cluster.has_port.then(|| self.accounts.stall());
+        self.ask_leaders_repeatedly(topic, partitions, query).await
+    }
+
+    async fn ask_leaders_repeatedly<Q: LeaderQuery>(
+        &self,
+        topic: &TopicImage,
+        partitions: Vec<i32>,
+        query: &Q,
+    ) -> ByPartition<Q::Result> {
         let deadline = self.deadline();
         let mut results = ByPartition::new();
         let mut pending = partitions;

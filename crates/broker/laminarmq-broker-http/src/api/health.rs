@@ -1,7 +1,7 @@
 //! Checks the health of the cluster, as the node that responds sees it. The rules are those of [`laminarmq_control::health`].
 
 use super::call::Call;
-use super::operation::{Json, NoParameters};
+use super::operation::{Concurrency, Input, Json, NoParameters};
 use super::problem::Problem;
 use super::transactions;
 use laminarmq_broker_node::cluster::control::usage::{NodeUsage, UsageRequest};
@@ -60,7 +60,18 @@ struct BackupState {
     last_error: Option<String>,
 }
 
-pub(super) async fn check(call: Call, _: NoParameters, (): ()) -> Result<Json<Health>, Problem> {
+/// The input of a check, which waits behind no other request.
+pub(super) struct Check;
+
+impl Input for Check {
+    const CONCURRENCY: Concurrency = Concurrency::Health;
+
+    async fn read(_: &Call, _: axum::extract::Request) -> Result<Self, Problem> {
+        Ok(Self)
+    }
+}
+
+pub(super) async fn check(call: Call, _: NoParameters, _: Check) -> Result<Json<Health>, Problem> {
     call.context().permit(op::Describe, Cluster)?;
     wait_for_founding(call.node()).await;
     let seen = observe(&call).await;

@@ -1,6 +1,7 @@
 //! Reads a file as `laminarmq produce` does, one [part](laminarmq_input::part) in each request. The records of the response are
 //! the lines of an [append](super::append), so a client can check all of a file before it stores any of it.
 
+use crate::api::operation::Concurrency;
 use std::collections::BTreeMap;
 
 use axum::extract::Request;
@@ -142,7 +143,7 @@ impl Parameters {
 pub(super) struct Part(Received);
 
 impl Input for Part {
-    const IS_BUDGETED: bool = true;
+    const CONCURRENCY: Concurrency = Concurrency::Budgeted;
 
     fn describe(operation: &mut Value, _: &mut SchemaGenerator) {
         operation["requestBody"] = json!({
@@ -295,11 +296,14 @@ pub(super) async fn preview(
     call.context().permit(op::Write, Topic(&parameters.topic))?;
     let file = parameters.file(part.bytes.len())?;
     let cursor = parameters.cursor()?;
-    let reading = body::unpack(&call, move |budget| {
-        let usual = Limits::usual(&part.bytes);
+    let usual = Limits::usual(&part.bytes);
+    part.reserve(usual.memory_for(&part.bytes)).await?;
+    let reading = body::unpack(&call, move || {
         let mut read_within = |limits: Limits| {
-            part.reserve(budget, limits.memory_for(&part.bytes))?;
-            Ok::<_, Problem>(read(&file, &part.bytes, cursor, limits))
+            if !part.try_reserve(limits.memory_for(&part.bytes)) {
+                return Err(Problem::busy());
+            }
+            Ok(read(&file, &part.bytes, cursor, limits))
         };
         // The memory for the largest rows is all that a small node has for requests.
         let result = match read_within(usual)? {

@@ -1,6 +1,7 @@
 //! An operation is a function of its parameters and its input. Their types parse the request, and describe it in the OpenAPI document.
 
 use super::body;
+use super::budget;
 use super::call::Call;
 use super::problem::Problem;
 use axum::extract::Request;
@@ -19,10 +20,19 @@ use std::sync::Arc;
 
 pub(super) const JSON: &str = "application/json";
 
+/// What limits the number of requests that run at a time.
+pub(super) enum Concurrency {
+    /// They take their memory from the budgets.
+    Budgeted,
+    /// They take turns with all others of this kind.
+    Administration,
+    /// They take turns only with each other.
+    Health,
+}
+
 /// What an operation takes from a request apart from the parameters of its URL.
 pub(super) trait Input: Sized + Send + 'static {
-    /// Whether the operation takes its memory from the budgets. The others are few at a time.
-    const IS_BUDGETED: bool = false;
+    const CONCURRENCY: Concurrency = Concurrency::Administration;
 
     /// Adds to OpenAPI's description of the operation.
     fn describe(_: &mut Value, _: &mut SchemaGenerator) {}
@@ -89,7 +99,7 @@ impl Input for EmptyBody {
 pub(super) struct Budgeted<I>(pub(super) I);
 
 impl<I: Input> Input for Budgeted<I> {
-    const IS_BUDGETED: bool = true;
+    const CONCURRENCY: Concurrency = Concurrency::Budgeted;
 
     fn describe(operation: &mut Value, generator: &mut SchemaGenerator) {
         I::describe(operation, generator);
@@ -192,16 +202,19 @@ impl Operation {
                 let shared = Arc::clone(&call.shared);
                 let input = I::read(&call, request).await?;
                 call.quota(QuotaKey::Request).admit(0).await?;
-                let _turn = if I::IS_BUDGETED {
-                    None
-                } else {
-                    shared.administration.acquire().await.ok()
+                let _turn = match I::CONCURRENCY {
+                    Concurrency::Budgeted => None,
+                    Concurrency::Administration => {
+                        Some(shared.node.budgets.administration.take().await)
+                    }
+                    Concurrency::Health => Some(shared.health_checks.take().await),
                 };
+                let memory = call.accounts.responses.empty();
                 Ok(match handler(call, parameters, input).await?.respond() {
                     Reply::Json(status, bytes) => (
                         status,
                         [(header::CONTENT_TYPE, JSON)],
-                        shared.responses.hold(bytes, None).await?,
+                        budget::hold(bytes, memory),
                     )
                         .into_response(),
                     Reply::Complete(response) => response,

@@ -209,7 +209,7 @@ impl Call {
             source,
             filter: &Arc::default(),
         };
-        let _share = self.shared.responses.take(READ_MEMORY_BYTES).await?;
+        let _memory = self.reserve(READ_MEMORY_BYTES).await?;
         for (&partition, place) in &mut places {
             let Ok(place) = place else { continue };
             let offsets = place.offset..place.bounds.end;
@@ -238,9 +238,9 @@ impl Call {
             source,
             filter: &Arc::default(),
         };
-        let share = self.shared.responses.take(READ_MEMORY_BYTES).await;
+        let memory = self.reserve(READ_MEMORY_BYTES).await;
         for (&partition, &bounds) in partitions {
-            let start = match &share {
+            let start = match &memory {
                 Ok(_) => start_of_last(&scan, partition, bounds, count, partitions.len()).await,
                 Err(busy) => Err(busy.clone()),
             };

@@ -84,6 +84,10 @@ impl Accepted {
                 metrics.closed("no_room");
                 tracing::debug!(%peer, "closed an idle connection to accept another client");
             }
+            () = place.activity.evicted() => {
+                metrics.closed("memory");
+                tracing::debug!(%peer, "closed a slow connection, whose memory other clients need");
+            }
         }
     }
 

@@ -2,17 +2,19 @@
 //! the same order.
 //!
 //! - At most `requests_in_flight` requests are pending. At the limit, no more are read.
-//! - The bytes of a request count as in flight until its response is written.
+//! - A request holds its memory until it has run, and a batch until it is in the log.
+//! - A request that must wait for its quota is not read before its turn.
 //! - An invalid request closes its connection, after the responses to earlier requests were written.
 
-use super::frame::{FrameError, FrameReader};
+use super::frame::{Frame, FrameError, FrameReader};
 use super::login::LoginEnd;
 use super::login::pending::Established;
 use super::login::session::Session;
 use super::outgoing::Received;
 use super::writer::{self, Queued, Work, WriteError};
 use crate::handlers::{
-    self, Answer, HeaderCheck, Peer, ShareConnection, Started, forwarding, produce_single,
+    self, Answer, FrameMemory, HeaderCheck, Peer, ShareConnection, Started, forwarding,
+    produce_single,
 };
 use bytes::Bytes;
 use laminarmq_broker_node::base::env::pause;
@@ -21,11 +23,13 @@ use laminarmq_broker_node::cluster::control;
 use laminarmq_broker_node::limits::security::logins::DELETED_USER_DRAIN;
 use laminarmq_broker_node::net::{Activity, Opening};
 use laminarmq_broker_services::security::logins::{self, Ending, Identity};
+use laminarmq_broker_services::security::throttles;
 use laminarmq_broker_services::{Caller, NodeContext, Origin, RequestContext, respond_to_control};
 use laminarmq_kafka::single_produce::SingleProduce;
 use laminarmq_kafka::{AnyRequest, ApiKey, DecodeError, Reader, RequestHeader};
 use laminarmq_security::ReadHalf;
 use laminarmq_types::access::Principal;
+use std::borrow::Cow;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
@@ -102,6 +106,7 @@ pub(super) async fn serve(
         fetch_session: Arc::default(),
         shares: Some(shares),
         leader_patience: Arc::default(),
+        accounts: context.budgets.open(Some(&activity)),
         activity,
     };
     let writer = tokio::spawn(writer::run(
@@ -165,11 +170,9 @@ async fn read_requests(
     mut session: Option<Session>,
 ) -> Result<(), CloseReason> {
     let limits = &context.config.limits;
-    let in_flight = Arc::clone(&context.budgets.frame_bytes);
-    let frames = FrameReader::new(socket, limits.frame_bytes, limits.idle, in_flight);
-    let mut frames = frames
-        .taking_turns(context.budgets.long_frames.clone())
-        .counting(Arc::clone(&peer.activity));
+    let account = peer.accounts.requests.clone();
+    let frames = FrameReader::new(socket, limits.frame_bytes, limits.idle, account);
+    let mut frames = frames.counting(Arc::clone(&peer.activity));
     let mut stopping = context.stopping.clone();
     let mut end = pin!(async {
         tokio::select! {
@@ -183,7 +186,7 @@ async fn read_requests(
         let mut next = tokio::select! {
             biased;
             end = &mut end => return end,
-            frame = frames.next() => frame?,
+            frame = next_frame(&mut frames, context, peer) => frame?,
         };
         if next.is_none() {
             return Ok(());
@@ -196,13 +199,10 @@ async fn read_requests(
                         Box::pin(session.renew(context, peer, frame.bytes)).await?;
                     (api, Work::Other(Box::new(Answer::from(response).into())))
                 }
-                _ => start(context, peer, frame.bytes).await?,
+                _ => start(context, peer, frame).await?,
             };
-            let request = Received {
-                api,
-                arrived,
-                share: frame.share,
-            };
+            let request = Received { api, arrived };
+            let has_large_response = work.holds_response();
             let place = match queue.try_reserve() {
                 Ok(place) => Ok(place),
                 Err(_) => queue.reserve().await,
@@ -210,19 +210,61 @@ async fn read_requests(
             let Ok(place) = place else { return Ok(()) };
             place.send(Queued { work, request });
             session.as_mut().map_or(Ok(()), Session::check)?;
-            peer.meter.pause(context).await;
-            next = frames.ready();
+            if has_large_response {
+                peer.accounts.responses.wait_below_limit().await;
+            }
+            next = if throttles::is_on(context) {
+                None
+            } else {
+                frames.ready()
+            };
         }
     }
+}
+
+/// Reads a frame once the quotas of its client allow that.
+async fn next_frame(
+    frames: &mut FrameReader<ReadHalf>,
+    node: &NodeContext,
+    peer: &Peer,
+) -> Result<Option<Frame>, FrameError> {
+    let Some(announced) = frames.begin().await? else {
+        return Ok(None);
+    };
+    if throttles::is_on(node)
+        && let Some((api, client_id)) = sender_of(frames.peek(announced).await?)
+    {
+        let context = RequestContext::new(node, &peer.caller).with_client_id(Some(&client_id));
+        // Boxed, so that connections without quotas do not hold its state.
+        Box::pin(peer.meter.admit(context, api, announced.0)).await;
+    }
+    frames.finish(announced).await.map(Some)
+}
+
+/// The API and the client id at the start of a request. `None` for a control request, and for an invalid one.
+fn sender_of(start: &[u8]) -> Option<(ApiKey, Cow<'_, str>)> {
+    let (key, rest) = start.split_first_chunk()?;
+    let api = ApiKey::try_from(i16::from_be_bytes(*key)).ok()?;
+    // The version and the correlation id are between them.
+    let (length, rest) = rest.get(6..)?.split_first_chunk()?;
+    let length = usize::try_from(i16::from_be_bytes(*length)).unwrap_or(0);
+    Some((
+        api,
+        String::from_utf8_lossy(rest.get(..length).unwrap_or(rest)),
+    ))
 }
 
 /// Decodes a request and starts it, which fixes its position in the order of execution.
 async fn start(
     context: &NodeContext,
     peer: &Peer,
-    frame: Bytes,
+    Frame {
+        bytes: frame,
+        memory,
+    }: Frame,
 ) -> Result<(ApiKey, Work), CloseReason> {
     let frame_length = frame.len();
+    let memory = FrameMemory::reserved(memory);
     let client = &peer.activity.client;
     client.record_received((size_of::<i32>() + frame_length) as u64);
     if let Some(request) = SingleProduce::parse(&frame) {
@@ -232,44 +274,38 @@ async fn start(
         let context = RequestContext::new(context, &peer.caller)
             .with_client_id(client_id)
             .with_client(client);
-        let admitted = peer.meter.admit(context, ApiKey::Produce, frame_length);
-        admitted.await.map_err(WriteError::Refused)?;
-        let starting = pin!(produce_single::start(context, request, frame_length));
+        let starting = pin!(produce_single::start(context, request, memory));
         let started = peer.meter.timed(context, ApiKey::Produce, starting).await;
         return Ok((ApiKey::Produce, Work::SingleProduce(started)));
     }
     // Boxed, because each small produce request would otherwise copy the state of the largest handler.
-    Box::pin(start_other(context, peer, frame)).await
+    Box::pin(start_other(context, peer, frame, memory)).await
 }
 
 async fn start_other(
     context: &NodeContext,
     peer: &Peer,
     frame: Bytes,
+    memory: FrameMemory,
 ) -> Result<(ApiKey, Work), CloseReason> {
     if frame.starts_with(control::MAGIC) {
         let context = RequestContext::new(context, &peer.caller);
-        let answer = Answer::from(vec![respond_to_control(context, &frame).await]);
+        let answer = Answer::from(vec![respond_to_control(context, &frame).await]).charged_to(peer);
         // Not one of the APIs that the metrics count.
         return Ok((ApiKey::Envelope, Work::Other(Box::new(answer.into()))));
     }
-    let frame_length = frame.len();
     let mut reader = Reader::new(frame.clone());
     let header = RequestHeader::decode(&mut reader)?;
     peer.activity.client.record_id(header.client_id.as_deref());
     let api = header.api_key;
     context.metrics.requests.received(api);
-    let named =
-        RequestContext::new(context, &peer.caller).with_client_id(header.client_id.as_deref());
-    let admitted = peer.meter.admit(named, api, frame_length);
-    admitted.await.map_err(WriteError::Refused)?;
     let started = match handlers::check_header(&header, &reader) {
         HeaderCheck::Served => {
             let request = AnyRequest::decode(&header, &mut reader)?;
             let of_client = RequestContext::new(context, &peer.caller);
             match forwarding::forward(of_client, &request, frame).await {
                 Some(answer) => Started::from(answer),
-                None => handlers::start(context, peer, header, request, frame_length).await,
+                None => handlers::start(context, peer, header, request, memory).await,
             }
         }
         HeaderCheck::Answer(answer) => Started::from(answer),

@@ -4,17 +4,13 @@
 //!   [`READ_AHEAD_BYTES`]) are copied into it; the rest is read into it directly.
 //! - The buffer of a short frame has exactly its size, so keeping a batch of it keeps no other data in memory.
 //! - Frames that were read ahead completely are returned without waiting, see [`FrameReader::ready`].
-//! - A frame of ordinary size reserves all its bytes in flight before it is read. It never holds a part of them while
-//!   it waits for the rest.
-//! - An announced length does not allocate memory for a longer frame: it reserves bytes in flight, and memory beyond
-//!   [`FRAME_RESERVE_BYTES`], only as its bytes arrive. Such frames [take turns](LongFrames).
-//! - The connection is closed if a frame is not complete within [`FRAME_WAIT_MAX`] of its first byte.
+//! - A frame takes its memory from the [`Account`] of its connection as its bytes arrive. An announced length allocates nothing.
+//! - The connection is closed if a part of a frame that has its memory is not complete within [`FRAME_WAIT_MAX`].
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use laminarmq_broker_node::base::budget::LongFrames;
+use laminarmq_broker_node::base::budget::{Account, Reservation};
 use laminarmq_broker_node::limits::{
-    FRAME_AT_ONCE_BYTES, FRAME_BYTES_MIN, FRAME_RESERVE_BYTES, FRAME_WAIT_MAX, PERMIT_STEP_BYTES,
-    READ_AHEAD_BYTES,
+    FRAME_AT_ONCE_BYTES, FRAME_BYTES_MIN, FRAME_WAIT_MAX, READ_AHEAD_BYTES,
 };
 use laminarmq_broker_node::net::{Activity, Timer};
 use laminarmq_security::tls::looks_like_tls;
@@ -22,14 +18,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// A request frame, without its length.
 #[derive(Debug)]
 pub struct Frame {
     pub bytes: Bytes,
-    /// Its reservation of the bytes in flight, released on drop.
-    pub share: OwnedSemaphorePermit,
+    pub memory: Reservation,
 }
 
 /// Why no further frame can be read.
@@ -78,31 +72,27 @@ struct Input<R> {
     /// Bytes that were read but do not belong to a frame yet. At most [`READ_AHEAD_BYTES`].
     ahead: BytesMut,
     frame_bytes_max: u32,
-    in_flight: Arc<Semaphore>,
-    long_frames: Option<LongFrames>,
+    account: Account,
     activity: Arc<Activity>,
 }
 
+/// The length of a frame whose bytes must be read next.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Announced(pub(super) usize);
+
 impl<R: AsyncRead + Unpin> FrameReader<R> {
-    pub fn new(socket: R, frame_bytes_max: u32, idle: Duration, in_flight: Arc<Semaphore>) -> Self {
+    pub fn new(socket: R, frame_bytes_max: u32, idle: Duration, account: Account) -> Self {
         Self {
             input: Input {
                 socket,
                 ahead: BytesMut::new(),
                 frame_bytes_max,
-                in_flight,
-                long_frames: None,
+                account,
                 activity: Arc::default(),
             },
             idle,
             timer: Timer::default(),
         }
-    }
-
-    /// Lets long frames acquire their bytes in steps.
-    pub(crate) fn taking_turns(mut self, long_frames: LongFrames) -> Self {
-        self.input.long_frames = Some(long_frames);
-        self
     }
 
     /// Records the start of each frame in `activity`.
@@ -115,101 +105,128 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     ///
     /// Not cancel-safe: if the future is dropped before it completes, no further frames can be read.
     pub async fn next(&mut self) -> Result<Option<Frame>, FrameError> {
+        match self.begin().await? {
+            Some(announced) => self.finish(announced).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// The first step of [`Self::next`], which takes no memory.
+    pub(super) async fn begin(&mut self) -> Result<Option<Announced>, FrameError> {
         let Self { input, idle, timer } = self;
         if input.ahead.is_empty() {
-            let read = timer
-                .limit(*idle, input.read_ahead())
-                .await
-                .map_err(|_| FrameError::Idle)??;
-            if read == 0 {
+            let reading = timer.limit(*idle, input.read_ahead());
+            if reading.await.map_err(|_| FrameError::Idle)?? == 0 {
                 return Ok(None);
             }
         }
-        timer
-            .limit(FRAME_WAIT_MAX, input.frame())
-            .await
-            .map_err(|_| FrameError::Slow)?
-            .map(Some)
+        input.activity.begin();
+        in_time(timer, input.fill_ahead(size_of::<i32>())).await?;
+        let announced = input.ahead.get_i32();
+        let max = input.frame_bytes_max;
+        match u32::try_from(announced) {
+            Ok(length) if (FRAME_BYTES_MIN..=max).contains(&length) => {
+                Ok(Some(Announced(length as usize)))
+            }
+            _ if looks_like_tls(&announced.to_be_bytes()) => Err(FrameError::Tls),
+            _ => Err(FrameError::Length {
+                length: announced,
+                max,
+            }),
+        }
     }
 
-    /// Returns the next frame if it was read ahead completely and its bytes in flight are available. `None` does not
+    /// Returns the first [`READ_AHEAD_BYTES`] of the frame, or all of it, and leaves them unread.
+    pub(super) async fn peek(&mut self, Announced(length): Announced) -> Result<&[u8], FrameError> {
+        let length = length.min(READ_AHEAD_BYTES);
+        in_time(&mut self.timer, self.input.fill_ahead(length)).await?;
+        Ok(&self.input.ahead[..length])
+    }
+
+    /// The last step of [`Self::next`].
+    pub(super) async fn finish(
+        &mut self,
+        Announced(length): Announced,
+    ) -> Result<Frame, FrameError> {
+        let mut memory = self.input.account.empty();
+        let mut buffer = Vec::new();
+        while buffer.len() < length {
+            memory.grow(length - buffer.len()).await;
+            let end = memory.bytes();
+            if buffer.capacity() < end {
+                // A long frame is not copied for each part. The pages beyond its parts are not touched.
+                let is_long = end > FRAME_AT_ONCE_BYTES as usize;
+                let capacity = if is_long { length.min(2 * end) } else { end };
+                buffer.reserve_exact(capacity - buffer.len());
+            }
+            in_time(&mut self.timer, self.input.fill(&mut buffer, end)).await?;
+        }
+        Ok(Frame {
+            bytes: buffer.into(),
+            memory,
+        })
+    }
+
+    /// Returns the next frame if it was read ahead completely and its memory is available. `None` does not
     /// mean that there are no more frames: use [`Self::next`].
     pub fn ready(&mut self) -> Option<Frame> {
         self.input.ready()
     }
 }
 
+async fn in_time(
+    timer: &mut Timer,
+    reading: impl Future<Output = Result<(), FrameError>>,
+) -> Result<(), FrameError> {
+    let result = timer.limit(FRAME_WAIT_MAX, reading).await;
+    result.map_err(|_| FrameError::Slow)?
+}
+
 impl<R: AsyncRead + Unpin> Input<R> {
     fn ready(&mut self) -> Option<Frame> {
         let length = u32::from_be_bytes(*self.ahead.first_chunk()?);
         let is_whole = self.ahead.len() - 4 >= length as usize;
-        // `frame` reports an invalid length as an error.
+        // `begin` reports an invalid length as an error.
         if !is_whole || !(FRAME_BYTES_MIN..=self.frame_bytes_max).contains(&length) {
             return None;
         }
-        let in_flight = Arc::clone(&self.in_flight);
-        let share = in_flight.try_acquire_many_owned(length).ok()?;
+        let length = length as usize;
+        let mut memory = self.account.empty();
+        if !memory.try_grow(length) {
+            return None;
+        }
+        debug_assert_eq!(memory.bytes(), length, "it is shorter than any part");
         self.activity.begin();
         self.ahead.advance(4);
-        let bytes = Bytes::copy_from_slice(&self.ahead[..length as usize]);
-        self.ahead.advance(length as usize);
-        Some(Frame { bytes, share })
+        let bytes = Bytes::copy_from_slice(&self.ahead[..length]);
+        self.ahead.advance(length);
+        Some(Frame { bytes, memory })
     }
 
-    async fn frame(&mut self) -> Result<Frame, FrameError> {
-        self.activity.begin();
-        while self.ahead.len() < 4 {
+    /// Reads until the buffer has `end` bytes.
+    async fn fill(&mut self, buffer: &mut Vec<u8>, end: usize) -> Result<(), FrameError> {
+        let ahead = self.ahead.len().min(end - buffer.len());
+        buffer.extend_from_slice(&self.ahead[..ahead]);
+        self.ahead.advance(ahead);
+        while buffer.len() < end {
+            let missing = end - buffer.len();
+            let mut space = (&mut *buffer).limit(missing);
+            let reading = self.socket.read_buf(&mut space);
+            match self.account.stalled_by(reading).await? {
+                0 => return Err(FrameError::Cut),
+                read => self.account.record_progress(read as u64),
+            }
+        }
+        Ok(())
+    }
+
+    async fn fill_ahead(&mut self, length: usize) -> Result<(), FrameError> {
+        while self.ahead.len() < length {
             if self.read_ahead().await? == 0 {
                 return Err(FrameError::Cut);
             }
         }
-        let announced = self.ahead.get_i32();
-        let length = match u32::try_from(announced) {
-            Ok(length) if (FRAME_BYTES_MIN..=self.frame_bytes_max).contains(&length) => length,
-            _ if looks_like_tls(&announced.to_be_bytes()) => return Err(FrameError::Tls),
-            _ => {
-                return Err(FrameError::Length {
-                    length: announced,
-                    max: self.frame_bytes_max,
-                });
-            }
-        };
-        let claim = match &self.long_frames {
-            Some(frames) if length > FRAME_AT_ONCE_BYTES => Some(frames.claim(length).await),
-            _ => None,
-        };
-        let claimed = claim.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
-        let length = length as usize;
-        let step_after = |paid: usize| {
-            if paid + PERMIT_STEP_BYTES as usize <= claimed {
-                PERMIT_STEP_BYTES
-            } else {
-                u32::try_from(length - paid).expect("the length of a frame is a u32")
-            }
-        };
-        let mut share = self.share(step_after(0)).await;
-        let head = self.ahead.len().min(length);
-        let mut buffer = BytesMut::with_capacity(length.min(FRAME_RESERVE_BYTES));
-        buffer.put_slice(&self.ahead[..head]);
-        self.ahead.advance(head);
-        while buffer.len() < length {
-            let paid = share.num_permits();
-            if buffer.len() == paid {
-                share.merge(self.share(step_after(paid)).await);
-            }
-            if buffer.len() == buffer.capacity() {
-                // Doubles the buffer, so it is at most twice as large as the bytes received.
-                buffer.reserve(buffer.len().min(length - buffer.len()));
-            }
-            let room = share.num_permits() - buffer.len();
-            if self.socket.read_buf(&mut (&mut buffer).limit(room)).await? == 0 {
-                return Err(FrameError::Cut);
-            }
-        }
-        Ok(Frame {
-            bytes: buffer.freeze(),
-            share,
-        })
+        Ok(())
     }
 
     async fn read_ahead(&mut self) -> io::Result<usize> {
@@ -219,19 +236,14 @@ impl<R: AsyncRead + Unpin> Input<R> {
             .read_buf(&mut (&mut self.ahead).limit(room))
             .await
     }
-
-    async fn share(&self, bytes: u32) -> OwnedSemaphorePermit {
-        let in_flight = Arc::clone(&self.in_flight);
-        in_flight
-            .acquire_many_owned(bytes)
-            .await
-            .expect("the semaphore is never closed")
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use laminarmq_broker_node::base::budget::{ALLOWANCE_BYTES, Budget};
+    use laminarmq_broker_node::cluster::control::Resource;
+    use laminarmq_broker_node::limits::PERMIT_STEP_BYTES;
     use tokio::io::AsyncWriteExt;
 
     const IDLE: Duration = Duration::from_secs(600);
@@ -242,12 +254,10 @@ mod tests {
         bytes
     }
 
-    fn reader(bytes: &[u8], in_flight: usize) -> (FrameReader<&[u8]>, Arc<Semaphore>) {
-        let semaphore = Arc::new(Semaphore::new(in_flight));
-        (
-            FrameReader::new(bytes, 32 << 20, IDLE, Arc::clone(&semaphore)),
-            semaphore,
-        )
+    fn reader<R: AsyncRead + Unpin>(socket: R, in_flight: u32) -> (FrameReader<R>, Arc<Budget>) {
+        let budget = Budget::new(Resource::RequestMemory, in_flight);
+        let account = Account::open(&budget, None);
+        (FrameReader::new(socket, 32 << 20, IDLE, account), budget)
     }
 
     #[tokio::test]
@@ -266,15 +276,15 @@ mod tests {
             .zip(lengths)
             .flat_map(|(n, length)| frame(n, length))
             .collect();
-        let (mut reader, semaphore) = reader(&input, 64 << 20);
+        let (mut reader, budget) = reader(&input[..], 64 << 20);
         for (n, length) in (1u8..).zip(lengths) {
             let frame = reader.next().await.unwrap().unwrap();
             assert_eq!(frame.bytes.len(), length);
             assert!(frame.bytes.iter().all(|byte| *byte == n));
-            assert_eq!(semaphore.available_permits(), (64 << 20) - length);
+            assert_eq!(frame.memory.bytes(), length);
         }
         assert!(reader.next().await.unwrap().is_none());
-        assert_eq!(semaphore.available_permits(), 64 << 20);
+        assert_eq!(budget.used_bytes(), 0);
     }
 
     #[tokio::test]
@@ -284,8 +294,7 @@ mod tests {
         // later.
         for cut in 1..input.len() {
             let (mut peer, socket) = tokio::io::duplex(1 << 10);
-            let semaphore = Arc::new(Semaphore::new(1 << 20));
-            let mut reader = FrameReader::new(socket, 1 << 20, IDLE, Arc::clone(&semaphore));
+            let (mut reader, _) = reader(socket, 1 << 20);
             assert!(reader.ready().is_none());
             peer.write_all(&input[..cut]).await.unwrap();
             reader.input.read_ahead().await.unwrap();
@@ -302,19 +311,19 @@ mod tests {
             }
             let bytes: Vec<_> = frames.iter().map(|frame| frame.bytes.to_vec()).collect();
             assert_eq!(bytes, [vec![1; 8], vec![2; 100], vec![3; 9]], "{cut}");
-            assert_eq!(semaphore.available_permits(), (1 << 20) - 117);
         }
     }
 
     #[tokio::test]
-    async fn frame_beyond_bytes_in_flight_is_not_ready() {
-        let input = [frame(1, 60), frame(2, 60)].concat();
-        let (mut reader, semaphore) = reader(&input, 100);
+    async fn frame_beyond_the_allowance_and_the_budget_is_not_ready() {
+        let length = ALLOWANCE_BYTES / 2 + 1;
+        let input = [frame(1, length), frame(2, length)].concat();
+        let (mut reader, _) = reader(&input[..], 1 << 20);
+        let _others = reader.input.account.charge(1 << 20);
         let first = reader.next().await.unwrap().unwrap();
         assert!(reader.ready().is_none());
         drop(first);
-        assert_eq!(reader.ready().unwrap().bytes, [2; 60][..]);
-        assert_eq!(semaphore.available_permits(), 100);
+        assert_eq!(reader.ready().unwrap().bytes, vec![2; length]);
     }
 
     #[tokio::test]
@@ -322,7 +331,7 @@ mod tests {
         for length in [-1, 0, 7, (32 << 20) + 1, i32::MAX, i32::MIN] {
             let mut input = length.to_be_bytes().to_vec();
             input.extend([0; 64]);
-            let (mut reader, semaphore) = reader(&input, 64 << 20);
+            let (mut reader, budget) = reader(&input[..], 64 << 20);
             reader.input.read_ahead().await.unwrap();
             assert!(reader.ready().is_none(), "{length}");
             let error = reader.next().await.unwrap_err();
@@ -330,7 +339,7 @@ mod tests {
                 matches!(error, FrameError::Length { length: l, .. } if l == length),
                 "{error}"
             );
-            assert_eq!(semaphore.available_permits(), 64 << 20);
+            assert_eq!(budget.used_bytes(), 0);
         }
     }
 
@@ -346,49 +355,24 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn idle_and_slow_clients_are_distinguished() {
         let (mut peer, socket) = tokio::io::duplex(1 << 16);
-        let semaphore = Arc::new(Semaphore::new(1 << 20));
-        let mut reader = FrameReader::new(socket, 1 << 20, IDLE, semaphore);
+        let (mut reader, _) = reader(socket, 1 << 20);
         assert!(matches!(reader.next().await, Err(FrameError::Idle)));
         peer.write_all(&frame(1, 50_000)[..40_000]).await.unwrap();
         assert!(matches!(reader.next().await, Err(FrameError::Slow)));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn frames_that_exceed_the_bytes_in_flight_together_take_turns() {
-        let (semaphore, turns) = (
-            Arc::new(Semaphore::new(12 << 20)),
-            LongFrames::within(12 << 20),
-        );
-        let mut readers = tokio::task::JoinSet::new();
-        for mebibytes in [8, 8, 3, 3, 12, 2, 2, 3, 8] {
-            let (mut peer, socket) = tokio::io::duplex(1 << 16);
-            tokio::spawn(async move { peer.write_all(&frame(1, mebibytes << 20)).await });
-            let mut reader = FrameReader::new(socket, 12 << 20, IDLE, Arc::clone(&semaphore))
-                .taking_turns(turns.clone());
-            readers.spawn(async move {
-                matches!(reader.next().await, Ok(Some(it)) if it.bytes.len() == mebibytes << 20)
-            });
-        }
-        assert_eq!(readers.join_all().await, [true; 9]);
-    }
-
-    #[tokio::test]
-    async fn large_frame_acquires_bytes_as_they_arrive() {
+    async fn frame_takes_memory_as_it_arrives_while_that_is_short() {
         let (mut peer, socket) = tokio::io::duplex(1 << 20);
-        let semaphore = Arc::new(Semaphore::new(8 << 20));
-        let mut reader = FrameReader::new(socket, 8 << 20, IDLE, Arc::clone(&semaphore))
-            .taking_turns(LongFrames::within(8 << 20));
+        let (mut reader, budget) = reader(socket, 8 << 20);
+        let _others = Account::open(&budget, None).charge(4 << 20);
         let task = tokio::spawn(async move { reader.next().await });
-        let input = frame(1, 8 << 20);
-        peer.write_all(&input[..100_000]).await.unwrap();
-        while semaphore.available_permits() == 8 << 20 {
-            tokio::task::yield_now().await;
-        }
-        assert_eq!(
-            semaphore.available_permits(),
-            (8 << 20) - PERMIT_STEP_BYTES as usize
-        );
-        peer.write_all(&input[100_000..]).await.unwrap();
-        assert_eq!(task.await.unwrap().unwrap().unwrap().bytes.len(), 8 << 20);
+        let input = frame(1, 1 << 20);
+        let step = PERMIT_STEP_BYTES as usize;
+        peer.write_all(&input[..3 * step]).await.unwrap();
+        laminarmq_broker_node::base::env::pause(Duration::from_secs(1)).await;
+        assert_eq!(budget.used_bytes(), (4 << 20) + 4 * step as u64);
+        peer.write_all(&input[3 * step..]).await.unwrap();
+        assert_eq!(task.await.unwrap().unwrap().unwrap().bytes, input[4..]);
     }
 }

@@ -8,10 +8,11 @@ use super::send_file::{SendFile, read_into};
 use super::writer::WriteError;
 use bytes::{Buf, Bytes};
 use laminarmq::FileSlice;
+use laminarmq_broker_node::base::budget::{ALLOWANCE_BYTES, Accounts};
 use laminarmq_broker_node::limits::security::logins::TLS_CHUNK_BYTES;
 use laminarmq_broker_node::limits::{
     JOINED_BYTES_KEPT, JOINED_BYTES_MAX, JOINED_RESPONSE_BYTES_MAX, JOINED_RESPONSES_MAX,
-    JOINED_SHARE_MAX, WRITE_STALL_MAX,
+    WRITE_STALL_MAX,
 };
 use laminarmq_broker_node::metrics::{Metrics, Moment};
 use laminarmq_broker_node::net::{Activity, BufList, Timer};
@@ -20,7 +21,6 @@ use laminarmq_replica::Sendable;
 use std::io;
 use std::sync::Arc;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
-use tokio::sync::OwnedSemaphorePermit;
 
 /// The part of a request that is needed until its response is written.
 #[derive(Debug)]
@@ -28,15 +28,11 @@ pub(super) struct Received {
     pub(super) api: ApiKey,
     /// When the last byte of the request was received.
     pub(super) arrived: Moment,
-    /// The frame's reservation of the bytes in flight.
-    pub(super) share: OwnedSemaphorePermit,
 }
 
 /// The socket, and the responses that are not written yet.
 pub(super) struct Outgoing<W> {
-    socket: W,
-    /// Timeout of the writes.
-    timer: Timer,
+    link: Link<W>,
     metrics: Arc<Metrics>,
     /// Counts bytes before they are written, so it includes every response that the client has received.
     activity: Arc<Activity>,
@@ -44,20 +40,33 @@ pub(super) struct Outgoing<W> {
     joined: Vec<u8>,
     /// The requests whose responses are in `joined`, and requests without a response.
     answered: Vec<(ApiKey, Moment)>,
-    /// The bytes in flight of these requests.
-    share: Option<OwnedSemaphorePermit>,
+}
+
+/// Writes to a client, and tells its accounts how long that takes.
+struct Link<W> {
+    socket: W,
+    /// Timeout of the writes.
+    timer: Timer,
+    accounts: Accounts,
 }
 
 impl<W: AsyncWrite + Unpin> Outgoing<W> {
-    pub(super) fn new(socket: W, metrics: Arc<Metrics>, activity: Arc<Activity>) -> Self {
+    pub(super) fn new(
+        socket: W,
+        metrics: Arc<Metrics>,
+        activity: Arc<Activity>,
+        accounts: Accounts,
+    ) -> Self {
         Self {
-            socket,
-            timer: Timer::default(),
+            link: Link {
+                socket,
+                timer: Timer::default(),
+                accounts,
+            },
             metrics,
             activity,
             joined: Vec::new(),
             answered: Vec::new(),
-            share: None,
         }
     }
 
@@ -84,7 +93,7 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
     where
         W: SendFile,
     {
-        if !self.socket.sends_files() {
+        if !self.link.socket.sends_files() {
             // Boxed, so that other connections do not hold its state.
             return Box::pin(self.push_in_chunks(parts)).await;
         }
@@ -99,7 +108,7 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
             };
             self.write_now(std::mem::take(&mut pieces)).await?;
             self.activity.client.record_sent(slice.len());
-            send(&mut self.socket, &mut self.timer, &slice).await?;
+            self.link.send(&slice).await?;
         }
         self.write_now(pieces).await
     }
@@ -107,7 +116,9 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
     /// Gathers the parts in one buffer that stays in the cache of the CPU, so that each TLS record and each write is full.
     async fn push_in_chunks(&mut self, parts: Vec<Sendable>) -> Result<(), WriteError> {
         self.write_now(Vec::new()).await?;
-        let mut chunk = vec![0; TLS_CHUNK_BYTES];
+        let spare = self.link.accounts.responses.try_take_spare(TLS_CHUNK_BYTES);
+        let chunk_bytes = spare.as_ref().map_or(ALLOWANCE_BYTES, |_| TLS_CHUNK_BYTES);
+        let mut chunk = vec![0; chunk_bytes];
         let mut filled = 0;
         for part in parts {
             let length = match &part {
@@ -117,26 +128,26 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
             self.activity.client.record_sent(length as u64);
             let mut done = 0;
             while done < length {
-                let count = (length - done).min(TLS_CHUNK_BYTES - filled);
+                let count = (length - done).min(chunk_bytes - filled);
                 let into = filled..filled + count;
                 match &part {
                     Sendable::Memory(bytes) => chunk[into].copy_from_slice(&bytes[done..][..count]),
                     Sendable::File(it) => chunk = read_into(chunk, into, it, done as u64).await?,
                 }
-                (done, filled) = (done + count, (filled + count) % TLS_CHUNK_BYTES);
+                (done, filled) = (done + count, (filled + count) % chunk_bytes);
                 if filled == 0 {
-                    write(&mut self.socket, &mut self.timer, &chunk[..]).await?;
+                    self.link.write(&chunk[..]).await?;
                 }
             }
         }
-        write(&mut self.socket, &mut self.timer, &chunk[..filled]).await
+        self.link.write(&chunk[..filled]).await
     }
 
     /// Writes the buffered responses, and `pieces` after them.
     async fn write_now(&mut self, pieces: Vec<Bytes>) -> Result<(), WriteError> {
         let all = self.joined.as_slice().chain(BufList::new(pieces));
         self.activity.client.record_sent(all.remaining() as u64);
-        write(&mut self.socket, &mut self.timer, all).await?;
+        self.link.write(all).await?;
         self.joined.clear();
         Ok(())
     }
@@ -144,16 +155,9 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
     /// Records that the response to this request was added, or that the client expects none.
     pub(super) async fn answered(&mut self, request: Received) -> Result<(), WriteError> {
         self.answered.push((request.api, request.arrived));
-        let mut share = request.share;
-        if let Some(earlier) = self.share.take() {
-            share.merge(earlier);
-        }
-        let held = share.num_permits();
-        self.share = Some(share);
         if self.joined.is_empty()
             || self.joined.len() >= JOINED_BYTES_MAX
             || self.answered.len() >= JOINED_RESPONSES_MAX
-            || held >= JOINED_SHARE_MAX
         {
             self.flush().await?;
         }
@@ -164,11 +168,10 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
     pub(super) async fn flush(&mut self) -> Result<(), WriteError> {
         if !self.joined.is_empty() {
             self.activity.client.record_sent(self.joined.len() as u64);
-            write(&mut self.socket, &mut self.timer, self.joined.as_slice()).await?;
+            self.link.write(self.joined.as_slice()).await?;
             self.joined.clear();
             self.joined.shrink_to(JOINED_BYTES_KEPT);
         }
-        drop(self.share.take());
         if !self.answered.is_empty() {
             let now = self.metrics.now();
             for (api, arrived) in self.answered.drain(..) {
@@ -182,49 +185,56 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
     /// Writes all buffered responses and shuts down the socket.
     pub(super) async fn close(mut self) -> Result<(), WriteError> {
         self.flush().await?;
-        let _ = (self.timer)
-            .limit(WRITE_STALL_MAX, self.socket.shutdown())
-            .await;
+        let Link { socket, timer, .. } = &mut self.link;
+        let _ = timer.limit(WRITE_STALL_MAX, socket.shutdown()).await;
         Ok(())
     }
 }
 
-async fn write<W: AsyncWrite + Unpin, B: Buf>(
-    socket: &mut W,
-    timer: &mut Timer,
-    mut bytes: B,
-) -> Result<(), WriteError> {
-    while bytes.has_remaining() {
-        let written = timer
-            .limit(WRITE_STALL_MAX, socket.write_buf(&mut bytes))
-            .await
-            .map_err(|_| WriteError::Stalled)??;
-        if written == 0 {
-            return Err(io::Error::from(io::ErrorKind::WriteZero).into());
+impl<W: AsyncWrite + Unpin> Link<W> {
+    async fn write(&mut self, mut bytes: impl Buf) -> Result<(), WriteError> {
+        while bytes.has_remaining() {
+            let writing = self.socket.write_buf(&mut bytes);
+            match wait_for_client(&mut self.timer, &self.accounts, writing).await?? {
+                0 => return Err(io::Error::from(io::ErrorKind::WriteZero).into()),
+                written => self.accounts.record_sent(written as u64),
+            }
         }
+        // TLS keeps what the socket has not accepted yet.
+        Ok(wait_for_client(&mut self.timer, &self.accounts, self.socket.flush()).await??)
     }
-    // TLS keeps what the socket has not accepted yet.
-    let flushed = timer.limit(WRITE_STALL_MAX, socket.flush()).await;
-    Ok(flushed.map_err(|_| WriteError::Stalled)??)
+
+    async fn send(&mut self, slice: &FileSlice) -> Result<(), WriteError>
+    where
+        W: SendFile,
+    {
+        let mut sent = 0;
+        while sent < slice.len() {
+            let sending = self.socket.send_file(slice, sent);
+            match wait_for_client(&mut self.timer, &self.accounts, sending).await? {
+                // The response has promised more bytes than there are.
+                Ok(0) => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
+                Ok(more) => {
+                    sent += more;
+                    self.accounts.record_sent(more);
+                }
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
+    }
 }
 
-async fn send<W: SendFile>(
-    socket: &mut W,
+async fn wait_for_client<F: Future>(
     timer: &mut Timer,
-    slice: &FileSlice,
-) -> Result<(), WriteError> {
-    let mut sent = 0;
-    while sent < slice.len() {
-        let sending = timer.limit(WRITE_STALL_MAX, socket.send_file(slice, sent));
-        match sending.await.map_err(|_| WriteError::Stalled)? {
-            // The response has promised more bytes than there are.
-            Ok(0) => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
-            Ok(more) => sent += more,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err(error.into()),
-        }
-    }
-    Ok(())
+    accounts: &Accounts,
+    writing: F,
+) -> Result<F::Output, WriteError> {
+    let result = timer
+        .limit(WRITE_STALL_MAX, accounts.stalled_by(writing))
+        .await;
+    result.map_err(|_| WriteError::Stalled)
 }
 
 #[cfg(test)]

@@ -40,6 +40,11 @@ impl Work {
     fn waits_for_records(&self) -> bool {
         matches!(self, Self::Other(started) if started.waits_for_records())
     }
+
+    /// Whether its response is in memory already, and counts for the connection.
+    pub(super) fn holds_response(&self) -> bool {
+        matches!(self, Self::Other(started) if started.holds_response())
+    }
 }
 
 /// Why no further responses can be written.
@@ -81,6 +86,7 @@ pub(super) async fn run<W: AsyncWrite + SendFile + Unpin>(
         socket,
         Arc::clone(&context.metrics),
         Arc::clone(&peer.activity),
+        peer.accounts.clone(),
     );
     let mut timer = Timer::default();
     let mut next = None;
@@ -111,13 +117,13 @@ pub(super) async fn run<W: AsyncWrite + SendFile + Unpin>(
                     wait(&mut out, finishing).await?
                 };
                 match answer {
-                    Ok(Some(Answer { frame, share })) => {
+                    Ok(Some(Answer { frame, memory })) => {
                         match frame {
                             Frame::Memory(pieces) => out.push(pieces).await?,
                             Frame::Mixed(parts) => out.push_mixed(parts).await?,
                         }
                         // The response was written or copied.
-                        drop(share);
+                        drop(memory);
                         Ok(())
                     }
                     Ok(None) => Ok(()),

@@ -5,6 +5,7 @@
 //! The receiver authorizes a request for the principal and the address of the client. It serves one from a node with logins only if
 //! it applies the ACLs to that principal as the sender does.
 
+use super::FrameMemory;
 use super::{Answer, Frame, HeaderCheck, Peer, Response, check_header, run};
 use bytes::Bytes;
 use laminarmq_broker_node::cluster::Forwarded;
@@ -69,7 +70,7 @@ async fn respond(node: &NodeContext, forwarded: Forwarded) -> Option<Bytes> {
     let principal = node
         .principal_of(&forwarded)
         .filter(|it| *it != Principal::Broker)?;
-    let frame_length = forwarded.frame.len();
+    let memory = FrameMemory::unreserved(forwarded.frame.len());
     let mut reader = Reader::new(forwarded.frame);
     let header = RequestHeader::decode(&mut reader).ok()?;
     let HeaderCheck::Served = check_header(&header, &reader) else {
@@ -83,8 +84,9 @@ async fn respond(node: &NodeContext, forwarded: Forwarded) -> Option<Bytes> {
         remote: forwarded.client,
         local: SocketAddr::from((Ipv4Addr::UNSPECIFIED, listener.port)),
     };
-    let (peer, _open) = Peer::for_one_request(Caller { principal, origin });
-    match run(node, &peer, &header, request, frame_length).await {
+    let (peer, _open) =
+        Peer::for_one_request(Caller { principal, origin }, node.budgets.open(None));
+    match run(node, &peer, &header, request, memory).await {
         Response::Ready(Ok(Answer {
             frame: Frame::Memory(pieces),
             ..

@@ -13,6 +13,7 @@ mod error_codes;
 mod fetch;
 mod find_coordinator;
 pub(crate) mod forwarding;
+mod frame_memory;
 mod groups;
 mod init_producer_id;
 mod leader_hints;
@@ -34,6 +35,7 @@ mod timeouts;
 mod transactions;
 
 pub(crate) use api_versions::answer as api_versions_response;
+pub(crate) use frame_memory::FrameMemory;
 use laminarmq_broker_node::net::Timer;
 use laminarmq_broker_services::{NodeContext, RequestContext};
 use laminarmq_kafka::api::supported_range;
@@ -75,11 +77,19 @@ pub(crate) fn check_header(header: &RequestHeader, body: &Reader) -> HeaderCheck
 #[derive(Debug)]
 pub(crate) enum Started {
     Handled(Response),
-    /// It runs in the order of the responses. The number is the length of its frame.
-    Deferred(RequestHeader, AnyRequest, usize),
+    /// It runs in the order of the responses.
+    Deferred(RequestHeader, AnyRequest, FrameMemory),
 }
 
 impl Started {
+    pub(crate) fn holds_response(&self) -> bool {
+        match self {
+            Self::Handled(Response::Ready(Ok(answer))) => answer.memory.is_some(),
+            Self::Handled(Response::AfterAppends(..)) => true,
+            Self::Handled(Response::Ready(Err(_))) | Self::Deferred(..) => false,
+        }
+    }
+
     /// Whether this is a fetch that may wait for new records.
     pub(crate) fn waits_for_records(&self) -> bool {
         match self {
@@ -106,11 +116,11 @@ pub(crate) async fn start(
     peer: &Peer,
     header: RequestHeader,
     request: AnyRequest,
-    frame_length: usize,
+    memory: FrameMemory,
 ) -> Started {
     match table::turn(&request) {
-        Turn::Request => Started::Handled(run(node, peer, &header, request, frame_length).await),
-        Turn::Response => Started::Deferred(header, request, frame_length),
+        Turn::Request => Started::Handled(run(node, peer, &header, request, memory).await),
+        Turn::Response => Started::Deferred(header, request, memory),
     }
 }
 
@@ -124,14 +134,19 @@ pub(crate) async fn finish(
 ) -> Result<Option<Answer>, String> {
     let response = match started {
         Started::Handled(response) => response,
-        Started::Deferred(header, request, frame_length) => {
-            run(node, peer, &header, request, frame_length).await
+        Started::Deferred(header, request, memory) => {
+            // Such a request may wait for records or for a group, and keeps what it has decoded until then.
+            let running = run(node, peer, &header, request, FrameMemory::unreserved(0));
+            let response = peer.accounts.requests.stalled_by(running).await;
+            drop(memory);
+            response
         }
     };
     let answer = match response {
         Response::Ready(answer) => answer,
         Response::AfterAppends(header, started) => {
-            let Some(mut response) = produce::finish(&node.metrics, started, timer).await? else {
+            let finishing = produce::finish(&node.metrics, started, timer);
+            let Some(mut response) = peer.accounts.responses.stalled_by(finishing).await? else {
                 return Ok(None);
             };
             if header.api_version >= leader_hints::PRODUCE_FROM {
@@ -155,13 +170,17 @@ async fn run(
     peer: &Peer,
     header: &RequestHeader,
     request: AnyRequest,
-    frame_length: usize,
+    memory: FrameMemory,
 ) -> Response {
     let context = RequestContext::new(node, &peer.caller)
         .with_client_id(header.client_id.as_deref())
         .with_client(&peer.activity.client);
-    let mut handler = table::run(context, peer, header, request, frame_length);
-    peer.meter
-        .timed(context, header.api_key, Pin::new(&mut handler))
-        .await
+    let mut handler = table::run(context, peer, header, request, memory);
+    let running = peer
+        .meter
+        .timed(context, header.api_key, Pin::new(&mut handler));
+    match running.await {
+        Response::Ready(Ok(answer)) => Response::Ready(Ok(answer.charged_to(peer))),
+        other => other,
+    }
 }

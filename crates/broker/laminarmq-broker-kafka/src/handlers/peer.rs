@@ -2,6 +2,7 @@
 
 use super::fetch::SessionSlot;
 use super::queues::ShareConnection;
+use laminarmq_broker_node::base::budget::Accounts;
 use laminarmq_broker_node::net::Activity;
 use laminarmq_broker_services::Caller;
 use laminarmq_broker_services::metadata::redirection::Patience;
@@ -19,6 +20,7 @@ pub(crate) struct Peer {
     pub(crate) request_pending: watch::Receiver<bool>,
     /// Tracks whether the connection is idle.
     pub(crate) activity: Arc<Activity>,
+    pub(crate) accounts: Accounts,
     pub(crate) meter: Arc<Meter>,
     pub(crate) fetch_session: Arc<SessionSlot>,
     /// `None` for a client without a connection.
@@ -28,7 +30,10 @@ pub(crate) struct Peer {
 
 impl Peer {
     /// A client without a connection. It counts as gone once the sender is dropped.
-    pub(super) fn for_one_request(caller: Caller) -> (Self, watch::Sender<bool>) {
+    pub(super) fn for_one_request(
+        caller: Caller,
+        accounts: Accounts,
+    ) -> (Self, watch::Sender<bool>) {
         let (open, never) = watch::channel(false);
         (
             Self {
@@ -36,6 +41,7 @@ impl Peer {
                 gone: never.clone(),
                 request_pending: never,
                 activity: Arc::default(),
+                accounts,
                 meter: Arc::default(),
                 fetch_session: Arc::default(),
                 shares: None,

@@ -10,19 +10,21 @@
 //! Each partition of a request has its own result.
 
 use super::error_codes::produce_code;
-use super::{change_wait_of, transactions};
-use bytes::Bytes;
+use super::{FrameMemory, Peer, change_wait_of, transactions};
+use laminarmq_broker_node::base::budget::Reservation;
 use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_node::limits::PRODUCE_WAIT_MAX;
 use laminarmq_broker_node::metrics::{Amount, Metrics};
 use laminarmq_broker_node::net::Timer;
-use laminarmq_broker_services::partitions::{Appending, PartitionService, ProduceError, Wait};
+use laminarmq_broker_services::partitions::{
+    Appending, PartitionService, ProduceError, Sent, Wait,
+};
 use laminarmq_broker_services::security::access::{Permit, Topic, op};
 use laminarmq_broker_services::transactions::Transactional;
 use laminarmq_broker_services::{RequestContext, TopicRef};
 use laminarmq_kafka::messages::produce::{
-    PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse,
-    TopicProduceData, TopicProduceResponse,
+    PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceData,
+    TopicProduceResponse,
 };
 use laminarmq_metadata::Image;
 use laminarmq_shard::Appended;
@@ -34,12 +36,17 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 /// First version that adds its partitions to the transaction.
 const TRANSACTIONS_2_FROM: i16 = 12;
 
+/// Approximate memory of a partition whose result is pending: its entry here, in its shard, and the channel between them.
+const PENDING_PARTITION_BYTES: usize = 320;
+
 /// A request whose batches were handed to their partitions.
 #[derive(Debug)]
 pub(crate) struct Started {
     wants_answer: bool,
     wait: Duration,
     topics: Vec<StartedTopic>,
+    /// For `topics`, which become the response.
+    _memory: Reservation,
 }
 
 #[derive(Debug)]
@@ -66,9 +73,10 @@ enum Pending {
 
 pub(super) async fn start(
     context: RequestContext<'_>,
+    peer: &Peer,
     request: ProduceRequest,
     version: i16,
-    frame_length: usize,
+    mut memory: FrameMemory,
 ) -> Started {
     let image = context.node.image();
     let transactional = request
@@ -101,9 +109,9 @@ pub(super) async fn start(
                     context,
                     &image,
                     permit,
-                    data,
+                    data.index,
+                    memory.split(data.records.unwrap_or_default()),
                     wait,
-                    frame_length,
                     Some(&mut handover),
                 )
                 .await,
@@ -112,7 +120,12 @@ pub(super) async fn start(
         topics.push(StartedTopic { topic, partitions });
     }
     handover.send(&context.node.router).await;
+    let partitions: usize = topics.iter().map(|topic| topic.partitions.len()).sum();
     Started {
+        _memory: peer
+            .accounts
+            .responses
+            .charge(partitions * PENDING_PARTITION_BYTES),
         wants_answer: request.acks != 0,
         wait: wait_max(request.acks, request.timeout_ms),
         topics,
@@ -163,20 +176,14 @@ impl StartedPartition {
         context: RequestContext<'_>,
         image: &Image,
         permit: MayWrite<'_>,
-        data: PartitionProduceData,
+        index: i32,
+        batch: Sent,
         wait: Result<Wait<'_>, ProduceError>,
-        frame_length: usize,
         handover: Option<&mut Handover>,
     ) -> Self {
         let service = PartitionService::new(context, image);
-        let index = data.index;
-        let records = detach(data.records.unwrap_or_default(), frame_length);
         let appending = match (wait, permit) {
-            (Ok(wait), Ok(permit)) => {
-                service
-                    .produce(permit, index, records, wait, handover)
-                    .await
-            }
+            (Ok(wait), Ok(permit)) => service.produce(permit, index, batch, wait, handover).await,
             (Ok(_), Err(NoPermit::Denied)) => Err(ProduceError::Denied),
             (Ok(_), Err(NoPermit::UnknownId)) => Err(ProduceError::UnknownTopicId),
             (Err(error), _) => Err(error),
@@ -202,17 +209,6 @@ impl StartedPartition {
     }
 }
 
-/// A batch that shares the buffer of its frame keeps the whole frame in memory, for example while it is in
-/// the tail cache. Copies a batch if its frame has much more than it and the headers of a request.
-fn detach(records: Bytes, frame_length: usize) -> Bytes {
-    const HEADERS_BYTES: usize = 192;
-    if frame_length > records.len() + records.len() / 8 + HEADERS_BYTES {
-        Bytes::copy_from_slice(&records)
-    } else {
-        records
-    }
-}
-
 /// Waits for the batches, at most for the client's timeout. Returns `None` if the client expects no
 /// response. An error closes the connection.
 pub(super) async fn finish(
@@ -224,6 +220,7 @@ pub(super) async fn finish(
         wants_answer,
         wait,
         mut topics,
+        _memory,
     } = started;
     let mut results = Vec::new();
     let all = async {

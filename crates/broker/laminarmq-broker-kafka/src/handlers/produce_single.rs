@@ -2,7 +2,7 @@
 //! without the nested lists of topics and partitions.
 
 use super::produce::{StartedPartition, failed_silently, permit_to_write, wait_max};
-use super::{Peer, encode, leader_hints, unwritable};
+use super::{FrameMemory, Peer, encode, leader_hints, unwritable};
 use laminarmq_broker_node::net::Timer;
 use laminarmq_broker_services::partitions::Wait;
 
@@ -10,9 +10,7 @@ use bytes::Bytes;
 use laminarmq_broker_services::{NodeContext, RequestContext};
 use laminarmq_kafka::ApiKey;
 use laminarmq_kafka::messages::ProduceResponse;
-use laminarmq_kafka::messages::produce::{
-    PartitionProduceData, PartitionProduceResponse, TopicProduceResponse,
-};
+use laminarmq_kafka::messages::produce::{PartitionProduceResponse, TopicProduceResponse};
 use laminarmq_kafka::single_produce::{ResponseTo, SingleProduce};
 use std::time::Duration;
 
@@ -35,7 +33,7 @@ pub(crate) struct Finished {
 pub(crate) async fn start(
     context: RequestContext<'_>,
     request: SingleProduce,
-    frame_length: usize,
+    memory: FrameMemory,
 ) -> Started {
     let SingleProduce {
         to,
@@ -45,10 +43,7 @@ pub(crate) async fn start(
     } = request;
     let context = context.with_request("Produce");
     let image = context.node.image();
-    let data = PartitionProduceData {
-        index: to.partition(),
-        records: Some(records),
-    };
+    let batch = memory.into_batch(records);
     let wait = Wait::of(acks);
     let name = match to.topic_id() {
         Some(id) => image.topic_by_id(id).map(|it| &*it.topic.name),
@@ -56,7 +51,7 @@ pub(crate) async fn start(
     };
     let permit = permit_to_write(context, &image, name);
     let partition =
-        StartedPartition::start(context, &image, permit, data, wait, frame_length, None).await;
+        StartedPartition::start(context, &image, permit, to.partition(), batch, wait, None).await;
     Started {
         wants_answer: acks != 0,
         wait: wait_max(acks, timeout_ms),

@@ -1,10 +1,12 @@
 //! Serves single requests without a connection: those that the HTTP API of this node or of another makes for its clients.
 
 use super::{
-    Answer, Frame, HeaderCheck, Peer, check_header, finish, forwarding, produce_single, start,
+    Answer, Frame, FrameMemory, HeaderCheck, Peer, check_header, finish, forwarding,
+    produce_single, start,
 };
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use laminarmq_broker_node::base::budget::{Account, Accounts, Reservation};
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_broker_node::cluster::peer::AnswerFuture;
 use laminarmq_broker_node::cluster::{Forwarded, RelayError, control};
@@ -16,86 +18,91 @@ use laminarmq_replica::Sendable;
 use std::os::unix::fs::FileExt;
 use std::pin::pin;
 use std::sync::Arc;
-use tokio::sync::OwnedSemaphorePermit;
 
 /// Takes a request without its length, and returns the response with it.
 #[inline(never)]
 pub fn serve(
     node: &NodeContext,
     caller: Caller,
+    accounts: Option<Accounts>,
     frame: Bytes,
 ) -> BoxFuture<'_, Result<Bytes, RelayError>> {
-    Box::pin(respond(node, caller, frame))
+    Box::pin(async move {
+        let accounts = accounts.unwrap_or_else(|| node.budgets.open(None));
+        let (peer, _open) = Peer::for_one_request(caller, accounts);
+        respond(node, &peer, frame).await
+    })
 }
 
-async fn respond(node: &NodeContext, caller: Caller, frame: Bytes) -> Result<Bytes, RelayError> {
+async fn respond(node: &NodeContext, peer: &Peer, frame: Bytes) -> Result<Bytes, RelayError> {
     if *node.stopping.borrow() {
         return Err(RelayError::NotServed);
     }
     match SingleProduce::parse(&frame) {
-        Some(request) => append(node, caller, &frame, request).await,
+        Some(request) => append(node, peer, &frame, request).await,
         // Boxed, because each append would otherwise copy the state of the largest handler.
-        None => Box::pin(serve_other(node, caller, frame)).await,
+        None => Box::pin(serve_other(node, peer, frame)).await,
     }
 }
 
 async fn append(
     node: &NodeContext,
-    caller: Caller,
+    peer: &Peer,
     frame: &Bytes,
     request: SingleProduce,
 ) -> Result<Bytes, RelayError> {
-    let (peer, _open) = Peer::for_one_request(caller);
     let context =
         RequestContext::new(node, &peer.caller).with_client_id(SingleProduce::client_id(frame));
     node.metrics.requests.received(ApiKey::Produce);
     peer.meter.admit_request(context).await;
-    let starting = pin!(produce_single::start(context, request, frame.len()));
+    let starting = pin!(produce_single::start(
+        context,
+        request,
+        FrameMemory::unreserved(frame.len())
+    ));
     let mut started = peer.meter.timed(context, ApiKey::Produce, starting).await;
     started.ready(&mut Timer::default()).await;
     let finished = started.finish(node).ok().flatten();
     let mut response = Vec::new();
     finished
-        .and_then(|it| it.put_for(node, &peer, &mut response).ok())
+        .and_then(|it| it.put_for(node, peer, &mut response).ok())
         .ok_or(RelayError::Unconfirmed)?;
     Ok(response.into())
 }
 
-async fn serve_other(
-    node: &NodeContext,
-    caller: Caller,
-    frame: Bytes,
-) -> Result<Bytes, RelayError> {
+async fn serve_other(node: &NodeContext, peer: &Peer, frame: Bytes) -> Result<Bytes, RelayError> {
     if frame.starts_with(control::MAGIC) {
-        return Ok(respond_to_control(RequestContext::new(node, &caller), &frame).await);
+        return Ok(respond_to_control(RequestContext::new(node, &peer.caller), &frame).await);
     }
     let invalid = |error: laminarmq_kafka::DecodeError| RelayError::Invalid(error.to_string());
-    let length = frame.len();
+    let memory = FrameMemory::unreserved(frame.len());
     let mut reader = Reader::new(frame.clone());
     let header = RequestHeader::decode(&mut reader).map_err(invalid)?;
     let HeaderCheck::Served = check_header(&header, &reader) else {
         return Err(RelayError::Outdated);
     };
     let request = AnyRequest::decode(&header, &mut reader).map_err(invalid)?;
-    let (peer, _open) = Peer::for_one_request(caller);
     let context =
         RequestContext::new(node, &peer.caller).with_client_id(header.client_id.as_deref());
     node.metrics.requests.received(header.api_key);
     peer.meter.admit_request(context).await;
     let started = match forwarding::forward(context, &request, frame).await {
         Some(answer) => answer.into(),
-        None => start(node, &peer, header, request, length).await,
+        None => start(node, peer, header, request, memory).await,
     };
-    let answer = finish(node, &peer, started, &mut Timer::default()).await;
-    join(answer.ok().flatten().ok_or(RelayError::Unconfirmed)?)
-        .await
-        .ok_or(RelayError::Unconfirmed)
+    let answer = finish(node, peer, started, &mut Timer::default()).await;
+    join(
+        answer.ok().flatten().ok_or(RelayError::Unconfirmed)?,
+        &peer.accounts.responses,
+    )
+    .await
+    .ok_or(RelayError::Unconfirmed)
 }
 
-/// A response, which keeps its share of the memory for fetches.
+/// A response, which keeps its memory.
 struct Joined {
     bytes: Vec<u8>,
-    _share: Option<OwnedSemaphorePermit>,
+    _memory: Option<Reservation>,
 }
 
 impl AsRef<[u8]> for Joined {
@@ -104,20 +111,28 @@ impl AsRef<[u8]> for Joined {
     }
 }
 
-async fn join(Answer { frame, share }: Answer) -> Option<Bytes> {
+async fn join(Answer { frame, mut memory }: Answer, account: &Account) -> Option<Bytes> {
     let bytes = match frame {
         Frame::Memory(pieces) => pieces.concat(),
-        Frame::Mixed(pieces) => blocking(move || read(&pieces)).await??,
+        Frame::Mixed(pieces) => {
+            // The parts in files have no memory yet. Two that wait while they hold some could block each other.
+            drop(memory);
+            memory = Some(account.take(length_of(&pieces)?).await);
+            blocking(move || read(&pieces)).await??
+        }
     };
     Some(Bytes::from_owner(Joined {
         bytes,
-        _share: share,
+        _memory: memory,
     }))
 }
 
+fn length_of(pieces: &[Sendable]) -> Option<usize> {
+    usize::try_from(pieces.iter().map(Sendable::len).sum::<u64>()).ok()
+}
+
 fn read(pieces: &[Sendable]) -> Option<Vec<u8>> {
-    let mut bytes =
-        Vec::with_capacity(usize::try_from(pieces.iter().map(Sendable::len).sum::<u64>()).ok()?);
+    let mut bytes = Vec::with_capacity(length_of(pieces)?);
     for piece in pieces {
         match piece {
             Sendable::Memory(piece) => bytes.extend_from_slice(piece),
@@ -144,7 +159,7 @@ pub fn responder(
         let node = node.upgrade()?;
         let caller = node.relayed_caller(&request)?;
         Some(Box::pin(async move {
-            match serve(&node, caller, request.frame).await {
+            match serve(&node, caller, None, request.frame).await {
                 Ok(response) => response,
                 // An empty response would say that the request has had no effect. This one is invalid.
                 Err(RelayError::Unconfirmed) => Bytes::from_static(&[0]),

@@ -2,25 +2,43 @@
 
 use super::{Peer, produce};
 use bytes::Bytes;
+use laminarmq_broker_node::base::budget::Reservation;
+use laminarmq_broker_node::limits::JOINED_RESPONSE_BYTES_MAX;
 use laminarmq_broker_services::{NodeContext, RequestContext};
 use laminarmq_kafka::{EncodeError, Message, RequestHeader, encode_response};
 use laminarmq_replica::Sendable;
-use tokio::sync::OwnedSemaphorePermit;
 
 /// An encoded response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     /// The frame, starting with its length prefix.
     pub(crate) frame: Frame,
-    /// Its share of the fetch response bytes in flight. Released on drop.
-    pub(crate) share: Option<OwnedSemaphorePermit>,
+    /// A small response has none.
+    pub(crate) memory: Option<Reservation>,
+}
+
+impl Answer {
+    /// Counts all of a large response for its connection. Only its records had their memory before they were read.
+    pub(crate) fn charged_to(mut self, peer: &Peer) -> Self {
+        let bytes = match &self.frame {
+            Frame::Memory(pieces) => pieces.iter().map(Bytes::len).sum(),
+            Frame::Mixed(parts) => parts.iter().map(Sendable::memory_bytes).sum(),
+        };
+        if bytes > JOINED_RESPONSE_BYTES_MAX {
+            let account = &peer.accounts.responses;
+            self.memory
+                .get_or_insert_with(|| account.empty())
+                .resize(bytes);
+        }
+        self
+    }
 }
 
 impl From<Vec<Bytes>> for Answer {
     fn from(pieces: Vec<Bytes>) -> Self {
         Self {
             frame: Frame::Memory(pieces),
-            share: None,
+            memory: None,
         }
     }
 }

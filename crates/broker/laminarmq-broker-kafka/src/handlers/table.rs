@@ -20,8 +20,8 @@ use super::response::{Respond, Response};
 use super::security::{self, acls, client_quotas, delegation_tokens, scram_credentials};
 use super::transactions::txn_offset_commit;
 use super::{
-    Peer, api_versions, create_topics, delete_topics, fetch, find_coordinator, init_producer_id,
-    list_offsets, metadata, produce, queues, transactions,
+    FrameMemory, Peer, api_versions, create_topics, delete_topics, fetch, find_coordinator,
+    init_producer_id, list_offsets, metadata, produce, queues, transactions,
 };
 use futures_util::future::BoxFuture;
 use laminarmq_broker_services::RequestContext;
@@ -39,7 +39,7 @@ pub(super) enum Turn {
 
 /// Defines `turn` and `run` from the same rows. The names in the bars are what a handler can use besides its request.
 macro_rules! requests {
-    (|$context:ident, $peer:ident, $version:ident, $frame_length:ident| $($api:ident($request:pat), $turn:ident => $handler:expr;)+) => {
+    (|$context:ident, $peer:ident, $version:ident, $memory:ident| $($api:ident($request:pat), $turn:ident => $handler:expr;)+) => {
         pub(super) fn turn(request: &AnyRequest) -> Turn {
             match request {
                 $(AnyRequest::$api(_) => Turn::$turn,)+
@@ -52,7 +52,7 @@ macro_rules! requests {
             $peer: &'a Peer,
             header: &'a RequestHeader,
             request: AnyRequest,
-            $frame_length: usize,
+            $memory: FrameMemory,
         ) -> BoxFuture<'a, Response> {
             let $version = header.api_version;
             match request {
@@ -66,10 +66,10 @@ macro_rules! requests {
 }
 
 requests! {
-    |context, peer, version, frame_length|
+    |context, peer, version, memory|
 
     // Records
-    Produce(it), Request => produce::start(context, it, version, frame_length).await;
+    Produce(it), Request => produce::start(context, peer, it, version, memory).await;
     Fetch(it), Response => fetch::handle(context, peer, it, version).await;
     ListOffsets(it), Response => list_offsets::handle(context, it, version).await;
     OffsetForLeaderEpoch(it), Response => offset_for_leader_epoch::handle(context, it).await;

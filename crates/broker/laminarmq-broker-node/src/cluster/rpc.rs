@@ -169,6 +169,12 @@ impl Cluster {
         level.is_some_and(|level| FeatureLevel(level).has(feature))
     }
 
+    /// The other nodes, without those of the first version, which do not tell their time.
+    pub fn nodes_with_clocks(&self) -> Vec<NodeId> {
+        let tells = |node: &NodeId| self.peers.feature_level(*node) != Some(FeatureLevel::FIRST.0);
+        self.others().filter(tells).collect()
+    }
+
     /// As [`Self::call`], for a request that is repeated after a failure. It stops waiting once the node is unreachable, so that
     /// the next request is not delayed.
     pub(super) async fn call_while_reachable(

@@ -21,7 +21,7 @@ use laminarmq_coordinator::transactions::TRANSACTIONS_PARTITIONS;
 use laminarmq_shard::CacheLimits;
 
 /// Shares in percent of the memory that remains after the fixed part. The rest covers fragmentation in the allocator
-/// and the pages of `/metrics`.
+/// and the pages of `/metrics`, and the allowances that connections have beside the budgets of requests and responses.
 const REQUESTS: u64 = 20;
 const FETCHES: u64 = 10;
 const PIECES: u64 = 3;

@@ -1,27 +1,19 @@
-//! Handles jumps of the wall clock.
+//! Handles wall clocks that jump, or differ from those of the other nodes.
 //!
-//! If the wall clock jumps, records and offsets could expire early, and correct timestamps could be rejected. So after
-//! a jump there may be two times: expiration uses the earlier one, and the limit for timestamps in the future uses the
-//! later one. [`wall_clock`] tracks the possible times. This module reads the clocks, queries other nodes and saves the
-//! time.
+//! By a wrong clock, records and offsets could expire early, and correct timestamps could be rejected. So there may be
+//! two times: expiration uses the earlier one, and the limit for timestamps in the future uses the later one.
+//! [`wall_clock`] tracks the possible times. This module reads the clocks and saves the time.
 
 use crate::base::env::Env;
 use crate::disk::data_dir::{SavedClock, SavedTime};
 use bytes::Bytes;
-use laminarmq_metadata::wall_clock::{self, Event, Reading, Time, WallClock};
+use laminarmq_metadata::wall_clock::{
+    self, Claim, Disagreement, Event, Reading, Time, Times, WallClock,
+};
 use laminarmq_shard::queues::QueueTime;
+use laminarmq_types::ids::NodeId;
 use laminarmq_types::time::millis;
 use std::sync::{Mutex, MutexGuard};
-
-/// The earliest and the latest possible time, in milliseconds since 1970-01-01 UTC. They are the same unless the clock
-/// has jumped.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Times {
-    /// Records and offsets expire by this time.
-    pub earliest_ms: i64,
-    /// The timestamp of new records.
-    pub latest_ms: i64,
-}
 
 /// Maximum number of retries to read both clocks without a pause between them.
 const READ_RETRIES_MAX: u32 = 3;
@@ -42,6 +34,15 @@ struct State {
     changed: bool,
 }
 
+impl State {
+    fn record(&mut self, event: Option<Event>) {
+        if let Some(event) = event {
+            report(event);
+            self.changed = true;
+        }
+    }
+}
+
 impl Timekeeper {
     /// Compares the wall clock with the saved time.
     pub fn open(env: &Env, saved: Option<&SavedClock>) -> Self {
@@ -52,7 +53,7 @@ impl Timekeeper {
                 difference_s = by_ms / 1000,
                 "the wall clock differs from the last time that this node saved: if the node was down for that long, no action \
                  is needed; until a day has passed or other nodes confirm the time, records and offsets expire by the earlier \
-                 time; to confirm it now, delete clock.json in the data directory and restart; if it is wrong, set the clock"
+                 time; to confirm it now, run `laminarmq cluster confirm-time`; if it is wrong, set the clock"
             ),
             Some(event) => report(event),
             None => {}
@@ -69,18 +70,17 @@ impl Timekeeper {
 
     /// Reads the clocks and returns the possible times.
     pub fn now(&self) -> Times {
+        let (state, now) = self.observe();
+        state.clock.possible_times(now.steady_ms)
+    }
+
+    fn observe(&self) -> (MutexGuard<'_, State>, Reading) {
         let mut state = self.lock();
         // Read under the lock, so that readings are observed in order.
         let now = read(&self.env);
-        if let Some(event) = state.clock.observe(now) {
-            report(event);
-            state.changed = true;
-        }
-        let (earliest_ms, latest_ms) = state.clock.range(now.steady_ms);
-        Times {
-            earliest_ms,
-            latest_ms,
-        }
+        let event = state.clock.observe(now);
+        state.record(event);
+        (state, now)
     }
 
     /// The time for locks, leases and due times. The periodic checks of the clock observe its jumps.
@@ -92,17 +92,42 @@ impl Timekeeper {
         }
     }
 
-    /// Processes the times of nodes whose clocks have not jumped.
-    pub fn record_peer_time(&self, others: &[Reading]) {
-        let mut state = self.lock();
-        if let Some(event) = state.clock.record_peer_time(others) {
-            report(event);
-            state.changed = true;
+    /// Sets the other nodes, and processes the times that some of them have just told.
+    pub fn compare(&self, others: impl IntoIterator<Item = NodeId>, claims: &[(NodeId, Claim)]) {
+        let (mut state, _) = self.observe();
+        let before = state.clock.disagreement();
+        let event = state.clock.compare(others, claims);
+        state.record(event);
+        match (before, state.clock.disagreement()) {
+            (None, Some(disagreement)) => tracing::warn!(
+                difference_s = disagreement.ahead_ms() / 1000,
+                "the wall clock differs from that of other nodes: records and offsets expire by the earlier time; `laminarmq cluster \
+                 health` says which clock to set"
+            ),
+            (Some(_), None) => {
+                tracing::info!("the wall clock agrees with those of the other nodes again");
+            }
+            _ => {}
         }
     }
 
-    pub fn is_settled(&self) -> bool {
-        self.lock().clock.is_settled()
+    pub fn disagreement(&self) -> Option<Disagreement> {
+        self.lock().clock.disagreement()
+    }
+
+    pub fn is_unconfirmed(&self) -> bool {
+        self.lock().clock.is_unconfirmed()
+    }
+
+    /// Accepts the wall clock on the word of an operator, unless other nodes contradict it.
+    pub fn confirm(&self) -> Result<(), Disagreement> {
+        let (mut state, _) = self.observe();
+        state.clock.confirm()?;
+        state.changed = true;
+        tracing::info!(
+            "an operator has confirmed the wall clock: records and offsets expire by it"
+        );
+        Ok(())
     }
 
     /// Passes the time to `write`, which saves it for the next start. Only one save runs at a time.
@@ -203,10 +228,11 @@ fn report(event: Event) {
     }
 }
 
-/// Encodes the time of this node for another node.
+/// Encodes the time of this node for another node. It leaves out what others have told, so that each clock counts once.
 pub fn answer(time: &Timekeeper) -> Bytes {
-    let now = time.now().latest_ms;
-    let mut bytes = vec![u8::from(time.is_settled())];
-    bytes.extend_from_slice(&now.to_le_bytes());
+    let (state, now) = time.observe();
+    let (_, latest_ms) = state.clock.range(now.steady_ms);
+    let mut bytes = vec![u8::from(state.clock.is_settled())];
+    bytes.extend_from_slice(&latest_ms.to_le_bytes());
     bytes.into()
 }

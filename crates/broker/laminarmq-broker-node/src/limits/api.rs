@@ -21,10 +21,14 @@ pub const RESPONSE_WAIT_MAX: Duration = Duration::from_secs(15);
 pub const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Maximum time for the part of a node in an overview.
 pub const NODE_WAIT_MAX: Duration = Duration::from_secs(3);
-/// Maximum time that a request waits for memory or for a place among the connections.
-pub const SPACE_WAIT_MAX: Duration = Duration::from_secs(5);
+/// Maximum time that a request waits for a place among the connections.
+pub const PLACE_WAIT_MAX: Duration = Duration::from_secs(5);
+/// Maximum time that a request waits for memory. Health fails before that.
+pub const MEMORY_WAIT_MAX: Duration = Duration::from_secs(35);
 /// Maximum number of concurrent requests that are not about records.
 pub const ADMINISTRATION_MAX: usize = 16;
+/// Maximum number of concurrent checks of health, which wait only for each other.
+pub const HEALTH_CHECKS_MAX: usize = 8;
 
 /// A page of records ends once it has this many bytes, or has looked at this many.
 pub const PAGE_BYTES: usize = 1 << 20;
@@ -32,10 +36,8 @@ pub const SCAN_BYTES: usize = 32 << 20;
 pub const PAGE_RECORDS_MAX: usize = 10_000;
 /// The records that one fetch asks for, in bytes.
 pub const FETCH_BYTES: usize = 512 << 10;
-/// Memory that a read reserves before it fetches: for the batches, their records and the page.
+/// The most memory that a read reserves before it fetches: for the batches, their records and the page.
 pub const READ_MEMORY_BYTES: usize = 3 * PAGE_BYTES;
-/// Responses up to this size are part of the memory of their connection.
-pub const SMALL_RESPONSE_BYTES: usize = 4 << 10;
 /// Maximum number of partitions of one read. Its cursor must fit into the head of a request.
 pub const READ_PARTITIONS_MAX: usize = 512;
 pub const POLL_WAIT_MAX: Duration = Duration::from_secs(60);

@@ -9,8 +9,8 @@ pub const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which the time is saved for the next start.
 pub const CLOCK_SAVE_EVERY: Duration = Duration::from_secs(600);
 
-/// Maximum interval between requests for the time to other nodes, while it is uncertain.
-pub const CLOCK_ASK_WAIT_MAX: Duration = Duration::from_secs(3600);
+/// Interval between requests for the time to other nodes, while all agree. Otherwise each check asks.
+pub const CLOCK_ASK_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The start of 2020. A clock that shows an earlier time has not been set yet and does not limit
 /// timestamps.

@@ -102,8 +102,6 @@ const _: () = assert!(READ_AHEAD_BYTES < FRAME_RESERVE_BYTES);
 const _: () = assert!(FRAME_BYTES_MIN as usize + 4 <= READ_AHEAD_BYTES);
 const _: () = assert!(JOINED_RESPONSE_BYTES_MAX <= JOINED_BYTES_MAX);
 const _: () = assert!(JOINED_BYTES_KEPT <= JOINED_BYTES_MAX);
-// The shares of batched responses are merged into one semaphore permit, which counts in u32.
-const _: () = assert!(JOINED_SHARE_MAX as u64 + FRAME_BYTES_MAX as u64 <= u32::MAX as u64);
 const _: () = assert!(TOPIC_CONFIGS_MAX * (CONFIG_VALUE_BYTES_MAX + 128) < COMMAND_BYTES_MAX);
 const _: () = assert!(SHARD_BATCH_LEN <= MAILBOX_LEN);
 const _: () = assert!(DESCRIBED_PRODUCERS_MAX >= laminarmq_replica::PRODUCERS_MAX);

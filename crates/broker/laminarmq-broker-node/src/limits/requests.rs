@@ -61,7 +61,8 @@ pub const CHANGE_WAIT_MIN: Duration = Duration::from_secs(1);
 /// data.
 pub const IDLE_DEFAULT: Duration = Duration::from_secs(600);
 
-/// Timeout for reading a request, from its first byte to its last. The connection is closed after it.
+/// Timeout for reading a request, or each [`FRAME_AT_ONCE_BYTES`] of a larger one, without its waits for memory and for its quota. The
+/// connection is closed after it.
 pub const FRAME_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Write timeout: a connection is closed if the client reads nothing of a response for this time.
@@ -77,10 +78,6 @@ pub const JOINED_BYTES_MAX: usize = 32 << 10;
 /// Number of responses at which a batch of them is written.
 pub const JOINED_RESPONSES_MAX: usize = 1024;
 
-/// Request bytes in flight at which a batch of responses is written: the bytes that its requests still
-/// hold.
-pub const JOINED_SHARE_MAX: usize = 1 << 20;
-
 /// Size of the buffer that a connection keeps for its next responses, in bytes. Idle connections keep it
 /// too.
 pub const JOINED_BYTES_KEPT: usize = 1 << 10;
@@ -92,17 +89,18 @@ pub const DRAIN_WAIT_MAX: Duration = Duration::from_secs(10);
 /// known.
 pub const READ_AHEAD_BYTES: usize = 16 << 10;
 
-/// Frames up to this size get their whole buffer at once. The buffer of a larger frame grows with the
+/// Frames between nodes up to this size get their whole buffer at once. The buffer of a larger frame grows with the
 /// received data, so that announcing a large frame does not allocate memory.
 pub const FRAME_RESERVE_BYTES: usize = 4 << 20;
 
-/// Frames up to this size acquire their share of [`Limits::bytes_in_flight`](super::Limits::bytes_in_flight) at once. Covers the requests
+/// The largest part of a request that takes its share of [`Limits::bytes_in_flight`](super::Limits::bytes_in_flight) at once. Covers the requests
 /// of common clients with default settings.
 pub const FRAME_AT_ONCE_BYTES: u32 = 2 << 20;
 const _: () = assert!(BATCH_BYTES_DEFAULT < FRAME_AT_ONCE_BYTES);
 
-/// Step size in which larger frames acquire their share of [`Limits::bytes_in_flight`](super::Limits::bytes_in_flight).
-pub const PERMIT_STEP_BYTES: u32 = 256 << 10;
+/// The first part of a request while more than half of those bytes are in use. Each further part doubles its share.
+pub const PERMIT_STEP_BYTES: u32 = 32 << 10;
+const _: () = assert!(READ_AHEAD_BYTES <= PERMIT_STEP_BYTES as usize);
 
 /// Maximum number of listeners for Kafka clients.
 pub const LISTENERS_MAX: usize = 6;
@@ -126,9 +124,6 @@ pub const EMPTY_RUN_READ_BYTES_MIN: u32 = 4 << 10;
 
 /// Maximum size in bytes of its later reads.
 pub const EMPTY_RUN_READ_BYTES_MAX: u32 = 1 << 20;
-
-// A read takes its share of `fetch_bytes_in_flight`, which is at least one batch.
-const _: () = assert!(EMPTY_RUN_READ_BYTES_MAX <= super::BATCH_BYTES_MAX);
 
 /// Maximum number of long runs of empty batches that are remembered for a partition.
 pub(crate) const EMPTY_RUNS_MAX: usize = 16;

@@ -69,6 +69,8 @@ fn status(start: u64, end: u64, leads: bool) -> PartitionStatus {
         local_start_offset: Offset(start),
         first_local_read: Offset(0),
         awaits_tier: false,
+        awaits_groups: false,
+        holds_expired_records: false,
         has_unknown_end: false,
         tier_dropped_from: None,
         tier_end: Offset(0),

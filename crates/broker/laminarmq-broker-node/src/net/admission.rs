@@ -11,11 +11,13 @@ pub use lobby::{Seat, Waiting};
 pub use per_address::{Counted, PerAddress};
 
 use super::ClientInfo;
+use crate::base::budget::Client;
 use crate::base::env::pause;
 use crate::limits::{
     ADMISSION_ROUND, COMMAND_PLACE_ROUNDS, IDLE_ROUNDS_MIN, WAITING_REPORT_ROUNDS,
 };
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -36,9 +38,27 @@ pub struct Activity {
     /// Whether the connection has been asked to close.
     leaving: AtomicBool,
     leave: Notify,
+    eviction: Notify,
+}
+
+impl Client for Activity {
+    fn describe(&self) -> String {
+        self.client.to_string()
+    }
+
+    fn evict(&self) {
+        self.eviction.notify_one();
+    }
 }
 
 impl Activity {
+    pub fn of_http(remote: SocketAddr) -> Self {
+        Self {
+            client: ClientInfo::of_http(remote),
+            ..Self::default()
+        }
+    }
+
     /// Records the start of a request.
     pub fn begin(&self) {
         self.begun.fetch_add(1, Ordering::Relaxed);
@@ -52,6 +72,11 @@ impl Activity {
     /// Waits until this connection must close to make room for another.
     pub async fn must_leave(&self) {
         self.leave.notified().await;
+    }
+
+    /// Waits until this connection must close at once, because it is slow and others need its memory.
+    pub async fn evicted(&self) {
+        self.eviction.notified().await;
     }
 
     fn ask_to_leave(&self) {

@@ -2,6 +2,7 @@
 
 use crate::limits::{CLIENT_ID_BYTES_KEPT, CLIENT_SOFTWARE_BYTES_KEPT};
 use laminarmq_types::access::Principal;
+use std::fmt;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,6 +12,8 @@ use std::time::Duration;
 #[derive(Debug, Default)]
 pub struct ClientInfo {
     opening: OnceLock<Opening>,
+    /// Set instead of the opening for a client of the HTTP port.
+    http_address: Option<SocketAddr>,
     login: OnceLock<Principal>,
     id: OnceLock<String>,
     software: OnceLock<Software>,
@@ -34,7 +37,29 @@ pub struct Software {
     pub version: String,
 }
 
+impl fmt::Display for ClientInfo {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.opening(), self.http_address) {
+            (Some(opening), _) => write!(f, "{}", opening.remote)?,
+            (None, Some(address)) => write!(f, "{address} over HTTP")?,
+            (None, None) => f.write_str("a new connection")?,
+        }
+        if let Some(user) = self.login() {
+            write!(f, " as {:?}", user.to_string())?;
+        }
+        self.id()
+            .map_or(Ok(()), |id| write!(f, " with the id {id:?}"))
+    }
+}
+
 impl ClientInfo {
+    pub(super) fn of_http(address: SocketAddr) -> Self {
+        Self {
+            http_address: Some(address),
+            ..Self::default()
+        }
+    }
+
     pub fn record_opening(&self, opening: Opening) {
         self.opening.set(opening).expect("a connection opens once");
     }

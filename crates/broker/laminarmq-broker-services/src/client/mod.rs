@@ -22,7 +22,7 @@ impl RequestContext<'_> {
         let response = match NodeId::new(node) {
             _ if node == own.node_id => timeout(
                 RESPONSE_WAIT_MAX,
-                (own.serve)(own, self.caller.clone(), frame),
+                (own.serve)(own, self.caller.clone(), self.accounts.cloned(), frame),
             )
             .await
             .map_err(|_| RelayError::Unconfirmed)?,

@@ -64,7 +64,8 @@ impl Compactor {
             .topic(&due.local.topic)
             .ok_or(ShardError::NoPartition)?;
         let settings = &topic.settings;
-        let now_ms = context.time.now().earliest_ms;
+        let times = context.time.now();
+        let now_ms = times.earliest_ms;
         let began = context.env.monotonic();
         let compactable = self.segments(due.local.group).await?;
         let segments = compactable.segments;
@@ -78,7 +79,9 @@ impl Compactor {
             .filter(|by_all| self.may_have_expired(due.local.group, now_ms, *by_all));
         let rules = PassRules {
             now_ms,
-            delete_retention_ms: settings.compaction.delete_retention_ms,
+            // The horizon is stored. From a time that is too early, tombstones would be removed as soon as the time is known.
+            delete_retention_ms: (settings.compaction.delete_retention_ms)
+                .saturating_add(times.present_ms.abs_diff(now_ms)),
             compacted_by_all: compacted_by_all.unwrap_or(LogIndex(0)),
             empty_batches: if image.level().has(Feature::SparseSegments) {
                 EmptyBatches::Merge {

@@ -8,7 +8,10 @@ use crate::security::access::{Cluster, Denied, Permit, Topic, op};
 use crate::security::audit::Outcome;
 use crate::security::logins::sessions;
 use crate::security::{authorities, explain, tokens};
-use crate::{Origin, Principal, RequestContext, backup, disks, membership, mirrors, topic_restore};
+use crate::{
+    Origin, Principal, RequestContext, backup, clock_checks, disks, membership, mirrors,
+    topic_restore,
+};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use laminarmq_broker_node::cluster::control::{self, ControlError, Request};
@@ -54,6 +57,7 @@ fn name(request: &Request) -> &'static str {
         Request::Disk => "DescribeDisk",
         Request::Discard { .. } => "DiscardCorrupt",
         Request::DiscardLost { .. } => "DiscardLost",
+        Request::ConfirmTime => "ConfirmTime",
         Request::Connections { .. } => "ListConnections",
         Request::Token(_) => "Token",
         Request::Authority(_) => "Authority",
@@ -167,6 +171,7 @@ async fn handle(
             partitions,
             loss,
         } => discard_lost(context, topic, partitions, loss).await?,
+        Request::ConfirmTime => json!(clock_checks::confirm(context, alter(String::new())?).await?),
         Request::Connections { before } => json!(connections::list(context, describe()?, before)),
         Request::Token(request) => tokens::handle(context, request).await?,
         Request::Authority(request) => authorities::handle(context, request).await?,

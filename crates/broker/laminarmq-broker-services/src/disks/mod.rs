@@ -86,6 +86,8 @@ pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster
         leaderless: health::leaderless_replicas(context),
         unreachable: Some(health::unreachable_peers(node)),
         connection_limit: health::reached_connection_limit(node),
+        long_waits: crate::monitoring::waits::report(node),
+        clock: crate::clock_checks::report(node),
         growth: growth::forecast(context),
         full_shares,
         hidden,

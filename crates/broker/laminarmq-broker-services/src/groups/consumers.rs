@@ -51,7 +51,7 @@ async fn matching_topics(
     context: RequestContext<'_>,
     pattern: String,
 ) -> Result<Vec<String>, GroupError> {
-    let _job = context.node.budgets.batch_jobs.acquire().await;
+    let _job = context.node.budgets.batch_jobs.take().await;
     let image = context.node.image();
     let matching = spawn_blocking(move || {
         let pattern = whole_name(&pattern, Alphabet::Ascii).map_err(GroupError::Pattern)?;

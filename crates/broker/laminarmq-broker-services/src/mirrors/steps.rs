@@ -6,6 +6,7 @@ use crate::partitions::{PartitionService, limits_of_size};
 use crate::security::access::{Cluster, Permit, op};
 use bytes::Bytes;
 use futures_util::future::join_all;
+use laminarmq_broker_node::base::routing::AppendReply;
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_control::messages::ControlError;
 use laminarmq_control::mirrors::{AWAITS_TIER, ITEMS_MAX, Mark, PartitionId, PartitionState, Step};
@@ -158,7 +159,7 @@ async fn append_one(
         let ack = Ack::Quorum {
             min_in_sync: topic.settings.min_in_sync(partition.replication()),
         };
-        let append = |group, reply| Input::Import(group, import, ack, reply);
+        let append = |group, reply| Input::Import(group, import, ack, AppendReply::from(reply));
         service
             .send(Ok(partition.group), append)
             .await

@@ -12,6 +12,7 @@ mod series;
 mod stalls;
 mod state;
 pub mod usage;
+pub mod waits;
 
 pub use history::whole;
 pub use state::Behind;

@@ -10,7 +10,6 @@ use laminarmq_broker_node::config::Memory;
 use laminarmq_broker_node::limits::api::LISTED_MAX;
 use laminarmq_broker_node::limits::{MEMORY_FIXED_BYTES, PARTITION_MEMORY_BYTES};
 use laminarmq_broker_node::metrics::resident_bytes;
-use tokio::sync::Semaphore;
 
 pub(super) fn of_node(node: &NodeContext) -> Resources {
     Resources {
@@ -20,11 +19,6 @@ pub(super) fn of_node(node: &NodeContext) -> Resources {
         connections: node.clients.admission.count(),
         connections_max: node.clients.limit.connections,
     }
-}
-
-/// The bytes of a budget that are in use.
-pub fn taken(semaphore: &Semaphore, limit: u32) -> u64 {
-    u64::from(limit).saturating_sub(semaphore.available_permits() as u64)
 }
 
 /// The shares that are limited in bytes, without those of features that are off.
@@ -42,12 +36,19 @@ fn measured_shares(node: &NodeContext) -> Vec<MemoryShare> {
         limit_bytes,
         used_bytes: Some(used_bytes),
     };
-    let budget = |semaphore: &Semaphore, limit| (taken(semaphore, limit), u64::from(limit));
     let limits = &node.config.limits;
     let budgets = &node.budgets;
-    let requests = budget(&budgets.frame_bytes, limits.bytes_in_flight);
-    let fetch_responses = budget(&budgets.fetch_bytes, limits.fetch_bytes_in_flight);
-    let fetch_sessions = budget(&budgets.session_bytes, node.memory.session_bytes);
+    let requests = (budgets.requests.used_bytes(), limits.bytes_in_flight.into());
+    let fetch_responses = (
+        budgets.responses.used_bytes(),
+        limits.fetch_bytes_in_flight.into(),
+    );
+    let session_bytes = u64::from(node.memory.session_bytes);
+    let free_session_bytes = budgets.session_bytes.available_permits() as u64;
+    let fetch_sessions = (
+        session_bytes.saturating_sub(free_session_bytes),
+        session_bytes,
+    );
     let shards = node.router.shards();
     let replicas = shards.iter().map(|shard| shard.partitions).sum();
     let bytes_of = |partitions: usize| partitions as u64 * PARTITION_MEMORY_BYTES;

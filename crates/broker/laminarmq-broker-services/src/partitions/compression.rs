@@ -9,7 +9,6 @@ use laminarmq_kafka::batch::{BatchLimits, Compression};
 use laminarmq_shard::{Append, Input};
 use laminarmq_types::ShardError;
 use laminarmq_types::transactions::Join;
-use std::sync::Arc;
 use tokio::task::spawn_blocking;
 
 /// Converts the batch, and hands it to its shard.
@@ -20,10 +19,7 @@ pub(super) async fn convert_and_append(
     (codec, level): (Compression, Option<i32>),
     limits: BatchLimits,
 ) -> Result<(), ProduceError> {
-    let permit = Arc::clone(&context.budgets.batch_jobs)
-        .acquire_owned()
-        .await;
-    let permit = permit.expect("the semaphore is never closed");
+    let permit = context.budgets.batch_jobs.take().await;
     let sent = append.batch;
     // The job owns the permit, because it continues if the connection is closed.
     let job = spawn_blocking(move || (sent.recompress(codec, level, &limits), permit));

@@ -8,6 +8,7 @@
 use super::plan::{Target, plan};
 use super::read::{Batches, Plan, read};
 use crate::NodeContext;
+use laminarmq_broker_node::base::budget::Account;
 use laminarmq_broker_node::limits::{EMPTY_RUN_READ_BYTES_MAX, EMPTY_RUN_READ_BYTES_MIN};
 use laminarmq_kafka::batch::BatchHeader;
 use laminarmq_replica::{FetchQuery, Offset, Sendable};
@@ -15,6 +16,7 @@ use laminarmq_replica::{FetchQuery, Offset, Sendable};
 /// The search of one fetch.
 pub(super) struct Search<'a> {
     context: &'a NodeContext,
+    account: &'a Account,
     bytes_left: u32,
     is_unfinished: bool,
 }
@@ -30,9 +32,10 @@ enum Step {
 }
 
 impl<'a> Search<'a> {
-    pub(super) fn new(context: &'a NodeContext) -> Self {
+    pub(super) fn new(context: &'a NodeContext, account: &'a Account) -> Self {
         Self {
             context,
+            account,
             bytes_left: context.memory.fetch_bytes,
             is_unfinished: false,
         }
@@ -99,7 +102,7 @@ impl<'a> Search<'a> {
 
     /// Reads up to `bytes`. An error ends the search; the fetch reports it once it reads the same entries.
     async fn step(&self, target: &Target, query: FetchQuery, bytes: u32) -> Step {
-        let _share = self.context.budgets.fetch_bytes.acquire_many(bytes).await;
+        let _memory = self.account.take(bytes as usize).await;
         let mut targets = [Target {
             query: Some(query),
             ..target.clone()

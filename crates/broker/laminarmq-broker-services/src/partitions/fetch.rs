@@ -4,6 +4,7 @@
 //!   copying.
 //! - Only whole batches are returned. The first non-empty partition returns at least one batch of any size.
 //!   Further partitions return batches only up to the size limit.
+//! - If memory is short, a response has less than was asked for, see [`memory`].
 //! - A fetch that waits plans again only the partitions that have changed.
 //! - Batches without records are [skipped](empty_batches).
 //! - A partition that waits for a download from its tier has no bytes yet, but is not at its end. If the download fails, the
@@ -12,19 +13,19 @@
 use super::PartitionService;
 use super::empty_batches::{self, Search};
 use super::fetch_set::FetchSet;
+use super::memory;
 use super::plan::{Target, plan};
 use super::read::{Batches, Plan, read};
+use laminarmq_broker_node::base::budget::{Account, Reservation};
 
 use crate::NodeContext;
 use crate::security::access::{Permit, Topic, op};
 use crate::tiering::Filling;
-use laminarmq_replica::{Aborted, FetchPlan, FetchQuery};
+use laminarmq_replica::{FetchPlan, FetchQuery, Sendable};
 use laminarmq_shard::ReadFrom;
 use laminarmq_types::ShardError;
 use std::collections::HashMap;
 use std::pin::pin;
-use std::sync::Arc;
-use tokio::sync::OwnedSemaphorePermit;
 
 /// Size limits of the whole response.
 #[derive(Clone, Copy)]
@@ -72,11 +73,12 @@ impl PartitionService<'_> {
         set: &mut FetchSet,
         due: Vec<(usize, Target)>,
         bounds: Bounds,
+        account: &Account,
         give_up: impl Future<Output = ()>,
     ) -> Fetch {
         let context = self.context;
         let mut give_up = pin!(give_up);
-        let mut search = Search::new(context);
+        let mut search = Search::new(context, account);
         let mut planned = Planned::of(context, &mut search, due, bounds).await;
         if !search.is_unfinished() && !planned.is_enough(set, bounds) {
             planned.watch(set);
@@ -105,7 +107,8 @@ impl PartitionService<'_> {
                     && plan.as_ref().is_ok_and(FetchPlan::is_empty)
             })
             .collect();
-        let (mut plans, share) = with_share(context, &mut targets, plans, bounds).await;
+        let (mut plans, mut memory) =
+            memory::reserve(context, account, &mut targets, plans, bounds.max_bytes).await;
         for (plan, target) in plans.iter_mut().zip(&targets) {
             target.consume(context, plan.as_ref().map_or(0, |plan| plan.bytes));
             if let Filling::Failed(reason) = &target.filling {
@@ -117,10 +120,15 @@ impl PartitionService<'_> {
             empty_batches::withhold(batches);
             context.metrics.data.fetched(&batches.records);
         }
+        let parts = results
+            .iter()
+            .flatten()
+            .flat_map(|batches| &batches.records);
+        memory.resize(parts.map(Sendable::memory_bytes).sum());
         Fetch {
             slots,
             results,
-            share,
+            memory,
             targets,
             versions,
             at_end,
@@ -132,8 +140,8 @@ impl PartitionService<'_> {
 pub struct Fetch {
     pub slots: Vec<usize>,
     pub results: Vec<Result<Batches, ShardError>>,
-    /// The share of memory that the results hold.
-    pub share: Option<OwnedSemaphorePermit>,
+    /// For the parts of the results that are not sent from files.
+    pub memory: Reservation,
     targets: Vec<Target>,
     versions: Vec<u64>,
     /// Whether the partition had nothing to read.
@@ -258,56 +266,4 @@ fn counted_bytes(plan: &Plan) -> u64 {
         .ok()
         .filter(|it| !it.starts_empty)
         .map_or(0, |it| it.bytes)
-}
-
-/// Clears the plans that exceed the size limit of the response.
-fn drop_what_does_not_fit(plans: &mut [Plan], bounds: Bounds) {
-    let mut bytes = 0;
-    let mut has_records = false;
-    let has_batches = |plan: &FetchPlan<_>| !plan.is_empty() && plan.tier_read().is_none();
-    for plan in plans.iter_mut().flatten().filter(|plan| has_batches(plan)) {
-        // A consumer may stay at an empty batch for ever, so that must not displace the first records.
-        let is_first = bytes == 0 || !(has_records || plan.starts_empty);
-        has_records |= !plan.starts_empty;
-        if !is_first && bytes + plan.bytes > bounds.max_bytes {
-            plan.pieces.clear();
-            plan.aborted = Aborted::Known(Vec::new());
-            plan.bytes = 0;
-        }
-        bytes += plan.bytes;
-    }
-}
-
-/// Waits until the response fits into the limit of fetch response bytes in flight. Drops the plans while it
-/// waits, because a plan keeps recent batches in memory.
-async fn with_share(
-    context: &NodeContext,
-    targets: &mut [Target],
-    mut plans: Vec<Plan>,
-    bounds: Bounds,
-) -> (Vec<Plan>, Option<OwnedSemaphorePermit>) {
-    let most = context.config.limits.fetch_bytes_in_flight;
-    let size = |plans: &[Plan]| {
-        let bytes: u64 = plans.iter().flatten().map(|plan| plan.bytes).sum();
-        u32::try_from(bytes).unwrap_or(most).min(most)
-    };
-    drop_what_does_not_fit(&mut plans, bounds);
-    let bytes = size(&plans);
-    if bytes == 0 {
-        return (plans, None);
-    }
-    let fetch_bytes = Arc::clone(&context.budgets.fetch_bytes);
-    if let Ok(share) = Arc::clone(&fetch_bytes).try_acquire_many_owned(bytes) {
-        return (plans, Some(share));
-    }
-    drop(plans);
-    // The first batch may be larger than the requested maximum.
-    let bytes = bytes.max(u32::try_from(bounds.max_bytes).unwrap_or(most).min(most));
-    let share = fetch_bytes.acquire_many_owned(bytes).await;
-    let mut share = share.expect("the semaphore is never closed");
-    let mut plans = plan(context, targets).await;
-    drop_what_does_not_fit(&mut plans, bounds);
-    let unused = bytes.saturating_sub(size(&plans));
-    drop(share.split(unused as usize));
-    (plans, Some(share))
 }

@@ -9,7 +9,8 @@ use crate::security::access::{Permit, Topic, op};
 use crate::transactions::Transactional;
 use crate::{NodeContext, Principal};
 use bytes::Bytes;
-use laminarmq_broker_node::base::routing::{Handover, append_input};
+use laminarmq_broker_node::base::budget::Reservation;
+use laminarmq_broker_node::base::routing::{AppendReply, Handover, append_input};
 use laminarmq_broker_node::limits::{BATCH_INFLATION_MAX, BATCH_INFLATION_MIN_BYTES};
 use laminarmq_broker_node::metrics::Amount;
 use laminarmq_kafka::batch::{
@@ -63,6 +64,14 @@ pub(crate) fn limits_of_size(max: u32) -> BatchLimits {
     }
 }
 
+/// A batch as its client has sent it.
+#[derive(Debug)]
+pub struct Sent {
+    pub records: Bytes,
+    /// It is released once the batch is in the log.
+    pub memory: Option<Reservation>,
+}
+
 /// A batch that its partition has received.
 #[derive(Debug)]
 pub struct Appending {
@@ -95,7 +104,7 @@ impl<'a> PartitionService<'a> {
         self,
         permit: Permit<op::Write, Topic<&str>>,
         partition: i32,
-        records: Bytes,
+        Sent { records, memory }: Sent,
         wait: Wait<'_>,
         mut handover: Option<&mut Handover>,
     ) -> Result<Appending, ProduceError> {
@@ -145,7 +154,10 @@ impl<'a> PartitionService<'a> {
             roll_before_ms: settings
                 .retention_in_effect()
                 .roll_before_ms(context.env.now_ms()),
-            reply,
+            reply: AppendReply {
+                result: reply,
+                memory,
+            },
         };
         if let Some(target) = settings.compression.target(append.batch.codec()) {
             if let Some(earlier) = handover {
@@ -290,7 +302,7 @@ fn check(
         MissingKeys::check(&batch)?;
     }
     if settings.timestamp_type == TimestampType::LogAppend {
-        batch.set_log_append_time(context.time.now().latest_ms);
+        batch.set_log_append_time(context.time.now().present_ms);
     } else {
         if let Some(ahead_max_ms) = settings.timestamp_after_max_ms {
             InvalidTimestamps::check_future(&batch, context, ahead_max_ms)?;

@@ -70,10 +70,7 @@ pub async fn job<T: Send + 'static>(
 ) -> Result<T, Unavailable> {
     let permit = Arc::clone(&node.schemas.jobs).acquire_owned().await;
     let turn = if node.memory.has_single_job {
-        Arc::clone(&node.budgets.batch_jobs)
-            .acquire_owned()
-            .await
-            .ok()
+        Some(node.budgets.batch_jobs.take().await)
     } else {
         None
     };

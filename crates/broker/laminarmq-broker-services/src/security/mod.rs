@@ -47,7 +47,7 @@ impl Security {
             tls,
             logins: logins::Logins::new(&config.security)?,
             authorizer,
-            throttles: throttles::Throttles::new(&config.limits),
+            throttles: throttles::Throttles::default(),
             audit: audit::Audit::new(config),
         })
     }

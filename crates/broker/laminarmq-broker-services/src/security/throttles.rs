@@ -14,8 +14,9 @@ use laminarmq_metadata::throttle::Buckets;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+/// Whether the cluster has a quota.
 #[inline]
-fn is_on(node: &NodeContext) -> bool {
+pub fn is_on(node: &NodeContext) -> bool {
     node.security.throttles.is_on.load(Ordering::Relaxed)
 }
 

@@ -167,7 +167,10 @@ impl<'a> Marking<'a> {
             return (answer == groups::Answer::Commit(Ok(()))).then_some(());
         }
         let (reply, result) = oneshot::channel();
-        let input = Input::Transaction(group, Box::new(TransactionInput::Mark(ending, reply)));
+        let input = Input::Transaction(
+            group,
+            Box::new(TransactionInput::Mark(ending, reply.into())),
+        );
         node.router.send(shard, input).await.ok()?;
         result.await.ok()?.ok().map(drop)
     }

@@ -41,7 +41,8 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     /// Acknowledges an append that is in the log, or delays it until enough replicas have persisted it.
-    pub(super) fn delay(&mut self, delayed: DelayedAppend<O>, out: &mut Outputs<O>) {
+    pub(super) fn delay(&mut self, mut delayed: DelayedAppend<O>, out: &mut Outputs<O>) {
+        O::release_memory(&mut delayed.reply);
         if delayed.is_over(&self.replica) {
             self.answer(delayed, out);
         } else {

@@ -10,6 +10,9 @@ use laminarmq_types::ShardError;
 
 type Outputs<O> = Vec<Output<O>>;
 
+/// The ticks after which a backlog counts as waiting for slow replicas.
+const BACKLOG_TICKS_MIN: u32 = 5;
+
 impl<O: ShardTypeConfig> Partition<O> {
     pub(crate) fn append(
         &mut self,
@@ -40,6 +43,10 @@ impl<O: ShardTypeConfig> Partition<O> {
         token: &mut Token,
         out: &mut Outputs<O>,
     ) -> Result<Option<Append<O>>, Fatal> {
+        if self.awaits_groups() {
+            self.backlog.push_front(append);
+            return Ok(None);
+        }
         let stamp = append.batch.producer();
         let checked = self
             .check_not_mirror()
@@ -138,6 +145,33 @@ impl<O: ShardTypeConfig> Partition<O> {
             }
         }
         Ok(None)
+    }
+
+    /// Handles a tick. Rejects the backlog if it waits for other nodes, and other clients need its memory. None of its batches is
+    /// in the log, so their retries are no duplicates.
+    pub(super) fn limit_backlog(&mut self, out: &mut Outputs<O>) {
+        let waits_for_others = self.replica.members().voters.len() > 1 || self.awaits_groups();
+        if self.backlog.is_empty() || !waits_for_others {
+            self.backlog_ticks = 0;
+            return;
+        }
+        self.backlog_ticks = self.backlog_ticks.saturating_add(1);
+        if self.backlog_ticks < BACKLOG_TICKS_MIN {
+            return;
+        }
+        let mut is_needed = false;
+        for append in &self.backlog {
+            is_needed |= O::record_backlog(&append.reply);
+        }
+        if is_needed {
+            for append in std::mem::take(&mut self.backlog) {
+                self.comes_again(append.batch.producer());
+                out.push(Output::Appended {
+                    reply: append.reply,
+                    result: Err(ShardError::TooManyDelayed),
+                });
+            }
+        }
     }
 
     /// Records that a batch was rejected with a retriable error.

@@ -23,7 +23,8 @@ impl<O: ShardTypeConfig> Partition<O> {
                 self.end_doubt(self.replica.doubt_outcome());
             }
             // Loss of leadership also ends the wait for room.
-            let got_on = !effects.committed.is_empty()
+            let got_on = self.end_wait_for_groups()
+                || !effects.committed.is_empty()
                 || !effects.dropped.is_empty()
                 || effects.leadership.is_some();
             self.act_on(effects, out)?;
@@ -135,12 +136,19 @@ impl<O: ShardTypeConfig> Partition<O> {
         base_offset: Offset,
         out: &mut Outputs<O>,
     ) -> Result<(), Fatal> {
-        if let Some(
-            waiting @ Waiting::Append {
-                ack: Ack::Leader, ..
-            },
-        ) = self.waiting.get_mut(&token)
-            && let Waiting::Append { reply, .. } = std::mem::replace(waiting, Waiting::Answered)
+        let Some(waiting) = self.waiting.get_mut(&token) else {
+            return Ok(());
+        };
+        if let Waiting::Append { reply, .. } = waiting {
+            O::release_memory(reply);
+        }
+        if matches!(
+            waiting,
+            Waiting::Append {
+                ack: Ack::Leader,
+                ..
+            }
+        ) && let Waiting::Append { reply, .. } = std::mem::replace(waiting, Waiting::Answered)
         {
             self.acknowledged_early = Some((self.replica.leader_epoch(), base_offset));
             self.answer_as_written(self.placed(base_offset, None), reply, out)?;

@@ -3,7 +3,7 @@
 use crate::ShardTypeConfig;
 use crate::partition::{Partition, Waiting, next};
 use crate::reclaim::{bytes_before, freed_bytes};
-use crate::retention::{self, RetentionTime, Since};
+use crate::retention::{RetentionTime, Since};
 use crate::tiering::state::EvictableState;
 use crate::watched_trims::TrimCause;
 use laminarmq::SegmentInfo;
@@ -316,11 +316,23 @@ impl<O: ShardTypeConfig> Partition<O> {
             bytes: local.bytes,
             ..Retention::default()
         };
-        match retention::plan(segments, time, since, &rules).trim {
+        match self.sightings.plan(segments, time, since, &rules).trim {
             Some(TrimTo::Index(first)) => self.evict_before(first, token),
             Some(TrimTo::HighWatermark) => self.evict_before(LogIndex(u64::MAX), token),
             Some(TrimTo::Offset(_)) | None => {}
         }
+    }
+
+    /// The number of the first pages of the tier whose records have all expired.
+    pub(crate) fn expired_pages(&self, age_ms: Option<u64>, time: &RetentionTime) -> usize {
+        let Some((tier, age_ms)) = self.replica.tier().zip(age_ms) else {
+            return 0;
+        };
+        let oldest_ms = time.now_ms.saturating_sub_unsigned(age_ms);
+        let pages = tier.pages.iter();
+        pages
+            .take_while(|page| page.summary.dated_ms < oldest_ms)
+            .count()
     }
 
     /// The age limit for local segments. Their deletion also deletes the records before them, so it waits until those have expired.

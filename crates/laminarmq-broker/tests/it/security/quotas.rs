@@ -265,7 +265,30 @@ async fn produce_responses_have_the_time_of_the_debt() {
         limited.advance(bytes);
     }
     let response = ask(&mut limited.connect().await, 9, &write_of(500_000, &[0], 1)).await;
-    assert_eq!(response.throttle_time_ms, 20_000);
+    assert!((499_000..500_000).contains(&response.throttle_time_ms));
+    stop(limited.broker).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn producer_far_beyond_its_quota_waits_unread_and_keeps_its_connection() {
+    let mut limited = Limited::start(PRODUCE, 1000.0).await;
+    let request = write_of(500_000, &[0], 1);
+    let mut established = limited.connect().await;
+    ask(&mut established, 9, &request).await;
+    let mut new = limited.connect().await;
+    for client in [&mut established, &mut new] {
+        client.write(&frame(9, &write_of(20_000, &[0], 1))).await;
+    }
+    for offset in 1..20 {
+        let response = limited.free.produce("t", 0, batch(&["free"])).await;
+        assert_eq!(response.base_offset, offset);
+    }
+    let removal = entry(&[("client-id", Some(SLOW))], &[(PRODUCE, None)]);
+    assert_eq!(alter(&mut limited.free, vec![removal], false).await, [NONE]);
+    for client in [&mut established, &mut new] {
+        let (_, response) = client.receive::<ProduceRequest>(9).await;
+        assert!(response.responses[0].partition_responses[0].base_offset >= 20);
+    }
     stop(limited.broker).await;
 }
 

@@ -1,13 +1,14 @@
 //! Decides what is wrong with a cluster.
 
 use super::addresses::{SharedAddress, find_shared};
+use super::clocks;
 use super::links;
 use super::observation::{Observation, is_overdue, lacks_majority};
 use crate::backup::RestoredTopics;
 use crate::backup::health::BackupReports;
 use crate::messages::{
-    BlockedNode, ConnectionLimit, CorruptReplica, DiskReport, Growth, Hidden, Loss, Share,
-    SlowDisk, is_internal,
+    BlockedNode, ClockReport, ConnectionLimit, CorruptReplica, DiskReport, Growth, Hidden,
+    LongWait, Loss, Share, SlowDisk, is_internal,
 };
 use crate::queues::health::{QueueCause, QueueTrouble};
 use crate::tiering::TierTrouble;
@@ -26,6 +27,9 @@ pub struct Findings {
     pub has_lost_majority: bool,
     /// Nodes at which clients wait for a connection.
     pub connection_limits: Vec<(i32, ConnectionLimit)>,
+    pub long_waits: Vec<(i32, LongWait)>,
+    /// An unconfirmed time gets only a reminder while it holds back no records.
+    pub clocks: Vec<(i32, ClockReport)>,
     /// Disks that fill within a day. They get only a reminder.
     pub growth: Vec<(i32, Growth)>,
     /// Partitions without a leader.
@@ -153,6 +157,8 @@ impl Findings {
             leaderless: _,
             unreachable: _,
             connection_limit,
+            long_waits,
+            clock,
             growth,
             full_shares,
             hidden,
@@ -175,6 +181,9 @@ impl Findings {
         self.without_inodes.extend(lacks_inodes.then_some(*node));
         self.connection_limits
             .extend(connection_limit.map(|limit| (*node, limit)));
+        self.long_waits
+            .extend(long_waits.iter().map(|wait| (*node, wait.clone())));
+        self.clocks.extend(clock.map(|clock| (*node, clock)));
         self.growth
             .extend(growth.clone().map(|growth| (*node, growth)));
         self.min_in_sync.extend(min_in_sync.clone());
@@ -234,13 +243,17 @@ impl Findings {
             "check the disks of the nodes that are named; each problem is listed with its next step"
         } else if self.nodes.is_empty() && !self.blocked.is_empty() {
             "resolve what blocks the drain or the removal, or stop it with `laminarmq cluster remove NODE --cancel`"
+        } else if self.nodes.is_empty() && self.clocks.iter().any(|(_, it)| clocks::is_problem(it))
+        {
+            "check the clocks of the nodes that are named; each problem is listed with its next step"
         } else if self.nodes.is_empty() && !self.overdue.is_empty() {
             "check the leaders and the disks of the transaction's partitions, and the clock of this machine"
         } else if self.nodes.is_empty()
             && !(self.full_disks.is_empty()
                 && self.without_inodes.is_empty()
                 && self.full_shares.is_empty()
-                && self.connection_limits.is_empty())
+                && self.connection_limits.is_empty()
+                && self.long_waits.is_empty())
         {
             "make room on the nodes that are named; each problem is listed with its next step"
         } else if self.nodes.is_empty() && !self.queues.is_empty() {

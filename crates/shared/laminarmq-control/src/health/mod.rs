@@ -4,10 +4,12 @@
 //! findings have no [`Problem`].
 
 mod addresses;
+mod clocks;
 mod findings;
 mod links;
 mod observation;
 mod problems;
+mod waits;
 
 pub use crate::backup::health::BackupReports;
 pub use crate::queues::health::{QueueCause, QueueTrouble};

@@ -1,8 +1,9 @@
 //! Describes each finding in a sentence, with its next step.
 
 use super::findings::Findings;
+use super::{clocks, waits};
 use crate::backup::RestoredTopics;
-use crate::messages::{CorruptReplica, Growth, Hidden, Loss, Share, SlowDisk};
+use crate::messages::{ClockReport, CorruptReplica, Growth, Hidden, Loss, Share, SlowDisk};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -22,6 +23,9 @@ pub enum Kind {
     NoController,
     FullShare,
     ConnectionLimit,
+    WaitingRequests,
+    /// Only a reminder while it holds back no records, and no other node contradicts it.
+    Clock,
     OverdueTransaction,
     Corrupt,
     SlowDisk,
@@ -97,6 +101,11 @@ impl Findings {
         let mut all = Problems::default();
         self.describe_nodes(&mut all);
         self.describe_resources(&mut all);
+        for (node, wait) in &self.long_waits {
+            let (summary, step) = waits::texts(*node, wait);
+            all.add(Kind::WaitingRequests, summary, step);
+        }
+        self.describe_clocks(&mut all, clocks::is_problem);
         self.describe_missing_data(&mut all);
         self.describe_partitions(&mut all);
         for trouble in &self.queues {
@@ -136,6 +145,7 @@ impl Findings {
             };
             all.add(Kind::FillingDisk, growth_text(*node, growth), step);
         }
+        self.describe_clocks(&mut all, |report| !clocks::is_problem(report));
         if let Some((_, report)) = self.backups.best()
             && let Some(damage) = &report.superseded_damage
         {
@@ -171,6 +181,13 @@ impl Findings {
             );
         }
         all.0
+    }
+
+    fn describe_clocks(&self, all: &mut Problems, is_wanted: fn(&ClockReport) -> bool) {
+        for (node, report) in self.clocks.iter().filter(|(_, report)| is_wanted(report)) {
+            let (summary, step) = clocks::texts(*node, report);
+            all.add(Kind::Clock, summary, step);
+        }
     }
 
     fn describe_nodes(&self, all: &mut Problems) {

@@ -105,6 +105,11 @@ impl<E: LogEnv> Replica<E> {
         self.doubt.is_some()
     }
 
+    /// Whether the log may have lost entries before it was opened. Unlike a doubt, this also holds for the only replica.
+    pub fn was_opened_after_loss(&self) -> bool {
+        self.config.possible_data_loss || self.is_in_doubt()
+    }
+
     /// How the last doubt has ended.
     pub fn doubt_outcome(&self) -> DoubtOutcome {
         self.doubt_outcome

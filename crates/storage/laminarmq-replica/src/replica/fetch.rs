@@ -42,6 +42,15 @@ pub struct FetchQuery {
     pub isolation: Isolation,
 }
 
+/// Whether a plan may have batches of the tail cache.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TailCacheUse {
+    /// It is faster, but the plan keeps these batches in memory.
+    Allowed,
+    /// Large batches can then be sent from their file.
+    Avoided,
+}
+
 /// The location of the bytes for a fetch response.
 pub struct FetchPlan<E: LogEnv> {
     /// The group whose log has them.
@@ -91,6 +100,15 @@ impl Sendable {
         match self {
             Self::Memory(bytes) => bytes.len() as u64,
             Self::File(slice) => slice.len(),
+        }
+    }
+
+    /// The bytes that it keeps in memory.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        match self {
+            Self::Memory(bytes) => bytes.len(),
+            Self::File(_) => 0,
         }
     }
 
@@ -381,7 +399,16 @@ impl<E: LogEnv> Replica<E> {
     /// Creates a plan for a fetch. Between the high watermark and the end offset, the plan is
     /// empty. An offset after the end is an error.
     pub fn fetch(&self, query: FetchQuery) -> Result<FetchPlan<E>, FetchError> {
-        let (plan, _) = self.plan_before(query, self.visible_end(query.isolation))?;
+        self.fetch_with(query, TailCacheUse::Allowed)
+    }
+
+    /// As [`Self::fetch`], with a choice about the tail cache.
+    pub fn fetch_with(
+        &self,
+        query: FetchQuery,
+        cache: TailCacheUse,
+    ) -> Result<FetchPlan<E>, FetchError> {
+        let (plan, _) = self.plan_before(query, self.visible_end(query.isolation), cache)?;
         Ok(plan)
     }
 
@@ -398,7 +425,11 @@ impl<E: LogEnv> Replica<E> {
             at_least_one: true,
             isolation: Isolation::ReadUncommitted,
         };
-        let (plan, entries) = self.plan_before(query, offsets.end.min(self.high_watermark))?;
+        let (plan, entries) = self.plan_before(
+            query,
+            offsets.end.min(self.high_watermark),
+            TailCacheUse::Allowed,
+        )?;
         let end = match entries.last() {
             _ if let Some(read) = plan.tier_read() => read.offsets.end,
             // The offsets of a lost entry after the plan may be unknown.
@@ -413,6 +444,7 @@ impl<E: LogEnv> Replica<E> {
         &self,
         query: FetchQuery,
         end: Offset,
+        cache: TailCacheUse,
     ) -> Result<(FetchPlan<E>, Range<u64>), FetchError> {
         let FetchQuery { offset, .. } = query;
         self.must_know_watermark()?;
@@ -455,7 +487,11 @@ impl<E: LogEnv> Replica<E> {
             })));
             return Ok((plan, 0..0));
         }
-        let entries = match self.plan_from_memory(&query, end, &mut plan) {
+        let cached = match cache {
+            TailCacheUse::Allowed => self.plan_from_memory(&query, end, &mut plan),
+            TailCacheUse::Avoided => None,
+        };
+        let entries = match cached {
             Some(entries) => entries,
             None => self.plan_from_files(&query, end, &mut plan)?,
         };

@@ -4,7 +4,6 @@ use axum::http::{HeaderMap, header};
 use laminarmq_input::encoding::{self, Encoding, InvalidText, Start};
 
 use crate::api::body::{COPIES, Received};
-use crate::api::budget::Budget;
 use crate::api::problem::Problem;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -34,8 +33,7 @@ impl From<CharsetError> for Problem {
     }
 }
 
-pub(super) fn convert(
-    budget: &Budget,
+pub(super) async fn convert(
     body: &mut Received,
     headers: &HeaderMap,
     syntax: Syntax,
@@ -44,7 +42,8 @@ pub(super) fn convert(
         return Ok(());
     };
     // Two bytes become at most three.
-    body.reserve(budget, COPIES * body.bytes.len().div_ceil(2) * 3)?;
+    body.reserve(COPIES * body.bytes.len().div_ceil(2) * 3)
+        .await?;
     let text = encoding::decode(&body.bytes[mark..], encoding).map_err(CharsetError::from)?;
     body.bytes = text.into_bytes();
     Ok(())

@@ -20,6 +20,7 @@ use super::gateway::ByPartition;
 use super::operation::{Input, Json};
 use super::parameters::either;
 use super::problem::{Problem, Retry};
+use crate::api::operation::Concurrency;
 use crate::api::queues::job_ids::IdSource;
 use axum::extract::Request;
 use axum::http::HeaderMap;
@@ -82,7 +83,7 @@ pub(super) struct Records {
 }
 
 impl Input for Records {
-    const IS_BUDGETED: bool = true;
+    const CONCURRENCY: Concurrency = Concurrency::Budgeted;
 
     fn describe(operation: &mut Value, generator: &mut SchemaGenerator) {
         let line = generator.subschema_for::<lines::Line<'_>>();
@@ -143,7 +144,7 @@ pub(crate) async fn append(
 ) -> Result<Json<Appended>, Problem> {
     let sequence = Sequence::of(call, parameters.producer.clone(), parameters.sequence)?;
     let common = parameters
-        .common(call.node().env.now_ms())
+        .common(call.node().time.now().present_ms)
         .map_err(Problem::invalid)?;
     call.quota(QuotaKey::Produce)
         .admit(body.bytes.len())
@@ -152,7 +153,7 @@ pub(crate) async fn append(
     call.context().permit(op::Write, Topic(name))?;
 
     if let Some(syntax) = formats::syntax(parameters.format, &headers) {
-        charset::convert(&call.shared.requests, &mut body, &headers, syntax)?;
+        charset::convert(&mut body, &headers, syntax).await?;
     }
     let format = parameters
         .format
@@ -191,7 +192,7 @@ pub(crate) async fn append(
     } else {
         Retry::Always
     };
-    let places = store(call, &topic, sorted, retries, body.bytes.len()).await?;
+    let places = store(call, &topic, sorted, retries, &mut body).await?;
     Ok(Json(match format {
         Format::Value => Appended::One(places[0]),
         _ => Appended::Lines { records: places },
@@ -203,15 +204,12 @@ async fn store(
     topic: &TopicImage,
     Sorted { places, batches }: Sorted,
     retries: Retry,
-    body_bytes: usize,
+    body: &mut Received,
 ) -> Result<Vec<Place>, Problem> {
     // The key and the headers of the request are repeated in each record, and schemas add defaults.
     let batch_bytes: usize = batches.values().map(Bytes::len).sum();
-    let added_bytes = batch_bytes.saturating_sub(body_bytes);
-    let _share = match batch_bytes.saturating_sub(body::COPIES * body_bytes) {
-        0 => None,
-        uncovered => Some(call.shared.requests.try_take(uncovered)?),
-    };
+    let added_bytes = batch_bytes.saturating_sub(body.bytes.len());
+    body.reserve(batch_bytes).await?;
     call.quota(QuotaKey::Produce).charge(added_bytes);
     let partitions = batches.keys().copied().collect();
     let results = call

@@ -7,13 +7,13 @@ use crate::api::problem::Problem;
 use crate::api::read::{Form, Read, RecordView};
 use crate::api::seconds::Seconds;
 use laminarmq_broker_node::base::env::pause;
-use laminarmq_broker_node::limits::api::{POLL_WAIT_MAX, READ_MEMORY_BYTES, RETRY_PAUSE};
+use laminarmq_broker_node::limits::api::{POLL_WAIT_MAX, RETRY_PAUSE};
 use laminarmq_broker_services::queues::declared::{self, Queue};
 use laminarmq_broker_services::queues::limits::{
     JOB_BYTES_ESTIMATE, JOBS_BYTES_MAX, MISSES_WITHOUT_PAUSE,
 };
 use laminarmq_broker_services::security::access::op;
-use laminarmq_control::queues::{JobState, Outcome, Received};
+use laminarmq_control::queues::{JobState, Received};
 use laminarmq_metadata::QuotaKey;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
@@ -85,11 +85,8 @@ pub(in crate::api) async fn receive(
     let mut ready = None;
     let mut misses = 0;
     loop {
-        let share = call
-            .shared
-            .responses
-            .take(JOBS_BYTES_MAX.min(jobs_max.saturating_mul(JOB_BYTES_ESTIMATE)))
-            .await?;
+        let estimate = JOBS_BYTES_MAX.min(jobs_max.saturating_mul(JOB_BYTES_ESTIMATE));
+        call.wait_for_memory(estimate).await?;
         // The login and the rights may have ended during a wait.
         let queue = Queue::open(call.checked_context()?, op::Read, &receiving.queue)?;
         let received = declared::receive(
@@ -101,18 +98,10 @@ pub(in crate::api) async fn receive(
         .await?;
         let left = deadline.saturating_sub(clock.monotonic());
         if !received.jobs.is_empty() || left.is_zero() {
-            let body = call
-                .shared
-                .responses
-                .hold(encode(&ReceivedJobs::of(&received)), Some(share))
-                .await;
-            match &body {
-                Ok(body) => quota.charge(body.len()),
-                Err(_) => give_back(&queue, received).await,
-            }
-            return Ok(Read::new(JSON, body?));
+            let body = call.hold(encode(&ReceivedJobs::of(&received)));
+            quota.charge(body.len());
+            return Ok(Read::new(JSON, body));
         }
-        drop(share);
         misses += 1;
         if misses > MISSES_WITHOUT_PAUSE {
             pause(RETRY_PAUSE).await;
@@ -120,17 +109,6 @@ pub(in crate::api) async fn receive(
         let partitions = call.wait_for(declared::wait(&queue, left)).await?;
         ready = Some(partitions).filter(|partitions| !partitions.is_empty());
     }
-}
-
-async fn give_back(queue: &Queue<'_, op::Read>, received: Received) {
-    let outcomes = Vec::from_iter(
-        received
-            .jobs
-            .into_iter()
-            .map(|leased| (leased.receipt, Outcome::Undelivered).into()),
-    );
-    // If this fails, their leases end by themselves.
-    let _ = declared::acknowledge(queue, &outcomes).await;
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -180,7 +158,7 @@ pub(in crate::api) async fn peek(
 ) -> Result<Read<PeekedJobs<'static>>, Problem> {
     let quota = call.quota(QuotaKey::Consume);
     quota.admit(0).await?;
-    let share = call.shared.responses.take(READ_MEMORY_BYTES).await?;
+    call.wait_for_memory(JOBS_BYTES_MAX).await?;
     let queue = Queue::open(call.checked_context()?, op::Read, &peeking.queue)?;
     let peeked = declared::peek(
         &queue,
@@ -203,8 +181,5 @@ pub(in crate::api) async fn peek(
         unavailable_partitions: &peeked.unavailable_partitions,
     });
     quota.charge(body.len());
-    Ok(Read::new(
-        JSON,
-        call.shared.responses.hold(body, Some(share)).await?,
-    ))
+    Ok(Read::new(JSON, call.hold(body)))
 }

@@ -227,7 +227,8 @@ pub(in crate::api) async fn acknowledge(
             + outcome.receipt.len()
             + outcome.reason.as_ref().map_or(0, String::len)
     });
-    let _share = call.shared.requests.try_take(bytes.sum())?;
+    // They take the place of the body, whose memory was released.
+    let _memory = call.accounts.requests.charge(bytes.sum());
     let outcomes = body
         .outcomes
         .into_iter()

@@ -75,7 +75,13 @@ pub(in crate::api) async fn send(
         (None | Some(0), due_ms) => due_ms,
         (Some(delay_ms), None) => {
             check_delay(&queue, delay_ms).map_err(|error| Problem::invalid(error.to_string()))?;
-            Some(call.node().env.now_ms().saturating_add_unsigned(delay_ms))
+            Some(
+                call.node()
+                    .time
+                    .for_queues()
+                    .wall_ms
+                    .saturating_add_unsigned(delay_ms),
+            )
         }
     };
     let due_header =

@@ -5,8 +5,8 @@ use crate::api::call::Call;
 use crate::api::operation::{EmptyBody, JSON, encode, json_response};
 use crate::api::problem::Problem;
 use crate::api::read::{Form, Read, RecordView};
-use laminarmq_broker_node::limits::api::READ_MEMORY_BYTES;
 use laminarmq_broker_services::queues::declared;
+use laminarmq_broker_services::queues::limits::JOBS_BYTES_MAX;
 use laminarmq_control::queues::{JobAction, JobId, JobReport, JobSelector, JobState};
 use laminarmq_metadata::QuotaKey;
 use schemars::{JsonSchema, SchemaGenerator};
@@ -68,7 +68,7 @@ pub(in crate::api) async fn show(
 ) -> Result<Read<ShownJob<'static>>, Problem> {
     let quota = call.quota(QuotaKey::Consume);
     quota.admit(0).await?;
-    let share = call.shared.responses.take(READ_MEMORY_BYTES).await?;
+    call.wait_for_memory(JOBS_BYTES_MAX).await?;
     let JobReport { job, has_record } = of.act(&call, JobAction::Show).await?;
     call.check_login()?;
     let body = encode(&ShownJob {
@@ -81,10 +81,7 @@ pub(in crate::api) async fn show(
         record: has_record.then(|| RecordView::plain(job.partition, &job.record)),
     });
     quota.charge(body.len());
-    Ok(Read::new(
-        JSON,
-        call.shared.responses.hold(body, Some(share)).await?,
-    ))
+    Ok(Read::new(JSON, call.hold(body)))
 }
 
 pub(in crate::api) async fn cancel(call: Call, of: OfJob, (): ()) -> Result<(), Problem> {

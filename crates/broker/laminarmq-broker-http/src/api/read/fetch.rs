@@ -7,6 +7,7 @@ use crate::api::gateway::{ByPartition, LeaderQuery, all, only};
 use crate::api::isolation::Isolation;
 use crate::api::problem::Problem;
 use axum::http::StatusCode;
+use laminarmq_broker_node::base::budget::{ALLOWANCE_BYTES, Reservation};
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::limits::LOOKUP_INFLATION_BYTES_MAX;
 use laminarmq_broker_node::limits::api::{
@@ -44,7 +45,7 @@ pub(super) struct Wanted {
     offsets: Range<i64>,
     filter: Arc<Filter>,
     /// The size of the batches to fetch.
-    bytes: usize,
+    pub(super) bytes: usize,
     /// The records end once they have this size.
     kept_bytes: usize,
     pub(super) limit: usize,
@@ -61,6 +62,14 @@ impl Wanted {
             kept_bytes: PAGE_BYTES,
             limit: usize::MAX,
             wait: Duration::ZERO,
+        }
+    }
+
+    /// Fetches little more than the batch of this offset.
+    pub(super) fn one(offset: i64) -> Self {
+        Self {
+            bytes: ALLOWANCE_BYTES / 2,
+            ..Self::range(offset..offset.saturating_add(1), &Arc::default())
         }
     }
 }
@@ -217,12 +226,7 @@ impl Source {
             wait: wanted.wait,
             isolation: self.isolation,
         };
-        let mut result = self.fetch(call, partition, &fetch).await;
-        if self.topic.settings.tiering.is_enabled && fetch.lacks_records(&result) {
-            // Boxed, so that the future of all other reads stays small.
-            result = Box::pin(self.wait_for_download(call, partition, fetch)).await;
-        }
-        let data = result?;
+        let (data, _memory) = self.fetch_with_memory(call, partition, fetch).await?;
         let end = fetch.visible_end(&data);
         let is_compressed = batches(data.records.clone().into_bytes())
             .flatten()
@@ -243,6 +247,41 @@ impl Source {
         // The others are charged if they are sent.
         call.quota(QuotaKey::Consume).charge(chunk.skipped_bytes);
         Ok(chunk)
+    }
+
+    /// Also returns the memory for the records of the batches, whose size is known only once they have arrived.
+    async fn fetch_with_memory(
+        &self,
+        call: &Call,
+        partition: i32,
+        fetch: Fetch,
+    ) -> Result<(PartitionData, Reservation), Problem> {
+        let data = self.fetch_or_download(call, partition, fetch).await?;
+        let bytes = data.records.len();
+        if let Some(memory) = call.accounts.responses.try_take(bytes) {
+            return Ok((data, memory));
+        }
+        // Batches from another node must not wait outside of the budget.
+        drop(data);
+        let memory = call.reserve(bytes).await?;
+        // Boxed, so that the future of all other reads stays small.
+        let data = Box::pin(self.fetch_or_download(call, partition, fetch)).await?;
+        Ok((data, memory))
+    }
+
+    async fn fetch_or_download(
+        &self,
+        call: &Call,
+        partition: i32,
+        fetch: Fetch,
+    ) -> Result<PartitionData, Problem> {
+        let result = self.fetch(call, partition, &fetch).await;
+        if self.topic.settings.tiering.is_enabled && fetch.lacks_records(&result) {
+            let _stall = call.accounts.responses.stall();
+            // Boxed, so that the future of all other reads stays small.
+            return Box::pin(self.wait_for_download(call, partition, fetch)).await;
+        }
+        result
     }
 
     async fn fetch(

@@ -25,10 +25,10 @@ use super::call::{Call, check_partition};
 use super::isolation::Isolation;
 use super::operation::{Input, JSON, Output, Reply, encode, json_response};
 use super::problem::Problem;
+use crate::api::operation::Concurrency;
 use axum::extract::Request;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use laminarmq_broker_node::limits::api::READ_MEMORY_BYTES;
 use laminarmq_broker_services::security::access::op;
 use laminarmq_metadata::QuotaKey;
 use laminarmq_query::merge::Order;
@@ -37,7 +37,6 @@ use schemars::{JsonSchema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::marker::PhantomData;
-use std::sync::Arc;
 
 const BYTES: &str = "application/octet-stream";
 
@@ -47,7 +46,7 @@ pub(super) struct Headers {
 }
 
 impl Input for Headers {
-    const IS_BUDGETED: bool = true;
+    const CONCURRENCY: Concurrency = Concurrency::Budgeted;
 
     async fn read(_: &Call, request: Request) -> Result<Self, Problem> {
         let last_event = request
@@ -160,7 +159,7 @@ async fn page(mut reader: Reader, parameters: &Parameters) -> Result<Read<Record
     }
     reader.status.end = is_at_end && reader.status.unavailable_partitions.is_empty();
     let bytes = page.finish(&reader.call, &reader.cursor, &reader.status);
-    Ok(Read::new(JSON, bytes.await?))
+    Ok(Read::new(JSON, bytes?))
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -183,13 +182,8 @@ async fn find(call: &Call, at: RecordParameters) -> Result<Found, Problem> {
         isolation: at.isolation.unwrap_or_default(),
         decodes: at.decode == Some(true),
     };
-    let _share = call.shared.responses.take(READ_MEMORY_BYTES).await?;
     let found = match source
-        .read(
-            call,
-            at.partition,
-            Wanted::range(at.offset..at.offset.saturating_add(1), &Arc::default()),
-        )
+        .read(call, at.partition, Wanted::one(at.offset))
         .await
     {
         Err(problem) if problem.status() == StatusCode::GONE => None,
@@ -212,10 +206,7 @@ pub(super) async fn record(
     (): (),
 ) -> Result<Read<RecordView<'static>>, Problem> {
     let json = encode(&RecordView::of(at.partition, &find(&call, at).await?));
-    Ok(Read::new(
-        JSON,
-        call.shared.responses.hold(json, None).await?,
-    ))
+    Ok(Read::new(JSON, call.hold(json)))
 }
 
 pub(super) async fn value(
@@ -224,7 +215,7 @@ pub(super) async fn value(
     (): (),
 ) -> Result<Read<Vec<u8>>, Problem> {
     Ok(match find(&call, at).await?.record.value {
-        Some(value) => Read::new(BYTES, call.shared.responses.hold(value.into(), None).await?),
+        Some(value) => Read::new(BYTES, call.hold(value.into())),
         None => Read(StatusCode::NO_CONTENT.into_response(), PhantomData),
     })
 }

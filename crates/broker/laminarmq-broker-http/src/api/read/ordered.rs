@@ -15,7 +15,7 @@ use crate::api::isolation::Isolation;
 use crate::api::operation::encode;
 use crate::api::positions::OffsetAt;
 use crate::api::problem::Problem;
-use laminarmq_broker_node::limits::api::PAGE_BYTES;
+use laminarmq_broker_node::limits::api::{PAGE_BYTES, READ_MEMORY_BYTES};
 
 /// How many offsets a search is expected to pass for each record that it finds.
 const OFFSETS_PER_MATCH: usize = 100;
@@ -39,7 +39,8 @@ pub(super) async fn fill(
         scan_bytes: page.scan_bytes_max(),
         expected_offsets: page.space() * offsets_per_record,
     };
-    page.reserve(&reader.call).await?;
+    page.reserve_exactly(&reader.call, READ_MEMORY_BYTES)
+        .await?;
     let scan = Scan {
         call: &reader.call,
         source: &reader.source,

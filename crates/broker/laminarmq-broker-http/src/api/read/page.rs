@@ -2,12 +2,13 @@
 
 use super::cursor::Cursor;
 use super::record::RecordView;
-use crate::api::budget::Share;
+use crate::api::budget;
 use crate::api::call::Call;
 use crate::api::operation::encode;
 use crate::api::problem::Problem;
 use bytes::Bytes;
-use laminarmq_broker_node::limits::api::{PAGE_BYTES, READ_MEMORY_BYTES, SCAN_BYTES};
+use laminarmq_broker_node::base::budget::Reservation;
+use laminarmq_broker_node::limits::api::{FETCH_BYTES, PAGE_BYTES, READ_MEMORY_BYTES, SCAN_BYTES};
 use laminarmq_metadata::QuotaKey;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -56,7 +57,9 @@ pub(super) struct Page {
     /// What the quota of the caller allows for one page.
     quota_bytes: usize,
     pub(super) scanned_bytes: usize,
-    share: Option<Share>,
+    memory: Reservation,
+    /// What [`Self::reserve`] has taken. Batches and their records need half of it.
+    reserved_bytes: Option<usize>,
 }
 
 impl Page {
@@ -72,7 +75,8 @@ impl Page {
             limit,
             quota_bytes: call.quota(QuotaKey::Consume).read_bytes_max(),
             scanned_bytes: 0,
-            share: None,
+            memory: call.accounts.responses.empty(),
+            reserved_bytes: None,
         }
     }
 
@@ -91,8 +95,9 @@ impl Page {
 
     /// The page ends with the record that reaches this size.
     pub(super) fn bytes_max(&self) -> usize {
+        let memory_bytes = self.reserved_bytes.map_or(usize::MAX, |bytes| bytes / 2);
         // A stream holds its page for as long as its client is slow.
-        self.quota_bytes.min(match self.format {
+        self.quota_bytes.min(memory_bytes).min(match self.format {
             Format::Json => PAGE_BYTES,
             Format::Events => PAGE_BYTES / 16,
         })
@@ -106,17 +111,40 @@ impl Page {
         self.space() == 0 || self.scanned_bytes >= self.scan_bytes_max()
     }
 
-    /// Must precede a fetch.
-    pub(super) async fn reserve(&mut self, call: &Call) -> Result<(), Problem> {
-        if self.share.is_none() {
-            self.share = Some(call.shared.responses.take(READ_MEMORY_BYTES).await?);
-        }
+    /// Must precede a fetch. If memory is short, the page and its fetches become smaller. Returns the size of a fetch.
+    pub(super) async fn reserve(&mut self, call: &Call) -> Result<usize, Problem> {
+        let bytes = match self.reserved_bytes {
+            Some(bytes) => bytes,
+            None => {
+                let bytes = call.accounts.responses.offer().min(READ_MEMORY_BYTES);
+                self.reserve_exactly(call, bytes).await?;
+                bytes
+            }
+        };
+        Ok(FETCH_BYTES.min(bytes / 4))
+    }
+
+    /// As [`Self::reserve`], for a read that cannot do with less.
+    pub(super) async fn reserve_exactly(
+        &mut self,
+        call: &Call,
+        bytes: usize,
+    ) -> Result<(), Problem> {
+        self.memory = call.reserve(bytes.max(self.bytes.len())).await?;
+        self.reserved_bytes = Some(bytes);
         Ok(())
+    }
+
+    /// Takes the memory for records that need no fetch, if it is free.
+    pub(super) fn try_reserve(&mut self, bytes: usize) -> bool {
+        let needed = self.bytes.len() + bytes;
+        needed <= self.memory.bytes() || self.memory.try_resize(needed)
     }
 
     /// Must precede a wait for records.
     pub(super) fn release(&mut self) {
-        self.share = None;
+        self.memory.resize(0);
+        self.reserved_bytes = None;
     }
 
     /// The cursor is behind the record.
@@ -132,6 +160,9 @@ impl Page {
             self.bytes.extend_from_slice(b"\n\n");
         }
         self.count += 1;
+        if self.bytes.len() > self.memory.bytes() {
+            self.memory.resize(self.bytes.len());
+        }
     }
 
     /// Adds an event that names the partitions without a leader.
@@ -140,7 +171,7 @@ impl Page {
         _ = write!(self.bytes, "event: availability\ndata: {data}\n\n");
     }
 
-    pub(super) async fn finish(
+    pub(super) fn finish(
         mut self,
         call: &Call,
         cursor: &Cursor,
@@ -161,6 +192,6 @@ impl Page {
             Format::Events if self.is_empty() => _ = write!(self.bytes, "id: {cursor}\n\n"),
             Format::Events => {}
         }
-        call.shared.responses.hold(self.bytes, self.share).await
+        Ok(budget::hold(self.bytes, self.memory))
     }
 }

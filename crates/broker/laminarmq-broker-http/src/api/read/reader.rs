@@ -206,6 +206,10 @@ impl Reader {
         {
             return None;
         }
+        // A fetch waits for memory, and can take less.
+        if !page.try_reserve(recent.after(offset).map(|(_, json)| json.len()).sum()) {
+            return None;
+        }
         for (record, json) in recent
             .after(offset)
             .filter(|(record, _)| record.matches(&self.filter))
@@ -222,10 +226,11 @@ impl Reader {
 
     async fn fetch(&mut self, at: usize, offset: i64, page: &mut Page) -> Result<bool, Problem> {
         self.lanes[at] = Lane::Behind;
-        page.reserve(&self.call).await?;
+        let fetch_bytes = page.reserve(&self.call).await?;
         let partition = self.cursor.partition(at);
         let mut wanted = Wanted::range(offset..i64::MAX, &self.filter);
         wanted.limit = page.space();
+        wanted.bytes = fetch_bytes;
         let result = self.source.read(&self.call, partition, wanted).await;
         let Some(chunk) = self.unless_unavailable(partition, result)? else {
             self.lanes[at] = Lane::Unavailable;

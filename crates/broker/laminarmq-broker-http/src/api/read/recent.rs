@@ -1,8 +1,8 @@
 //! The newest records of the partitions that have live readers.
 
 use super::record::Found;
-use crate::api::budget::Share;
 use crate::api::isolation::Isolation;
+use laminarmq_broker_node::base::budget::Reservation;
 use laminarmq_broker_node::limits::api::TAIL_BYTES;
 use laminarmq_kafka::Uuid;
 use std::collections::HashMap;
@@ -25,7 +25,7 @@ pub(super) struct Encoded {
     pub(super) from: i64,
     pub(super) records: Vec<(Found, Vec<u8>)>,
     pub(super) bytes: usize,
-    pub(super) _share: Share,
+    pub(super) _memory: Reservation,
 }
 
 /// All records up to `next`, from where the first fetch began.

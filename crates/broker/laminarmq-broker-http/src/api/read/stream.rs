@@ -94,7 +94,7 @@ impl Events {
             self.unavailable.clone_from(&status.unavailable_partitions);
             page.announce(&self.unavailable);
         }
-        page.finish(call, cursor, status).await
+        page.finish(call, cursor, status)
     }
 
     async fn renew_login(&mut self) -> Result<(), Problem> {

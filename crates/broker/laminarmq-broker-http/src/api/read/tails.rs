@@ -118,7 +118,11 @@ impl Tail {
             from,
             records,
             bytes,
-            _share: call.shared.responses.try_take(bytes)?,
+            _memory: call
+                .accounts
+                .responses
+                .try_take_spare(bytes)
+                .ok_or_else(Problem::busy)?,
         };
         self.sender
             .send_modify(|recent| *recent = recent.with(newest, next));

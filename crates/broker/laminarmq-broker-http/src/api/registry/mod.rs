@@ -62,10 +62,7 @@ pub(super) async fn serve(call: Call, request: Request) -> Response {
         let quota = call.quota(QuotaKey::Request);
         quota.admit(0).await.map_err(Problem::from)?;
         let body = quota.timed(pin!(route(&call, request))).await?;
-        Ok::<_, Failure>((
-            [(header::CONTENT_TYPE, MEDIA_TYPE)],
-            call.shared.responses.hold(body, None).await?,
-        ))
+        Ok::<_, Failure>(([(header::CONTENT_TYPE, MEDIA_TYPE)], call.hold(body)))
     };
     serving.await.into_response()
 }

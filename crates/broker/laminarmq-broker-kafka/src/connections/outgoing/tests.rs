@@ -1,13 +1,28 @@
 use super::*;
+use laminarmq_broker_node::base::budget::{Account, Budget};
 use laminarmq_broker_node::base::env::Env;
+use laminarmq_broker_node::cluster::control::Resource;
 use laminarmq_broker_node::config::BuildInfo;
 use std::io::IoSlice;
 use std::pin::Pin;
 use std::sync::Mutex;
 use std::task::{Context, Poll};
-use tokio::sync::Semaphore;
 
-const SHARES: usize = 2 * JOINED_SHARE_MAX;
+fn accounts() -> Accounts {
+    let open = |resource| Account::open(&Budget::new(resource, 1 << 20), None);
+    Accounts {
+        requests: open(Resource::RequestMemory),
+        responses: open(Resource::ResponseMemory),
+    }
+}
+
+fn link<W>(socket: W) -> Link<W> {
+    Link {
+        socket,
+        timer: Timer::default(),
+        accounts: accounts(),
+    }
+}
 
 /// Records each write.
 #[derive(Clone, Default)]
@@ -55,7 +70,6 @@ impl AsyncWrite for Recorder {
 struct Fixture {
     writes: Recorder,
     out: Outgoing<Recorder>,
-    in_flight: Arc<Semaphore>,
 }
 
 impl Fixture {
@@ -63,22 +77,15 @@ impl Fixture {
         let writes = Recorder::default();
         let metrics = Arc::new(Metrics::new(&Env::system(), BuildInfo::default()));
         Self {
-            out: Outgoing::new(writes.clone(), metrics, Arc::default()),
+            out: Outgoing::new(writes.clone(), metrics, Arc::default(), accounts()),
             writes,
-            in_flight: Arc::new(Semaphore::new(SHARES)),
         }
     }
 
     async fn push(&mut self, pieces: &[&[u8]]) {
-        self.push_for(1, pieces).await;
-    }
-
-    async fn push_for(&mut self, frame_bytes: u32, pieces: &[&[u8]]) {
-        let in_flight = Arc::clone(&self.in_flight);
         let request = Received {
             api: ApiKey::Produce,
             arrived: self.out.metrics.now(),
-            share: in_flight.try_acquire_many_owned(frame_bytes).unwrap(),
         };
         let pieces = pieces.iter().map(|piece| Bytes::copy_from_slice(piece));
         self.out.push(pieces.collect()).await.unwrap();
@@ -87,17 +94,15 @@ impl Fixture {
 }
 
 #[tokio::test]
-async fn small_responses_are_batched_and_hold_their_bytes() {
+async fn small_responses_are_batched() {
     let mut fixture = Fixture::new();
     fixture.push(&[b"one", b"two"]).await;
     fixture.push(&[]).await;
     fixture.push(&[b"three"]).await;
     assert_eq!(fixture.writes.take().len(), 0);
-    assert_eq!(fixture.in_flight.available_permits(), SHARES - 3);
     fixture.out.flush().await.unwrap();
     assert_eq!(fixture.writes.take(), [b"onetwothree"]);
     assert_eq!(fixture.out.activity.client.bytes_sent(), 11);
-    assert_eq!(fixture.in_flight.available_permits(), SHARES);
 }
 
 #[tokio::test]
@@ -108,17 +113,6 @@ async fn large_response_is_written_immediately_and_in_order() {
     fixture.push(&[b"two", &large]).await;
     let want = [&b"onetwo"[..], &large].concat();
     assert_eq!(fixture.writes.take(), [want]);
-    assert_eq!(fixture.in_flight.available_permits(), SHARES);
-}
-
-#[tokio::test]
-async fn responses_to_large_requests_are_written_immediately() {
-    let mut fixture = Fixture::new();
-    fixture.push(&[b"one"]).await;
-    let large = u32::try_from(JOINED_SHARE_MAX).unwrap();
-    fixture.push_for(large, &[b"two"]).await;
-    assert_eq!(fixture.writes.take(), [b"onetwo"]);
-    assert_eq!(fixture.in_flight.available_permits(), SHARES);
 }
 
 #[tokio::test]
@@ -139,15 +133,13 @@ async fn batched_responses_are_limited() {
 
 #[tokio::test]
 async fn slow_client_receives_all_bytes_in_order() {
-    let (mut near, mut far) = tokio::io::duplex(7);
+    let (near, mut far) = tokio::io::duplex(7);
     let pieces: Vec<Bytes> = (0..200u8)
         .map(|n| Bytes::from(vec![n; usize::from(n) % 13]))
         .collect();
     let want: Vec<u8> = pieces.iter().flatten().copied().collect();
     let writing = tokio::spawn(async move {
-        write(&mut near, &mut Timer::default(), BufList::new(pieces))
-            .await
-            .unwrap();
+        link(near).write(BufList::new(pieces)).await.unwrap();
     });
     let mut got = Vec::new();
     tokio::io::AsyncReadExt::read_to_end(&mut far, &mut got)
@@ -159,7 +151,7 @@ async fn slow_client_receives_all_bytes_in_order() {
 
 #[tokio::test(start_paused = true)]
 async fn write_to_stalled_client_times_out() {
-    let (mut near, _far) = tokio::io::duplex(7);
-    let result = write(&mut near, &mut Timer::default(), &[1; 8][..]).await;
+    let (near, _far) = tokio::io::duplex(7);
+    let result = link(near).write(&[1; 8][..]).await;
     assert!(matches!(result, Err(WriteError::Stalled)));
 }

@@ -84,7 +84,13 @@ async fn fetch(
         .await;
     };
     let fetch = service
-        .fetch(&mut wanted.set, targets, bounds, give_up)
+        .fetch(
+            &mut wanted.set,
+            targets,
+            bounds,
+            &peer.accounts.responses,
+            give_up,
+        )
         .await;
     if id != 0 {
         outcomes
@@ -95,7 +101,7 @@ async fn fetch(
     let Fetch {
         slots,
         results,
-        share,
+        memory,
         ..
     } = fetch;
     let latest = context.acls_changed_since(&image);
@@ -112,7 +118,7 @@ async fn fetch(
             (slot, Outcome::from(result))
         }
     }));
-    Fetched::new(id, wanted, outcomes, options.isolation, share)
+    Fetched::new(id, wanted, outcomes, options.isolation, memory)
 }
 
 type BySlot<T> = Vec<(usize, T)>;

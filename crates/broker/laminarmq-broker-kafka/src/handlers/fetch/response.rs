@@ -4,6 +4,7 @@ use super::wanted::WantedPartitions;
 use crate::handlers::error_codes::shard_error_code;
 use crate::handlers::response::{self, Answer, Respond, Response};
 use crate::handlers::{Frame, Peer};
+use laminarmq_broker_node::base::budget::Reservation;
 use laminarmq_broker_services::partitions::Batches;
 use laminarmq_broker_services::{NodeContext, RequestContext, TopicRef};
 use laminarmq_kafka::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
@@ -13,7 +14,6 @@ use laminarmq_kafka::{
 use laminarmq_replica::{Isolation, Sendable};
 use laminarmq_types::ShardError;
 use std::sync::Arc;
-use tokio::sync::OwnedSemaphorePermit;
 
 /// The result for one partition.
 pub(super) enum Outcome {
@@ -35,8 +35,7 @@ pub(in crate::handlers) struct Fetched {
     pub(super) response: FetchResponse,
     /// The batches of the partitions whose records are not in the response, see [`Records::elsewhere`].
     records: Vec<Vec<Sendable>>,
-    /// The share of the fetch response bytes in flight.
-    share: Option<OwnedSemaphorePermit>,
+    memory: Option<Reservation>,
 }
 
 impl Fetched {
@@ -57,7 +56,7 @@ impl Fetched {
         wanted: &mut WantedPartitions,
         mut outcomes: Vec<(usize, Outcome)>,
         isolation: Isolation,
-        share: Option<OwnedSemaphorePermit>,
+        memory: Reservation,
     ) -> Self {
         outcomes.sort_unstable_by_key(|(slot, _)| *slot);
         let mut topics = Vec::<(Arc<TopicRef>, Vec<_>)>::new();
@@ -102,7 +101,7 @@ impl Fetched {
         Self {
             response,
             records,
-            share,
+            memory: Some(memory),
         }
     }
 
@@ -128,9 +127,9 @@ impl Respond for Fetched {
     }
 
     fn respond(self, context: RequestContext<'_>, header: &RequestHeader) -> Response {
-        let share = self.share;
+        let memory = self.memory;
         let frame = encode(context.node, header, &self.response, self.records);
-        Response::Ready(frame.map(|frame| Answer { frame, share }))
+        Response::Ready(frame.map(|frame| Answer { frame, memory }))
     }
 }
 

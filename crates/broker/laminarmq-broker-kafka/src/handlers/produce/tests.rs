@@ -1,5 +1,7 @@
 use super::*;
+use laminarmq_broker_node::base::budget::{Account, Budget};
 use laminarmq_broker_node::base::env::Env;
+use laminarmq_broker_node::cluster::control::Resource;
 use laminarmq_broker_node::config::BuildInfo;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_replica::Offset;
@@ -20,6 +22,7 @@ fn started(wait: Duration, results: Vec<Pending>) -> Started {
         wants_answer: true,
         wait,
         topics,
+        _memory: Account::open(&Budget::new(Resource::ResponseMemory, 1), None).empty(),
     }
 }
 
@@ -61,13 +64,4 @@ async fn only_pending_partitions_time_out() {
         (-1, ErrorCode::INVALID_RECORD),
     ];
     assert_eq!(codes, want);
-}
-
-#[test]
-fn small_batch_is_copied_out_of_its_frame() {
-    let frame = Bytes::from(vec![1; 1000]);
-    let small = detach(frame.slice(10..20), frame.len());
-    assert!(small == frame[10..20] && !frame.as_ptr_range().contains(&small.as_ptr()));
-    let large = detach(frame.slice(10..900), frame.len());
-    assert_eq!(large.as_ptr(), frame[10..].as_ptr());
 }

@@ -7,6 +7,7 @@ use super::member::Member;
 use super::selection::{self, Selection};
 use futures_util::future::join_all;
 use laminarmq::FileEnv;
+use laminarmq_broker_node::base::budget::{Account, Reservation};
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_services::RequestContext;
@@ -19,9 +20,7 @@ use laminarmq_types::ShardError;
 use laminarmq_types::queues::{Outcome, Run};
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
 /// A client fetches again at once, and each attempt that gives its jobs back writes an entry to the log.
@@ -31,8 +30,7 @@ const FAILED_DOWNLOAD_PAUSE: Duration = Duration::from_millis(500);
 pub(super) struct Delivery {
     pub(super) selections: Vec<(OffsetKey, Selection)>,
     pub(super) failures: BTreeMap<OffsetKey, PartitionError>,
-    /// The share of the fetch response bytes in flight.
-    pub(super) share: Option<OwnedSemaphorePermit>,
+    pub(super) memory: Option<Reservation>,
 }
 
 impl Delivery {
@@ -46,6 +44,8 @@ impl Delivery {
 pub(super) struct JobReader<'a> {
     pub(super) context: RequestContext<'a>,
     pub(super) member: &'a Member,
+    /// For the response.
+    pub(super) account: &'a Account,
 }
 
 fn needs_download(jobs: &Jobs<FileEnv>) -> bool {
@@ -78,9 +78,9 @@ impl JobReader<'_> {
             return delivery;
         }
         let image = self.context.node.image();
-        delivery.share = self.reserve(&image, bytes).await;
+        delivery.memory = self.reserve(&image, bytes).await;
         for (key, jobs) in fitting {
-            if delivery.share.is_none() {
+            if delivery.memory.is_none() {
                 self.give_back(key, jobs.runs).await;
                 continue;
             }
@@ -132,14 +132,10 @@ impl JobReader<'_> {
     }
 
     /// Waits for memory, but leaves the worker at least half of the time of its locks.
-    async fn reserve(self, image: &Image, bytes: u64) -> Option<OwnedSemaphorePermit> {
-        let node = self.context.node;
-        let most = node.config.limits.fetch_bytes_in_flight;
-        let bytes = u32::try_from(bytes).unwrap_or(most).min(most);
-        let share = Arc::clone(&node.budgets.fetch_bytes).acquire_many_owned(bytes);
-        timeout(self.member.lock_duration(image) / 2, share)
+    async fn reserve(self, image: &Image, bytes: u64) -> Option<Reservation> {
+        let taking = self.account.take(usize::try_from(bytes).ok()?);
+        timeout(self.member.lock_duration(image) / 2, taking)
             .await
-            .ok()?
             .ok()
     }
 

@@ -16,6 +16,7 @@ use crate::handlers::fetch::interrupted;
 use crate::handlers::response::{Answer, Frame, Respond, Response, encode};
 use crate::handlers::{Peer, leader_hints, wait_of};
 use futures_util::FutureExt;
+use laminarmq_broker_node::base::budget::Reservation;
 use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_node::limits::FETCH_WAIT_MAX;
 use laminarmq_broker_services::RequestContext;
@@ -30,13 +31,11 @@ use laminarmq_shard::queues::{AcquireMode, Amount};
 use laminarmq_types::queues::Run;
 use std::collections::BTreeMap;
 use std::pin::pin;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
 pub(crate) struct Fetched {
     response: ShareFetchResponse,
-    /// The share of the fetch response bytes in flight.
-    share: Option<OwnedSemaphorePermit>,
+    memory: Option<Reservation>,
 }
 
 impl Respond for Fetched {
@@ -51,9 +50,9 @@ impl Respond for Fetched {
     }
 
     fn respond(self, context: RequestContext<'_>, header: &RequestHeader) -> Response {
-        let share = self.share;
+        let memory = self.memory;
         let frame = encode(context.node, header, &self.response).map(Frame::Memory);
-        Response::Ready(frame.map(|frame| Answer { frame, share }))
+        Response::Ready(frame.map(|frame| Answer { frame, memory }))
     }
 }
 
@@ -84,7 +83,7 @@ pub(crate) async fn handle(
             };
             Fetched {
                 response,
-                share: None,
+                memory: None,
             }
         }
     }
@@ -122,7 +121,11 @@ async fn fetch(
     let renewal = Renewal::of(&image, member, request.is_renew_ack);
     let mut handover = Handover::default();
     let acknowledging = named.acknowledge(context, &image, member, renewal, &mut handover);
-    let reader = JobReader { context, member };
+    let reader = JobReader {
+        context,
+        member,
+        account: &peer.accounts.responses,
+    };
     let mut delivery = deliver(reader, peer, &request, &claim, session, &mut handover).await;
     handover.send(&node.router).await;
     if epoch == CLOSING_EPOCH {
@@ -134,13 +137,13 @@ async fn fetch(
             reader.give_back(key, selection.runs).await;
         }
     }
-    let share = delivery.share.take();
+    let memory = delivery.memory.take();
     let response = ShareFetchResponse {
         acquisition_lock_timeout_ms: member.lock_duration_ms(&image),
         responses: responses(&named, unacknowledged, delivery),
         ..ShareFetchResponse::default()
     };
-    Ok(Fetched { response, share })
+    Ok(Fetched { response, memory })
 }
 
 fn named(topics: Vec<FetchTopic>) -> Result<Named, RequestError> {
@@ -213,7 +216,11 @@ async fn deliver(
     if !may_wait(request) {
         return Delivery::default();
     }
-    let JobReader { context, member } = reader;
+    let JobReader {
+        context,
+        member,
+        account,
+    } = reader;
     let interruption = || async {
         tokio::select! {
             () = interrupted(context, peer) => {}
@@ -241,12 +248,12 @@ async fn deliver(
         FetchBytes::AtMost(bytes) => request.max_bytes.min(bytes),
         FetchBytes::None => return Delivery::default(),
     };
+    let bytes_max = bytes_max
+        .unsigned_abs()
+        .min(context.node.memory.fetch_bytes);
     let amount = Amount {
         records_max: usize::try_from(request.max_records).unwrap_or(0),
-        bytes_max: bytes_max
-            .unsigned_abs()
-            .min(context.node.memory.fetch_bytes)
-            .into(),
+        bytes_max: u64::from(bytes_max).min(account.offer() as u64),
     };
     let mode = match request.share_acquire_mode {
         wire::RECORD_LIMIT => AcquireMode::RecordLimit,

@@ -6,6 +6,10 @@
 
 mod descriptors;
 mod permits;
+mod shared;
+mod waits;
 
 pub use descriptors::Descriptors;
-pub use permits::{LongFrames, byte_budget};
+pub use permits::{Turns, byte_budget};
+pub use shared::{ALLOWANCE_BYTES, Account, Accounts, Budget, Client, Reservation, Stall};
+pub use waits::{WAIT_HEALTHY_MAX, Waits};

@@ -1,6 +1,6 @@
-//! Budgets of bytes, as semaphores.
+//! Limits that are semaphores.
 
-use crate::limits::{BATCH_BYTES_MAX, FETCH_BYTES_MAX, FRAME_BYTES_MAX};
+use super::waits::Waits;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -10,36 +10,24 @@ pub fn byte_budget(bytes: u32) -> Arc<Semaphore> {
     Arc::new(Semaphore::new(bytes.min(Semaphore::MAX_PERMITS)))
 }
 
-/// Admits the frames that acquire their bytes in flight in steps. Together they hold at most half of those while they wait for
-/// more, so they cannot block each other, nor a shorter request that is ahead of them in the queue.
-#[derive(Clone, Debug)]
-pub struct LongFrames {
-    claims: Arc<Semaphore>,
-    bytes: u32,
+/// Lets a few jobs run at a time, and measures how long the others wait.
+#[derive(Debug)]
+pub struct Turns {
+    permits: Arc<Semaphore>,
+    pub waits: Waits,
 }
 
-impl LongFrames {
-    pub fn within(bytes_in_flight: u32) -> Self {
-        let permits = u32::try_from(Semaphore::MAX_PERMITS).unwrap_or(u32::MAX);
-        let bytes = (bytes_in_flight.min(permits) / 2).max(1);
+impl Turns {
+    pub fn new(jobs: usize) -> Self {
         Self {
-            claims: byte_budget(bytes),
-            bytes,
+            permits: Arc::new(Semaphore::new(jobs)),
+            waits: Waits::default(),
         }
     }
 
-    /// Waits for the turn of a frame. Beyond the returned number of bytes, it must acquire all the rest at once.
-    pub async fn claim(&self, length: u32) -> OwnedSemaphorePermit {
-        let claim = Arc::clone(&self.claims).acquire_many_owned(length.min(self.bytes));
-        claim.await.expect("the semaphore is never closed")
+    pub async fn take(&self) -> OwnedSemaphorePermit {
+        let acquiring = Arc::clone(&self.permits).acquire_owned();
+        let permit = self.waits.during(acquiring).await;
+        permit.expect("the semaphore is never closed")
     }
 }
-
-/// Maximum number of permits of a semaphore on a 32-bit platform.
-const PERMITS_MAX_32_BIT: u32 = u32::MAX >> 3;
-
-// One request or response always fits, on any platform.
-const _: () = assert!(FRAME_BYTES_MAX <= PERMITS_MAX_32_BIT);
-
-const _: () =
-    assert!(BATCH_BYTES_MAX <= PERMITS_MAX_32_BIT && FETCH_BYTES_MAX <= PERMITS_MAX_32_BIT);

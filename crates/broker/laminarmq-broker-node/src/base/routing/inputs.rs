@@ -1,5 +1,6 @@
 //! The inputs of shards in the broker: real files, and channels for the responses.
 
+use crate::base::budget::Reservation;
 use laminarmq::FileEnv;
 use laminarmq_metadata::host::{self, ProposalToken};
 use laminarmq_replica::{FetchPlan, GroupId, LogIndex, Offset, OffsetAnswer, TrimTo};
@@ -15,7 +16,7 @@ pub struct BrokerTypeConfig;
 
 impl ShardTypeConfig for BrokerTypeConfig {
     type Env = FileEnv;
-    type AppendReply = oneshot::Sender<Result<Appended, ShardError>>;
+    type AppendReply = AppendReply;
     type ReadReply = oneshot::Sender<Vec<Result<FetchPlan<FileEnv>, ShardError>>>;
     type LookupReply = oneshot::Sender<Result<OffsetAnswer<FileEnv>, ShardError>>;
     type MeasureReply = oneshot::Sender<Vec<Result<u64, ShardError>>>;
@@ -23,6 +24,33 @@ impl ShardTypeConfig for BrokerTypeConfig {
     type TrimReply = oneshot::Sender<Result<Offset, ShardError>>;
     type ChangeReply = oneshot::Sender<Result<(), ShardError>>;
     type QueueReply = oneshot::Sender<Result<Answer<FileEnv>, ShardError>>;
+
+    #[inline]
+    fn release_memory(reply: &mut AppendReply) {
+        reply.memory = None;
+    }
+
+    fn record_backlog(reply: &AppendReply) -> bool {
+        let memory = reply.memory.as_ref();
+        memory.is_some_and(Reservation::record_backlog)
+    }
+}
+
+/// Where to send the result of an append.
+#[derive(Debug)]
+pub struct AppendReply {
+    pub result: oneshot::Sender<Result<Appended, ShardError>>,
+    /// The memory of the batch, if it is of a client's connection.
+    pub memory: Option<Reservation>,
+}
+
+impl From<oneshot::Sender<Result<Appended, ShardError>>> for AppendReply {
+    fn from(result: oneshot::Sender<Result<Appended, ShardError>>) -> Self {
+        Self {
+            result,
+            memory: None,
+        }
+    }
 }
 
 pub type ShardInput = Input<BrokerTypeConfig>;

@@ -11,14 +11,18 @@ mod watch;
 pub use coordinator_kind::CoordinatorKind;
 pub use handover::Handover;
 pub(crate) use inputs::Mailbox;
-pub use inputs::{BrokerTypeConfig, CommandReply, ShardInput, append_input, host_input};
+pub use inputs::{
+    AppendReply, BrokerTypeConfig, CommandReply, ShardInput, append_input, host_input,
+};
 use laminarmq::ReadError;
 use laminarmq_replica::{Corruption, GroupId};
 use laminarmq_shard::{Input, PartitionStatus};
 pub use proposals::{ProposeAnswer, confirmed, propose_here};
+use tokio::sync::Notify;
 pub(crate) use watch::PartitionWatch;
 pub use watch::Waiter;
 
+use super::budget::Waits;
 use super::disk_watch::DiskWatch;
 use blocking::Blocking;
 use empty_runs::EmptyRuns;
@@ -51,6 +55,10 @@ pub struct Router {
     blockings: tokio::sync::watch::Sender<u64>,
     /// What the shards and the threads that work for them do on the disk.
     pub disk: DiskWatch,
+    /// The inputs that wait for a full mailbox.
+    pub waits: Waits,
+    /// Notified when a status has [`PartitionStatus::awaits_groups`].
+    pub awaiting_groups: Notify,
 }
 
 /// Why an input was not accepted by a mailbox.
@@ -89,6 +97,8 @@ impl Router {
             blocking: mailboxes.iter().map(|_| Blocking::default()).collect(),
             blockings: Default::default(),
             disk: DiskWatch::default(),
+            waits: Waits::default(),
+            awaiting_groups: Notify::new(),
             mailboxes,
             table: RwLock::new(Table {
                 routes: GroupMap::default(),
@@ -166,15 +176,13 @@ impl Router {
 
     /// Sends an input to a shard. Waits while its mailbox is full.
     pub async fn send(&self, shard: usize, input: ShardInput) -> Result<(), ShardError> {
-        self.mailboxes[shard]
-            .send(input)
-            .await
-            .map_err(|_| ShardError::Closing)
+        self.reserve(shard).await?.send(input);
+        Ok(())
     }
 
     /// Reserves capacity in the mailbox of a shard. Waits while it is full.
     pub async fn reserve(&self, shard: usize) -> Result<mpsc::Permit<'_, ShardInput>, ShardError> {
-        let place = self.mailboxes[shard].reserve().await;
+        let place = self.waits.during(self.mailboxes[shard].reserve()).await;
         place.map_err(|_| ShardError::Closing)
     }
 

@@ -15,6 +15,7 @@ use laminarmq_broker_node::disk::budget::Urgency;
 use laminarmq_broker_node::disk::data_dir::BackupHold;
 use laminarmq_broker_node::limits::RPC_WAIT_MAX;
 use laminarmq_metadata::Command;
+use laminarmq_replica::TailCacheUse;
 use laminarmq_replica::{FetchError, FetchQuery, GroupId, Isolation, Offset};
 use laminarmq_shard::backup::BackupInput;
 use laminarmq_shard::{Input, Read, ReadFrom};
@@ -234,6 +235,7 @@ impl Host for NodeHost {
             group,
             query,
             from: ReadFrom::LeaderLog,
+            tail_cache: TailCacheUse::Allowed,
             epoch: None,
         })
         .boxed()

@@ -76,8 +76,9 @@ async fn position(
     };
     let since_ms = partition
         .node
-        .env
-        .now_ms()
+        .time
+        .now()
+        .present_ms
         .saturating_sub_unsigned(millis(age))
         .max(0);
     // The end comes first, so that a record which arrives after a search without a result is not skipped.

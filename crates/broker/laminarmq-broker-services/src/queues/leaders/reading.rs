@@ -4,6 +4,7 @@ use super::local::{LocalGroup, leader_error, log_offset};
 use crate::queues::limits::{JOB_BYTES_MAX, JOBS_BYTES_MAX};
 use bytes::Bytes;
 use laminarmq::FileEnv;
+use laminarmq_broker_node::base::budget::Account;
 use laminarmq_control::queues::shares::LeaderError;
 use laminarmq_control::queues::{Job, JobReport};
 use laminarmq_kafka::batch::{BatchHeader, Compression, Header, Record};
@@ -41,11 +42,8 @@ pub(super) async fn read(
     }
     let node = group.node;
     let bytes: u64 = reads.iter().map(|plan| plan.bytes).sum();
-    // Responses of the HTTP API may hold the other half while they wait for this one.
-    let reserved = u32::try_from(bytes)
-        .unwrap_or(u32::MAX)
-        .min(node.config.limits.fetch_bytes_in_flight / 2);
-    let _share = node.budgets.fetch_bytes.acquire_many(reserved).await;
+    let account = Account::open(&node.budgets.responses, None);
+    let _memory = account.take(usize::try_from(bytes).unwrap_or(0)).await;
     let batches = group.service.read_jobs(reads).await.map_err(leader_error)?;
     if !batches.iter().any(is_compressed) {
         return extract(partition, &batches, &runs, used_bytes);

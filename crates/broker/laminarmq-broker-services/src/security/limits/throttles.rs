@@ -2,8 +2,12 @@
 
 use std::time::Duration;
 
-/// Produce requests that wait for their quota hold at most the bytes in flight divided by this.
-pub(crate) const HELD_BYTES_DIVISOR: u32 = 4;
+/// How far the debt of a bucket may exceed the longest throttle time before a new connection waits for more than that time. A client
+/// gives up a request that is not read within about 30 seconds, and its retry on another connection would fare no better.
+pub(crate) const QUOTA_ADVANCE_MAX: Duration = Duration::from_secs(100);
+
+/// Interval at which a request that waits for its turn looks whether the quota was raised or removed.
+pub(crate) const QUOTA_RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A fetch returns at most the bytes that its quota grants in this time, or one batch.
 pub(crate) const FETCH_QUOTA_TIME: Duration = Duration::from_secs(1);

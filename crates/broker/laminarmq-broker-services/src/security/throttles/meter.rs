@@ -1,14 +1,18 @@
 //! The quotas of one connection.
 //!
 //! - A request is served and charged to its bucket. The connection's next *turn* is when the debt of that moment is repaid.
-//! - A response has the time that is left until then, at most [`throttle_max`]. The broker waits until the same moment, so a
-//!   client that waits itself is not delayed twice, and one that does not gains nothing.
-//! - A new connection has no turn: it waits for the whole debt of its bucket. So reconnecting gains nothing either.
+//! - A response has the time that is left until then; that of a fetch at most [`throttle_max`]. The broker waits until the same moment,
+//!   so a client that waits itself is not delayed twice, and one that does not gains nothing.
+//! - A produce request waits for its turn unread, so it holds no memory.
+//! - A new connection has no turn: it waits for the debt of its bucket. It is let in after [`throttle_max`], so that it does not time
+//!   out, unless the debt is [`QUOTA_ADVANCE_MAX`] beyond that. So reconnecting gains at most that advance, once.
 //! - Only the time in which a handler runs counts as the time of a request, not the time in which it waits.
 
 use super::is_on;
 use super::quota::{measure, sleep, user_of};
-use crate::security::limits::throttles::FETCH_QUOTA_TIME;
+use crate::security::limits::throttles::{
+    FETCH_QUOTA_TIME, QUOTA_ADVANCE_MAX, QUOTA_RECHECK_INTERVAL,
+};
 use crate::{NodeContext, Origin, RequestContext};
 
 use laminarmq_kafka::ApiKey;
@@ -78,10 +82,25 @@ impl Account<'_> {
         }
     }
 
-    /// Sets the next turn. The throttle time begins after `held`.
-    fn throttle(&mut self, debt: Duration, held: Duration) {
+    /// The part of [`Self::wait`] that passes before a produce request is charged. The rest passes afterwards, so that new connections
+    /// see each other.
+    fn wait_before_charge(&self) -> Duration {
+        match self.turn {
+            Some(_) => self.wait(),
+            None => self
+                .wait()
+                .saturating_sub(QUOTA_ADVANCE_MAX + throttle_max(self.key)),
+        }
+    }
+
+    /// Sets the next turn. A producer is told the whole time, because a request that it sent earlier would wait unread, and time out.
+    fn throttle(&mut self, debt: Duration) {
         *self.turn = Some(self.now + debt);
-        *self.until = self.now + debt.min(held + throttle_max(self.key));
+        *self.until = self.now
+            + match self.key {
+                QuotaKey::Produce => debt,
+                QuotaKey::Consume | QuotaKey::Request => debt.min(throttle_max(self.key)),
+            };
     }
 }
 
@@ -126,43 +145,44 @@ fn is_exempt(api: ApiKey) -> bool {
 }
 
 impl Meter {
-    /// Runs before a request of `length` bytes is started, and waits for its turn. An error closes the connection.
-    #[inline]
-    pub async fn admit(
-        &self,
-        context: RequestContext<'_>,
-        api: ApiKey,
-        length: usize,
-    ) -> Result<(), String> {
-        if !is_on(context.node) || is_exempt(api) {
-            return Ok(());
+    /// Runs before a request of `length` bytes is read, and waits for its turn.
+    pub async fn admit(&self, context: RequestContext<'_>, api: ApiKey, length: usize) {
+        if is_exempt(api) {
+            return;
         }
         self.admit_request(context).await;
         if api != ApiKey::Produce {
-            return Ok(());
+            return;
         }
-        let produce = QuotaKey::Produce;
-        let throttles = &context.node.security.throttles;
-        let turn = self.with(context, produce, |mut quota| {
-            let wait = quota.wait();
-            let held = match wait {
-                Duration::ZERO => None,
-                _ => Some(throttles.hold(length).ok_or_else(|| overdrawn(context))?),
+        let key = QuotaKey::Produce;
+        self.wait_for(context, |quota| quota.wait_before_charge())
+            .await;
+        let wait = self.with(context, key, |mut quota| {
+            let wait = match quota.turn {
+                Some(_) => Duration::ZERO,
+                None => quota.wait().min(throttle_max(key)),
             };
-            if wait <= throttle_max(produce) {
-                quota.throttle(quota.charge(length as f64), wait);
-            }
-            Ok::<_, String>((wait, held))
+            quota.throttle(quota.charge(length as f64));
+            wait
         });
-        let Some((wait, _held)) = turn.transpose()? else {
-            return Ok(());
-        };
-        sleep(context.node, wait.min(throttle_max(produce))).await;
-        // The client would time out before its turn. Nothing was charged, so its retries do not add to the debt.
-        if wait <= throttle_max(produce) {
-            Ok(())
-        } else {
-            Err(overdrawn(context))
+        // Its own charge is not waited for.
+        sleep(context.node, wait.unwrap_or_default()).await;
+    }
+
+    /// Waits for the time that `left` returns, which falls if the quota for produce requests is raised. Other clients cannot extend it.
+    async fn wait_for(&self, context: RequestContext<'_>, left: fn(Account<'_>) -> Duration) {
+        let mut wait = Duration::MAX;
+        loop {
+            wait = wait.min(
+                self.with(context, QuotaKey::Produce, left)
+                    .unwrap_or_default(),
+            );
+            if wait.is_zero() || *context.node.stopping.borrow() {
+                return;
+            }
+            let step = wait.min(QUOTA_RECHECK_INTERVAL);
+            sleep(context.node, step).await;
+            wait -= step;
         }
     }
 
@@ -174,16 +194,8 @@ impl Meter {
         {
             sleep(context.node, wait.min(throttle_max(key))).await;
             self.with(context, key, |mut quota| {
-                quota.throttle(quota.charge(0.0).min(throttle_max(key)), Duration::ZERO);
+                quota.throttle(quota.charge(0.0).min(throttle_max(key)));
             });
-        }
-    }
-
-    /// Runs before the next request is read, and waits for the throttle time of a produce request.
-    #[inline]
-    pub async fn pause(&self, node: &NodeContext) {
-        if is_on(node) {
-            sleep(node, self.left(node, &[QuotaKey::Produce])).await;
         }
     }
 
@@ -212,7 +224,7 @@ impl Meter {
                 FetchBytes::AtMost(bytes.max(1))
             }
             wait => {
-                quota.throttle(wait, Duration::ZERO);
+                quota.throttle(wait);
                 FetchBytes::None
             }
         });
@@ -223,7 +235,7 @@ impl Meter {
     pub fn fetched(&self, context: RequestContext<'_>, bytes: impl FnOnce() -> u64) {
         if is_on(context.node) {
             self.with(context, QuotaKey::Consume, |mut quota| {
-                quota.throttle(quota.charge(bytes() as f64), Duration::ZERO);
+                quota.throttle(quota.charge(bytes() as f64));
             });
         }
     }
@@ -256,8 +268,7 @@ impl Meter {
             ApiKey::Fetch | ApiKey::ShareFetch => &[QuotaKey::Request, QuotaKey::Consume],
             _ => &[QuotaKey::Request],
         };
-        // An earlier response must not report the wait of a request behind it.
-        let left = self.left(node, keys).min(throttle_max(QuotaKey::Produce));
+        let left = self.left(node, keys);
         if !left.is_zero() {
             node.metrics.security.throttled_responses.inc();
         }
@@ -309,11 +320,4 @@ impl Meter {
     fn client(&self) -> MutexGuard<'_, Option<Box<Client>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-fn overdrawn(context: RequestContext<'_>) -> String {
-    format!(
-        "{:?} is too far beyond its producer_byte_rate; send smaller requests, or raise it with `laminarmq quota set`",
-        context.caller.principal.to_string()
-    )
 }

@@ -56,18 +56,12 @@ impl<'a> Quota<'a> {
             return Ok(());
         };
         let throttles = &self.node.security.throttles;
-        let held = throttles.hold(bytes);
-        let wait_max = if held.is_some() {
-            QUOTA_WAIT_MAX
-        } else {
-            Duration::ZERO
-        };
         let debt = {
             // One lock for both steps, so that concurrent requests see each other.
             let mut buckets = throttles.buckets();
             let now = self.node.env.monotonic();
             let debt = buckets.debt(allowance, now);
-            if debt <= wait_max {
+            if debt <= QUOTA_WAIT_MAX {
                 buckets.charge(allowance, bytes as f64, now);
             }
             debt
@@ -75,7 +69,7 @@ impl<'a> Quota<'a> {
         if !debt.is_zero() {
             self.node.metrics.security.throttled_responses.inc();
         }
-        if debt > wait_max {
+        if debt > QUOTA_WAIT_MAX {
             return Err(Exceeded {
                 key: self.key,
                 seconds: debt.as_secs() + 1,

@@ -102,7 +102,7 @@ impl<'a> Target<'a> {
     pub(super) async fn commit(&self, step: ImportStep) -> Result<(), ShardError> {
         let import = Box::new(Import { at: self.at, step });
         let ack = Ack::Quorum { min_in_sync: 1 };
-        self.ask(|reply| Input::Import(self.group, import, ack, reply))
+        self.ask(|reply| Input::Import(self.group, import, ack, reply.into()))
             .await
             .map(drop)
     }

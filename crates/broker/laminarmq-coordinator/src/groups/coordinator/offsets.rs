@@ -194,7 +194,7 @@ impl<R> Coordinator<R> {
                 partition = key.partition,
                 from,
                 to,
-                "lowering the offset of a group to the end of its restored partition"
+                "lowering the offset of a group to the end of its partition, which was restored or has lost records"
             );
         }
         for change in changes {

@@ -49,6 +49,7 @@ fn needs(request: &Request) -> Needs {
         Request::SetState { .. }
         | Request::Rebalance { .. }
         | Request::DiscardLost { .. }
+        | Request::ConfirmTime
         | Request::Restore(_)
         | Request::Mirror(_)
         | Request::Backup(
@@ -215,6 +216,7 @@ fn disk_requests() -> Vec<Request> {
             partition: 0,
             fingerprint: 0,
         },
+        Request::ConfirmTime,
         Request::DiscardLost {
             loss: None,
             topic: SECRET.to_owned(),

@@ -1,0 +1,71 @@
+//! The memory of a request, on its way to the handler that is the last to need it.
+
+use bytes::Bytes;
+use laminarmq_broker_node::base::budget::Reservation;
+use laminarmq_broker_services::partitions::Sent;
+
+#[derive(Debug)]
+pub(crate) struct FrameMemory {
+    frame_length: usize,
+    /// `None` for a request without a connection, whose memory the caller holds.
+    reservation: Option<Reservation>,
+}
+
+impl FrameMemory {
+    /// The reservation has the length of the frame.
+    pub(crate) fn reserved(reservation: Reservation) -> Self {
+        Self {
+            frame_length: reservation.bytes(),
+            reservation: Some(reservation),
+        }
+    }
+
+    pub(super) fn unreserved(frame_length: usize) -> Self {
+        Self {
+            frame_length,
+            reservation: None,
+        }
+    }
+
+    /// Gives one of several batches its part.
+    pub(super) fn split(&mut self, records: Bytes) -> Sent {
+        Sent {
+            memory: self.reservation.as_mut().map(|it| it.split(records.len())),
+            records: detach(records, self.frame_length),
+        }
+    }
+
+    /// Gives the only batch all of it.
+    #[inline]
+    pub(super) fn into_batch(self, records: Bytes) -> Sent {
+        Sent {
+            records: detach(records, self.frame_length),
+            memory: self.reservation,
+        }
+    }
+}
+
+/// A batch that shares the buffer of its frame keeps the whole frame in memory, for example while it is in
+/// the tail cache. Copies a batch if its frame has much more than it and the headers of a request.
+fn detach(records: Bytes, frame_length: usize) -> Bytes {
+    const HEADERS_BYTES: usize = 192;
+    if frame_length > records.len() + records.len() / 8 + HEADERS_BYTES {
+        Bytes::copy_from_slice(&records)
+    } else {
+        records
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_batch_is_copied_out_of_its_frame() {
+        let frame = Bytes::from(vec![1; 1000]);
+        let small = detach(frame.slice(10..20), frame.len());
+        assert!(small == frame[10..20] && !frame.as_ptr_range().contains(&small.as_ptr()));
+        let large = detach(frame.slice(10..900), frame.len());
+        assert_eq!(large.as_ptr(), frame[10..].as_ptr());
+    }
+}

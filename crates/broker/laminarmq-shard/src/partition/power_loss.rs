@@ -1,0 +1,88 @@
+//! Keeps consumer groups from skipping records after a power loss.
+//!
+//! With `flush=os`, a power loss can take records that groups have read and committed, and their offsets are given out again. So a
+//! leader that may follow such a loss keeps its batches in the backlog until the node has lowered the groups to the end of the log.
+//!
+//! A record is lost only if a quorum has lost it. Every election then has a voter that was in doubt, and that has asked all others
+//! for their logs. So each possible leader has either lost its power itself, or has received such a request.
+
+use super::Partition;
+use crate::ShardTypeConfig;
+use laminarmq::LogEnv;
+use laminarmq_replica::{Flush, OffsetAnswer, OffsetQuery, PeerBody, PeerMessage, Replica, Term};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum PowerLoss {
+    None,
+    /// Records of this term or an earlier one may be lost.
+    Possible(Term),
+    /// The groups are lowered, and the backlog has not been proposed yet.
+    Handled,
+}
+
+fn can_lose_records<E: LogEnv>(replica: &Replica<E>) -> bool {
+    replica.flush() == Flush::Os && !replica.has_state_machine()
+}
+
+impl PowerLoss {
+    pub(super) fn at_open<E: LogEnv>(replica: &Replica<E>) -> Self {
+        if can_lose_records(replica) && replica.was_opened_after_loss() {
+            Self::Possible(replica.leader_epoch())
+        } else {
+            Self::None
+        }
+    }
+
+    /// A leader that receives the request has all committed records.
+    #[inline]
+    pub(super) fn observe<E: LogEnv>(&mut self, replica: &Replica<E>, message: &PeerMessage) {
+        if matches!(message.body, PeerBody::LogStatusRequest { .. })
+            && can_lose_records(replica)
+            && !replica.is_leader()
+        {
+            *self = Self::Possible(replica.leader_epoch().max(message.term));
+        }
+    }
+}
+
+impl<O: ShardTypeConfig> Partition<O> {
+    /// A mirror gets the same records at those offsets again.
+    #[inline]
+    pub(super) fn awaits_groups(&self) -> bool {
+        matches!(self.power_loss, PowerLoss::Possible(_))
+            && self.replica.is_leader()
+            && !self.replica.is_mirror()
+    }
+
+    /// See [`Input::GroupsLowered`](crate::Input::GroupsLowered).
+    pub(crate) fn groups_lowered(&mut self, term: Term) {
+        if self.awaits_groups() && self.replica.leader_epoch() == term {
+            self.power_loss = PowerLoss::Handled;
+        }
+    }
+
+    /// Returns whether the wait for the groups has just ended.
+    pub(super) fn end_wait_for_groups(&mut self) -> bool {
+        let has_ended = match self.power_loss {
+            PowerLoss::None => false,
+            PowerLoss::Possible(term) => self.replica.is_leader() && self.was_written_after(term),
+            PowerLoss::Handled => true,
+        };
+        if has_ended {
+            self.power_loss = PowerLoss::None;
+        }
+        has_ended
+    }
+
+    /// Whether a leader between that term and this one has taken records, and so has handled the loss.
+    fn was_written_after(&self, term: Term) -> bool {
+        let end = |term| match self.replica.offset_for(OffsetQuery::EndOfEpoch(term)) {
+            Ok(OffsetAnswer::Found(found)) => Some(found.offset),
+            _ => None,
+        };
+        let previous = Term(self.replica.leader_epoch().get().saturating_sub(1));
+        end(term)
+            .zip(end(previous))
+            .is_some_and(|(before, after)| before < after)
+    }
+}
