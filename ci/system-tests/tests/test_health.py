@@ -10,6 +10,7 @@ import subprocess
 import threading
 import time
 
+import neighbours
 import pytest
 from backups import Backup
 from brokers import BINARY, cluster, eventually, fill, healthy, kafka_settings, known_to_all, small_disk, wait_for_log
@@ -333,6 +334,14 @@ def busy_connections(directory, logins=False):
             yield node
 
 
+@contextlib.contextmanager
+def more_slow_producers_than_memory(directory):
+    with cluster(directory, flags=SMALL) as [node]:
+        request = neighbours.produce("t", bytes(900_000))
+        with neighbours.Crowd(node.kafka, [request] * 40, sends=neighbours.SLOW):
+            yield node
+
+
 def busy_connections_with_logins(directory):
     return busy_connections(directory, logins=True)
 
@@ -468,6 +477,7 @@ def command_health(node, tmp_path):
         long(hidden_lost_tier, {"tiered_storage": "cannot read <hidden>/0"}),
         slow(busy_connections, {"connection_limit": "--max-connections"}),
         long(busy_connections_with_logins, {"connection_limit": "limit of 4 connections"}),
+        long(more_slow_producers_than_memory, {"waiting_requests": "for requests; the largest parts are held by 127.0.0.1:"}),
         slow(broken_link, {"broken_link": "Nodes 1 and 2"}),
         long(link_broken_in_one_direction, {"broken_link": "Nodes 1 and 2"}),
         long(two_replicas, {"leaderless": "pair/0"}),

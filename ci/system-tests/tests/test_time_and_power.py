@@ -1,0 +1,88 @@
+"""Retention after a downtime, and consumer groups after a power loss."""
+
+import json
+import shutil
+import time
+
+import pytest
+from brokers import cluster, eventually, healthy, known_to_all, values
+from marks import slow
+
+HOUR_MS = 3_600_000
+
+
+def edit(path, change):
+    content = json.loads(path.read_text())
+    change(content)
+    path.write_text(json.dumps(content))
+
+
+def weekend_passes(node):
+    def move_back(saved):
+        saved["boot_id"] = "the boot of Friday"
+        saved["times"][0]["wall_ms"] -= 48 * HOUR_MS
+
+    node.stop()
+    edit(node.directory / "data/clock.json", move_back)
+    node.start().ready()
+
+
+def clock_findings(node):
+    found = node.get("cluster")
+    return [[it["next_step"] for it in found[key] if it["kind"] == "clock"] for key in ("problems", "reminders")]
+
+
+def test_health_names_the_remedy_if_a_downtime_holds_back_retention(tmp_path):
+    with cluster(tmp_path) as [node]:
+        old = node.create("old", configs={"retention.ms": str(HOUR_MS)})
+        weekend_passes(node)
+        problems, [reminder] = clock_findings(node)
+        assert not problems and "cluster confirm-time" in reminder
+
+        node.append(old, [{"value": "of Sunday", "timestamp": time.time_ns() // 10**6 - 24 * HOUR_MS}])
+        node.restart()  # Retention is checked at each start.
+        eventually("a failing health", lambda: clock_findings(node)[0])
+        assert "held back in 1 partition" in node.run("cluster", "health", status=1).stdout
+        assert "--yes" in node.run("cluster", "confirm-time", status=1).stderr
+        assert values(node.read(old, offset="start")) == ["of Sunday"]
+
+        node.run("cluster", "confirm-time", "--yes")
+        node.restart()
+        eventually("the expiry of the old record", lambda: not node.read(old, offset="start"))
+        assert clock_findings(node) == [[], []]
+
+
+@pytest.mark.parametrize("size", [1, slow(3)])
+def test_group_skips_no_record_that_was_written_after_a_power_loss(tmp_path, size):
+    def write(prefix, count):
+        for number in range(count):
+            record = json.dumps({"value": f"{prefix}{number}"}).encode()
+            eventually("a write", lambda record=record: nodes[0].try_append(path, record) is not None)
+
+    def consume():
+        return nodes[0].run("consume", "clicks", "-g", "readers", "-o", "start", "-e").stdout.split()
+
+    with cluster(tmp_path, size, ["--group-initial-rebalance-delay", "0s"]) as nodes:
+        path = nodes[0].create("clicks", configs={"flush": "os"})
+        known_to_all(nodes, "clicks")
+        write("synced", 2)
+        for node in nodes:
+            node.stop()
+            shutil.copytree(node.directory / "data/topics/clicks-0", node.directory / "synced")
+        for node in nodes:
+            node.start()
+        healthy(nodes)
+        write("lost", 5)
+        assert len(consume()) == 7
+
+        for node in nodes:
+            node.kill()
+        for node in nodes:
+            shutil.copytree(node.directory / "synced", node.directory / "data/topics/clicks-0", dirs_exist_ok=True)
+            edit(node.directory / "data/boot.json", lambda saved: saved.update(boot_id="before the power loss"))
+            node.start()
+        write("new", 8)
+        healthy(nodes)
+        new = [f"new{number}" for number in range(8)]
+        assert values(nodes[0].read(path, offset="start")) == ["synced0", "synced1", *new]
+        assert consume() == new
