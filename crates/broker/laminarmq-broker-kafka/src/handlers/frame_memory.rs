@@ -1,4 +1,4 @@
-//! The memory of a request, on its way to the handler that is the last to need it.
+//! The memory of a request, which is passed to the handler that is the last to need it.
 
 use bytes::Bytes;
 use laminarmq_broker_node::base::budget::Reservation;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// How far the debt of a bucket may exceed the longest throttle time before a new connection waits for more than that time. A client
-/// gives up a request that is not read within about 30 seconds, and its retry on another connection would fare no better.
+/// aborts a request that is not read within about 30 seconds, and its retry on another connection would fare no better.
 pub(crate) const QUOTA_ADVANCE_MAX: Duration = Duration::from_secs(100);
 
 /// Interval at which a request that waits for its turn looks whether the quota was raised or removed.

@@ -93,7 +93,7 @@ impl Account<'_> {
         }
     }
 
-    /// Sets the next turn. A producer is told the whole time, because a request that it sent earlier would wait unread, and time out.
+    /// Sets the next turn. A producer receives the whole time, because a request that it sent earlier would wait unread, and time out.
     fn throttle(&mut self, debt: Duration) {
         *self.turn = Some(self.now + debt);
         *self.until = self.now

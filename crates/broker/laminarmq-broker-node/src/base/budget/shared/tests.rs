@@ -143,7 +143,7 @@ async fn slow_request_as_large_as_the_budget_finishes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn slow_large_request_holds_only_what_is_arriving() {
+async fn slow_large_request_holds_only_the_arriving_part() {
     let budget = budget();
     let slow = Sender::slow(10 * MIB, 100_000).start_many(&budget, 1);
     pause(5 * PATIENCE).await;
@@ -251,7 +251,7 @@ async fn slow_senders_that_reconnect_all_finish() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn slow_disk_evicts_nobody_and_shows_in_the_waits() {
+async fn slow_disk_evicts_no_client_and_shows_in_the_waits() {
     let budget = budget();
     let sender = Sender {
         disk_time: 20 * PATIENCE,
