@@ -3,13 +3,18 @@
 use crate::{NodeContext, reconciliation};
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::cluster::common_level;
-use laminarmq_broker_node::limits::TICK;
+use laminarmq_broker_node::limits::{PROPOSE_WAIT_MAX, TICK};
 use laminarmq_coordinator::groups::{EndOffsets, OffsetKey};
-use laminarmq_replica::GroupId;
+use laminarmq_replica::{GroupId, Term};
 use laminarmq_shard::{Input, PartitionStatus};
 use laminarmq_types::features::Feature;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Interval of the looks at the statuses, while clients may wait.
+const STATUS_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs until the broker stops.
 pub async fn run(node: Arc<NodeContext>) {
@@ -21,22 +26,33 @@ pub async fn run(node: Arc<NodeContext>) {
     }
 }
 
-/// Returns once no partition that this node leads waits for its groups.
-pub async fn wait_until_lowered(node: &NodeContext) {
-    while !waiting(node).is_empty() {
+/// Waits a limited time for the partitions that this node leads.
+pub async fn wait_for_leaders(node: &NodeContext) {
+    let lowered = async {
+        while !waiting(node).is_empty() {
+            pause(STATUS_INTERVAL).await;
+        }
+    };
+    let _ = timeout(PROPOSE_WAIT_MAX, lowered).await;
+}
+
+/// Returns once each partition that may have lost records has its groups lowered, or has a leader on another node.
+pub async fn wait_until_settled(node: &NodeContext) {
+    while (node.router.status().iter()).any(|(_, status)| status.awaits_groups) {
         pause(TICK).await;
     }
 }
 
+/// The partitions that wait, and whose end is known.
 fn waiting(node: &NodeContext) -> BTreeMap<GroupId, PartitionStatus> {
     let statuses = node.router.status().into_iter();
     statuses
-        .filter(|(_, status)| status.awaits_groups)
+        .filter(|(_, status)| status.awaits_groups && status.high_watermark.is_some())
         .collect()
 }
 
 /// Makes one attempt for all partitions that wait. Returns whether it has succeeded.
-pub async fn lower_groups(node: &NodeContext) -> bool {
+async fn lower_groups(node: &NodeContext) -> bool {
     let waiting = waiting(node);
     if waiting.is_empty() {
         return true;
@@ -44,28 +60,43 @@ pub async fn lower_groups(node: &NodeContext) -> bool {
     let ends = ends_of(node, &waiting);
     // The metadata may not have a new partition yet.
     let is_complete = ends.len() == waiting.len();
-    // Coordinators of an earlier version never confirm the request.
-    let is_mixed = common_level(&node.cluster).is_ok_and(|level| !level.has(Feature::Restores));
-    if !reconciliation::lower_groups(node, ends.values().copied().collect::<EndOffsets>()).await
-        && !is_mixed
-    {
+    if !reconciliation::lower_groups(node, ends.values().copied().collect::<EndOffsets>()).await {
+        // Coordinators of an earlier version never confirm the request.
+        if !common_level(&node.cluster).is_ok_and(|level| !level.has(Feature::Restores)) {
+            tracing::warn!(
+                partitions = waiting.len(),
+                "partitions with flush=os take no records after a power loss, because the offsets of their groups cannot be \
+                 lowered; `laminarmq cluster health` names the nodes that `__consumer_offsets` needs"
+            );
+            return false;
+        }
         tracing::warn!(
             partitions = waiting.len(),
-            "partitions with flush=os take no records after a power loss, because the offsets of their groups cannot be lowered; \
-             `laminarmq cluster health` names the nodes that `__consumer_offsets` needs"
+            "groups may skip records of partitions with flush=os after a power loss, because nodes of an earlier version cannot \
+             lower their offsets; check them with `laminarmq group describe`"
         );
-        return false;
     }
-    for group in ends.into_keys() {
-        if let Some(shard) = node.router.shard_of(group) {
+    resume(
+        node,
+        ends.into_keys()
+            .map(|group| (group, waiting[&group].epoch))
+            .collect(),
+    )
+    .await;
+    is_complete
+}
+
+/// Returns once the statuses show it, so that no later attempt lowers groups that have read on.
+async fn resume(node: &NodeContext, terms: BTreeMap<GroupId, Term>) {
+    for (group, term) in &terms {
+        if let Some(shard) = node.router.shard_of(*group) {
             // If the shard has stopped, so does the node.
-            let _ = node
-                .router
-                .send(shard, Input::GroupsLowered(group, waiting[&group].epoch))
-                .await;
+            let _ = (node.router.send(shard, Input::GroupsLowered(*group, *term))).await;
         }
     }
-    is_complete
+    while (waiting(node).iter()).any(|(group, status)| terms.get(group) == Some(&status.epoch)) {
+        pause(STATUS_INTERVAL).await;
+    }
 }
 
 fn ends_of(

@@ -42,8 +42,10 @@ pub struct Reading {
 pub struct Times {
     /// Records and offsets expire by this time. It is 0 while too few of the other nodes have told theirs.
     pub earliest_ms: i64,
-    /// The timestamps that the broker sets.
+    /// The most likely time. Durations that clients give count from it.
     pub present_ms: i64,
+    /// The timestamps that the broker sets. One that is too early would expire early once the clock is set.
+    pub stamp_ms: i64,
     /// The limit for timestamps in the future starts here.
     pub latest_ms: i64,
 }
@@ -122,6 +124,7 @@ impl WallClock {
         let (earliest_ms, latest_ms) = self.range(steady_ms);
         let at = |offset_ms: i64| steady_ms.saturating_add(offset_ms);
         let others = &self.comparison;
+        let latest_of_all_ms = (others.latest_ms).map_or(latest_ms, |it| latest_ms.max(at(it)));
         Times {
             earliest_ms: if others.is_incomplete {
                 0
@@ -131,9 +134,8 @@ impl WallClock {
                     .map_or(earliest_ms, |it| earliest_ms.min(at(it)))
             },
             present_ms: others.majority_ms.map_or(latest_ms, at),
-            latest_ms: others
-                .latest_ms
-                .map_or(latest_ms, |it| latest_ms.max(at(it))),
+            stamp_ms: others.majority_ms.map_or(latest_of_all_ms, at),
+            latest_ms: latest_of_all_ms,
         }
     }
 

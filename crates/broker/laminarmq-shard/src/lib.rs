@@ -534,7 +534,7 @@ pub struct PartitionStatus {
     pub corrupt_segments: u32,
     /// Whether it leads, and its last check of the retention has kept expired records because the time is in doubt.
     pub holds_expired_records: bool,
-    /// Whether it leads, and takes no batches before an [`Input::GroupsLowered`].
+    /// Whether it leads or knows no leader, and would take no batches before an [`Input::GroupsLowered`].
     pub awaits_groups: bool,
     pub has_share_groups: bool,
     /// Whether its log has the unfinished mark of a mirror.

@@ -9,7 +9,7 @@ use laminarmq_broker_node::base::failure::FailStop;
 use laminarmq_broker_node::base::routing::Router;
 use laminarmq_broker_node::base::supervisor::Supervisor;
 use laminarmq_broker_node::cluster::{self, Cluster, ClusterHandle};
-use laminarmq_broker_node::disk::data_dir::DataDir;
+use laminarmq_broker_node::disk::data_dir::{DataDir, InDoubt};
 use laminarmq_broker_node::limits::DRAIN_WAIT_MAX;
 use laminarmq_broker_node::net::Sockets;
 use laminarmq_broker_services::control::node_port;
@@ -115,10 +115,11 @@ pub(super) fn start_periodic(
     tasks.spawn("sealed segments", sealed_segments::run(it()));
     tasks.spawn("preferred leaders", leaders::task::run(it()));
     tasks.spawn("feature levels", feature_levels::run(it()));
-    tasks.spawn("power losses", power_loss::run(it()));
     tasks.spawn("clock checks", clock_checks::run(it(), its_dir()));
     if dir.shutdown_state().was_unclean() {
-        tasks.spawn("recovery mark", mark_recovered(its_dir(), it()));
+        // Until the groups are lowered, a restart must come to the same result.
+        let groups = dir.shutdown_state().doubt();
+        tasks.spawn("recovery mark", mark_recovered(its_dir(), it(), groups));
     }
     Ok(())
 }
@@ -198,9 +199,9 @@ pub(super) fn start_listener(tasks: &mut Supervisor, node: &Arc<NodeContext>, so
 }
 
 /// After a host crash: records when all entries that may have been lost are recovered.
-async fn mark_recovered(dir: Arc<DataDir>, node: Arc<NodeContext>) {
-    // Until then, a restart must come to the same result.
-    power_loss::wait_until_lowered(&node).await;
+async fn mark_recovered(dir: Arc<DataDir>, node: Arc<NodeContext>, groups: InDoubt) {
+    power_loss::wait_until_settled(&node).await;
+    groups.mark_recovered();
     if let Err(error) = dir.mark_recovered().await {
         node.failure.set(&error.to_string());
     }

@@ -339,10 +339,11 @@ impl Start {
             .map_err(|ListenError { address, source }| StartError::Listen { address, source })?;
         let node = self.context(dir, engine, image, cluster, listeners, tasks)?;
         background::start_transactions(&mut workers.carriers, &node, engine.take_errands());
+        tasks.spawn("power losses", power_loss::run(Arc::clone(&node)));
         // Before any client can write, also over HTTP.
         reconciliation::reconcile(&node).await;
-        // Before any consumer can read its offsets. After a failure, a task continues.
-        power_loss::lower_groups(&node).await;
+        // Before any consumer can read its offsets.
+        power_loss::wait_for_leaders(&node).await;
         background::start_monitoring(tasks, &node);
         self.http.serve(Serving {
             context: Arc::clone(&node),

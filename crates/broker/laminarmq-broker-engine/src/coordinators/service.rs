@@ -133,7 +133,7 @@ impl CoordinatorService {
         let times = self.wiring.time.now();
         Now {
             mono: self.started.elapsed(),
-            wall_ms: times.present_ms,
+            wall_ms: times.stamp_ms,
             expiry_ms: times.earliest_ms,
         }
     }

@@ -73,7 +73,6 @@ pub(super) async fn receive(
         .size_hint()
         .exact()
         .and_then(|it| usize::try_from(it).ok());
-    let most = COPIES * announced.unwrap_or(bytes_max);
     let account = &call.accounts.requests;
     let mut parts = body.into_data_stream();
     let mut bytes = Vec::new();
@@ -91,7 +90,10 @@ pub(super) async fn receive(
             return Err(too_large());
         }
         account.record_progress(part.len() as u64);
-        deadline += grow(&mut memory, COPIES * (bytes.len() + part.len()), most).await?;
+        let length = bytes.len() + part.len();
+        // A small body must not wait for the memory of a large one only because its length is unknown.
+        let expected = announced.unwrap_or(bytes_max.min(2 * length));
+        deadline += grow(&mut memory, COPIES * length, COPIES * expected).await?;
         bytes.extend_from_slice(&part);
     }
     memory.resize(COPIES * bytes.len());
@@ -99,9 +101,8 @@ pub(super) async fn receive(
     Ok(Received { bytes, memory })
 }
 
-/// Grows the memory of a body that needs up to `most` bytes in the end. Returns the time that it has waited.
+/// Grows the memory of a body that is expected to need `most` bytes. Returns the time that it has waited.
 async fn grow(memory: &mut Reservation, needed: usize, most: usize) -> Result<Duration, Problem> {
-    // A small body must not wait for the memory of a large one only because its length is unknown.
     if needed <= ALLOWANCE_BYTES {
         memory.resize(needed);
     }

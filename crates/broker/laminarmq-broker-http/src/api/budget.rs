@@ -28,11 +28,6 @@ impl Call {
         in_time(self.accounts.responses.take(bytes)).await
     }
 
-    /// Waits until this much memory is free for a response, and takes none. For services that reserve their reads themselves.
-    pub(super) async fn wait_for_memory(&self, bytes: usize) -> Result<(), Problem> {
-        self.reserve(bytes).await.map(drop)
-    }
-
     /// As [`hold`], for a response that has no memory yet.
     pub(super) fn hold(&self, bytes: Vec<u8>) -> Bytes {
         hold(bytes, self.accounts.responses.empty())

@@ -140,7 +140,11 @@ impl Call {
         query: &Q,
     ) -> ByPartition<Q::Result> {
         // The request keeps its memory for retries. A single node waits only for its own disk.
-        let _stall = self.node().cluster.has_port.then(|| self.accounts.stall());
+        let _stall = self
+            .node()
+            .cluster
+            .has_port
+            .then(|| self.accounts.dependency());
         self.ask_leaders_repeatedly(topic, partitions, query).await
     }
 

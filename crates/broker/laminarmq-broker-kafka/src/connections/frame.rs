@@ -232,9 +232,10 @@ impl<R: AsyncRead + Unpin> Input<R> {
     async fn read_ahead(&mut self) -> io::Result<usize> {
         let room = READ_AHEAD_BYTES - self.ahead.len();
         self.ahead.reserve(room);
-        self.socket
-            .read_buf(&mut (&mut self.ahead).limit(room))
-            .await
+        let mut space = (&mut self.ahead).limit(room);
+        let read = self.socket.read_buf(&mut space).await?;
+        self.account.record_progress(read as u64);
+        Ok(read)
     }
 }
 

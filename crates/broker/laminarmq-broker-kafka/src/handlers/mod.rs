@@ -137,7 +137,7 @@ pub(crate) async fn finish(
         Started::Deferred(header, request, memory) => {
             // Such a request may wait for records or for a group, and keeps what it has decoded until then.
             let running = run(node, peer, &header, request, FrameMemory::unreserved(0));
-            let response = peer.accounts.requests.stalled_by(running).await;
+            let response = peer.accounts.requests.depending_on(running).await;
             drop(memory);
             response
         }
@@ -146,7 +146,7 @@ pub(crate) async fn finish(
         Response::Ready(answer) => answer,
         Response::AfterAppends(header, started) => {
             let finishing = produce::finish(&node.metrics, started, timer);
-            let Some(mut response) = peer.accounts.responses.stalled_by(finishing).await? else {
+            let Some(mut response) = peer.accounts.responses.depending_on(finishing).await? else {
                 return Ok(None);
             };
             if header.api_version >= leader_hints::PRODUCE_FROM {

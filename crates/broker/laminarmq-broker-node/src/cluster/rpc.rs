@@ -9,7 +9,7 @@
 //! FindLeaders  u32 count, count x u64 group    response  u32 count, count x { u64 group, u32 term, i32 node }
 //! Room         u8: 1 the sender's disk is full, 0 it has space    response  empty
 //! IgnoresCase  empty                           response  u8: 1 if the file system ignores case in file names
-//! Time         empty                           response  see `timekeeping`
+//! Time         empty                           response  u8: 1 if the time is certain, i64 wall clock in ms
 //! OfflineReplicas  u32 count, count x u64 group    response  empty
 //! ClientAddresses  the sender's addresses for clients    response  the receiver's; see `client_addresses`
 //! DirectoryEpoch   see `epochs`

@@ -49,7 +49,7 @@ pub struct Limits {
     /// Maximum size of the request frames in memory, in bytes. Default [`BYTES_IN_FLIGHT_DEFAULT`], at
     /// least `frame_bytes`.
     pub bytes_in_flight: u32,
-    /// Maximum size of the fetch responses in memory, in bytes. Default [`FETCH_BYTES_IN_FLIGHT_DEFAULT`],
+    /// Maximum size of the responses in memory, in bytes. Default [`FETCH_BYTES_IN_FLIGHT_DEFAULT`],
     /// at least [`BATCH_BYTES_MAX`].
     pub fetch_bytes_in_flight: u32,
     /// Maximum size of a request frame, in bytes. Default and maximum [`FRAME_BYTES_MAX`].

@@ -81,7 +81,7 @@ impl Compactor {
             now_ms,
             // The horizon is stored. From a time that is too early, tombstones would be removed as soon as the time is known.
             delete_retention_ms: (settings.compaction.delete_retention_ms)
-                .saturating_add(times.present_ms.abs_diff(now_ms)),
+                .saturating_add(times.stamp_ms.abs_diff(now_ms)),
             compacted_by_all: compacted_by_all.unwrap_or(LogIndex(0)),
             empty_batches: if image.level().has(Feature::SparseSegments) {
                 EmptyBatches::Merge {

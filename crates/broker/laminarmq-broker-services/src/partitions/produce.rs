@@ -302,7 +302,7 @@ fn check(
         MissingKeys::check(&batch)?;
     }
     if settings.timestamp_type == TimestampType::LogAppend {
-        batch.set_log_append_time(context.time.now().present_ms);
+        batch.set_log_append_time(context.time.now().stamp_ms);
     } else {
         if let Some(ahead_max_ms) = settings.timestamp_after_max_ms {
             InvalidTimestamps::check_future(&batch, context, ahead_max_ms)?;

@@ -191,7 +191,7 @@ pub(super) async fn fetch(
 /// Succeeds once the entries are on disk on a quorum. After an error, they may be stored too.
 pub(super) async fn append(node: &NodeContext, entries: &[Vec<u8>]) -> Result<(), ErrorCode> {
     let mut batch = BatchBuilder::new(Compression::None);
-    let timestamp = node.time.now().present_ms;
+    let timestamp = node.time.now().stamp_ms;
     for entry in entries {
         batch
             .push(&NewRecord {

@@ -181,9 +181,11 @@ mod tests {
         for (own, others, expected, is_named) in cases {
             let clock = compared(own, others);
             let [earliest_ms, present_ms, latest_ms] = expected.map(|hours| NOW + hours * HOUR);
+            let is_outvoted = matches!(clock.disagreement(), Some(Disagreement::Outvoted { .. }));
             let expected = Times {
                 earliest_ms,
                 present_ms,
+                stamp_ms: if is_outvoted { present_ms } else { latest_ms },
                 latest_ms,
             };
             assert_eq!(clock.possible_times(0), expected, "{own} {others:?}");

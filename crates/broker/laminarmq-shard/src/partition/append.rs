@@ -147,8 +147,8 @@ impl<O: ShardTypeConfig> Partition<O> {
         Ok(None)
     }
 
-    /// Handles a tick. Rejects the backlog if it waits for other nodes, and other clients need its memory. None of its batches is
-    /// in the log, so their retries are no duplicates.
+    /// Handles a tick. Rejects the backlog if it waits for other nodes, and other clients need its memory. None of its requests has
+    /// had an effect, so a retry repeats nothing.
     pub(super) fn limit_backlog(&mut self, out: &mut Outputs<O>) {
         let waits_for_others = self.replica.members().voters.len() > 1 || self.awaits_groups();
         if self.backlog.is_empty() || !waits_for_others {

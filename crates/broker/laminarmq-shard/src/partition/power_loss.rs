@@ -48,10 +48,20 @@ impl PowerLoss {
 impl<O: ShardTypeConfig> Partition<O> {
     /// A mirror gets the same records at those offsets again.
     #[inline]
-    pub(super) fn awaits_groups(&self) -> bool {
+    pub(super) fn may_await_groups(&self) -> bool {
         matches!(self.power_loss, PowerLoss::Possible(_))
-            && self.replica.is_leader()
+            && (self.replica.is_leader() || self.replica.leader().is_none())
             && !self.replica.is_mirror()
+    }
+
+    #[inline]
+    pub(super) fn awaits_groups(&self) -> bool {
+        self.may_await_groups() && self.replica.is_leader()
+    }
+
+    /// A marker takes an offset, which the next leader would take for a sign that the groups were lowered.
+    pub(crate) fn holds_back_markers(&self) -> bool {
+        self.awaits_groups() && self.replica.members().voters.len() > 1
     }
 
     /// See [`Input::GroupsLowered`](crate::Input::GroupsLowered).

@@ -91,7 +91,8 @@ impl SequenceGaps {
         };
         missing.epoch == stamp.epoch
             && precedes(missing.sequence, stamp.base_sequence)
-            && expected.is_none_or(|expected| expected == missing.sequence)
+            // The oldest rejected batch may itself be the retry of a stored one.
+            && expected.is_none_or(|expected| !precedes(expected, missing.sequence))
             && missing.count_down()
     }
 

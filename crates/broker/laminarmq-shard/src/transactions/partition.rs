@@ -148,6 +148,9 @@ impl<O: ShardTypeConfig> Partition<O> {
         token: &mut Token,
         out: &mut Outputs<O>,
     ) -> Result<Token, ShardError> {
+        if self.holds_back_markers() {
+            return Err(ShardError::NotLeader);
+        }
         let this = next(token);
         let id = ending.producer_id;
         self.replica.propose_marker(ending, this)?;

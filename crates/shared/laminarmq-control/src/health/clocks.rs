@@ -31,7 +31,7 @@ pub(super) fn texts(node: i32, report: &ClockReport) -> (String, &'static str) {
             };
             (
                 format!(
-                    "the clock of node {node} is not confirmed after a downtime or a jump, so retention {effect}"
+                    "the clock of node {node} is not confirmed after a start or a jump, so retention {effect}"
                 ),
                 "if the clock is right, run `laminarmq cluster confirm-time`, or wait for a day; otherwise set it",
             )

@@ -96,7 +96,7 @@ impl<'a> Batches<'a> {
             builders: BTreeMap::new(),
             places: Vec::new(),
             bytes: 0,
-            now_ms: call.node().time.now().present_ms,
+            now_ms: call.node().time.now().stamp_ms,
         }
     }
 

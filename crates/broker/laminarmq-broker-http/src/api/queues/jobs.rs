@@ -1,6 +1,7 @@
 //! Receives and shows jobs. A long poll holds neither memory nor a job while it waits.
 
 use super::letters::DeadLetter;
+use crate::api::budget::hold;
 use crate::api::call::Call;
 use crate::api::operation::{Budgeted, EmptyBody, JSON, encode, json_response};
 use crate::api::problem::Problem;
@@ -86,22 +87,19 @@ pub(in crate::api) async fn receive(
     let mut misses = 0;
     loop {
         let estimate = JOBS_BYTES_MAX.min(jobs_max.saturating_mul(JOB_BYTES_ESTIMATE));
-        call.wait_for_memory(estimate).await?;
+        let memory = call.reserve(estimate).await?;
         // The login and the rights may have ended during a wait.
         let queue = Queue::open(call.checked_context()?, op::Read, &receiving.queue)?;
-        let received = declared::receive(
-            &queue,
-            ready.take(),
-            jobs_max,
-            receiving.lease.map(Seconds::millis),
-        )
-        .await?;
+        let lease = receiving.lease.map(Seconds::millis);
+        let asking = declared::receive(&queue, ready.take(), jobs_max, lease);
+        let received = call.accounts.responses.depending_on(asking).await?;
         let left = deadline.saturating_sub(clock.monotonic());
         if !received.jobs.is_empty() || left.is_zero() {
-            let body = call.hold(encode(&ReceivedJobs::of(&received)));
+            let body = hold(encode(&ReceivedJobs::of(&received)), memory);
             quota.charge(body.len());
             return Ok(Read::new(JSON, body));
         }
+        drop(memory);
         misses += 1;
         if misses > MISSES_WITHOUT_PAUSE {
             pause(RETRY_PAUSE).await;
@@ -158,15 +156,11 @@ pub(in crate::api) async fn peek(
 ) -> Result<Read<PeekedJobs<'static>>, Problem> {
     let quota = call.quota(QuotaKey::Consume);
     quota.admit(0).await?;
-    call.wait_for_memory(JOBS_BYTES_MAX).await?;
+    let memory = call.reserve(JOBS_BYTES_MAX).await?;
     let queue = Queue::open(call.checked_context()?, op::Read, &peeking.queue)?;
-    let peeked = declared::peek(
-        &queue,
-        peeking
-            .limit
-            .map_or(PEEK_LIMIT_DEFAULT, |limit| limit.get() as usize),
-    )
-    .await;
+    let jobs_max = (peeking.limit).map_or(PEEK_LIMIT_DEFAULT, |limit| limit.get() as usize);
+    let asking = declared::peek(&queue, jobs_max);
+    let peeked = call.accounts.responses.depending_on(asking).await;
     call.check_login()?;
     let jobs = peeked.jobs.iter().map(|job| PeekedJob {
         state: job.state,
@@ -181,5 +175,5 @@ pub(in crate::api) async fn peek(
         unavailable_partitions: &peeked.unavailable_partitions,
     });
     quota.charge(body.len());
-    Ok(Read::new(JSON, call.hold(body)))
+    Ok(Read::new(JSON, hold(body, memory)))
 }

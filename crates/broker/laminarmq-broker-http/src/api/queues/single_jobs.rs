@@ -1,6 +1,7 @@
 //! Shows one job, cancels it or lets it run now.
 
 use super::letters::DeadLetter;
+use crate::api::budget::hold;
 use crate::api::call::Call;
 use crate::api::operation::{EmptyBody, JSON, encode, json_response};
 use crate::api::problem::Problem;
@@ -68,8 +69,9 @@ pub(in crate::api) async fn show(
 ) -> Result<Read<ShownJob<'static>>, Problem> {
     let quota = call.quota(QuotaKey::Consume);
     quota.admit(0).await?;
-    call.wait_for_memory(JOBS_BYTES_MAX).await?;
-    let JobReport { job, has_record } = of.act(&call, JobAction::Show).await?;
+    let memory = call.reserve(JOBS_BYTES_MAX).await?;
+    let asking = of.act(&call, JobAction::Show);
+    let JobReport { job, has_record } = call.accounts.responses.depending_on(asking).await?;
     call.check_login()?;
     let body = encode(&ShownJob {
         job: job.id().to_string(),
@@ -81,7 +83,7 @@ pub(in crate::api) async fn show(
         record: has_record.then(|| RecordView::plain(job.partition, &job.record)),
     });
     quota.charge(body.len());
-    Ok(Read::new(JSON, call.hold(body)))
+    Ok(Read::new(JSON, hold(body, memory)))
 }
 
 pub(in crate::api) async fn cancel(call: Call, of: OfJob, (): ()) -> Result<(), Problem> {

@@ -277,7 +277,7 @@ impl Source {
     ) -> Result<PartitionData, Problem> {
         let result = self.fetch(call, partition, &fetch).await;
         if self.topic.settings.tiering.is_enabled && fetch.lacks_records(&result) {
-            let _stall = call.accounts.responses.stall();
+            let _stall = call.accounts.responses.dependency();
             // Boxed, so that the future of all other reads stays small.
             return Box::pin(self.wait_for_download(call, partition, fetch)).await;
         }

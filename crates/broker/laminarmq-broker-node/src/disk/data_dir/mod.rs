@@ -61,6 +61,7 @@ pub use predecessor::{is_recovered, recovered_cluster_id};
 pub use restore::{Restore, RestoreEvidence, RestoreStep};
 pub use scrub::{ScrubPosition, ScrubProgress};
 pub use secured::{FirstStart, Secured};
+pub use shutdown_state::InDoubt;
 pub(crate) use shutdown_state::ShutdownState;
 pub use stopped::StoppedDir;
 pub use unfinished::UnfinishedDir;

@@ -279,8 +279,7 @@ impl<'a> Redrive<'a> {
     /// Sends the batches of a round for as long as the step lasts, and counts its letters, also after an error.
     async fn send(&mut self, round: &mut Round) -> Result<(), QueueError> {
         let mut result = Ok(());
-        while let Some((partition, batch)) =
-            round.next_batch(self.context.node.time.now().present_ms)
+        while let Some((partition, batch)) = round.next_batch(self.context.node.time.now().stamp_ms)
         {
             match resend(self.context, &self.queue, partition, batch).await {
                 Ok(()) => round.stored(),

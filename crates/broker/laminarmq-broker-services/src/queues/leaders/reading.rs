@@ -43,7 +43,8 @@ pub(super) async fn read(
     let node = group.node;
     let bytes: u64 = reads.iter().map(|plan| plan.bytes).sum();
     let account = Account::open(&node.budgets.responses, None);
-    let _memory = account.take(usize::try_from(bytes).unwrap_or(0)).await;
+    let bytes = usize::try_from(bytes).unwrap_or(0);
+    let _memory = account.take_for_reserved_response(bytes).await;
     let batches = group.service.read_jobs(reads).await.map_err(leader_error)?;
     if !batches.iter().any(is_compressed) {
         return extract(partition, &batches, &runs, used_bytes);

@@ -155,16 +155,23 @@ impl Meter {
             return;
         }
         let key = QuotaKey::Produce;
-        self.wait_for(context, |quota| quota.wait_before_charge())
-            .await;
-        let wait = self.with(context, key, |mut quota| {
-            let wait = match quota.turn {
-                Some(_) => Duration::ZERO,
-                None => quota.wait().min(throttle_max(key)),
-            };
-            quota.throttle(quota.charge(length as f64));
-            wait
-        });
+        let wait = loop {
+            self.wait_for(context, |quota| quota.wait_before_charge())
+                .await;
+            let charged = self.with(context, key, |mut quota| {
+                let is_new = quota.turn.is_none();
+                // Another new connection was first.
+                if is_new && !quota.wait_before_charge().is_zero() {
+                    return None;
+                }
+                let wait = is_new.then(|| quota.wait().min(throttle_max(key)));
+                quota.throttle(quota.charge(length as f64));
+                Some(wait.unwrap_or_default())
+            });
+            if charged != Some(None) || *context.node.stopping.borrow() {
+                break charged.flatten();
+            }
+        };
         // Its own charge is not waited for.
         sleep(context.node, wait.unwrap_or_default()).await;
     }

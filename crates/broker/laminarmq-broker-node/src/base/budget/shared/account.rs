@@ -6,6 +6,7 @@ use super::queue::Demand;
 use crate::base::budget::waits::while_pending;
 use crate::limits::{FRAME_AT_ONCE_BYTES, PERMIT_STEP_BYTES};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 
 /// The part of one client in one budget. Clones share it.
@@ -36,19 +37,47 @@ pub struct Reservation {
     shared: usize,
 }
 
-/// While it exists, the memory of an account waits for its client.
+/// While it exists, the memory of an account waits for something that only its client needs.
 #[derive(Debug)]
-pub struct Stall(Account);
+pub struct Stall(Account, Cause);
+
+#[derive(Debug, Clone, Copy)]
+enum Cause {
+    Client,
+    /// Records, a group, a leader or replicas. The node's own disk may be a part of that time, so the account has longer.
+    Dependency,
+}
+
+impl Stall {
+    fn new(account: &Account, cause: Cause) -> Self {
+        let stall = Self(account.clone(), cause);
+        stall.count().fetch_add(1, Relaxed);
+        stall
+    }
+
+    fn count(&self) -> &AtomicU32 {
+        match self.1 {
+            Cause::Client => &self.0.holdings().stalls,
+            Cause::Dependency => &self.0.holdings().dependencies,
+        }
+    }
+}
 
 impl Drop for Stall {
     fn drop(&mut self) {
-        self.0.holdings().stalls.fetch_sub(1, Relaxed);
+        self.count().fetch_sub(1, Relaxed);
     }
 }
 
 impl Accounts {
+    /// Marks a wait for the client.
     pub fn stall(&self) -> [Stall; 2] {
-        [self.requests.stall(), self.responses.stall()]
+        [&self.requests, &self.responses].map(|account| Stall::new(account, Cause::Client))
+    }
+
+    /// As [`Account::dependency`], for both accounts.
+    pub fn dependency(&self) -> [Stall; 2] {
+        [self.requests.dependency(), self.responses.dependency()]
     }
 
     /// As [`Account::stalled_by`], for both accounts.
@@ -176,14 +205,35 @@ impl Account {
         }
     }
 
-    pub fn stall(&self) -> Stall {
-        self.holdings().stalls.fetch_add(1, Relaxed);
-        Stall(self.clone())
+    /// Marks a wait for records, a group, a leader or replicas.
+    pub fn dependency(&self) -> Stall {
+        Stall::new(self, Cause::Dependency)
     }
 
-    /// Waits for the client, or for something that only this client needs. The node's own disk and processors are neither.
+    /// Waits for records, a group, a leader or replicas.
+    pub async fn depending_on<F: Future>(&self, future: F) -> F::Output {
+        while_pending(future, || self.dependency()).await
+    }
+
+    /// Waits for the client.
     pub async fn stalled_by<F: Future>(&self, future: F) -> F::Output {
-        while_pending(future, || self.stall()).await
+        while_pending(future, || Stall::new(self, Cause::Client)).await
+    }
+
+    /// Takes memory for a read whose response has a reservation in another account, perhaps of another node. It waits only while the
+    /// budget is overdrawn, because such reservations may fill it.
+    pub async fn take_for_reserved_response(&self, bytes: usize) -> Reservation {
+        let mut reservation = self.empty();
+        let demand = Demand {
+            bytes,
+            room: 0,
+            is_continuation: true,
+            is_prepaid: true,
+        };
+        if !reservation.try_add(demand) {
+            reservation.wait_and_add(demand).await;
+        }
+        reservation
     }
 
     /// Records bytes that were received from the client, or sent to it.
@@ -208,7 +258,7 @@ impl Reservation {
         let mut demand = self.next_part(rest);
         let budget = self.account.budget();
         let is_short = budget.free.load(Relaxed) - signed(demand.bytes) < budget.capacity / 2;
-        // A client that may turn out slow holds at most twice what it has sent. One that is known to be slow gets whole parts, so
+        // A client that may turn out slow doubles its memory as its bytes arrive. One that is known to be slow gets whole parts, so
         // that some finish instead of all being stuck halfway.
         if is_short && !self.account.holdings().is_slow.load(Relaxed) {
             let step = self.bytes().max(PERMIT_STEP_BYTES as usize);
@@ -217,7 +267,7 @@ impl Reservation {
         self.try_add(demand)
     }
 
-    /// As [`Self::try_grow`], and waits. The caller must not ask for more than it has announced by its first `rest`.
+    /// As [`Self::try_grow`], and waits. A caller that asks for more than its first `rest` may have to wait for an overdraft.
     pub async fn grow(&mut self, rest: usize) {
         if self.try_grow(rest) {
             return;

@@ -52,8 +52,9 @@ pub(super) struct Holdings {
     pub(super) is_slow: AtomicBool,
     /// Whether the supervision knows the account.
     pub(super) is_supervised: AtomicBool,
-    /// The number of its tasks that wait for the client, or on its behalf.
+    /// The number of its tasks that wait for the client, and of those that wait for records, a group or other nodes.
     pub(super) stalls: AtomicU32,
+    pub(super) dependencies: AtomicU32,
     /// The bytes that were sent or received.
     pub(super) progress: AtomicU64,
     /// Whether a reservation has ended since the last look of the supervision.

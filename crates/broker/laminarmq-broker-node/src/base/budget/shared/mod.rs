@@ -8,7 +8,7 @@
 //! - An account is *slow* once its client, or what that waits for, has held up its memory for [`PATIENCE`]. Slow accounts leave a
 //!   quarter of the budget, the *headroom*, to the *prompt* ones, and wait in a queue of their own.
 //! - If a prompt account has waited for that time, and slow ones hold what it needs, those that progress least lose their connection.
-//!   Waiting for the node's own disk makes no account slow, so an overload closes nothing.
+//!   One that waits for records, a group or other nodes has five seconds, so an overload of the node's disk closes nothing.
 //!
 //! Taking and releasing memory needs no lock while nobody waits.
 

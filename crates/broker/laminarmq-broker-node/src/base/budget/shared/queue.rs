@@ -178,8 +178,15 @@ impl Budget {
     pub(super) fn serve(&self, queue: &mut Queue) {
         let required = |waiter: &Waiter| self.required(&waiter.holdings, waiter.demand);
         loop {
+            let paid = queue.continuations.iter().find(|it| required(it) == 0);
             let favourite = queue.favourite(self.capacity).cloned();
-            let least = if let Some(favourite) = &favourite {
+            let least = if let Some(paid) = paid.cloned() {
+                // The favourite may wait for the memory that has paid for it.
+                if self.grant(queue, &paid, 0) {
+                    continue;
+                }
+                0
+            } else if let Some(favourite) = &favourite {
                 if self.grant(queue, favourite, required(favourite)) {
                     queue.serves_newest = !queue.serves_newest;
                     if let Some(wait) = &mut *favourite.holdings.last_wait() {

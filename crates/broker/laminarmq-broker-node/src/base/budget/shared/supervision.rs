@@ -21,6 +21,9 @@ const CALM_INTERVAL: Duration = Duration::from_secs(1);
 /// The time without a byte after which a client also gives way to slow ones. A socket reports progress only in large steps.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
+/// The time after which an account can be evicted while it waits for something other than its client. By then, a disk counts as hung.
+const DEPENDENCY_WAIT_MAX: Duration = Duration::from_secs(5);
+
 /// The time after which a slow waiter gets a turn among prompt ones that keep the budget full.
 const SLOW_WAIT_MAX: Duration = Duration::from_secs(5);
 
@@ -39,6 +42,8 @@ pub(super) struct Supervision {
 struct Observed {
     holdings: Weak<Holdings>,
     was_stalled: bool,
+    /// Whether its last stall was only one for records, a group or other nodes.
+    is_dependent: bool,
     /// The time for which it was stalled since a reservation last ended.
     stalled_for: Duration,
     /// The part of that time since its last byte.
@@ -61,7 +66,12 @@ struct Slow<'a> {
 impl Observed {
     fn sample(&mut self, holdings: &Holdings, elapsed: Duration) {
         let progress = holdings.progress.load(Relaxed);
-        let is_stalled = holdings.stalls.load(Relaxed) > 0 && holdings.shared.load(Relaxed) > 0;
+        let waits_for_client = holdings.stalls.load(Relaxed) > 0;
+        let waits = waits_for_client || holdings.dependencies.load(Relaxed) > 0;
+        let is_stalled = waits && holdings.shared.load(Relaxed) > 0;
+        if is_stalled {
+            self.is_dependent = !waits_for_client;
+        }
         let had_backlog = self.has_backlog;
         self.has_backlog = holdings.has_backlog.swap(false, Relaxed);
         if holdings.has_finished.swap(false, Relaxed) {
@@ -86,12 +96,17 @@ impl Observed {
 }
 
 impl Slow<'_> {
-    /// The least comes first: the silent ones by their size, then those whose eviction wastes the fewest bytes.
-    fn progress(&self) -> (Option<u64>, Reverse<i64>) {
+    /// The least comes first: the silent ones by their size, then those whose eviction wastes the fewest bytes, and last those that
+    /// are not to blame.
+    fn progress(&self) -> (bool, Option<u64>, Reverse<i64>) {
         let observed = &*self.observed;
         let moved = observed.progress - observed.progress_at_start;
         let is_moving = observed.silent_for < PATIENCE;
-        (is_moving.then_some(moved), Reverse(self.bytes))
+        (
+            observed.is_dependent,
+            is_moving.then_some(moved),
+            Reverse(self.bytes),
+        )
     }
 }
 
@@ -116,7 +131,9 @@ impl Supervision {
         self.accounts.iter_mut().filter_map(|observed| {
             let holdings = observed.holdings.upgrade()?;
             let bytes = signed(holdings.shared.load(Relaxed));
-            let counts = holdings.is_slow.load(Relaxed) && bytes > 0 && !observed.is_evicted;
+            // A backlog outlasts its connection.
+            let is_leaving = observed.is_evicted && !observed.has_backlog;
+            let counts = holdings.is_slow.load(Relaxed) && bytes > 0 && !is_leaving;
             counts.then_some(Slow {
                 observed,
                 holdings,
@@ -172,7 +189,12 @@ impl Supervision {
 }
 
 fn is_stuck(observed: &Observed) -> bool {
-    observed.stalled_for >= PATIENCE && !observed.has_backlog
+    let allowed = if observed.is_dependent {
+        DEPENDENCY_WAIT_MAX
+    } else {
+        PATIENCE
+    };
+    observed.stalled_for >= allowed && !observed.has_backlog
 }
 
 fn is_silent(observed: &Observed) -> bool {

@@ -267,6 +267,32 @@ async fn slow_disk_evicts_no_client_and_shows_in_the_waits() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn request_that_waits_for_other_nodes_is_evicted_late() {
+    let budget = budget();
+    let account = Account::open(&budget, Some(Arc::new(Connection::default())));
+    let _held = (account.charge(CAPACITY), account.dependency());
+    let _bystander = Sender::prompt(MIB).start(&budget);
+    pause(4 * PATIENCE).await;
+    assert_eq!(budget.evictions(), 0);
+    pause(2 * PATIENCE).await;
+    assert_eq!(budget.evictions(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn read_for_a_reserved_response_passes_all_waiters_unless_the_budget_is_overdrawn() {
+    let budget = budget();
+    let account = Account::open(&budget, None);
+    let _reserved = account.charge(CAPACITY);
+    let _waiter = Sender::prompt(MIB).start(&budget);
+    pause(2 * PATIENCE).await;
+    let first = account.take_for_reserved_response(MIB).await;
+    let mut second = std::pin::pin!(account.take_for_reserved_response(MIB));
+    assert!(timeout(PATIENCE, &mut second).await.is_err());
+    drop(first);
+    assert!(timeout(PATIENCE, second).await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
 async fn connection_at_its_limit_waits_for_itself() {
     let budget = budget();
     let account = Account::open(&budget, None);
