@@ -2,10 +2,12 @@
 
 import json
 import shutil
+import signal
+import subprocess
 import time
 
 import pytest
-from brokers import cluster, eventually, healthy, known_to_all, values
+from brokers import BINARY, cluster, eventually, healthy, known_to_all, values
 from marks import slow
 
 HOUR_MS = 3_600_000
@@ -86,3 +88,30 @@ def test_group_skips_no_record_that_was_written_after_a_power_loss(tmp_path, siz
         new = [f"new{number}" for number in range(8)]
         assert values(nodes[0].read(path, offset="start")) == ["synced0", "synced1", *new]
         assert consume() == new
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("count", [2, 8])
+def test_running_consumer_goes_back_after_a_power_loss(tmp_path, count):
+    with cluster(tmp_path, flags=["--group-initial-rebalance-delay", "0s"]) as [node]:
+        path = node.create("clicks", configs={"flush": "os"})
+        node.append(path, [{"value": "synced"}])
+        node.stop()
+        shutil.copytree(node.directory / "data/topics/clicks-0", node.directory / "synced")
+        node.start().ready()
+        node.append(path, [{"value": "lost"}] * 5)
+        command = [BINARY, "consume", "clicks", "-g", "readers", "-o", "start", "-n", str(6 + count), "-b", node.kafka]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as consumer:
+            try:
+                assert [consumer.stdout.readline() for _ in range(6)][-1] == "lost\n"
+                consumer.send_signal(signal.SIGSTOP)
+                node.kill()
+                shutil.copytree(node.directory / "synced", node.directory / "data/topics/clicks-0", dirs_exist_ok=True)
+                edit(node.directory / "data/boot.json", lambda saved: saved.update(boot_id="before the power loss"))
+                node.start().ready()
+                new = [f"new{number}" for number in range(count)]
+                node.append(path, [{"value": value} for value in new])
+                consumer.send_signal(signal.SIGCONT)
+                assert consumer.communicate(timeout=60)[0].split() == new
+            finally:
+                consumer.kill()

@@ -231,7 +231,7 @@ impl Client {
     }
 
     /// While this number stays the same, no response comes from a broker that has restarted.
-    pub(super) fn connections_opened(&self) -> u64 {
+    pub fn connections_opened(&self) -> u64 {
         self.inner.connections_opened.load(Ordering::SeqCst)
     }
 

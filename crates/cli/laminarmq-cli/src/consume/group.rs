@@ -20,6 +20,7 @@ use laminarmq_text::output::{self, Out, human};
 use super::ConsumeArgs;
 use super::render::{Filled, Renderer};
 use super::stop::StopSignal;
+use super::truncation::{Epochs, Reading};
 use crate::gaps::Gaps;
 use crate::offset_position::{self, Known, Position};
 
@@ -134,6 +135,7 @@ impl Reader<'_> {
     #[expect(clippy::too_many_lines, reason = "older than the limit")]
     async fn begin(&self, member: &Member, partitions: &[i32]) -> Result<Turn, Failure> {
         let committed = member.committed(partitions).await?;
+        let connections = self.client.connections_opened();
         let topic = &self.topic.name;
         let mut gaps = Gaps::default();
         let known = self.look_up(partitions, &mut gaps).await?;
@@ -206,6 +208,8 @@ impl Reader<'_> {
             consumer,
             positions,
             committed,
+            epochs: Epochs::default(),
+            connections,
             last_commit: clock::now(),
             wrote: false,
             assigned: partitions.to_vec(),
@@ -290,6 +294,13 @@ impl Reader<'_> {
                         }
                         Some(delivery) => delivery?,
                     };
+                    if turn.epochs.has_changed(&delivery) && self.rewind(member, turn, delivery.partition).await? {
+                        if self.begin_again(member, turn).await? {
+                            continue;
+                        }
+                        return Ok(Stop::Rebalance);
+                    }
+                    turn.epochs.record(&delivery);
                     // A closed pipe ends the write, and only the write knows how many bytes were written.
                     let mut printing = pin!(self.print(&delivery, turn));
                     let printed = tokio::select! {
@@ -318,12 +329,42 @@ impl Reader<'_> {
         error: ClientError,
     ) -> Result<bool, Failure> {
         let before = turn.positions.clone();
+        for partition in before.keys() {
+            self.rewind(member, turn, *partition).await?;
+        }
         let begun = self.begin_again(member, turn).await?;
         // The same position would be rejected again.
         if begun && turn.positions == before {
             return Err(error.into());
         }
         Ok(begun)
+    }
+
+    /// Moves the position back if the partition has lost records that were read. Returns whether it has.
+    async fn rewind(
+        &self,
+        member: &Member,
+        turn: &mut Turn,
+        partition: i32,
+    ) -> Result<bool, Failure> {
+        let reading = Reading {
+            client: self.client,
+            member,
+            topic: &self.topic.name,
+            positions: &turn.positions,
+            committed: &turn.committed,
+            connections: turn.connections,
+        };
+        let Some(end) = turn.epochs.truncation(reading, partition).await? else {
+            return Ok(false);
+        };
+        output::warn(format_args!(
+            "partition {partition} has lost its records from offset {end} on, as after a power loss: reading from there"
+        ));
+        turn.positions.insert(partition, end);
+        // The group may have any offset by now.
+        turn.committed.remove(&partition);
+        Ok(true)
     }
 
     /// Commits, and determines the start offsets again. Returns false if the group has started a new generation.
@@ -415,6 +456,9 @@ struct Turn {
     positions: BTreeMap<i32, i64>,
     /// The committed offsets.
     committed: BTreeMap<i32, i64>,
+    epochs: Epochs,
+    /// See [`Reading::connections`].
+    connections: u64,
     last_commit: Instant,
     /// Records were written since the last commit.
     wrote: bool,

@@ -11,6 +11,7 @@ mod offsets;
 mod ordered;
 mod render;
 mod stop;
+mod truncation;
 
 use std::time::Duration;
 

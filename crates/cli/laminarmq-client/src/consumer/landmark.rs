@@ -99,6 +99,30 @@ impl Client {
         };
         probe.compare(known).await
     }
+
+    /// The offset after the records of this leader epoch and all earlier ones. `None`: the broker cannot tell.
+    pub async fn end_of_epoch(
+        &self,
+        topic: &str,
+        partition: i32,
+        leader_epoch: i32,
+    ) -> Result<Option<i64>, ClientError> {
+        let probe = Probe {
+            client: self.clone(),
+            topic: topic.to_owned(),
+            partition,
+        };
+        let mut attempts = Attempts::within(self.options().delivery_timeout);
+        loop {
+            match probe.end_of_epoch(leader_epoch).await {
+                Ok(end) => return Ok(end),
+                Err(error) => {
+                    self.forget(topic);
+                    attempts.after(error).await?;
+                }
+            }
+        }
+    }
 }
 
 /// What a partition has at an offset.
@@ -227,6 +251,11 @@ impl Probe {
         let Some(leader_epoch) = landmark.leader_epoch else {
             return Ok(false);
         };
+        let end = self.end_of_epoch(leader_epoch).await?;
+        Ok(end.is_some_and(|end| end <= landmark.offset))
+    }
+
+    async fn end_of_epoch(&self, leader_epoch: i32) -> Result<Option<i64>, ClientError> {
         let wanted = OffsetForLeaderPartition {
             partition: self.partition,
             leader_epoch,
@@ -241,14 +270,14 @@ impl Probe {
         };
         let leader = self.client.leader(&self.topic, self.partition).await?;
         let response = match leader.call(&request).await {
-            Err(ClientError::Unsupported { .. }) => return Ok(false),
+            Err(ClientError::Unsupported { .. }) => return Ok(None),
             response => response?,
         };
         let Some(end) = response.topics.iter().find_map(|it| it.partitions.first()) else {
-            return Ok(false);
+            return Ok(None);
         };
         self.check(end.error_code)?;
-        Ok((0..=landmark.offset).contains(&end.end_offset))
+        Ok(Some(end.end_offset).filter(|offset| *offset >= 0))
     }
 
     fn check(&self, code: ErrorCode) -> Result<(), ClientError> {
