@@ -43,11 +43,13 @@ pub async fn wait_until_settled(node: &NodeContext) {
     }
 }
 
-/// The partitions that wait, and whose end is known.
+/// The partitions that wait, that this node leads, and whose end is known.
 fn waiting(node: &NodeContext) -> BTreeMap<GroupId, PartitionStatus> {
     let statuses = node.router.status().into_iter();
     statuses
-        .filter(|(_, status)| status.awaits_groups && status.high_watermark.is_some())
+        .filter(|(_, status)| {
+            status.awaits_groups && status.leads && status.high_watermark.is_some()
+        })
         .collect()
 }
 

@@ -145,7 +145,7 @@ async fn long_transactions(call: &Call) -> Vec<TransactionView> {
     let open = transactions::open(call, millis(LONG_TRANSACTION).cast_signed())
         .await
         .transactions;
-    let now_ms = call.node().env.now_ms();
+    let now_ms = call.node().time.now().present_ms;
     open.into_iter()
         .map(|transaction| TransactionView {
             id: transaction.transactional_id,

@@ -236,7 +236,9 @@ async fn next_frame(
     {
         let context = RequestContext::new(node, &peer.caller).with_client_id(Some(&client_id));
         // Boxed, so that connections without quotas do not hold its state.
-        Box::pin(peer.meter.admit(context, api, announced.0)).await;
+        if !Box::pin(peer.meter.admit(context, api, announced.0)).await {
+            return Err(FrameError::Throttled);
+        }
     }
     frames.finish(announced).await.map(Some)
 }

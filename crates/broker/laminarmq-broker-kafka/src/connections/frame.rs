@@ -41,6 +41,10 @@ pub enum FrameError {
     Idle,
     #[error("timed out while reading a request")]
     Slow,
+    #[error(
+        "a produce request has waited more than a minute for its quota, and was not stored; send less, or raise producer_byte_rate with `laminarmq quota set`"
+    )]
+    Throttled,
     #[error(transparent)]
     Io(#[from] io::Error),
 }
@@ -53,6 +57,7 @@ impl FrameError {
             Self::Cut => "cut",
             Self::Idle => "idle",
             Self::Slow => "slow",
+            Self::Throttled => "refused",
             Self::Io(_) => "socket",
         }
     }

@@ -116,7 +116,7 @@ pub(crate) async fn hidden(caller: RequestContext<'_>) -> Hidden {
     let partitions = partitions(caller, Visibility::Hidden);
     let down = unreachable_nodes(caller);
     let is_up = |node: &i32| down.iter().all(|other| other.get() != *node);
-    let now_ms = caller.node.env.now_ms();
+    let now_ms = caller.node.time.now().present_ms;
     let overdue =
         transactions::admin::list(RequestContext::internal(caller.node), move |transaction| {
             hangs(transaction, now_ms)

@@ -190,7 +190,9 @@ mod tests {
         assert!(!gaps.must_wait_for_retry(stamp(7, 0, 10), None));
         assert!(!gaps.must_wait_for_retry(stamp(7, 1, 20), Some(10)));
         assert!(!gaps.must_wait_for_retry(stamp(8, 0, 20), Some(10)));
-        assert!(!gaps.must_wait_for_retry(stamp(7, 0, 20), Some(15)));
+        assert!(!gaps.must_wait_for_retry(stamp(7, 0, 20), Some(5)));
+        // The first rejected batch was the retry of a stored one.
+        assert!(gaps.must_wait_for_retry(stamp(7, 0, 30), Some(20)));
         gaps.taken(7);
         assert!(!gaps.must_wait_for_retry(stamp(7, 0, 20), Some(10)));
         assert!(gaps.is_empty());

@@ -32,7 +32,7 @@ fn open_transaction(
     status: &PartitionStatus,
 ) -> Option<String> {
     let started_ms = status.oldest_transaction?.transaction.started_ms;
-    let open_ms = group.node.env.now_ms().saturating_sub(started_ms);
+    let open_ms = group.node.time.now().present_ms.saturating_sub(started_ms);
     let text = "an open transaction delays all later jobs; see `laminarmq transaction list`";
     (progress.delayed > 0 && open_ms >= SLOW_TRANSACTION_MS).then(|| text.to_owned())
 }

@@ -16,8 +16,8 @@ pub(crate) const MACHINE_HOSTS_MAX: usize = 256;
 
 pub(crate) const DAY_SECONDS: i64 = 86_400;
 
-/// For clients whose clocks are behind.
-pub(crate) const BACKDATED_SECONDS: i64 = 3600;
+/// For clients whose clocks are behind, and for a node whose clock is ahead by a time zone.
+pub(crate) const BACKDATED_SECONDS: i64 = 86_400;
 
 pub(crate) const AUTHORITY_LIFETIME_SECONDS: i64 = 3653 * DAY_SECONDS;
 

@@ -6,6 +6,12 @@ use std::time::Duration;
 /// aborts a request that is not read within about 30 seconds, and its retry on another connection would fare no better.
 pub(crate) const QUOTA_ADVANCE_MAX: Duration = Duration::from_secs(100);
 
+/// Maximum throttle time of a produce response. The Java client stays silent for all of it, even if the quota is removed.
+pub(crate) const PRODUCE_THROTTLE_MAX: Duration = Duration::from_secs(60);
+
+/// Maximum time that a produce request waits unread. Common clients have aborted it by then, which their socket may not show.
+pub(crate) const UNREAD_WAIT_MAX: Duration = Duration::from_secs(65);
+
 /// Interval at which a request that waits for its turn looks whether the quota was raised or removed.
 pub(crate) const QUOTA_RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 

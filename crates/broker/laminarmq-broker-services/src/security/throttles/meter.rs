@@ -1,9 +1,9 @@
 //! The quotas of one connection.
 //!
 //! - A request is served and charged to its bucket. The connection's next *turn* is when the debt of that moment is repaid.
-//! - A response has the time that is left until then; that of a fetch at most [`throttle_max`]. The broker waits until the same moment,
+//! - A response has the time that is left until then, up to a limit. The broker waits until the same moment,
 //!   so a client that waits itself is not delayed twice, and one that does not gains nothing.
-//! - A produce request waits for its turn unread, so it holds no memory.
+//! - A produce request waits for its turn unread, so it holds no memory. It is dropped once its client must have aborted it.
 //! - A new connection has no turn: it waits for the debt of its bucket. It is let in after [`throttle_max`], so that it does not time
 //!   out, unless the debt is [`QUOTA_ADVANCE_MAX`] beyond that. So reconnecting gains at most that advance, once.
 //! - Only the time in which a handler runs counts as the time of a request, not the time in which it waits.
@@ -11,7 +11,8 @@
 use super::is_on;
 use super::quota::{measure, sleep, user_of};
 use crate::security::limits::throttles::{
-    FETCH_QUOTA_TIME, QUOTA_ADVANCE_MAX, QUOTA_RECHECK_INTERVAL,
+    FETCH_QUOTA_TIME, PRODUCE_THROTTLE_MAX, QUOTA_ADVANCE_MAX, QUOTA_RECHECK_INTERVAL,
+    UNREAD_WAIT_MAX,
 };
 use crate::{NodeContext, Origin, RequestContext};
 
@@ -93,12 +94,12 @@ impl Account<'_> {
         }
     }
 
-    /// Sets the next turn. A producer receives the whole time, because a request that it sent earlier would wait unread, and time out.
+    /// Sets the next turn. A producer receives a longer time, because a request that it sent earlier would wait unread, and time out.
     fn throttle(&mut self, debt: Duration) {
         *self.turn = Some(self.now + debt);
         *self.until = self.now
             + match self.key {
-                QuotaKey::Produce => debt,
+                QuotaKey::Produce => debt.min(PRODUCE_THROTTLE_MAX),
                 QuotaKey::Consume | QuotaKey::Request => debt.min(throttle_max(self.key)),
             };
     }
@@ -145,17 +146,26 @@ fn is_exempt(api: ApiKey) -> bool {
 }
 
 impl Meter {
-    /// Runs before a request of `length` bytes is read, and waits for its turn.
-    pub async fn admit(&self, context: RequestContext<'_>, api: ApiKey, length: usize) {
+    /// Runs before a request of `length` bytes is read, and waits for its turn. Returns false if the request must be dropped.
+    pub async fn admit(&self, context: RequestContext<'_>, api: ApiKey, length: usize) -> bool {
         if is_exempt(api) {
-            return;
+            return true;
         }
         self.admit_request(context).await;
         if api != ApiKey::Produce {
-            return;
+            return true;
         }
+        let Ok(wait) = timeout(UNREAD_WAIT_MAX, self.charge_in_turn(context, length)).await else {
+            return false;
+        };
+        sleep(context.node, wait).await;
+        true
+    }
+
+    /// Returns how long a new connection must still wait, which does not include its own charge.
+    async fn charge_in_turn(&self, context: RequestContext<'_>, length: usize) -> Duration {
         let key = QuotaKey::Produce;
-        let wait = loop {
+        loop {
             self.wait_for(context, |quota| quota.wait_before_charge())
                 .await;
             let charged = self.with(context, key, |mut quota| {
@@ -169,11 +179,9 @@ impl Meter {
                 Some(wait.unwrap_or_default())
             });
             if charged != Some(None) || *context.node.stopping.borrow() {
-                break charged.flatten();
+                return charged.flatten().unwrap_or_default();
             }
-        };
-        // Its own charge is not waited for.
-        sleep(context.node, wait.unwrap_or_default()).await;
+        }
     }
 
     /// Waits for the time that `left` returns, which falls if the quota for produce requests is raised. Other clients cannot extend it.

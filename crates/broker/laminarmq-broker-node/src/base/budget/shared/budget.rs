@@ -57,6 +57,8 @@ pub(super) struct Holdings {
     pub(super) dependencies: AtomicU32,
     /// The bytes that were sent or received.
     pub(super) progress: AtomicU64,
+    /// The bytes per second while its client last held it up; 0 if that is unknown.
+    pub(super) rate: AtomicU64,
     /// Whether a reservation has ended since the last look of the supervision.
     pub(super) has_finished: AtomicBool,
     /// Whether a batch has waited for replicas since then, before it could be written.

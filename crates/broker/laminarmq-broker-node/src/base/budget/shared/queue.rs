@@ -6,7 +6,6 @@ use std::collections::VecDeque;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::{Arc, MutexGuard};
-use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -155,12 +154,14 @@ impl Queue {
             .or(Some(oldest))
     }
 
-    /// Treats the oldest slow waiter as prompt, if it has waited this long.
-    pub(super) fn promote(&mut self, after: Duration) {
-        let slow = self.iter().filter(|waiter| waiter.is_slow());
-        let oldest = slow.min_by_key(|waiter| waiter.since);
-        if let Some(waiter) = oldest.filter(|it| it.since.elapsed() >= after).cloned() {
-            self.remove(&waiter);
+    /// The waiters whose accounts are slow.
+    pub(super) fn slow_waiters(&self) -> impl Iterator<Item = &Arc<Waiter>> {
+        self.iter().filter(|waiter| waiter.is_slow())
+    }
+
+    /// Treats a slow waiter as prompt, until its account holds up memory again.
+    pub(super) fn promote(&mut self, waiter: Arc<Waiter>) {
+        if self.remove(&waiter) {
             waiter.holdings.is_slow.store(false, Relaxed);
             self.push(waiter);
         }

@@ -7,6 +7,7 @@ use super::budget::{Budget, Holdings, signed};
 use super::queue::{Queue, Waiter};
 use crate::base::env::pause;
 use laminarmq_control::messages::Holder;
+use laminarmq_types::time::millis;
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::Ordering::Relaxed;
@@ -26,6 +27,9 @@ const DEPENDENCY_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The time after which a slow waiter gets a turn among prompt ones that keep the budget full.
 const SLOW_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// A slow waiter counts as prompt if it is this many times as fast as the holders of half of the slow bytes.
+const FASTER_FACTOR: u64 = 4;
 
 /// Minimum time between two log lines about evictions.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
@@ -89,6 +93,11 @@ impl Observed {
         }
         if self.stalled_for >= PATIENCE || self.has_backlog {
             holdings.is_slow.store(true, Relaxed);
+        }
+        if self.stalled_for >= PATIENCE && !self.is_dependent {
+            let moved = progress - self.progress_at_start;
+            let rate = moved.saturating_mul(1000) / millis(self.stalled_for);
+            holdings.rate.store(rate, Relaxed);
         }
         self.progress = progress;
         self.was_stalled = is_stalled;
@@ -255,21 +264,43 @@ impl Budget {
         let mut queue = self.queue();
         let mut supervision = self.supervision();
         supervision.sample(elapsed);
+        self.promote(&mut queue, &mut supervision);
         self.take_back(&queue, &mut supervision);
         let is_blocked = match queue.favourite(self.capacity) {
             Some(favourite) => held_by(queue.iter()) + favourite.demand.room > self.capacity,
             None => !supervision.has_slow_account_at_work(&queue),
         };
-        let slow_bytes: i64 = supervision.slow().map(|slow| slow.bytes).sum();
         drop(supervision);
         if is_blocked {
             self.serve_out_of_turn(&mut queue);
         }
-        if slow_bytes < self.headroom() {
-            queue.promote(SLOW_WAIT_MAX);
-        }
         // What a waiter requires depends on whether it is slow.
         self.serve(&mut queue);
+    }
+
+    /// Lets slow waiters pass much slower accounts, and gives them a turn beside prompt ones that keep the budget full.
+    fn promote(&self, queue: &mut Queue, supervision: &mut Supervision) {
+        let rate = |holdings: &Holdings| holdings.rate.load(Relaxed);
+        let mut holders =
+            Vec::from_iter(supervision.slow().map(|it| (rate(&it.holdings), it.bytes)));
+        let slow_bytes: i64 = holders.iter().map(|(_, bytes)| bytes).sum();
+        let promoted = if slow_bytes < self.headroom() {
+            let oldest = queue.slow_waiters().min_by_key(|waiter| waiter.since);
+            oldest.filter(|waiter| waiter.since.elapsed() >= SLOW_WAIT_MAX)
+        } else {
+            holders.sort_unstable();
+            let mut faster_bytes = slow_bytes;
+            let median = holders.iter().find(|(_, bytes)| {
+                faster_bytes -= bytes;
+                faster_bytes <= slow_bytes / 2
+            });
+            let limit = median.map_or(u64::MAX, |(rate, _)| rate.saturating_mul(FASTER_FACTOR));
+            let fastest = queue.slow_waiters().max_by_key(|it| rate(&it.holdings));
+            fastest.filter(|waiter| rate(&waiter.holdings) > limit)
+        };
+        if let Some(waiter) = promoted.cloned() {
+            queue.promote(waiter);
+        }
     }
 
     fn take_back(&self, queue: &Queue, supervision: &mut Supervision) {
@@ -278,7 +309,7 @@ impl Budget {
             supervision.reduce(self, self.capacity - need.max(self.headroom()), is_stuck)
         });
         self.is_starved.store(is_starved, Relaxed);
-        if let Some(need) = queue.iter().filter(|it| it.is_slow()).map(need).max() {
+        if let Some(need) = queue.slow_waiters().map(need).max() {
             supervision.reduce(self, self.capacity - self.headroom() - need, is_silent);
         }
         // A single response may be larger than the budget.

@@ -137,6 +137,17 @@ async fn slow_senders_leave_the_headroom_and_keep_their_connections() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn sender_on_a_modest_link_passes_much_slower_ones() {
+    let budget = budget();
+    let _crowd = keep_sending(Sender::slow(MIB, 20_000), &budget, 50);
+    let account = Account::open(&budget, Some(Arc::new(Connection::default())));
+    for _ in 0..30 {
+        let sending = Sender::slow(MIB, 400_000).send(&account);
+        assert!(timeout(6 * PATIENCE, sending).await.is_ok());
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn slow_request_as_large_as_the_budget_finishes() {
     let budget = budget();
     assert!(all_finish(Sender::slow(CAPACITY, MIB).start_many(&budget, 1)).await);
@@ -183,15 +194,21 @@ async fn bystander_passes_senders_that_wait_halfway_and_will_pause() {
     }
 }
 
-/// Each sends one request after the other, over one connection.
-fn keep_busy(budget: &Arc<Budget>, count: usize) -> JoinSet<()> {
-    let sender = Sender::slow(3 * MIB, 10 * MIB);
+/// Each sends one request after the other, and connects again after an eviction.
+fn keep_sending(sender: Sender, budget: &Arc<Budget>, count: usize) -> JoinSet<()> {
     let mut senders = JoinSet::new();
     for _ in 0..count {
-        let account = Account::open(budget, Some(Arc::new(Connection::default())));
+        let budget = Arc::clone(budget);
         senders.spawn(async move {
             loop {
-                sender.send(&account).await;
+                let connection = Arc::new(Connection::default());
+                let account = Account::open(&budget, Some(Arc::clone(&connection) as _));
+                loop {
+                    tokio::select! {
+                        () = sender.send(&account) => {}
+                        () = connection.0.notified() => break,
+                    }
+                }
             }
         });
     }
@@ -201,7 +218,7 @@ fn keep_busy(budget: &Arc<Budget>, count: usize) -> JoinSet<()> {
 #[tokio::test(start_paused = true)]
 async fn bystanders_pass_a_crowd_that_keeps_the_budget_full() {
     let budget = budget();
-    let _crowd = keep_busy(&budget, 200);
+    let _crowd = keep_sending(Sender::slow(3 * MIB, 10 * MIB), &budget, 200);
     pause(2 * PATIENCE).await;
     let start = Instant::now();
     assert!(all_finish(Sender::prompt(9 * MIB).start_many(&budget, 3)).await);
@@ -213,7 +230,7 @@ async fn slow_sender_finishes_beside_a_crowd_that_keeps_the_budget_full() {
     let budget = budget();
     let slow = Sender::slow(3 * MIB, MIB / 2).start_many(&budget, 1);
     pause(2 * PATIENCE).await;
-    let _crowd = keep_busy(&budget, 10);
+    let _crowd = keep_sending(Sender::slow(3 * MIB, 10 * MIB), &budget, 10);
     assert!(all_finish(slow).await);
 }
 
