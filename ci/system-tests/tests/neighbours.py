@@ -51,7 +51,7 @@ def connect(address):
 
 
 class Crowd:
-    """Each client sends its bytes, and reads its responses, at these rates for each round. One that is disconnected stays away."""
+    """Each client sends its bytes, and reads its responses, at these rates for each round. None connects again."""
 
     def __init__(self, address, requests, sends=FAST, reads=0):
         _, most = resource.getrlimit(resource.RLIMIT_NOFILE)

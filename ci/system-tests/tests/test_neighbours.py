@@ -88,7 +88,8 @@ QUICK = {("paused-producers", "large", "128MiB"), ("paused-consumers", "small", 
 
 
 def produce(node, size):
-    assert wire.Connection(node, None).produce("ours", batch(size)) == 0
+    # A link that is saturated may count as broken, and the leadership then moves.
+    eventually("a leader", lambda: any(wire.Connection(it, None).produce("ours", batch(size)) == 0 for it in node.cluster))
 
 
 def consume(node, size):
@@ -135,6 +136,7 @@ def prepared_node(directory, memory, has_replicas):
     flags = ["--memory", memory, "--topic-defaults", "max.message.bytes=4MiB,flush=os"]
     with cluster(directory, 3 if has_replicas else 1, flags, prepare=slow_down_last if has_replicas else None) as nodes:
         node = nodes[0]
+        node.cluster = nodes
         queue = {"queue.enable": "true"}
         topics = {"theirs": ([1], {}), "ours": ([1, 2, 3] if has_replicas else [1], {}), "their-jobs": ([1], queue)}
         for size in SIZES.values():
@@ -178,7 +180,8 @@ def test_bystanders_finish_while_the_neighbours_are_stuck(tmp_path, kind, size, 
             for reason in ["stalled", "slow"]:
                 assert metric(node, f'laminarmq_connections_closed_total{{reason="{reason}"') == 0
             assert metric(node, "laminarmq_connections_evicted_total") < count and crowd.unsent
-            if "waiting" in kind or "throttled" in kind:
+            # Thousands of large requests take one thread so long that their senders are slow as well.
+            if "throttled" in kind or ("waiting" in kind and size == "small"):
                 assert len(crowd.unsent) == count, "a producer that loses its connection repeats its batches"
             print(f"{count} neighbours, {metric(node, 'laminarmq_connections_evicted_total')} evicted")
 
