@@ -350,7 +350,7 @@ impl Reader<'_> {
         let reading = Reading {
             client: self.client,
             member,
-            topic: &self.topic.name,
+            topic: self.topic,
             positions: &turn.positions,
             committed: &turn.committed,
             connections: turn.connections,

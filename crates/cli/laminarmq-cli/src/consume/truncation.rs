@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use laminarmq_client::{Client, ClientError, Delivery, Member};
+use laminarmq_client::{Client, ClientError, Delivery, Member, Missing, Topic};
 
 /// The leader epoch of the last batch that was read of each partition.
 #[derive(Debug, Default)]
@@ -15,7 +15,7 @@ pub(super) struct Epochs(BTreeMap<i32, i32>);
 pub(super) struct Reading<'a> {
     pub(super) client: &'a Client,
     pub(super) member: &'a Member,
-    pub(super) topic: &'a str,
+    pub(super) topic: &'a Topic,
     pub(super) positions: &'a BTreeMap<i32, i64>,
     pub(super) committed: &'a BTreeMap<i32, i64>,
     /// [`Client::connections_opened`] when the positions were read from the group.
@@ -40,7 +40,7 @@ impl Epochs {
         reading: Reading<'_>,
         partition: i32,
     ) -> Result<Option<i64>, ClientError> {
-        let (client, topic) = (reading.client, reading.topic);
+        let (client, topic) = (reading.client, &reading.topic.name);
         let end = match self.0.get(&partition) {
             Some(epoch) => client.end_of_epoch(topic, partition, *epoch).await?,
             None if reading.connections == client.connections_opened() => None,
@@ -51,7 +51,12 @@ impl Epochs {
                 now.get(&partition).copied().filter(is_lowered)
             }
         };
-        Ok(end.filter(|end| Some(end) < reading.positions.get(&partition)))
+        let Some(end) = end.filter(|end| Some(end) < reading.positions.get(&partition)) else {
+            return Ok(None);
+        };
+        // The epochs of a topic that was created again say nothing about the former one.
+        let is_same = client.topic(topic, Missing::Refuse).await?.id == reading.topic.id;
+        Ok(is_same.then_some(end))
     }
 }
 
