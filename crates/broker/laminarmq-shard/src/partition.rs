@@ -98,7 +98,7 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     pub(crate) sightings: Sightings,
     /// See [`PartitionStatus::holds_expired_records`].
     holds_expired_records: bool,
-    power_loss: PowerLoss,
+    pub(crate) power_loss: PowerLoss,
     pub(crate) hold: BackupHold,
     /// Set once the topic is tiered.
     pub(crate) tiering: Option<Box<Tiering>>,
@@ -204,6 +204,11 @@ impl<O: ShardTypeConfig> Partition<O> {
     /// Clears the in-doubt state: all entries that may have been lost are recovered or no longer matter.
     pub(super) fn forget_doubt(&mut self) {
         self.end_doubt(DoubtOutcome::Complete);
+    }
+
+    /// See [`Input::GroupsLowered`](crate::Input::GroupsLowered).
+    pub(crate) fn groups_lowered(&mut self, term: Term) {
+        self.power_loss.groups_lowered(&self.replica, term);
     }
 
     fn end_doubt(&mut self, outcome: DoubtOutcome) {

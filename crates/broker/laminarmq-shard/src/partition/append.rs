@@ -43,7 +43,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         token: &mut Token,
         out: &mut Outputs<O>,
     ) -> Result<Option<Append<O>>, Fatal> {
-        if self.awaits_groups() {
+        if self.power_loss.awaits_groups(&self.replica) {
             self.backlog.push_front(append);
             return Ok(None);
         }
@@ -150,7 +150,8 @@ impl<O: ShardTypeConfig> Partition<O> {
     /// Handles a tick. Rejects the backlog if it waits for other nodes, and other clients need its memory. None of its requests has
     /// had an effect, so a retry repeats nothing.
     pub(super) fn limit_backlog(&mut self, out: &mut Outputs<O>) {
-        let waits_for_others = self.replica.members().voters.len() > 1 || self.awaits_groups();
+        let waits_for_others =
+            self.replica.members().voters.len() > 1 || self.power_loss.awaits_groups(&self.replica);
         if self.backlog.is_empty() || !waits_for_others {
             self.backlog_ticks = 0;
             return;

@@ -23,7 +23,7 @@ impl<O: ShardTypeConfig> Partition<O> {
                 self.end_doubt(self.replica.doubt_outcome());
             }
             // Loss of leadership also ends the wait for room.
-            let got_on = self.end_wait_for_groups()
+            let got_on = self.power_loss.end_wait_for_groups(&self.replica)
                 || !effects.committed.is_empty()
                 || !effects.dropped.is_empty()
                 || effects.leadership.is_some();

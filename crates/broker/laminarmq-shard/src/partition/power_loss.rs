@@ -6,13 +6,11 @@
 //! A record is lost only if a quorum has lost it. Every election then has a voter that was in doubt, and that has asked all others
 //! for their logs. So each possible leader has either lost its power itself, or has received such a request.
 
-use super::Partition;
-use crate::ShardTypeConfig;
 use laminarmq::LogEnv;
 use laminarmq_replica::{Flush, OffsetAnswer, OffsetQuery, PeerBody, PeerMessage, Replica, Term};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum PowerLoss {
+pub(crate) enum PowerLoss {
     None,
     /// Records of this term or an earlier one may be lost.
     Possible(Term),
@@ -43,54 +41,51 @@ impl PowerLoss {
             *self = Self::Possible(replica.leader_epoch().max(message.term));
         }
     }
-}
 
-impl<O: ShardTypeConfig> Partition<O> {
     /// A mirror gets the same records at those offsets again.
     #[inline]
-    pub(super) fn may_await_groups(&self) -> bool {
-        matches!(self.power_loss, PowerLoss::Possible(_))
-            && (self.replica.is_leader() || self.replica.leader().is_none())
-            && !self.replica.is_mirror()
+    pub(super) fn may_await_groups(self, replica: &Replica<impl LogEnv>) -> bool {
+        matches!(self, Self::Possible(_))
+            && (replica.is_leader() || replica.leader().is_none())
+            && !replica.is_mirror()
     }
 
     #[inline]
-    pub(super) fn awaits_groups(&self) -> bool {
-        self.may_await_groups() && self.replica.is_leader()
+    pub(super) fn awaits_groups(self, replica: &Replica<impl LogEnv>) -> bool {
+        self.may_await_groups(replica) && replica.is_leader()
     }
 
     /// A marker takes an offset, which the next leader would take for a sign that the groups were lowered.
-    pub(crate) fn holds_back_markers(&self) -> bool {
-        self.awaits_groups() && self.replica.members().voters.len() > 1
+    pub(crate) fn holds_back_markers(self, replica: &Replica<impl LogEnv>) -> bool {
+        self.awaits_groups(replica) && replica.members().voters.len() > 1
     }
 
-    /// See [`Input::GroupsLowered`](crate::Input::GroupsLowered).
-    pub(crate) fn groups_lowered(&mut self, term: Term) {
-        if self.awaits_groups() && self.replica.leader_epoch() == term {
-            self.power_loss = PowerLoss::Handled;
+    pub(super) fn groups_lowered(&mut self, replica: &Replica<impl LogEnv>, term: Term) {
+        if self.awaits_groups(replica) && replica.leader_epoch() == term {
+            *self = Self::Handled;
         }
     }
 
     /// Returns whether the wait for the groups has just ended.
-    pub(super) fn end_wait_for_groups(&mut self) -> bool {
-        let has_ended = match self.power_loss {
-            PowerLoss::None => false,
-            PowerLoss::Possible(term) => self.replica.is_leader() && self.was_written_after(term),
-            PowerLoss::Handled => true,
+    pub(super) fn end_wait_for_groups(&mut self, replica: &Replica<impl LogEnv>) -> bool {
+        let has_ended = match *self {
+            Self::None => false,
+            Self::Possible(term) => replica.is_leader() && Self::was_written_after(replica, term),
+            Self::Handled => true,
         };
         if has_ended {
-            self.power_loss = PowerLoss::None;
+            *self = Self::None;
         }
         has_ended
     }
 
     /// Whether a leader between that term and this one has taken records, and so has handled the loss.
-    fn was_written_after(&self, term: Term) -> bool {
-        let end = |term| match self.replica.offset_for(OffsetQuery::EndOfEpoch(term)) {
+    fn was_written_after(replica: &Replica<impl LogEnv>, term: Term) -> bool {
+        let end = |term| match replica.offset_for(OffsetQuery::EndOfEpoch(term)) {
             Ok(OffsetAnswer::Found(found)) => Some(found.offset),
             _ => None,
         };
-        let previous = Term(self.replica.leader_epoch().get().saturating_sub(1));
+        let previous = Term(replica.leader_epoch().get().saturating_sub(1));
         end(term)
             .zip(end(previous))
             .is_some_and(|(before, after)| before < after)

@@ -41,7 +41,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             in_doubt: self.replica.is_in_doubt(),
             corrupt_segments: self.replica.corrupt_segments(),
             holds_expired_records: leads && self.holds_expired_records,
-            awaits_groups: self.may_await_groups(),
+            awaits_groups: self.power_loss.may_await_groups(&self.replica),
             is_mirror: self.replica.is_mirror(),
             has_share_groups: !self.replica.ledgers().is_empty(),
             log_bytes: self.reported.map_or(0, |reported| reported.log_bytes),

@@ -148,7 +148,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         token: &mut Token,
         out: &mut Outputs<O>,
     ) -> Result<Token, ShardError> {
-        if self.holds_back_markers() {
+        if self.power_loss.holds_back_markers(&self.replica) {
             return Err(ShardError::NotLeader);
         }
         let this = next(token);

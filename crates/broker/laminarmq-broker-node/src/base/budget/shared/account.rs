@@ -1,7 +1,8 @@
 //! How a connection takes memory, and says what it waits for.
 
 use super::ALLOWANCE_BYTES;
-use super::budget::{Budget, Client, Holdings, signed};
+use super::budget::{Budget, signed};
+use super::holdings::{Client, Holdings};
 use super::queue::Demand;
 use crate::base::budget::waits::while_pending;
 use crate::limits::{FRAME_AT_ONCE_BYTES, PERMIT_STEP_BYTES};

@@ -1,23 +1,14 @@
-//! The bytes of a budget, and what each account holds of them.
+//! The bytes of a budget, and how they are taken, released and granted to waiters.
 
-use super::queue::{Demand, LastWait, Queue, Waiter};
+use super::holdings::Holdings;
+use super::queue::{Demand, Queue, Waiter};
 use super::supervision::Supervision;
 use crate::base::budget::waits::Waits;
 use laminarmq_control::messages::Resource;
-use std::fmt::Debug;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicI64};
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::Notify;
-
-/// The connection that an account belongs to.
-pub trait Client: Debug + Send + Sync {
-    /// Names it for an operator.
-    fn describe(&self) -> String;
-
-    /// Closes it, which releases its memory.
-    fn evict(&self);
-}
 
 /// The memory for the requests, or for the responses, of all clients. [`Budget::supervise`] must run.
 #[derive(Debug)]
@@ -38,34 +29,6 @@ pub struct Budget {
     /// Makes the supervision look sooner.
     pub(super) pressure: Notify,
     pub waits: Waits,
-}
-
-/// What one account holds, and what the supervision needs to judge it.
-#[derive(Debug, Default)]
-pub(super) struct Holdings {
-    /// `None`: the node itself.
-    pub(super) client: Option<Arc<dyn Client>>,
-    /// The bytes of the budget.
-    pub(super) shared: AtomicUsize,
-    /// The bytes of the allowance.
-    pub(super) own: AtomicUsize,
-    pub(super) is_slow: AtomicBool,
-    /// Whether the supervision knows the account.
-    pub(super) is_supervised: AtomicBool,
-    /// The number of its tasks that wait for the client, and of those that wait for records, a group or other nodes.
-    pub(super) stalls: AtomicU32,
-    pub(super) dependencies: AtomicU32,
-    /// The bytes that were sent or received.
-    pub(super) progress: AtomicU64,
-    /// The bytes per second while its client last held it up; 0 if that is unknown.
-    pub(super) rate: AtomicU64,
-    /// Whether a reservation has ended since the last look of the supervision.
-    pub(super) has_finished: AtomicBool,
-    /// Whether a batch has waited for replicas since then, before it could be written.
-    pub(super) has_backlog: AtomicBool,
-    /// Notified when `shared` falls below the limit of one connection.
-    pub(super) below_limit: Notify,
-    pub(super) last_wait: Mutex<Option<LastWait>>,
 }
 
 impl Budget {
@@ -155,6 +118,79 @@ impl Budget {
     /// It may be locked after the queue, but not before it.
     pub(super) fn supervision(&self) -> MutexGuard<'_, Supervision> {
         self.supervision.lock().expect("no holder panics")
+    }
+}
+
+impl Budget {
+    /// Serves all waiters whose turn it is and whose demand fits.
+    pub(super) fn serve(&self, queue: &mut Queue) {
+        let required = |waiter: &Waiter| self.required(&waiter.holdings, waiter.demand);
+        loop {
+            let paid = queue.continuations().find(|it| required(it) == 0);
+            let favourite = queue.favourite(self.capacity).cloned();
+            let least = if let Some(paid) = paid.cloned() {
+                // The favourite may wait for the memory that has paid for it.
+                if self.grant(queue, &paid, 0) {
+                    continue;
+                }
+                0
+            } else if let Some(favourite) = &favourite {
+                if self.grant(queue, favourite, required(favourite)) {
+                    queue.end_turn();
+                    favourite.holdings.record_turn();
+                    continue;
+                }
+                required(favourite)
+            } else {
+                while self.serve_candidate(queue, required) {}
+                let needs = queue.candidates().map(|waiter| required(waiter));
+                needs.min().unwrap_or(i64::MAX)
+            };
+            self.has_prompt_waiters.store(
+                favourite.is_some() || queue.has_new_prompt_waiters(),
+                Relaxed,
+            );
+            self.has_slow_waiters
+                .store(queue.has_new_slow_waiters(), Relaxed);
+            self.serves_from.store(least, SeqCst);
+            // A release before that store has not seen it.
+            if self.free.load(SeqCst) < least {
+                return;
+            }
+        }
+    }
+
+    /// Serves one waiter regardless of the headroom and the favourite. Without that, a slow one that needs more than the rest of the
+    /// budget would wait for ever, and so would a favourite that needs what other waiters hold.
+    pub(super) fn serve_out_of_turn(&self, queue: &mut Queue) {
+        if !self.serve_candidate(queue, |waiter| waiter.demand.room)
+            && let Some(favourite) = queue.favourite(self.capacity).cloned()
+        {
+            // All wait for each other. One at a time may overdraw the budget.
+            self.grant(queue, &favourite, 0);
+        }
+    }
+
+    /// Returns false if no candidate finds the `required` bytes free.
+    fn serve_candidate(&self, queue: &mut Queue, required: impl Fn(&Waiter) -> i64) -> bool {
+        let free = self.free.load(SeqCst);
+        let fitting = queue.candidates().find(|it| required(it) <= free).cloned();
+        fitting.is_some_and(|waiter| self.grant(queue, &waiter, required(&waiter)))
+    }
+
+    fn grant(&self, queue: &mut Queue, waiter: &Arc<Waiter>, required: i64) -> bool {
+        let Demand { bytes, room, .. } = waiter.demand;
+        // In a crowd, a prompt request would wait as long again for each further part.
+        let takes_rest = !waiter.is_slow() && queue.favourite(self.capacity).is_some();
+        let rest = usize::try_from(room).ok().filter(|_| takes_rest);
+        let bytes = bytes.max(rest.unwrap_or(0));
+        let is_granted = self.take_if(required, &waiter.holdings, bytes);
+        if is_granted {
+            queue.remove(waiter);
+            waiter.granted.store(bytes, SeqCst);
+            waiter.served.notify_one();
+        }
+        is_granted
     }
 }
 

@@ -14,11 +14,13 @@
 
 mod account;
 mod budget;
+mod holdings;
 mod queue;
 mod supervision;
 
 pub use account::{Account, Accounts, Reservation, Stall};
-pub use budget::{Budget, Client};
+pub use budget::Budget;
+pub use holdings::Client;
 
 use std::time::Duration;
 

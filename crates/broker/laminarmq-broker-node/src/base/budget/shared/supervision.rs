@@ -3,7 +3,8 @@
 //! It samples the accounts, so that requests read no clock.
 
 use super::PATIENCE;
-use super::budget::{Budget, Holdings, signed};
+use super::budget::{Budget, signed};
+use super::holdings::Holdings;
 use super::queue::{Queue, Waiter};
 use crate::base::env::pause;
 use laminarmq_control::messages::Holder;
