@@ -11,7 +11,7 @@
 //! Earlier times are then dropped. So a host that is shut down every night has a few possible times, and confirms each
 //! of them in turn.
 //!
-//! A clock that was wrong from its first start has never jumped. Only the [clocks of the other nodes](peers) reveal it.
+//! A clock that was wrong from its first start has never jumped. Only the clocks of the other nodes reveal it.
 
 mod peers;
 
