@@ -1,7 +1,9 @@
 //! Acknowledgement with `acks=all` and `min.insync.replicas`, with three shards.
 
 use super::test_cluster::{LONG, TestCluster};
+use super::tests::{MEMORY_IS_NEEDED, ONE, config};
 use super::*;
+use laminarmq_replica::ReplicaConfig;
 
 const ALL_THREE: Ack = Ack::Quorum { min_in_sync: 3 };
 const QUORUM: Ack = Ack::Quorum { min_in_sync: 1 };
@@ -89,6 +91,31 @@ fn delayed_appends_are_limited() {
     assert!(appended.iter().all(|(_, result)| result.is_ok()));
     cluster.append(1, delayed + 1, ALL_THREE, 4);
     assert!(matches!(cluster.appended()[..], [(4, Ok(_))]));
+}
+
+#[test]
+fn backlog_is_written_in_order_once_others_need_its_memory() {
+    let mut cluster = TestCluster::with_config(&ReplicaConfig {
+        uncommitted_bytes_max: 1,
+        ..config(ONE)
+    });
+    cluster.no_appends = true;
+    cluster.append(1, 0, Ack::Leader, 0);
+    cluster.append(1, 1, Ack::Leader, 1);
+    cluster.ticks(6);
+    assert_eq!(cluster.appended(), [(0, Ok(0))]);
+
+    cluster.append(1, 2, Ack::Leader, MEMORY_IS_NEEDED);
+    cluster.ticks(1);
+    assert_eq!(cluster.appended(), [(1, Ok(1)), (MEMORY_IS_NEEDED, Ok(2))]);
+
+    cluster.ticks(1);
+    cluster.append(1, 3, Ack::Leader, 3);
+    assert_eq!(cluster.appended(), [], "the limit holds again");
+    cluster.no_appends = false;
+    cluster.ticks(LONG);
+    assert_eq!(cluster.appended(), [(3, Ok(3))]);
+    assert_eq!(cluster.status(1).high_watermark, Some(Offset(4)));
 }
 
 #[test]

@@ -62,6 +62,8 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     pub(crate) backlog: VecDeque<Append<O>>,
     /// The ticks for which the backlog has not been empty.
     backlog_ticks: u32,
+    /// Set from [`Self::make_room_for_backlog`] until the backlog is proposed.
+    has_room_for_backlog: bool,
     /// Delayed appends, which are in the log and not acknowledged yet: duplicates of uncommitted batches,
     /// and committed batches that too few replicas have persisted. At
     /// [`DELAYED_APPENDS_MAX`](laminarmq_types::limits::DELAYED_APPENDS_MAX) new appends that might be delayed are
@@ -163,6 +165,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             waiting: BTreeMap::new(),
             backlog: VecDeque::new(),
             backlog_ticks: 0,
+            has_room_for_backlog: false,
             delayed: DelayedAppends::NONE,
             assigning: Some((answer, reply)),
             reported: None,

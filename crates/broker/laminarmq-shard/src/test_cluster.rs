@@ -47,6 +47,13 @@ impl TestCluster {
 
     /// The same, with quiescence enabled.
     pub(super) fn with_rest(quiesce_ticks: u32) -> Self {
+        Self::with_config(&ReplicaConfig {
+            quiesce_ticks,
+            ..config(ONE)
+        })
+    }
+
+    pub(super) fn with_config(config: &ReplicaConfig) -> Self {
         let mut cluster = Self {
             nodes: BTreeMap::new(),
             links: VecDeque::new(),
@@ -63,8 +70,7 @@ impl TestCluster {
                 replica: ReplicaId(node),
                 members: Membership::of_voters(NODES.map(ReplicaId)),
                 first_start: true,
-                quiesce_ticks,
-                ..config(ONE)
+                ..config.clone()
             };
             let options = LogOptions {
                 initial_index: 1,

@@ -22,7 +22,14 @@ impl ShardTypeConfig for Test {
     type TrimReply = u32;
     type ChangeReply = u32;
     type QueueReply = u32;
+
+    fn record_backlog(reply: &u32) -> bool {
+        *reply == MEMORY_IS_NEEDED
+    }
 }
+
+/// The reply of an append whose memory other clients wait for.
+pub(super) const MEMORY_IS_NEEDED: u32 = u32::MAX;
 
 pub(super) const ONE: GroupId = GroupId(1);
 /// Requires only a quorum.

@@ -13,6 +13,9 @@ type Outputs<O> = Vec<Output<O>>;
 /// The ticks after which a backlog counts as waiting for slow replicas.
 const BACKLOG_TICKS_MIN: u32 = 5;
 
+/// No backlog is written beyond this number of uncommitted entries, because each of them takes some memory.
+const UNCOMMITTED_ENTRIES_MAX: u64 = 1 << 16;
+
 impl<O: ShardTypeConfig> Partition<O> {
     pub(crate) fn append(
         &mut self,
@@ -147,32 +150,33 @@ impl<O: ShardTypeConfig> Partition<O> {
         Ok(None)
     }
 
-    /// Handles a tick. Rejects the backlog if it waits for other nodes, and other clients need its memory. None of its requests has
-    /// had an effect, so a retry repeats nothing.
-    pub(super) fn limit_backlog(&mut self, out: &mut Outputs<O>) {
+    /// Handles a tick. If the backlog waits for other nodes, and other clients need its memory, it may go into the log although too
+    /// much of that is uncommitted. Rejecting it instead would lose batches with `acks=0`, and reorder those that are retried.
+    ///
+    /// Returns whether the backlog must be proposed again.
+    pub(super) fn make_room_for_backlog(&mut self) -> bool {
+        self.replica.allow_uncommitted(0);
         let waits_for_others =
             self.replica.members().voters.len() > 1 || self.power_loss.awaits_groups(&self.replica);
         if self.backlog.is_empty() || !waits_for_others {
             self.backlog_ticks = 0;
-            return;
+            return false;
         }
         self.backlog_ticks = self.backlog_ticks.saturating_add(1);
         if self.backlog_ticks < BACKLOG_TICKS_MIN {
-            return;
+            return false;
         }
         let mut is_needed = false;
+        let mut bytes = self.replica.uncommitted_bytes();
         for append in &self.backlog {
             is_needed |= O::record_backlog(&append.reply);
+            bytes += append.batch.size() as u64;
         }
-        if is_needed {
-            for append in std::mem::take(&mut self.backlog) {
-                self.comes_again(append.batch.producer());
-                out.push(Output::Appended {
-                    reply: append.reply,
-                    result: Err(ShardError::TooManyDelayed),
-                });
-            }
+        if is_needed && self.replica.uncommitted_entries() < UNCOMMITTED_ENTRIES_MAX {
+            self.replica.allow_uncommitted(bytes);
+            self.has_room_for_backlog = true;
         }
+        self.has_room_for_backlog
     }
 
     /// Records that a batch was rejected with a retriable error.

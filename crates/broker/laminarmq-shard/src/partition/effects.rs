@@ -23,7 +23,9 @@ impl<O: ShardTypeConfig> Partition<O> {
                 self.end_doubt(self.replica.doubt_outcome());
             }
             // Loss of leadership also ends the wait for room.
+            let has_room = std::mem::take(&mut self.has_room_for_backlog);
             let got_on = self.power_loss.end_wait_for_groups(&self.replica)
+                || has_room
                 || !effects.committed.is_empty()
                 || !effects.dropped.is_empty()
                 || effects.leadership.is_some();

@@ -72,14 +72,14 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     /// Handles a tick. Returns whether the partition has work to do.
     pub(crate) fn tick(&mut self, unreachable: &[NodeId], out: &mut Outputs<O>) -> bool {
-        self.limit_backlog(out);
+        let has_room = self.make_room_for_backlog();
         let was_leader = self.replica.is_leader();
         if self.has_members_on(unreachable) {
             self.replica.unquiesce(NODE_TIMEOUT_TICKS);
             self.replica
                 .suspect(|id| NodeId::of(id).is_some_and(|node| unreachable.contains(&node)));
         }
-        let has_work = self.replica.tick();
+        let has_work = self.replica.tick() || has_room;
         let has_lost_quorum = was_leader && !self.replica.is_leader();
         if has_lost_quorum || self.replica.role() == Role::PreCandidate {
             self.refuse_uncommitted(out);

@@ -182,6 +182,8 @@ pub struct Replica<E: LogEnv> {
     first_campaign_ticks: u32,
     /// The disk was too full to move the start of the log.
     start_waits: bool,
+    /// See [`Replica::allow_uncommitted`].
+    uncommitted_bytes_allowed: u64,
     /// There may be free disk space again: retry the pending writes.
     retries: Option<Retry>,
     ended: bool,
@@ -243,7 +245,7 @@ impl<E: LogEnv> Replica<E> {
             return Err(ProposeError::NoRoom);
         }
         let uncommitted = self.uncommitted_bytes();
-        let max = self.config.uncommitted_bytes_max;
+        let max = (self.config.uncommitted_bytes_max).max(self.uncommitted_bytes_allowed);
         if uncommitted > 0 && uncommitted + bytes > max {
             return Err(ProposeError::Full { uncommitted, max });
         }
@@ -544,6 +546,17 @@ impl<E: LogEnv> Replica<E> {
     /// Size in bytes of the entries that are proposed or in the log, and not committed.
     pub fn uncommitted_bytes(&self) -> u64 {
         self.queue.bytes() + self.tracked_bytes
+    }
+
+    /// The number of entries that are proposed or in the log, and not committed.
+    pub fn uncommitted_entries(&self) -> u64 {
+        (self.consensus.last_index().get()).saturating_sub(self.consensus.commit().get())
+    }
+
+    /// Accepts proposals up to this size of the uncommitted entries, if it exceeds
+    /// [`uncommitted_bytes_max`](crate::ReplicaConfig::uncommitted_bytes_max). It holds until the next call.
+    pub fn allow_uncommitted(&mut self, bytes: u64) {
+        self.uncommitted_bytes_allowed = bytes;
     }
 
     /// Whether the replica has stopped after a fatal error; see [`Fatal`].

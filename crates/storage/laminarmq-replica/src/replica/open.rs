@@ -136,7 +136,6 @@ impl<E: LogEnv> Replica<E> {
         if log.start_index() < state.start.index.get() {
             persisting.keep_saved_start(state.start);
         }
-        let saved_commit = state.commit.min(commit);
         let saved = Saved {
             vote_state: vote_state(&state, facts.terms.last()),
             commit: facts.implied_commit,
@@ -168,7 +167,7 @@ impl<E: LogEnv> Replica<E> {
             tracked_bytes: 0,
             end_offset: facts.end_offset,
             applied,
-            saved_commit,
+            saved_commit: state.commit.min(commit),
             delivered: LogIndex(0),
             moved_start: None,
             visible: commit,
@@ -193,6 +192,7 @@ impl<E: LogEnv> Replica<E> {
             proposed_trim: LogIndex(0),
             start_recipients: Vec::new(),
             start_waits: false,
+            uncommitted_bytes_allowed: 0,
             retries: None,
             ended: false,
         })
