@@ -20,8 +20,8 @@ def frame(api, version, body):
     return wire.sized(struct.pack(">hhi", api, version, 0) + wire.string(CLIENT_ID) + body)
 
 
-def produce(topic, batch):
-    return frame(wire.PRODUCE, 3, struct.pack(">hhi", -1, -1, 120_000) + wire.first_partition(topic) + wire.sized(batch))
+def produce(topic, batch, acks=-1):
+    return frame(wire.PRODUCE, 3, struct.pack(">hhi", -1, acks, 120_000) + wire.first_partition(topic) + wire.sized(batch))
 
 
 def fetch(topic):

@@ -189,3 +189,19 @@ def test_bystanders_finish_while_the_neighbours_are_stuck(tmp_path, kind, size, 
         peak = node.peak_memory() - max(0, mapped - PROGRAM_BYTES)
         print(f"peak memory: {peak >> 20} MiB")
         assert peak < MEBIBYTES[memory] << 20
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("acks, stored", [(-1, 1), (0, 2)])
+def test_request_that_is_aborted_while_it_waits_for_its_quota_is_not_stored(tmp_path, acks, stored):
+    with cluster(tmp_path) as [node]:
+        path = node.create("theirs")
+        node.run("quota", "set", "--client-id", neighbours.CLIENT_ID, "--produce", "10KB")
+        producer = wire.Connection(node, None)
+        producer.socket.sendall(neighbours.produce("theirs", batch(150_000)))
+        producer.receive()
+        producer.socket.sendall(neighbours.produce("theirs", batch(20_000), acks))
+        producer.input.close()
+        producer.socket.close()
+        eventually("the end of the connection", lambda: metric(node, "laminarmq_connections_open") == 0)
+        assert len(node.read(path, offset="start")) == stored

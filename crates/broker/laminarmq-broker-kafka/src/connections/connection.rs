@@ -6,6 +6,7 @@
 //! - A request that must wait for its quota is not read before its turn.
 //! - An invalid request closes its connection, after the responses to earlier requests were written.
 
+use super::admission;
 use super::frame::{Frame, FrameError, FrameReader};
 use super::login::LoginEnd;
 use super::login::pending::Established;
@@ -29,7 +30,6 @@ use laminarmq_kafka::single_produce::SingleProduce;
 use laminarmq_kafka::{AnyRequest, ApiKey, DecodeError, Reader, RequestHeader};
 use laminarmq_security::ReadHalf;
 use laminarmq_types::access::Principal;
-use std::borrow::Cow;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
@@ -186,7 +186,7 @@ async fn read_requests(
         let mut next = tokio::select! {
             biased;
             end = &mut end => return end,
-            frame = next_frame(&mut frames, context, peer) => frame?,
+            frame = admission::next_frame(&mut frames, context, peer, &queue) => frame?,
         };
         if next.is_none() {
             return Ok(());
@@ -220,40 +220,6 @@ async fn read_requests(
             };
         }
     }
-}
-
-/// Reads a frame once the quotas of its client allow that.
-async fn next_frame(
-    frames: &mut FrameReader<ReadHalf>,
-    node: &NodeContext,
-    peer: &Peer,
-) -> Result<Option<Frame>, FrameError> {
-    let Some(announced) = frames.begin().await? else {
-        return Ok(None);
-    };
-    if throttles::is_on(node)
-        && let Some((api, client_id)) = sender_of(frames.peek(announced).await?)
-    {
-        let context = RequestContext::new(node, &peer.caller).with_client_id(Some(&client_id));
-        // Boxed, so that connections without quotas do not hold its state.
-        if !Box::pin(peer.meter.admit(context, api, announced.0)).await {
-            return Err(FrameError::Throttled);
-        }
-    }
-    frames.finish(announced).await.map(Some)
-}
-
-/// The API and the client id at the start of a request. `None` for a control request, and for an invalid one.
-fn sender_of(start: &[u8]) -> Option<(ApiKey, Cow<'_, str>)> {
-    let (key, rest) = start.split_first_chunk()?;
-    let api = ApiKey::try_from(i16::from_be_bytes(*key)).ok()?;
-    // The version and the correlation id are between them.
-    let (length, rest) = rest.get(6..)?.split_first_chunk()?;
-    let length = usize::try_from(i16::from_be_bytes(*length)).unwrap_or(0);
-    Some((
-        api,
-        String::from_utf8_lossy(rest.get(..length).unwrap_or(rest)),
-    ))
 }
 
 /// Decodes a request and starts it, which fixes its position in the order of execution.

@@ -1,6 +1,7 @@
 //! TCP connections of Kafka clients: accepts them, reads request frames, and writes the responses in request order.
 
 mod accepted;
+mod admission;
 mod connection;
 pub mod frame;
 mod listener;

@@ -9,6 +9,7 @@ use super::writer::WriteError;
 use bytes::{Buf, Bytes};
 use laminarmq::FileSlice;
 use laminarmq_broker_node::base::budget::{ALLOWANCE_BYTES, Accounts};
+use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::limits::security::logins::TLS_CHUNK_BYTES;
 use laminarmq_broker_node::limits::{
     JOINED_BYTES_KEPT, JOINED_BYTES_MAX, JOINED_RESPONSE_BYTES_MAX, JOINED_RESPONSES_MAX,
@@ -20,7 +21,11 @@ use laminarmq_kafka::ApiKey;
 use laminarmq_replica::Sendable;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
+
+/// The time within which the host of a client that has left rejects a write.
+const PROBE_WAIT: Duration = Duration::from_millis(200);
 
 /// The part of a request that is needed until its response is written.
 #[derive(Debug)]
@@ -48,6 +53,8 @@ struct Link<W> {
     /// Timeout of the writes.
     timer: Timer,
     accounts: Accounts,
+    /// The number of zeros at the start of the next response that a probe has sent.
+    zeros_sent: usize,
 }
 
 impl<W: AsyncWrite + Unpin> Outgoing<W> {
@@ -62,6 +69,7 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
                 socket,
                 timer: Timer::default(),
                 accounts,
+                zeros_sent: 0,
             },
             metrics,
             activity,
@@ -182,6 +190,17 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
         Ok(())
     }
 
+    /// Fails if the client has closed its socket. The next response must be shorter than 64 KiB, because this sends the first two
+    /// bytes of its length: one that the client's host rejects, and one that reports the rejection.
+    pub(super) async fn probe(&mut self) -> Result<(), WriteError> {
+        self.flush().await?;
+        self.link.write(&[0][..]).await?;
+        pause(PROBE_WAIT).await;
+        self.link.write(&[0][..]).await?;
+        self.link.zeros_sent = 2;
+        Ok(())
+    }
+
     /// Writes all buffered responses and shuts down the socket.
     pub(super) async fn close(mut self) -> Result<(), WriteError> {
         self.flush().await?;
@@ -193,6 +212,12 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
 
 impl<W: AsyncWrite + Unpin> Link<W> {
     async fn write(&mut self, mut bytes: impl Buf) -> Result<(), WriteError> {
+        for _ in 0..std::mem::take(&mut self.zeros_sent) {
+            if bytes.try_get_u8() != Ok(0) {
+                let reason = "the response to a delayed produce request is too long; send fewer partitions in a request";
+                return Err(WriteError::Refused(reason.to_owned()));
+            }
+        }
         while bytes.has_remaining() {
             let writing = self.socket.write_buf(&mut bytes);
             match wait_for_client(&mut self.timer, &self.accounts, writing).await?? {

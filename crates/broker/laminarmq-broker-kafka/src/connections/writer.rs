@@ -19,7 +19,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
 use tokio::io::AsyncWrite;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 
 /// A request whose response is pending.
 #[derive(Debug)]
@@ -33,6 +33,8 @@ pub(super) struct Queued {
 pub(super) enum Work {
     SingleProduce(produce_single::Started),
     Other(Box<Started>),
+    /// A request with a short response that starts once this is confirmed; see [`Outgoing::probe`].
+    Probe(oneshot::Sender<()>),
 }
 
 impl Work {
@@ -101,6 +103,12 @@ pub(super) async fn run<W: AsyncWrite + SendFile + Unpin>(
         let Queued { work, request } = queued;
         let may_wait = work.waits_for_records();
         let added = match work {
+            Work::Probe(confirm) => {
+                // Boxed, so that other connections do not hold its state.
+                Box::pin(out.probe()).await?;
+                let _ = confirm.send(());
+                continue;
+            }
             Work::SingleProduce(started) => {
                 finish_single(started, &mut out, &context, &peer, &mut timer).await?
             }

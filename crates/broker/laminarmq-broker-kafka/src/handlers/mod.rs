@@ -135,7 +135,7 @@ pub(crate) async fn finish(
     let response = match started {
         Started::Handled(response) => response,
         Started::Deferred(header, request, memory) => {
-            // Such a request may wait for records or for a group, and keeps what it has decoded until then.
+            // The decoded request holds its memory while it waits for records or for a group.
             let running = run(node, peer, &header, request, FrameMemory::unreserved(0));
             let response = peer.accounts.requests.depending_on(running).await;
             drop(memory);

@@ -18,6 +18,7 @@ fn accounts() -> Accounts {
 
 fn link<W>(socket: W) -> Link<W> {
     Link {
+        zeros_sent: 0,
         socket,
         timer: Timer::default(),
         accounts: accounts(),

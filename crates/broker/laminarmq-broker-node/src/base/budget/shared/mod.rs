@@ -10,7 +10,7 @@
 //! - If a prompt account has waited for that time, and slow ones hold what it needs, those that progress least lose their connection.
 //!   One that waits for records, a group or other nodes has five seconds, so an overload of the node's disk closes nothing.
 //!
-//! Taking and releasing memory needs no lock while nobody waits.
+//! Taking and releasing memory needs no lock while no account waits.
 
 mod account;
 mod budget;
