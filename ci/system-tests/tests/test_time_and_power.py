@@ -1,5 +1,7 @@
-"""Retention after a downtime, and consumer groups after a power loss."""
+"""Retention after a downtime, and readers after a power loss."""
 
+import contextlib
+import itertools
 import json
 import shutil
 import signal
@@ -7,7 +9,8 @@ import subprocess
 import time
 
 import pytest
-from brokers import BINARY, cluster, eventually, healthy, known_to_all, values
+from brokers import BINARY, cluster, eventually, healthy, kafka_settings, known_to_all, next_records, values
+from confluent_kafka import Consumer, TopicPartition
 from marks import slow
 
 HOUR_MS = 3_600_000
@@ -54,8 +57,26 @@ def test_health_names_the_remedy_if_a_downtime_holds_back_retention(tmp_path):
         assert clock_findings(node) == [[], []]
 
 
+def sync_clicks(nodes):
+    for node in nodes:
+        node.stop()
+        shutil.copytree(node.directory / "data/topics/clicks-0", node.directory / "synced")
+    for node in nodes:
+        node.start()
+    healthy(nodes)
+
+
+def lose_power(nodes):
+    for node in nodes:
+        node.kill()
+    for node in nodes:
+        shutil.copytree(node.directory / "synced", node.directory / "data/topics/clicks-0", dirs_exist_ok=True)
+        edit(node.directory / "data/boot.json", lambda saved: saved.update(boot_id="before the power loss"))
+        node.start()
+
+
 @pytest.mark.parametrize("size", [1, slow(3)])
-def test_group_skips_no_record_that_was_written_after_a_power_loss(tmp_path, size):
+def test_groups_and_cursors_skip_no_record_that_was_written_after_a_power_loss(tmp_path, size):
     def write(prefix, count):
         for number in range(count):
             record = json.dumps({"value": f"{prefix}{number}"}).encode()
@@ -68,50 +89,79 @@ def test_group_skips_no_record_that_was_written_after_a_power_loss(tmp_path, siz
         path = nodes[0].create("clicks", configs={"flush": "os"})
         known_to_all(nodes, "clicks")
         write("synced", 2)
-        for node in nodes:
-            node.stop()
-            shutil.copytree(node.directory / "data/topics/clicks-0", node.directory / "synced")
-        for node in nodes:
-            node.start()
-        healthy(nodes)
+        sync_clicks(nodes)
         write("lost", 5)
         assert len(consume()) == 7
+        cursors = [nodes[0].get(path, offset=offset)["cursor"] for offset in ["start", "end"]]
 
-        for node in nodes:
-            node.kill()
-        for node in nodes:
-            shutil.copytree(node.directory / "synced", node.directory / "data/topics/clicks-0", dirs_exist_ok=True)
-            edit(node.directory / "data/boot.json", lambda saved: saved.update(boot_id="before the power loss"))
-            node.start()
+        lose_power(nodes)
         write("new", 8)
         healthy(nodes)
         new = [f"new{number}" for number in range(8)]
         assert values(nodes[0].read(path, offset="start")) == ["synced0", "synced1", *new]
         assert consume() == new
+        for node, cursor in itertools.product(nodes, cursors):
+            assert values(node.read(path, cursor=cursor, limit=3)) == new
+            assert values(node.read(path, cursor=cursor, order="oldest")) == new
+            assert values(next_records(node.events(path, cursor), 8)) == new
+
+
+@contextlib.contextmanager
+def node_with_unsynced_records(directory):
+    with cluster(directory, flags=["--group-initial-rebalance-delay", "0s"]) as [node]:
+        path = node.create("clicks", configs={"flush": "os"})
+        node.append(path, [{"value": "synced"}])
+        sync_clicks([node])
+        node.append(path, [{"value": "lost"}] * 5)
+        yield node, path
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("count", [2, 8])
-def test_running_consumer_goes_back_after_a_power_loss(tmp_path, count):
-    with cluster(tmp_path, flags=["--group-initial-rebalance-delay", "0s"]) as [node]:
-        path = node.create("clicks", configs={"flush": "os"})
-        node.append(path, [{"value": "synced"}])
-        node.stop()
-        shutil.copytree(node.directory / "data/topics/clicks-0", node.directory / "synced")
-        node.start().ready()
-        node.append(path, [{"value": "lost"}] * 5)
-        command = [BINARY, "consume", "clicks", "-g", "readers", "-o", "start", "-n", str(6 + count), "-b", node.kafka]
+@pytest.mark.parametrize("count", [2, 5, 8])
+@pytest.mark.parametrize("flags", [[], ["-g", "readers"]], ids=["alone", "member"])
+def test_running_consumer_goes_back_after_a_power_loss(tmp_path, flags, count):
+    with node_with_unsynced_records(tmp_path) as (node, path):
+        command = [BINARY, "consume", "clicks", *flags, "-o", "start", "-n", str(6 + count), "-b", node.kafka]
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as consumer:
             try:
                 assert [consumer.stdout.readline() for _ in range(6)][-1] == "lost\n"
                 consumer.send_signal(signal.SIGSTOP)
-                node.kill()
-                shutil.copytree(node.directory / "synced", node.directory / "data/topics/clicks-0", dirs_exist_ok=True)
-                edit(node.directory / "data/boot.json", lambda saved: saved.update(boot_id="before the power loss"))
-                node.start().ready()
+                lose_power([node])
+                node.ready()
                 new = [f"new{number}" for number in range(count)]
                 node.append(path, [{"value": value} for value in new])
                 consumer.send_signal(signal.SIGCONT)
                 assert consumer.communicate(timeout=60)[0].split() == new
             finally:
                 consumer.kill()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("count", [2, 8])
+def test_group_goes_back_if_a_member_commits_lost_records_after_a_power_loss(tmp_path, count):
+    with node_with_unsynced_records(tmp_path) as (node, path):
+        node.run("consume", "clicks", "-g", "readers", "-o", "start", "-e")
+        member = Consumer({**kafka_settings(node), "group.id": "readers", "log_level": 0})
+        [late] = member.committed([TopicPartition("clicks", 0)], timeout=60)
+        lose_power([node])
+        node.ready()
+        new = [f"new{number}" for number in range(count)]
+        node.append(path, [{"value": value} for value in new])
+        member.commit(offsets=[late], asynchronous=False)
+        member.close()
+        assert node.run("consume", "clicks", "-g", "readers", "-e").stdout.split() == new
+
+
+@pytest.mark.slow
+def test_readers_repeat_nothing_while_leaders_change(tmp_path):
+    with cluster(tmp_path, 3) as nodes:
+        path = nodes[0].create("clicks", configs={"flush": "os"})
+        known_to_all(nodes, "clicks")
+        for number, (reader, restarted) in enumerate(zip(nodes, nodes[1:] + nodes[:1], strict=True)):
+            events, cursor = reader.events(path, offset="end"), reader.get(path, offset="end")["cursor"]
+            written = [f"{number}-before", f"{number}-after"]
+            reader.append(path, [{"value": written[0]}])
+            restarted.restart()
+            healthy(nodes)
+            reader.append(path, [{"value": written[1]}])
+            assert values(next_records(events, 2)) == values(reader.read(path, cursor=cursor)) == written

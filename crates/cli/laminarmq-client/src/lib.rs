@@ -88,6 +88,7 @@ pub use group::{
 pub use laminarmq_kafka::partitioner::by_key as partition_of_key;
 pub use listing::Coverage;
 pub use nodes::{Cluster, Node};
+pub use offsets::Checkpoint;
 pub use producer::{
     Acks, Identity, Producer, ProducerOptions, Refused, Sequences, Stopped, Summary, Trace, copied,
     identity, written_by,

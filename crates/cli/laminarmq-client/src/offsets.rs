@@ -6,15 +6,42 @@ use std::ops::Range;
 
 use laminarmq_kafka::messages::ListOffsetsRequest;
 use laminarmq_kafka::messages::list_offsets::{
-    EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsTopic,
+    EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsPartitionResponse,
+    ListOffsetsTopic,
 };
 
 use super::cluster::Purpose;
 use super::leaders::{Partial, Patience};
 use super::{Client, ClientError, Isolation};
 
+type Found = ListOffsetsPartitionResponse;
+
 /// Start and end offset (exclusive) of a partition.
 pub(crate) type Span = (i64, i64);
+
+/// The next offset to read in a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Checkpoint {
+    pub offset: i64,
+    /// No record that was read before the offset is of a later leader epoch. `None`: unknown.
+    pub leader_epoch: Option<i32>,
+}
+
+impl Checkpoint {
+    pub fn without_epoch(offset: i64) -> Self {
+        Self {
+            offset,
+            leader_epoch: None,
+        }
+    }
+
+    pub(crate) fn from_wire(offset: i64, leader_epoch: i32) -> Self {
+        Self {
+            offset,
+            leader_epoch: Some(leader_epoch).filter(|epoch| *epoch >= 0),
+        }
+    }
+}
 
 /// The offset that a request looks up in each partition.
 #[derive(Debug, Clone, Copy)]
@@ -148,19 +175,36 @@ impl Client {
     ) -> Partial<Option<i64>> {
         let ask = |client: Self, leader, partitions: Vec<i32>| {
             let topic = topic.to_owned();
-            async move { client.offsets_of(leader, &topic, &partitions, query).await }
+            async move {
+                let offset = |found: &Found| Some(found.offset).filter(|offset| *offset >= 0);
+                let asking = client.offsets_of(leader, &topic, &partitions, query, offset);
+                asking.await
+            }
         };
         self.ask_leaders(topic, partitions, patience, ask).await
     }
 
+    /// Queries one leader for the ends of its partitions, and its epochs.
+    pub(crate) async fn ends_of(
+        &self,
+        leader: i32,
+        topic: &str,
+        partitions: &[i32],
+    ) -> Result<Partial<Checkpoint>, ClientError> {
+        let query = self.query(LATEST_TIMESTAMP);
+        let end = |found: &Found| Checkpoint::from_wire(found.offset, found.leader_epoch);
+        self.offsets_of(leader, topic, partitions, query, end).await
+    }
+
     /// Queries one leader for the offsets of its partitions.
-    async fn offsets_of(
+    async fn offsets_of<T>(
         &self,
         leader: i32,
         topic: &str,
         partitions: &[i32],
         query: Query,
-    ) -> Result<Partial<Option<i64>>, ClientError> {
+        convert: fn(&Found) -> T,
+    ) -> Result<Partial<T>, ClientError> {
         let asked = partitions
             .iter()
             .map(|&partition_index| ListOffsetsPartition {
@@ -183,7 +227,7 @@ impl Client {
         for reported in response.topics.iter().flat_map(|topic| &topic.partitions) {
             let partition = reported.partition_index;
             let offset = if reported.error_code.is_none() {
-                Ok(Some(reported.offset).filter(|offset| *offset >= 0))
+                Ok(convert(reported))
             } else {
                 let what = format!("cannot list the offsets of partition {partition}");
                 Err(ClientError::refused(what, reported.error_code, None))

@@ -96,6 +96,8 @@ pub enum Feature {
     Tiering,
     /// The requests with which the console reads the history of topics, queues and nodes, and the details of a node.
     Histories,
+    /// Leader epochs in the cursors of the HTTP API, which clients take from one node to another.
+    CursorEpochs,
 }
 
 impl Feature {
@@ -135,6 +137,7 @@ impl Feature {
             Self::Mirrors | Self::LaterTopicConfigs => FeatureLevel(22),
             Self::Tiering => FeatureLevel(23),
             Self::Histories => FeatureLevel(24),
+            Self::CursorEpochs => FeatureLevel(25),
         }
     }
 }
@@ -143,7 +146,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(24);
+    pub const SUPPORTED: Self = Self(25);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

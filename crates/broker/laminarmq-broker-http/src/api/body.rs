@@ -216,7 +216,8 @@ fn decompress(
     let input = std::mem::take(&mut received.bytes);
     let needed = |length: usize| (input.len() + length).max(COPIES * length);
     let mut decoder = coding.decoder(&input).map_err(invalid)?;
-    let (mut bytes, mut length) = (Vec::new(), 0);
+    let mut bytes = Vec::new();
+    let mut length = 0;
     loop {
         let mut step = decoder.by_ref().take(STEP_BYTES as u64);
         match step.read_to_end(&mut bytes).map_err(invalid)? {

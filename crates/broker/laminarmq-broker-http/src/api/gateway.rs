@@ -26,9 +26,9 @@ pub(super) trait LeaderQuery: Sync {
     type Result: Send;
     const VERSION: i16;
 
-    /// The last kind of error after which it is sent again.
-    fn retries(&self) -> Retry {
-        Retry::IfIdempotent
+    /// Whether it is sent again after this error.
+    fn may_retry(&self, problem: &Problem) -> bool {
+        problem.retry <= Retry::IfIdempotent
     }
 
     fn request(&self, topic: &TopicImage, partitions: &[i32]) -> Self::Request;
@@ -176,7 +176,7 @@ impl Call {
             pending.retain(|partition| {
                 results[partition]
                     .as_ref()
-                    .is_err_and(|problem| problem.retry <= query.retries())
+                    .is_err_and(|problem| query.may_retry(problem))
             });
             if pending.is_empty()
                 || self.node().image().topic_by_id(topic.topic.id).is_none()

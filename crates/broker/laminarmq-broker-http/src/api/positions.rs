@@ -157,11 +157,7 @@ impl Call {
                 .await
             }
             Position::BeforeEnd(count) => {
-                let source = Source {
-                    topic: Arc::clone(topic),
-                    isolation,
-                    decodes: false,
-                };
+                let source = Source::new(Arc::clone(topic), isolation);
                 Box::pin(self.starts_of_last(&source, &available, count)).await
             }
             _ => ByPartition::new(),
@@ -200,10 +196,7 @@ impl Call {
         let Position::Time(time) = position else {
             return Ok(places);
         };
-        let source = &Source {
-            decodes: false,
-            ..source.clone()
-        };
+        let source = &Source::new(Arc::clone(&source.topic), source.isolation);
         let scan = Scan {
             call: self,
             source,

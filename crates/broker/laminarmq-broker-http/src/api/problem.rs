@@ -127,6 +127,12 @@ impl Problem {
         self.retry != Retry::Never && self.status().is_server_error()
     }
 
+    /// Whether the leader has another epoch than the request has named.
+    pub(super) fn is_other_epoch(&self) -> bool {
+        self.is_kafka(ErrorCode::FENCED_LEADER_EPOCH)
+            || self.is_kafka(ErrorCode::UNKNOWN_LEADER_EPOCH)
+    }
+
     pub(super) fn is_kafka(&self, code: ErrorCode) -> bool {
         code.name()
             .is_some_and(|name| name.eq_ignore_ascii_case(&self.code))
@@ -142,6 +148,8 @@ fn classify(code: ErrorCode) -> (StatusCode, Retry) {
     match code {
         E::NOT_LEADER_OR_FOLLOWER
         | E::LEADER_NOT_AVAILABLE
+        | E::FENCED_LEADER_EPOCH
+        | E::UNKNOWN_LEADER_EPOCH
         | E::OFFSET_NOT_AVAILABLE
         | E::UNKNOWN_TOPIC_ID
         | E::NOT_COORDINATOR

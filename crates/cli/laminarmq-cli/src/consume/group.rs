@@ -11,16 +11,17 @@ use std::time::{Duration, Instant};
 
 use laminarmq_client::clock;
 use laminarmq_client::{
-    Assignment, Client, ClientError, Consumer, Delivery, Heartbeats, Member, Missing, Topic,
+    Assignment, Checkpoint, Client, ClientError, Consumer, Delivery, Heartbeats, Member, Missing,
+    Topic,
 };
 use laminarmq_kafka::ErrorCode;
+use laminarmq_query::Bounds;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out, human};
 
 use super::ConsumeArgs;
 use super::render::{Filled, Renderer};
 use super::stop::StopSignal;
-use super::truncation::{Epochs, Reading};
 use crate::gaps::Gaps;
 use crate::offset_position::{self, Known, Position};
 
@@ -132,10 +133,8 @@ impl Reader<'_> {
     }
 
     /// Determines the start offsets of the partitions, and starts reading.
-    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     async fn begin(&self, member: &Member, partitions: &[i32]) -> Result<Turn, Failure> {
         let committed = member.committed(partitions).await?;
-        let connections = self.client.connections_opened();
         let topic = &self.topic.name;
         let mut gaps = Gaps::default();
         let known = self.look_up(partitions, &mut gaps).await?;
@@ -162,33 +161,18 @@ impl Reader<'_> {
         let mut positions = BTreeMap::new();
         for (partition, (bounds, found)) in known {
             let begin = self.begin.resolve(bounds, &found);
-            let from = match committed.get(&partition) {
-                None => {
-                    if let Some(asked) = self.begin.outside(begin) {
-                        output::warn(format_args!(
-                            "partition {partition} has {bounds}, not {asked}: reading from {begin}"
-                        ));
-                    }
-                    begin
-                }
-                Some(&offset) if offset < bounds.start => {
+            let position = if let Some(at) = committed.get(&partition) {
+                self.resume_at(partition, *at, bounds, begin).await?
+            } else {
+                if let Some(asked) = self.begin.outside(begin) {
                     output::warn(format_args!(
-                        "the group stopped at offset {offset} of partition {partition}, which is \
-                         deleted: reading from {}",
-                        bounds.start
+                        "partition {partition} has {bounds}, not {asked}: reading from {begin}"
                     ));
-                    bounds.start
                 }
-                Some(&offset) if offset > bounds.end => {
-                    output::warn(format_args!(
-                        "the group stopped at offset {offset} of partition {partition}, which has \
-                         {bounds}: reading from {begin}"
-                    ));
-                    begin
-                }
-                Some(&offset) => offset,
+                Checkpoint::without_epoch(begin)
             };
-            positions.insert(partition, from);
+            positions.insert(partition, position);
+            let from = position.offset;
             assignments.push(Assignment {
                 partition,
                 from,
@@ -203,18 +187,55 @@ impl Reader<'_> {
         }
         // Without partitions, the only event to wait for is the next rebalance.
         let waits = assignments.is_empty() && self.ends.is_none();
-        let consumer = (!waits).then(|| Consumer::open(self.client, topic, &assignments));
+        let epochs = positions.iter();
+        let epochs = epochs.filter_map(|(partition, at)| Some((*partition, at.leader_epoch?)));
+        let open =
+            || Consumer::open_rewinding(self.client, self.topic, &assignments, &epochs.collect());
+        let consumer = (!waits).then(open);
         Ok(Turn {
             consumer,
             positions,
             committed,
-            epochs: Epochs::default(),
-            connections,
             last_commit: clock::now(),
             wrote: false,
             assigned: partitions.to_vec(),
             complete_at: (!gaps.is_empty()).then(|| clock::now() + GAPS_EVERY),
         })
+    }
+
+    /// Where to continue after the committed offset. `begin` is the start position of a partition without one.
+    async fn resume_at(
+        &self,
+        partition: i32,
+        committed: Checkpoint,
+        bounds: Bounds,
+        begin: i64,
+    ) -> Result<Checkpoint, ClientError> {
+        let offset = committed.offset;
+        if offset < bounds.start {
+            output::warn(format_args!(
+                "the group stopped at offset {offset} of partition {partition}, which is deleted: reading from {}",
+                bounds.start
+            ));
+            return Ok(Checkpoint::without_epoch(bounds.start));
+        }
+        if offset <= bounds.end {
+            return Ok(committed);
+        }
+        // A member may have committed records that a power loss had taken.
+        let loss = match committed.leader_epoch {
+            Some(epoch) => {
+                self.client
+                    .end_of_epoch(&self.topic.name, partition, epoch)
+                    .await?
+            }
+            None => None,
+        };
+        let from = loss.filter(|loss| *loss < offset).unwrap_or(begin);
+        output::warn(format_args!(
+            "the group stopped at offset {offset} of partition {partition}, which has {bounds}: reading from {from}"
+        ));
+        Ok(Checkpoint::without_epoch(from))
     }
 
     /// Fetches the bounds of partitions. If none of them has a leader, retries for a while.
@@ -294,13 +315,6 @@ impl Reader<'_> {
                         }
                         Some(delivery) => delivery?,
                     };
-                    if turn.epochs.has_changed(&delivery) && self.rewind(member, turn, delivery.partition).await? {
-                        if self.begin_again(member, turn).await? {
-                            continue;
-                        }
-                        return Ok(Stop::Rebalance);
-                    }
-                    turn.epochs.record(&delivery);
                     // A closed pipe ends the write, and only the write knows how many bytes were written.
                     let mut printing = pin!(self.print(&delivery, turn));
                     let printed = tokio::select! {
@@ -329,42 +343,12 @@ impl Reader<'_> {
         error: ClientError,
     ) -> Result<bool, Failure> {
         let before = turn.positions.clone();
-        for partition in before.keys() {
-            self.rewind(member, turn, *partition).await?;
-        }
         let begun = self.begin_again(member, turn).await?;
         // The same position would be rejected again.
         if begun && turn.positions == before {
             return Err(error.into());
         }
         Ok(begun)
-    }
-
-    /// Moves the position back if the partition has lost records that were read. Returns whether it has.
-    async fn rewind(
-        &self,
-        member: &Member,
-        turn: &mut Turn,
-        partition: i32,
-    ) -> Result<bool, Failure> {
-        let reading = Reading {
-            client: self.client,
-            member,
-            topic: self.topic,
-            positions: &turn.positions,
-            committed: &turn.committed,
-            connections: turn.connections,
-        };
-        let Some(end) = turn.epochs.truncation(reading, partition).await? else {
-            return Ok(false);
-        };
-        output::warn(format_args!(
-            "partition {partition} has lost its records from offset {end} on, as after a power loss: reading from there"
-        ));
-        turn.positions.insert(partition, end);
-        // The group may have any offset by now.
-        turn.committed.remove(&partition);
-        Ok(true)
     }
 
     /// Commits, and determines the start offsets again. Returns false if the group has started a new generation.
@@ -386,12 +370,12 @@ impl Reader<'_> {
             let filled = self.renderer.fill(delivery.partition, &mut records);
             if !self.renderer.buffer.is_empty() {
                 self.writer.write(&mut self.renderer.buffer).await?;
-                turn.wrote_up_to(delivery.partition, self.renderer.next);
+                turn.wrote_up_to(delivery, self.renderer.next);
             }
             match filled? {
                 Filled::Full => {}
                 Filled::Done => {
-                    turn.wrote_up_to(delivery.partition, delivery.next);
+                    turn.wrote_up_to(delivery, delivery.next);
                     return Ok(Printed::More);
                 }
                 Filled::Enough => return Ok(Printed::Enough),
@@ -408,7 +392,8 @@ impl Reader<'_> {
                 if turn.wrote {
                     let places = left.keys().map(|partition| {
                         let from = turn.committed.get(partition);
-                        let from = from.map_or_else(|| String::from("-"), i64::to_string);
+                        let from =
+                            from.map_or_else(|| String::from("-"), |at| at.offset.to_string());
                         format!("{partition} from offset {from}")
                     });
                     output::warn(format_args!(
@@ -453,12 +438,9 @@ struct Turn {
     /// `None`: no partitions, and no end to wait for.
     consumer: Option<Consumer>,
     /// The next offset to read: all records before it were written to the output.
-    positions: BTreeMap<i32, i64>,
+    positions: BTreeMap<i32, Checkpoint>,
     /// The committed offsets.
-    committed: BTreeMap<i32, i64>,
-    epochs: Epochs,
-    /// See [`Reading::connections`].
-    connections: u64,
+    committed: BTreeMap<i32, Checkpoint>,
     last_commit: Instant,
     /// Records were written since the last commit.
     wrote: bool,
@@ -476,16 +458,21 @@ impl Turn {
         }
     }
 
-    fn wrote_up_to(&mut self, partition: i32, next: i64) {
-        self.positions.insert(partition, next);
+    fn wrote_up_to(&mut self, delivery: &Delivery, offset: i64) {
+        let position = Checkpoint {
+            offset,
+            leader_epoch: delivery.leader_epoch,
+        };
+        self.positions.insert(delivery.partition, position);
         self.wrote = true;
     }
 
     /// Offsets to commit. The start position of a partition is committed too, so that the group continues there
     /// even if no record arrived.
-    fn uncommitted(&self) -> BTreeMap<i32, i64> {
-        let changed =
-            |(partition, position): &(&i32, &i64)| self.committed.get(partition) != Some(*position);
+    fn uncommitted(&self) -> BTreeMap<i32, Checkpoint> {
+        let changed = |(partition, position): &(&i32, &Checkpoint)| {
+            self.committed.get(partition) != Some(*position)
+        };
         let changed = self.positions.iter().filter(changed);
         changed
             .map(|(partition, position)| (*partition, *position))

@@ -11,7 +11,6 @@ mod offsets;
 mod ordered;
 mod render;
 mod stop;
-mod truncation;
 
 use std::time::Duration;
 
@@ -200,7 +199,7 @@ pub(super) async fn run(mut args: ConsumeArgs) -> Result<(), Failure> {
             let printed = range.print(&filter, &mut renderer, &mut out).await;
             printed.map(|()| Ended::Input)
         } else {
-            let consumer = Consumer::open(&client, &topic.name, &assignments);
+            let consumer = Consumer::open_rewinding(&client, &topic, &assignments, &[].into());
             print(consumer, args.timeout, &filter, &mut renderer, &mut out).await
         }
     };

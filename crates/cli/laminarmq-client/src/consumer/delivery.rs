@@ -27,6 +27,8 @@ pub struct Delivery {
     /// The next offset to fetch. It is after the last record if the batch ends with offsets that
     /// have none.
     pub next: i64,
+    /// The leader epoch of `next`, if the consumer [rewinds](super::Consumer::open_rewinding).
+    pub leader_epoch: Option<i32>,
     /// The number of connections that the client had opened before the request.
     pub(super) connections: u64,
 }
@@ -188,6 +190,7 @@ mod tests {
             from,
             to,
             next: 0,
+            leader_epoch: None,
             connections: 0,
         };
         let mut offsets = Vec::new();
@@ -240,6 +243,7 @@ mod tests {
                 from,
                 to: Some(next),
                 next,
+                leader_epoch: None,
                 connections: 0,
             };
             assert_eq!(delivery.has_holes(), has_holes, "{from}..{next}");

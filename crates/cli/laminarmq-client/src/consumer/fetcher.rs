@@ -6,8 +6,10 @@
 //! unavailable does not block others: it is retried after a pause.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
 use laminarmq_kafka::messages::{FetchRequest, FetchResponse};
@@ -17,10 +19,12 @@ use tokio::task::JoinSet;
 use super::Assignment;
 use super::backlog::{Backlog, WITHHELD_PATIENCE};
 use super::delivery::{Delivery, next_offset};
+use super::epochs::Checked;
 use super::trouble::Trouble;
 use crate::Right;
 use crate::clock;
-use crate::{Client, ClientError, Isolation};
+use crate::leaders::Partial;
+use crate::{Checkpoint, Client, ClientError, Isolation, Topic};
 use laminarmq_kafka::batch::AbortFilter;
 
 /// Maximum time that a broker waits for new records before it responds without any.
@@ -34,11 +38,16 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// The same timeout for a reader that stops at an end offset.
 const END_PATIENCE: Duration = Duration::from_secs(15);
 
+/// What a response has for each of its partitions.
+type Results = Vec<(i32, Result<Option<Delivery>, ClientError>)>;
 type Out = mpsc::Sender<Result<Delivery, ClientError>>;
 
 #[derive(Debug)]
 struct Slot {
     position: i64,
+    /// See [`Checkpoint::leader_epoch`].
+    leader_epoch: Option<i32>,
+    fence: Fence,
     to: Option<i64>,
     in_flight: bool,
     /// [`Client::connections_opened`] before the last request.
@@ -49,17 +58,38 @@ struct Slot {
     is_withheld: bool,
 }
 
+/// Which leader may serve the fetches of a partition; see [`super::epochs`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Fence {
+    Any,
+    /// The position must be checked first.
+    Unchecked,
+    Epoch(i32),
+}
+
 impl Slot {
+    fn checkpoint(&self) -> Checkpoint {
+        Checkpoint {
+            offset: self.position,
+            leader_epoch: self.leader_epoch,
+        }
+    }
+
     fn is_done(&self) -> bool {
         self.to.is_some_and(|to| self.position >= to)
     }
 }
 
-/// A fetch response or its error, with the requested partitions.
+/// A response or its error, with the requested partitions.
 struct Answer {
     node: i32,
     partitions: Vec<i32>,
-    result: Result<FetchResponse, ClientError>,
+    result: Result<Response, ClientError>,
+}
+
+enum Response {
+    Fetched(FetchResponse),
+    Checked(Partial<Checked>),
 }
 
 /// The positions of all partitions, and the requests in flight.
@@ -67,6 +97,8 @@ struct Answer {
 pub(super) struct Fetcher {
     client: Client,
     topic: String,
+    /// The topic as it was at the start, if the fetcher goes back after a loss.
+    rewinds_in: Option<Arc<Topic>>,
     /// Partitions that are not finished.
     slots: BTreeMap<i32, Slot>,
     /// The same partitions in the order of requests. One that returned records moves to the end, so that it does not
@@ -88,6 +120,8 @@ impl Fetcher {
             .map(|assignment| {
                 let slot = Slot {
                     position: assignment.from,
+                    leader_epoch: None,
+                    fence: Fence::Any,
                     to: assignment.to,
                     in_flight: false,
                     connections: 0,
@@ -101,6 +135,7 @@ impl Fetcher {
         Self {
             client,
             topic,
+            rewinds_in: None,
             order: slots.keys().copied().collect(),
             slots,
             busy: BTreeSet::new(),
@@ -108,6 +143,15 @@ impl Fetcher {
             starved_since: None,
             withheld: watch::Sender::new(None),
         }
+    }
+
+    pub(super) fn rewinding(mut self, topic: Topic, leader_epochs: &BTreeMap<i32, i32>) -> Self {
+        self.rewinds_in = Some(Arc::new(topic));
+        for (partition, slot) in &mut self.slots {
+            slot.leader_epoch = leader_epochs.get(partition).copied();
+            slot.fence = Fence::Unchecked;
+        }
+        self
     }
 
     pub(super) fn backlog(&self) -> Backlog {
@@ -208,28 +252,61 @@ impl Fetcher {
             }
         }
         for (node, partitions) in by_leader {
-            if self.busy.contains(&node) {
+            if !self.busy.insert(node) {
                 continue;
             }
-            let request = self.request(&partitions);
-            self.busy.insert(node);
-            for partition in &partitions {
-                self.slot(*partition).in_flight = true;
-                self.slot(*partition).connections = self.client.connections_opened();
+            let mut unchecked = partitions.clone();
+            unchecked.retain(|partition| self.slots[partition].fence == Fence::Unchecked);
+            if unchecked.is_empty() {
+                requests.spawn(self.fetch(node, partitions));
+            } else {
+                requests.spawn(self.check(node, unchecked));
             }
-            let client = self.client.clone();
-            let topic = self.topic.clone();
-            requests.spawn(async move {
-                let asked =
-                    client.call_leader(crate::CLIENT_ID, node, &topic, partitions[0], &request);
-                Answer {
-                    node,
-                    result: asked.await,
-                    partitions,
-                }
-            });
         }
         Ok(())
+    }
+
+    fn fetch(&mut self, node: i32, partitions: Vec<i32>) -> impl Future<Output = Answer> + use<> {
+        let request = self.request(&partitions);
+        self.begin_request(&partitions);
+        let client = self.client.clone();
+        let topic = self.topic.clone();
+        async move {
+            let asked = client.call_leader(crate::CLIENT_ID, node, &topic, partitions[0], &request);
+            Answer {
+                node,
+                result: asked.await.map(Response::Fetched),
+                partitions,
+            }
+        }
+    }
+
+    fn check(&mut self, node: i32, partitions: Vec<i32>) -> impl Future<Output = Answer> + use<> {
+        self.begin_request(&partitions);
+        let client = self.client.clone();
+        let topic = self
+            .rewinds_in
+            .clone()
+            .expect("only then is a position unchecked");
+        let positions = partitions
+            .iter()
+            .map(|it| (*it, self.slots[it].checkpoint()));
+        let positions = BTreeMap::from_iter(positions);
+        async move {
+            let checked = client.check_positions(node, &topic, &positions).await;
+            Answer {
+                node,
+                result: checked.map(Response::Checked),
+                partitions,
+            }
+        }
+    }
+
+    fn begin_request(&mut self, partitions: &[i32]) {
+        for partition in partitions {
+            self.slot(*partition).in_flight = true;
+            self.slot(*partition).connections = self.client.connections_opened();
+        }
     }
 
     /// Schedules a retry of these partitions. Returns the error if it is permanent, or if all partitions have failed
@@ -263,6 +340,10 @@ impl Fetcher {
     fn request(&self, partitions: &[i32]) -> FetchRequest {
         let wanted = partitions.iter().map(|partition| FetchPartition {
             partition: *partition,
+            current_leader_epoch: match self.slots[partition].fence {
+                Fence::Epoch(epoch) => epoch,
+                Fence::Any | Fence::Unchecked => -1,
+            },
             fetch_offset: self.slots[partition].position,
             partition_max_bytes: self.partition_bytes,
             ..FetchPartition::default()
@@ -287,16 +368,13 @@ impl Fetcher {
         for partition in &answer.partitions {
             self.slot(*partition).in_flight = false;
         }
-        let response = answer.result.and_then(|response| {
-            let code = response.error_code;
-            if code.is_none() {
-                return Ok(response);
-            }
-            let what = format!("cannot read `{}`", self.topic);
-            Err(ClientError::refused(what, code, None))
-        });
-        let response = match response {
-            Ok(response) => response,
+        let results = match answer.result {
+            Ok(Response::Fetched(response)) => self.accept_all(response, &answer.partitions),
+            Ok(Response::Checked(checked)) => Ok(self.accept_checks(checked)),
+            Err(error) => Err(error),
+        };
+        let results = match results {
+            Ok(results) => results,
             Err(error) => {
                 self.trouble(&answer.partitions, &error)?;
                 return Ok(Progress::None);
@@ -304,20 +382,10 @@ impl Fetcher {
         };
         let mut progress = Progress::None;
         let mut failures = Vec::new();
-        let reported = response
-            .responses
-            .into_iter()
-            .flat_map(|topic| topic.partitions);
-        for reported in
-            reported.filter(|reported| answer.partitions.contains(&reported.partition_index))
-        {
-            let partition = reported.partition_index;
-            match self.accept(reported) {
-                Ok(delivery) => {
-                    if let Some(slot) = self.slots.get_mut(&partition) {
-                        slot.trouble = None;
-                    }
-                    let Some(delivery) = delivery else { continue };
+        for (partition, result) in results {
+            match result {
+                Ok(None) => {}
+                Ok(Some(delivery)) => {
                     if out.send(Ok(delivery)).await.is_err() {
                         return Ok(Progress::NobodyListens);
                     }
@@ -333,12 +401,62 @@ impl Fetcher {
         Ok(progress)
     }
 
+    fn accept_all(
+        &mut self,
+        response: FetchResponse,
+        asked: &[i32],
+    ) -> Result<Results, ClientError> {
+        if !response.error_code.is_none() {
+            let what = format!("cannot read `{}`", self.topic);
+            return Err(ClientError::refused(what, response.error_code, None));
+        }
+        let reported = response.responses.into_iter().flat_map(|it| it.partitions);
+        let reported = reported.filter(|reported| asked.contains(&reported.partition_index));
+        Ok(reported
+            .map(|it| (it.partition_index, self.accept(it)))
+            .collect())
+    }
+
+    fn accept_checks(&mut self, checked: Partial<Checked>) -> Results {
+        let failed = checked
+            .missing
+            .into_iter()
+            .map(|(it, error)| (it, Err(error)));
+        let found = checked.found.into_iter();
+        let found = found.map(|(it, checked)| (it, Ok(self.accept_check(it, checked))));
+        found.chain(failed).collect()
+    }
+
+    /// Returns an empty delivery if the position has moved back.
+    fn accept_check(&mut self, partition: i32, Checked { end, loss }: Checked) -> Option<Delivery> {
+        let slot = self.slots.get_mut(&partition)?;
+        slot.fence = end.leader_epoch.map_or(Fence::Any, Fence::Epoch);
+        // A leader that was replaced, and one after a restore, can have an earlier epoch.
+        slot.leader_epoch = slot.leader_epoch.max(end.leader_epoch);
+        let loss = loss?;
+        tracing::warn!(
+            "partition {partition} of `{}` has lost its records from offset {loss} on, as after a power loss: reading from there",
+            self.topic
+        );
+        // The former end may never be reached again.
+        slot.to = slot.to.map(|to| to.min(end.offset.max(loss)));
+        slot.position = loss;
+        Some(self.deliver(partition, Bytes::new(), AbortFilter::default(), loss))
+    }
+
     /// Processes the data of one partition in a response.
     fn accept(&mut self, reported: PartitionData) -> Result<Option<Delivery>, ClientError> {
         let partition = reported.partition_index;
         if let Some(slot) = self.slots.get_mut(&partition) {
             slot.is_withheld = reported.error_code == ErrorCode::KAFKA_STORAGE_ERROR
                 || is_withheld(&reported, slot.position, self.client.options().isolation);
+            let is_other_epoch = matches!(
+                reported.error_code,
+                ErrorCode::FENCED_LEADER_EPOCH | ErrorCode::UNKNOWN_LEADER_EPOCH
+            );
+            if is_other_epoch && slot.fence != Fence::Any {
+                slot.fence = Fence::Unchecked;
+            }
         }
         if !reported.error_code.is_none() {
             let what = format!("cannot read partition {partition} of `{}`", self.topic);
@@ -351,16 +469,31 @@ impl Fetcher {
         let Some(slot) = self.slots.get_mut(&partition) else {
             return Ok(None);
         };
+        slot.trouble = None;
         let Some(next) = next.filter(|next| *next > slot.position) else {
             return Ok(None);
         };
+        let aborted = AbortFilter::new(reported.aborted_transactions.unwrap_or_default());
+        Ok(Some(self.deliver(partition, data, aborted, next)))
+    }
+
+    /// Moves the position past these batches.
+    fn deliver(
+        &mut self,
+        partition: i32,
+        data: Bytes,
+        aborted: AbortFilter,
+        next: i64,
+    ) -> Delivery {
+        let slot = self.slot(partition);
         let delivery = Delivery {
             partition,
             data,
-            aborted: AbortFilter::new(reported.aborted_transactions.unwrap_or_default()),
+            aborted,
             from: slot.position,
             to: slot.to,
             next: slot.to.map_or(next, |to| next.min(to)),
+            leader_epoch: slot.leader_epoch,
             connections: slot.connections,
         };
         slot.position = next;
@@ -371,7 +504,7 @@ impl Fetcher {
         } else {
             self.order.push_back(partition);
         }
-        Ok(Some(delivery))
+        delivery
     }
 
     fn slot(&mut self, partition: i32) -> &mut Slot {

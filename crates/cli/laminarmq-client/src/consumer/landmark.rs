@@ -6,11 +6,8 @@
 use crc_fast::{CrcAlgorithm, Digest};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::{Batch, BatchError, Batches, Record, batches};
+use laminarmq_kafka::messages::FetchRequest;
 use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic};
-use laminarmq_kafka::messages::offset_for_leader_epoch::{
-    OffsetForLeaderPartition, OffsetForLeaderTopic,
-};
-use laminarmq_kafka::messages::{FetchRequest, OffsetForLeaderEpochRequest};
 
 use super::delivery::LIMITS;
 use super::fetcher::is_withheld;
@@ -98,30 +95,6 @@ impl Client {
             partition,
         };
         probe.compare(known).await
-    }
-
-    /// The offset after the records of this leader epoch and all earlier ones. `None`: the broker cannot tell.
-    pub async fn end_of_epoch(
-        &self,
-        topic: &str,
-        partition: i32,
-        leader_epoch: i32,
-    ) -> Result<Option<i64>, ClientError> {
-        let probe = Probe {
-            client: self.clone(),
-            topic: topic.to_owned(),
-            partition,
-        };
-        let mut attempts = Attempts::within(self.options().delivery_timeout);
-        loop {
-            match probe.end_of_epoch(leader_epoch).await {
-                Ok(end) => return Ok(end),
-                Err(error) => {
-                    self.forget(topic);
-                    attempts.after(error).await?;
-                }
-            }
-        }
     }
 }
 
@@ -251,33 +224,11 @@ impl Probe {
         let Some(leader_epoch) = landmark.leader_epoch else {
             return Ok(false);
         };
-        let end = self.end_of_epoch(leader_epoch).await?;
+        let leader = self.client.leader_node(&self.topic, self.partition).await?;
+        let epochs = [(self.partition, leader_epoch)].into();
+        let ends = self.client.ends_of_epochs(leader, &self.topic, &epochs);
+        let end = ends.await?.complete()?.remove(&self.partition).flatten();
         Ok(end.is_some_and(|end| end <= landmark.offset))
-    }
-
-    async fn end_of_epoch(&self, leader_epoch: i32) -> Result<Option<i64>, ClientError> {
-        let wanted = OffsetForLeaderPartition {
-            partition: self.partition,
-            leader_epoch,
-            ..OffsetForLeaderPartition::default()
-        };
-        let request = OffsetForLeaderEpochRequest {
-            replica_id: -1,
-            topics: vec![OffsetForLeaderTopic {
-                topic: self.topic.clone(),
-                partitions: vec![wanted],
-            }],
-        };
-        let leader = self.client.leader(&self.topic, self.partition).await?;
-        let response = match leader.call(&request).await {
-            Err(ClientError::Unsupported { .. }) => return Ok(None),
-            response => response?,
-        };
-        let Some(end) = response.topics.iter().find_map(|it| it.partitions.first()) else {
-            return Ok(None);
-        };
-        self.check(end.error_code)?;
-        Ok(Some(end.end_offset).filter(|offset| *offset >= 0))
     }
 
     fn check(&self, code: ErrorCode) -> Result<(), ClientError> {

@@ -3,10 +3,13 @@
 mod backlog;
 mod checked;
 mod delivery;
+mod epochs;
 mod fetcher;
 mod isolation;
 mod landmark;
 mod trouble;
+
+use std::collections::BTreeMap;
 
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -17,7 +20,7 @@ pub use self::delivery::Delivery;
 use self::fetcher::Fetcher;
 pub use self::isolation::Isolation;
 pub use self::landmark::{Evidence, Landmark, record_digest};
-use super::{Client, ClientError};
+use super::{Client, ClientError, Topic};
 
 /// Number of prefetched responses.
 const AHEAD: usize = 2;
@@ -41,8 +44,23 @@ pub struct Consumer {
 
 impl Consumer {
     pub fn open(client: &Client, topic: &str, assignments: &[Assignment]) -> Self {
+        Self::start(Fetcher::new(client.clone(), topic.to_owned(), assignments))
+    }
+
+    /// Like [`Self::open`], but if a partition loses records that were read, it goes back to the start of the loss, with an empty
+    /// delivery. `leader_epochs` are those of the start offsets, by partition, as far as they are known.
+    pub fn open_rewinding(
+        client: &Client,
+        topic: &Topic,
+        assignments: &[Assignment],
+        leader_epochs: &BTreeMap<i32, i32>,
+    ) -> Self {
+        let fetcher = Fetcher::new(client.clone(), topic.name.clone(), assignments);
+        Self::start(fetcher.rewinding(topic.clone(), leader_epochs))
+    }
+
+    fn start(fetcher: Fetcher) -> Self {
         let (out, deliveries) = mpsc::channel(AHEAD);
-        let fetcher = Fetcher::new(client.clone(), topic.to_owned(), assignments);
         Self {
             deliveries,
             backlog: fetcher.backlog(),

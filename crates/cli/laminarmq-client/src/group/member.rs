@@ -28,13 +28,13 @@ use super::admin::CONSUMER;
 use super::assignor::Assignor;
 use super::coordinator::Coordinator;
 use super::heartbeat::{Heart, Heartbeats};
-use super::offsets::{Committer, TopicOffsets};
+use super::offsets::{Commits, Committer};
 use super::protocol::{
     TopicPartitions, decode_assignment, decode_subscription, encode_assignment, encode_subscription,
 };
 use crate::Right;
 use crate::retry::Attempts;
-use crate::{Client, ClientError, ClientOptions, Missing};
+use crate::{Checkpoint, Client, ClientError, ClientOptions, Missing};
 
 /// The coordinator removes the member after this time without a heartbeat.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(15);
@@ -275,21 +275,28 @@ impl Member {
 
     /// Fetches the committed offsets of these partitions. A partition without one is not in the
     /// result.
-    pub async fn committed(&self, partitions: &[i32]) -> Result<BTreeMap<i32, i64>, ClientError> {
+    pub async fn committed(
+        &self,
+        partitions: &[i32],
+    ) -> Result<BTreeMap<i32, Checkpoint>, ClientError> {
         let of = TopicPartitions::from([(self.topic.clone(), partitions.to_vec())]);
-        let mut committed = self.coordinator.committed(Some(&of)).await?;
-        Ok(committed.remove(&self.topic).unwrap_or_default())
+        let mut commits = self.coordinator.commits(Some(&of)).await?;
+        let commits = commits.remove(&self.topic).unwrap_or_default().into_iter();
+        Ok(commits
+            .map(|(partition, (at, _))| (partition, at))
+            .collect())
     }
 
     /// Commits the next offsets to read, in the current generation.
-    pub async fn commit(&self, offsets: &BTreeMap<i32, i64>) -> Result<(), ClientError> {
+    pub async fn commit(&self, offsets: &BTreeMap<i32, Checkpoint>) -> Result<(), ClientError> {
         let generation = self.generation.as_ref();
         let by = Committer::Member {
             id: self.id.clone(),
             generation: generation.map_or(-1, |generation| generation.number),
         };
-        let offsets = TopicOffsets::from([(self.topic.clone(), offsets.clone())]);
-        self.coordinator.commit(&by, &offsets).await
+        let commits = offsets.iter().map(|(it, at)| (*it, (*at, String::new())));
+        let commits = Commits::from([(self.topic.clone(), commits.collect())]);
+        self.coordinator.store(&by, &commits).await
     }
 
     /// Leaves the group, so that its partitions are reassigned immediately.

@@ -19,13 +19,37 @@ use laminarmq_kafka::messages::{
 
 use super::coordinator::Coordinator;
 use super::protocol::TopicPartitions;
-use crate::ClientError;
+use crate::{Checkpoint, ClientError};
 
 /// The next offset to read, by topic and partition.
 pub type TopicOffsets = BTreeMap<String, BTreeMap<i32, i64>>;
 
 /// Committed offsets with the text that was stored with each of them.
 pub type AnnotatedOffsets = BTreeMap<String, BTreeMap<i32, (i64, String)>>;
+
+/// All that a commit stores, by topic and partition.
+pub(super) type Commits = BTreeMap<String, BTreeMap<i32, (Checkpoint, String)>>;
+
+/// Converts the value of each partition.
+fn convert<A, B>(
+    topics: BTreeMap<String, BTreeMap<i32, A>>,
+    convert: fn(A) -> B,
+) -> BTreeMap<String, BTreeMap<i32, B>> {
+    let topics = topics.into_iter().map(|(topic, partitions)| {
+        let partitions = partitions.into_iter();
+        (
+            topic,
+            partitions
+                .map(|(number, it)| (number, convert(it)))
+                .collect(),
+        )
+    });
+    topics.collect()
+}
+
+fn without_epoch((checkpoint, metadata): (Checkpoint, String)) -> (i64, String) {
+    (checkpoint.offset, metadata)
+}
 
 /// The author of a commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,14 +67,7 @@ impl Coordinator {
         &self,
         of: Option<&TopicPartitions>,
     ) -> Result<TopicOffsets, ClientError> {
-        let found = self.committed_with_metadata(of).await?;
-        let plain = |offsets: BTreeMap<i32, (i64, String)>| {
-            let offsets = offsets.into_iter();
-            offsets.map(|(partition, (offset, _))| (partition, offset))
-        };
-        let found = found.into_iter();
-        let found = found.map(|(topic, offsets)| (topic, plain(offsets).collect()));
-        Ok(found.collect())
+        Ok(convert(self.commits(of).await?, |(it, _)| it.offset))
     }
 
     /// The same, with the metadata of each offset.
@@ -58,6 +75,13 @@ impl Coordinator {
         &self,
         of: Option<&TopicPartitions>,
     ) -> Result<AnnotatedOffsets, ClientError> {
+        Ok(convert(self.commits(of).await?, without_epoch))
+    }
+
+    pub(super) async fn commits(
+        &self,
+        of: Option<&TopicPartitions>,
+    ) -> Result<Commits, ClientError> {
         self.ask(
             |version| fetch_request(self.group(), of, version),
             |response| self.fetched(&response),
@@ -71,22 +95,23 @@ impl Coordinator {
             require_stable: version >= 7,
             ..fetch_request(self.group(), None, version)
         };
-        self.ask(request, |response| self.fetched(&response)).await
+        let commits = self.ask(request, |response| self.fetched(&response));
+        Ok(convert(commits.await?, without_epoch))
     }
 
-    fn fetched(&self, response: &OffsetFetchResponse) -> Result<AnnotatedOffsets, ClientError> {
+    fn fetched(&self, response: &OffsetFetchResponse) -> Result<Commits, ClientError> {
         let what = || format!("cannot read the offsets of group `{}`", self.group());
         let mut code = response.error_code;
-        let mut found = AnnotatedOffsets::new();
+        let mut found = Commits::new();
         let mut keep =
-            |topic: &str, partition, offset, text: &Option<String>, reported: ErrorCode| {
+            |topic: &str, partition, at: Checkpoint, text: &Option<String>, reported: ErrorCode| {
                 if !reported.is_none() {
                     let place = format!("{}: partition {partition} of `{topic}`", what());
                     return Err(ClientError::refused(place, reported, None));
                 }
-                if offset >= 0 {
+                if at.offset >= 0 {
                     let topic = found.entry(topic.to_owned()).or_default();
-                    topic.insert(partition, (offset, text.clone().unwrap_or_default()));
+                    topic.insert(partition, (at, text.clone().unwrap_or_default()));
                 }
                 Ok(())
             };
@@ -94,9 +119,12 @@ impl Coordinator {
         for topic in &response.topics {
             for reported in &topic.partitions {
                 let partition = reported.partition_index;
-                let offset = reported.committed_offset;
+                let at = Checkpoint::from_wire(
+                    reported.committed_offset,
+                    reported.committed_leader_epoch,
+                );
                 let text = &reported.metadata;
-                keep(&topic.name, partition, offset, text, reported.error_code)?;
+                keep(&topic.name, partition, at, text, reported.error_code)?;
             }
         }
         for group in response
@@ -108,27 +136,26 @@ impl Coordinator {
             for topic in &group.topics {
                 for reported in &topic.partitions {
                     let partition = reported.partition_index;
-                    let offset = reported.committed_offset;
+                    let at = Checkpoint::from_wire(
+                        reported.committed_offset,
+                        reported.committed_leader_epoch,
+                    );
                     let text = &reported.metadata;
-                    keep(&topic.name, partition, offset, text, reported.error_code)?;
+                    keep(&topic.name, partition, at, text, reported.error_code)?;
                 }
             }
         }
         match code {
             ErrorCode::NONE => Ok(found),
-            ErrorCode::GROUP_ID_NOT_FOUND => Ok(AnnotatedOffsets::new()),
+            ErrorCode::GROUP_ID_NOT_FOUND => Ok(Commits::new()),
             code => Err(ClientError::refused(what(), code, None)),
         }
     }
 
     /// Commits the offsets. An error means that at least one of them was not committed.
     pub async fn commit(&self, by: &Committer, offsets: &TopicOffsets) -> Result<(), ClientError> {
-        let annotated = offsets.iter().map(|(topic, offsets)| {
-            let offsets = offsets.iter();
-            let offsets = offsets.map(|(partition, offset)| (*partition, (*offset, String::new())));
-            (topic.clone(), offsets.collect())
-        });
-        self.commit_with_metadata(by, &annotated.collect()).await
+        let annotated = convert(offsets.clone(), |offset| (offset, String::new()));
+        self.commit_with_metadata(by, &annotated).await
     }
 
     /// The same, with the metadata of each offset.
@@ -137,6 +164,11 @@ impl Coordinator {
         by: &Committer,
         offsets: &AnnotatedOffsets,
     ) -> Result<(), ClientError> {
+        let commit = |(offset, metadata)| (Checkpoint::without_epoch(offset), metadata);
+        self.store(by, &convert(offsets.clone(), commit)).await
+    }
+
+    pub(super) async fn store(&self, by: &Committer, offsets: &Commits) -> Result<(), ClientError> {
         self.ask(
             |_| commit_request(self.group(), by, offsets),
             |response| self.kept(by, &response),
@@ -246,22 +278,20 @@ fn fetch_request(group: &str, of: Option<&TopicPartitions>, version: i16) -> Off
     }
 }
 
-fn commit_request(group: &str, by: &Committer, offsets: &AnnotatedOffsets) -> OffsetCommitRequest {
+fn commit_request(group: &str, by: &Committer, offsets: &Commits) -> OffsetCommitRequest {
     let (member_id, generation) = match by {
         Committer::Member { id, generation } => (id.clone(), *generation),
         Committer::Outsider => (String::new(), -1),
     };
     let topics = offsets.iter().map(|(name, partitions)| {
-        let partitions = partitions
-            .iter()
-            .map(
-                |(&partition_index, (offset, metadata))| OffsetCommitRequestPartition {
-                    partition_index,
-                    committed_offset: *offset,
-                    committed_metadata: Some(metadata.clone()),
-                    ..OffsetCommitRequestPartition::default()
-                },
-            );
+        let partitions = partitions.iter().map(|(&partition_index, (at, metadata))| {
+            OffsetCommitRequestPartition {
+                partition_index,
+                committed_offset: at.offset,
+                committed_leader_epoch: at.leader_epoch.unwrap_or(-1),
+                committed_metadata: Some(metadata.clone()),
+            }
+        });
         OffsetCommitRequestTopic {
             name: name.clone(),
             partitions: partitions.collect(),

@@ -30,6 +30,13 @@ fn offsets(offsets: &[(i32, i64)]) -> BTreeMap<i32, i64> {
     offsets.iter().copied().collect()
 }
 
+fn checkpoints(offsets: &[(i32, i64)]) -> BTreeMap<i32, crate::Checkpoint> {
+    let offsets = offsets.iter();
+    offsets
+        .map(|(partition, offset)| (*partition, crate::Checkpoint::without_epoch(*offset)))
+        .collect()
+}
+
 fn in_topic(partitions: &[(i32, i64)]) -> TopicOffsets {
     TopicOffsets::from([(String::from(TOPIC), offsets(partitions))])
 }
@@ -70,9 +77,9 @@ async fn old_brokers_are_spoken_to_in_their_versions() {
     let mut member = Member::new(&client, GROUP, TOPIC);
     assert_eq!(member.join().await.expect("joined"), [0, 1, 2]);
     assert_eq!(broker.count(ApiKey::JoinGroup), 1);
-    member.commit(&offsets(&[(1, 5)])).await.expect("kept");
+    member.commit(&checkpoints(&[(1, 5)])).await.expect("kept");
     let committed = member.committed(&[0, 1]).await.expect("told");
-    assert_eq!(committed, offsets(&[(1, 5)]));
+    assert_eq!(committed, checkpoints(&[(1, 5)]));
     let listed = client.groups().await.expect("listed").groups;
     assert_eq!((listed.len(), listed[0].coordinator), (1, 1));
     member.leave().await;
@@ -165,9 +172,9 @@ async fn trouble_on_the_way_is_overcome() {
     }
     let mut member = Member::new(&client, GROUP, TOPIC);
     assert_eq!(member.join().await.expect("joined"), [0, 1, 2]);
-    member.commit(&offsets(&[(0, 7)])).await.expect("kept");
+    member.commit(&checkpoints(&[(0, 7)])).await.expect("kept");
     let committed = member.committed(&[0, 1, 2]).await.expect("told");
-    assert_eq!(committed, offsets(&[(0, 7)]));
+    assert_eq!(committed, checkpoints(&[(0, 7)]));
 }
 
 #[tokio::test]
@@ -175,12 +182,12 @@ async fn a_coordinator_that_moves_is_followed() {
     let (broker, client) = start().await;
     let mut member = Member::new(&client, GROUP, TOPIC);
     member.join().await.expect("joined");
-    member.commit(&offsets(&[(0, 6)])).await.expect("kept");
+    member.commit(&checkpoints(&[(0, 6)])).await.expect("kept");
     let mut heart = heart(&broker, &client, &[]).await;
     heart.generation.number = 1;
     heart.coordinator.committed(None).await.expect("told");
     broker.move_coordinator();
-    member.commit(&offsets(&[(0, 7)])).await.expect("kept");
+    member.commit(&checkpoints(&[(0, 7)])).await.expect("kept");
     assert_eq!(member.join().await.expect("joined"), [0, 1, 2]);
     heart.generation.number = 2;
     heart.session_timeout = Duration::from_secs(3600);
@@ -201,10 +208,10 @@ async fn a_member_that_was_forgotten_joins_as_a_new_one() {
     let mut member = Member::new(&client, GROUP, TOPIC);
     member.join().await.expect("joined");
     broker.group(GROUP, |group| group.evict_all());
-    let commit = member.commit(&offsets(&[(0, 7)])).await;
+    let commit = member.commit(&checkpoints(&[(0, 7)])).await;
     assert_eq!(code_of(commit), Some(ErrorCode::UNKNOWN_MEMBER_ID));
     assert_eq!(member.join().await.expect("joined"), [0, 1, 2]);
-    member.commit(&offsets(&[(0, 7)])).await.expect("kept");
+    member.commit(&checkpoints(&[(0, 7)])).await.expect("kept");
 }
 
 #[tokio::test]
@@ -234,7 +241,7 @@ async fn commits_of_an_earlier_generation_are_refused() {
     let mut member = Member::new(&client, GROUP, TOPIC);
     member.join().await.expect("joined");
     broker.group(GROUP, |group| group.generation += 1);
-    let commit = member.commit(&offsets(&[(0, 7)])).await;
+    let commit = member.commit(&checkpoints(&[(0, 7)])).await;
     assert_eq!(code_of(commit), Some(ErrorCode::ILLEGAL_GENERATION));
     assert!(broker.group(GROUP, |group| group.offsets.is_empty()));
 }

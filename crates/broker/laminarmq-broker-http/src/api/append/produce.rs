@@ -24,8 +24,8 @@ impl LeaderQuery for Append {
     type Result = i64;
     const VERSION: i16 = produce::VERSION;
 
-    fn retries(&self) -> Retry {
-        self.retries
+    fn may_retry(&self, problem: &Problem) -> bool {
+        problem.retry <= self.retries
     }
 
     fn request(&self, topic: &TopicImage, partitions: &[i32]) -> ProduceRequest {

@@ -1,9 +1,11 @@
 //! The position of a reader in each of its partitions, as text: the start of the topic's id, `p` and the number if it reads one
 //! partition, and a dot before each offset. A partition that had no leader at the beginning has no offset yet.
+//! An offset may be followed by `e` and a leader [epoch](super::epochs).
 
 use crate::api::problem::Problem;
 use axum::http::StatusCode;
 use laminarmq_metadata::TopicImage;
+use std::collections::BTreeMap;
 use std::fmt;
 
 const UNKNOWN: &str = "x";
@@ -12,6 +14,8 @@ pub(super) struct Cursor {
     topic: u32,
     only: Option<i32>,
     pub(super) offsets: Vec<Option<i64>>,
+    /// By partition: no record before the offset was written in a later leader epoch.
+    pub(super) epochs: BTreeMap<i32, i32>,
 }
 
 fn mark(topic: &TopicImage) -> u32 {
@@ -34,6 +38,7 @@ impl Cursor {
             topic: mark(topic),
             only,
             offsets: vec![None; only.map_or(topic.topic.partitions.len(), |_| 1)],
+            epochs: BTreeMap::new(),
         }
     }
 
@@ -59,23 +64,31 @@ impl Cursor {
     }
 
     fn decode(text: &str) -> Option<Self> {
-        let (head, offsets) = text.split_once('.')?;
+        let (head, entries) = text.split_once('.')?;
         let (topic, only) = match head.split_once('p') {
             Some((topic, only)) => (topic, Some(only.parse().ok()?)),
             None => (head, None),
         };
-        let offsets = offsets
-            .split('.')
-            .map(|text| match text {
-                UNKNOWN => Some(None),
-                _ => text.parse().ok().filter(|offset| *offset >= 0).map(Some),
-            })
-            .collect::<Option<_>>()?;
-        Some(Self {
+        let mut cursor = Self {
             topic: u32::from_str_radix(topic, 16).ok()?,
             only,
-            offsets,
-        })
+            offsets: Vec::new(),
+            epochs: BTreeMap::new(),
+        };
+        for (at, entry) in (0..).zip(entries.split('.')) {
+            if entry == UNKNOWN {
+                cursor.offsets.push(None);
+                continue;
+            }
+            let mut parts = entry.splitn(2, 'e');
+            let offset = parts.next()?.parse().ok().filter(|offset| *offset >= 0)?;
+            cursor.offsets.push(Some(offset));
+            if let Some(epoch) = parts.next() {
+                let epoch = epoch.parse().ok().filter(|epoch| *epoch >= 0)?;
+                cursor.epochs.insert(only.unwrap_or(at), epoch);
+            }
+        }
+        Some(cursor)
     }
 
     /// Partitions that were added are read from their start.
@@ -107,9 +120,13 @@ impl fmt::Display for Cursor {
         self.only
             .iter()
             .try_for_each(|partition| write!(f, "p{partition}"))?;
-        self.offsets.iter().try_for_each(|offset| match offset {
-            Some(offset) => write!(f, ".{offset}"),
-            None => write!(f, ".{UNKNOWN}"),
-        })
+        for (partition, offset) in self.entries() {
+            match (offset, self.epochs.get(&partition)) {
+                (Some(offset), Some(epoch)) => write!(f, ".{offset}e{epoch}")?,
+                (Some(offset), None) => write!(f, ".{offset}")?,
+                (None, _) => write!(f, ".{UNKNOWN}")?,
+            }
+        }
+        Ok(())
     }
 }

@@ -5,7 +5,7 @@ use super::record::{Found, size};
 use crate::api::call::Call;
 use crate::api::gateway::{ByPartition, LeaderQuery, all, only};
 use crate::api::isolation::Isolation;
-use crate::api::problem::Problem;
+use crate::api::problem::{Problem, Retry};
 use axum::http::StatusCode;
 use laminarmq_broker_node::base::budget::{ALLOWANCE_BYTES, Reservation};
 use laminarmq_broker_node::base::env::pause;
@@ -23,6 +23,7 @@ use laminarmq_metadata::{QuotaKey, TopicImage};
 use laminarmq_query::merge::{Entry, Log, Run};
 use laminarmq_query::{Decoded, Filter};
 use laminarmq_types::topic_names::SCHEMAS_TOPIC;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,11 +34,12 @@ const LIMITS: BatchLimits = BatchLimits {
     decompressed_bytes_max: LOOKUP_INFLATION_BYTES_MAX,
 };
 
-#[derive(Clone)]
 pub(in crate::api) struct Source {
     pub(in crate::api) topic: Arc<TopicImage>,
     pub(in crate::api) isolation: Isolation,
     pub(in crate::api) decodes: bool,
+    /// By partition: a leader with another epoch fails the fetch; see [`super::epochs`].
+    pub(super) leader_epochs: BTreeMap<i32, i32>,
 }
 
 #[derive(Clone)]
@@ -151,6 +153,7 @@ struct Fetch {
     offset: i64,
     wait: Duration,
     isolation: Isolation,
+    leader_epoch: Option<i32>,
 }
 
 impl Fetch {
@@ -175,10 +178,15 @@ impl LeaderQuery for Fetch {
     type Result = PartitionData;
     const VERSION: i16 = 13;
 
+    fn may_retry(&self, problem: &Problem) -> bool {
+        problem.retry <= Retry::IfIdempotent && !problem.is_other_epoch()
+    }
+
     fn request(&self, topic: &TopicImage, partitions: &[i32]) -> FetchRequest {
         let max_bytes = i32::try_from(self.bytes).expect("less than a MiB");
         let partitions = partitions.iter().map(|partition| FetchPartition {
             partition: *partition,
+            current_leader_epoch: self.leader_epoch.unwrap_or(-1),
             fetch_offset: self.offset,
             partition_max_bytes: max_bytes,
             ..Default::default()
@@ -214,6 +222,16 @@ impl LeaderQuery for Fetch {
 }
 
 impl Source {
+    /// It does not decode, and accepts any leader.
+    pub(in crate::api) fn new(topic: Arc<TopicImage>, isolation: Isolation) -> Self {
+        Self {
+            topic,
+            isolation,
+            decodes: false,
+            leader_epochs: BTreeMap::new(),
+        }
+    }
+
     pub(super) async fn read(
         &self,
         call: &Call,
@@ -225,6 +243,7 @@ impl Source {
             offset: wanted.offsets.start,
             wait: wanted.wait,
             isolation: self.isolation,
+            leader_epoch: self.leader_epochs.get(&partition).copied(),
         };
         let (data, _memory) = self.fetch_with_memory(call, partition, fetch).await?;
         let end = fetch.visible_end(&data);

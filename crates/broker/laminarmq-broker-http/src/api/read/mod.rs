@@ -2,6 +2,7 @@
 
 mod cursor;
 mod decoding;
+mod epochs;
 pub(super) mod fetch;
 mod ordered;
 mod page;
@@ -178,9 +179,8 @@ async fn find(call: &Call, at: RecordParameters) -> Result<Found, Problem> {
     let quota = call.quota(QuotaKey::Consume);
     quota.admit(0).await?;
     let source = Source {
-        topic,
-        isolation: at.isolation.unwrap_or_default(),
         decodes: at.decode == Some(true),
+        ..Source::new(topic, at.isolation.unwrap_or_default())
     };
     let found = match source
         .read(call, at.partition, Wanted::one(at.offset))

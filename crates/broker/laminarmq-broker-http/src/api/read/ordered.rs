@@ -27,6 +27,9 @@ pub(super) async fn fill(
     order: Order,
     until: Option<Position>,
 ) -> Result<bool, Problem> {
+    // The ranges depend on the offsets, so these cannot wait for a fetch to check them.
+    let with_epoch = Vec::from_iter(reader.cursor.epochs.keys().copied());
+    reader.advance_epochs(&with_epoch).await;
     let ranges = ranges(reader, order, until).await?;
     let offsets_per_record = if reader.filter.is_empty() {
         2

@@ -123,9 +123,8 @@ impl Parameters {
 
     pub(super) fn source(&self, topic: Arc<TopicImage>) -> Source {
         Source {
-            topic,
-            isolation: self.isolation.unwrap_or_default(),
             decodes: self.decode == Some(true),
+            ..Source::new(topic, self.isolation.unwrap_or_default())
         }
     }
 

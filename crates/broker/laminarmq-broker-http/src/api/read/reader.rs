@@ -2,6 +2,7 @@
 
 use super::cursor::{Cursor, topic_is_gone};
 use super::decoding::has_schema_id;
+use super::epochs;
 use super::fetch::{Source, Wanted};
 use super::page::{Page, Status};
 use super::record::RecordView;
@@ -66,7 +67,9 @@ impl Reader {
             lanes: Vec::new(),
             turn: 0,
         };
+        reader.source.leader_epochs = reader.cursor.epochs.clone();
         reader.begin().await?;
+        reader.find_epochs().await;
         // Each page begins with another partition, so that a busy one does not keep the others waiting.
         let offsets = reader.cursor.offsets.iter().flatten();
         reader.turn = offsets
@@ -102,6 +105,39 @@ impl Reader {
             }
         }
         Ok(())
+    }
+
+    /// Checks the offsets of these partitions against the epochs of their leaders.
+    pub(super) async fn advance_epochs(&mut self, partitions: &[i32]) {
+        if partitions.is_empty() {
+            return;
+        }
+        // Boxed, so that the readers of other topics stay small.
+        let advancing = epochs::advance(&self.call, &mut self.source, &mut self.cursor, partitions);
+        if !Box::pin(advancing).await {
+            // It has waited once, for all partitions.
+            self.call.leader_wait = Duration::ZERO;
+        }
+        // A tail belongs to one epoch.
+        for (lane, (partition, _)) in self.lanes.iter_mut().zip(self.cursor.entries()) {
+            if partitions.contains(&partition) {
+                *lane = Lane::Behind;
+            }
+        }
+    }
+
+    /// Finds the epochs that the offsets of the cursor lack, if the topic needs them.
+    async fn find_epochs(&mut self) {
+        let cursor = &self.cursor;
+        if cursor.epochs.len() == cursor.offsets.len()
+            || !epochs::are_needed(&self.call, &self.source.topic)
+        {
+            return;
+        }
+        let begun = cursor.entries().filter(|(_, offset)| offset.is_some());
+        let partitions = begun.map(|(partition, _)| partition);
+        let lacking = partitions.filter(|partition| !cursor.epochs.contains_key(partition));
+        self.advance_epochs(&Vec::from_iter(lacking)).await;
     }
 
     /// A read goes on without a partition that has no leader, unless that is its last.
@@ -149,6 +185,7 @@ impl Reader {
             page.release();
             Box::pin(self.begin()).await?;
         }
+        self.find_epochs().await;
         let mut at_end = 0;
         while at_end < self.lanes.len() {
             if page.is_complete() {
@@ -232,6 +269,13 @@ impl Reader {
         wanted.limit = page.space();
         wanted.bytes = fetch_bytes;
         let result = self.source.read(&self.call, partition, wanted).await;
+        if result.as_ref().is_err_and(Problem::is_other_epoch) {
+            let rejected = self.source.leader_epochs.get(&partition).copied();
+            self.advance_epochs(&[partition]).await;
+            if self.source.leader_epochs.get(&partition).copied() != rejected {
+                return Ok(false);
+            }
+        }
         let Some(chunk) = self.unless_unavailable(partition, result)? else {
             self.lanes[at] = Lane::Unavailable;
             return Ok(true);

@@ -9,7 +9,14 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::watch;
 
-pub(super) type Key = (Uuid, i32, Isolation);
+/// What the readers of one tail have in common.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct Key {
+    pub(super) topic: Uuid,
+    pub(super) partition: i32,
+    pub(super) isolation: Isolation,
+    pub(super) leader_epoch: Option<i32>,
+}
 
 #[derive(Default)]
 pub(in crate::api) struct Tails(Mutex<HashMap<Key, watch::Sender<Arc<Recent>>>>);

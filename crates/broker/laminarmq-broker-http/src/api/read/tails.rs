@@ -24,7 +24,12 @@ impl Subscription {
         partition: i32,
         offset: i64,
     ) -> Option<Self> {
-        let key = (source.topic.topic.id, partition, source.isolation);
+        let key = Key {
+            topic: source.topic.topic.id,
+            partition,
+            isolation: source.isolation,
+            leader_epoch: source.leader_epochs.get(&partition).copied(),
+        };
         let mut tails = shared.tails.lock();
         if !tails.contains_key(&key) && tails.len() >= TAILS_MAX {
             return None;
@@ -36,10 +41,12 @@ impl Subscription {
                 let sender = watch::Sender::new(Recent::at(offset));
                 tail = Some(Tail {
                     call: Call::of_broker(Arc::clone(shared)),
-                    // Readers differ in the schemas that they may use.
+                    // It does not decode, because readers differ in the schemas that they may use.
                     source: Source {
-                        decodes: false,
-                        ..source.clone()
+                        leader_epochs: (key.leader_epoch.iter())
+                            .map(|epoch| (partition, *epoch))
+                            .collect(),
+                        ..Source::new(Arc::clone(&source.topic), source.isolation)
                     },
                     key,
                     sender: sender.clone(),
@@ -85,7 +92,7 @@ impl Tail {
 
     async fn advance(&self) -> Result<(), Problem> {
         let call = &self.call;
-        let partition = self.key.1;
+        let partition = self.key.partition;
         let from = self.sender.borrow().next;
         let is_local = call.leader(&self.source.topic, partition) == Some(call.node().node_id);
         let turn = (!is_local).then(|| call.shared.remote_waits.try_acquire());

@@ -91,6 +91,11 @@ impl Default for TopicDefaults {
 }
 
 impl TopicSettings {
+    /// Whether a power loss may take records that consumers have read.
+    pub fn may_lose_read_records(&self) -> bool {
+        self.flush == Flush::Os
+    }
+
     /// The configs of a topic that sets none itself.
     pub fn of_defaults(defaults: TopicDefaults) -> Self {
         Self {
