@@ -117,7 +117,7 @@ pub trait ShardTypeConfig {
     fn release_memory(_reply: &mut Self::AppendReply) {}
 
     /// Called at each tick while a batch has long waited for the replicas before it can be written. Returns whether other clients need
-    /// its memory, in which case it is written nevertheless.
+    /// its memory, in which case it is written nevertheless, or else rejected.
     fn record_backlog(_reply: &Self::AppendReply) -> bool {
         false
     }

@@ -112,6 +112,7 @@ fn backlog_is_written_in_order_once_others_need_its_memory() {
     cluster.ticks(1);
     cluster.append(1, 3, Ack::Leader, 3);
     assert_eq!(cluster.appended(), [], "the limit holds again");
+    assert_eq!(cluster.replica(1).may_propose_outcomes(), Ok(()));
     cluster.no_appends = false;
     cluster.ticks(LONG);
     assert_eq!(cluster.appended(), [(3, Ok(3))]);

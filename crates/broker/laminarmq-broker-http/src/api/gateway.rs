@@ -165,11 +165,9 @@ impl Call {
                     .and_then(|result| result.as_ref().err());
                 let was_unconfirmed =
                     earlier.is_some_and(|problem| problem.retry == Retry::IfIdempotent);
-                if !(was_unconfirmed
-                    && result
-                        .as_ref()
-                        .is_err_and(|problem| problem.retry == Retry::Always))
-                {
+                let is_rejected_again =
+                    |problem: &Problem| problem.retry == Retry::Always && query.may_retry(problem);
+                if !(was_unconfirmed && result.as_ref().is_err_and(is_rejected_again)) {
                     results.insert(partition, result);
                 }
             }

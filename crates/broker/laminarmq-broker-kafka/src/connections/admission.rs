@@ -21,8 +21,11 @@ use tokio::time::Instant;
 /// After this wait for a quota, the broker checks that the producer is still there.
 const PROBED_WAIT_MIN: Duration = Duration::from_secs(1);
 
-/// The response for this number of partitions is shorter than 64 KiB, even with the longest names and messages.
-const PROBED_PARTITIONS_MAX: usize = 100;
+/// A probe needs a response below 64 KiB. This size leaves room for error messages.
+const PROBED_RESPONSE_BYTES_MAX: usize = 48 << 10;
+
+/// Maximum size of a partition in a response without errors, and of a topic without its name.
+const RESPONSE_ITEM_BYTES: usize = 40;
 
 /// The first version of Produce with compact strings.
 const FLEXIBLE_PRODUCE_VERSION: i16 = 9;
@@ -46,10 +49,12 @@ pub(super) async fn next_frame(
         wait_for_turn(frames.peek(announced).await?, announced, node, peer).await?;
         let may_be_aborted = began.elapsed() >= PROBED_WAIT_MIN;
         let frame = frames.finish(announced).await?;
-        if may_be_aborted && awaits_short_response(&frame.bytes) && has_left(node, queue).await {
-            return Ok(None);
+        if !may_be_aborted || !awaits_short_response(&frame.bytes) {
+            return Ok(Some(frame));
         }
-        Ok(Some(frame))
+        // The probe follows the earlier responses, which may wait for replicas.
+        let has_left = peer.accounts.requests.depending_on(has_left(node, queue));
+        Ok((!has_left.await).then_some(frame))
     })
     .await
 }
@@ -64,12 +69,17 @@ async fn wait_for_turn(
         return Ok(());
     };
     let context = RequestContext::new(node, &peer.caller).with_client_id(Some(&client_id));
-    while !peer.meter.admit(context, api, length).await {
-        // A client that expects no response neither aborts its request nor sends it again.
-        if !expects_no_response(start) {
-            return Err(FrameError::Throttled);
-        }
+    if peer.meter.admit(context, api, length).await {
+        return Ok(());
     }
+    // A client that expects no response neither aborts its request nor sends it again.
+    if !expects_no_response(start) {
+        return Err(FrameError::Throttled);
+    }
+    // It may have left long ago, so its connection counts as idle, and makes room for others.
+    peer.activity.end();
+    while !peer.meter.admit(context, api, length).await {}
+    peer.activity.begin();
     Ok(())
 }
 
@@ -110,8 +120,9 @@ fn awaits_short_response(frame: &Bytes) -> bool {
         return false;
     };
     let topics = request.topic_data.iter();
-    let partitions: usize = topics.map(|it| it.partition_data.len().max(1)).sum();
-    request.acks != 0 && partitions <= PROBED_PARTITIONS_MAX
+    let sizes =
+        topics.map(|it| it.name.len() + (it.partition_data.len() + 1) * RESPONSE_ITEM_BYTES);
+    request.acks != 0 && sizes.sum::<usize>() <= PROBED_RESPONSE_BYTES_MAX
 }
 
 async fn has_left(node: &NodeContext, queue: &mpsc::Sender<Queued>) -> bool {

@@ -13,8 +13,9 @@ type Outputs<O> = Vec<Output<O>>;
 /// The ticks after which a backlog counts as waiting for slow replicas.
 const BACKLOG_TICKS_MIN: u32 = 5;
 
-/// No backlog is written beyond this number of uncommitted entries, because each of them takes some memory.
-const UNCOMMITTED_ENTRIES_MAX: u64 = 1 << 16;
+/// No backlog is written beyond this number of uncommitted entries, each of which takes some memory, or beyond this size of them.
+const UNCOMMITTED_ENTRIES_MAX: u64 = 1 << 19;
+const UNCOMMITTED_BYTES_MAX: u64 = 1 << 30;
 
 impl<O: ShardTypeConfig> Partition<O> {
     pub(crate) fn append(
@@ -151,13 +152,13 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     /// Handles a tick. If the backlog waits for other nodes, and other clients need its memory, it may go into the log although too
-    /// much of that is uncommitted. Rejecting it instead would lose batches with `acks=0`, and reorder those that are retried.
+    /// much of that is uncommitted. It is rejected only if that is impossible, because batches with `acks=0` are then lost.
     ///
     /// Returns whether the backlog must be proposed again.
-    pub(super) fn make_room_for_backlog(&mut self) -> bool {
+    pub(super) fn make_room_for_backlog(&mut self, out: &mut Outputs<O>) -> bool {
         self.replica.allow_uncommitted(0);
-        let waits_for_others =
-            self.replica.members().voters.len() > 1 || self.power_loss.awaits_groups(&self.replica);
+        let awaits_groups = self.power_loss.awaits_groups(&self.replica);
+        let waits_for_others = awaits_groups || self.replica.members().voters.len() > 1;
         if self.backlog.is_empty() || !waits_for_others {
             self.backlog_ticks = 0;
             return false;
@@ -172,11 +173,29 @@ impl<O: ShardTypeConfig> Partition<O> {
             is_needed |= O::record_backlog(&append.reply);
             bytes += append.batch.size() as u64;
         }
-        if is_needed && self.replica.uncommitted_entries() < UNCOMMITTED_ENTRIES_MAX {
+        if !is_needed {
+            return false;
+        }
+        let fits = self.replica.uncommitted_entries() < UNCOMMITTED_ENTRIES_MAX
+            && self.replica.uncommitted_bytes() < UNCOMMITTED_BYTES_MAX;
+        if fits && !awaits_groups {
             self.replica.allow_uncommitted(bytes);
             self.has_room_for_backlog = true;
+        } else {
+            self.reject_backlog(out);
         }
         self.has_room_for_backlog
+    }
+
+    /// None of its requests has had an effect, so a retry repeats nothing.
+    fn reject_backlog(&mut self, out: &mut Outputs<O>) {
+        for append in std::mem::take(&mut self.backlog) {
+            self.comes_again(append.batch.producer());
+            out.push(Output::Appended {
+                reply: append.reply,
+                result: Err(ShardError::TooManyDelayed),
+            });
+        }
     }
 
     /// Records that a batch was rejected with a retriable error.

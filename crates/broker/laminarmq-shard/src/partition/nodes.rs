@@ -72,7 +72,7 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     /// Handles a tick. Returns whether the partition has work to do.
     pub(crate) fn tick(&mut self, unreachable: &[NodeId], out: &mut Outputs<O>) -> bool {
-        let has_room = self.make_room_for_backlog();
+        let has_room = self.make_room_for_backlog(out);
         let was_leader = self.replica.is_leader();
         if self.has_members_on(unreachable) {
             self.replica.unquiesce(NODE_TIMEOUT_TICKS);

@@ -21,6 +21,8 @@ pub(super) struct Checked {
     pub(super) end: Checkpoint,
     /// The offset from which on the partition no longer has the records that were read.
     pub(super) loss: Option<i64>,
+    /// That of the position from now on.
+    pub(super) leader_epoch: Option<i32>,
 }
 
 impl Client {
@@ -59,20 +61,29 @@ impl Client {
         let ended = BTreeMap::from_iter(ended);
         let mut losses = self.ends_of_epochs(leader, &topic.name, &ended).await?;
         (losses.found).retain(|it, end| end.is_some_and(|end| end < positions[it].offset));
+        let is_earlier = |(it, end): (&i32, &Checkpoint)| {
+            positions
+                .get(it)
+                .is_some_and(|known| end.leader_epoch < known.leader_epoch)
+        };
+        let is_doubtful = !losses.found.is_empty() || ends.found.iter().any(is_earlier);
         // The epochs of a topic that was created again say nothing about the former one.
-        if !losses.found.is_empty()
-            && self.topic(&topic.name, Missing::Refuse).await?.id != topic.id
-        {
-            losses.found.clear();
-        }
+        let is_same =
+            !is_doubtful || self.topic(&topic.name, Missing::Refuse).await?.id == topic.id;
         let mut checked = Partial {
             found: BTreeMap::new(),
             missing: ends.missing,
         };
         for (partition, end) in ends.found {
-            let loss = losses.found.get(&partition).copied().flatten();
+            let known = positions.get(&partition).filter(|_| is_same);
+            let result = Checked {
+                end,
+                loss: known.and(losses.found.get(&partition).copied().flatten()),
+                // A leader that was replaced can have an earlier epoch.
+                leader_epoch: end.leader_epoch.max(known.and_then(|it| it.leader_epoch)),
+            };
             let error = losses.missing.remove(&partition);
-            checked.answer(partition, error.map_or(Ok(Checked { end, loss }), Err));
+            checked.answer(partition, error.map_or(Ok(result), Err));
         }
         Ok(checked)
     }

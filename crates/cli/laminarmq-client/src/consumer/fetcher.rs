@@ -49,6 +49,8 @@ struct Slot {
     leader_epoch: Option<i32>,
     fence: Fence,
     to: Option<i64>,
+    /// Whether the partition is known to have reached `to`. If it ends earlier, it has lost records.
+    has_had_end: bool,
     in_flight: bool,
     /// [`Client::connections_opened`] before the last request.
     connections: u64,
@@ -123,6 +125,7 @@ impl Fetcher {
                     leader_epoch: None,
                     fence: Fence::Any,
                     to: assignment.to,
+                    has_had_end: false,
                     in_flight: false,
                     connections: 0,
                     trouble: None,
@@ -158,9 +161,10 @@ impl Fetcher {
         Backlog(Some(self.withheld.subscribe()))
     }
 
-    /// Returns the first delivery, of about this size, and fetches nothing ahead.
+    /// Returns the first delivery, of about this size, and fetches nothing ahead. The partitions must have had their end offsets.
     pub(super) async fn first(mut self, bytes: usize) -> Result<Option<Delivery>, ClientError> {
         self.partition_bytes = i32::try_from(bytes).unwrap_or(PARTITION_BYTES_MAX);
+        (self.slots.values_mut()).for_each(|slot| slot.has_had_end = slot.to.is_some());
         // Nothing receives during a step. The one response bounds the deliveries.
         let (out, mut deliveries) = mpsc::channel(tokio::sync::Semaphore::MAX_PERMITS);
         let mut requests = JoinSet::new();
@@ -427,21 +431,29 @@ impl Fetcher {
         found.chain(failed).collect()
     }
 
-    /// Returns an empty delivery if the position has moved back.
-    fn accept_check(&mut self, partition: i32, Checked { end, loss }: Checked) -> Option<Delivery> {
+    /// Returns an empty delivery if the position or the end has moved back.
+    fn accept_check(&mut self, partition: i32, checked: Checked) -> Option<Delivery> {
         let slot = self.slots.get_mut(&partition)?;
+        let end = checked.end;
         slot.fence = end.leader_epoch.map_or(Fence::Any, Fence::Epoch);
-        // A leader that was replaced, and one after a restore, can have an earlier epoch.
-        slot.leader_epoch = slot.leader_epoch.max(end.leader_epoch);
-        let loss = loss?;
-        tracing::warn!(
-            "partition {partition} of `{}` has lost its records from offset {loss} on, as after a power loss: reading from there",
-            self.topic
-        );
-        // The former end may never be reached again.
-        slot.to = slot.to.map(|to| to.min(end.offset.max(loss)));
-        slot.position = loss;
-        Some(self.deliver(partition, Bytes::new(), AbortFilter::default(), loss))
+        slot.leader_epoch = checked.leader_epoch;
+        let is_shorter = slot.to.is_some_and(|to| end.offset < to);
+        let has_lost_end = is_shorter && slot.has_had_end;
+        slot.has_had_end |= !is_shorter;
+        if let Some(loss) = checked.loss {
+            tracing::warn!(
+                "partition {partition} of `{}` has lost its records from offset {loss} on, as after a power loss: reading from there",
+                self.topic
+            );
+            slot.position = loss;
+        } else if !has_lost_end {
+            return None;
+        }
+        if has_lost_end {
+            slot.to = Some(end.offset.max(slot.position));
+        }
+        let position = slot.position;
+        Some(self.deliver(partition, Bytes::new(), AbortFilter::default(), position))
     }
 
     /// Processes the data of one partition in a response.
@@ -469,6 +481,19 @@ impl Fetcher {
         let Some(slot) = self.slots.get_mut(&partition) else {
             return Ok(None);
         };
+        let is_shorter = slot.to.is_some_and(|to| reported.high_watermark < to);
+        if next.is_none() && is_shorter && slot.has_had_end {
+            // A new leader of Kafka can report an earlier end for a moment, so this is retried.
+            let what = format!(
+                "partition {partition} of `{}` has lost its newest records",
+                self.topic
+            );
+            return Err(ClientError::refused(
+                what,
+                ErrorCode::OFFSET_NOT_AVAILABLE,
+                None,
+            ));
+        }
         slot.trouble = None;
         let Some(next) = next.filter(|next| *next > slot.position) else {
             return Ok(None);

@@ -57,6 +57,7 @@ impl<E: LogEnv> Replica<E> {
     /// apply, because it may have been lowered after they were written.
     pub fn propose_import(&mut self, import: Import, token: Token) -> Result<(), ProposeError> {
         self.may_propose(0)?;
+        self.must_have_room(0)?;
         if self.import_position() != Some(import.at) {
             return Err(ProposeError::Unsettled);
         }

@@ -26,10 +26,7 @@ impl<E: LogEnv> Replica<E> {
         if !self.consensus.is_steady() {
             return Err(ProposeError::HandingOver);
         }
-        match self.may_append(0) {
-            Ok(()) | Err(ProposeError::Full { .. }) => self.must_know_derived_state(),
-            Err(error) => Err(error),
-        }
+        self.may_propose(0)
     }
 
     /// Returns the entry of the update, which is committed once it [is visible](Self::is_visible) in the same leadership.

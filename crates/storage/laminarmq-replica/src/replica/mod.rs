@@ -216,8 +216,12 @@ impl<E: LogEnv> Replica<E> {
         Ok(())
     }
 
+    /// `bytes` is 0 for the replica's own entries, which do not wait behind uncommitted batches and commands.
     pub(crate) fn may_propose(&self, bytes: u64) -> Result<(), ProposeError> {
         self.may_append(bytes)?;
+        if bytes > 0 {
+            self.must_have_room(bytes)?;
+        }
         self.must_know_derived_state()
     }
 
@@ -244,6 +248,10 @@ impl<E: LogEnv> Replica<E> {
         if self.consensus.store().unwritten().is_some() {
             return Err(ProposeError::NoRoom);
         }
+        Ok(())
+    }
+
+    pub(crate) fn must_have_room(&self, bytes: u64) -> Result<(), ProposeError> {
         let uncommitted = self.uncommitted_bytes();
         let max = (self.config.uncommitted_bytes_max).max(self.uncommitted_bytes_allowed);
         if uncommitted > 0 && uncommitted + bytes > max {

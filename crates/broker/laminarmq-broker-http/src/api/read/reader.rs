@@ -3,7 +3,7 @@
 use super::cursor::{Cursor, topic_is_gone};
 use super::decoding::has_schema_id;
 use super::epochs;
-use super::fetch::{Source, Wanted};
+use super::fetch::{Chunk, Source, Wanted};
 use super::page::{Page, Status};
 use super::record::RecordView;
 use super::tails::Subscription;
@@ -265,16 +265,15 @@ impl Reader {
         self.lanes[at] = Lane::Behind;
         let fetch_bytes = page.reserve(&self.call).await?;
         let partition = self.cursor.partition(at);
-        let mut wanted = Wanted::range(offset..i64::MAX, &self.filter);
-        wanted.limit = page.space();
-        wanted.bytes = fetch_bytes;
-        let result = self.source.read(&self.call, partition, wanted).await;
+        let mut result = self
+            .read(partition, offset, page.space(), fetch_bytes)
+            .await;
         if result.as_ref().is_err_and(Problem::is_other_epoch) {
-            let rejected = self.source.leader_epochs.get(&partition).copied();
             self.advance_epochs(&[partition]).await;
-            if self.source.leader_epochs.get(&partition).copied() != rejected {
-                return Ok(false);
-            }
+            let offset = self.cursor.offsets[at].unwrap_or(offset);
+            result = self
+                .read(partition, offset, page.space(), fetch_bytes)
+                .await;
         }
         let Some(chunk) = self.unless_unavailable(partition, result)? else {
             self.lanes[at] = Lane::Unavailable;
@@ -297,6 +296,19 @@ impl Reader {
             self.lanes[at] = Lane::AtEnd;
         }
         Ok(chunk.is_last)
+    }
+
+    async fn read(
+        &self,
+        partition: i32,
+        offset: i64,
+        limit: usize,
+        bytes: usize,
+    ) -> Result<Chunk, Problem> {
+        let mut wanted = Wanted::range(offset..i64::MAX, &self.filter);
+        wanted.limit = limit;
+        wanted.bytes = bytes;
+        self.source.read(&self.call, partition, wanted).await
     }
 
     /// No lane is behind.
