@@ -3,12 +3,19 @@
 import json
 import os
 import re
+import shutil
 
 import pytest
 import yaml
 from chart_values import EVERYTHING, SECURED
 from kubelet import expand
 from tools import CHART, PACKAGE, PACKAGING, ROOT, Failed, container_of, helm, only, render, run
+
+
+def releases_with_chart():
+    versions = re.findall(r"^\| (\d+\.\d+\.\d+)\b", (ROOT / "docs/reference/releases.md").read_text(), re.MULTILINE)
+    # The table begins with the newest release, and 0.2.0 was the first with a chart.
+    return versions[: versions.index("0.2.0") + 1]
 
 
 def test_chart_passes_lint():
@@ -41,6 +48,27 @@ def test_rendering_is_repeatable_and_has_no_secret():
     objects = render(EVERYTHING)
     assert objects == render(EVERYTHING, "--is-upgrade") == render(EVERYTHING, program=os.environ["HELM_3"])
     assert "Secret" not in [item["kind"] for item in objects]
+
+
+@pytest.mark.parametrize("version", releases_with_chart())
+def test_values_of_each_release_can_be_reused(version, tmp_path):
+    """`helm upgrade --reuse-values` puts the values of the installed chart in place of values.yaml."""
+    chart = shutil.copytree(CHART, tmp_path / "chart")
+    # Each release adds a copy of its values.yaml there, because a shallow clone lacks the commits of the releases.
+    shutil.copy(ROOT / f"ci/deploy/released-values/{version}.yaml", chart / "values.yaml")
+    mirror = {"mirror": {"enabled": True, "source": "kafka:9092"}}
+    restore = SECURED | {"replicas": 1, "restore": {"enabled": True}}
+    for program in ("helm", os.environ["HELM_3"]):
+        for values in ({}, mirror, restore, EVERYTHING):
+            assert render(values, chart=chart, program=program) == render(values, program=program)
+    with pytest.raises(Failed, match=r"mirror\.source must name"):
+        render({"mirror": {"enabled": True}}, chart=chart)
+
+
+def test_mirror_keeps_its_own_resources():
+    for requests, expected in [({"cpu": "2"}, {"requests": {"cpu": "2", "memory": "128Mi"}}), (None, {})]:
+        values = {"mirror": {"enabled": True, "source": "kafka:9092", "resources": {"requests": requests}}}
+        assert only("Deployment", render(values))["spec"]["template"]["spec"]["containers"][0]["resources"] == expected
 
 
 def test_packaged_chart_has_the_alerts_and_the_dashboard(tmp_path):

@@ -1,4 +1,5 @@
-{{- if and .Values.mirror.enabled (not .Values.restore.enabled) }}
+{{- $mirror := include "laminarmq.mirrorValues" . | fromYaml }}
+{{- if and $mirror.enabled (not .Values.restore.enabled) }}
 {{- $selector := set (include "laminarmq.selector" . | fromYaml) "app.kubernetes.io/component" "mirror" }}
 apiVersion: apps/v1
 kind: Deployment
@@ -18,16 +19,16 @@ spec:
       containers:
         - name: mirror
           {{- include "laminarmq.program" . | nindent 10 }}
-          resources: {{- toYaml .Values.mirror.resources | nindent 12 }}
+          resources: {{- toYaml $mirror.resources | nindent 12 }}
           args:
             - mirror
             - run
-            - {{ required "mirror.source must name the brokers to mirror" .Values.mirror.source | print "--brokers=" | include "laminarmq.literal" }}
+            - {{ required "mirror.source must name the brokers to mirror" $mirror.source | print "--brokers=" | include "laminarmq.literal" }}
             - --to-brokers={{ include "laminarmq.serviceHost" . }}:9092
-            {{- range .Values.mirror.args }}
+            {{- range $mirror.args }}
             - {{ include "laminarmq.literal" . }}
             {{- end }}
-      {{- with .Values.mirror.secret }}
+      {{- with $mirror.secret }}
           volumeMounts:
             - {name: logins, mountPath: /etc/laminarmq/mirror, readOnly: true}
       volumes:
