@@ -64,6 +64,8 @@ class Container:
                 target.mkdir()
             else:
                 target.touch()
+        # The image has its working directory also without a volume.
+        (self.root / DATA.lstrip("/")).mkdir(parents=True, exist_ok=True)
 
     def set_hosts(self, addresses):
         text = "".join(f"{address} {name}\n" for name, address in ({"localhost": "127.0.0.1"} | addresses).items())

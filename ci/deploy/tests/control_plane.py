@@ -56,7 +56,7 @@ class ControlPlane(contextlib.ExitStack):
             f"--service-account-signing-key-file={self.key}",
         )
         wait_until("kube-apiserver", self.is_ready)
-        controllers = "--controllers=statefulset,job,serviceaccount,pvc-protection"
+        controllers = "--controllers=statefulset,deployment,replicaset,job,serviceaccount,pvc-protection"
         self.spawn("kube-controller-manager", "--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0", controllers)
 
     def spawn(self, program, *flags):
@@ -92,7 +92,7 @@ class Namespace:
         wait_until("the service account", lambda: self.get("serviceaccounts")["items"])
 
     def request(self, method, path, body=None):
-        group = {"statefulsets": "apis/apps", "jobs": "apis/batch"}.get(path.split("/")[0], "api")
+        group = {"statefulsets": "apis/apps", "deployments": "apis/apps", "jobs": "apis/batch"}.get(path.split("/")[0], "api")
         return json.loads(self.control_plane.request(method, f"/{group}/v1/namespaces/{self.name}/{path}", body))
 
     def get(self, path):

@@ -1,6 +1,6 @@
 """Stands in for the kubelet and the DNS: runs the pods that the real controllers create, and reports the results of their probes.
 
-It acts only while a test waits. It restarts no container, so that a crash fails the test.
+It acts only while a test waits. It restarts only a mirror that was started too early, so that a crash fails the test.
 """
 
 import base64
@@ -33,6 +33,15 @@ def is_ready(pod):
     return any(condition["type"] == "Ready" for condition in pod["status"].get("conditions", []))
 
 
+def is_mirror(pod):
+    return pod["metadata"]["labels"].get("app.kubernetes.io/component") == "mirror"
+
+
+def was_too_early(pod, container):
+    """A mirror exits if a cluster is unreachable at its start, and relies on a restart."""
+    return is_mirror(pod) and container.process.poll() == 1 and "cannot reach" in container.log.read_text().splitlines()[-1]
+
+
 class Kubelet:
     def __init__(self, namespace, directory):
         self.namespace = namespace
@@ -42,18 +51,27 @@ class Kubelet:
 
     def roll_out(self, name="laminarmq"):
         """Waits until all pods of a StatefulSet are current and ready, and returns their containers by node id."""
-
-        def is_complete():
-            stateful_set = self.namespace.get(f"statefulsets/{name}")
-            self.synchronize()
-            status = stateful_set["status"]
-            counts = {status.get(count) for count in ("replicas", "readyReplicas", "updatedReplicas")}
-            is_current = status.get("observedGeneration") == stateful_set["metadata"]["generation"]
-            return is_current and counts == {stateful_set["spec"]["replicas"]}
-
-        wait_until(f"the pods of {name}", is_complete)
+        self.await_pods(f"statefulsets/{name}")
         pods = [pod for pod in self.namespace.get("pods")["items"] if pod["metadata"]["generateName"] == f"{name}-"]
         return {int(variables_of(pod)["LAMINARMQ_NODE_ID"]): self.container(pod) for pod in pods}
+
+    def roll_out_deployment(self, name):
+        """Waits until the only pod of a Deployment is current and ready, and returns its container."""
+        self.await_pods(f"deployments/{name}")
+        labels = self.namespace.get(f"deployments/{name}")["spec"]["selector"]["matchLabels"]
+        [pod] = [pod for pod in self.namespace.get("pods")["items"] if labels.items() <= pod["metadata"]["labels"].items()]
+        return self.container(pod)
+
+    def await_pods(self, path):
+        def is_complete():
+            owner = self.namespace.get(path)
+            self.synchronize()
+            status = owner["status"]
+            counts = {status.get(count) for count in ("replicas", "readyReplicas", "updatedReplicas")}
+            is_current = status.get("observedGeneration") == owner["metadata"]["generation"]
+            return is_current and counts == {owner["spec"]["replicas"]}
+
+        wait_until(f"the pods of {path}", is_complete)
 
     def complete(self, job):
         def has_succeeded():
@@ -75,19 +93,22 @@ class Kubelet:
         hosts = self.hosts(pods.values())
         for uid, container in self.containers.items():
             container.set_hosts(hosts)
-            if not container.process:
+            if not container.process or was_too_early(pods[uid], container):
                 container.start([expand(word, variables_of(pods[uid])) for word in pods[uid]["spec"]["containers"][0]["args"]])
         for pod in pods.values():
-            if pod["status"]["phase"] == "Pending" and (status := self.status(pod)):
+            # A mirror has no probes, so it counts as ready before it can fail.
+            is_checked = pod["status"]["phase"] == "Pending" or is_mirror(pod)
+            if is_checked and (status := self.status(pod)):
                 self.namespace.request("PATCH", f"pods/{pod['metadata']['name']}/status", {"status": status})
 
     def create(self, pod):
         spec = pod["spec"]
         assert spec["securityContext"]["runAsUser"] == USER and not spec["enableServiceLinks"]
-        sources = {source["name"]: self.volume(source, spec["securityContext"]["fsGroup"]) for source in spec["volumes"]}
+        group = spec["securityContext"]["fsGroup"]
+        sources = {source["name"]: self.volume(source, group) for source in spec.get("volumes", [])}
         mounts = {
             mount["mountPath"]: (sources[mount["name"]], "ro" if mount.get("readOnly") else "rw")
-            for mount in spec["containers"][0]["volumeMounts"]
+            for mount in spec["containers"][0].get("volumeMounts", [])
         }
         return Container(self.directory, variables_of(pod), mounts)
 
@@ -124,10 +145,12 @@ class Kubelet:
         code = container.process.poll()
         if pod["spec"]["restartPolicy"] == "Never" and not code:
             return {"phase": "Succeeded"} if code == 0 else None
+        if was_too_early(pod, container):
+            return None
         assert code is None, container.log.read_text()
         [spec] = pod["spec"]["containers"]
-        ports = {port["name"]: port["containerPort"] for port in spec["ports"]}
-        probes = [spec[probe]["httpGet"] for probe in ("readinessProbe", "livenessProbe")]
+        ports = {port["name"]: port["containerPort"] for port in spec.get("ports", [])}
+        probes = [spec[probe]["httpGet"] for probe in ("readinessProbe", "livenessProbe") if probe in spec]
         if all(container.responds(ports[probe["port"]], probe["path"]) for probe in probes):
             return {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
         return None

@@ -1,14 +1,16 @@
 """Real brokers in the pods of the chart and of the plain manifests."""
 
+import contextlib
 import json
 import re
 import secrets
 import signal
 
 import pytest
+import yaml
 from chart_values import SECURED
 from control_plane import make_certificate
-from tools import PACKAGING, Failed, only, render, run, wait_until
+from tools import PACKAGING, ROOT, Failed, only, render, run, wait_until
 
 SERVICE = ["-b", "laminarmq:9092"]
 
@@ -16,6 +18,16 @@ SERVICE = ["-b", "laminarmq:9092"]
 def members(container):
     container.execute("cluster", "health", "--wait", "2m")
     return sorted(node["node"] for node in json.loads(container.execute("cluster", "info", "--json"))["nodes"])
+
+
+def await_mirrored(kubelet, node, expected):
+    def has_arrived():
+        kubelet.synchronize()
+        # The topic is missing until the mirror has created it.
+        with contextlib.suppress(Failed):
+            return node.values("orders") == expected
+
+    wait_until(f"the records {expected}", has_arrived)
 
 
 def test_one_node_has_its_topics_and_keeps_records(namespace, kubelet):
@@ -147,6 +159,53 @@ def test_own_certificate_and_longest_name(namespace, kubelet, logins, tmp_path):
     nodes[1].produce("orders", "first")
     assert nodes[2].values("orders") == ["first"]
     nodes[3].fetch(f"https://{name}:8080/readyz", "--cacert", certificate)
+
+
+def test_mirror_is_installed_with_its_release_and_follows_the_source(namespace, kubelet):
+    values = {"replicas": 1, "httpApi": {"enabled": True}}
+    namespace.deploy(values, "main")
+    source = kubelet.roll_out("main-laminarmq")[1]
+    source.produce("orders", "first")
+    schema = ["--header", "Content-Type: application/json", "--data", json.dumps({"schema": '"string"'})]
+    source.fetch("http://main-laminarmq:8080/subjects/orders-value/versions", *schema)
+    # The mirror starts together with the broker, before the Service leads anywhere.
+    namespace.deploy(values | {"mirror": {"enabled": True, "source": "main-laminarmq:9092"}})
+    mirror = kubelet.roll_out_deployment("laminarmq-mirror")
+    target = kubelet.roll_out()[1]
+    await_mirrored(kubelet, target, ["first"])
+    source.produce("orders", "second")
+    await_mirrored(kubelet, target, ["first", "second"])
+    wait_until("the schema", lambda: json.loads(target.fetch("http://laminarmq:8080/subjects")) == ["orders-value"])
+    # The first process of a container ignores SIGTERM unless it handles it.
+    mirror.stop()
+    assert mirror.process.returncode == 0
+
+
+def test_mirror_of_the_manual_connects_secured_releases(namespace, kubelet, logins):
+    def client_properties(node):
+        login = f'username="admin" password="{logins["admin.password"]}"'
+        properties = {
+            "security.protocol": "SASL_SSL",
+            "sasl.mechanism": "SCRAM-SHA-512",
+            "sasl.jaas.config": f"org.apache.kafka.common.security.scram.ScramLoginModule required {login};",
+            "ssl.truststore.type": "PEM",
+            "ssl.truststore.certificates": node.execute("cluster", "ca").replace("\n", "\\n"),
+        }
+        return "".join(f"{name}={value}\n" for name, value in properties.items())
+
+    namespace.create_secret("logins", logins)
+    namespace.create_secret("kafka", logins | {"cluster.secret": secrets.token_hex(32)})
+    values = {"replicas": 1, "security": SECURED["security"], "httpApi": {"enabled": True}}
+    namespace.deploy(values | {"fullnameOverride": "kafka", "security": {"enabled": True, "existingSecret": "kafka"}}, "main")
+    namespace.deploy(values)
+    source, target = kubelet.roll_out("kafka")[1], kubelet.roll_out()[1]
+    source.produce("orders", "first")
+    files = {"source.properties": client_properties(source), "target.properties": client_properties(target)}
+    namespace.create_secret("mirror-logins", files)
+    [example] = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/operations/mirrors.md").read_text(), re.DOTALL)
+    namespace.deploy(values | yaml.safe_load(example))
+    kubelet.roll_out_deployment("laminarmq-mirror")
+    await_mirrored(kubelet, target, ["first"])
 
 
 def test_plain_manifests_offer_the_registry_on_request(namespace, kubelet):

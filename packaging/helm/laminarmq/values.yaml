@@ -93,7 +93,8 @@ monitoring:
     labels:
       grafana_dashboard: "1"
 
-# Runs `laminarmq mirror run`, with this cluster as its target.
+# Runs `laminarmq mirror run`, with this cluster as its target. To copy schemas, it needs httpApi.enabled, and so does a laminarmq
+# source; otherwise add --no-schemas to args.
 mirror:
   enabled: false
   # The brokers of the source, such as kafka:9092.
