@@ -107,12 +107,14 @@ def test_source_that_has_changed_stops_its_partitions(both):
     for name in ["longer", "recreated", "expired", "t"]:
         write(source, name, 6)
     source.run("topic", "trim", "expired", "--to", "5")
+    commit(source, "g", "t", 1)
     with both.running():
         both.await_problem("longer/0 has stopped: the source has lost or replaced")
         both.await_problem("shorter/0 has stopped: the source has lost or replaced")
         both.await_problem("`recreated` has stopped: the source has deleted the topic and created it again")
         both.await_problem("`deleted` has stopped")
         both.await_problem("deleted records from offset 2 on")
+        both.await_problem("which holds back `g`")
         both.await_ends("t")
         assert b'laminarmq_mirror_failing{topic="longer"} 1' in both.target.send("GET", "/metrics").body
     assert [records(both.target, name) for name in names] == before
@@ -175,22 +177,6 @@ def test_deletions_and_shorter_retention_follow_only_on_request(both):
         assert config("123456") and not config("7654321") and len(records(both.target, "t")) == 10
     with both.running("--follow-deletions", "t"):
         eventually("the deletions", lambda: config("7654321") and len(records(both.target, "t")) == 6)
-
-
-@pytest.mark.long
-def test_queue_is_promoted_only_without_jobs(both):
-    both.source.run("queue", "create", "jobs")
-    both.source.run("queue", "send", "jobs", input="old\n")
-    with both.running():
-        both.await_ends("jobs")
-        for command in [("purge", "jobs", "--yes"), ("cancel", "jobs", "0-0")]:
-            assert "is a mirror" in both.target.run("queue", *command, status=1).stderr
-        assert "`jobs` has unfinished jobs" in both.promote(status=1).stderr
-        healthy([both.target])
-        both.source.run("queue", "work", "jobs", "--until-empty", "--", "true")
-        both.promote()
-    both.target.run("queue", "send", "jobs", input="new\n")
-    assert both.target.run("queue", "work", "jobs", "--until-empty", "--", "cat").stdout.strip() == "new"
 
 
 @pytest.mark.long

@@ -390,6 +390,8 @@ pub enum QueueInput<O: ShardTypeConfig> {
     Request(QueueRequest, O::QueueReply),
     /// Lists the groups that the partition knows.
     Groups(O::QueueReply),
+    /// The answer is [`Answer::Mirror`].
+    Mirror(queues::MirrorRequest, O::QueueReply),
     /// The response to [`QueueOutput::ClockAt`].
     Clock(QueueTime),
     /// The result of [`QueueOutput::Read`].

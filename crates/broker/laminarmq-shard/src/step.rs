@@ -504,7 +504,12 @@ impl<O: ShardTypeConfig> Shard<O> {
                     self.fail_of(group, &fatal, out);
                 }
             }
-            (Err(error), QueueInput::Request(_, reply) | QueueInput::Groups(reply)) => {
+            (
+                Err(error),
+                QueueInput::Request(_, reply)
+                | QueueInput::Groups(reply)
+                | QueueInput::Mirror(_, reply),
+            ) => {
                 Outbox(group, out).reply(reply, Err(error));
             }
             (Err(_), QueueInput::Clock(_) | QueueInput::Read(_)) => {}

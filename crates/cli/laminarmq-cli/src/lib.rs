@@ -67,5 +67,5 @@ pub use command::{ClientCommand, JsonArgs};
 pub use data_dirs::DataDirs;
 pub use login::{Properties, jaas};
 pub use queues::guard;
-pub use recover::RecoverArgs;
+pub use recover::{RecoverArgs, TRANSACTIONS_ADVICE, offset_gap_advice};
 pub use topic::typed_setting::parse as parse_topic_config;

@@ -28,7 +28,7 @@ pub struct RecoverArgs {
     #[arg(
         value_name = "DIR",
         required_unless_present = "from",
-        conflicts_with_all = ["from", "history", "at", "point", "allow_partial", "no_offset_gap", "skip_records", "read_only"]
+        conflicts_with_all = ["from", "history", "at", "point", "allow_partial", "no_offset_gap", "offset_gap", "skip_records", "read_only"]
     )]
     pub directories: Vec<PathBuf>,
     /// Restore a point of this continuous backup instead: s3://BUCKET/PREFIX or file:///DIRECTORY
@@ -42,6 +42,9 @@ pub struct RecoverArgs {
     /// Continue each partition at its restored end, although consumers may have seen later offsets
     #[arg(long)]
     pub no_offset_gap: bool,
+    /// Skip this many offsets in each partition, which must be more than it has lost [default: a billion, and more with the age of the point]
+    #[arg(long, value_name = "COUNT", conflicts_with = "no_offset_gap", value_parser = parse_offset_gap)]
+    pub offset_gap: Option<u64>,
     /// Restore these topics empty, because their objects are damaged or their records are not needed
     #[arg(long, value_name = "TOPIC,...", value_delimiter = ',')]
     pub skip_records: Vec<String>,
@@ -68,4 +71,32 @@ pub struct RecoverArgs {
 fn node(text: &str) -> Result<NodeId, String> {
     let id = text.trim().split('@').next().unwrap_or_default();
     id.parse::<NodeId>().map_err(|error| error.to_string())
+}
+
+/// A log has one entry for each 2^31 offsets of a gap.
+const OFFSET_GAP_MAX: u64 = 1_000_000_000_000;
+
+pub(crate) fn parse_offset_gap(text: &str) -> Result<u64, String> {
+    let count = text.trim().parse().ok();
+    let count = count.filter(|count| (1..=OFFSET_GAP_MAX).contains(count));
+    count.ok_or_else(|| {
+        format!("write a number of offsets from 1 to {OFFSET_GAP_MAX}, or add --no-offset-gap")
+    })
+}
+
+/// For the user of a command after which transactions may lack records.
+pub const TRANSACTIONS_ADVICE: &str = "an application that repeats the commits of its last transactions, as an exactly-once sink of Flink \
+    does, fails to start; give that sink a new `uid` and a new prefix for its transactional ids, and start it with --allowNonRestoredState";
+
+/// For the user of a command that leaves a gap in the offsets, with the value of `--offset-gap`.
+pub fn offset_gap_advice(offset_gap: Option<u64>) -> String {
+    match offset_gap {
+        Some(count) => format!(
+            "a partition that has lost more than {count} records gives their offsets to new ones, which consumers may then skip; \
+             --offset-gap must exceed the number of lost records"
+        ),
+        None => "Spark with maxOffsetsPerTrigger walks through the gap in the offsets in empty batches, for hours or longer; run it once \
+                 without that limit, or add --offset-gap COUNT with a smaller gap, which must exceed the number of lost records"
+            .to_owned(),
+    }
 }

@@ -33,6 +33,9 @@ const METADATA_REFRESH_INTERVAL: Duration = Duration::from_secs(3);
 /// Time during which a broker that did not respond is not tried again.
 const SILENT_FOR: Duration = Duration::from_secs(5);
 
+/// Brokers with an earlier version of Metadata name outdated leader epochs during a reassignment (KAFKA-9212).
+const RELIABLE_EPOCHS_VERSION: i16 = 9;
+
 /// What to do if a topic does not exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Missing {
@@ -57,6 +60,7 @@ pub struct Partition {
     pub index: i32,
     /// `None`: there is no leader at the moment.
     pub leader: Option<i32>,
+    /// -1: unknown.
     pub leader_epoch: i32,
     pub replicas: Vec<i32>,
     pub in_sync: Vec<i32>,
@@ -242,10 +246,18 @@ impl Client {
 
     /// Sends a request to any broker, and retries while that may help.
     pub async fn ask<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
+        self.ask_with(|connection| async move { connection.call(request).await })
+            .await
+    }
+
+    async fn ask_with<T, F>(&self, call: impl Fn(Arc<Connection>) -> F) -> Result<T, ClientError>
+    where
+        F: Future<Output = Result<T, ClientError>>,
+    {
         let mut attempts = Attempts::within(self.inner.options.delivery_timeout);
         loop {
             let answer = match self.any().await {
-                Ok(connection) => connection.call(request).await,
+                Ok(connection) => call(connection).await,
                 Err(error) => Err(error),
             };
             match answer {
@@ -257,6 +269,14 @@ impl Client {
         }
     }
 
+    pub(super) async fn metadata(
+        &self,
+        request: &MetadataRequest,
+    ) -> Result<MetadataResponse, ClientError> {
+        self.ask_with(|connection| async move { connection.metadata(request).await })
+            .await
+    }
+
     /// Fetches the metadata of all topics.
     pub async fn topics(&self) -> Result<Vec<Topic>, ClientError> {
         let request = MetadataRequest {
@@ -264,7 +284,7 @@ impl Client {
             allow_auto_topic_creation: false,
             ..MetadataRequest::default()
         };
-        let response = self.ask(&request).await?;
+        let response = self.metadata(&request).await?;
         let mut topics = Vec::new();
         for topic in &response.topics {
             if topic.error_code.is_none() {
@@ -292,7 +312,7 @@ impl Client {
             Missing::Refuse => Duration::ZERO,
         });
         loop {
-            let response = self.ask(&request).await?;
+            let response = self.metadata(&request).await?;
             self.learn(&response);
             let reported = response
                 .topics
@@ -466,6 +486,35 @@ impl Client {
 
     fn with_routes<T>(&self, work: impl FnOnce(&mut Routes) -> T) -> T {
         work(&mut lock(&self.inner.routes))
+    }
+}
+
+impl Connection {
+    /// Fails with a retriable error while the broker knows no cluster, as Kafka with ZooKeeper after each start. Leaves out leader
+    /// epochs that may be outdated.
+    pub async fn metadata(
+        &self,
+        request: &MetadataRequest,
+    ) -> Result<MetadataResponse, ClientError> {
+        let mut response = self.call(request).await?;
+        if response.brokers.is_empty() {
+            let what = format!("{} is starting, and has no metadata yet", self.broker());
+            return Err(ClientError::refused(
+                what,
+                ErrorCode::LEADER_NOT_AVAILABLE,
+                None,
+            ));
+        }
+        if self.versions().pick::<MetadataRequest>(self.broker())? < RELIABLE_EPOCHS_VERSION {
+            for partition in response
+                .topics
+                .iter_mut()
+                .flat_map(|topic| &mut topic.partitions)
+            {
+                partition.leader_epoch = -1;
+            }
+        }
+        Ok(response)
     }
 }
 

@@ -1,6 +1,7 @@
-//! Topic configs: the source of each value, and changes.
+//! The configs of topics and groups: the source of each value, and changes.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_configs::{
@@ -16,16 +17,49 @@ use super::retry::Attempts;
 use super::{Client, ClientError, Missing, Topic};
 use crate::Right;
 
-/// The resource type of topics in the protocol.
-const TOPIC: i8 = 2;
 const SET: i8 = 0;
 const DELETE: i8 = 1;
+
+/// What has configs.
+#[derive(Debug, Clone, Copy)]
+pub enum Resource<'a> {
+    Topic(&'a str),
+    Group(&'a str),
+}
+
+impl<'a> Resource<'a> {
+    /// Its type and name in the protocol.
+    fn on_wire(self) -> (i8, String) {
+        match self {
+            Self::Topic(name) => (2, name.to_owned()),
+            Self::Group(name) => (32, name.to_owned()),
+        }
+    }
+
+    fn right(self, operation: &'a str) -> Right<'a> {
+        match self {
+            Self::Topic(name) => Right::OnTopic(operation, name),
+            Self::Group(name) => Right::OnGroup(operation, name),
+        }
+    }
+}
+
+impl fmt::Display for Resource<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Topic(name) => write!(f, "topic `{name}`"),
+            Self::Group(name) => write!(f, "group `{name}`"),
+        }
+    }
+}
 
 /// The source of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SettingSource {
     /// Set for the topic.
     Topic,
+    /// Set for the group.
+    Group,
     /// Set for one or all brokers.
     Broker,
     Default,
@@ -39,6 +73,7 @@ impl SettingSource {
             1 => Self::Topic,
             2..=4 => Self::Broker,
             5 => Self::Default,
+            8 => Self::Group,
             _ => Self::Unknown,
         }
     }
@@ -46,6 +81,7 @@ impl SettingSource {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Topic => "topic",
+            Self::Group => "group",
             Self::Broker => "broker",
             Self::Default => "default",
             Self::Unknown => "-",
@@ -53,7 +89,7 @@ impl SettingSource {
     }
 }
 
-/// A topic config in effect.
+/// A config in effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Setting {
     pub name: String,
@@ -64,7 +100,7 @@ pub struct Setting {
     pub secret: bool,
 }
 
-/// A change of one topic config.
+/// A change of one config.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SettingChange {
     Set {
@@ -97,11 +133,19 @@ impl Client {
 
     /// The configs of a topic, by name. `None`: the broker is too old to return them.
     pub async fn topic_settings(&self, topic: &str) -> Result<Option<Vec<Setting>>, ClientError> {
-        match self.ask(&describe(topic)).await {
+        self.settings(Resource::Topic(topic)).await
+    }
+
+    /// As [`Self::topic_settings`].
+    pub async fn settings(
+        &self,
+        resource: Resource<'_>,
+    ) -> Result<Option<Vec<Setting>>, ClientError> {
+        match self.ask(&describe(resource)).await {
             Err(ClientError::Unsupported { .. }) => Ok(None),
-            response => settings(topic, response?).map(Some).map_err(|error| {
-                error.needing(Right::OnTopic("describe-configs", topic), self.options())
-            }),
+            response => settings(resource, response?)
+                .map(Some)
+                .map_err(|error| error.needing(resource.right("describe-configs"), self.options())),
         }
     }
 
@@ -134,7 +178,11 @@ impl Client {
         }
         for (leader, partition) in leaders {
             let connection = self.node(leader, name, partition, Purpose::Queries).await?;
-            if !is_current(&settings(name, connection.call(&describe(name)).await?)?) {
+            let resource = Resource::Topic(name);
+            if !is_current(&settings(
+                resource,
+                connection.call(&describe(resource)).await?,
+            )?) {
                 let what = format!("node {leader} does not have the new configs of `{name}`");
                 return Err(ClientError::refused(
                     what,
@@ -154,6 +202,17 @@ impl Client {
         changes: &[SettingChange],
         dry_run: bool,
     ) -> Result<(), ClientError> {
+        self.alter(Resource::Topic(topic), changes, dry_run).await
+    }
+
+    /// As [`Self::alter_topic`].
+    pub async fn alter(
+        &self,
+        resource: Resource<'_>,
+        changes: &[SettingChange],
+        dry_run: bool,
+    ) -> Result<(), ClientError> {
+        let (resource_type, resource_name) = resource.on_wire();
         let changes = changes.iter().map(|change| match change {
             SettingChange::Set { name, value } => AlterableConfig {
                 name: name.clone(),
@@ -168,39 +227,43 @@ impl Client {
         });
         let request = IncrementalAlterConfigsRequest {
             resources: vec![AlterConfigsResource {
-                resource_type: TOPIC,
-                resource_name: topic.to_owned(),
+                resource_type,
+                resource_name,
                 configs: changes.collect(),
             }],
             validate_only: dry_run,
         };
         let response = self.ask(&request).await?;
-        let what = || format!("cannot alter topic `{topic}`");
+        let what = || format!("cannot alter {resource}");
         let result = response.responses.into_iter().next();
         let result = result
             .ok_or_else(|| ClientError::refused(what(), ErrorCode::UNKNOWN_SERVER_ERROR, None))?;
-        done(what, topic, result.error_code, result.error_message)
-            .map_err(|error| error.needing(Right::OnTopic("alter-configs", topic), self.options()))
+        done(what, resource, result.error_code, result.error_message)
+            .map_err(|error| error.needing(resource.right("alter-configs"), self.options()))
     }
 }
 
-fn describe(topic: &str) -> DescribeConfigsRequest {
+fn describe(resource: Resource<'_>) -> DescribeConfigsRequest {
+    let (resource_type, resource_name) = resource.on_wire();
     DescribeConfigsRequest {
         resources: vec![DescribeConfigsResource {
-            resource_type: TOPIC,
-            resource_name: topic.to_owned(),
+            resource_type,
+            resource_name,
             configuration_keys: None,
         }],
         ..DescribeConfigsRequest::default()
     }
 }
 
-fn settings(topic: &str, response: DescribeConfigsResponse) -> Result<Vec<Setting>, ClientError> {
-    let what = || format!("cannot read the settings of topic `{topic}`");
+fn settings(
+    resource: Resource<'_>,
+    response: DescribeConfigsResponse,
+) -> Result<Vec<Setting>, ClientError> {
+    let what = || format!("cannot read the settings of {resource}");
     let result = response.results.into_iter().next();
     let result = result
         .ok_or_else(|| ClientError::refused(what(), ErrorCode::UNKNOWN_SERVER_ERROR, None))?;
-    done(what, topic, result.error_code, result.error_message)?;
+    done(what, resource, result.error_code, result.error_message)?;
     let mut settings: Vec<_> = result.configs.into_iter().map(setting).collect();
     settings.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(settings)
@@ -208,14 +271,16 @@ fn settings(topic: &str, response: DescribeConfigsResponse) -> Result<Vec<Settin
 
 fn done(
     what: impl FnOnce() -> String,
-    topic: &str,
+    resource: Resource<'_>,
     code: ErrorCode,
     message: Option<String>,
 ) -> Result<(), ClientError> {
-    match code {
-        ErrorCode::NONE => Ok(()),
-        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => Err(ClientError::NoSuchTopic(topic.to_owned())),
-        code => Err(ClientError::refused(what(), code, message)),
+    match (code, resource) {
+        (ErrorCode::NONE, _) => Ok(()),
+        (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, Resource::Topic(name)) => {
+            Err(ClientError::NoSuchTopic(name.to_owned()))
+        }
+        _ => Err(ClientError::refused(what(), code, message)),
     }
 }
 

@@ -59,6 +59,21 @@ async fn an_old_broker_is_asked_again_in_version_0() {
 }
 
 #[tokio::test]
+async fn metadata_before_version_9_has_no_leader_epochs() {
+    for (version, is_known) in [(8, false), (9, true)] {
+        let broker = FakeBroker::start(&[("a", 1)]).await;
+        broker.speak_at_most(ApiKey::Metadata, version);
+        let request = MetadataRequest {
+            topics: None,
+            ..MetadataRequest::default()
+        };
+        let connection = open(&broker).await.expect("connects");
+        let response = connection.metadata(&request).await.expect("answered");
+        assert_eq!(response.topics[0].partitions[0].leader_epoch >= 0, is_known);
+    }
+}
+
+#[tokio::test]
 async fn port_without_listener_is_unreachable() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await;
     let port = listener

@@ -420,6 +420,7 @@ impl FakeBroker {
                         .map(|index| MetadataResponsePartition {
                             partition_index: i32::try_from(index).expect("few"),
                             leader_id: state.leader,
+                            leader_epoch: 0,
                             ..MetadataResponsePartition::default()
                         })
                         .collect(),

@@ -1,7 +1,7 @@
 //! The feature level of the cluster.
 
 use laminarmq_kafka::messages::update_features::FeatureUpdateKey;
-use laminarmq_kafka::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
+use laminarmq_kafka::messages::{ApiVersionsRequest, ApiVersionsResponse, UpdateFeaturesRequest};
 
 use super::admin::millis;
 use super::{CLIENT_ID, Client, ClientError};
@@ -21,11 +21,7 @@ pub struct FeatureLevels {
 impl Client {
     /// Returns the feature levels. `None`: the broker has none.
     pub async fn feature_levels(&self) -> Result<Option<FeatureLevels>, ClientError> {
-        let request = ApiVersionsRequest {
-            client_software_name: String::from(CLIENT_ID),
-            client_software_version: String::from(env!("CARGO_PKG_VERSION")),
-        };
-        let response = self.ask(&request).await?;
+        let response = self.features().await?;
         let finalized = response.finalized_features.iter().find(|f| f.name == LEVEL);
         let supported = response.supported_features.iter().find(|f| f.name == LEVEL);
         Ok(finalized
@@ -34,6 +30,22 @@ impl Client {
                 finalized: finalized.max_version_level,
                 supported: supported.max_version,
             }))
+    }
+
+    /// Whether the end of a transaction can raise the epoch of its producer (KIP-890).
+    pub async fn bumps_epochs(&self) -> Result<bool, ClientError> {
+        let finalized = self.features().await?.finalized_features;
+        Ok(finalized
+            .iter()
+            .any(|it| it.name == "transaction.version" && it.max_version_level >= 2))
+    }
+
+    async fn features(&self) -> Result<ApiVersionsResponse, ClientError> {
+        let request = ApiVersionsRequest {
+            client_software_name: String::from(CLIENT_ID),
+            client_software_version: String::from(env!("CARGO_PKG_VERSION")),
+        };
+        self.ask(&request).await
     }
 
     /// Finalizes a feature level. With `dry_run` the broker only validates the request.

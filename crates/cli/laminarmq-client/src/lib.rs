@@ -71,7 +71,7 @@ use std::time::Duration;
 
 pub use admin::NewTopic;
 pub use cluster::{Client, Missing, Topic};
-pub use configs::{Setting, SettingChange, SettingSource};
+pub use configs::{Resource, Setting, SettingChange, SettingSource};
 pub use connection::Connection;
 pub use consumer::{
     Assignment, Backlog, CheckedConsumer, Consumer, Delivery, Evidence, Isolation, Landmark,

@@ -18,7 +18,8 @@ pub struct Coverage {
     pub topic: &'static str,
     /// Nodes that did not respond, with the error.
     pub silent: BTreeMap<i32, ClientError>,
-    /// The partitions that are led by none of the nodes that responded; `None`: the user may not describe the topic.
+    /// The partitions that are led by none of the nodes that responded; `None`: the user may not describe the topic, or the
+    /// cluster does not show it.
     pub uncoordinated: Option<Vec<i32>>,
 }
 
@@ -86,6 +87,9 @@ impl Client {
         let uncoordinated = match before {
             Some(before) => {
                 let after = self.coordinators(topic).await?;
+                // Some services show no such topic, and each of their nodes may be a coordinator.
+                let is_hidden = !silent.is_empty() && self.feature_levels().await?.is_none();
+                let after = after.filter(|after| !after.is_empty() || !is_hidden);
                 after.map(|after| uncoordinated(&before, &after, has_responded))
             }
             None => None,

@@ -43,7 +43,7 @@ impl Client {
                     allow_auto_topic_creation: false,
                     ..MetadataRequest::default()
                 };
-                Ok(of_metadata(self.ask(&request).await?))
+                Ok(of_metadata(self.metadata(&request).await?))
             }
             Err(error) => Err(error),
         }

@@ -12,7 +12,7 @@ use laminarmq_kafka::messages::{
 
 use crate::cluster::Purpose;
 use crate::retry::Attempts;
-use crate::{Client, ClientError, Coordinator, Coverage, Node, Right};
+use crate::{Client, ClientError, Coordinator, Coverage, Missing, Node, Right};
 
 /// The leader of a partition of this topic coordinates the transactional ids that are stored in it.
 const TRANSACTIONS_TOPIC: &str = "__transaction_state";
@@ -35,10 +35,14 @@ pub struct OpenTransactions {
     pub silent: BTreeMap<i32, ClientError>,
 }
 
+/// Transactions with their coordinators, the oldest first, and what the list lacks.
+type Listed = (Vec<(i32, TransactionState)>, Coverage);
+
 impl Client {
     /// Asks these nodes concurrently for their transactions that are open, if set for longer than `age` by their own clocks.
     pub async fn transactions(&self, nodes: &[Node], age: Option<Duration>) -> OpenTransactions {
-        let ask = |client: Self, node| async move { client.transactions_of(&node, age).await };
+        let ask =
+            |client: Self, node| async move { client.transactions_of(&node, &OPEN, age).await };
         let (found, silent) = self.list_nodes(nodes, ask).await;
         OpenTransactions {
             transactions: oldest_first(found),
@@ -47,10 +51,30 @@ impl Client {
     }
 
     /// The open transactions of all coordinators, each with its node, the oldest first.
-    pub async fn all_transactions(
+    pub async fn all_transactions(&self) -> Result<Listed, ClientError> {
+        self.transactions_in(&OPEN).await
+    }
+
+    /// As [`Self::all_transactions`], for the ids whose last transaction is committed. `None`: it is known that there are none.
+    pub async fn committed_transactions(&self) -> Result<Option<Listed>, ClientError> {
+        let (found, coverage) = self
+            .transactions_in(&["PrepareCommit", "CompleteCommit"])
+            .await?;
+        let is_unused = found.is_empty()
+            && matches!(
+                self.topic(TRANSACTIONS_TOPIC, Missing::Refuse).await,
+                Err(ClientError::NoSuchTopic(_))
+            );
+        Ok((!is_unused).then_some((found, coverage)))
+    }
+
+    async fn transactions_in(
         &self,
-    ) -> Result<(Vec<(i32, TransactionState)>, Coverage), ClientError> {
-        let ask = |client: Self, node| async move { client.transactions_of(&node, None).await };
+        states: &'static [&'static str],
+    ) -> Result<Listed, ClientError> {
+        let ask = move |client: Self, node| async move {
+            client.transactions_of(&node, states, None).await
+        };
         let (found, coverage) = self.list_coordinated(TRANSACTIONS_TOPIC, ask).await?;
         Ok((oldest_first(found), coverage))
     }
@@ -58,11 +82,12 @@ impl Client {
     async fn transactions_of(
         &self,
         node: &Node,
+        states: &[&str],
         age: Option<Duration>,
     ) -> Result<Vec<TransactionState>, ClientError> {
         let connection = self.to(&node.address, Purpose::Queries).await?;
         let request = ListTransactionsRequest {
-            state_filters: OPEN.map(str::to_owned).into(),
+            state_filters: states.iter().map(|&state| state.to_owned()).collect(),
             duration_filter: age.map_or(-1, |it| i64::try_from(it.as_millis()).unwrap_or(i64::MAX)),
             ..ListTransactionsRequest::default()
         };
@@ -83,8 +108,8 @@ impl Client {
             let what = format!("node {} does not describe its transactions", node.id);
             return Err(ClientError::refused(what, failed.error_code, None));
         }
-        // Some have ended between the two requests.
-        found.retain(TransactionPhase::is_open);
+        // Some have changed between the two requests.
+        found.retain(|it| states.contains(&it.transaction_state.as_str()));
         Ok(found)
     }
 }

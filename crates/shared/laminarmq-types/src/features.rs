@@ -98,6 +98,8 @@ pub enum Feature {
     Histories,
     /// Leader epochs in the cursors of the HTTP API, which clients take from one node to another.
     CursorEpochs,
+    /// The jobs and the ids of mirrored queues, and the commits of transactions that another cluster has made.
+    Standby,
 }
 
 impl Feature {
@@ -137,7 +139,7 @@ impl Feature {
             Self::Mirrors | Self::LaterTopicConfigs => FeatureLevel(22),
             Self::Tiering => FeatureLevel(23),
             Self::Histories => FeatureLevel(24),
-            Self::CursorEpochs => FeatureLevel(25),
+            Self::CursorEpochs | Self::Standby => FeatureLevel(25),
         }
     }
 }

@@ -9,8 +9,8 @@ use laminarmq_broker_node::metrics::Metrics;
 use laminarmq_control::messages::Share;
 use laminarmq_coordinator::groups::{EndOffsets, OffsetKey};
 use laminarmq_coordinator::transactions::{
-    Answer, Coordinator, CoordinatorConfig, Description, MarkerOrder, Output, Request,
-    coordinator_for,
+    Answer, Coordinator, CoordinatorConfig, Description, ForeignCommit, MarkerOrder, Output,
+    Request, coordinator_for,
 };
 use laminarmq_metadata::Image;
 use laminarmq_metadata::host::{LogEvent, ProposalToken};
@@ -29,6 +29,7 @@ type Described<T> = oneshot::Sender<Result<T, TransactionError>>;
 
 pub enum TransactionRequest {
     Client(String, Request, Reply),
+    StoreForeign(String, ForeignCommit, Reply),
     Ask(Question, Reply),
     Marked(MarkerOrder),
     /// Fences all producers of a partition, after a restore.
@@ -114,9 +115,9 @@ impl TransactionCoordinators {
         outbox: &mut Outbox,
     ) {
         let partition = match &request {
-            TransactionRequest::Client(id, ..) | TransactionRequest::Describe(id, _) => {
-                coordinator_for(id)
-            }
+            TransactionRequest::Client(id, ..)
+            | TransactionRequest::StoreForeign(id, ..)
+            | TransactionRequest::Describe(id, _) => coordinator_for(id),
             TransactionRequest::Ask(question, _) => question.coordinator(),
             TransactionRequest::Marked(order) => coordinator_for(&order.transactional_id),
             TransactionRequest::Fence(partition, _)
@@ -138,6 +139,11 @@ impl TransactionCoordinators {
             (TransactionRequest::Client(id, request, reply), Some(group)) => {
                 self.coordinate(group, outbox, |coordinator, out| {
                     coordinator.handle(&id, request, reply, now, out);
+                });
+            }
+            (TransactionRequest::StoreForeign(id, commit, reply), Some(group)) => {
+                self.coordinate(group, outbox, |it, out| {
+                    it.store_foreign(&id, commit, reply, now, out);
                 });
             }
             (TransactionRequest::Ask(question, reply), Some(group)) => {

@@ -44,8 +44,11 @@ use used::UsedNumbers;
 /// Whether partitions skip the offsets that records after the point may have had.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OffsetGap {
+    /// More offsets than a partition can have used since the point.
     Leave,
     Omit,
+    /// This number of offsets.
+    Fixed(u64),
 }
 
 pub struct PointRequest {
@@ -175,10 +178,7 @@ impl PointRecovery {
         let settings = settings_of(topic, point)?;
         let has_jobs = settings.queue.has_jobs();
         // A mirror gets the same records at the lost offsets again.
-        let has_gap = *gap == OffsetGap::Leave
-            && !has_jobs
-            && !settings.follows_source()
-            && !is_internal(&topic.name);
+        let has_gap = !has_jobs && !settings.follows_source() && !is_internal(&topic.name);
         let is_skipped = self.request.skipped_topics.contains(&topic.name);
         for (partition, group) in (0..).zip(topic.partitions.iter().map(|it| it.group)) {
             let log = point.catalog.logs.get(&group).filter(|_| !is_skipped);
@@ -213,10 +213,14 @@ impl PointRecovery {
                 entries: start..end,
                 bytes: log.map_or(0, |it| it.bytes()),
                 tier: log.and_then(|log| log.tier.clone()),
-                next_offset: if has_gap {
-                    offset_after(known, point.summary.time_ms, now_ms)
-                } else {
-                    end.offset
+                next_offset: match gap {
+                    OffsetGap::Leave if has_gap => {
+                        offset_after(known, point.summary.time_ms, now_ms)
+                    }
+                    OffsetGap::Fixed(count) if has_gap => {
+                        Offset(known.get().saturating_add(*count))
+                    }
+                    _ => end.offset,
                 },
             });
         }

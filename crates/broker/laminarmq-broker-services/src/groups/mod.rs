@@ -16,7 +16,7 @@ use laminarmq_coordinator::groups::{
     Answer, Description, GROUPS_PARTITIONS, GroupError, GroupLag, GroupSummary, Request,
 };
 use laminarmq_types::topic_names::GROUPS_TOPIC;
-pub(crate) use offsets::ByPartition;
+pub(crate) use offsets::{ByPartition, fence_mirror};
 pub use offsets::{
     FetchedOffsets, OffsetCommit, OffsetError, PartitionCommit, Partitions, Stability,
     commit_offsets, delete_offsets, fetch_offsets,

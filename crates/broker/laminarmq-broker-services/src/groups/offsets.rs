@@ -110,7 +110,7 @@ pub async fn commit_offsets(
 }
 
 /// A late commit of a mirror would move a group back after the promotion.
-fn fence_mirror(
+pub(crate) fn fence_mirror(
     context: RequestContext<'_>,
     image: &Image,
     topic: &str,

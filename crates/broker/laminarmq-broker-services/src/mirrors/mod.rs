@@ -1,7 +1,9 @@
-//! The target's side of `laminarmq mirror` (`docs/adr/0047-mirrors.md`).
+//! The brokers' side of `laminarmq mirror` (`docs/adr/0047-mirrors.md`).
 
+mod commits;
 pub mod metrics;
 mod reports;
+mod shares;
 mod state;
 mod steps;
 
@@ -52,6 +54,30 @@ pub(super) async fn handle(
             json!(steps::append(context, alter()?, steps, attachment).await?)
         }
         MirrorRequest::Report => json!(reports::receive(context.node, alter()?, attachment)?),
+        MirrorRequest::DescribeShares {
+            partition,
+            details_from,
+        } => {
+            json!(shares::describe(context, partition, details_from).await?)
+        }
+        MirrorRequest::ReadTimetable {
+            partition,
+            term,
+            index,
+            remaining,
+        } => {
+            json!(shares::read_timetable(context, partition, term, index, remaining).await?)
+        }
+        MirrorRequest::WriteShares {
+            partition,
+            source,
+            term,
+        } => {
+            json!(shares::write(context, alter()?, partition, &source, term, attachment).await?)
+        }
+        MirrorRequest::StoreCommits => {
+            json!(commits::store(context.node, alter()?, attachment).await?)
+        }
     })
 }
 
@@ -63,6 +89,17 @@ fn find(image: &Image, id: [u8; 16]) -> Result<&TopicImage, ControlError> {
         Some(topic) => Ok(topic),
         None => Err(ControlError::unavailable(ShardError::NoPartition)),
     }
+}
+
+fn check_standby_level(node: &NodeContext) -> Result<(), ControlError> {
+    let refusal = || {
+        ControlError::refused(
+            "this needs a finalized upgrade; run `laminarmq cluster finalize-upgrade`",
+        )
+    };
+    (node.image().level().has(Feature::Standby))
+        .then_some(())
+        .ok_or_else(refusal)
 }
 
 async fn set_source(

@@ -196,17 +196,19 @@ fn awaits_tier(service: PartitionService<'_>, topic: &Topic, step: &Step) -> boo
         })
 }
 
-async fn in_time<T>(work: impl Future<Output = Result<T, ShardError>>) -> Result<T, ControlError> {
+pub(super) async fn in_time<T>(
+    work: impl Future<Output = Result<T, ShardError>>,
+) -> Result<T, ControlError> {
     let result = timeout(PARTITION_WAIT_MAX, work).await;
     result
         .unwrap_or(Err(ShardError::Unconfirmed))
         .map_err(ControlError::unavailable)
 }
 
-fn check_count(partitions: usize) -> Result<(), ControlError> {
-    if partitions > ITEMS_MAX {
+pub(super) fn check_count(items: usize) -> Result<(), ControlError> {
+    if items > ITEMS_MAX {
         Err(ControlError::refused(format_args!(
-            "a request may have at most {ITEMS_MAX} partitions"
+            "a request may have at most {ITEMS_MAX} partitions or transactions"
         )))
     } else {
         Ok(())

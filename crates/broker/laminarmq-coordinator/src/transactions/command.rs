@@ -1,6 +1,7 @@
 //! Commands in the log of a partition of `__transaction_state`, and their encoding. The format is documented in
 //! `docs/formats/transaction-commands.md`.
 
+use super::foreign::ForeignCommit;
 use super::record::{Record, Status};
 use bytes::BufMut;
 use laminarmq_metadata::host::CheckpointPart;
@@ -17,6 +18,8 @@ const RECOVERED: u8 = 36;
 const CHECKPOINT_BEGIN: u8 = 37;
 const CHECKPOINT_CHUNK: u8 = 38;
 const CHECKPOINT_END: u8 = 39;
+const PUT_FOREIGN: u8 = 40;
+const REMOVE_FOREIGN: u8 = 41;
 
 /// By their number in a command.
 const STATUSES: [Status; 7] = [
@@ -61,6 +64,13 @@ pub(crate) enum Change {
     Barrier,
     /// Aborts all open transactions, and fences all producers.
     Recovered,
+    PutForeign {
+        id: String,
+        commit: ForeignCommit,
+    },
+    RemoveForeign {
+        id: String,
+    },
 }
 
 /// The command that `cluster recover` appends to each partition, whose log may be behind those of the topics.
@@ -155,6 +165,17 @@ impl Change {
             }
             Self::Barrier => out.put_u8(BARRIER),
             Self::Recovered => out.put_u8(RECOVERED),
+            Self::PutForeign { id, commit } => {
+                out.put_u8(PUT_FOREIGN);
+                put_text(out, id);
+                commit.producer.encode(out);
+                out.put_u8(commit.may_be_bumped.into());
+                out.put_i64_le(commit.stored_ms);
+            }
+            Self::RemoveForeign { id } => {
+                out.put_u8(REMOVE_FOREIGN);
+                put_text(out, id);
+            }
         }
     }
 
@@ -168,6 +189,15 @@ impl Change {
             REMOVE => Self::Remove { id: text(input)? },
             BARRIER => Self::Barrier,
             RECOVERED => Self::Recovered,
+            PUT_FOREIGN => Self::PutForeign {
+                id: text(input)?,
+                commit: ForeignCommit {
+                    producer: Producer::decode(input)?,
+                    may_be_bumped: input.u8().ok().filter(|flag| *flag <= 1)? == 1,
+                    stored_ms: input.i64().ok()?,
+                },
+            },
+            REMOVE_FOREIGN => Self::RemoveForeign { id: text(input)? },
             _ => return None,
         })
     }

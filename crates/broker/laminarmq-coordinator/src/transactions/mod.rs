@@ -13,6 +13,7 @@
 mod command;
 mod coordinator;
 mod decisions;
+mod foreign;
 mod group_offsets;
 pub(crate) mod participation;
 pub(crate) mod pending_offsets;
@@ -24,6 +25,7 @@ mod state;
 pub use command::recovered_command;
 pub use coordinator::{Coordinator, CoordinatorConfig, MarkerOrder};
 pub use decisions::Decisions;
+pub use foreign::ForeignCommit;
 pub use request::{Answer, Description, Output, Request, Response, StateName};
 
 /// Number of partitions with which the topic is created.

@@ -1,13 +1,14 @@
 //! The committed state of one partition of `__transaction_state`. It depends on the applied commands only.
 
 use super::command::{Change, Command};
+use super::foreign::ForeignCommit;
 use super::record::Record;
 use super::request::Answer;
 use laminarmq_metadata::host::{CheckpointMode, Loading, StateMachine};
 use laminarmq_types::limits::{
     ASSERTED_ENTRIES_MAX, GROUP_CHUNK_BYTES, TRANSACTIONAL_ID_BYTES_MAX,
 };
-use laminarmq_types::transactions::{Participant, TransactionRef};
+use laminarmq_types::transactions::{Participant, Producer, TransactionRef};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -30,6 +31,9 @@ pub(crate) struct State {
     /// The transactional id of each [writer](Record::writer), and of each former one.
     writers: BTreeMap<i64, Arc<str>>,
     bytes: u64,
+    foreign: BTreeMap<Arc<str>, ForeignCommit>,
+    /// Their memory, which [`Self::bytes`] leaves out, so that they take none from our own ids.
+    foreign_bytes: u64,
     /// The number of partitions in all transactions.
     participants: u64,
     loading: Loading<State>,
@@ -61,6 +65,21 @@ impl Stored {
                 .is_some_and(|former| is_of(former.id, former.last_number))
     }
 
+    /// Whether this cluster has given the producer id to this transactional id, as far as that is remembered.
+    pub(super) fn knows(&self, producer_id: i64) -> bool {
+        let Record {
+            producer,
+            previous,
+            writer,
+            ..
+        } = self.record;
+        let mut producers = [Some(producer), previous, Some(writer)]
+            .into_iter()
+            .flatten();
+        producers.any(|it| it.id == producer_id)
+            || self.former.is_some_and(|it| it.id == producer_id)
+    }
+
     fn bytes(&self, id: &str) -> u64 {
         id_bytes(id) + PARTICIPANT_BYTES * self.participants.len() as u64
     }
@@ -81,6 +100,20 @@ impl State {
 
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    pub(super) fn foreign(&self) -> &BTreeMap<Arc<str>, ForeignCommit> {
+        &self.foreign
+    }
+
+    pub(super) fn foreign_bytes(&self) -> u64 {
+        self.foreign_bytes
+    }
+
+    /// Whether a commit of this producer repeats one in another cluster. A producer id of our own takes precedence.
+    pub(super) fn has_foreign_commit(&self, id: &str, producer: Producer) -> bool {
+        self.foreign.get(id).is_some_and(|it| it.is_of(producer))
+            && !self.get(id).is_some_and(|it| it.knows(producer.id))
     }
 
     /// The part of [`Self::bytes`] that the partitions of transactions use.
@@ -153,7 +186,16 @@ impl State {
             Change::Put { id, record, added } => self.put(id.into(), record, added),
             Change::Remove { id } => drop(self.remove(&id)),
             Change::Barrier => {}
+            Change::PutForeign { id, commit } => {
+                self.remove_foreign(&id);
+                self.foreign_bytes += id_bytes(&id);
+                self.foreign.insert(id.into(), commit);
+            }
+            Change::RemoveForeign { id } => self.remove_foreign(&id),
             Change::Recovered => {
+                // The restored partitions may lack their records.
+                self.foreign.clear();
+                self.foreign_bytes = 0;
                 for Stored { record, .. } in self.ids.values_mut() {
                     if record.is_ongoing() {
                         record.fence(None, record.updated_ms);
@@ -166,6 +208,10 @@ impl State {
     }
 
     fn put(&mut self, id: Arc<str>, record: Record, added: Vec<Participant>) {
+        // Otherwise it could confirm an aborted transaction of ours, once the record has forgotten the producer id.
+        if (self.foreign.get(&id)).is_some_and(|it| it.producer.id == record.producer.id) {
+            self.remove_foreign(&id);
+        }
         let before = self.remove(&id);
         let former = before
             .as_ref()
@@ -195,6 +241,12 @@ impl State {
         self.ids.insert(id, stored);
     }
 
+    fn remove_foreign(&mut self, id: &str) {
+        if self.foreign.remove(id).is_some() {
+            self.foreign_bytes -= id_bytes(id);
+        }
+    }
+
     fn remove(&mut self, id: &str) -> Option<Stored> {
         let stored = self.ids.remove(id)?;
         self.bytes -= stored.bytes(id);
@@ -216,13 +268,16 @@ impl StateMachine for State {
     fn encode(change: Change) -> (Vec<u8>, Option<String>) {
         let subject = match &change {
             Change::Put { id, .. } | Change::Remove { id } => Some(id.clone()),
-            Change::Barrier | Change::Recovered => None,
+            Change::Barrier
+            | Change::Recovered
+            | Change::PutForeign { .. }
+            | Change::RemoveForeign { .. } => None,
         };
         (Command::Change(change).encode(), subject)
     }
 
     fn checkpoint_bytes(&self) -> u64 {
-        self.bytes / 3
+        (self.bytes + self.foreign_bytes) / 3
     }
 
     /// Every checkpoint of transactions may have other commands between its chunks.
@@ -235,17 +290,35 @@ impl StateMachine for State {
     }
 
     fn checkpoint_chunk(&self, cursor: &mut Self::Cursor, id: u64, number: u32) -> Option<Vec<u8>> {
-        let after = cursor.clone().map_or(Bound::Unbounded, Bound::Excluded);
+        let after = (
+            cursor.clone().map_or(Bound::Unbounded, Bound::Excluded),
+            Bound::Unbounded,
+        );
+        let mut own = self.ids.range(after.clone()).peekable();
+        let mut foreign = self.foreign.range(after).peekable();
         let mut changes = Vec::new();
         let mut bytes = 0;
-        for (id, stored) in self.ids.range((after, Bound::Unbounded)) {
-            changes.push(Change::Put {
-                id: id.to_string(),
-                record: stored.record,
-                added: stored.participants.iter().copied().collect(),
-            });
+        loop {
+            let next = [own.peek().map(|it| it.0), foreign.peek().map(|it| it.0)];
+            let Some(id) = next.into_iter().flatten().min() else {
+                break;
+            };
+            if let Some((_, stored)) = own.next_if(|it| it.0 == id) {
+                changes.push(Change::Put {
+                    id: id.to_string(),
+                    record: stored.record,
+                    added: stored.participants.iter().copied().collect(),
+                });
+                bytes += stored.bytes(id);
+            }
+            if let Some((_, &commit)) = foreign.next_if(|it| it.0 == id) {
+                changes.push(Change::PutForeign {
+                    id: id.to_string(),
+                    commit,
+                });
+                bytes += id_bytes(id);
+            }
             *cursor = Some(Arc::clone(id));
-            bytes += stored.bytes(id);
             if bytes >= GROUP_CHUNK_BYTES {
                 break;
             }

@@ -5,6 +5,7 @@ use super::{AclIndex, Op, Permit, Resource};
 use crate::CLUSTER_RESOURCE;
 use core::net::IpAddr;
 use laminarmq_types::access::{Denied, Operation, Principal, ResourceType};
+use laminarmq_types::topic_names::GRANTS_TOPIC;
 use std::collections::BTreeSet;
 
 pub(super) const CLUSTER: (ResourceType, &str) = (ResourceType::Cluster, CLUSTER_RESOURCE);
@@ -134,6 +135,12 @@ impl Authorizer {
         let is_allowed = match standing {
             Standing::Unrestricted => true,
             Standing::Candidate => may_candidate(O::OPERATION, R::TYPE),
+            Standing::User(user)
+                if changes_grants(O::OPERATION, target)
+                    && !self.may_alter_acls(acls, (user, subject.address)) =>
+            {
+                false
+            }
             Standing::User(user) if O::IS_DIRECT => {
                 let rights = acls.rights(user, subject.address, target);
                 rights.granted().contains(O::OPERATION) || self.is_open(acls, target)
@@ -155,6 +162,12 @@ impl Authorizer {
         }
     }
 
+    #[cold]
+    fn may_alter_acls(&self, acls: &AclIndex, asker: (&str, Option<IpAddr>)) -> bool {
+        allows(acls, asker, Operation::Alter, CLUSTER)
+            || self.is_open_for(acls, Operation::Alter, CLUSTER)
+    }
+
     /// The authorized operations that some of Kafka's responses list.
     pub fn operations<R: Resource>(
         &self,
@@ -172,6 +185,14 @@ impl Authorizer {
         };
         granted.on(R::TYPE)
     }
+}
+
+/// Whether the operation changes what a mirror takes for its own ACLs. That also needs the right to change ACLs.
+#[inline]
+pub(super) fn changes_grants(operation: Operation, resource: (ResourceType, &str)) -> bool {
+    use Operation::{Alter, AlterConfigs, Create, Delete, Write};
+    matches!(operation, Write | Create | Delete | Alter | AlterConfigs)
+        && resource == (ResourceType::Topic, GRANTS_TOPIC)
 }
 
 pub(super) fn may_candidate(operation: Operation, resource_type: ResourceType) -> bool {

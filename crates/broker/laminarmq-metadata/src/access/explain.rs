@@ -1,6 +1,6 @@
 //! Finds the rule that decides a request. Unlike a decision, this visits all ACLs.
 
-use super::authorizer::{CLUSTER, Standing, may_candidate};
+use super::authorizer::{CLUSTER, Standing, changes_grants, may_candidate};
 use super::index::{WILDCARD, user_of};
 use super::rights::Rights;
 use super::{Authorizer, Enforcement, Subject, parse_host};
@@ -45,6 +45,12 @@ impl Authorizer {
             _ if self.enforcement() == Enforcement::Off => return Reason::Off,
             _ => return Reason::SuperUser,
         };
+        if changes_grants(operation, resource) {
+            let on_cluster = self.explain(image, subject, Operation::Alter, CLUSTER);
+            if !on_cluster.allows() {
+                return on_cluster;
+            }
+        }
         if self.is_open_for(image.acl_index(), operation, resource) {
             return Reason::Unprotected;
         }

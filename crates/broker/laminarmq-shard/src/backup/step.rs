@@ -176,7 +176,8 @@ impl<O: ShardTypeConfig> Shard<O> {
     /// Only outcomes matter, but the requests of a worker must keep their order.
     pub(crate) fn pauses_queue(&self, group: GroupId, input: &QueueInput<O>) -> bool {
         self.pause.as_ref().is_some_and(|pause| {
-            matches!(input, QueueInput::Request(..)) && pause.terms.contains_key(&group)
+            matches!(input, QueueInput::Request(..) | QueueInput::Mirror(..))
+                && pause.terms.contains_key(&group)
         })
     }
 

@@ -18,6 +18,7 @@ mod dispatcher;
 mod job_table;
 pub mod letter_batches;
 pub mod limits;
+mod mirrored;
 mod notes;
 mod partition;
 mod read;
@@ -38,5 +39,6 @@ pub use notes::shorten;
 pub use read::{ReadDone, ReadJob};
 pub use request::{
     Acknowledgement, Acquire, AcquireMode, Amount, Answer, Atomicity, Hold, Jobs, Listing,
-    Progress, QueueRequest, QueueTime, Request, Stale, Stall, Totals, Waiter,
+    MirrorAnswer, MirrorRequest, Progress, QueueRequest, QueueTime, Request, Stale, Stall, Totals,
+    Waiter,
 };

@@ -28,6 +28,9 @@ impl<O: ShardTypeConfig> Partition<O> {
                     .map(|()| self.replica.ledgers().keys().cloned().collect());
                 Outbox(self.group, out).reply(reply, groups.map(Answer::Groups));
             }
+            QueueInput::Mirror(request, reply) => {
+                return self.take_mirror_request(request, reply, token, out);
+            }
             QueueInput::Clock(now) => {
                 self.with_share_groups(out, |groups, _, _| groups.set_time(now));
             }
@@ -52,7 +55,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         self.replica.proposed_bytes() > before
     }
 
-    fn with_share_groups<T>(
+    pub(super) fn with_share_groups<T>(
         &mut self,
         out: &mut Outputs<O>,
         work: impl FnOnce(&mut ShareGroups<O>, &mut Replica<O::Env>, &mut Outbox<'_, O>) -> T,
@@ -66,7 +69,7 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     /// Checks that this replica leads, and that its ledgers have all outcomes of earlier leaders.
-    fn check_ledgers(&self) -> Result<(), ShardError> {
+    pub(super) fn check_ledgers(&self) -> Result<(), ShardError> {
         let replica = &self.replica;
         if replica.has_state_machine() {
             Err(ShardError::InternalTopic)
@@ -96,7 +99,9 @@ impl<O: ShardTypeConfig> Partition<O> {
                 });
             }
             Ok(Ok(Prepared::Replaced(index))) => {
-                self.with_share_groups(out, |groups, _, _| groups.confirm_after(index, reply));
+                self.with_share_groups(out, |groups, _, _| {
+                    groups.answer_after(index, reply, Answer::Done);
+                });
             }
             Ok(Ok(Prepared::Unknown)) => {
                 Outbox(self.group, out).reply(reply, Ok(answer_without_ledger(&request.request)));
@@ -174,6 +179,10 @@ impl<O: ShardTypeConfig> Partition<O> {
             Request::Acquire(_) | Request::Wait(_) => {
                 self.check_room_for_command()?;
                 // The workers of the source still take these jobs.
+                self.check_not_mirror()?;
+            }
+            // The next step of the mirror would undo these.
+            Request::Purge(_) | Request::Job(..) | Request::Archive(_) => {
                 self.check_not_mirror()?;
             }
             _ => {}

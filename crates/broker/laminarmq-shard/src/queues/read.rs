@@ -9,7 +9,7 @@ use laminarmq_kafka::batch::{
     AbortFilter, Batch, BatchError, BatchHeader, Compression, Record, batches,
 };
 use laminarmq_kafka::messages::fetch::AbortedTransaction;
-use laminarmq_replica::queues::{Change, DueJob, KeyHash, Update, key_hash};
+use laminarmq_replica::queues::{DueJob, KeyHash, key_hash};
 use laminarmq_replica::{
     FetchError, FetchPlan, FetchQuery, Isolation, LogIndex, Offset, Piece, Replica,
 };
@@ -192,18 +192,9 @@ impl<E: LogEnv> Source<E> {
         match self {
             Self::Records(scan, plan) => scan.run(plan).map(Found::Records),
             Self::Timetable(index, plan) => {
-                let update = plan
-                    .read()?
-                    .pop()
-                    .and_then(|entry| Update::decode(&entry.value, index));
-                let jobs = match update.map(|it| it.change) {
-                    Some(Change::Amend(amendment)) => amendment.scheduled,
-                    Some(
-                        Change::Start(_) | Change::Delete | Change::Claim(..) | Change::Mirror(_),
-                    )
-                    | None => Vec::new(),
-                };
-                Ok(Found::Timetable(index, jobs))
+                let entry = plan.read()?.pop();
+                let jobs = entry.and_then(|entry| DueJob::decode_list(&entry.value));
+                Ok(Found::Timetable(index, jobs.unwrap_or_default()))
             }
         }
     }

@@ -1,8 +1,8 @@
 //! What the leader of a partition does for a share group, and its answers. The answer to a change follows its commit.
 
-use laminarmq::LogEnv;
-use laminarmq_replica::queues::{Holder, IdHash};
-use laminarmq_replica::{FetchPlan, Offset};
+use laminarmq::{LogEnv, ReadPlan};
+use laminarmq_replica::queues::{Holder, IdHash, ShareSnapshot, ShareStep};
+use laminarmq_replica::{FetchPlan, LogIndex, Offset, Term};
 use laminarmq_types::queues::{JobAction, JobRefusal, Outcome, Policy, Position, Run};
 use std::ops::Range;
 use std::sync::Arc;
@@ -156,6 +156,23 @@ pub enum Answer<E: LogEnv> {
     Progress(Option<Progress>),
     /// The groups that the partition knows.
     Groups(Vec<Arc<str>>),
+    Mirror(Box<MirrorAnswer<E>>),
+}
+
+/// What a mirror asks about the share groups of its source and of its target.
+pub enum MirrorRequest {
+    /// With the ids of the jobs from this offset on. The answer follows the commit of the state.
+    Snapshot(Offset),
+    /// Plans to read the list of a timetable that a snapshot of this term has.
+    Timetable(Term, LogIndex),
+    Step(ShareStep),
+}
+
+pub enum MirrorAnswer<E: LogEnv> {
+    Snapshot(ShareSnapshot),
+    Timetable(ReadPlan<E>),
+    /// The last entry of the step.
+    Written(LogIndex),
 }
 
 pub struct Jobs<E: LogEnv> {

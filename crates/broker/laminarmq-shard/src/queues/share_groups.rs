@@ -155,14 +155,24 @@ impl<O: ShardTypeConfig> ShareGroups<O> {
             return Err(ShardError::TooManyShareGroups);
         }
         let index = replica.propose_outcomes(update)?;
-        if let Some(at) = self.position(&update.group) {
-            self.groups.remove(at).end(&ShardError::NotAvailable, out);
-        }
+        self.end_dispatcher(&update.group, out);
         Ok(index)
     }
 
-    pub(crate) fn confirm_after(&mut self, index: LogIndex, reply: O::QueueReply) {
-        self.committing.push((index, reply, Answer::Done));
+    /// Must follow each change of a ledger that its dispatcher has not made.
+    pub(crate) fn end_dispatcher(&mut self, name: &str, out: &mut Outbox<'_, O>) {
+        if let Some(at) = self.position(name) {
+            self.groups.remove(at).end(&ShardError::NotAvailable, out);
+        }
+    }
+
+    pub(crate) fn answer_after(
+        &mut self,
+        index: LogIndex,
+        reply: O::QueueReply,
+        answer: Answer<O::Env>,
+    ) {
+        self.committing.push((index, reply, answer));
     }
 
     /// Serves a request for a group that has a dispatcher, or a ledger without proposed updates.

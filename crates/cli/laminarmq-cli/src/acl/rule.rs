@@ -160,6 +160,20 @@ impl Acl {
         self.permission == DENY
     }
 
+    /// Such as "allow User:ann read on topic `orders`".
+    pub(crate) fn text(&self) -> String {
+        let [principal, permission, operation, .., host] = self.cells();
+        let from = if host == "*" {
+            String::new()
+        } else {
+            format!(" from {host}")
+        };
+        format!(
+            "{permission} {principal} {operation} on {}{from}",
+            self.pattern.text()
+        )
+    }
+
     fn cells(&self) -> [String; 7] {
         [
             self.principal.clone(),

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use futures_util::{StreamExt, stream};
-use laminarmq_client::{Missing, SettingChange, SettingSource};
-use laminarmq_control::mirrors::{Remark, Severity};
+use laminarmq_client::{Client, ClientError, Missing, Resource, SettingChange, SettingSource};
+use laminarmq_control::mirrors::Remark;
 
 use super::context::Mirror;
 use super::hold::Hold;
 use super::limits::QUERIES_AT_ONCE;
+use super::nearest::{self, KEEPING_ALL, Nearest};
 use super::partition::MirroredTopic;
 use crate::topic_config::{
     BATCH_BYTES_MAX, Cleanup, Configs, RETAINING, TopicConfig, is_of_cluster, limit,
@@ -33,17 +34,16 @@ pub(super) async fn follow(mirror: &Mirror) -> Result<Vec<Remark>, Hold> {
         } else {
             Retention::Keep
         };
-        apply(mirror, &topic.name, &wanted, retention).await
+        let remarks = apply(mirror, &topic.name, &wanted.config, retention).await?;
+        Ok::<_, Hold>([wanted.remarks, remarks].concat())
     });
     let results: Vec<_> = passes.buffered(QUERIES_AT_ONCE).collect().await;
-    Ok(results.into_iter().collect::<Result<Vec<_>, _>>()?.concat())
+    let remarks = results.into_iter().collect::<Result<Vec<_>, _>>()?;
+    Ok(Vec::from_iter(BTreeSet::from_iter(remarks.concat())))
 }
 
 /// Also notes for how long the source keeps tombstones.
-pub(super) async fn read_source(
-    mirror: &Mirror,
-    topic: &MirroredTopic,
-) -> Result<TopicConfig, Hold> {
+pub(super) async fn read_source(mirror: &Mirror, topic: &MirroredTopic) -> Result<Nearest, Hold> {
     let client = &mirror.source.client;
     let found = client.topic(&topic.name, Missing::Refuse).await?;
     if let Some(loss) = Hold::of_identity(&topic.source, &topic.source.cluster_id, Some(found.id.0))
@@ -51,12 +51,12 @@ pub(super) async fn read_source(
         // The next scan reports it.
         return Err(Hold::Unavailable(loss.to_string()));
     }
-    let config = TopicConfig::of(client, &found).await?;
-    let cleanup = config.cleanup();
+    let wanted = nearest::read(client, &found).await?;
+    let cleanup = wanted.config.cleanup();
     topic
         .tombstone_ms
         .set(cleanup.compacts.then_some(cleanup.tombstone_ms));
-    Ok(config)
+    Ok(wanted)
 }
 
 pub(super) async fn apply(
@@ -72,6 +72,16 @@ pub(super) async fn apply(
         .filter_map(|setting| Some((setting.name.clone(), setting.value.clone()?)))
         .collect();
     let mut wanted = source.configs.clone();
+    for (name, value) in KEEPING_ALL {
+        let is_set = settings
+            .iter()
+            .any(|it| it.name == name && it.source == SettingSource::Topic);
+        if !is_set {
+            wanted
+                .entry(name.to_owned())
+                .or_insert_with(|| value.to_owned());
+        }
+    }
     if let Some(bytes) = wanted.get_mut("max.message.bytes") {
         *bytes = limit(&source.configs, "max.message.bytes")
             .unsigned_abs()
@@ -104,12 +114,13 @@ pub(super) async fn apply(
         name: setting.name.clone(),
     }));
     changes.retain(|change| !is_of_cluster(change.name()) && !OF_TARGET.contains(&change.name()));
-    remarks.extend(alter(mirror, topic, changes).await?);
+    let removes_more = Cleanup::of(&present).removes_more_than(&source.cleanup());
+    remarks.extend(alter(client, topic, changes, removes_more).await?);
     Ok(remarks)
 }
 
 /// Brokers differ in how they write numbers and lists.
-fn is_same(one: &str, other: &str) -> bool {
+pub(super) fn is_same(one: &str, other: &str) -> bool {
     let items = |text: &str| {
         BTreeSet::from_iter(
             text.split(',')
@@ -149,35 +160,72 @@ fn keep_records(present: &Configs, wanted: &mut Configs) -> Vec<&'static str> {
     kept.into_iter().map(|(name, _)| name).collect()
 }
 
-/// If the target rejects the changes, this makes those that it accepts. The configs of retention change only together.
+/// If the target rejects the changes, this makes those that it accepts. The configs of retention change only together. Without them,
+/// a topic that `removes_more` than its source keeps all records.
 async fn alter(
-    mirror: &Mirror,
+    client: &Client,
     topic: &str,
     changes: Vec<SettingChange>,
+    removes_more: bool,
 ) -> Result<Vec<Remark>, Hold> {
-    let client = &mirror.target.client;
-    if changes.is_empty() || client.alter_topic(topic, &changes, false).await.is_ok() {
+    let resource = Resource::Topic(topic);
+    if rejection(client, resource, &changes).await?.is_none() {
         return Ok(Vec::new());
     }
     let (retaining, others): (Vec<_>, Vec<_>) = changes
         .into_iter()
         .partition(|change| RETAINING.contains(&change.name()));
-    let attempts = others
-        .chunks(1)
-        .map(|change| (change, Severity::Note))
-        .chain([(&retaining[..], Severity::Problem)]);
-    let mut remarks = Vec::new();
-    for (changes, severity) in attempts.filter(|(changes, _)| !changes.is_empty()) {
-        match client.alter_topic(topic, changes, false).await {
-            Ok(()) => {}
-            Err(error) if error.retriable() || error.is_denied() => return Err(error.into()),
-            Err(error) => remarks.push(Remark {
-                severity,
-                text: format!("a config of `{topic}` is not mirrored: {error}"),
-            }),
-        }
+    let mut remarks = alter_each(client, resource, &others).await?;
+    if let Some(error) = rejection(client, resource, &retaining).await? {
+        let keeping = KEEPING_ALL.map(|(name, value)| SettingChange::Set {
+            name: name.to_owned(),
+            value: value.to_owned(),
+        });
+        let text = not_mirrored(resource, &error);
+        let loses_records = removes_more && rejection(client, resource, &keeping).await?.is_some();
+        remarks.push(if loses_records {
+            Remark::problem(text)
+        } else {
+            Remark::note(format!(
+                "{text}; the mirror deletes no record that its source keeps"
+            ))
+        });
     }
     Ok(remarks)
+}
+
+/// Makes the changes one at a time, and names those that the target rejects.
+pub(super) async fn alter_each(
+    client: &Client,
+    resource: Resource<'_>,
+    changes: &[SettingChange],
+) -> Result<Vec<Remark>, Hold> {
+    let mut remarks = Vec::new();
+    for change in changes.chunks(1) {
+        let error = rejection(client, resource, change).await?;
+        remarks.extend(error.map(|error| Remark::note(not_mirrored(resource, &error))));
+    }
+    Ok(remarks)
+}
+
+/// Makes the changes, or returns why the target does not accept their values.
+pub(super) async fn rejection(
+    client: &Client,
+    resource: Resource<'_>,
+    changes: &[SettingChange],
+) -> Result<Option<ClientError>, Hold> {
+    if changes.is_empty() {
+        return Ok(None);
+    }
+    match client.alter(resource, changes, false).await {
+        Err(error) if error.retriable() || error.is_denied() => Err(error.into()),
+        result => Ok(result.err()),
+    }
+}
+
+fn not_mirrored(resource: Resource<'_>, error: &ClientError) -> String {
+    let (Resource::Topic(name) | Resource::Group(name)) = resource;
+    format!("a config of `{name}` is not mirrored: {error}")
 }
 
 #[cfg(test)]

@@ -6,14 +6,15 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use laminarmq_client::{BrokerAddress, clock};
-use laminarmq_control::mirrors::{Direction, MirrorView, Remark};
+use laminarmq_client::{BrokerAddress, Client, ClientError, clock};
+use laminarmq_control::mirrors::{Direction, MirrorView, Remark, STANDBY_LEVEL};
 use laminarmq_text::failure::Failure;
 use tokio::sync::Notify;
 
 use super::ClusterArgs;
+use super::duties::{Duties, Duty};
 use super::grants::GrantArgs;
-use super::hold::{Hold, Trouble};
+use super::hold::Hold;
 use super::nodes::Nodes;
 use super::partition::{MirroredTopic, Partition};
 use super::schemas::{SchemaArgs, Schemas};
@@ -60,29 +61,39 @@ pub(super) enum Role {
     Promoter,
 }
 
-/// A loop other than the lanes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Duty {
-    Topics,
-    Configs,
-    Groups,
-    /// The wait of the offsets for their records.
-    GroupWait,
-    Schemas,
-    Grants,
-    Promoted,
+/// The finalized feature levels of both clusters.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Levels {
+    /// `None`: it is not laminarmq.
+    pub(super) source: Option<i16>,
+    pub(super) target: i16,
 }
 
-impl Duty {
-    const fn subject(self) -> &'static str {
-        match self {
-            Self::Topics => "the search for topics to mirror",
-            Self::Configs => "the mirror of topic configs",
-            Self::Groups | Self::GroupWait => "the mirror of group offsets",
-            Self::Schemas => "the mirror of schemas",
-            Self::Grants => "the mirror of ACLs and quotas",
-            Self::Promoted => "the check of promoted topics",
-        }
+impl Levels {
+    /// A node with outdated metadata does not lower them.
+    pub(super) async fn updated(
+        self,
+        source: &Client,
+        target: &Client,
+    ) -> Result<Self, ClientError> {
+        let of_source = source
+            .feature_levels()
+            .await?
+            .map(|levels| levels.finalized);
+        let of_target = target
+            .feature_levels()
+            .await?
+            .map_or(0, |levels| levels.finalized);
+        Ok(Self {
+            source: self.source.max(of_source),
+            target: self.target.max(of_target),
+        })
+    }
+
+    /// Otherwise, share groups have only their start offsets in the target.
+    pub(super) fn copies_jobs(self) -> bool {
+        self.source
+            .is_some_and(|source| source.min(self.target) >= STANDBY_LEVEL)
     }
 }
 
@@ -94,9 +105,10 @@ pub(super) struct Followed {
 }
 
 pub(super) struct Mirror {
-    /// Only a reverse mirror sends laminarmq's own requests to it.
+    /// It gets laminarmq's own requests only if it has a feature level.
     pub(super) source: Nodes,
     pub(super) target: Nodes,
+    pub(super) levels: Cell<Levels>,
     pub(super) role: Role,
     pub(super) topics: Selection,
     pub(super) groups: Selection,
@@ -116,8 +128,7 @@ pub(super) struct Mirror {
     pub(super) stale_routes: Notify,
     /// The time until which the fetched bytes use up the rate.
     pub(super) throttled_until: Cell<Instant>,
-    /// Of the last pass of each duty.
-    results: RefCell<BTreeMap<Duty, Result<Vec<Remark>, Trouble>>>,
+    pub(super) duties: RefCell<Duties>,
     /// The same moment on both clocks.
     started: (Instant, i64),
 }
@@ -161,7 +172,8 @@ impl Mirror {
             scanned_ms: Cell::new(0),
             stale_routes: Notify::new(),
             throttled_until: Cell::new(clock::now()),
-            results: RefCell::default(),
+            duties: RefCell::default(),
+            levels: Cell::default(),
             started: (clock::now(), clock::wall_ms()),
         })
     }
@@ -170,6 +182,10 @@ impl Mirror {
     pub(super) fn now_ms(&self) -> i64 {
         let elapsed = clock::now().saturating_duration_since(self.started.0);
         self.started.1 + i64::try_from(elapsed.as_millis()).expect("less than a million years")
+    }
+
+    pub(super) fn started_ms(&self) -> i64 {
+        self.started.1
     }
 
     /// Those that the source still has.
@@ -200,11 +216,27 @@ impl Mirror {
         match self.live_topics().first() {
             Some(topic) => {
                 self.grants
-                    .follow(&self.source.client, &self.target, &topic.source.cluster_id)
+                    .follow(
+                        &self.source.client,
+                        &self.target,
+                        &topic.source.cluster_id,
+                        self.direction(),
+                    )
                     .await
             }
             None => Ok(Vec::new()),
         }
+    }
+
+    /// Reverse if any topic is.
+    fn direction(&self) -> Direction {
+        let mut directions = self
+            .live_topics()
+            .into_iter()
+            .map(|topic| topic.source.direction);
+        directions
+            .find(|it| *it == Direction::Reverse)
+            .unwrap_or(Direction::Forward)
     }
 
     /// Never returns.
@@ -215,27 +247,12 @@ impl Mirror {
         mut pass: impl AsyncFnMut() -> Result<Vec<Remark>, Hold>,
     ) {
         loop {
-            self.record(duty, pass().await);
+            let began_ms = self.now_ms();
+            let result = pass().await;
+            self.duties
+                .borrow_mut()
+                .record(duty, result, began_ms, self.now_ms());
             clock::pause(pause).await;
         }
-    }
-
-    pub(super) fn record(&self, duty: Duty, result: Result<Vec<Remark>, Hold>) {
-        let mut results = self.results.borrow_mut();
-        let before = results.remove(&duty).and_then(Result::err);
-        results.insert(
-            duty,
-            result.map_err(|hold| Trouble::after(before, hold, self.now_ms())),
-        );
-    }
-
-    /// Those of the duties.
-    pub(super) fn remarks(&self) -> Vec<Remark> {
-        let results = self.results.borrow();
-        let remarks = results.iter().flat_map(|(duty, result)| match result {
-            Ok(remarks) => remarks.clone(),
-            Err(trouble) => Vec::from_iter(trouble.remark(duty.subject(), self.now_ms())),
-        });
-        remarks.collect()
     }
 }

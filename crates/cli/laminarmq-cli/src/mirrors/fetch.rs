@@ -11,7 +11,7 @@ use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic, PartitionData
 use laminarmq_kafka::messages::metadata::MetadataRequestTopic;
 use laminarmq_kafka::messages::{FetchRequest, MetadataRequest};
 
-use super::hold::Hold;
+use super::hold::{Hold, UNLISTED};
 use super::limits::FETCH_WAIT_MS;
 use super::partition::{Partition, Position, Proof};
 
@@ -203,7 +203,7 @@ async fn check_identities(
         allow_auto_topic_creation: false,
         ..MetadataRequest::default()
     };
-    let metadata = connection.call(&request).await?;
+    let metadata = connection.metadata(&request).await?;
     let known = metadata
         .topics
         .iter()
@@ -217,7 +217,11 @@ async fn check_identities(
             cluster_id,
             ids.get(&Some(&topic.name)).copied(),
         ) {
-            *result = Some(Err(loss));
+            *result = Some(Err(match loss {
+                // The next scans decide that.
+                Hold::Deleted => Hold::Unavailable(UNLISTED.to_owned()),
+                other => other,
+            }));
         }
     }
     Ok(())

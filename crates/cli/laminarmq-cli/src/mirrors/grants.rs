@@ -1,4 +1,5 @@
-//! Follows ACLs and quotas. A topic of the target lists those that the mirror has created, and it changes no others.
+//! Follows ACLs and quotas. A topic of the target lists those that the mirror has created, and it changes no others. A reverse mirror
+//! also lists those that both clusters have. A key is an ACL or a limit as JSON, and its value the id of the cluster that it follows.
 //!
 //! An entry is listed before it is created, and until after it is deleted. So a kill leaves none without its owner.
 
@@ -10,22 +11,19 @@ use laminarmq_client::{
     Acks, Assignment, Client, ClientError, Consumer, Missing, NewTopic, Producer, ProducerOptions,
     clock,
 };
-use laminarmq_control::mirrors::{MirrorView, Phase, Remark};
+use laminarmq_control::mirrors::{Direction, GRANTS_TOPIC, MirrorView, Phase, Remark};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::{Compression, NewRecord};
 use serde_json::{Value, json};
 
 use super::hold::Hold;
+use super::names::named;
 use super::nodes::Nodes;
 use crate::acl::requests as acls;
 use crate::acl::rule::Acl;
 use crate::quota::entity::Entity;
 use crate::quota::requests as quotas;
 use crate::user::credentials;
-
-/// A key is an ACL or a limit as JSON, and its value the id of the cluster that it is copied from.
-pub(super) const OWNED_TOPIC: &str = "_laminarmq_mirrored_grants";
-const NAMED_USERS_MAX: usize = 10;
 
 #[derive(Debug, Clone, Copy, Args)]
 pub(super) struct GrantArgs {
@@ -43,6 +41,7 @@ impl GrantArgs {
         source: &Client,
         nodes: &Nodes,
         cluster_id: &str,
+        direction: Direction,
     ) -> Result<Vec<Remark>, Hold> {
         let target = &nodes.client;
         let mut remarks = Vec::new();
@@ -52,7 +51,7 @@ impl GrantArgs {
         if source.cluster().await?.id.unwrap_or_default() != cluster_id {
             return Err(Hold::OtherCluster);
         }
-        let owned = Owned::read(target, cluster_id).await?;
+        let owned = Owned::read(target, cluster_id, direction).await?;
         if self.acls {
             let mut promoted = nodes.mirrors().await?;
             promoted.retain(|view| {
@@ -60,6 +59,7 @@ impl GrantArgs {
             });
             remarks.extend(follow_acls(source, &owned, &promoted).await?);
             remarks.extend(missing_users(source, target).await.map(Remark::note));
+            remarks.extend(surplus_rights(source, target).await.map(Remark::note));
         }
         if self.quotas {
             remarks.extend(follow_quotas(source, &owned).await?);
@@ -68,20 +68,50 @@ impl GrantArgs {
     }
 }
 
-/// Names the users with passwords that only the source has, if both clusters list theirs.
-pub(super) async fn missing_users(source: &Client, target: &Client) -> Option<String> {
-    let present = credentials::describe(target, &[]).await.ok()?;
-    let wanted = credentials::describe(source, &[]).await.ok()?.into_keys();
-    let missing = Vec::from_iter(wanted.filter(|user| !present.contains_key(user)));
-    let more = if missing.len() > NAMED_USERS_MAX {
-        ", and others"
-    } else {
-        ""
-    };
-    let names = missing.chunks(NAMED_USERS_MAX).next()?.join(", ");
+/// The users with passwords that only `one` has, if both clusters list theirs.
+async fn users_only_in(one: &Client, other: &Client) -> Option<String> {
+    let of_other = credentials::describe(other, &[]).await.ok()?;
+    let users = credentials::describe(one, &[]).await.ok()?.into_keys();
+    let users = Vec::from_iter(users.filter(|user| !of_other.contains_key(user)));
+    (!users.is_empty()).then(|| named(&users, ", "))
+}
+
+async fn missing_users(source: &Client, target: &Client) -> Option<String> {
+    let names = users_only_in(source, target).await?;
     Some(format!(
-        "passwords cannot be copied, so create these users in the target with `laminarmq user create`: {names}{more}"
+        "passwords cannot be copied, so create these users in the target with `laminarmq user create`: {names}"
     ))
+}
+
+/// Names the ACLs by which the target allows more than the source, if both clusters list theirs.
+async fn surplus_rights(source: &Client, target: &Client) -> Option<String> {
+    let of_source = BTreeSet::from_iter(acls::list(source).await.ok()?);
+    let of_target = BTreeSet::from_iter(acls::list(target).await.ok()?);
+    let rights = of_target.difference(&of_source).filter(|acl| !acl.denies());
+    let denials = of_source.difference(&of_target).filter(|acl| acl.denies());
+    let rights = rights.map(|acl| format!("only the target has the ACL to {}", acl.text()));
+    let all = Vec::from_iter(
+        rights.chain(denials.map(|acl| format!("only the source has the ACL to {}", acl.text()))),
+    );
+    (!all.is_empty()).then(|| {
+        format!(
+            "the target may allow what the source has revoked: {}; check `laminarmq acl list`",
+            named(&all, "; ")
+        )
+    })
+}
+
+/// What a promotion would change about who may do what.
+pub(super) async fn differences(source: &Client, target: &Client) -> Vec<String> {
+    let surplus_users = users_only_in(target, source).await.map(|names| {
+        format!("only the target has these users: {names}; if the source has deleted one, run `laminarmq user delete` in the target")
+    });
+    let all = [
+        missing_users(source, target).await,
+        surplus_users,
+        surplus_rights(source, target).await,
+    ];
+    all.into_iter().flatten().collect()
 }
 
 /// Operators lock an application out of the source once it has moved, which must not lock it out of the target. Returns whether
@@ -136,11 +166,12 @@ async fn follow_acls(
         .iter()
         .filter_map(|key| present.get(*key).cloned())
         .partition(Acl::denies);
-    let (denials, rights): (Vec<_>, Vec<_>) = missing
-        .clone()
-        .map(|(_, acl)| acl.clone())
-        .partition(Acl::denies);
-    owned.add(missing.map(|(key, _)| key).collect()).await?;
+    let (denials, rights): (Vec<_>, Vec<_>) =
+        missing.map(|(_, acl)| acl.clone()).partition(Acl::denies);
+    let listed = wanted
+        .keys()
+        .filter(|key| owned.adopts() || !present.contains_key(*key));
+    owned.add(listed.collect()).await?;
     // In this order, no user ever has a right that neither the old nor the new ACLs give.
     acls::delete(owned.target, &old_rights).await?;
     acls::create(owned.target, &denials).await?;
@@ -168,7 +199,11 @@ async fn follow_quotas(source: &Client, owned: &Owned<'_>) -> Result<Vec<Remark>
     ) in &wanted
     {
         match present.get(key) {
-            Some(old) if old.value.total_cmp(value).is_eq() => {}
+            Some(old) if old.value.total_cmp(value).is_eq() => {
+                owned
+                    .add(Vec::from_iter(owned.adopts().then_some(key)))
+                    .await?;
+            }
             Some(_) if !owned.keys.contains(key) => remarks.push(Remark::note(format!(
                 "the target keeps its own {name} of {entity}"
             ))),
@@ -201,6 +236,19 @@ fn omission(what: &str, result: Result<(), ClientError>) -> Result<Vec<Remark>, 
         )]),
         Err(error) => Err(error.into()),
     }
+}
+
+/// The values of all quotas, by a description of each.
+pub(super) async fn quota_values(client: &Client) -> Result<BTreeMap<String, String>, ClientError> {
+    let limits = limits_of(client).await?.into_values();
+    Ok(limits
+        .map(|it| {
+            (
+                format!("{} of {}", it.name, it.entity),
+                it.value.to_string(),
+            )
+        })
+        .collect())
 }
 
 /// One value of a quota.
@@ -236,13 +284,18 @@ fn key_of(kind: &str, identity: &Value) -> String {
 struct Owned<'a> {
     target: &'a Client,
     cluster_id: &'a str,
+    direction: Direction,
     keys: BTreeSet<String>,
 }
 
 impl<'a> Owned<'a> {
-    async fn read(target: &'a Client, cluster_id: &'a str) -> Result<Self, ClientError> {
+    async fn read(
+        target: &'a Client,
+        cluster_id: &'a str,
+        direction: Direction,
+    ) -> Result<Self, ClientError> {
         if let Err(ClientError::NoSuchTopic(name)) =
-            target.topic(OWNED_TOPIC, Missing::Refuse).await
+            target.topic(GRANTS_TOPIC, Missing::Refuse).await
         {
             let configs = vec![("cleanup.policy".to_owned(), "compact".to_owned())];
             target
@@ -257,10 +310,10 @@ impl<'a> Owned<'a> {
                 )
                 .await?;
         }
-        let (from, end) = target.bounds(OWNED_TOPIC, &[0]).await?[&0];
+        let (from, end) = target.bounds(GRANTS_TOPIC, &[0]).await?[&0];
         let mut consumer = Consumer::open(
             target,
-            OWNED_TOPIC,
+            GRANTS_TOPIC,
             &[Assignment {
                 partition: 0,
                 from,
@@ -282,8 +335,14 @@ impl<'a> Owned<'a> {
         Ok(Self {
             target,
             cluster_id,
+            direction,
             keys,
         })
+    }
+
+    /// On the way back, what both clusters have was copied from the target, and the source decides about it now.
+    fn adopts(&self) -> bool {
+        self.direction == Direction::Reverse
     }
 
     fn of_kind(&self, kind: &str) -> impl Iterator<Item = &String> {
@@ -303,7 +362,7 @@ impl<'a> Owned<'a> {
         if keys.is_empty() {
             return Ok(());
         }
-        let topic = self.target.topic(OWNED_TOPIC, Missing::Refuse).await?;
+        let topic = self.target.topic(GRANTS_TOPIC, Missing::Refuse).await?;
         let options = ProducerOptions {
             acks: Acks::All,
             codec: Compression::None,
@@ -331,7 +390,7 @@ impl<'a> Owned<'a> {
         match summary.failures.pop() {
             Some(unwritten) => Err(unwritten.error.into()),
             None if summary.refused_count > 0 => Err(Hold::Refused(format!(
-                "`{OWNED_TOPIC}` rejects records; check its configs"
+                "`{GRANTS_TOPIC}` rejects records; check its configs"
             ))),
             None => Ok(()),
         }

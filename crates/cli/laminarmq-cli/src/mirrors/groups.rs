@@ -4,19 +4,29 @@ use std::collections::BTreeMap;
 
 use futures_util::{StreamExt, stream};
 use laminarmq_client::{
-    AnnotatedOffsets, Client, ClientError, Committer, Coordinator, ListedGroup, SHARE, clock,
+    AnnotatedOffsets, Client, ClientError, Committer, Coordinator, ListedGroup, SHARE,
 };
-use laminarmq_control::mirrors::{CLIENT_ID, Direction, Remark};
+use laminarmq_control::mirrors::{CLIENT_ID, Remark};
 use laminarmq_kafka::ErrorCode;
 
-use super::context::{Duty, Mirror};
+use super::context::Mirror;
+use super::duties::Duty;
 use super::hold::Hold;
-use super::limits::{DELAY_NOTED_MS, OFFSET_AGE_MAX_MS, QUERIES_AT_ONCE, RETRY_PAUSE};
+use super::limits::{OFFSET_AGE_MAX_MS, QUERIES_AT_ONCE};
+use super::wait::await_records;
 use crate::gaps::Gaps;
 
-/// What this process has last committed for each group, and when.
+/// What this process knows of each group from its earlier passes.
 #[derive(Default)]
-pub(super) struct Committed(BTreeMap<String, (AnnotatedOffsets, i64)>);
+pub(super) struct Known(BTreeMap<String, Before>);
+
+#[derive(Default, Clone)]
+struct Before {
+    /// What it has last committed, and when.
+    committed: Option<(AnnotatedOffsets, i64)>,
+    /// The offsets in the source, when the group was first found empty and ahead in the target.
+    left_at: Option<AnnotatedOffsets>,
+}
 
 /// How the clients of the target use a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,20 +73,14 @@ pub(super) fn ahead_of(wanted: &AnnotatedOffsets, present: &AnnotatedOffsets) ->
     ahead
 }
 
-pub(super) async fn follow(
-    mirror: &Mirror,
-    committed: &mut Committed,
-) -> Result<Vec<Remark>, Hold> {
+pub(super) async fn follow(mirror: &Mirror, known: &mut Known) -> Result<Vec<Remark>, Hold> {
     if mirror.live_topics().is_empty() {
         return Ok(Vec::new());
     }
     let mut groups = list(&mirror.source.client).await?;
     groups.retain(|name, group| group.protocol_type != SHARE && mirror.groups.has(name));
     // A group that the source has deleted is read too, so that its offsets are removed.
-    let deleted = committed
-        .0
-        .keys()
-        .filter(|name| !groups.contains_key(*name));
+    let deleted = known.0.keys().filter(|name| !groups.contains_key(*name));
     let reads = stream::iter(groups.keys().chain(deleted).cloned()).map(|name| async move {
         let offsets = Coordinator::shared(&mirror.source.client, &name, CLIENT_ID)
             .committed_with_metadata(None)
@@ -84,131 +88,155 @@ pub(super) async fn follow(
         (name, offsets)
     });
     let read: Vec<_> = reads.buffered(QUERIES_AT_ONCE).collect().await;
-    await_records(mirror, mirror.now_ms()).await;
+    await_records(mirror, Duty::Groups, read.iter().map(|(name, _)| name)).await;
     let in_target = list(&mirror.target.client).await?;
-    committed.0.retain(|name, _| in_target.contains_key(name));
+    known.0.retain(|name, _| in_target.contains_key(name));
     let copies = stream::iter(read).map(|(name, offsets)| {
-        let usage = Usage::of(in_target.get(&name));
-        let before = committed.0.get(&name);
-        async move {
-            (
-                async { copy(mirror, &name, offsets?, usage, before).await }.await,
-                name,
-            )
-        }
+        let mut group = Group {
+            mirror,
+            usage: Usage::of(in_target.get(&name)),
+            is_active_in_source: Usage::of(groups.get(&name)) == Usage::HasMembers,
+            before: known.0.get(&name).cloned().unwrap_or_default(),
+            name,
+        };
+        async move { (async { group.copy(offsets?).await }.await, group) }
     });
     let results: Vec<_> = copies.buffered(QUERIES_AT_ONCE).collect().await;
     let mut remarks = Vec::new();
     let mut failure = None;
-    for (result, name) in results {
+    for (result, Group { name, before, .. }) in results {
         match result {
-            Ok(Outcome::Unchanged) => {}
-            Ok(Outcome::Committed(offsets)) if offsets.is_empty() => {
-                committed.0.remove(&name);
-            }
-            Ok(Outcome::Committed(offsets)) => {
-                committed.0.insert(name, (offsets, mirror.now_ms()));
-            }
-            Ok(Outcome::InUse) | Err(ClientError::GroupInUse(_)) => remarks.push(Remark::note(
-                format!("the offsets of group `{name}` are not mirrored, because it has had members in the target; if that was a \
-                 trial, delete the group there"),
-            )),
-            // A promotion has begun.
-            Err(error) if error.code() == Some(ErrorCode::POLICY_VIOLATION) => {
-                failure = Some(Hold::Unavailable(error.to_string()));
-            }
-            Err(error) => failure = Some(error.into()),
+            Ok(remark) => remarks.extend(remark),
+            Err(error) => failure = Some(hold_of(error)),
+        }
+        if before.committed.is_some() || before.left_at.is_some() {
+            known.0.insert(name, before);
+        } else {
+            known.0.remove(&name);
         }
     }
     failure.map_or(Ok(remarks), Err)
 }
 
-/// Waits until the target has all records that the source had when the offsets were read.
-async fn await_records(mirror: &Mirror, read_ms: i64) {
-    loop {
-        let behind = mirror
-            .followed
-            .borrow()
-            .iter()
-            .find_map(|(name, followed)| match *followed.topic.loss.borrow() {
-                // It gets no further records.
-                Some(Hold::Deleted) => None,
-                Some(_) => Some(format!("`{name}`")),
-                None => followed
-                    .partitions
-                    .iter()
-                    .find(|partition| !partition.has_passed(read_ms))
-                    .map(ToString::to_string),
-            });
-        match behind {
-            None if mirror.scanned_ms.get() > read_ms => {
-                return mirror.record(Duty::GroupWait, Ok(Vec::new()));
-            }
-            Some(partition) if mirror.now_ms() - read_ms > DELAY_NOTED_MS => {
-                let text = format!("the offsets of groups wait for the records of {partition}");
-                mirror.record(Duty::GroupWait, Ok(vec![Remark::note(text)]));
-            }
-            _ => {}
-        }
-        clock::pause(RETRY_PAUSE).await;
+/// For a change of the offsets in the target.
+pub(super) fn hold_of(error: ClientError) -> Hold {
+    // A promotion has begun, or a member has just joined. The next pass knows that.
+    if error.code() == Some(ErrorCode::POLICY_VIOLATION)
+        || matches!(error, ClientError::GroupInUse(_))
+    {
+        Hold::Unavailable(error.to_string())
+    } else {
+        error.into()
     }
 }
 
-enum Outcome {
-    Unchanged,
-    Committed(AnnotatedOffsets),
-    InUse,
-}
-
-async fn copy(
-    mirror: &Mirror,
-    group: &str,
-    mut offsets: AnnotatedOffsets,
+struct Group<'a> {
+    mirror: &'a Mirror,
+    name: String,
     usage: Usage,
-    before: Option<&(AnnotatedOffsets, i64)>,
-) -> Result<Outcome, ClientError> {
-    let direction = |topic: &String| {
-        let followed = mirror.followed.borrow();
-        let topic = &followed.get(topic)?.topic;
-        topic.is_live().then_some(topic.source.direction)
-    };
-    offsets.retain(|topic, _| direction(topic).is_some());
-    // Before a reverse mirror, all groups have had members.
-    let is_reverse = offsets
-        .keys()
-        .any(|topic| direction(topic) == Some(Direction::Reverse));
-    if usage == Usage::HasMembers || (usage == Usage::HadMembers && !is_reverse) {
-        return Ok(if offsets.is_empty() {
-            Outcome::Unchanged
-        } else {
-            Outcome::InUse
-        });
+    is_active_in_source: bool,
+    before: Before,
+}
+
+impl Group<'_> {
+    fn is_live(&self, topic: &str) -> bool {
+        let followed = self.mirror.followed.borrow();
+        followed.get(topic).is_some_and(|it| it.topic.is_live())
     }
-    if before
-        .is_some_and(|(old, at_ms)| *old == offsets && mirror.now_ms() - at_ms < OFFSET_AGE_MAX_MS)
-    {
-        return Ok(Outcome::Unchanged);
+
+    fn coordinator(&self) -> Coordinator {
+        Coordinator::shared(&self.mirror.target.client, &self.name, CLIENT_ID)
     }
-    let coordinator = Coordinator::shared(&mirror.target.client, group, CLIENT_ID);
-    for (topic, old) in before
-        .iter()
-        .flat_map(|(old, _)| old)
-        .filter(|(topic, _)| direction(topic).is_some())
-    {
-        let is_removed = |partition: &i32| {
-            offsets
-                .get(topic)
-                .is_none_or(|new| !new.contains_key(partition))
-        };
-        let removed = Vec::from_iter(old.keys().copied().filter(is_removed));
-        if !removed.is_empty() {
-            coordinator.forget_offsets(topic, &removed).await?;
+
+    /// Returns why the group does not follow.
+    async fn copy(&mut self, mut offsets: AnnotatedOffsets) -> Result<Option<Remark>, ClientError> {
+        offsets.retain(|topic, _| self.is_live(topic));
+        if self.usage != Usage::None {
+            if offsets.is_empty() {
+                self.before = Before::default();
+                return Ok(None);
+            }
+            if let Some(remark) = self.conflict(&offsets).await? {
+                return Ok(Some(remark));
+            }
         }
+        let now_ms = self.mirror.now_ms();
+        let committed = self.before.committed.as_ref();
+        if committed
+            .is_none_or(|(old, at_ms)| *old != offsets || now_ms - at_ms >= OFFSET_AGE_MAX_MS)
+        {
+            self.commit(&offsets).await?;
+            self.before = Before {
+                committed: (!offsets.is_empty()).then_some((offsets, now_ms)),
+                left_at: None,
+            };
+        }
+        Ok(None)
     }
-    if !offsets.is_empty() {
-        coordinator
-            .commit_with_metadata(&Committer::Outsider, &offsets)
-            .await?;
+
+    /// Of a group that has had members in both clusters, the progress in the target is only replaced if the group has moved in the
+    /// source since.
+    async fn conflict(
+        &mut self,
+        offsets: &AnnotatedOffsets,
+    ) -> Result<Option<Remark>, ClientError> {
+        let name = &self.name;
+        let mut present = self.coordinator().committed_with_metadata(None).await?;
+        present.retain(|topic, present| {
+            present.retain(|partition, _| {
+                offsets
+                    .get(topic)
+                    .is_some_and(|it| it.contains_key(partition))
+            });
+            !present.is_empty()
+        });
+        if self.usage == Usage::HasMembers {
+            self.before = Before::default();
+            let text = format!(
+                "the offsets of group `{name}` are not mirrored, because it has members in the target; stop them, or add \
+                 --exclude-groups GROUP"
+            );
+            let is_in_both = self.is_active_in_source || !ahead_of(offsets, &present).is_empty();
+            return Ok(Some(if is_in_both {
+                Remark::problem(text)
+            } else {
+                Remark::note(text)
+            }));
+        }
+        self.before
+            .committed
+            .take_if(|(committed, _)| *committed != present);
+        if self.before.committed.is_some()
+            || ahead_of(&present, offsets).is_empty()
+            || self.before.left_at.get_or_insert_with(|| offsets.clone()) != offsets
+        {
+            return Ok(None);
+        }
+        Ok(Some(Remark::problem(format!(
+            "the offsets of group `{name}` are not mirrored, because it has had members in the target, and has read further there; if \
+             that was a trial, run `laminarmq group delete GROUP` in the target; if it has moved, add --exclude-groups GROUP"
+        ))))
     }
-    Ok(Outcome::Committed(offsets))
+
+    async fn commit(&self, offsets: &AnnotatedOffsets) -> Result<(), ClientError> {
+        let coordinator = self.coordinator();
+        let before = self.before.committed.iter().flat_map(|(old, _)| old);
+        for (topic, old) in before.filter(|(topic, _)| self.is_live(topic)) {
+            let is_removed = |partition: &i32| {
+                offsets
+                    .get(topic)
+                    .is_none_or(|new| !new.contains_key(partition))
+            };
+            let removed = Vec::from_iter(old.keys().copied().filter(is_removed));
+            if !removed.is_empty() {
+                coordinator.forget_offsets(topic, &removed).await?;
+            }
+        }
+        if !offsets.is_empty() {
+            coordinator
+                .commit_with_metadata(&Committer::Outsider, offsets)
+                .await?;
+        }
+        Ok(())
+    }
 }

@@ -10,6 +10,8 @@ use laminarmq_text::failure::Failure;
 use super::limits::{BACKOFF_MAX_MS, BACKOFF_MIN_MS, DELAY_MAX_MS, DELAY_NOTED_MS};
 use crate::registry::RegistryError;
 
+pub(super) const UNLISTED: &str = "the source does not list the topic";
+const HELD_UP: &str = " is held up: ";
 const COPY_AGAIN: &str = "delete the topic in the target to copy it again, or keep it with `laminarmq mirror promote --force --topics TOPIC`";
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -72,7 +74,7 @@ impl Hold {
         }
     }
 
-    fn of(text: String, is_transient: bool) -> Self {
+    pub(super) fn of(text: String, is_transient: bool) -> Self {
         if is_transient {
             Self::Unavailable(text)
         } else {
@@ -142,6 +144,11 @@ impl From<Hold> for Failure {
     }
 }
 
+/// Whether it only says that a cluster has not responded.
+pub(super) fn is_about_outage(remark: &Remark) -> bool {
+    remark.text.contains(HELD_UP)
+}
+
 /// The failures since the last success.
 #[derive(Debug, Clone)]
 pub(super) struct Trouble {
@@ -168,8 +175,8 @@ impl Trouble {
             _ if !hold.is_transient() => {
                 Some(Remark::problem(format!("{subject} has stopped: {hold}")))
             }
-            DELAY_MAX_MS.. => Some(Remark::problem(format!("{subject} is held up: {hold}"))),
-            DELAY_NOTED_MS.. => Some(Remark::note(format!("{subject} is held up: {hold}"))),
+            DELAY_MAX_MS.. => Some(Remark::problem(format!("{subject}{HELD_UP}{hold}"))),
+            DELAY_NOTED_MS.. => Some(Remark::note(format!("{subject}{HELD_UP}{hold}"))),
             _ => None,
         }
     }

@@ -28,6 +28,8 @@ pub(super) const ROUND_TIME_MIN: Duration = Duration::from_millis(50);
 pub(super) const DELAY_NOTED_MS: i64 = 3_000;
 /// A failure that another attempt may overcome fails health, or a promotion, after this many milliseconds.
 pub(super) const DELAY_MAX_MS: i64 = 30_000;
+/// Kafka's topics count as deleted after this many milliseconds, because a broker that starts may list only some.
+pub(super) const UNLISTED_MAX_MS: i64 = 6_000;
 /// Bounds of the pause of a partition after a failure, in milliseconds.
 pub(super) const BACKOFF_MIN_MS: i64 = 100;
 pub(super) const BACKOFF_MAX_MS: i64 = 5_000;

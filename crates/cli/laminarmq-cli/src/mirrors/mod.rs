@@ -6,12 +6,14 @@
 //! topics   creates mirrors, and follows their partitions and configs
 //! lanes    fetch from a leader of the source, wait for the schemas, and append to a leader of the target
 //! groups   commits offsets, once the lanes have copied what preceded them
+//! shares   copies the jobs of queues and share groups, under the same rule
 //! report   sends the lag and the remarks to all nodes of the target
 //! ```
 
 mod bookmark;
 mod configs;
 mod context;
+mod duties;
 mod fetch;
 mod grants;
 mod groups;
@@ -19,6 +21,8 @@ mod hold;
 mod lane;
 mod lanes;
 mod limits;
+mod names;
+mod nearest;
 mod nodes;
 mod partition;
 mod promote;
@@ -26,9 +30,11 @@ mod report;
 mod run;
 mod schemas;
 mod selection;
+mod shares;
 mod status;
 mod topics;
 mod verify;
+mod wait;
 
 use clap::{Args, Subcommand};
 use laminarmq_text::failure::Failure;
@@ -39,13 +45,13 @@ use nodes::Nodes;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MirrorCommand {
-    /// Copy topics, group offsets and schemas from Kafka or laminarmq, and follow them until Ctrl-C
+    /// Copy topics, queues, group offsets and schemas from Kafka or laminarmq, and follow them until Ctrl-C
     #[command(after_help = run::EXAMPLES)]
     Run(Box<run::RunArgs>),
     /// Show the lag of the mirrors in a cluster, and what holds them up
     #[command(after_help = status::EXAMPLES)]
     Status(Box<status::StatusArgs>),
-    /// Compare the records of mirrors with those of their source
+    /// Compare the records, jobs, offsets and rights of mirrors with those of their source
     #[command(after_help = verify::EXAMPLES)]
     Verify(Box<verify::VerifyArgs>),
     /// End the mirroring, so that the topics accept producers

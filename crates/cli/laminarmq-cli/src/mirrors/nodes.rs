@@ -178,6 +178,22 @@ impl Nodes {
             .collect())
     }
 
+    /// Sends a request to the leader of a partition.
+    pub(super) async fn call_partition<T: DeserializeOwned>(
+        &self,
+        topic: &str,
+        number: i32,
+        request: MirrorRequest,
+        attachment: &[Bytes],
+    ) -> Result<T, Hold> {
+        let leader = self.client.leader_node(topic, number).await?;
+        let result = async { self.call(&self.address(leader)?, request, attachment).await }.await;
+        result.map_err(|hold| {
+            self.client.forget(topic);
+            Hold::of(format!("{topic}/{number}: {hold}"), hold.is_transient())
+        })
+    }
+
     /// Describes all partitions of a topic, in order.
     pub(super) async fn describe_topic(
         &self,

@@ -18,12 +18,17 @@ pub(super) struct MirroredTopic {
     pub(super) name: String,
     pub(super) target_id: [u8; 16],
     pub(super) source: MirrorSource,
+    pub(super) is_queue: bool,
     pub(super) follows_deletions: bool,
     pub(super) accepts_gaps: bool,
     /// `delete.retention.ms` of the source, if that compacts.
     pub(super) tombstone_ms: Cell<Option<i64>>,
     /// Set while the source lacks this topic.
     pub(super) loss: RefCell<Option<Hold>>,
+    /// Since when the source does not list it.
+    pub(super) unlisted_ms: Cell<Option<i64>>,
+    /// By the last report of an earlier process, the target has every kind of state that the source had at this time.
+    pub(super) inherited_ms: i64,
 }
 
 impl MirroredTopic {
@@ -172,6 +177,14 @@ impl Partition {
             .borrow()
             .position
             .is_some_and(|position| position.stage == Stage::Finished)
+    }
+
+    pub(super) fn has_stopped(&self) -> bool {
+        let progress = self.progress.borrow();
+        progress
+            .trouble
+            .as_ref()
+            .is_some_and(|trouble| !trouble.hold.is_transient())
     }
 
     /// Whether it has everything that the source had at this time, or takes nothing more.

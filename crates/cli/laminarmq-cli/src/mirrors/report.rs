@@ -90,11 +90,16 @@ pub(super) fn all_remarks(report: &RunReport) -> impl Iterator<Item = &Remark> {
 pub(super) fn of_run(mirror: &Mirror, lag_max: Duration) -> RunReport {
     let followed = mirror.followed.borrow();
     let promoted = mirror.promoted.borrow();
+    let (duties, now_ms) = (mirror.duties.borrow(), mirror.now_ms());
     let active = followed.values().map(|followed| {
-        (
-            followed.topic.target_id,
-            of_topic(followed, lag_max, mirror.now_ms()),
-        )
+        let mut report = of_topic(followed, lag_max, now_ms);
+        let state_ms = duties
+            .oldest()
+            .0
+            .unwrap_or(i64::MIN)
+            .max(followed.topic.inherited_ms);
+        report.lag_ms = report.lag_ms.max((now_ms - state_ms).max(0).unsigned_abs());
+        (followed.topic.target_id, report)
     });
     let watched = promoted.iter().map(|view| {
         (
@@ -105,12 +110,19 @@ pub(super) fn of_run(mirror: &Mirror, lag_max: Duration) -> RunReport {
             },
         )
     });
-    RunReport {
+    let mut report = RunReport {
         topics: active.chain(watched).collect(),
-        remarks: mirror.remarks(),
+        remarks: duties.remarks(now_ms),
+    };
+    if !followed.is_empty() && !all_remarks(&report).any(Remark::is_problem) {
+        report
+            .remarks
+            .extend(duties.excess_lag(lag_max, mirror.started_ms(), now_ms));
     }
+    report
 }
 
+/// Its lag is that of the records.
 fn of_topic(
     Followed { topic, partitions }: &Followed,
     lag_max: Duration,

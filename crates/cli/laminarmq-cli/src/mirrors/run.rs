@@ -8,13 +8,13 @@ use laminarmq_control::mirrors::{Direction, Remark};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, human};
 
-use super::context::{Duty, Mirror, MirrorArgs, Role};
-use super::groups::Committed;
+use super::context::{Mirror, MirrorArgs, Role};
+use super::duties::Duty;
 use super::hold::Hold;
 use super::limits::{SCAN_INTERVAL, SETTINGS_INTERVAL};
 use super::nodes::Nodes;
 use super::promote::late_records;
-use super::{configs, groups, lanes, report, topics};
+use super::{configs, groups, lanes, report, shares, topics};
 use crate::interrupt::Interrupt;
 use crate::values::quantity::parse_duration;
 
@@ -64,7 +64,11 @@ async fn run_duties(mirror: &Mirror) -> Result<(), Failure> {
     let first = topics::follow(mirror).await;
     let count = mirror.followed.borrow().len();
     match &first {
-        Ok(remarks) if count == 0 && mirror.promoted.borrow().is_empty() && !remarks.is_empty() => {
+        Ok(remarks)
+            if count == 0
+                && mirror.promoted.borrow().is_empty()
+                && remarks.first().is_some_and(Remark::is_problem) =>
+        {
             return Err(Failure::failed(&remarks[0].text));
         }
         Err(hold) if !hold.is_transient() => return Err(hold.clone().into()),
@@ -73,8 +77,12 @@ async fn run_duties(mirror: &Mirror) -> Result<(), Failure> {
             human::plural(count as u64, "topic")
         )),
     }
-    mirror.record(Duty::Topics, first);
-    let mut committed = Committed::default();
+    mirror
+        .duties
+        .borrow_mut()
+        .record(Duty::Topics, first, mirror.started_ms(), mirror.now_ms());
+    let mut known_groups = groups::Known::default();
+    let mut known_shares = shares::Known::default();
     let scans = async {
         clock::pause(SCAN_INTERVAL).await;
         mirror
@@ -87,7 +95,13 @@ async fn run_duties(mirror: &Mirror) -> Result<(), Failure> {
         configs::follow(mirror).await
     });
     let groups = mirror.repeat(Duty::Groups, SCAN_INTERVAL / 2, async || {
-        groups::follow(mirror, &mut committed).await
+        groups::follow(mirror, &mut known_groups).await
+    });
+    let shares = mirror.repeat(Duty::Shares, SCAN_INTERVAL / 2, async || {
+        Box::pin(shares::follow(mirror, &mut known_shares)).await
+    });
+    let group_configs = mirror.repeat(Duty::GroupConfigs, SETTINGS_INTERVAL, async || {
+        shares::follow_configs(mirror).await
     });
     let schemas = mirror.repeat(Duty::Schemas, SETTINGS_INTERVAL, async || {
         mirror.follow_schemas().await
@@ -98,7 +112,16 @@ async fn run_duties(mirror: &Mirror) -> Result<(), Failure> {
     let promoted = mirror.repeat(Duty::Promoted, SETTINGS_INTERVAL, async || {
         watch_promoted(mirror).await
     });
-    tokio::join!(scans, configs, groups, schemas, grants, promoted);
+    tokio::join!(
+        scans,
+        configs,
+        groups,
+        shares,
+        group_configs,
+        schemas,
+        grants,
+        promoted
+    );
     Ok(())
 }
 

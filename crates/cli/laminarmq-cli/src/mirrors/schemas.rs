@@ -1,6 +1,6 @@
 //! Follows the schema registry of the source. The target stays in the mode IMPORT until its last mirror is promoted.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
@@ -155,6 +155,26 @@ impl Schemas {
             .into_iter()
             .chain(after.omission.clone().map(Remark::note))
             .collect())
+    }
+
+    /// The versions of each subject in the source and in the target, without the deleted ones.
+    pub(super) async fn versions(&self) -> Result<[BTreeMap<String, BTreeSet<i32>>; 2], Hold> {
+        let read = |registry: &Registry| {
+            let subjects = registry.list::<String>("subjects")?.into_iter();
+            let versions = |subject: &String| {
+                or_empty(registry.list(&format!("subjects/{}/versions", segment(subject))))
+            };
+            subjects
+                .map(|subject| versions(&subject).map(|it| (subject, it)))
+                .collect()
+        };
+        self.blocking(move |it| {
+            Ok([
+                on_any_node(&it.source, read)?.0,
+                on_any_node(&it.target, read)?.0,
+            ])
+        })
+        .await
     }
 
     pub(super) async fn is_importing(&self) -> Result<bool, Hold> {

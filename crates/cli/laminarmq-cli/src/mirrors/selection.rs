@@ -5,6 +5,8 @@ use laminarmq_text::failure::Failure;
 
 use crate::pattern::Patterns;
 
+const RESERVED_PREFIX: &str = "__";
+
 #[derive(Debug, Args)]
 pub(super) struct TopicArgs {
     /// Only the topics whose whole name matches this regular expression; can be repeated [default: all]
@@ -17,7 +19,7 @@ pub(super) struct TopicArgs {
 
 #[derive(Debug, Args)]
 pub(super) struct GroupArgs {
-    /// Only the offsets of these groups; can be repeated [default: all]
+    /// Only these consumer groups and share groups; can be repeated [default: all]
     #[arg(long, alias = "group", value_name = "REGEX")]
     groups: Vec<String>,
     /// Leave out these groups; can be repeated
@@ -30,11 +32,18 @@ pub(super) struct Selection {
     /// `None`: all names.
     included: Option<Patterns>,
     excluded: Patterns,
+    /// Those of `included` that have two underscores.
+    reserved: Patterns,
 }
 
 impl TopicArgs {
     pub(super) fn parse(&self) -> Result<Selection, Failure> {
+        let reserved = self
+            .topics
+            .iter()
+            .filter(|text| text.contains(RESERVED_PREFIX));
         Ok(Selection {
+            reserved: topic_patterns(&Vec::from_iter(reserved.cloned()))?,
             included: (!self.topics.is_empty())
                 .then(|| topic_patterns(&self.topics))
                 .transpose()?,
@@ -50,11 +59,17 @@ impl GroupArgs {
                 .then(|| Patterns::parse(&self.groups))
                 .transpose()?,
             excluded: Patterns::parse(&self.exclude_groups)?,
+            reserved: Patterns::parse(&[])?,
         })
     }
 }
 
 impl Selection {
+    /// Whether a topic seems to belong to the service that runs the source, and no pattern asks for such topics.
+    pub(super) fn passes_over(&self, name: &str) -> bool {
+        name.starts_with(RESERVED_PREFIX) && !self.reserved.matches(name)
+    }
+
     pub(super) fn has(&self, name: &str) -> bool {
         self.included
             .as_ref()

@@ -4,20 +4,23 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use laminarmq_client::Topic;
+use laminarmq_client::{ClientError, Topic};
 use laminarmq_control::messages::is_internal;
-use laminarmq_control::mirrors::{Direction, MirrorSource, MirrorView, Phase, Remark};
+use laminarmq_control::mirrors::{
+    Direction, GRANTS_TOPIC, MirrorSource, MirrorView, Phase, Remark,
+};
+use laminarmq_kafka::ErrorCode;
 use laminarmq_text::output;
 use tokio::sync::OnceCell;
 
 use super::bookmark::Bookmark;
 use super::context::{Followed, Mirror, Role};
-use super::grants::OWNED_TOPIC;
-use super::hold::Hold;
+use super::hold::{Hold, UNLISTED};
 use super::lanes::topics_by_name;
+use super::limits::UNLISTED_MAX_MS;
+use super::names::quoted;
 use super::partition::{MirroredTopic, Partition};
-use super::{configs, report};
-use crate::topic_config::TopicConfig;
+use super::{configs, nearest, report};
 
 /// The topics of both clusters.
 pub(super) struct Scan<'a> {
@@ -26,6 +29,10 @@ pub(super) struct Scan<'a> {
     pub(super) cluster_id: String,
     /// The selected ones.
     pub(super) sources: BTreeMap<String, Topic>,
+    /// Those that are left out because of their prefix.
+    reserved: Vec<String>,
+    /// Those that the flags leave out.
+    pub(super) unselected: Vec<String>,
     targets: BTreeMap<String, Topic>,
     pub(super) views: BTreeMap<String, MirrorView>,
     /// Only for a reverse mirror.
@@ -40,7 +47,7 @@ pub(super) async fn follow(mirror: &Mirror) -> Result<Vec<Remark>, Hold> {
 fn belongs_to_cluster(topic: &Topic) -> bool {
     topic.internal
         || is_internal(&topic.name)
-        || [OWNED_TOPIC, "__remote_log_metadata"].contains(&topic.name.as_str())
+        || [GRANTS_TOPIC, "__remote_log_metadata"].contains(&topic.name.as_str())
 }
 
 impl<'a> Scan<'a> {
@@ -66,13 +73,27 @@ impl<'a> Scan<'a> {
             });
         let cluster_id = mirror.source.client.cluster().await?.id.unwrap_or_default();
         let mut sources = topics_by_name(&mirror.source.client).await?;
-        sources.retain(|name, topic| mirror.topics.has(name) && !belongs_to_cluster(topic));
+        sources.retain(|_, topic| !belongs_to_cluster(topic));
+        let is_reserved =
+            |name: &String| mirror.topics.passes_over(name) && !views.contains_key(name);
+        let (reserved, others): (Vec<_>, Vec<_>) = sources.keys().cloned().partition(is_reserved);
+        let reserved = Vec::from_iter(reserved.into_iter().filter(|name| mirror.topics.has(name)));
+        let unselected = Vec::from_iter(others.into_iter().filter(|name| !mirror.topics.has(name)));
+        sources.retain(|name, _| mirror.topics.has(name) && !is_reserved(name));
+        let levels = mirror
+            .levels
+            .get()
+            .updated(&mirror.source.client, &mirror.target.client)
+            .await?;
+        mirror.levels.set(levels);
         let targets = topics_by_name(&mirror.target.client).await?;
         Ok(Self {
             mirror,
             began_ms,
             cluster_id,
             sources,
+            reserved,
+            unselected,
             targets,
             views,
             views_of_source: OnceCell::new(),
@@ -140,9 +161,32 @@ impl<'a> Scan<'a> {
         if is_complete {
             mirror.scanned_ms.set(self.began_ms);
         }
-        delay
-            .filter(|_| remarks.is_empty())
-            .map_or(Ok(remarks), Err)
+        if let Some(delay) = delay.filter(|_| remarks.is_empty()) {
+            return Err(delay);
+        }
+        remarks.extend(self.remark_on_reserved());
+        Ok(remarks)
+    }
+
+    fn remark_on_reserved(&self) -> Option<Remark> {
+        (!self.reserved.is_empty()).then(|| {
+            Remark::note(format!(
+                "topics that begin with `__` are left out: {}; to mirror them, add --topics '.*' --topics '__.*'",
+                quoted(&self.reserved)
+            ))
+        })
+    }
+
+    fn await_deletion(&self, topic: &MirroredTopic, loss: Option<&Hold>) -> Result<(), Hold> {
+        let is_unlisted = loss == Some(&Hold::Deleted) && self.mirror.levels.get().source.is_none();
+        let since_ms = is_unlisted.then(|| topic.unlisted_ms.get().unwrap_or(self.began_ms));
+        topic.unlisted_ms.set(since_ms);
+        match since_ms {
+            Some(since_ms) if self.began_ms - since_ms < UNLISTED_MAX_MS => {
+                Err(Hold::Unavailable(UNLISTED.to_owned()))
+            }
+            _ => Ok(()),
+        }
     }
 
     async fn follow(&self, view: &MirrorView) -> Result<(), Hold> {
@@ -150,6 +194,9 @@ impl<'a> Scan<'a> {
         let name = &view.topic;
         let loss = self.loss_of(view);
         let known = mirror.followed.borrow().get(name).cloned();
+        if let Some(known) = &known {
+            self.await_deletion(&known.topic, loss.as_ref())?;
+        }
         let mut followed = known.unwrap_or_else(|| Followed {
             topic: Rc::new(mirrored(mirror, view)),
             partitions: Vec::new(),
@@ -297,15 +344,31 @@ impl<'a> Scan<'a> {
 
     /// Returns the id of the new topic.
     async fn create(&self, source: &Topic) -> Result<[u8; 16], Hold> {
-        let mut config = TopicConfig::of(&self.mirror.source.client, source).await?;
+        let client = &self.mirror.target.client;
+        let mut config = nearest::read(&self.mirror.source.client, source)
+            .await?
+            .config;
         config
             .configs
             .retain(|name, _| !configs::OF_TARGET.contains(&name.as_str()));
-        Ok(config
-            .create_like(&self.mirror.target.client, &source.name)
-            .await?
-            .id
-            .0)
+        for (name, value) in nearest::KEEPING_ALL {
+            config
+                .configs
+                .entry(name.to_owned())
+                .or_insert_with(|| value.to_owned());
+        }
+        let created = match config.create_like(client, &source.name).await {
+            // The next pass over the configs says why.
+            Err(failure)
+                if failure.cause().and_then(ClientError::code)
+                    == Some(ErrorCode::INVALID_CONFIG) =>
+            {
+                nearest::keep_all(&mut config.configs);
+                config.create_like(client, &source.name).await
+            }
+            other => other,
+        };
+        Ok(created?.id.0)
     }
 
     /// Prepares a topic that exists already. Returns its id.
@@ -338,7 +401,9 @@ impl<'a> Scan<'a> {
             ));
         }
         check_partitions(source, target)?;
-        let wanted = TopicConfig::of(&self.mirror.source.client, source).await?;
+        let wanted = nearest::read(&self.mirror.source.client, source)
+            .await?
+            .config;
         let remarks = configs::apply(
             self.mirror,
             &target.name,
@@ -381,5 +446,10 @@ pub(super) fn mirrored(mirror: &Mirror, view: &MirrorView) -> MirroredTopic {
         accepts_gaps: mirror.accept_gaps.matches(name),
         tombstone_ms: Cell::new(None),
         loss: RefCell::new(None),
+        unlisted_ms: Cell::new(None),
+        inherited_ms: mirror
+            .now_ms()
+            .saturating_sub_unsigned(view.lag_ms().unwrap_or(0)),
+        is_queue: view.is_queue,
     }
 }

@@ -10,7 +10,7 @@ use std::path::Path;
 use laminarmq_broker::{
     DataDirError, Env, NodeId, RecoverError, RecoveredPartition, RecoveryPlan, RecoveryTarget,
 };
-use laminarmq_cli::RecoverArgs;
+use laminarmq_cli::{RecoverArgs, TRANSACTIONS_ADVICE};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::progress::{Progress, Unit};
 use laminarmq_text::output::table::{Align, Table};
@@ -65,6 +65,7 @@ fn from_directories(args: &RecoverArgs, target: &RecoveryTarget) -> Result<bool,
         print_plan(&plan, args, &mut out)?;
         out.flush()?;
     }
+    warn_of_transactions(plan.partitions());
     let writes = args.yes
         || (!args.dry_run && confirm(&args.data_dir, "The old directories are not changed.")?);
     if writes {
@@ -77,6 +78,15 @@ fn from_directories(args: &RecoverArgs, target: &RecoveryTarget) -> Result<bool,
     }
     out.flush()?;
     Ok(writes)
+}
+
+fn warn_of_transactions(partitions: &[RecoveredPartition]) {
+    if partitions
+        .iter()
+        .any(|it| it.topic == "__transaction_state")
+    {
+        output::warn(TRANSACTIONS_ADVICE);
+    }
 }
 
 fn with_progress<T>(

@@ -8,8 +8,8 @@ use laminarmq_broker::{
     Env, OffsetGap, PointError, PointRecovery, PointRequest, RecoveryPlan, RecoveryProgress,
     RecoveryTarget,
 };
-use laminarmq_cli::RecoverArgs;
 use laminarmq_cli::backup::{Location, time_text};
+use laminarmq_cli::{RecoverArgs, offset_gap_advice};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::progress::{Progress, Unit};
 use laminarmq_text::output::table::{Align, Table};
@@ -18,7 +18,7 @@ use rustix::process::{Resource, getrlimit};
 use serde_json::{Value, json};
 
 use super::report::Report;
-use super::{confirm, print_next};
+use super::{confirm, print_next, warn_of_transactions};
 use crate::serve;
 
 /// Returns whether the new directories were written.
@@ -80,6 +80,8 @@ async fn restore(
         print_plan(&recovery, &title, &mut out)?;
         planned.warn(&mut warnings);
     }
+    warn_of_transactions(recovery.partitions());
+    warn_of_gap(args, &recovery);
     match recovery.check_space() {
         Err(error) if args.dry_run => output::warn(error),
         checked => checked.map_err(explain)?,
@@ -104,6 +106,13 @@ async fn restore(
     }
     out.flush()?;
     Ok(writes)
+}
+
+fn warn_of_gap(args: &RecoverArgs, recovery: &PointRecovery) {
+    let mut ends = recovery.partitions().iter().zip(recovery.next_offsets());
+    if ends.any(|(partition, next_offset)| next_offset > partition.end_offset) {
+        output::warn(offset_gap_advice(args.offset_gap));
+    }
 }
 
 fn backup_advice(location: &Location, tier_bytes: Option<u64>) -> String {
@@ -147,10 +156,10 @@ async fn request(
         history,
         point,
         target: target.clone(),
-        gap: if args.no_offset_gap {
-            OffsetGap::Omit
-        } else {
-            OffsetGap::Leave
+        gap: match args.offset_gap {
+            Some(count) => OffsetGap::Fixed(count),
+            None if args.no_offset_gap => OffsetGap::Omit,
+            None => OffsetGap::Leave,
         },
         skipped_topics: args
             .skip_records

@@ -81,6 +81,7 @@ impl Outcomes {
             Change::Mirror(mark) => {
                 return Some(Before::Mirror(self.table.mirror.replace(Box::new(mark))));
             }
+            Change::Ids(list) => return Some(Before::Ids(self.table.ids.apply(&list), None)),
             Change::Claim(claim, batch_crc) => {
                 let forgotten = self.table.ids.forget_before(claim.horizon_ms);
 

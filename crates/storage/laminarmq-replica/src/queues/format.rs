@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use super::derive::Table;
-use super::job_ids::{Claim, IdHash, JobIds, StoredId};
+use super::job_ids::{Claim, IdHash, IdList, JobIds, StoredId};
 use super::ledger::{
     Amendment, Change, Deadline, DueJob, Failure, Holder, Job, KeyHash, Ledger, Note, Stage,
     Timetable, Update,
@@ -24,6 +24,7 @@ const DELETE: u8 = 3;
 const AMEND_WITH_NOTES: u8 = 4;
 const CLAIM: u8 = 5;
 const MIRROR: u8 = 6;
+const IDS: u8 = 7;
 
 const REMOVED: u8 = 0;
 const READY: u8 = 1;
@@ -73,6 +74,13 @@ impl Update {
             Change::Mirror(mark) => {
                 out.push(MIRROR);
                 write_mark(&mut out, mark);
+            }
+            Change::Ids(list) => {
+                out.push(IDS);
+                out.extend(list.horizon_ms.to_le_bytes());
+                write_list(&mut out, &list.added, |out, (id, stored)| {
+                    write_id(out, *id, *stored);
+                });
             }
             Change::Claim(claim, batch_crc) => {
                 out.push(CLAIM);
@@ -142,9 +150,7 @@ impl Table {
             });
         }
         write_list(out, &self.ids.all, |out, (id, stored)| {
-            out.extend(id.0);
-            out.extend(stored.offset.get().to_le_bytes());
-            out.extend(stored.stored_ms.to_le_bytes());
+            write_id(out, *id, *stored);
         });
     }
 
@@ -155,6 +161,12 @@ impl Table {
         *cursor.rest() = reader.rest;
         Some(table)
     }
+}
+
+fn write_id(out: &mut Vec<u8>, id: IdHash, stored: StoredId) {
+    out.extend(id.0);
+    out.extend(stored.offset.get().to_le_bytes());
+    out.extend(stored.stored_ms.to_le_bytes());
 }
 
 fn write_mark(out: &mut Vec<u8>, mark: &MirrorMark) {
@@ -326,6 +338,10 @@ impl<'a> Reader<'a> {
                 })
             }
             CLAIM => Change::Claim(self.claim()?, self.u32()?),
+            IDS => Change::Ids(IdList {
+                horizon_ms: self.i64()?,
+                added: self.list(Self::id)?,
+            }),
             _ => return Err(Invalid),
         };
         Ok(Update { group, change })
@@ -369,14 +385,19 @@ impl<'a> Reader<'a> {
             }
         }
         for _ in 0..self.u32()? {
-            let id = IdHash(self.array()?);
-            let stored = StoredId {
-                offset: self.offset()?,
-                stored_ms: self.i64()?,
-            };
+            let (id, stored) = self.id()?;
             table.ids.replace(id, Some(stored));
         }
         Ok(())
+    }
+
+    fn id(&mut self) -> Result<(IdHash, StoredId), Invalid> {
+        let id = IdHash(self.array()?);
+        let stored = StoredId {
+            offset: self.offset()?,
+            stored_ms: self.i64()?,
+        };
+        Ok((id, stored))
     }
 
     fn notes(&mut self) -> Result<Vec<(Offset, Option<Note>)>, Invalid> {

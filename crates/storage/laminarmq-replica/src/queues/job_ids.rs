@@ -32,6 +32,14 @@ pub struct Claim {
     pub ids: Vec<(u32, IdHash)>,
 }
 
+/// The change by which the ids of a mirror follow those of its source.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct IdList {
+    /// Ids that were stored before this time are forgotten. Milliseconds since the Unix epoch.
+    pub(super) horizon_ms: i64,
+    pub(super) added: Vec<(IdHash, StoredId)>,
+}
+
 /// What the leader does with the ids of a batch.
 #[derive(Clone, Debug)]
 pub enum BatchIds {
@@ -77,6 +85,34 @@ impl JobIds {
         self.by_age
             .iter()
             .map_while(move |(stored_ms, id)| (*stored_ms < horizon_ms).then_some(*id))
+    }
+
+    /// The offset after the newest job with an id; 0 without one. Every later id gets a job from there on.
+    #[must_use]
+    pub fn end(&self) -> Offset {
+        let offsets = self.all.values().map(|stored| stored.offset.next());
+        offsets.max().unwrap_or_default()
+    }
+
+    /// What a copy lacks that has this [end](Self::end).
+    #[must_use]
+    pub fn after(&self, end: Offset) -> IdList {
+        let added = self.all.iter().filter(|(_, stored)| stored.offset >= end);
+        IdList {
+            horizon_ms: self
+                .by_age
+                .first()
+                .map_or(i64::MAX, |(oldest_ms, _)| *oldest_ms),
+            added: added.map(|(id, stored)| (*id, *stored)).collect(),
+        }
+    }
+
+    pub(super) fn apply(&mut self, list: &IdList) -> FormerIds {
+        let mut former = self.forget_before(list.horizon_ms);
+        for &(id, stored) in &list.added {
+            former.push((id, self.replace(id, Some(stored))));
+        }
+        former
     }
 
     /// Sets or removes an id, and returns its former value.

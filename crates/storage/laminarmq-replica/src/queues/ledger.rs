@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::Claim;
+use super::{Claim, IdList};
 use crate::import::MirrorMark;
 use crate::{LogIndex, Offset};
 
@@ -137,6 +137,8 @@ pub enum Change {
     Claim(Claim, u32),
     /// Leaves it as it is, and replaces the mark of the mirror.
     Mirror(MirrorMark),
+    /// Leaves it as it is, and changes the ids of a mirror.
+    Ids(IdList),
 }
 
 /// New values of a ledger.
@@ -154,6 +156,20 @@ pub struct Amendment {
     pub scheduled: Vec<DueJob>,
     /// Ascending. `None` removes a note.
     pub notes: Vec<(Offset, Option<Note>)>,
+}
+
+impl Job {
+    /// The job in a copy of its partition, where no worker holds it.
+    #[must_use]
+    pub fn released(self) -> Self {
+        match self.stage {
+            Stage::Held(..) => Self {
+                stage: Stage::Ready,
+                ..self
+            },
+            _ => self,
+        }
+    }
 }
 
 impl DueJob {
@@ -188,7 +204,9 @@ impl Timetable {
 }
 
 impl Ledger {
-    pub(super) fn starting_at(cursor: Offset, updated: LogIndex) -> Self {
+    /// One without jobs.
+    #[must_use]
+    pub fn starting_at(cursor: Offset, updated: LogIndex) -> Self {
         Self {
             updated,
             cursor,

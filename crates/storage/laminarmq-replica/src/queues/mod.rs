@@ -9,17 +9,19 @@ mod format;
 mod id_proposals;
 mod job_ids;
 mod ledger;
+mod mirrored;
 mod overhead;
 mod replica;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use derive::{Outcomes, Table};
-pub use job_ids::{BatchIds, Claim, IdHash, JobIds};
+pub use job_ids::{BatchIds, Claim, IdHash, IdList, JobIds};
 pub use ledger::{
     Amendment, Change, Deadline, DueJob, Failure, Holder, Job, KeyHash, Ledger, Note, Stage,
     Timetable, Update, key_hash,
 };
+pub use mirrored::{ShareChange, ShareSnapshot, ShareStep, ShareStepError};
 
 /// Maximum number of share groups of a partition.
 pub const GROUPS_MAX: usize = 64;

@@ -6,7 +6,7 @@
 use super::leaders::{ask_each, confirmed, partitions_of};
 use super::members::ask_coordinator;
 use super::offsets::job_partition;
-use crate::groups::{ByPartition, OffsetError};
+use crate::groups::{ByPartition, OffsetError, fence_mirror};
 use crate::security::access::{Denied, Group, Permit, Topic, op};
 use crate::{NodeContext, RequestContext};
 use laminarmq_control::queues::shares::{Change, Position};
@@ -28,6 +28,7 @@ pub async fn alter_share_offsets(
     let mut results = ByPartition::new();
     for (topic, offsets) in topics {
         let allowed = check_reset(context, &image, group, &topic).or(Err(OffsetError::Denied));
+        let allowed = allowed.and_then(|()| fence_mirror(context, &image, &topic));
         let mut accept = |number, offset: i64| {
             allowed.clone()?;
             let key = job_partition(&image, &topic, number).ok_or(OffsetError::UnknownPartition)?;

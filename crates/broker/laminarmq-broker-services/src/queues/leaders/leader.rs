@@ -66,7 +66,7 @@ async fn serve_partition(
         Answer::Progress(Some(progress)) => ShareAnswer::Progress(Some(
             describe(group, partition, &progress).ok_or(LeaderError::NoLeader)?,
         )),
-        Answer::Groups(_) => unreachable!("each request is about one group"),
+        Answer::Groups(_) | Answer::Mirror(_) => unreachable!("each request is about one group"),
     })
 }
 

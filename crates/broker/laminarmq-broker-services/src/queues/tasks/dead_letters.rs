@@ -71,6 +71,8 @@ async fn attempt(node: &NodeContext, source: SharedPartition) -> SharedPartition
     let image = node.image();
     let (id, group) = &source;
     let partition = LocalPartition::all(node, &image).find(|it| it.id == *id);
+    // The source of a mirror moves them.
+    let partition = partition.filter(|it| !it.topic.settings.is_mirror());
     let route = partition.and_then(|it| image.dead_letter_route(it.topic, group));
     let Some((partition, route)) = partition.zip(route) else {
         return source;

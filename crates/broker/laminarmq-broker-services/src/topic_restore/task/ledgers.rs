@@ -5,7 +5,7 @@ use crate::topic_restore::{Archive, RestoreError};
 use laminarmq_backup::Entry;
 use laminarmq_metadata::TopicImage;
 use laminarmq_replica::import::ImportStep;
-use laminarmq_replica::queues::{Amendment, Change, DueJob, Job, Ledger, Stage, Update};
+use laminarmq_replica::queues::{Amendment, Change, DueJob, Ledger, Update};
 use laminarmq_replica::{EntryKind, GroupId, LogIndex};
 use laminarmq_types::ShardError;
 use laminarmq_types::features::Feature;
@@ -39,7 +39,7 @@ pub(super) async fn restore(
             jobs: ledger
                 .jobs
                 .iter()
-                .map(|(offset, job)| (*offset, Some(released(*job))))
+                .map(|(offset, job)| (*offset, Some(job.released())))
                 .collect(),
             notes: ledger
                 .notes
@@ -60,17 +60,6 @@ fn needs_job_control(ledger: &Ledger) -> bool {
             .timetables
             .values()
             .any(|timetable| timetable.key().is_some())
-}
-
-/// A lease is for the old topic.
-fn released(job: Job) -> Job {
-    match job.stage {
-        Stage::Held(..) => Job {
-            stage: Stage::Ready,
-            ..job
-        },
-        _ => job,
-    }
 }
 
 async fn copy_timetables(
@@ -123,11 +112,7 @@ async fn copy_timetables(
 /// `None`: the entry is no such timetable.
 fn last_jobs(entry: &Entry, count: u32) -> Option<Vec<DueJob>> {
     let record = Some(&entry.record).filter(|it| it.kind == EntryKind::Outcomes.as_u8())?;
-    let Change::Amend(Amendment { mut scheduled, .. }) =
-        Update::decode(&record.value, LogIndex(record.index))?.change
-    else {
-        return None;
-    };
+    let mut scheduled = DueJob::decode_list(&record.value)?;
     Some(scheduled.split_off(scheduled.len().checked_sub(count as usize)?))
 }
 

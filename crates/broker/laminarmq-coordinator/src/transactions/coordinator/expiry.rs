@@ -5,7 +5,6 @@
 
 use super::Coordinator;
 use crate::transactions::command::Change;
-use crate::transactions::record::Record;
 use crate::transactions::state::{ID_BYTES_MAX, id_bytes};
 use laminarmq_types::limits::{
     GROUP_EXPIRY_INTERVAL, GROUP_QUEUED_MAX, TRANSACTIONAL_ID_EVICTION_AGE,
@@ -21,10 +20,8 @@ const REMOVED_MAX: usize = GROUP_QUEUED_MAX / 2;
 const BUSY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A clock that may be wrong does not lengthen it.
-fn idle_time(record: &Record, now: Now) -> Duration {
-    Duration::from_millis(
-        u64::try_from(now.expiry_ms.saturating_sub(record.updated_ms)).unwrap_or(0),
-    )
+fn time_since(then_ms: i64, now: Now) -> Duration {
+    Duration::from_millis(u64::try_from(now.expiry_ms.saturating_sub(then_ms)).unwrap_or(0))
 }
 
 impl<R> Coordinator<R> {
@@ -66,7 +63,12 @@ impl<R> Coordinator<R> {
 
     pub(super) fn expire(&mut self, now: Now) {
         let removed = self.removable(now);
-        let wait = if removed.len() == REMOVED_MAX {
+        let foreign = self.state.foreign().iter();
+        let foreign =
+            foreign.filter(|(_, it)| time_since(it.stored_ms, now) >= self.config.id_expiry);
+        let foreign = foreign.map(|(id, _)| id.to_string());
+        let foreign = Vec::from_iter(foreign.take(REMOVED_MAX - removed.len()));
+        let wait = if removed.len() + foreign.len() == REMOVED_MAX {
             BUSY_INTERVAL
         } else {
             self.expiry_interval()
@@ -77,6 +79,9 @@ impl<R> Coordinator<R> {
             self.host.propose(Change::Remove { id: id.to_string() });
             self.activities.entry(id).or_default().is_writing = true;
         }
+        for id in foreign {
+            self.host.propose(Change::RemoveForeign { id });
+        }
     }
 
     fn removable(&self, now: Now) -> Vec<Arc<str>> {
@@ -84,7 +89,7 @@ impl<R> Coordinator<R> {
         let expiry = self.config.id_expiry;
         let mut candidates = Vec::new();
         for (id, stored) in self.state.all() {
-            let idle = idle_time(&stored.record, now);
+            let idle = time_since(stored.record.updated_ms, now);
             let is_evictable =
                 excess > 0 && stored.record.number <= 1 && idle >= TRANSACTIONAL_ID_EVICTION_AGE;
             if (idle >= expiry || is_evictable) && !self.activities.contains_key(id) {

@@ -10,9 +10,10 @@ mod serving;
 
 use self::serving::Activity;
 use super::command::Change;
+use super::foreign::ForeignCommit;
 use super::request::{Output, Request, Response};
 use super::rules::Operation;
-use super::state::State;
+use super::state::{State, id_bytes};
 use crate::life_cycle::{LifeCycle, Phase, Progress};
 use laminarmq_metadata::host::{CheckpointMode, Host, LogEvent, ProposalToken, Random};
 use laminarmq_types::limits::{
@@ -22,7 +23,7 @@ use laminarmq_types::limits::{
 };
 use laminarmq_types::time::Now;
 use laminarmq_types::transactions::{
-    Ending, Participant, Protocol, Question, TransactionError, TransactionRef, Verdict,
+    Ending, Outcome, Participant, Protocol, Question, TransactionError, TransactionRef, Verdict,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -127,7 +128,7 @@ impl<R> Coordinator<R> {
 
     /// Approximate size of the state in bytes.
     pub fn memory(&self) -> u64 {
-        self.state.bytes()
+        self.state.bytes() + self.state.foreign_bytes()
     }
 
     /// Sets the first producer id that this process has allocated. Lower ones get no further epoch: the data directory may be a snapshot,
@@ -190,7 +191,66 @@ impl<R> Coordinator<R> {
                 let answer = Err(TransactionError::Timeout);
                 out.push(Output::Reply { reply, answer });
             }
+            Request::End {
+                producer,
+                outcome: Outcome::Commit,
+                ..
+            } if self.state.has_foreign_commit(id, producer) => {
+                self.answer_after(
+                    Ok(Change::Barrier),
+                    reply,
+                    Response::Producer(producer),
+                    out,
+                );
+            }
             request => self.submit(id, Operation::Client(request), reply, now, out),
+        }
+    }
+
+    /// Stores a commit of another cluster. These have a quarter of the memory of ids in addition to it.
+    pub fn store_foreign(
+        &mut self,
+        id: &str,
+        commit: ForeignCommit,
+        reply: R,
+        now: Now,
+        out: &mut Outputs<R>,
+    ) {
+        let bytes = self.state.foreign_bytes() + self.host.bytes() + id_bytes(id);
+        let change = if !(1..=TRANSACTIONAL_ID_BYTES_MAX).contains(&id.len()) {
+            Err(TransactionError::Id)
+        } else if commit.producer.id < 0 || commit.producer.epoch < 0 {
+            Err(TransactionError::UnknownProducer)
+        } else if (self.state.get(id)).is_some_and(|it| it.knows(commit.producer.id)) {
+            Err(TransactionError::Fenced)
+        } else if bytes > self.config.state_bytes / 4 && !self.state.foreign().contains_key(id) {
+            Err(TransactionError::TooManyIds)
+        } else {
+            let id = id.to_owned();
+            Ok(Change::PutForeign { id, commit })
+        };
+        self.expiry_due = (self.expiry_due).min(now.mono.saturating_add(self.expiry_interval()));
+        self.answer_after(change, reply, Response::Producer(commit.producer), out);
+    }
+
+    /// Responds once a change is committed that concerns no record of ours.
+    fn answer_after(
+        &mut self,
+        change: Result<Change, TransactionError>,
+        reply: R,
+        response: Response,
+        out: &mut Outputs<R>,
+    ) {
+        match self.check_capacity().and(change) {
+            Ok(change) => {
+                let token = self.host.propose(change);
+                self.host.hold(token, reply, Ok(response));
+                self.advance(out);
+            }
+            Err(error) => out.push(Output::Reply {
+                reply,
+                answer: Err(error),
+            }),
         }
     }
 
@@ -230,17 +290,8 @@ impl<R> Coordinator<R> {
         if let Some((id, _)) = self.state.of_writer(it.producer_id) {
             return self.submit(&Arc::clone(id), Operation::Abort(it), reply, now, out);
         }
-        if let Err(error) = self.check_capacity() {
-            return out.push(Output::Reply {
-                reply,
-                answer: Err(error),
-            });
-        }
-        let ending = it.aborted(now.wall_ms);
-        let token = self.host.propose(Change::Barrier);
-        self.host
-            .hold(token, reply, Ok(Response::Verdict(Verdict::Ended(ending))));
-        self.advance(out);
+        let verdict = Verdict::Ended(it.aborted(now.wall_ms));
+        self.answer_after(Ok(Change::Barrier), reply, Response::Verdict(verdict), out);
     }
 
     fn submit(&mut self, id: &str, operation: Operation, reply: R, now: Now, out: &mut Outputs<R>) {

@@ -591,3 +591,50 @@ fn a_restored_partition_aborts_only_its_own_transactions() {
     }
     assert_eq!(bench.end(producer, Outcome::Commit, Classic), Err(Fenced));
 }
+
+#[test]
+fn foreign_commit_outlasts_checkpoints_and_answers_only_its_repetition() {
+    let mut bench = Bench::with(CoordinatorConfig {
+        checkpoint_bytes: 1_000,
+        ..CoordinatorConfig::default()
+    });
+    let store = |bench: &mut Bench, producer| {
+        let commit = ForeignCommit {
+            producer,
+            may_be_bumped: true,
+            stored_ms: bench.now.wall_ms,
+        };
+        bench.call(|it, now, out| it.store_foreign("t", commit, 0, now, out));
+        bench.answers.remove(&0).unwrap().map(drop)
+    };
+    let repeat = |bench: &mut Bench, epoch| {
+        let producer = Producer { id: 7, epoch };
+        bench.end(producer, Outcome::Commit, Classic).is_ok()
+    };
+    let foreign = Producer { id: 7, epoch: 5 };
+    store(&mut bench, foreign).unwrap();
+    let own = bench.init();
+    assert_eq!(store(&mut bench, own), Err(Fenced));
+    bench.add(own, 0, Classic);
+    while bench.first_kept == 1 {
+        bench.try_init("other", None);
+    }
+    bench.restart();
+    let confirmed = [3, 4, 5, 6].map(|epoch| repeat(&mut bench, epoch));
+    assert_eq!(confirmed, [false, true, true, false]);
+    assert!(bench.end(foreign, Outcome::Abort, Classic).is_err());
+    assert_eq!(
+        (bench.state(), bench.mark()),
+        (Some(StateName::Ongoing), vec![])
+    );
+
+    bench.log.push(recovered_command().into());
+    bench.restart();
+    assert!(
+        !repeat(&mut bench, 5),
+        "a restore may have lost its records"
+    );
+    store(&mut bench, foreign).unwrap();
+    bench.pass(TRANSACTIONAL_ID_RETENTION + GROUP_EXPIRY_INTERVAL);
+    assert!(!repeat(&mut bench, 5));
+}

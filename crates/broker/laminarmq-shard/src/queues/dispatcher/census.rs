@@ -16,7 +16,9 @@ impl Dispatcher {
         }
         let reads_left = std::mem::take(&mut self.census.reads_left).checked_sub(1)?;
         let from = self.first_uncounted();
-        if from >= replica.visible_end(self.policy.isolation)
+        // In a mirror, the count would start again with each change of the ledger.
+        if replica.is_mirror()
+            || from >= replica.visible_end(self.policy.isolation)
             || replica.record_bytes_from(from) > CENSUS_BYTES_MAX
         {
             return None;

@@ -275,7 +275,7 @@ impl Dispatcher {
     /// Frees the memory of expired ids, which otherwise only the next job with an id would do.
     fn sweep_ids<E: LogEnv>(&self, replica: &mut Replica<E>) {
         let overdue_ms = self.id_horizon_ms().saturating_sub(ID_SWEEP_MS);
-        if replica.job_ids().expired(overdue_ms).next().is_some() {
+        if !replica.is_mirror() && replica.job_ids().expired(overdue_ms).next().is_some() {
             // After an error, the next description tries again.
             let _ = replica.forget_job_ids(self.id_horizon_ms());
         }
@@ -319,6 +319,10 @@ impl Dispatcher {
         replica: &mut Replica<E>,
     ) -> Result<LogIndex, ProposeError> {
         self.assert_invariants();
+        // The ledger of a mirror follows its source. The dispatcher only shows it, until the promotion.
+        if replica.is_mirror() {
+            return Ok(self.updated);
+        }
         if self.needs_update
             || !self.changed.is_empty()
             || self.timetables.has_changes()

@@ -19,7 +19,7 @@ impl Dispatcher {
         room: Room,
         replica: &mut Replica<E>,
     ) -> Result<(), ProposeError> {
-        if self.timetables.all().len() >= room.timetables {
+        if self.timetables.all().len() >= room.timetables || replica.is_mirror() {
             return Ok(());
         }
         let has_unread = self.cursor < replica.visible_end(self.policy.isolation);
@@ -78,10 +78,13 @@ impl Dispatcher {
         index: LogIndex,
         listed: &'a [DueJob],
     ) -> Option<&'a [DueJob]> {
-        let remaining = self.timetables.all().get(&index)?.remaining as usize;
-        let taken = listed.len().checked_sub(remaining);
-        self.intake.has_lost_timetable |= taken.is_none();
-        Some(&listed[taken?..])
+        let timetable = self.timetables.all().get(&index)?;
+        let taken = listed.len().checked_sub(timetable.remaining as usize);
+        let remaining = taken.map(|taken| &listed[taken..]);
+        // A mirror has written the summary and the list in separate steps.
+        let remaining = remaining.filter(|jobs| Timetable::of(jobs).as_ref() == Some(timetable));
+        self.intake.has_lost_timetable |= remaining.is_none();
+        remaining
     }
 
     /// Loads the first jobs of a timetable, whose entry has the `listed` ones.

@@ -3,7 +3,7 @@
 use super::Dispatcher;
 use crate::queues::backlog;
 use crate::queues::limits::ID_REJECTION_REPORT_MS;
-use crate::queues::request::Progress;
+use crate::queues::request::{Progress, Totals};
 use laminarmq::LogEnv;
 use laminarmq_replica::{Offset, Replica};
 use laminarmq_types::queues::Kind;
@@ -65,7 +65,12 @@ impl Dispatcher {
                 .flatten(),
             unserved: self.now.steady.saturating_sub(self.served_at),
             stall: self.intake.stall.filter(|_| has_nothing_to_deliver),
-            totals: self.totals,
+            // The trims of a mirror can precede the outcomes of their jobs.
+            totals: if replica.is_mirror() {
+                Totals::default()
+            } else {
+                self.totals
+            },
         }
     }
 }

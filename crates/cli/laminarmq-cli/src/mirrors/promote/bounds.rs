@@ -9,17 +9,36 @@ use super::source_state::SourceState;
 use crate::mirrors::context::Mirror;
 use crate::mirrors::hold::Hold;
 use crate::mirrors::topics::mirrored;
+use crate::mirrors::verify::about_deleted;
 
-/// Fails if a promotion would lose records. Returns the number of offsets that remain to be copied.
+/// Numbers of offsets that only one cluster has.
+#[derive(Default)]
+pub(super) struct Gaps {
+    /// They remain to be copied.
+    pub(super) lag: u64,
+    /// The source has deleted them.
+    deleted: u64,
+}
+
+impl Gaps {
+    pub(super) fn warning(&self, topic: &str) -> Option<String> {
+        let text = about_deleted(topic, self.deleted)?;
+        Some(format!(
+            "{text}; groups with offsets skip them, but other readers get them"
+        ))
+    }
+}
+
+/// Fails if a promotion would lose records.
 pub(super) async fn check(
     mirror: &Mirror,
     view: &MirrorView,
     state: &SourceState,
-) -> Result<u64, Hold> {
+) -> Result<Gaps, Hold> {
     let topic = mirrored(mirror, view);
     let name = &view.topic;
     let of_target = bounds_of(&mirror.target.client, name).await?;
-    let mut lag = 0;
+    let mut gaps = Gaps::default();
     for (number, (source_start, source_end)) in bounds_of(&mirror.source.client, name).await? {
         let (start, end) = of_target.get(&number).copied().unwrap_or_default();
         let refusal = |reason: String| {
@@ -44,12 +63,18 @@ pub(super) async fn check(
                  read them in the source, or add --accept-gaps TOPIC"
             ));
         }
-        lag += (source_end - end.max(source_start)).unsigned_abs();
+        gaps.lag += (source_end - end.max(source_start)).unsigned_abs();
+        if !topic.follows_deletions {
+            gaps.deleted += (source_start.min(end) - start).max(0).unsigned_abs();
+        }
     }
-    Ok(lag)
+    Ok(gaps)
 }
 
-async fn bounds_of(client: &Client, topic: &str) -> Result<BTreeMap<i32, (i64, i64)>, ClientError> {
+pub(super) async fn bounds_of(
+    client: &Client,
+    topic: &str,
+) -> Result<BTreeMap<i32, (i64, i64)>, ClientError> {
     let numbers = client.topic(topic, Missing::Refuse).await?.numbers();
     client.bounds(topic, &numbers).await
 }

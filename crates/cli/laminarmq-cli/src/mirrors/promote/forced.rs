@@ -1,6 +1,6 @@
 //! A promotion without the source.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use laminarmq_client::{CLIENT_ID, ClientError, Committer, Coordinator, SHARE, clock};
@@ -10,16 +10,17 @@ use laminarmq_text::failure::Failure;
 use super::steps::{self, incomplete};
 use super::{PromoteArgs, confirm_and_run};
 use crate::mirrors::bookmark::{Bookmark, History};
-use crate::mirrors::hold::Hold;
+use crate::mirrors::hold::{Hold, is_about_outage};
 use crate::mirrors::nodes::{Nodes, patiently};
 use crate::mirrors::partition::{Position, Stage};
 use crate::mirrors::selection::no_mirrors;
 use crate::mirrors::{groups, schemas};
+use crate::recover::{TRANSACTIONS_ADVICE, offset_gap_advice};
 
 const LOSS: &str = "the records in LAG are lost, and so is whatever else the source has received within the time in BEHIND; \
-    transactions may be incomplete, and groups may read records again";
-const SKIP: &str = "share groups, and groups whose offsets were not mirrored yet, start as their auto.offset.reset says, which by \
-    default skips all mirrored records; set their offsets before they start";
+    transactions may be incomplete, groups may read records again, and jobs of that time may run again";
+const SKIP: &str = "groups whose offsets were not mirrored yet start as their auto.offset.reset says, which by default skips all \
+    mirrored records; set their offsets before they start";
 const AWAITED: &str = "may still get lost records back from their tier; until `laminarmq backup now` succeeds, consumers can skip \
     those, and without a gap new records take their offsets";
 const GAP: &str = "new records get much higher offsets, so that none has the offset of a lost one";
@@ -38,10 +39,7 @@ pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
         return Err(no_mirrors());
     }
     let registry = args.mirror.schemas.importing_target(&target.client).await?;
-    let general = [LOSS, SKIP]
-        .into_iter()
-        .chain((!args.no_offset_gap).then_some(GAP));
-    let mut warnings = Vec::from_iter(general.filter(|_| !views.is_empty()).map(str::to_owned));
+    let mut warnings = general_warnings(args, &views);
     for view in &mut views {
         let described = patiently(async || steps::positions(&target, view).await).await?;
         if described
@@ -67,11 +65,12 @@ pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
     let promotion = async {
         steps::enter(&target, &views, Phase::Promoting).await?;
         for view in &views {
-            let leaves_gap = !args.no_offset_gap && !view.has_jobs;
-            steps::advance(&target, view, &|position| {
-                Some(abandoned(position, leaves_gap))
-            })
-            .await?;
+            let gap = if args.no_offset_gap || view.has_jobs {
+                Some(0)
+            } else {
+                args.offset_gap
+            };
+            steps::advance(&target, view, &|position| Some(abandoned(position, gap))).await?;
         }
         patiently(async || move_groups_across_gaps(&target, &views).await).await?;
         steps::finish(&target, &views, &earlier).await?;
@@ -86,6 +85,33 @@ pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
         promotion.await.map_err(incomplete)
     })
     .await
+}
+
+fn general_warnings(args: &PromoteArgs, views: &[MirrorView]) -> Vec<String> {
+    if views.is_empty() {
+        return Vec::new();
+    }
+    let mut warnings = Vec::from([LOSS, SKIP, TRANSACTIONS_ADVICE].map(str::to_owned));
+    if !args.no_offset_gap {
+        warnings.push(args.offset_gap.map_or(GAP.to_owned(), |count| {
+            format!("new records skip {count} offsets")
+        }));
+        warnings.push(offset_gap_advice(args.offset_gap));
+    }
+    // The last report names what has not followed.
+    let own = views
+        .iter()
+        .flat_map(|view| &view.report)
+        .flat_map(|report| &report.remarks);
+    let remarks =
+        BTreeSet::from_iter(own.chain(views.iter().flat_map(|view| &view.remarks_on_run)));
+    warnings.extend(
+        remarks
+            .into_iter()
+            .filter(|remark| !is_about_outage(remark))
+            .map(|remark| remark.text.clone()),
+    );
+    warnings
 }
 
 /// A node that has restarted has no report, but the bookmarks have an earlier lag.
@@ -113,21 +139,22 @@ fn add_stored_lag(view: &mut MirrorView, positions: &[Position]) {
     }
 }
 
-/// A change of leader may have cut the gap short, so a repetition adds another one.
-fn abandoned(position: &Position, leaves_gap: bool) -> Position {
+/// A change of leader may have cut the gap short, so a repetition adds another one. Without a size, the gap has the default one.
+fn abandoned(position: &Position, gap: Option<u64>) -> Position {
     let Position { end, bookmark, .. } = *position;
-    let after_gap = offset_after_lost_source(
-        end.max(bookmark.source_end),
-        bookmark.complete_ms,
-        clock::wall_ms(),
-    );
+    let known_end = end.max(bookmark.source_end);
+    let after_gap = match gap {
+        Some(0) => end,
+        Some(count) => known_end.saturating_add_unsigned(count),
+        None => offset_after_lost_source(known_end, bookmark.complete_ms, clock::wall_ms()),
+    };
     let source_end = if bookmark.history == History::Abandoned {
         bookmark.source_end
     } else {
         end
     };
     Position {
-        end: if leaves_gap { after_gap } else { end },
+        end: after_gap,
         bookmark: Bookmark {
             history: History::Abandoned,
             source_end,

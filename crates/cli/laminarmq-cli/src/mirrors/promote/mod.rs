@@ -1,6 +1,7 @@
 //! `laminarmq mirror promote`. Each step can be repeated, so the same command completes an interrupted promotion.
 
 mod bounds;
+mod commits;
 mod forced;
 mod offsets;
 mod planned;
@@ -20,6 +21,7 @@ use super::context::MirrorArgs;
 use super::status;
 use crate::JsonArgs;
 use crate::confirm::ConfirmArgs;
+use crate::recover::parse_offset_gap;
 use crate::values::quantity::parse_duration;
 pub(super) use planned::late_records;
 
@@ -30,8 +32,8 @@ Examples:
   laminarmq mirror promote --to-brokers standby:9092 --force
 
 Stop the producers and consumers of the topics first, and pass the flags of `laminarmq mirror run`.
-The command copies the remaining records, schemas and offsets, so nothing is lost or repeated. It
-refuses while the source has writers, members of groups, or open transactions.";
+The command copies the remaining records, jobs, schemas and offsets, so nothing is lost or repeated.
+It refuses while the source has writers, workers, members of groups, or open transactions.";
 
 #[derive(Debug, Args)]
 pub(crate) struct PromoteArgs {
@@ -41,6 +43,9 @@ pub(crate) struct PromoteArgs {
     /// With --force: give new records the next offsets, which lost records may have had
     #[arg(long, requires = "force")]
     no_offset_gap: bool,
+    /// With --force: skip this many offsets in each partition, which must be more than it has lost [default: a billion, and more with the lag]
+    #[arg(long, value_name = "COUNT", requires = "force", conflicts_with = "no_offset_gap", value_parser = parse_offset_gap)]
+    offset_gap: Option<u64>,
     /// The source must get no record and no commit for this long
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration)]
     quiet_time: Duration,

@@ -1,16 +1,17 @@
 //! The last offsets of groups, at a planned promotion.
 
-use laminarmq_client::{CLIENT_ID, Committer, Coordinator};
+use laminarmq_client::{AnnotatedOffsets, CLIENT_ID, Committer, Coordinator};
 
-use super::source_state::{Offsets, SourceState};
+use super::source_state::{Offsets, SourceState, start_in};
 use crate::mirrors::context::Mirror;
 use crate::mirrors::groups::{self, Usage, ahead_of};
 use crate::mirrors::hold::Hold;
+use crate::mirrors::shares::starts_of;
 
 /// The offsets that the groups of the target get.
 #[derive(Default)]
 pub(super) struct GroupPlan {
-    commits: Vec<(String, Offsets)>,
+    commits: Vec<(String, AnnotatedOffsets)>,
     pub(super) warnings: Vec<String>,
 }
 
@@ -47,8 +48,10 @@ pub(super) async fn plan_groups(mirror: &Mirror, state: &SourceState) -> Result<
     for (name, offsets) in &state.groups {
         let usage = Usage::of(in_target.get(name));
         let due = match offsets {
-            Offsets::Share(starts) => Offsets::Share(starts.clone()),
-            Offsets::Consumer(wanted) if usage == Usage::None => Offsets::Consumer(wanted.clone()),
+            // Jobs are copied also while workers wait in the target.
+            Offsets::Share(_) if mirror.levels.get().copies_jobs() => continue,
+            Offsets::Share(_) => AnnotatedOffsets::new(),
+            Offsets::Consumer(wanted) if usage == Usage::None => wanted.clone(),
             Offsets::Consumer(wanted) => {
                 let mut present = Coordinator::shared(&mirror.target.client, name, CLIENT_ID)
                     .committed_with_metadata(None)
@@ -62,7 +65,7 @@ pub(super) async fn plan_groups(mirror: &Mirror, state: &SourceState) -> Result<
                 }
                 match ahead_of(wanted, &present) {
                     ahead if ahead.is_empty() => continue,
-                    ahead => Offsets::Consumer(ahead),
+                    ahead => ahead,
                 }
             }
         };
@@ -72,7 +75,8 @@ pub(super) async fn plan_groups(mirror: &Mirror, state: &SourceState) -> Result<
                  add --exclude-groups GROUP"
             )));
         }
-        plan.commits.push((name.clone(), due));
+        plan.commits
+            .extend((!due.is_empty()).then(|| (name.clone(), due)));
     }
     Ok(plan)
 }
@@ -80,13 +84,34 @@ pub(super) async fn plan_groups(mirror: &Mirror, state: &SourceState) -> Result<
 pub(super) async fn commit_offsets(mirror: &Mirror, state: &SourceState) -> Result<(), Hold> {
     for (group, offsets) in plan_groups(mirror, state).await?.commits {
         let coordinator = Coordinator::shared(&mirror.target.client, &group, CLIENT_ID);
-        match offsets {
-            Offsets::Consumer(offsets) => {
-                coordinator
-                    .commit_with_metadata(&Committer::Outsider, &offsets)
-                    .await?;
-            }
-            Offsets::Share(starts) => coordinator.set_share_offsets(&starts).await?,
+        coordinator
+            .commit_with_metadata(&Committer::Outsider, &offsets)
+            .await?;
+    }
+    Ok(())
+}
+
+/// Moves share groups past the records that the source has deleted, and the target has kept.
+pub(super) async fn skip_deleted_jobs(mirror: &Mirror, state: &SourceState) -> Result<(), Hold> {
+    let target = &mirror.target.client;
+    for (group, offsets) in &state.groups {
+        let Offsets::Share(of_source) = offsets else {
+            continue;
+        };
+        let mut due = starts_of(target, group, |topic| of_source.contains_key(topic))
+            .await?
+            .start;
+        due.retain(|topic, starts| {
+            starts.retain(|number, start| {
+                let first = start_in(&state.starts, topic, *number);
+                std::mem::replace(start, first) < first
+            });
+            !starts.is_empty()
+        });
+        if !due.is_empty() {
+            Coordinator::shared(target, group, CLIENT_ID)
+                .set_share_offsets(&due)
+                .await?;
         }
     }
     Ok(())

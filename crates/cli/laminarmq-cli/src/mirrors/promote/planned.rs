@@ -10,7 +10,8 @@ use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, human};
 use serde_json::json;
 
-use super::offsets::{commit_offsets, plan_groups, stale_groups};
+use super::commits::Commits;
+use super::offsets::{commit_offsets, plan_groups, skip_deleted_jobs, stale_groups};
 use super::source_state::{SourceState, ends_of};
 use super::steps::{self, incomplete};
 use super::{PromoteArgs, bounds, confirm_and_run};
@@ -18,15 +19,13 @@ use crate::mirrors::bookmark::Bookmark;
 use crate::mirrors::context::{Mirror, Role};
 use crate::mirrors::hold::Hold;
 use crate::mirrors::limits::RETRY_PAUSE;
+use crate::mirrors::names::named;
 use crate::mirrors::nodes::patiently;
 use crate::mirrors::partition::Partition;
 use crate::mirrors::selection::no_mirrors;
 use crate::mirrors::topics::{self, Scan};
-use crate::mirrors::{configs, grants, lanes, report};
+use crate::mirrors::{configs, grants, lanes, report, shares};
 use crate::values::quantity::exact_duration;
-
-/// Number of obstacles or topics that a message names.
-const NAMED_MAX: usize = 10;
 
 pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
     let mirror = Mirror::connect(&args.mirror, Role::Promoter).await?;
@@ -72,25 +71,42 @@ pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
         clock::pause(args.quiet_time).await;
         state = observe(&mirror, &views, Some(&state)).await?;
     }
+    let mut warnings = Vec::new();
     for view in &mut views {
-        let lag = patiently(async || bounds::check(&mirror, view, &state).await).await?;
-        view.report.get_or_insert_default().lag_records = Some(lag);
+        let gaps = patiently(async || bounds::check(&mirror, view, &state).await).await?;
+        view.report.get_or_insert_default().lag_records = Some(gaps.lag);
+        warnings.extend(gaps.warning(&view.topic));
     }
-    let mut warnings = plan_groups(&mirror, &state).await?.warnings;
-    warnings.extend(omissions(&mirror, &scan, &views).await);
-    warnings.extend(stale_groups(&mirror, &state).await?);
-    if let Some(schemas) = &mirror.schemas
-        && schemas.is_importing().await?
-    {
-        warnings.extend(steps::warning_of_import(&mirror.target, &views).await?);
-    }
+    warnings.extend(warnings_of_state(&mirror, &scan, &views, &state).await?);
+    let commits = match views[..] {
+        [] => Commits::Known(Vec::new()),
+        _ => patiently(async || Commits::read(&mirror, &scan, &earlier).await).await?,
+    };
+    warnings.extend(commits.warning());
     confirm_and_run(
         args,
         &views,
         &warnings,
-        Box::pin(promote(&mirror, &views, &earlier, &state)),
+        Box::pin(promote(&mirror, &views, &earlier, &state, &commits)),
     )
     .await
+}
+
+async fn warnings_of_state(
+    mirror: &Mirror,
+    scan: &Scan<'_>,
+    views: &[MirrorView],
+    state: &SourceState,
+) -> Result<Vec<String>, Hold> {
+    let mut warnings = plan_groups(mirror, state).await?.warnings;
+    warnings.extend(omissions(mirror, scan, views).await);
+    warnings.extend(stale_groups(mirror, state).await?);
+    if let Some(schemas) = &mirror.schemas
+        && schemas.is_importing().await?
+    {
+        warnings.extend(steps::warning_of_import(&mirror.target, views).await?);
+    }
+    Ok(warnings)
 }
 
 async fn omissions(mirror: &Mirror, scan: &Scan<'_>, views: &[MirrorView]) -> BTreeSet<String> {
@@ -116,19 +132,8 @@ async fn omissions(mirror: &Mirror, scan: &Scan<'_>, views: &[MirrorView]) -> BT
             named(&unmirrored, ", ")
         ));
     }
-    warnings.extend(grants::missing_users(&mirror.source.client, &mirror.target.client).await);
+    warnings.extend(grants::differences(&mirror.source.client, &mirror.target.client).await);
     warnings
-}
-
-fn named(items: &[String], separator: &str) -> String {
-    match items.split_at_checked(NAMED_MAX) {
-        Some((first, rest @ [_, ..])) => format!(
-            "{}{separator}and {} more",
-            first.join(separator),
-            rest.len()
-        ),
-        _ => items.join(separator),
-    }
 }
 
 /// Fails if the source is in use, or has changed since `before`.
@@ -149,8 +154,8 @@ async fn observe(
         "the source is still in use: {}",
         named(&obstacles, "; ")
     ))
-    .hint("stop these applications, and wait until their members and transactions are gone; --exclude-groups leaves \
-             out a group that does not move")
+    .hint("stop these applications, and wait until their members, leases and transactions are gone; --exclude-groups leaves \
+             out a group that does not move, and --exclude-topics a topic")
     .detail("obstacles", json!(obstacles)))
 }
 
@@ -159,6 +164,7 @@ async fn promote(
     views: &[MirrorView],
     earlier: &[MirrorView],
     state: &SourceState,
+    commits: &Commits,
 ) -> Result<(), Failure> {
     let target = &mirror.target;
     catch_up(mirror, views).await?;
@@ -177,6 +183,10 @@ async fn promote(
     let promotion = async {
         steps::enter(target, views, Phase::Promoting).await?;
         patiently(async || commit_offsets(mirror, &state).await).await?;
+        let mut known = shares::Known::default();
+        check(&patiently(async || Box::pin(shares::follow(mirror, &mut known)).await).await?)?;
+        patiently(async || skip_deleted_jobs(mirror, &state).await).await?;
+        commits.store(target).await?;
         steps::finish(target, views, earlier).await?;
         match &mirror.schemas {
             Some(schemas) if !steps::has_other_mirrors(target).await? => {
@@ -198,7 +208,7 @@ async fn promote(
     }
 }
 
-/// Copies everything but the offsets of groups. A running mirror may do the same.
+/// Copies everything but the offsets and the jobs of groups. A running mirror may do the same.
 async fn catch_up(mirror: &Mirror, views: &[MirrorView]) -> Result<(), Hold> {
     let mut remarks = patiently(async || topics::follow(mirror).await).await?;
     let names = BTreeSet::from_iter(views.iter().map(|view| &view.topic));
@@ -207,6 +217,7 @@ async fn catch_up(mirror: &Mirror, views: &[MirrorView]) -> Result<(), Hold> {
         .borrow_mut()
         .retain(|name, _| names.contains(name));
     remarks.extend(patiently(async || configs::follow(mirror).await).await?);
+    remarks.extend(patiently(async || shares::follow_configs(mirror).await).await?);
     remarks.extend(patiently(async || mirror.follow_schemas().await).await?);
     remarks.extend(patiently(async || mirror.follow_grants().await).await?);
     check(&remarks)?;

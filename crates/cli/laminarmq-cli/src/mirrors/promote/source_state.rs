@@ -5,23 +5,28 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use laminarmq_client::{
     AnnotatedOffsets, CLIENT_ID, Client, ClientError, Coordinator, DescribedGroup, ListedGroup,
-    Missing, SHARE, TopicOffsets,
+    SHARE, TopicOffsets,
 };
-use laminarmq_control::mirrors::MirrorView;
+use laminarmq_control::mirrors::{MirrorView, PartitionId};
 use laminarmq_kafka::ErrorCode;
 
+use super::bounds::bounds_of;
 use crate::mirrors::context::Mirror;
-use crate::mirrors::groups;
 use crate::mirrors::hold::Hold;
 use crate::mirrors::limits::QUERIES_AT_ONCE;
+use crate::mirrors::{groups, shares};
 
 /// What the source has of the topics that are promoted.
 #[derive(Default)]
 pub(super) struct SourceState {
     /// By topic and partition.
     pub(super) ends: BTreeMap<String, Vec<i64>>,
-    /// The groups that have offsets in these topics.
+    /// The first offsets, by topic and partition.
+    pub(super) starts: TopicOffsets,
+    /// The groups that have offsets in these topics. Those of consumers are not before the first one.
     pub(super) groups: BTreeMap<String, Offsets>,
+    /// By share group: the numbers of finished jobs and of deliveries, if jobs are copied.
+    work: BTreeMap<String, (u64, u64)>,
     pub(super) obstacles: BTreeSet<String>,
 }
 
@@ -41,11 +46,17 @@ impl Offsets {
     }
 }
 
+pub(super) fn start_in(starts: &TopicOffsets, topic: &str, partition: i32) -> i64 {
+    starts
+        .get(topic)
+        .and_then(|it| it.get(&partition))
+        .copied()
+        .unwrap_or(0)
+}
+
 /// Includes open transactions.
 pub(super) async fn ends_of(client: &Client, topic: &str) -> Result<Vec<i64>, ClientError> {
-    let numbers = client.topic(topic, Missing::Refuse).await?.numbers();
-    Ok(client
-        .bounds(topic, &numbers)
+    Ok(bounds_of(client, topic)
         .await?
         .into_values()
         .map(|(_, end)| end)
@@ -70,21 +81,75 @@ impl SourceState {
                 .or_insert_with(|| ListedGroup::empty_share_group(name));
         }
         let of_groups =
-            stream::iter(listed.values()).map(|group| Self::of_group(client, group, &topics));
+            stream::iter(listed.values()).map(|group| Self::of_group(mirror, group, &topics));
         let of_topics = stream::iter(views).map(|view| Self::of_topic(client, &view.topic));
         let mut parts = of_groups
             .buffered(QUERIES_AT_ONCE)
             .chain(of_topics.buffered(QUERIES_AT_ONCE));
         while let Some(part) = parts.try_next().await? {
             state.ends.extend(part.ends);
+            state.starts.extend(part.starts);
             state.groups.extend(part.groups);
             state.obstacles.extend(part.obstacles);
+        }
+        state.skip_deleted_records();
+        if mirror.levels.get().copies_jobs() {
+            for view in views {
+                state.add_work(mirror, view).await?;
+            }
         }
         Ok(state)
     }
 
+    /// The target may still have the records that the source has deleted.
+    fn skip_deleted_records(&mut self) {
+        for offsets in self.groups.values_mut() {
+            let Offsets::Consumer(offsets) = offsets else {
+                continue;
+            };
+            for (topic, offsets) in offsets {
+                for (number, (offset, _)) in offsets {
+                    *offset = (*offset).max(start_in(&self.starts, topic, *number));
+                }
+            }
+        }
+    }
+
+    /// A worker that uses HTTP is no member of a group.
+    async fn add_work(&mut self, mirror: &Mirror, view: &MirrorView) -> Result<(), Hold> {
+        let topic = &view.topic;
+        let has_topic = |offsets: &Offsets| matches!(offsets, Offsets::Share(starts) if starts.contains_key(topic));
+        if !view.is_queue && !self.groups.values().any(has_topic) {
+            return Ok(());
+        }
+        for number in (0..).take(self.ends[topic].len()) {
+            let partition = PartitionId {
+                topic_id: view.source.topic_id,
+                number,
+            };
+            let ledgers = shares::describe(&mirror.source, topic, partition, None)
+                .await?
+                .ledgers;
+            for (group, ledger) in ledgers {
+                if !(mirror.groups.has(&group) || view.is_queue && group == *topic) {
+                    continue;
+                }
+                if ledger.held > 0 {
+                    self.obstacles
+                        .insert(format!("workers of `{group}` hold jobs"));
+                }
+                let (finished, deliveries) = self.work.entry(group).or_default();
+                *finished += ledger.finished;
+                *deliveries += ledger.deliveries;
+            }
+        }
+        Ok(())
+    }
+
     async fn of_topic(client: &Client, topic: &str) -> Result<Self, ClientError> {
-        let ends = ends_of(client, topic).await?;
+        let bounds = bounds_of(client, topic).await?;
+        let starts = bounds.iter().map(|(number, (start, _))| (*number, *start));
+        let ends = Vec::from_iter(bounds.values().map(|(_, end)| *end));
         let open = client
             .unstable_offsets(topic, &Vec::from_iter((0..).take(ends.len())))
             .await?;
@@ -95,20 +160,21 @@ impl SourceState {
         Ok(Self {
             obstacles: obstacles.collect(),
             ends: [(topic.to_owned(), ends)].into(),
+            starts: [(topic.to_owned(), starts.collect())].into(),
             ..Self::default()
         })
     }
 
     async fn of_group(
-        client: &Client,
+        mirror: &Mirror,
         group: &ListedGroup,
         topics: &BTreeMap<&String, &MirrorView>,
     ) -> Result<Self, ClientError> {
         let name = &group.name;
         let mut state = Self::default();
-        let coordinator = Coordinator::shared(client, name, CLIENT_ID);
+        let coordinator = Coordinator::shared(&mirror.source.client, name, CLIENT_ID);
         let offsets = if group.protocol_type == SHARE {
-            state.share_offsets(client, &coordinator, topics).await?
+            state.share_offsets(mirror, name, topics).await?
         } else {
             state.consumer_offsets(&coordinator, topics).await?
         };
@@ -160,43 +226,21 @@ impl SourceState {
 
     async fn share_offsets(
         &mut self,
-        client: &Client,
-        coordinator: &Coordinator,
+        mirror: &Mirror,
+        group: &String,
         topics: &BTreeMap<&String, &MirrorView>,
     ) -> Result<Option<Offsets>, ClientError> {
-        let mut offsets = coordinator.share_offsets().await?;
-        offsets
-            .missing
-            .retain(|topic, _| topics.contains_key(topic));
-        if let Some(error) = offsets
-            .missing
-            .into_values()
-            .flat_map(BTreeMap::into_values)
-            .next()
+        let is_promoted = |topic: &str| topics.contains_key(&topic.to_owned());
+        let offsets = shares::starts_of(&mirror.source.client, group, is_promoted).await?;
+        let has_jobs = offsets
+            .unfinished
+            .get(group)
+            .is_some_and(|counts| counts.values().any(|count| *count > 0));
+        if has_jobs
+            && topics.get(group).is_some_and(|view| view.is_queue)
+            && !mirror.levels.get().copies_jobs()
         {
-            return Err(error);
-        }
-        for (topic, unfinished) in &offsets.unfinished {
-            let is_queue =
-                topic == coordinator.group() && topics.get(topic).is_some_and(|view| view.is_queue);
-            if is_queue && unfinished.values().any(|count| *count > 0) {
-                self.obstacles
-                    .insert(format!("the queue `{topic}` has unfinished jobs"));
-            }
-        }
-        offsets.start.retain(|topic, _| topics.contains_key(topic));
-        // The start that Kafka reports may be before finished records.
-        for (topic, starts) in &mut offsets.start {
-            for (partition, end) in (0..).zip(ends_of(client, topic).await?) {
-                if offsets
-                    .unfinished
-                    .get(topic)
-                    .and_then(|counts| counts.get(&partition))
-                    == Some(&0)
-                {
-                    starts.insert(partition, end);
-                }
-            }
+            self.obstacles.insert(format!("the queue `{group}` has unfinished jobs, which need a finalized upgrade of both clusters"));
         }
         Ok((!offsets.start.is_empty()).then_some(Offsets::Share(offsets.start)))
     }
@@ -215,5 +259,11 @@ impl SourceState {
             .filter(|(group, offsets)| before.groups.get(*group) != Some(offsets));
         self.obstacles
             .extend(moved.map(|(group, _)| format!("group `{group}` still commits offsets")));
+        let worked = self
+            .work
+            .iter()
+            .filter(|(group, work)| before.work.get(*group).unwrap_or(&(0, 0)) != *work);
+        self.obstacles
+            .extend(worked.map(|(group, _)| format!("the jobs of `{group}` still change")));
     }
 }

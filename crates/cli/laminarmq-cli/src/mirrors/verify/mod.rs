@@ -1,6 +1,7 @@
 //! `laminarmq mirror verify`. It reads both clusters as a consumer, and shares no code with the lanes.
 
 mod comparison;
+mod state;
 
 use std::ops::Range;
 
@@ -23,10 +24,12 @@ use super::bookmark::Bookmark;
 use super::hold::Hold;
 use super::limits::QUERIES_AT_ONCE;
 use super::nodes::{Nodes, patiently};
-use super::selection::{TopicArgs, no_mirrors};
+use super::schemas::SchemaArgs;
+use super::selection::{GroupArgs, TopicArgs, no_mirrors};
 use crate::JsonArgs;
 use crate::topic_config::TopicConfig;
 use comparison::{Comparison, Difference};
+use state::Findings;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -34,7 +37,10 @@ Examples:
 
 It compares the offset, timestamp, key, value and headers of each committed record in the range of
 offsets that both clusters have, and fails if one differs. BEFORE and AFTER count the offsets of the
-source outside that range: those that the destination has deleted, and those that it has not copied.";
+source outside that range: those that the destination has deleted, and those that it has not copied.
+
+Until a promotion, it also compares the offsets of groups, the jobs, ids and settings of queues, and the
+schemas. These get 15 s to follow. Pass the flags of `laminarmq mirror run` for groups and rights.";
 
 const FETCH_BYTES: usize = 1 << 20;
 /// Retention may delete the records that are being compared.
@@ -45,9 +51,19 @@ pub(crate) struct VerifyArgs {
     #[command(flatten)]
     topics: TopicArgs,
     #[command(flatten)]
+    groups: GroupArgs,
+    /// Fail if the ACLs differ
+    #[arg(long)]
+    acls: bool,
+    /// Fail if the quotas differ
+    #[arg(long)]
+    quotas: bool,
+    #[command(flatten)]
     pub(super) json: JsonArgs,
     #[command(flatten)]
     clusters: ClusterArgs,
+    #[command(flatten)]
+    schemas: SchemaArgs,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -56,6 +72,8 @@ struct Verdict {
     equal: u64,
     before: u64,
     after: u64,
+    /// The offsets that the source has deleted, and the destination still has.
+    deleted: u64,
     /// The first one of each partition.
     differences: Vec<String>,
 }
@@ -70,6 +88,7 @@ struct Pair<'a> {
 
 pub(super) async fn run(args: &VerifyArgs) -> Result<(), Failure> {
     let topics = args.topics.parse()?;
+    let groups = args.groups.parse()?;
     let target = args.clusters.connect_to_target().await?;
     let source = args
         .clusters
@@ -92,14 +111,31 @@ pub(super) async fn run(args: &VerifyArgs) -> Result<(), Failure> {
     for view in &views {
         verdicts.push(verify_topic(&source, &target, view).await?);
     }
-    print(&verdicts, args.json)?;
-    match verdicts
+    let mut findings = Box::pin(state::compare(
+        args,
+        &groups,
+        &Nodes::new(source),
+        &target,
+        &views,
+    ))
+    .await?;
+    findings.notes.extend(
+        verdicts
+            .iter()
+            .filter_map(|it| about_deleted(&it.topic, it.deleted)),
+    );
+    print(&verdicts, &findings, args.json)?;
+    let differing = verdicts
         .iter()
-        .filter(|verdict| !verdict.differences.is_empty())
-        .count()
-    {
-        0 => Ok(()),
-        count => Err(Failure::failed(format_args!(
+        .filter(|verdict| !verdict.differences.is_empty());
+    match (differing.count(), findings.differences.len()) {
+        (0, 0) => Ok(()),
+        (0, count) => Err(Failure::failed(format_args!(
+            "the records are the same, but found {} in other state",
+            human::plural(count as u64, "difference")
+        ))
+        .hint("`laminarmq mirror status` may say why")),
+        (count, _) => Err(Failure::failed(format_args!(
             "found differences in {}",
             human::plural(count as u64, "topic")
         ))
@@ -107,10 +143,17 @@ pub(super) async fn run(args: &VerifyArgs) -> Result<(), Failure> {
     }
 }
 
-fn print(verdicts: &[Verdict], json: JsonArgs) -> Result<(), Failure> {
+pub(super) fn about_deleted(topic: &str, count: u64) -> Option<String> {
+    (count > 0).then(|| {
+        let offsets = human::plural(count, "offset");
+        format!("the destination still has {offsets} of `{topic}` that the source has deleted (`laminarmq topic trim` deletes them)")
+    })
+}
+
+fn print(verdicts: &[Verdict], findings: &Findings, json: JsonArgs) -> Result<(), Failure> {
     let mut out = Out::stdout();
     if json.json {
-        out.json(&json!({ "topics": verdicts }))?;
+        out.json(&json!({ "topics": verdicts, "differences": findings.differences, "notes": findings.notes }))?;
         return out.flush();
     }
     let mut table = Table::new(&[
@@ -138,7 +181,12 @@ fn print(verdicts: &[Verdict], json: JsonArgs) -> Result<(), Failure> {
     verdicts
         .iter()
         .flat_map(|verdict| &verdict.differences)
+        .chain(&findings.differences)
         .try_for_each(|difference| out.line(difference))?;
+    findings
+        .notes
+        .iter()
+        .try_for_each(|note| out.line(format_args!("note: {note}")))?;
     out.flush()
 }
 
@@ -201,6 +249,7 @@ async fn verify_topic(
         total.equal += verdict.equal;
         total.before += verdict.before;
         total.after += verdict.after;
+        total.deleted += verdict.deleted;
         total.differences.extend(verdict.differences);
     }
     Ok(total)
@@ -234,6 +283,9 @@ impl Pair<'_> {
                 .max(0)
                 .unsigned_abs(),
             after: (original.end - copied_end.max(original.start))
+                .max(0)
+                .unsigned_abs(),
+            deleted: (original.start.min(copied_end) - copy.start)
                 .max(0)
                 .unsigned_abs(),
             differences: Vec::from_iter(

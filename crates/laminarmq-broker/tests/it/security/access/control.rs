@@ -236,6 +236,7 @@ fn backup_and_mirror_requests() -> Vec<Request> {
         Request::Mirror(MirrorRequest::Describe(Vec::new())),
         Request::Mirror(MirrorRequest::Append(Vec::new())),
         Request::Mirror(MirrorRequest::Report),
+        Request::Mirror(MirrorRequest::StoreCommits),
         Request::Backup(BackupRequest::End),
         Request::Backup(BackupRequest::SuspendedTopics),
         Request::Backup(BackupRequest::AwaitPoint(ticket)),

@@ -1,14 +1,20 @@
-//! The requests of `laminarmq mirror` to its target. [`MirrorRequest::List`] needs Describe on the cluster, and the others Alter.
+//! The requests of `laminarmq mirror`. [`MirrorRequest::List`] needs Describe on the cluster, those that read the state of share groups
+//! Read on the topic, and the others Alter on the cluster.
+
+pub mod shares;
 
 use laminarmq_types::features::Feature;
 pub use laminarmq_types::mirrors::{Direction, Freshness, MirrorSource, Phase};
-pub use laminarmq_types::topic_names::SCHEMAS_TOPIC;
+pub use laminarmq_types::topic_names::{GRANTS_TOPIC, SCHEMAS_TOPIC};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The first feature level with mirrors.
 pub const LEVEL: i16 = Feature::Mirrors.level().0.cast_signed();
+
+/// The first feature level at which the jobs of share groups are mirrored, and the commits of transactions.
+pub const STANDBY_LEVEL: i16 = Feature::Standby.level().0.cast_signed();
 
 /// Commits of offsets with this client id are accepted only in [`Phase::Following`].
 pub const CLIENT_ID: &str = "laminarmq-mirror";
@@ -40,6 +46,39 @@ pub enum MirrorRequest {
     Append(Vec<Step>),
     /// The attachment is a [`RunReport`] as JSON. The node keeps it in memory.
     Report,
+    /// Returns the committed [`shares::ShareState`] of a partition, which the node must lead.
+    DescribeShares {
+        partition: PartitionId,
+        /// If set, the state has the jobs, and the ids from this offset on.
+        details_from: Option<u64>,
+    },
+    /// Returns the last `remaining` jobs of the list in an entry, as [`shares::Encoded`].
+    ReadTimetable {
+        partition: PartitionId,
+        term: u32,
+        index: u64,
+        remaining: u32,
+    },
+    /// The attachment is a [`shares::ShareChange`] as JSON. Returns the index of its entry, after the commit.
+    WriteShares {
+        partition: PartitionId,
+        /// The topic must have this config, so that a late request of a runner cannot follow that of a promotion.
+        source: MirrorSource,
+        term: u32,
+    },
+    /// The attachment is a list of [`CommittedTransaction`]s as JSON. Returns a result for each, which is unavailable unless the node
+    /// coordinates it.
+    StoreCommits,
+}
+
+/// The last transaction of an id in the source. The target has all of its records.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct CommittedTransaction {
+    pub transactional_id: String,
+    pub producer_id: i64,
+    pub producer_epoch: i16,
+    /// Whether the commit may have raised the epoch, as with KIP-890.
+    pub may_be_bumped: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,0 +1,63 @@
+//! Follows the configs of share groups, which include the lease, the deliveries and the backoff of a queue.
+
+use std::collections::BTreeSet;
+
+use futures_util::{StreamExt, stream};
+use laminarmq_client::{Client, ClientError, Resource, SettingChange, SettingSource};
+use laminarmq_control::mirrors::Remark;
+
+use super::Scope;
+use crate::mirrors::configs::{alter_each, rejection};
+use crate::mirrors::context::Mirror;
+use crate::mirrors::hold::Hold;
+use crate::mirrors::limits::QUERIES_AT_ONCE;
+use crate::topic_config::Configs;
+
+/// Those that are set for the group.
+pub(in crate::mirrors) async fn set_configs(
+    client: &Client,
+    group: &str,
+) -> Result<Configs, ClientError> {
+    let settings = client
+        .settings(Resource::Group(group))
+        .await?
+        .into_iter()
+        .flatten();
+    let set = settings.filter(|setting| setting.source == SettingSource::Group);
+    Ok(set
+        .filter_map(|setting| Some((setting.name, setting.value?)))
+        .collect())
+}
+
+pub(in crate::mirrors) async fn follow_configs(mirror: &Mirror) -> Result<Vec<Remark>, Hold> {
+    let scope = Scope::of(mirror);
+    if scope.topics.is_empty() {
+        return Ok(Vec::new());
+    }
+    let listed = scope.listed_starts(&mirror.source.client).await?;
+    let groups = BTreeSet::from_iter(listed.keys().chain(&scope.queues));
+    let passes = stream::iter(groups).map(|group| follow_group(mirror, group));
+    let results: Vec<_> = passes.buffered(QUERIES_AT_ONCE).collect().await;
+    Ok(results.into_iter().collect::<Result<Vec<_>, _>>()?.concat())
+}
+
+async fn follow_group(mirror: &Mirror, group: &str) -> Result<Vec<Remark>, Hold> {
+    let target = &mirror.target.client;
+    let wanted = set_configs(&mirror.source.client, group).await?;
+    let present = set_configs(target, group).await?;
+    let differing = wanted
+        .iter()
+        .filter(|(name, value)| present.get(*name) != Some(value));
+    let mut changes = Vec::from_iter(differing.map(|(name, value)| SettingChange::Set {
+        name: name.clone(),
+        value: value.clone(),
+    }));
+    let removed = present
+        .into_keys()
+        .filter(|name| !wanted.contains_key(name));
+    changes.extend(removed.map(|name| SettingChange::Unset { name }));
+    match rejection(target, Resource::Group(group), &changes).await? {
+        Some(_) => alter_each(target, Resource::Group(group), &changes).await,
+        None => Ok(Vec::new()),
+    }
+}

@@ -1,0 +1,121 @@
+//! Copies the start offsets of share groups.
+
+use laminarmq_client::{
+    CLIENT_ID, Client, ClientError, Coordinator, Missing, ShareOffsets, TopicOffsets,
+};
+use laminarmq_control::mirrors::{self, Remark};
+
+use super::{Scope, Starts};
+use crate::mirrors::context::{Mirror, Role};
+use crate::mirrors::duties::Duty;
+use crate::mirrors::groups::hold_of;
+use crate::mirrors::hold::Hold;
+use crate::mirrors::wait::await_records;
+
+/// The offsets of a share group in the topics that are wanted. Fails if a leader does not respond.
+pub(in crate::mirrors) async fn starts_of(
+    client: &Client,
+    group: &str,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Result<ShareOffsets, ClientError> {
+    let coordinator = Coordinator::shared(client, group, CLIENT_ID);
+    let read = async || {
+        let mut offsets = match coordinator.share_offsets().await {
+            Err(ClientError::NoSuchGroup(_)) => ShareOffsets::default(),
+            other => other?,
+        };
+        offsets.start.retain(|topic, _| is_wanted(topic));
+        let missing = offsets.missing.iter().filter(|(topic, _)| is_wanted(topic));
+        let error = missing
+            .flat_map(|(_, errors)| errors.values())
+            .next()
+            .cloned();
+        error.map_or(Ok(offsets), Err)
+    };
+    // The start that Kafka reports may be before finished records. Without unfinished ones, it is at least an earlier end.
+    let mut ends = TopicOffsets::new();
+    for topic in read().await?.start.into_keys() {
+        let numbers = client.topic(&topic, Missing::Refuse).await?.numbers();
+        let bounds = client.bounds(&topic, &numbers).await?;
+        ends.insert(
+            topic,
+            bounds
+                .into_iter()
+                .map(|(number, (_, end))| (number, end))
+                .collect(),
+        );
+    }
+    let mut offsets = read().await?;
+    for (topic, starts) in &mut offsets.start {
+        for (number, start) in starts {
+            let of = |all: &TopicOffsets| all.get(topic)?.get(number).copied();
+            if of(&offsets.unfinished) == Some(0) {
+                *start = of(&ends).unwrap_or(0).max(*start);
+            }
+        }
+    }
+    Ok(offsets)
+}
+
+/// For a source whose jobs are not copied.
+pub(super) async fn follow(
+    mirror: &Mirror,
+    wanted: &Starts,
+    present: &Starts,
+) -> Result<Vec<Remark>, Hold> {
+    let is_due = |group: &str, topic: &str| {
+        present.get(group).and_then(|it| it.get(topic)) != wanted[group].get(topic)
+    };
+    let in_use = set(mirror, wanted, is_due).await?.into_iter().map(|group| {
+        Remark::problem(format!(
+            "the start offsets of share group `{group}` are not mirrored, because it has members in the target; stop them, or add \
+             --exclude-groups GROUP"
+        ))
+    });
+    Ok(in_use.collect())
+}
+
+/// Tells the coordinators of the target which topics their groups have. Members there do that themselves.
+pub(super) async fn register(
+    mirror: &Mirror,
+    scope: &Scope<'_>,
+    wanted: &Starts,
+    present: &Starts,
+) -> Result<(), Hold> {
+    let is_new = |group: &str, topic: &str| {
+        !scope.is_own(group, topic) && present.get(group).is_none_or(|it| !it.contains_key(topic))
+    };
+    set(mirror, wanted, is_new).await.map(drop)
+}
+
+/// Returns the groups that have members in the target.
+async fn set(
+    mirror: &Mirror,
+    wanted: &Starts,
+    is_due: impl Fn(&str, &str) -> bool,
+) -> Result<Vec<String>, Hold> {
+    let mut due = wanted.clone();
+    due.retain(|group, starts| {
+        starts.retain(|topic, _| is_due(group, topic));
+        !starts.is_empty()
+    });
+    await_records(mirror, Duty::Shares, due.keys()).await;
+    // The target rejects the id of a runner once a promotion has begun.
+    let client_id = match mirror.role {
+        Role::Runner(_) => mirrors::CLIENT_ID,
+        Role::Promoter => CLIENT_ID,
+    };
+    let mut in_use = Vec::new();
+    let mut failure = None;
+    for (group, starts) in due {
+        match Coordinator::shared(&mirror.target.client, &group, client_id)
+            .set_share_offsets(&starts)
+            .await
+        {
+            Ok(()) => {}
+            Err(ClientError::GroupInUse(_)) => in_use.push(group),
+            Err(error) => failure = Some(hold_of(error)),
+        }
+    }
+    failure.map_or(Ok(in_use), Err)
+}
