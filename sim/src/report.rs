@@ -364,6 +364,24 @@ counts! {
     torn_steps: "steps of mirrors found cut short",
     /// Offsets of groups that were checked against the mirrored records.
     mirrored_offsets: "mirrored offsets",
+    /// Acknowledged steps that replace or remove a ledger of a mirror.
+    mirrored_ledgers: "mirrored ledgers",
+    /// Acknowledged steps that change its ids.
+    mirrored_ids: "mirrored lists of ids",
+    /// How often the entry of a mirrored timetable was compared with the source.
+    mirrored_lists: "mirrored timetables checked",
+    /// Steps for share groups that were rejected, and had arrived before their records.
+    early_states: "states rejected before their records",
+    /// Other ones that were rejected: after another step, another leader or the promotion.
+    late_states: "states rejected as stale",
+    /// Leaders of a mirror that began with a ledger.
+    inherited_ledgers: "mirrored ledgers of new leaders",
+    /// Of those, the ones that had only its start.
+    torn_ledgers: "mirrored ledgers found cut short",
+    /// Ledgers of a mirror that were compared with those of the same node before its restart.
+    reopened_mirrors: "mirrored ledgers compared after a restart",
+    /// Mirrors that were finished without waiting for their source.
+    forced_promotions: "forced promotions",
     /// Duplicates that were recognised.
     duplicates: "duplicates recognised",
     /// Of those, recognised by another leader than the first one, or after a restart.
@@ -412,10 +430,7 @@ impl Counts {
             Scenario::Transactions => self.missing_with_transactions(),
             Scenario::Groups => self.missing_with_groups(),
             Scenario::Queues => self.missing_with_queues(),
-            Scenario::Mirrors => absent(&[
-                (self.mirror_steps, "steps of mirrors"),
-                (self.mirrored_offsets, "mirrored offsets"),
-            ]),
+            Scenario::Mirrors => self.missing_with_mirrors(),
             Scenario::Backups => self.missing_with_backups(),
             Scenario::Tiers => self.missing_with_tiers(),
             Scenario::Restores => absent(&[
@@ -557,6 +572,21 @@ impl Counts {
             (self.power_cuts, "power losses"),
             (self.partitions, "partitions"),
             (self.moved_replicas, "moves"),
+        ])
+    }
+
+    fn missing_with_mirrors(&self) -> Vec<&'static str> {
+        absent(&[
+            (self.mirror_steps, "steps of mirrors"),
+            (self.mirrored_offsets, "mirrored offsets"),
+            (self.mirrored_ledgers, "mirrored ledgers"),
+            (self.mirrored_ids, "mirrored ids"),
+            (self.mirrored_lists, "mirrored timetables"),
+            (self.early_states, "states before their records"),
+            (self.late_states, "stale states"),
+            (self.inherited_ledgers, "mirrored ledgers of new leaders"),
+            (self.reopened_mirrors, "mirrored ledgers after a restart"),
+            (self.forced_promotions, "forced promotions"),
         ])
     }
 

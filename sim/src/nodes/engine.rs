@@ -22,7 +22,7 @@ use super::backup::{Compaction, Process};
 use super::consumers::ConsumerCall;
 use super::forwarding::Body;
 use super::groups::GroupCall;
-use super::mirrors::MirrorCall;
+use super::mirrors::{MirrorCall, ShareCall};
 use super::producer_ids::ProducerIds;
 use super::queues::{QueueAppend, QueueCall};
 use super::topics::Call;
@@ -49,7 +49,7 @@ impl ShardTypeConfig for Simulated {
     type CommandReply = Requester;
     type TrimReply = Option<Call>;
     type ChangeReply = ();
-    type QueueReply = QueueCall;
+    type QueueReply = QueueReply;
 }
 
 /// Who waits for the result of an append.
@@ -62,6 +62,12 @@ pub(super) enum AppendCall {
     Queue(QueueAppend),
     Mirror(MirrorCall),
     Transaction(Caller),
+}
+
+/// Who waits for an answer about share groups.
+pub(super) enum QueueReply {
+    Client(QueueCall),
+    Mirror(ShareCall),
 }
 
 /// Who waits for the plan of a fetch.
@@ -316,6 +322,7 @@ impl World {
         if disk.is_cut() || disk.has_failed() {
             return self.failed(id, "a sync has failed");
         }
+        self.check_mirrored_shares(id)?;
         self.check_tiers(id)
     }
 

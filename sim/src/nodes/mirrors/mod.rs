@@ -1,14 +1,19 @@
-//! Two runners mirror a growing source into a topic, and finish it. Their requests are delayed and repeated.
+//! Two runners mirror a growing source and its share group into a topic, and finish it. Their requests are delayed and repeated.
 //!
 //! They use the product's steps, marks and measure of freshness; the loops of `laminarmq mirror` are not simulated. A producer acts
 //! as if the metadata of its node did not show the mirror.
 
 mod checker;
+mod history;
+mod share_checker;
+mod shares;
 
 use bytes::Bytes;
 use laminarmq_kafka::batch::{BatchLimits, Compression};
 use laminarmq_replica::import::{Import, ImportPosition, ImportStep, MirrorMark, MirrorStep};
+use laminarmq_replica::queues::ShareStep;
 use laminarmq_replica::{GroupId, Offset, TrimTo};
+use laminarmq_shard::queues::MirrorRequest;
 use laminarmq_shard::{Ack, Append, Appended, Input};
 use laminarmq_types::mirrors::Freshness;
 
@@ -19,6 +24,9 @@ use crate::clock::Time;
 use crate::consumer::read_all;
 use crate::producer::{Cleanup, build};
 use checker::{Expected, OWN};
+use share_checker::ShareChecker;
+pub(super) use shares::ShareCall;
+use shares::Shares;
 
 pub(super) const MIRRORED: &str = "mirrored";
 pub(super) const MIRRORED_PARTITIONS: usize = 2;
@@ -45,6 +53,10 @@ struct Partition {
     freshness: Freshness,
     /// What the runners know of the committed mark.
     stage: Stage,
+    /// From then on, the first runner finishes the mirror wherever it is.
+    forced_at: Option<Time>,
+    shares: Shares,
+    checker: ShareChecker,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,6 +70,7 @@ enum Stage {
 pub(super) enum MirrorEvent {
     Turn,
     Arrival(Box<Import>, StepCall),
+    ShareArrival(Box<ShareStep>, ShareCall),
 }
 
 #[derive(Clone, Copy)]
@@ -89,6 +102,29 @@ impl Mirrors {
     }
 }
 
+impl Partition {
+    fn is_promotion_due(&self, end: Offset, now: Time) -> bool {
+        let is_in_sync = self.shares.is_complete && end.get() == self.expected.source_end;
+        self.stage != Stage::Finished && self.forced_at.map_or(is_in_sync, |at| now >= at)
+    }
+
+    /// Returns batches of the source, and the offset of the next one.
+    fn fetch(&self, from: u64, batches_max: usize) -> (Bytes, u64) {
+        let encode = |first: u64, values: &[String]| {
+            build(values, Compression::None, None, Cleanup::Delete).to_bytes(first.cast_signed(), 9)
+        };
+        if self.stage == Stage::Finished {
+            // A forgotten producer of the source, and a runner that does not know of the promotion.
+            return (encode(from, &["late".to_owned()]), from + 1);
+        }
+        let mut rest = self.expected.batches.range(from..);
+        let fetched = rest.by_ref().take(batches_max);
+        let data = Bytes::from_iter(fetched.flat_map(|(first, values)| encode(*first, values)));
+        let next = rest.next().map(|(first, _)| *first);
+        (data, next.unwrap_or(self.expected.source_end))
+    }
+}
+
 impl World {
     pub(super) fn prepare_mirrors(&mut self, faults_millis: u64) {
         self.mirrors
@@ -96,6 +132,14 @@ impl World {
             .resize_with(MIRRORED_PARTITIONS, Partition::default);
         self.mirrors.quiet_at =
             Time::default().after_millis(self.random.between(faults_millis / 2, faults_millis));
+        if self.random.per_mille(500) {
+            let millis = self
+                .random
+                .between(faults_millis / 4, self.mirrors.quiet_at.millis());
+            let number = self.random.pick(&[0, MIRRORED_PARTITIONS - 1]);
+            self.mirrors.partitions[number].forced_at = Some(Time::default().after_millis(millis));
+            self.counts.forced_promotions += 1;
+        }
         self.within(500, Event::Mirror(MirrorEvent::Turn));
     }
 
@@ -112,7 +156,11 @@ impl World {
                     4..=9 => self.grow_source(partition),
                     _ => self.run_mirror(partition)?,
                 }
+                self.run_shares(partition);
                 self.copy_offsets()?;
+            }
+            MirrorEvent::ShareArrival(step, call) => {
+                self.ask_mirror(MirrorRequest::Step(*step), call);
             }
             MirrorEvent::Arrival(import, call) => {
                 if let Some((id, group, _)) = self.connect(MIRRORED, call.partition) {
@@ -167,27 +215,14 @@ impl World {
         else {
             return Ok(());
         };
-        let Partition {
-            expected, stage, ..
-        } = &mut self.mirrors.partitions[number];
-        let encode = |first: u64, values: &[String]| {
-            build(values, Compression::None, None, Cleanup::Delete).to_bytes(first.cast_signed(), 9)
-        };
-        let (data, until) = if *stage == Stage::Finished {
-            // A forgotten producer of the source, and a runner that does not know of the promotion.
-            (encode(at.end.get(), &["late".to_owned()]), at.end.get() + 1)
+        let partition = &mut self.mirrors.partitions[number];
+        let is_finished = runner == 0 && partition.is_promotion_due(at.end, self.clock.now());
+        let (data, until) = if is_finished {
+            partition.expected.requested_ends.insert(at.end.get());
+            (Bytes::new(), at.end.get())
         } else {
-            let mut rest = expected.batches.range(at.end.get()..);
-            let fetched = rest.by_ref().take(self.random.pick(&[1, 3, 20]));
-            let data = Bytes::from_iter(fetched.flat_map(|(first, values)| encode(*first, values)));
-            (
-                data,
-                rest.next().map_or(expected.source_end, |(first, _)| *first),
-            )
+            partition.fetch(at.end.get(), self.random.pick(&[1, 3, 20]))
         };
-        let is_finished =
-            runner == 0 && until == at.end.get() && self.clock.now() >= self.mirrors.quiet_at;
-        expected.may_be_finished |= is_finished;
         let mark = MirrorMark {
             generation: 1,
             is_finished,
@@ -199,7 +234,7 @@ impl World {
         let call = StepCall {
             partition: number,
             runner,
-            asked: (self.mirrors.now, expected.source_end),
+            asked: (self.mirrors.now, partition.expected.source_end),
             next: ImportPosition {
                 end: Offset(until),
                 ..at
@@ -238,6 +273,7 @@ impl World {
                 let partition = &mut self.mirrors.partitions[partition];
                 partition.positions[runner] = Some(next);
                 partition.stage = partition.stage.max(stage);
+                partition.shares.copied_end = partition.shares.copied_end.max(next.end);
                 partition.freshness.observe(
                     asked,
                     source_end.cast_signed(),
@@ -302,7 +338,12 @@ impl World {
             && let Some((id, group, _)) = self.connect(MIRRORED, number)
         {
             let expected = &mut self.mirrors.partitions[number].expected;
-            expected.trimmed_to = expected.committed_end.min(expected.source_end);
+            let mirrored_end = expected
+                .requested_ends
+                .first()
+                .unwrap_or(&expected.source_end);
+            let end = expected.committed_end.min(*mirrored_end);
+            expected.trimmed_to = expected.trimmed_to.max(end);
             let to = TrimTo::Offset(Offset(expected.trimmed_to));
             self.running(id).inputs.push(Input::Trim {
                 group,
@@ -333,6 +374,9 @@ impl World {
                     replica.start_offset().get(),
                     &read_all(number(id), replica)?,
                 )?;
+                let is_planned = partition.forced_at.is_none();
+                let last = is_planned.then(|| partition.shares.history.last());
+                partition.checker.check_final(replica, last)?;
                 if replica.is_mirror() {
                     return Err(format!(
                         "node {id} does not know that the mirror is finished"

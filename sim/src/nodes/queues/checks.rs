@@ -129,7 +129,7 @@ impl World {
 }
 
 /// The first index, and the index and the term of the last entry. `None` if the log is empty, or lacks entries of its replica.
-fn identify_log(replica: &Replica<Disk>) -> Option<(LogIndex, u64, u64)> {
+pub(in crate::nodes) fn identify_log(replica: &Replica<Disk>) -> Option<(LogIndex, u64, u64)> {
     if replica.is_damaged() || replica.waits_for_room() {
         return None;
     }

@@ -25,7 +25,7 @@ use super::workers::WorkerCall;
 use crate::checkers::Broken;
 use crate::clock::Time;
 use crate::disk::Disk;
-use crate::nodes::engine::{AppendCall, Simulated};
+use crate::nodes::engine::{AppendCall, QueueReply, Simulated};
 use crate::nodes::world::{Event, Local, START_MS, World};
 
 /// The receiver of a request about a share partition.
@@ -120,7 +120,7 @@ impl World {
         self.pass_to_queues(
             target.node,
             target.group,
-            QueueInput::Request(request, call),
+            QueueInput::Request(request, QueueReply::Client(call)),
         );
     }
 
@@ -170,7 +170,12 @@ impl World {
     ) -> Result<(), Broken> {
         let lifetime = self.nodes[&id].lifetime;
         match output {
-            QueueOutput::Reply(call, result) => self.on_share_response(call, result)?,
+            QueueOutput::Reply(QueueReply::Client(call), result) => {
+                self.on_share_response(call, result)?;
+            }
+            QueueOutput::Reply(QueueReply::Mirror(call), result) => {
+                self.on_mirror_answer(call, result)?;
+            }
             QueueOutput::Read(job) => {
                 let millis = if self.random.per_mille(50) { 1_000 } else { 8 };
                 self.within(

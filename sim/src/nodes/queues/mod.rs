@@ -17,6 +17,7 @@ use laminarmq_shard::queues::{Progress, QueueLimits};
 use laminarmq_types::queues::Policy;
 
 use self::checker::Checker;
+pub(super) use self::checks::identify_log;
 pub(super) use self::host::{QueueAppend, QueueCall};
 use self::producers::Producer;
 use self::workers::Worker;

@@ -1,6 +1,7 @@
 //! Share groups and queues in a partition with three replicas.
 
 mod job_control;
+mod mirrored;
 
 use crate::queues::limits::HANDOVER_TICKS;
 use crate::queues::records::each_job;

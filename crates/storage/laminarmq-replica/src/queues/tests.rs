@@ -1,3 +1,5 @@
+mod mirrored;
+
 use super::overhead::{Overhead, SPANS_MAX};
 use super::*;
 use crate::derived_state::{DerivedState, Entry};
