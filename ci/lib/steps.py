@@ -207,6 +207,7 @@ _LONG = [
     waits("ecosystem", "ci/ecosystem/run", "tools"),
     waits("exactly-once", "ci/ecosystem/run exactly-once", "tools", "ecosystem", weight=2),
     waits("exactly-once-single", "ci/ecosystem/run exactly-once --nodes 1 --kills 2", "tools", "exactly-once", weight=2),
+    waits("promotions", "ci/ecosystem/run promotions", "tools", "exactly-once-single", weight=2),
     waits("restore", "ci/drills/run restore", "tools", weight=2),
     waits("backup", "ci/drills/run backup", "tools", weight=2),
     waits("tiering", "ci/drills/run tiering", "tools", weight=2),

@@ -161,7 +161,9 @@ class Flink(Program):
     def start(self) -> None:
         (self.directory / "held").unlink(missing_ok=True)
         self.is_hold_requested = False
-        arguments = (self.bed.address, self.directory, self.last_checkpoint(), self.naming, INPUT, OUTPUT, KEYS)
+        checkpoint = self.last_checkpoint()
+        restore = ["--fromSavepoint", f"file://{checkpoint}"] if checkpoint else []
+        arguments = (self.bed.address, self.directory, self.naming, INPUT, OUTPUT, KEYS, *restore)
         options = [f"-Djava.io.tmpdir={self.directory}"]
         command = java("FlinkJob", *arguments, heap=FLINK_HEAP, options=options, installation=f"{DIRECTORY}/flink")
         self.process = self.bed.start("program", command)

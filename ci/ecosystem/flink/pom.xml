@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Apache Flink, with the Kafka client that its connector chooses. Only the drill that runs Flink installs it. -->
+<!-- Apache Flink, with the Kafka client that its connector chooses. Only the drills that run Flink install it. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>laminarmq</groupId>
