@@ -1,4 +1,4 @@
-"""Compares a promoted cluster with what the clients were told before. It uses only librdkafka and the HTTP API.
+"""Compares a promoted cluster with what the clients have learned before. It uses only librdkafka and the HTTP API.
 
 The state of an application is a set of facts. A fact has a key, such as `("job", "j7")`, and is None while it does not exist.
 """

@@ -1,12 +1,13 @@
 """What follows a mirror besides records: jobs, groups, commits and rights."""
 
+import contextlib
 import json
 import struct
 
 import pytest
 from brokers import ADMIN, eventually, healthy, kafka_settings, values
 from confluent_kafka import KafkaError, Producer, ShareConsumer
-from mirrors import Pair, commit, committed, consumer, pair, write
+from mirrors import Pair, commit, committed, consumer, pair, records, write
 from queues import Queue
 from wire import Connection, batch_of, string
 
@@ -73,6 +74,8 @@ def test_planned_promotion_waits_for_leases_and_copies_the_last_outcomes(both):
         both.await_ends("t", "leased", "dlq.leased")
     assert "workers of `leased` hold jobs" in both.promote(status=1).stderr
     queue.finish(job, "accept")
+    with contextlib.closing(queue.poll()):
+        eventually("the refusal", lambda: "wait for some" in both.promote("--dry-run", status=None).stderr)
     assert "the jobs of `leased` in leased/0" in both.run("verify", status=1).stdout
     both.source.run("queue", "pause", "leased")
     both.promote()
@@ -127,6 +130,33 @@ def test_group_that_was_tried_in_the_target_is_named_until_it_moves_in_the_sourc
             read_in(both.source, "g", 1)
             both.await_problem("because it has members in the target")
         eventually("the group", lambda: committed(both.target, "g", "t").offset == 4)
+
+
+@pytest.mark.slow
+def test_offsets_of_the_target_are_set_back_or_named(both):
+    for group in ["g", "deleted"]:
+        commit(both.source, group, "t", 2)
+    with both.running():
+        eventually("the groups", lambda: all(committed(both.target, group, "t").offset == 2 for group in ["g", "deleted"]))
+    both.source.run("group", "delete", "deleted")
+    with both.running():
+        both.await_remark("only in the destination: `deleted`")
+        commit(both.target, "g", "t", 9)
+        eventually("the offset of the source", lambda: committed(both.target, "g", "t").offset == 2, seconds=30)
+    assert "`deleted`" in both.run("verify").stdout and "`deleted`" in both.promote("--force").stdout
+
+
+@pytest.mark.long
+def test_queue_follows_a_trim_and_health_names_a_worker_that_stays_in_the_source(both):
+    queue = Queue.create([both.source], "jobs")
+    queue.send("first", "second")
+    with both.running():
+        both.await_ends("jobs", "dlq.jobs")
+        both.source.run("topic", "trim", "jobs", "--to", "1")
+        eventually("the trim", lambda: len(records(both.target, "jobs")) == 1)
+        both.promote()
+        queue.take(1)
+        both.await_problem("still use the promoted queue `jobs`")
 
 
 def commit_in(node):

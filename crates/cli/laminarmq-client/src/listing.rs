@@ -52,10 +52,11 @@ impl Client {
             let (mut items, mut coverage) = self.list_once(topic, &nodes, &ask).await?;
             if !coverage.is_complete() && !coverage.silent.is_empty() {
                 // A node that hangs can use up the time of all attempts, while the others take over from it.
-                let silent = coverage.silent;
+                let (silent, is_known) = (coverage.silent, coverage.uncoordinated.is_some());
                 nodes.retain(|node| !silent.contains_key(&node.id));
                 (items, coverage) = self.list_once(topic, &nodes, &ask).await?;
                 coverage.silent.extend(silent);
+                coverage.uncoordinated.take_if(|_| !is_known);
             }
             let mut codes = coverage.silent.values().filter_map(ClientError::code);
             let is_final = coverage.is_complete() && !codes.any(ErrorCode::retriable);

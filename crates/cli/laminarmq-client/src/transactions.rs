@@ -61,6 +61,7 @@ impl Client {
             .transactions_in(&["PrepareCommit", "CompleteCommit"])
             .await?;
         let is_unused = found.is_empty()
+            && coverage.silent.is_empty()
             && matches!(
                 self.topic(TRANSACTIONS_TOPIC, Missing::Refuse).await,
                 Err(ClientError::NoSuchTopic(_))

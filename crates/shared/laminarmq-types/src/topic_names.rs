@@ -16,7 +16,7 @@ pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 /// The log of the schema registry. Unlike those above, it has record batches.
 pub const SCHEMAS_TOPIC: &str = "__laminarmq_schemas";
 
-/// The ACLs and quotas that `laminarmq mirror` has created. Whoever changes it can make the mirror remove others.
+/// The ACLs and quotas that `laminarmq mirror` has created. A user who changes it can make the mirror remove others.
 pub const GRANTS_TOPIC: &str = "_laminarmq_mirrored_grants";
 
 /// Why a topic name is invalid.

@@ -105,6 +105,12 @@ impl MirrorStep {
         Ok(step)
     }
 
+    /// Whether it finishes the mirror.
+    #[must_use]
+    pub fn is_last(&self) -> bool {
+        self.mark.is_finished
+    }
+
     /// The size of its batches in bytes.
     #[must_use]
     pub fn size(&self) -> usize {

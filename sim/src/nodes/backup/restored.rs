@@ -192,6 +192,10 @@ fn read_timetable(replica: &Replica<Disk>, index: LogIndex) -> Option<Vec<DueJob
     let record = replica.plan_outcomes(index).ok()??.read().ok()?.pop()?;
     match Update::decode(&record.value, index)?.change {
         Change::Amend(amendment) => Some(amendment.scheduled),
-        Change::Start(_) | Change::Delete | Change::Claim(..) | Change::Mirror(_) | Change::Ids(_) => None,
+        Change::Start(_)
+        | Change::Delete
+        | Change::Claim(..)
+        | Change::Mirror(_)
+        | Change::Ids(_) => None,
     }
 }

@@ -70,7 +70,12 @@ pub(super) async fn describe(
     Ok(ShareState {
         term: snapshot.term.get(),
         ledgers: ledgers
-            .map(|(group, it)| (group.to_string(), state_of(it, has_details)))
+            .map(|(group, it)| {
+                (
+                    group.to_string(),
+                    state_of(it, snapshot.with_workers.contains(group), has_details),
+                )
+            })
             .collect(),
         id_count: snapshot.id_count as u64,
         ids_end: snapshot.ids_end.get(),
@@ -82,10 +87,10 @@ pub(super) async fn describe(
     })
 }
 
-fn state_of(ledger: &Ledger, has_details: bool) -> LedgerState {
+fn state_of(ledger: &Ledger, has_workers: bool, has_details: bool) -> LedgerState {
     let unread = ledger.notes.range(ledger.cursor..);
     let cancelled = unread.filter(|(_, note)| **note == Note::Cancelled).count() as u64;
-    let jobs = ledger.jobs.values();
+    let mut jobs = ledger.jobs.values();
     let timetables = ledger.timetables.iter().map(|(index, timetable)| {
         let summary = TimetableSummary {
             first_offset: timetable.offsets.start.get(),
@@ -100,9 +105,7 @@ fn state_of(ledger: &Ledger, has_details: bool) -> LedgerState {
         updated: ledger.updated.get(),
         finished: ledger.cursor.get().saturating_sub(ledger.unfinished()) + cancelled,
         deliveries: jobs.clone().map(|job| u64::from(job.deliveries)).sum(),
-        held: jobs
-            .filter(|job| matches!(job.stage, Stage::Held(..)))
-            .count() as u64,
+        has_workers: has_workers || jobs.any(|job| matches!(job.stage, Stage::Held(..))),
         jobs: if has_details {
             Encoded::of(&ledger.encode_jobs())
         } else {

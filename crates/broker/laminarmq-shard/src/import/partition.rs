@@ -37,9 +37,14 @@ impl<O: ShardTypeConfig> Partition<O> {
             | ImportStep::Mirror(_) => self.check_room_for_command(),
         });
         let this = next(token);
+        let ends_mirror = self.replica.is_mirror()
+            && matches!(&import.step, ImportStep::Mirror(step) if step.is_last());
         match room.and_then(|()| Ok(self.replica.propose_import(import, this)?)) {
             Ok(()) => {
                 self.waiting.insert(this, Waiting::Append { ack, reply });
+                if ends_mirror {
+                    self.end_dispatchers(out);
+                }
             }
             Err(error) => out.push(Output::Appended {
                 reply,

@@ -2,13 +2,23 @@
 
 use crate::ShardTypeConfig;
 use crate::partition::{Outputs, Partition};
-use crate::queues::share_groups::Outbox;
+use crate::queues::share_groups::{Outbox, ShareGroups};
 use crate::queues::{Answer, MirrorAnswer, MirrorRequest};
 use laminarmq_replica::queues::{ShareChange, ShareStep, ShareStepError};
 use laminarmq_replica::{Fatal, LogIndex, Token};
 use laminarmq_types::ShardError;
 
+/// Each has a copy of all ledgers, and waits for as long as nothing is committed.
+const WAITING_SNAPSHOTS_MAX: usize = 8;
+
 impl<O: ShardTypeConfig> Partition<O> {
+    /// Call it when a mirror is finished. Its dispatchers may have applied settings of the source that were outdated.
+    pub(crate) fn end_dispatchers(&mut self, out: &mut Outputs<O>) {
+        if let Some(groups) = &mut self.share_groups {
+            groups.refuse_all(&ShardError::NotAvailable, &mut Outbox(self.group, out));
+        }
+    }
+
     pub(super) fn take_mirror_request(
         &mut self,
         request: MirrorRequest,
@@ -41,7 +51,12 @@ impl<O: ShardTypeConfig> Partition<O> {
     ) -> Result<(LogIndex, MirrorAnswer<O::Env>), ShardError> {
         match request {
             MirrorRequest::Snapshot(ids_from) => {
-                let snapshot = self.replica.share_snapshot(ids_from);
+                let groups = self.share_groups.as_deref();
+                if groups.is_some_and(|it| it.mirror_answers() >= WAITING_SNAPSHOTS_MAX) {
+                    return Err(ShardError::NotAvailable);
+                }
+                let mut snapshot = self.replica.share_snapshot(ids_from);
+                snapshot.with_workers = groups.map(ShareGroups::with_workers).unwrap_or_default();
                 Ok((snapshot.last, MirrorAnswer::Snapshot(snapshot)))
             }
             MirrorRequest::Timetable(term, index) => {

@@ -166,6 +166,20 @@ impl<O: ShardTypeConfig> ShareGroups<O> {
         }
     }
 
+    /// The groups whose workers hold jobs, or wait for some.
+    pub(crate) fn with_workers(&self) -> Vec<Arc<str>> {
+        let groups = self.groups.iter().filter(|it| it.dispatcher.has_workers());
+        groups.map(|it| Arc::clone(&it.name)).collect()
+    }
+
+    /// The number of answers to mirrors that wait for a commit.
+    pub(crate) fn mirror_answers(&self) -> usize {
+        let answers = self.committing.iter();
+        answers
+            .filter(|(_, _, it)| matches!(it, Answer::Mirror(_)))
+            .count()
+    }
+
     pub(crate) fn answer_after(
         &mut self,
         index: LogIndex,

@@ -32,6 +32,10 @@ impl Waiters {
         self.waiting.is_empty()
     }
 
+    pub(super) fn has_present_worker(&self) -> bool {
+        self.waiting.iter().any(|it| it.waiter.is_waiting())
+    }
+
     pub(super) fn add(&mut self, waiter: Arc<dyn Waiter>, jobs_wanted: usize) {
         if self.waiting.len() >= WAITERS_MAX {
             self.waiting.pop_front();

@@ -119,7 +119,7 @@ pub(super) struct Mirror {
     grants: GrantArgs,
     pub(super) schemas: Option<Schemas>,
     pub(super) followed: RefCell<BTreeMap<String, Followed>>,
-    /// The former mirrors of topics that the source still has.
+    /// The former mirrors.
     pub(super) promoted: RefCell<Vec<MirrorView>>,
     /// The names of all topics that this process has found promoted.
     pub(super) ever_promoted: RefCell<BTreeSet<String>>,
@@ -228,8 +228,11 @@ impl Mirror {
         }
     }
 
-    /// Reverse if any topic is.
+    /// Reverse if the command or any topic is.
     fn direction(&self) -> Direction {
+        if self.role == Role::Runner(Direction::Reverse) {
+            return Direction::Reverse;
+        }
         let mut directions = self
             .live_topics()
             .into_iter()

@@ -85,7 +85,14 @@ async fn missing_users(source: &Client, target: &Client) -> Option<String> {
 
 /// Names the ACLs by which the target allows more than the source, if both clusters list theirs.
 async fn surplus_rights(source: &Client, target: &Client) -> Option<String> {
-    let of_source = BTreeSet::from_iter(acls::list(source).await.ok()?);
+    let of_source = match acls::list(source).await {
+        Err(error) if error.is_denied() || error.retriable() => {
+            return Some(format!(
+                "the ACLs and the users of the clusters are not compared: {error}"
+            ));
+        }
+        listed => BTreeSet::from_iter(listed.ok()?),
+    };
     let of_target = BTreeSet::from_iter(acls::list(target).await.ok()?);
     let rights = of_target.difference(&of_source).filter(|acl| !acl.denies());
     let denials = of_source.difference(&of_target).filter(|acl| acl.denies());

@@ -13,6 +13,8 @@ use super::context::Mirror;
 use super::duties::Duty;
 use super::hold::Hold;
 use super::limits::{OFFSET_AGE_MAX_MS, QUERIES_AT_ONCE};
+use super::names::quoted;
+use super::selection::Selection;
 use super::wait::await_records;
 use crate::gaps::Gaps;
 
@@ -87,22 +89,34 @@ pub(super) async fn follow(mirror: &Mirror, known: &mut Known) -> Result<Vec<Rem
             .await;
         (name, offsets)
     });
-    let read: Vec<_> = reads.buffered(QUERIES_AT_ONCE).collect().await;
-    await_records(mirror, Duty::Groups, read.iter().map(|(name, _)| name)).await;
+    let mut read: BTreeMap<_, _> = reads.buffered(QUERIES_AT_ONCE).collect().await;
+    await_records(mirror, Duty::Groups, read.keys()).await;
     let in_target = list(&mirror.target.client).await?;
     known.0.retain(|name, _| in_target.contains_key(name));
+    for (name, group) in &in_target {
+        if group.protocol_type != SHARE
+            && mirror.groups.has(name)
+            && Usage::of(Some(group)) != Usage::HasMembers
+        {
+            read.entry(name.clone())
+                .or_insert_with(|| Ok(AnnotatedOffsets::new()));
+        }
+    }
     let copies = stream::iter(read).map(|(name, offsets)| {
         let mut group = Group {
             mirror,
             usage: Usage::of(in_target.get(&name)),
             is_active_in_source: Usage::of(groups.get(&name)) == Usage::HasMembers,
             before: known.0.get(&name).cloned().unwrap_or_default(),
+            has_own_offsets: false,
             name,
         };
         async move { (async { group.copy(offsets?).await }.await, group) }
     });
     let results: Vec<_> = copies.buffered(QUERIES_AT_ONCE).collect().await;
-    let mut remarks = Vec::new();
+    let own = results.iter().filter(|(_, group)| group.has_own_offsets);
+    let mut remarks =
+        Vec::from_iter(about_own_offsets(own.map(|(_, group)| &group.name)).map(Remark::note));
     let mut failure = None;
     for (result, Group { name, before, .. }) in results {
         match result {
@@ -116,6 +130,49 @@ pub(super) async fn follow(mirror: &Mirror, known: &mut Known) -> Result<Vec<Rem
         }
     }
     failure.map_or(Ok(remarks), Err)
+}
+
+/// Names the idle groups of the target that have offsets for which the source has none.
+pub(super) async fn own_offsets(
+    target: &Client,
+    selected: &Selection,
+    is_mirrored: impl Fn(&str) -> bool,
+    is_in_source: impl Fn(&str, &str, i32) -> bool,
+) -> Result<Option<String>, Hold> {
+    let mut names = Vec::new();
+    for (name, group) in list(target).await? {
+        if group.protocol_type == SHARE
+            || Usage::of(Some(&group)) == Usage::HasMembers
+            || !selected.has(&name)
+        {
+            continue;
+        }
+        let present = Coordinator::shared(target, &name, CLIENT_ID)
+            .committed_with_metadata(None)
+            .await?;
+        let mut mirrored = present.iter().filter(|(topic, _)| is_mirrored(topic));
+        if mirrored.any(|(topic, offsets)| {
+            offsets
+                .keys()
+                .any(|partition| !is_in_source(&name, topic, *partition))
+        }) {
+            names.push(name);
+        }
+    }
+    Ok(about_own_offsets(&names))
+}
+
+/// Nothing shows whether they are of a consumer of the target, or were deleted in the source while no mirror ran.
+pub(super) fn about_own_offsets<'a>(
+    groups: impl IntoIterator<Item = &'a String>,
+) -> Option<String> {
+    let names = quoted(groups);
+    (!names.is_empty()).then(|| {
+        format!(
+            "these groups have offsets only in the destination: {names}; if that was a trial, or the source has deleted them, run \
+             `laminarmq group delete GROUP` there"
+        )
+    })
 }
 
 /// For a change of the offsets in the target.
@@ -136,6 +193,8 @@ struct Group<'a> {
     usage: Usage,
     is_active_in_source: bool,
     before: Before,
+    /// Whether the target has offsets for which the source has none.
+    has_own_offsets: bool,
 }
 
 impl Group<'_> {
@@ -151,21 +210,24 @@ impl Group<'_> {
     /// Returns why the group does not follow.
     async fn copy(&mut self, mut offsets: AnnotatedOffsets) -> Result<Option<Remark>, ClientError> {
         offsets.retain(|topic, _| self.is_live(topic));
-        if self.usage != Usage::None {
-            if offsets.is_empty() {
-                self.before = Before::default();
-                return Ok(None);
-            }
-            if let Some(remark) = self.conflict(&offsets).await? {
-                return Ok(Some(remark));
-            }
+        if let Some((committed, _)) = &mut self.before.committed {
+            let followed = self.mirror.followed.borrow();
+            committed.retain(|topic, _| followed.get(topic).is_some_and(|it| it.topic.is_live()));
+        }
+        let present = self.read_target(&offsets).await?;
+        if offsets.is_empty() && (present.is_empty() || self.usage == Usage::HasMembers) {
+            self.before = Before::default();
+            return Ok(None);
+        }
+        if let Some(remark) = self.conflict(&offsets, &present) {
+            return Ok(Some(remark));
         }
         let now_ms = self.mirror.now_ms();
         let committed = self.before.committed.as_ref();
-        if committed
-            .is_none_or(|(old, at_ms)| *old != offsets || now_ms - at_ms >= OFFSET_AGE_MAX_MS)
+        if present != offsets
+            || committed.is_none_or(|(_, at_ms)| now_ms - at_ms >= OFFSET_AGE_MAX_MS)
         {
-            self.commit(&offsets).await?;
+            self.commit(&offsets, &present).await?;
             self.before = Before {
                 committed: (!offsets.is_empty()).then_some((offsets, now_ms)),
                 left_at: None,
@@ -174,54 +236,73 @@ impl Group<'_> {
         Ok(None)
     }
 
-    /// Of a group that has had members in both clusters, the progress in the target is only replaced if the group has moved in the
-    /// source since.
-    async fn conflict(
+    /// The offsets of the target that the source has too, or that this process has committed.
+    async fn read_target(
         &mut self,
-        offsets: &AnnotatedOffsets,
-    ) -> Result<Option<Remark>, ClientError> {
-        let name = &self.name;
+        wanted: &AnnotatedOffsets,
+    ) -> Result<AnnotatedOffsets, ClientError> {
         let mut present = self.coordinator().committed_with_metadata(None).await?;
+        present.retain(|topic, _| self.is_live(topic));
+        let count = |offsets: &AnnotatedOffsets| offsets.values().map(BTreeMap::len).sum::<usize>();
+        let all = count(&present);
+        let committed = self.before.committed.as_ref();
         present.retain(|topic, present| {
-            present.retain(|partition, _| {
-                offsets
+            present.retain(|partition, offset| {
+                wanted
                     .get(topic)
                     .is_some_and(|it| it.contains_key(partition))
+                    || committed.and_then(|(it, _)| it.get(topic)?.get(partition)) == Some(offset)
             });
             !present.is_empty()
         });
+        self.has_own_offsets = count(&present) < all && self.usage != Usage::HasMembers;
+        Ok(present)
+    }
+
+    /// Of a group that has had members in both clusters, the progress in the target is only replaced if the group has moved in the
+    /// source since.
+    fn conflict(
+        &mut self,
+        offsets: &AnnotatedOffsets,
+        present: &AnnotatedOffsets,
+    ) -> Option<Remark> {
+        let name = &self.name;
         if self.usage == Usage::HasMembers {
             self.before = Before::default();
             let text = format!(
                 "the offsets of group `{name}` are not mirrored, because it has members in the target; stop them, or add \
                  --exclude-groups GROUP"
             );
-            let is_in_both = self.is_active_in_source || !ahead_of(offsets, &present).is_empty();
-            return Ok(Some(if is_in_both {
+            let is_in_both = self.is_active_in_source || !ahead_of(offsets, present).is_empty();
+            return Some(if is_in_both {
                 Remark::problem(text)
             } else {
                 Remark::note(text)
-            }));
+            });
         }
-        self.before
-            .committed
-            .take_if(|(committed, _)| *committed != present);
-        if self.before.committed.is_some()
-            || ahead_of(&present, offsets).is_empty()
-            || self.before.left_at.get_or_insert_with(|| offsets.clone()) != offsets
-        {
-            return Ok(None);
-        }
-        Ok(Some(Remark::problem(format!(
-            "the offsets of group `{name}` are not mirrored, because it has had members in the target, and has read further there; if \
-             that was a trial, run `laminarmq group delete GROUP` in the target; if it has moved, add --exclude-groups GROUP"
-        ))))
+        let follows = self.usage == Usage::None
+            || self
+                .before
+                .committed
+                .as_ref()
+                .is_some_and(|(committed, _)| committed == present)
+            || ahead_of(present, offsets).is_empty()
+            || self.before.left_at.get_or_insert_with(|| offsets.clone()) != offsets;
+        (!follows).then(|| {
+            Remark::problem(format!(
+                "the offsets of group `{name}` are not mirrored, because it has had members in the target, and has read further there; \
+                 if that was a trial, run `laminarmq group delete GROUP` in the target; if it has moved, add --exclude-groups GROUP"
+            ))
+        })
     }
 
-    async fn commit(&self, offsets: &AnnotatedOffsets) -> Result<(), ClientError> {
+    async fn commit(
+        &self,
+        offsets: &AnnotatedOffsets,
+        present: &AnnotatedOffsets,
+    ) -> Result<(), ClientError> {
         let coordinator = self.coordinator();
-        let before = self.before.committed.iter().flat_map(|(old, _)| old);
-        for (topic, old) in before.filter(|(topic, _)| self.is_live(topic)) {
+        for (topic, old) in present {
             let is_removed = |partition: &i32| {
                 offsets
                     .get(topic)

@@ -19,6 +19,8 @@ pub(super) struct MirroredTopic {
     pub(super) target_id: [u8; 16],
     pub(super) source: MirrorSource,
     pub(super) is_queue: bool,
+    /// The target has the outcomes that its jobs had in the source at this time, and their output.
+    pub(super) jobs_complete_ms: Cell<i64>,
     pub(super) follows_deletions: bool,
     pub(super) accepts_gaps: bool,
     /// `delete.retention.ms` of the source, if that compacts.
@@ -150,6 +152,8 @@ pub(super) struct Progress {
     /// Whether an open transaction of the source begins at the end of the mirror.
     pub(super) awaits_transaction: bool,
     pub(super) trouble: Option<Trouble>,
+    /// A start of the source that waits for the outcomes of the jobs before it, and when it was seen.
+    awaited_start: Option<(i64, i64)>,
     /// When it last got records. Partitions that have waited longer come first in a fetch.
     pub(super) served_ms: i64,
 }
@@ -204,6 +208,11 @@ impl Partition {
             .complete_ms()
             .or(stored)
             .unwrap_or(self.added_ms)
+    }
+
+    /// Whether this process has copied everything that the source had when it began.
+    pub(super) fn has_caught_up(&self) -> bool {
+        self.progress.borrow().freshness.complete_ms().is_some()
     }
 
     pub(super) fn lag_records(&self) -> Option<u64> {
@@ -273,11 +282,9 @@ impl Partition {
         if fetched.has_holes && now_ms - complete_ms > tombstone_ms && !topic.accepts_gaps {
             return Err(Hold::MissedTombstones);
         }
-        let start = if topic.follows_deletions || position.is_untouched() {
-            before.start.max(fetched.start)
-        } else {
-            before.start
-        };
+        let start = before
+            .start
+            .max(self.wanted_start(position, fetched.start, now_ms));
         let next = Position {
             term: position.term,
             start: position.start.max(start.min(fetched.next)),
@@ -304,6 +311,20 @@ impl Partition {
             (essence(&next) != essence(position) || complete_ms - before.complete_ms > age_max_ms)
                 .then_some(next),
         )
+    }
+
+    /// The deletion of a job finishes it, so that waits like any other outcome.
+    fn wanted_start(&self, position: &Position, of_source: i64, now_ms: i64) -> i64 {
+        let topic = &self.topic;
+        if position.is_untouched() || (topic.follows_deletions && !topic.is_queue) {
+            return of_source;
+        }
+        let awaited = &mut self.progress.borrow_mut().awaited_start;
+        if topic.is_queue && of_source > position.bookmark.start {
+            awaited.get_or_insert((of_source, now_ms));
+        }
+        let due = awaited.take_if(|(_, seen_ms)| *seen_ms < topic.jobs_complete_ms.get());
+        due.map_or(0, |(start, _)| start)
     }
 
     pub(super) fn step(&self, from: &Position, to: &Position, batches: &[Bytes]) -> Step {

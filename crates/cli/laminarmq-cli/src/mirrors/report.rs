@@ -21,6 +21,11 @@ use crate::values::quantity::exact_duration;
 /// Maximum number of remarks on the partitions of a topic.
 const NAMED_PARTITIONS_MAX: usize = 3;
 
+/// A mirror that catches up within this time needs no note.
+const CATCHING_UP_NOTED_MS: i64 = 1000;
+const CATCHING_UP: &str = "topics have not caught up yet; until a first copy is complete, BEHIND counts from its start, and older \
+    records and all offsets of groups are missing";
+
 /// Never returns.
 pub(super) async fn run(mirror: &Mirror, lag_max: Duration) {
     let mut printed = BTreeSet::new();
@@ -160,6 +165,14 @@ fn of_topic(
             topic.name,
             exact_duration(lag_max)
         )));
+    }
+    let is_catching_up = |it: &Rc<Partition>| {
+        !it.has_caught_up()
+            && it.lag_records() > Some(0)
+            && now_ms - it.added_ms > CATCHING_UP_NOTED_MS
+    };
+    if remarks.is_empty() && partitions.iter().any(is_catching_up) {
+        remarks.push(Remark::note(CATCHING_UP.to_owned()));
     }
     TopicReport {
         lag_records: lag_records.filter(|_| topic.is_live()),

@@ -1,5 +1,6 @@
 //! `laminarmq mirror run`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
@@ -81,6 +82,7 @@ async fn run_duties(mirror: &Mirror) -> Result<(), Failure> {
         .duties
         .borrow_mut()
         .record(Duty::Topics, first, mirror.started_ms(), mirror.now_ms());
+    let mut first_work = BTreeMap::new();
     let mut known_groups = groups::Known::default();
     let mut known_shares = shares::Known::default();
     let scans = async {
@@ -110,7 +112,7 @@ async fn run_duties(mirror: &Mirror) -> Result<(), Failure> {
         mirror.follow_grants().await
     });
     let promoted = mirror.repeat(Duty::Promoted, SETTINGS_INTERVAL, async || {
-        watch_promoted(mirror).await
+        watch_promoted(mirror, &mut first_work).await
     });
     tokio::join!(
         scans,
@@ -125,11 +127,33 @@ async fn run_duties(mirror: &Mirror) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn watch_promoted(mirror: &Mirror) -> Result<Vec<Remark>, Hold> {
+/// `first_work` is what this process has first found in the source of each promoted queue.
+async fn watch_promoted(
+    mirror: &Mirror,
+    first_work: &mut BTreeMap<[u8; 16], BTreeMap<String, shares::Work>>,
+) -> Result<Vec<Remark>, Hold> {
     let promoted = mirror.promoted.borrow().clone();
-    Ok(late_records(mirror, &promoted)
-        .await?
-        .into_iter()
-        .map(Remark::problem)
-        .collect())
+    let mut late = late_records(mirror, &promoted).await?;
+    first_work.retain(|id, _| promoted.iter().any(|view| view.topic_id == *id));
+    for view in promoted
+        .iter()
+        .filter(|view| view.is_queue && mirror.levels.get().copies_jobs())
+    {
+        // The source may have deleted the queue.
+        let Ok(work) = shares::work_in(mirror, view).await else {
+            continue;
+        };
+        if work.values().any(|it| it.has_workers)
+            || *first_work
+                .entry(view.topic_id)
+                .or_insert_with(|| work.clone())
+                != work
+        {
+            late.push(format!(
+                "workers still use the promoted queue `{}` in the source, so its jobs may run twice; move them, and delete it there",
+                view.topic
+            ));
+        }
+    }
+    Ok(late.into_iter().map(Remark::problem).collect())
 }

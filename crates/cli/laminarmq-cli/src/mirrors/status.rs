@@ -16,8 +16,8 @@ Examples:
   laminarmq mirror status -b laminarmq:9092
 
 -b names the cluster that has the mirrors. LAG counts offsets. A mirror has everything that its
-source had BEHIND ago: records, jobs, offsets of groups, settings and rights. The exit status is 1
-while a mirror has a problem.";
+source had BEHIND ago: records, jobs, offsets of groups and settings, and with --acls also rights. The
+exit status is 1 while a mirror has a problem.";
 
 #[derive(Debug, Args)]
 pub(crate) struct StatusArgs {

@@ -128,12 +128,7 @@ impl<'a> Scan<'a> {
             .ever_promoted
             .borrow_mut()
             .extend(promoted.clone().map(|view| view.topic.clone()));
-        mirror.promoted.replace(
-            promoted
-                .filter(|view| self.sources.contains_key(&view.topic))
-                .cloned()
-                .collect(),
-        );
+        mirror.promoted.replace(promoted.cloned().collect());
         let mut results = Vec::new();
         for view in own.filter(|view| is_followed(mirror, view)) {
             results.push((&view.topic, self.follow(view).await));
@@ -220,6 +215,7 @@ impl<'a> Scan<'a> {
         }
         mirror.followed.borrow_mut().insert(name.clone(), followed);
         mirror.ever_promoted.borrow_mut().remove(name);
+        mirror.promoted.borrow_mut().retain(|it| it.topic != *name);
         if let (Some(source), Some(target)) = (source, self.targets.get(name)) {
             check_partitions(source, target)?;
             if target.partitions.len() < source.partitions.len() {
@@ -449,7 +445,12 @@ pub(super) fn mirrored(mirror: &Mirror, view: &MirrorView) -> MirroredTopic {
         unlisted_ms: Cell::new(None),
         inherited_ms: mirror
             .now_ms()
-            .saturating_sub_unsigned(view.lag_ms().unwrap_or(0)),
+            .saturating_sub_unsigned(view.lag_ms().unwrap_or(view.silence_ms)),
         is_queue: view.is_queue,
+        jobs_complete_ms: Cell::new(if mirror.role == Role::Promoter {
+            i64::MAX
+        } else {
+            i64::MIN
+        }),
     }
 }

@@ -41,8 +41,8 @@ pub struct LedgerState {
     pub finished: u64,
     /// The sum for the unfinished jobs.
     pub deliveries: u64,
-    /// The number of jobs with a lease.
-    pub held: u64,
+    /// Whether a worker holds a job, or waits for one.
+    pub has_workers: bool,
     /// All but the timetables. Empty without details.
     pub jobs: Encoded,
     /// By the index of the entry that lists their jobs.

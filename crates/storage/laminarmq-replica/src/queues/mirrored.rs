@@ -3,7 +3,8 @@
 //! - A step has the state that it wants, and the leader writes the difference. A ledger changes in one entry, so a promotion at any
 //!   moment finds a state that the source has had.
 //! - The lists of new timetables come first, in entries that have no effect until a ledger names them.
-//! - A step names the state that it replaces, so a late or repeated one has no effect.
+//! - A step names the state that it replaces, so a late or repeated one has no effect. Only an empty state can return, and the next
+//!   step corrects what a late one has written then.
 //! - No step may concern a record that the mirror lacks: after a forced promotion, another job gets that offset.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +28,8 @@ pub struct ShareSnapshot {
     pub last: LogIndex,
     /// By share group.
     pub ledgers: BTreeMap<Arc<str>, Ledger>,
+    /// The groups that have workers. Only the shard knows them.
+    pub with_workers: Vec<Arc<str>>,
     /// The number of ids.
     pub id_count: usize,
     /// See [`JobIds::end`](super::JobIds::end).
@@ -96,6 +99,7 @@ impl<E: LogEnv> Replica<E> {
             term: self.leader_epoch(),
             last: self.last_index(),
             ledgers,
+            with_workers: Vec::new(),
             id_count: ids.count(),
             ids_end: ids.end(),
             ids: ids.after(ids_from),

@@ -129,6 +129,11 @@ impl Dispatcher {
             .with_notes(self.notes.all().len())
     }
 
+    /// Whether a worker holds a job, or waits for one.
+    pub(crate) fn has_workers(&self) -> bool {
+        self.waiters.has_present_worker() || self.jobs.held().next().is_some()
+    }
+
     /// Whether workers hold jobs that the next leader would deliver again.
     pub(crate) fn has_locks(&self) -> bool {
         self.jobs

@@ -39,16 +39,29 @@ impl Commits {
         let Some((listed, coverage)) = source.committed_transactions().await? else {
             return Ok(Self::Known(Vec::new()));
         };
-        if coverage.silent.values().any(ClientError::retriable) && !coverage.is_complete() {
+        if let Some(error) = coverage.silent.values().find(|error| !error.retriable()) {
+            return Ok(Self::Unknown(match error {
+                ClientError::Unsupported { .. } => {
+                    "the source cannot list them, like Kafka before 3.0".to_owned()
+                }
+                other => other.to_string(),
+            }));
+        }
+        if !coverage.is_complete() {
             let nodes = Gaps::of_list(&coverage).names();
             return Err(Hold::Unavailable(format!(
                 "cannot list the transactions of {nodes}"
             )));
         }
         if listed.is_empty() {
-            return Ok(Self::Unknown(
-                "the source lists none to this login".to_owned(),
-            ));
+            let reason = "the source lists none, although it may hide them from a login that may not describe their ids";
+            return Ok(
+                if source.options().security.login.is_some() || coverage.uncoordinated.is_none() {
+                    Self::Unknown(reason.to_owned())
+                } else {
+                    Self::Known(Vec::new())
+                },
+            );
         }
         if let Some(reason) = obstacle(mirror, scan, earlier).await? {
             return Ok(Self::Unknown(reason));
@@ -109,7 +122,6 @@ async fn obstacle(
     }
     let views = mirror.target.mirrors().await?;
     let mut promoted = earlier.to_vec();
-    promoted.retain(|view| scan.sources.contains_key(&view.topic));
     let mut others = Vec::from_iter(scan.sources.keys().filter(|name| {
         scan.views
             .get(*name)

@@ -18,12 +18,14 @@ use crate::mirrors::{groups, schemas};
 use crate::recover::{TRANSACTIONS_ADVICE, offset_gap_advice};
 
 const LOSS: &str = "the records in LAG are lost, and so is whatever else the source has received within the time in BEHIND; \
-    transactions may be incomplete, groups may read records again, and jobs of that time may run again";
+    transactions may be incomplete, groups may read records again, and jobs that were finished in that time run again";
 const SKIP: &str = "groups whose offsets were not mirrored yet start as their auto.offset.reset says, which by default skips all \
     mirrored records; set their offsets before they start";
 const AWAITED: &str = "may still get lost records back from their tier; until `laminarmq backup now` succeeds, consumers can skip \
     those, and without a gap new records take their offsets";
-const GAP: &str = "new records get much higher offsets, so that none has the offset of a lost one";
+const UNREPORTED: &str = "the node has no report of `laminarmq mirror run`, so BEHIND is only the age of the records; jobs, offsets \
+    and settings may be older";
+const GAP: &str = "new records get much higher offsets, so that none has the offset of a lost one, except in queues";
 
 pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
     let topics = args.mirror.topics.parse()?;
@@ -98,6 +100,9 @@ fn general_warnings(args: &PromoteArgs, views: &[MirrorView]) -> Vec<String> {
         }));
         warnings.push(offset_gap_advice(args.offset_gap));
     }
+    if views.iter().any(|view| view.report.is_none()) {
+        warnings.push(UNREPORTED.to_owned());
+    }
     // The last report names what has not followed.
     let own = views
         .iter()
@@ -134,7 +139,11 @@ fn add_stored_lag(view: &mut MirrorView, positions: &[Position]) {
         view.report = Some(TopicReport {
             lag_records: Some(lags.sum()),
             lag_ms: ages.max().unwrap_or(0).saturating_sub(view.silence_ms),
-            remarks: Vec::new(),
+            remarks: view
+                .report
+                .take()
+                .map(|report| report.remarks)
+                .unwrap_or_default(),
         });
     }
 }

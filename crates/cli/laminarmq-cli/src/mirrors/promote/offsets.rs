@@ -15,30 +15,25 @@ pub(super) struct GroupPlan {
     pub(super) warnings: Vec<String>,
 }
 
-/// Warns of offsets that the source may have deleted while no mirror ran. They may also be those of a consumer of the target.
+/// Warns of the offsets that only the target has.
 pub(super) async fn stale_groups(
     mirror: &Mirror,
     state: &SourceState,
-) -> Result<Vec<String>, Hold> {
-    let mut warnings = Vec::new();
-    for (name, group) in groups::list(&mirror.target.client).await? {
-        if Usage::of(Some(&group)) != Usage::None || !mirror.groups.has(&name) {
-            continue;
-        }
-        let present = Coordinator::shared(&mirror.target.client, &name, CLIENT_ID)
-            .committed(None)
-            .await?;
-        let is_in_source = |topic: &String| matches!(state.groups.get(&name), Some(Offsets::Consumer(offsets)) if offsets.contains_key(topic));
-        if let Some(topic) = present
-            .keys()
-            .find(|topic| state.ends.contains_key(*topic) && !is_in_source(topic))
-        {
-            warnings.push(format!(
-                "group `{name}` has offsets in `{topic}` only in the destination; if it should be reset, delete it there"
-            ));
-        }
-    }
-    Ok(warnings)
+) -> Result<Option<String>, Hold> {
+    let is_in_source = |group: &str, topic: &str, partition: i32| {
+        state
+            .groups
+            .get(group)
+            .is_some_and(|it| it.get(topic, partition).is_some())
+    };
+    let is_promoted = |topic: &str| state.ends.contains_key(topic);
+    groups::own_offsets(
+        &mirror.target.client,
+        &mirror.groups,
+        is_promoted,
+        is_in_source,
+    )
+    .await
 }
 
 /// A group that has had members in the target only moves forward.

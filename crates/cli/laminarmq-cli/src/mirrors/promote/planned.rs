@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-use laminarmq_client::{Missing, clock};
+use laminarmq_client::{ClientError, Missing, clock};
 use laminarmq_control::mirrors::{MirrorView, Phase, Remark};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, human};
@@ -97,10 +97,11 @@ async fn warnings_of_state(
     scan: &Scan<'_>,
     views: &[MirrorView],
     state: &SourceState,
-) -> Result<Vec<String>, Hold> {
-    let mut warnings = plan_groups(mirror, state).await?.warnings;
-    warnings.extend(omissions(mirror, scan, views).await);
+) -> Result<BTreeSet<String>, Hold> {
+    let mut warnings = omissions(mirror, scan, views).await;
+    warnings.extend(plan_groups(mirror, state).await?.warnings);
     warnings.extend(stale_groups(mirror, state).await?);
+    warnings.extend(state.warnings.iter().cloned());
     if let Some(schemas) = &mirror.schemas
         && schemas.is_importing().await?
     {
@@ -115,7 +116,10 @@ async fn omissions(mirror: &Mirror, scan: &Scan<'_>, views: &[MirrorView]) -> BT
         .filter(|view| !view.is_silent())
         .flat_map(MirrorView::remarks);
     let mut warnings = BTreeSet::from_iter(reported.map(|remark| remark.text));
-    if views.iter().any(MirrorView::is_silent) {
+    if views
+        .iter()
+        .any(|view| view.is_silent() && view.source.phase == Phase::Following)
+    {
         warnings
             .insert("`laminarmq mirror run` does not report, so replaced records and missed tombstones are found only when the \
              rest is copied".to_owned());
@@ -262,13 +266,10 @@ pub(in crate::mirrors) async fn late_records(
         ..
     } in promoted
     {
-        let present_id = mirror
-            .source
-            .client
-            .topic(topic, Missing::Refuse)
-            .await?
-            .id
-            .0;
+        let present_id = match mirror.source.client.topic(topic, Missing::Refuse).await {
+            Err(ClientError::NoSuchTopic(_)) => continue,
+            found => found?.id.0,
+        };
         if Hold::of_identity(source, &source.cluster_id, Some(present_id)).is_some() {
             late.push(format!(
                 "the source has created the promoted topic `{topic}` again; move its producer, and delete it there"

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use laminarmq_client::{
     AnnotatedOffsets, CLIENT_ID, Client, ClientError, Coordinator, DescribedGroup, ListedGroup,
-    SHARE, TopicOffsets,
+    SHARE, ShareOffsets, TopicOffsets,
 };
-use laminarmq_control::mirrors::{MirrorView, PartitionId};
+use laminarmq_control::mirrors::MirrorView;
 use laminarmq_kafka::ErrorCode;
 
 use super::bounds::bounds_of;
@@ -25,8 +25,9 @@ pub(super) struct SourceState {
     pub(super) starts: TopicOffsets,
     /// The groups that have offsets in these topics. Those of consumers are not before the first one.
     pub(super) groups: BTreeMap<String, Offsets>,
-    /// By share group: the numbers of finished jobs and of deliveries, if jobs are copied.
-    work: BTreeMap<String, (u64, u64)>,
+    /// By share group and topic, if jobs are copied.
+    work: BTreeMap<(String, String), shares::Work>,
+    pub(super) warnings: BTreeSet<String>,
     pub(super) obstacles: BTreeSet<String>,
 }
 
@@ -63,6 +64,28 @@ pub(super) async fn ends_of(client: &Client, topic: &str) -> Result<Vec<i64>, Cl
         .collect())
 }
 
+/// A start offset does not say which later records are finished, and Kafka stores it only from time to time.
+async fn warning_of_repeats(
+    source: &Client,
+    group: &str,
+    offsets: &ShareOffsets,
+) -> Result<Option<String>, ClientError> {
+    let mut count = 0;
+    for (topic, starts) in &offsets.start {
+        for (number, (first, end)) in bounds_of(source, topic).await? {
+            let unfinished = offsets.unfinished.get(topic).and_then(|it| it.get(&number));
+            let start = starts.get(&number).map_or(end, |start| first.max(*start));
+            count += (end - start - unfinished.unwrap_or(&0)).max(0);
+        }
+    }
+    Ok((count > 0).then(|| {
+        format!(
+            "share group `{group}` may get up to {count} finished records again, because only its start offsets are copied; to \
+             prevent that, let it finish all records in the source first"
+        )
+    }))
+}
+
 impl SourceState {
     pub(super) async fn read(mirror: &Mirror, views: &[MirrorView]) -> Result<Self, Hold> {
         let client = &mirror.source.client;
@@ -91,6 +114,7 @@ impl SourceState {
             state.starts.extend(part.starts);
             state.groups.extend(part.groups);
             state.obstacles.extend(part.obstacles);
+            state.warnings.extend(part.warnings);
         }
         state.skip_deleted_records();
         if mirror.levels.get().copies_jobs() {
@@ -115,33 +139,18 @@ impl SourceState {
         }
     }
 
-    /// A worker that uses HTTP is no member of a group.
     async fn add_work(&mut self, mirror: &Mirror, view: &MirrorView) -> Result<(), Hold> {
         let topic = &view.topic;
         let has_topic = |offsets: &Offsets| matches!(offsets, Offsets::Share(starts) if starts.contains_key(topic));
         if !view.is_queue && !self.groups.values().any(has_topic) {
             return Ok(());
         }
-        for number in (0..).take(self.ends[topic].len()) {
-            let partition = PartitionId {
-                topic_id: view.source.topic_id,
-                number,
-            };
-            let ledgers = shares::describe(&mirror.source, topic, partition, None)
-                .await?
-                .ledgers;
-            for (group, ledger) in ledgers {
-                if !(mirror.groups.has(&group) || view.is_queue && group == *topic) {
-                    continue;
-                }
-                if ledger.held > 0 {
-                    self.obstacles
-                        .insert(format!("workers of `{group}` hold jobs"));
-                }
-                let (finished, deliveries) = self.work.entry(group).or_default();
-                *finished += ledger.finished;
-                *deliveries += ledger.deliveries;
+        for (group, work) in shares::work_in(mirror, view).await? {
+            if work.has_workers {
+                self.obstacles
+                    .insert(format!("workers of `{group}` hold jobs, or wait for some"));
             }
+            self.work.insert((group, topic.clone()), work);
         }
         Ok(())
     }
@@ -242,6 +251,10 @@ impl SourceState {
         {
             self.obstacles.insert(format!("the queue `{group}` has unfinished jobs, which need a finalized upgrade of both clusters"));
         }
+        if !mirror.levels.get().copies_jobs() {
+            self.warnings
+                .extend(warning_of_repeats(&mirror.source.client, group, &offsets).await?);
+        }
         Ok((!offsets.start.is_empty()).then_some(Offsets::Share(offsets.start)))
     }
 
@@ -259,11 +272,11 @@ impl SourceState {
             .filter(|(group, offsets)| before.groups.get(*group) != Some(offsets));
         self.obstacles
             .extend(moved.map(|(group, _)| format!("group `{group}` still commits offsets")));
-        let worked = self
-            .work
-            .iter()
-            .filter(|(group, work)| before.work.get(*group).unwrap_or(&(0, 0)) != *work);
+        let has_changed = |(key, work): &(_, &shares::Work)| {
+            before.work.get(*key).copied().unwrap_or_default() != **work
+        };
+        let worked = self.work.iter().filter(has_changed);
         self.obstacles
-            .extend(worked.map(|(group, _)| format!("the jobs of `{group}` still change")));
+            .extend(worked.map(|((group, _), _)| format!("the jobs of `{group}` still change")));
     }
 }

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use futures_util::{StreamExt, stream};
-use laminarmq_client::{Client, ClientError, Resource, SettingChange, SettingSource};
+use laminarmq_client::{Client, ClientError, Missing, Resource, SettingChange, SettingSource};
 use laminarmq_control::mirrors::Remark;
+use laminarmq_control::queues::DEAD_LETTER_PREFIX;
 
 use super::Scope;
 use crate::mirrors::configs::{alter_each, rejection};
@@ -12,6 +13,8 @@ use crate::mirrors::context::Mirror;
 use crate::mirrors::hold::Hold;
 use crate::mirrors::limits::QUERIES_AT_ONCE;
 use crate::topic_config::Configs;
+
+const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
 /// Those that are set for the group.
 pub(in crate::mirrors) async fn set_configs(
@@ -56,8 +59,26 @@ async fn follow_group(mirror: &Mirror, group: &str) -> Result<Vec<Remark>, Hold>
         .into_keys()
         .filter(|name| !wanted.contains_key(name));
     changes.extend(removed.map(|name| SettingChange::Unset { name }));
-    match rejection(target, Resource::Group(group), &changes).await? {
-        Some(_) => alter_each(target, Resource::Group(group), &changes).await,
-        None => Ok(Vec::new()),
+    let mut remarks = match rejection(target, Resource::Group(group), &changes).await? {
+        Some(_) => alter_each(target, Resource::Group(group), &changes).await?,
+        None => Vec::new(),
+    };
+    let default = || format!("{DEAD_LETTER_PREFIX}{group}");
+    let dead_letters = wanted
+        .get(DEAD_LETTER_TOPIC)
+        .cloned()
+        .unwrap_or_else(default);
+    if !mirror.topics.has(&dead_letters)
+        && mirror
+            .source
+            .client
+            .topic(&dead_letters, Missing::Refuse)
+            .await
+            .is_ok()
+    {
+        remarks.push(Remark::note(format!(
+            "the dead letters of `{group}` are left out, and its failed jobs need their topic; select `{dead_letters}` too"
+        )));
     }
+    Ok(remarks)
 }

@@ -12,7 +12,7 @@ use laminarmq_control::mirrors::shares::{
 };
 use laminarmq_control::mirrors::{MirrorRequest, MirrorSource, PartitionId, Phase};
 
-use super::Scope;
+use super::{Scope, Starts};
 use crate::mirrors::context::{Mirror, Role};
 use crate::mirrors::duties::Duty;
 use crate::mirrors::hold::Hold;
@@ -23,7 +23,7 @@ use crate::mirrors::wait::await_records;
 
 /// What this process knows from its last pass, by the id of a topic in the target and the number of a partition.
 #[derive(Default)]
-pub(in crate::mirrors) struct Known(BTreeMap<([u8; 16], i32), Before>);
+pub(super) struct Known(BTreeMap<([u8; 16], i32), Before>);
 
 #[derive(Default, Clone)]
 struct Before {
@@ -75,10 +75,11 @@ pub(in crate::mirrors) async fn describe(
 pub(super) async fn follow(
     mirror: &Mirror,
     scope: &Scope<'_>,
-    topics: &BTreeSet<&String>,
+    starts: &Starts,
     known: &mut Known,
 ) -> Result<(), Hold> {
     let key = |partition: &Partition| (partition.topic.target_id, partition.number);
+    let topics = scope.topics_of(starts.values());
     let mut partitions = mirror.live_partitions();
     partitions
         .retain(|partition| topics.contains(&partition.topic.name) && !partition.is_finished());
@@ -107,7 +108,7 @@ pub(super) async fn follow(
     )
     .await;
     let writes = stream::iter(readings)
-        .map(|mut reading| async move { (reading.write(scope).await, reading) });
+        .map(|mut reading| async move { (reading.write(scope, starts).await, reading) });
     for (result, reading) in writes.buffered(QUERIES_AT_ONCE).collect::<Vec<_>>().await {
         failure = failure.or(result.err());
         known.0.insert(key(&reading.partition), reading.before);
@@ -177,7 +178,7 @@ impl<'a> Reading<'a> {
     }
 
     /// A change that fails does not hold back the others.
-    async fn write(&mut self, scope: &Scope<'_>) -> Result<(), Hold> {
+    async fn write(&mut self, scope: &Scope<'_>, starts: &Starts) -> Result<(), Hold> {
         let versions = [Version::of(&self.source), Version::of(&self.target)];
         let mut is_equal = versions[0].ids == versions[1].ids;
         let mut result = Ok(());
@@ -191,7 +192,14 @@ impl<'a> Reading<'a> {
         let groups = self.source.ledgers.keys().chain(self.target.ledgers.keys());
         let groups = BTreeSet::from_iter(
             groups
-                .filter(|group| scope.has(group, &self.partition.topic.name))
+                .filter(|group| {
+                    scope.follows(
+                        starts,
+                        group,
+                        &self.partition.topic.name,
+                        self.partition.number,
+                    )
+                })
                 .cloned(),
         );
         for group in groups {
@@ -200,6 +208,14 @@ impl<'a> Reading<'a> {
             is_equal &= written.as_ref().ok() == expected.as_ref();
             result = result.and(written.map(drop));
         }
+        // A group may have begun after its start offsets were read.
+        let Partition { topic, number, .. } = &*self.partition;
+        let mut selected = self
+            .source
+            .ledgers
+            .keys()
+            .filter(|group| scope.groups.has(group));
+        is_equal &= selected.all(|group| scope.follows(starts, group, &topic.name, *number));
         self.before.equal = (is_equal && result.is_ok()).then_some(versions);
         result
     }

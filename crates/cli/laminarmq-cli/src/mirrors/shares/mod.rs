@@ -3,6 +3,7 @@
 mod configs;
 mod ledgers;
 mod starts;
+mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +17,9 @@ use super::hold::Hold;
 use super::limits::QUERIES_AT_ONCE;
 use super::selection::Selection;
 pub(super) use configs::{follow_configs, set_configs};
-pub(super) use ledgers::{Known, describe};
+pub(super) use ledgers::describe;
 pub(super) use starts::starts_of;
+pub(super) use work::{Work, work_in};
 
 /// The start offsets of share groups, by name.
 pub(super) type Starts = BTreeMap<String, TopicOffsets>;
@@ -41,8 +43,19 @@ impl<'a> Scope<'a> {
         }
     }
 
-    pub(super) fn has(&self, group: &str, topic: &str) -> bool {
-        self.groups.has(group) || self.is_own(group, topic)
+    /// Whether the source decides about the ledger of a group. `starts` are those of the source.
+    pub(super) fn follows(
+        &self,
+        starts: &Starts,
+        group: &str,
+        topic: &str,
+        partition: i32,
+    ) -> bool {
+        self.is_own(group, topic)
+            || starts
+                .get(group)
+                .and_then(|it| it.get(topic))
+                .is_some_and(|it| it.contains_key(&partition))
     }
 
     fn is_own(&self, group: &str, topic: &str) -> bool {
@@ -65,7 +78,9 @@ impl<'a> Scope<'a> {
 
     async fn starts(&self, client: &Client, names: BTreeSet<String>) -> Result<Starts, Hold> {
         let reads = stream::iter(names).map(|name| async move {
-            let is_wanted = |topic: &str| self.topics.contains(topic) && self.has(&name, topic);
+            let is_wanted = |topic: &str| {
+                self.topics.contains(topic) && (self.groups.has(&name) || self.is_own(&name, topic))
+            };
             let starts = starts_of(client, &name, is_wanted).await?.start;
             Ok::<_, Hold>((name, starts))
         });
@@ -87,8 +102,28 @@ impl<'a> Scope<'a> {
     }
 }
 
+/// What this process knows from its last pass.
+#[derive(Default)]
+pub(super) struct Known {
+    /// Those of the source.
+    starts: Starts,
+    ledgers: ledgers::Known,
+}
+
 pub(super) async fn follow(mirror: &Mirror, known: &mut Known) -> Result<Vec<Remark>, Hold> {
-    let scope = Scope::of(mirror);
+    let (topics, began_ms) = (mirror.live_topics(), mirror.now_ms());
+    let remarks = follow_scope(mirror, &Scope::of(mirror), known).await?;
+    for topic in topics {
+        topic.jobs_complete_ms.set(began_ms);
+    }
+    Ok(remarks)
+}
+
+async fn follow_scope(
+    mirror: &Mirror,
+    scope: &Scope<'_>,
+    known: &mut Known,
+) -> Result<Vec<Remark>, Hold> {
     if scope.topics.is_empty() {
         return Ok(Vec::new());
     }
@@ -103,6 +138,7 @@ pub(super) async fn follow(mirror: &Mirror, known: &mut Known) -> Result<Vec<Rem
             scope.all_starts(source).await?,
         );
         let mut remarks = starts::follow(mirror, &wanted, &present).await?;
+        remarks.extend(starts::forget(mirror, scope, &mut known.starts, &wanted, &present).await?);
         remarks.extend((!wanted.is_empty() && levels.source.is_some()).then(|| {
             Remark::note(format!(
                 "queues and share groups have only their start offsets in the target, so finished and cancelled jobs may run there; \
@@ -115,13 +151,8 @@ pub(super) async fn follow(mirror: &Mirror, known: &mut Known) -> Result<Vec<Rem
         scope.listed_starts(target).await?,
         scope.listed_starts(source).await?,
     );
-    starts::register(mirror, &scope, &wanted, &present).await?;
-    ledgers::follow(
-        mirror,
-        &scope,
-        &scope.topics_of(wanted.values().chain(present.values())),
-        known,
-    )
-    .await?;
-    Ok(Vec::new())
+    starts::register(mirror, scope, &wanted, &present).await?;
+    let remark = starts::forget(mirror, scope, &mut known.starts, &wanted, &present).await?;
+    ledgers::follow(mirror, scope, &wanted, &mut known.ledgers).await?;
+    Ok(Vec::from_iter(remark))
 }

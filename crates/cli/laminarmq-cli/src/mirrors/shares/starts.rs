@@ -1,5 +1,7 @@
 //! Copies the start offsets of share groups.
 
+use std::collections::BTreeSet;
+
 use laminarmq_client::{
     CLIENT_ID, Client, ClientError, Coordinator, Missing, ShareOffsets, TopicOffsets,
 };
@@ -8,7 +10,7 @@ use laminarmq_control::mirrors::{self, Remark};
 use super::{Scope, Starts};
 use crate::mirrors::context::{Mirror, Role};
 use crate::mirrors::duties::Duty;
-use crate::mirrors::groups::hold_of;
+use crate::mirrors::groups::{about_own_offsets, hold_of};
 use crate::mirrors::hold::Hold;
 use crate::mirrors::wait::await_records;
 
@@ -88,6 +90,38 @@ pub(super) async fn register(
     set(mirror, wanted, is_new).await.map(drop)
 }
 
+/// Deletes the offsets that the source had `before`, and has deleted. Names the groups that have others only in the target.
+pub(super) async fn forget(
+    mirror: &Mirror,
+    scope: &Scope<'_>,
+    before: &mut Starts,
+    wanted: &Starts,
+    present: &Starts,
+) -> Result<Option<Remark>, Hold> {
+    let has = |starts: &Starts, group: &str, topic: &str| {
+        starts.get(group).is_some_and(|it| it.contains_key(topic))
+    };
+    let mut own = BTreeSet::new();
+    for (group, topics) in present {
+        let coordinator = Coordinator::shared(&mirror.target.client, group, CLIENT_ID);
+        for topic in topics
+            .keys()
+            .filter(|topic| !has(wanted, group, topic) && !scope.is_own(group, topic))
+        {
+            if has(before, group, topic) && Scope::of(mirror).topics.contains(topic) {
+                match coordinator.forget_share_offsets(topic).await {
+                    Ok(()) => continue,
+                    Err(ClientError::GroupInUse(_)) => {}
+                    Err(error) => return Err(error.into()),
+                }
+            }
+            own.insert(group);
+        }
+    }
+    before.clone_from(wanted);
+    Ok(about_own_offsets(own).map(Remark::note))
+}
+
 /// Returns the groups that have members in the target.
 async fn set(
     mirror: &Mirror,
@@ -100,6 +134,12 @@ async fn set(
         !starts.is_empty()
     });
     await_records(mirror, Duty::Shares, due.keys()).await;
+    // A topic may have been promoted meanwhile, and version 0.3.0 does not reject the request then.
+    let live = Scope::of(mirror).topics;
+    due.retain(|_, starts| {
+        starts.retain(|topic, _| live.contains(topic));
+        !starts.is_empty()
+    });
     // The target rejects the id of a runner once a promotion has begun.
     let client_id = match mirror.role {
         Role::Runner(_) => mirrors::CLIENT_ID,

@@ -76,6 +76,13 @@ pub(super) async fn compare(
             }),
     };
     findings.differences = comparison.lasting_differences().await?;
+    // The offsets of the groups that both have are compared above.
+    let of_source = groups::list(&source.client).await?;
+    let is_mirrored = |topic: &str| comparison.scope.topics.contains(topic);
+    let is_in_source = |group: &str, _: &str, _| of_source.contains_key(group);
+    findings
+        .notes
+        .extend(groups::own_offsets(&target.client, groups, is_mirrored, is_in_source).await?);
     for topic in &comparison.scope.topics {
         findings
             .notes
@@ -194,7 +201,7 @@ impl Comparison<'_> {
             }
             if self.levels.copies_jobs() {
                 for topic in self.scope.topics_of(starts.values()) {
-                    self.add_jobs(nodes, topic, facts).await?;
+                    self.add_jobs(nodes, topic, &starts, facts).await?;
                 }
             } else {
                 self.add_starts(&nodes.client, &starts, facts).await?;
@@ -265,7 +272,13 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    async fn add_jobs(&self, nodes: &Nodes, topic: &str, facts: &mut Facts) -> Result<(), Hold> {
+    async fn add_jobs(
+        &self,
+        nodes: &Nodes,
+        topic: &str,
+        starts: &shares::Starts,
+        facts: &mut Facts,
+    ) -> Result<(), Hold> {
         let found = nodes.client.topic(topic, Missing::Refuse).await?;
         for number in found.numbers() {
             let partition = PartitionId {
@@ -282,7 +295,7 @@ impl Comparison<'_> {
             for (group, ledger) in state
                 .ledgers
                 .iter()
-                .filter(|(group, _)| self.scope.has(group, topic))
+                .filter(|(group, _)| self.scope.follows(starts, group, topic, number))
             {
                 facts.insert(
                     format!("the jobs of `{group}` in {topic}/{number}"),
