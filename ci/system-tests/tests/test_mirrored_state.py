@@ -94,8 +94,8 @@ def test_share_group_continues_after_its_finished_records_and_those_that_the_sou
         return offsets
 
     for group in ["ahead", "behind"]:
-        config = ["--alter", "--entity-type", "groups", "--entity-name", group, "--add-config", "share.auto.offset.reset=earliest"]
-        both.source.run("kafka-configs", *config)
+        config = ["--entity-type", "groups", "--entity-name", group, "--add-config", "share.auto.offset.reset=earliest"]
+        both.source.run("kafka-configs", "--alter", *config)
         assert take(both.source, group, 10) == list(range(10))
     write(both.source, "t", 5)
     assert take(both.source, "ahead", 5) == list(range(10, 15))
@@ -240,5 +240,6 @@ def test_writer_of_all_topics_changes_no_topic_that_the_cluster_relies_on(tmp_pa
             assert connection.produce("open", batch_of()) == 0
             for topic in ["_laminarmq_mirrored_grants", "__laminarmq_schemas", "__consumer_offsets"]:
                 assert connection.produce(topic, batch_of()) != 0
-                for verb, *flags in [("delete", "--yes"), ("alter-config", "-c", "retention.ms=1"), ("add-partitions", "-p", "99")]:
+                changes = [("delete", "--yes"), ("alter-config", "-c", "retention.ms=1"), ("add-partitions", "-p", "99")]
+                for verb, *flags in changes:
                     node.run("topic", verb, topic, *flags, *etl, status=1)

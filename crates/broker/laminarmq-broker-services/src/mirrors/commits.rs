@@ -1,6 +1,6 @@
 //! Stores the commits of transactions that the source of a planned promotion has made.
 
-use super::check_standby_level;
+use super::checks::check_standby_level;
 use super::steps::check_count;
 use crate::NodeContext;
 use crate::security::access::{Cluster, Permit, op};

@@ -1,5 +1,6 @@
 //! The brokers' side of `laminarmq mirror` (`docs/adr/0047-mirrors.md`).
 
+mod checks;
 mod commits;
 pub mod metrics;
 mod reports;
@@ -11,17 +12,16 @@ pub(crate) use reports::problems;
 pub use reports::{describe, list};
 pub use state::MirrorReports;
 
+use self::checks::find;
 use crate::backup::commit;
 use crate::security::access::{Cluster, Permit, op};
 use crate::{NodeContext, RequestContext};
 use laminarmq_control::messages::ControlError;
 use laminarmq_control::mirrors::{MirrorRequest, MirrorView};
-use laminarmq_kafka::Uuid;
-use laminarmq_metadata::{Command, Image, TopicImage};
+use laminarmq_metadata::{Command, TopicImage};
 use laminarmq_types::ShardError;
 use laminarmq_types::features::Feature;
 use laminarmq_types::mirrors::{MIRROR_SOURCE, MirrorSource};
-use laminarmq_types::topic_names::is_internal;
 use serde_json::{Value, json};
 
 const CLUSTER_ID_BYTES_MAX: usize = 255;
@@ -79,27 +79,6 @@ pub(super) async fn handle(
             json!(commits::store(context.node, alter()?, attachment).await?)
         }
     })
-}
-
-fn find(image: &Image, id: [u8; 16]) -> Result<&TopicImage, ControlError> {
-    match image.topic_by_id(Uuid(id)) {
-        Some(topic) if is_internal(&topic.topic.name) => {
-            Err(ControlError::refused(ShardError::InternalTopic))
-        }
-        Some(topic) => Ok(topic),
-        None => Err(ControlError::unavailable(ShardError::NoPartition)),
-    }
-}
-
-fn check_standby_level(node: &NodeContext) -> Result<(), ControlError> {
-    let refusal = || {
-        ControlError::refused(
-            "this needs a finalized upgrade; run `laminarmq cluster finalize-upgrade`",
-        )
-    };
-    (node.image().level().has(Feature::Standby))
-        .then_some(())
-        .ok_or_else(refusal)
 }
 
 async fn set_source(

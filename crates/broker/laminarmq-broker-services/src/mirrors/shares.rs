@@ -1,7 +1,7 @@
 //! Reads and writes the state of the share groups in the partitions that this node leads.
 
+use super::checks::{check_standby_level, find};
 use super::steps::in_time;
-use super::{check_standby_level, find};
 use crate::RequestContext;
 use crate::partitions::PartitionService;
 use crate::security::access::{Cluster, Group, Permit, Topic, op};

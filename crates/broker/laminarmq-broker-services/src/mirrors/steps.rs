@@ -1,6 +1,6 @@
 //! Describes and appends to the mirrored partitions that this node leads.
 
-use super::find;
+use super::checks::find;
 use crate::RequestContext;
 use crate::partitions::{PartitionService, limits_of_size};
 use crate::security::access::{Cluster, Permit, op};
