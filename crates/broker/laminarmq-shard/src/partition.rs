@@ -48,6 +48,7 @@ use laminarmq_types::ids::NodeId;
 use laminarmq_types::moves::Target;
 use laminarmq_types::restore::offset_after_loss;
 use laminarmq_types::retention::Retention;
+use laminarmq_types::tiering::StoreState;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -108,6 +109,7 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     pub(crate) has_heard_tiers: bool,
     /// The store may have lost records of the tier before this offset.
     pub(crate) doubtful_tier_end: Offset,
+    pub(crate) store: StoreState,
     watched_trims: Option<Box<WatchedTrims>>,
     /// Ticks since full followers were sent the start of the log.
     announcement_ticks: u32,
@@ -191,6 +193,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             tiering: None,
             has_heard_tiers: false,
             doubtful_tier_end: Offset(0),
+            store: StoreState::default(),
             watched_trims: None,
             announcement_ticks: 0,
             must_align_starts: false,

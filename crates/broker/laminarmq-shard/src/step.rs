@@ -17,7 +17,7 @@ use laminarmq_replica::import::Import;
 use laminarmq_replica::{Fatal, FetchPlan, GroupId, LogIndex, PersistDone, Replica, Token};
 use laminarmq_types::ShardError;
 use laminarmq_types::ids::NodeId;
-use laminarmq_types::tiering::{SecuredTier, TierCheck};
+use laminarmq_types::tiering::{SecuredTier, StoreState, TierCheck};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -41,6 +41,7 @@ pub struct Shard<O: ShardTypeConfig> {
     /// For new partitions. `None` until the node has received them.
     pub(crate) secured_tiers: Option<BTreeMap<GroupId, SecuredTier>>,
     pub(crate) tier_check: TierCheck,
+    pub(crate) store: StoreState,
     state: State<O>,
 }
 
@@ -84,6 +85,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             has_holds: false,
             secured_tiers: None,
             tier_check: TierCheck::Pending,
+            store: StoreState::default(),
             state: State::Open,
         }
     }
@@ -435,6 +437,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             partition.secure_tier(tiers.get(&group).copied().unwrap_or_default());
         }
         partition.limit_evictions(&self.tier_check);
+        partition.store.clone_from(&self.store);
         let before = self.partitions.insert(group, Box::new(partition));
         assert!(before.is_none(), "group {group} is assigned twice");
         self.dirty.insert(group);
@@ -584,6 +587,7 @@ impl<O: ShardTypeConfig> Shard<O> {
                 | partition.can_free_space()
                 | partition.unblock_trims()
                 | partition.hand_over_if_slow()
+                | partition.hand_over_if_cut_off()
                 | partition.hand_over_if_drained()
                 | partition.change_members(&mut token, out)
                 | partition.tick(unreachable, out)

@@ -100,6 +100,8 @@ pub enum Feature {
     CursorEpochs,
     /// The jobs and the ids of mirrored queues, and the commits of transactions that another cluster has made.
     Standby,
+    /// Uploads of tiers in slices, restore points that name those, and the requests between nodes about the reach of the store.
+    TierSlices,
 }
 
 impl Feature {
@@ -139,7 +141,7 @@ impl Feature {
             Self::Mirrors | Self::LaterTopicConfigs => FeatureLevel(22),
             Self::Tiering => FeatureLevel(23),
             Self::Histories => FeatureLevel(24),
-            Self::CursorEpochs | Self::Standby => FeatureLevel(25),
+            Self::CursorEpochs | Self::Standby | Self::TierSlices => FeatureLevel(25),
         }
     }
 }

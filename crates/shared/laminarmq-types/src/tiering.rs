@@ -1,5 +1,6 @@
 //! What a shard reports about tiers, and the rules for the local records that they have (`docs/adr/0048-tiered-storage.md`).
 
+use crate::ids::NodeId;
 use laminarmq_replica::{GroupId, Offset, Tier};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +31,12 @@ pub struct SecuredTier {
     /// `None`: no point has the tier yet, so it allows no eviction.
     generation: Option<u64>,
     end: Offset,
+    /// See [`Tier::loss_end`].
+    #[serde(default)]
+    loss_end: Offset,
+    /// The point has the records from the end of the tier up to here in its copy of the log.
+    #[serde(default)]
+    log_end: Offset,
 }
 
 impl SecuredTier {
@@ -38,6 +45,29 @@ impl SecuredTier {
             revision: tier.revision,
             generation: Some(tier.generation),
             end: tier.end,
+            loss_end: tier.loss_end,
+            log_end: Offset(0),
+        }
+    }
+
+    #[must_use]
+    pub fn with_log_end(self, log_end: Offset) -> Self {
+        Self { log_end, ..self }
+    }
+
+    /// The end of the point's copy of the log, if the log has skipped that offset since, up to `loss_end`.
+    pub fn skipped_log_end(&self, loss_end: Offset) -> Option<Offset> {
+        (self.loss_end.max(self.log_end) < loss_end && self.end < self.log_end)
+            .then_some(self.log_end)
+    }
+
+    /// What a log with this loss gets back from the point. It is for repairs, and allows no eviction.
+    #[must_use]
+    pub fn after_loss(self, loss_end: Offset) -> Self {
+        Self {
+            generation: None,
+            end: self.skipped_log_end(loss_end).unwrap_or(self.end),
+            ..self
         }
     }
 
@@ -124,6 +154,17 @@ pub enum Eviction {
     /// Each partition evicts the oldest quarter of its evictable segments.
     Oldest,
     All,
+    /// Each partition evicts its oldest segments until they have this size. It needs feature level 25.
+    Bytes(u64),
+}
+
+/// How well the nodes reach the store of the tiers.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct StoreState {
+    /// Whether rounds write no point. The local records may be the only copy then, so only a nearly full disk evicts.
+    pub is_failing: bool,
+    /// The nodes that cannot reach it, although others can. They give up their leaderships.
+    pub cut_off: Arc<[NodeId]>,
 }
 
 /// The tier of one replica, and the records that follow it.
@@ -164,6 +205,13 @@ impl TierReport {
     /// The offsets that the tier can take.
     pub fn untiered(&self) -> Range<Offset> {
         self.next_offset..self.last_stable_offset
+    }
+
+    /// The offset up to which the tier must get records back from the last point.
+    pub fn repair_end(&self, secured: SecuredTier) -> Option<Offset> {
+        secured
+            .after_loss(self.tier.loss_end)
+            .repair_end(self.untiered())
     }
 
     /// Whether the log may have gaps after the tier, where it has lost records.

@@ -28,6 +28,7 @@
 //! | claim | the entry in the metadata by which a cluster recognises its own points |
 //! | hold | the entry of a log before which retention and compaction wait for the next point |
 //! | origin | a tier that a restore or a new history has taken over, and that no point has yet |
+//! | slice | the part of a backlog that one round uploads |
 //! | ticket | the number of a request for a point |
 
 #![expect(
@@ -54,6 +55,7 @@ pub use history::damage::Damage;
 pub use history::download::Download;
 pub use history::expiry::{Expiry, ExpiryMode, expiry_horizon};
 pub use history::folder::{Bucket, History};
+pub use history::others::OtherHistory;
 pub use history::points::{Listing, ListingPart, Partial, Point, Selection};
 pub use history::removal::{Removal, TierUse};
 pub use node::agent::Agent;
@@ -62,7 +64,7 @@ pub use node::host::{
     AttachedFiles, AttachmentError, Config, FreeSpace, Host, Layout, StableBatches,
 };
 pub use node::messages::{ErrorSubject, Progress, Status, Ticket};
-pub use node::{run_holds, run_leader, run_uploads};
+pub use node::{run_holds, run_leader, run_reach, run_uploads};
 pub use store::{Creation, Listed, Store, StoreError};
 pub use tiering::borrowing::Borrowed;
 pub use tiering::format::TierObject;

@@ -147,3 +147,35 @@ pub(crate) const MARK_PARTS_MAX: usize = 32 << 10;
 
 /// Attempts to read all marks, which may expire meanwhile.
 pub(crate) const MARK_LIST_ATTEMPTS_MAX: u32 = 4;
+
+/// The upload of the tiers ends after the interval between points, but not before this time. So do all uploads for a nearly full disk.
+pub(crate) const SLICE_TIME_MIN: Duration = Duration::from_secs(2);
+
+/// The time for the tiers while a deletion waits for the point.
+pub(crate) const DELETION_SLICE_TIME: Duration = Duration::from_secs(1);
+
+/// The least time for the tiers in a round that was requested to upload them.
+pub(crate) const FLUSH_SLICE_TIME_MIN: Duration = Duration::from_secs(10);
+
+/// A node repeats each second that its disk is nearly full. The leader believes that for this time.
+pub(crate) const SHORTAGE_NOTICE_TIME: Duration = Duration::from_secs(3);
+
+/// Maximum number of concurrent writes, if together they are no larger than one object.
+pub(crate) const SMALL_WRITES_MAX: usize = 12;
+
+/// Maximum number of small runs that are read as one, and of the concurrent requests for them.
+pub(crate) const JOINED_RUNS_MAX: usize = 48;
+pub(crate) const JOINED_REQUESTS_MAX: usize = 16;
+
+/// A node probes the store once work has been in progress or overdue for this time, and at most that often while the store responds.
+pub(crate) const PROBE_DELAY: Duration = Duration::from_secs(4);
+
+/// Maximum time of a probe. That for another node must end before [`CALL_WAIT_MAX`].
+pub(crate) const PROBE_WAIT_MAX: Duration = Duration::from_secs(5);
+pub(crate) const PEER_PROBE_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// A node counts as cut off from the store for this time after it has last said so.
+pub(crate) const CUT_OFF_TIME: Duration = Duration::from_secs(30);
+
+/// Maximum number of other histories in the store that the status describes.
+pub(crate) const OTHER_HISTORIES_MAX: usize = 8;

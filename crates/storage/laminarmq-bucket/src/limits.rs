@@ -11,7 +11,15 @@ pub(crate) const KEY_CHARACTERS_MIN: usize = 32;
 /// Maximum time of a request with its body. An object of 16 MiB needs 35 kbit/s, and the largest of a tier 150.
 pub(crate) const REQUEST_TIME_MAX: Duration = Duration::from_hours(1);
 
-/// A request fails if nothing moves for this long. After its last write, megabytes may still be in the buffers of a slow link.
+/// A request fails if nothing moves for the first of these times that is [`SILENCE_FACTOR`] times as long as recent requests.
+pub(crate) const SILENCE_STEPS: [Duration; 3] = [
+    Duration::from_secs(4),
+    Duration::from_secs(10),
+    Duration::from_secs(30),
+];
+pub(crate) const SILENCE_FACTOR: u32 = 3;
+
+/// The longest such time. After its last write, megabytes may still be in the buffers of a slow link.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(120);
 
 /// The same for a request that sends little.

@@ -36,7 +36,7 @@ volumeMounts:
   - {name: {{ $directory }}-secret, mountPath: /etc/laminarmq/{{ $directory }}, readOnly: true}
   {{- end }}
   {{- if and $usesBackup .Values.backup.existingClaim }}
-  - {name: backup, mountPath: /backup, readOnly: {{ .Values.restore.enabled }}}
+  - {name: backup, mountPath: /backup}
   {{- end }}
   {{- with .Values.extraVolumeMounts }}
     {{- toYaml . | nindent 2 }}

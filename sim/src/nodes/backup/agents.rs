@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use futures_util::future::join4;
+use futures_util::future::join5;
 use laminarmq_backup::{
-    Agent, BackupError, Bucket, Config, run_holds, run_leader, run_tiers, run_uploads,
+    Agent, BackupError, Bucket, Config, run_holds, run_leader, run_reach, run_tiers, run_uploads,
 };
 use laminarmq_metadata::Command;
 use laminarmq_replica::{GroupId, LogIndex};
@@ -96,11 +96,12 @@ impl Process {
         let agent = Arc::new(Agent::new(host.clone(), bucket, config));
         let (mut executor, it) = (Executor::default(), Arc::clone(&agent));
         executor.spawn(async move {
-            join4(
+            join5(
                 run_holds(&it),
                 run_leader(&it),
                 run_uploads(&it),
                 run_tiers(&it),
+                run_reach(&it),
             )
             .await
         });

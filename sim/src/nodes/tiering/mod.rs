@@ -147,8 +147,7 @@ impl Tiers {
     /// The store has this point of the cluster, so it may evict the tiers of the point.
     pub(crate) fn on_point(&mut self, catalog: &Catalog) {
         for followed in self.partitions.values_mut() {
-            let log = catalog.logs.get(&followed.group);
-            if let Some(tier) = log.and_then(|log| log.tier.as_ref()) {
+            if let Some(tier) = catalog.tier_of(followed.group) {
                 followed.saved_end = followed.saved_end.max(tier.end.get());
             }
         }

@@ -124,7 +124,8 @@ impl LocalPartitions {
                 self.router.set_coordinator(*group, kind);
             }
             let assigned = match replica {
-                Ok(Opened::Elsewhere) => {
+                Ok(Opened::Elsewhere(replica)) => {
+                    lost.extend(replica);
                     elsewhere.insert(*group);
                     continue;
                 }

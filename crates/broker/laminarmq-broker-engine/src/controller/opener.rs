@@ -13,7 +13,7 @@ use laminarmq_metadata::{
 };
 use laminarmq_replica::{
     Flush, GroupId, GroupState, LogIndex, LogStart, Offset, Replica, ReplicaConfig, ReplicaId,
-    Tuning,
+    Term, Tuning,
 };
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::loss::Loss;
@@ -98,8 +98,9 @@ impl OpenError {
 /// The result of opening a partition.
 pub(crate) enum Opened {
     Replica(Box<Replica<FileEnv>>),
-    /// It stays offline, because its data is in another data directory of this node.
-    Elsewhere,
+    /// It stays offline, because its data is in another data directory of this node. If that is lost, an operator can let a tiered
+    /// partition continue as this replica.
+    Elsewhere(Option<LostReplica>),
     Lost(LostReplica),
 }
 
@@ -296,8 +297,11 @@ impl Opener {
                 .replica_in(&name, &meta)
                 .map(|id| id.map(ReplicaId))
         };
-        if self.replicas.is_offline(placed, stored)? {
-            return Ok(Opened::Elsewhere);
+        if on_loss != OnLoss::Discard && self.replicas.is_offline(placed, stored)? {
+            let has_tier = placed.is_alone() && settings.tiering.is_enabled;
+            return Ok(Opened::Elsewhere(
+                has_tier.then(|| self.lost_with_disk(&config)),
+            ));
         }
         if placed.revision > 0 && stored()?.is_some_and(|id| self.replicas.is_obsolete(placed, id))
         {
@@ -341,6 +345,20 @@ impl Opener {
             self.discard(&name, placed, &mut recovered, state, next)?;
         }
         Ok(Opened::Replica(Box::new(self.start(recovered)?)))
+    }
+
+    fn lost_with_disk(&self, config: &ReplicaConfig) -> LostReplica {
+        let state = GroupState {
+            // Clients know a term that is lost too.
+            term: term_after(Term(0), self.env.now_ms()),
+            vote: Some(config.replica),
+            ..GroupState::first(config.group, config.replica, config.members.clone())
+        };
+        LostReplica {
+            loss: Loss::Directory,
+            state,
+            known_offset: Offset(0),
+        }
     }
 
     /// The saved state of a partition that has no other replica, if it can have had records.

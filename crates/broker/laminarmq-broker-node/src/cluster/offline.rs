@@ -27,7 +27,7 @@ pub(super) struct OfflineGroups {
 
 impl OfflineGroups {
     pub(super) fn len(&self) -> usize {
-        self.elsewhere.len() + self.lost.len()
+        self.elsewhere.union(&self.lost).count()
     }
 
     /// The form for a node that does not know lost partitions.
@@ -101,7 +101,7 @@ impl OfflineReplicas {
     /// Removes a group from those of this node, because it was deleted or opened.
     pub fn forget(&self, group: GroupId) {
         let remove =
-            |own: &mut OfflineGroups| own.elsewhere.remove(&group) || own.lost.remove(&group);
+            |own: &mut OfflineGroups| own.elsewhere.remove(&group) | own.lost.remove(&group);
         self.own
             .send_if_modified(|own| own.as_mut().is_some_and(remove));
         self.own_lost().remove(&group);

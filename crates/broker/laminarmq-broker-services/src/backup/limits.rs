@@ -18,6 +18,9 @@ pub(crate) const UPLOAD_TIME: Duration = Duration::from_secs(600);
 /// A deletion of topics or records, and the shutdown of a single node, wait at most this long for a point.
 pub(crate) const POINT_WAIT_MAX: Duration = Duration::from_secs(3);
 
+/// Number of deletions without such a point that a node remembers for the commands.
+pub(crate) const MISSED_POINTS_MAX: usize = 1000;
+
 /// Maximum number of points in one page of their list.
 pub(crate) const LISTED_POINTS_MAX: usize = 100;
 

@@ -14,8 +14,8 @@ use laminarmq_backup::{Agent, ErrorSubject, Progress, RestartError, Status, Summ
 use laminarmq_broker_node::cluster::control::ControlError;
 use laminarmq_broker_node::limits::PROPOSE_WAIT_MAX;
 use laminarmq_control::backup::{
-    BackupReport, BackupRequest, BackupSettings, PointProgress, PointTicket, PointView,
-    RestoredTopics, TopicSample,
+    BackupReport, BackupRequest, BackupSettings, OtherHistory, PointProgress, PointTicket,
+    PointView, RestoredTopics, TopicSample,
 };
 use laminarmq_control::limits::SAMPLED_TOPICS_MAX;
 use laminarmq_metadata::{Command, TopicImage};
@@ -27,6 +27,7 @@ use laminarmq_types::time::millis;
 use serde_json::{Value, json};
 pub use state::Backup;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::timeout;
 
 const NO_LEADER: &str = "the metadata has no leader, or that node lacks the setting `backup`; see `laminarmq cluster health`";
@@ -39,6 +40,7 @@ pub(super) fn name(request: &BackupRequest) -> &'static str {
         BackupRequest::Restart { .. } => "RestartBackup",
         BackupRequest::End => "EndBackup",
         BackupRequest::SuspendedTopics => "ListSuspendedTopics",
+        BackupRequest::MissedPoints { .. } => "ListMissedPoints",
     }
 }
 
@@ -58,7 +60,16 @@ pub(super) async fn handle(
         }
         BackupRequest::End => json!(end(context.node, context.permit(op::Alter, Cluster)?).await?),
         BackupRequest::SuspendedTopics => json!(visible_topics(context, is_suspended, usize::MAX)),
+        BackupRequest::MissedPoints { within_ms } => json!(missed_points(context, within_ms)),
     })
+}
+
+fn missed_points(context: RequestContext<'_>, within_ms: u64) -> Vec<String> {
+    let backup = context.node.backup.iter();
+    let topics = backup.flat_map(|backup| backup.missed_points(Duration::from_millis(within_ms)));
+    topics
+        .filter(|topic| context.may(op::Describe, Topic(topic)).is_some())
+        .collect()
 }
 
 fn backup_of(node: &NodeContext) -> Result<&Backup, ControlError> {
@@ -242,6 +253,14 @@ fn view(point: &Summary) -> PointView {
     }
 }
 
+fn other_view(history: &laminarmq_backup::OtherHistory) -> OtherHistory {
+    OtherHistory {
+        id: history.id.to_string(),
+        bytes: history.bytes,
+        is_borrowed: history.is_borrowed,
+    }
+}
+
 /// It waits for nothing. `None`: this node has no backup.
 pub fn report(context: RequestContext<'_>) -> Option<BackupReport> {
     let node = context.node;
@@ -274,6 +293,14 @@ pub fn report(context: RequestContext<'_>) -> Option<BackupReport> {
         is_leader: !has_lost_quorum
             && node.cluster.leaders.node(METADATA_GROUP) == Some(node.cluster.me),
         awaits_upgrade: !node.image().level().has(Feature::Backups),
+        is_cut_off: agent.as_ref().is_some_and(|it| it.is_cut_off()),
+        other_histories: Vec::from_iter(
+            status
+                .other_histories
+                .iter()
+                .filter(|_| is_current)
+                .map(other_view),
+        ),
         uptime_ms: agent.map_or(0, |it| millis(it.uptime())),
         history,
         last_point: status.last_point.as_ref().filter(|_| is_current).map(view),

@@ -1,14 +1,16 @@
 //! The backup of a node, as its services see it.
 
-use crate::backup::limits::POINT_WAIT_MAX;
-use laminarmq_backup::{Agent, Bucket};
+use crate::backup::limits::{MISSED_POINTS_MAX, POINT_WAIT_MAX};
+use laminarmq_backup::{Agent, Bucket, Summary};
 use laminarmq_broker_node::config::BackupConfig;
 use laminarmq_broker_node::disk::shared::DataDisk;
 use laminarmq_bucket::Location;
 use laminarmq_replica::{GroupId, Offset};
+use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
+use std::time::Duration;
 use tokio::time::timeout;
 
 pub struct Backup {
@@ -19,6 +21,8 @@ pub struct Backup {
     agent: OnceLock<Weak<Agent>>,
     /// The last point at the time of the last wait in vain.
     stalled_after: AtomicU64,
+    /// The topics that have last lost records without a point, each with the uptime of the agent.
+    missed_points: Mutex<VecDeque<(Duration, String)>>,
     /// One request at a time lists points.
     pub(super) listing: tokio::sync::Mutex<()>,
 }
@@ -45,6 +49,7 @@ impl Backup {
             disk,
             agent: OnceLock::new(),
             stalled_after: AtomicU64::new(u64::MAX),
+            missed_points: Mutex::default(),
             listing: tokio::sync::Mutex::default(),
         })))
     }
@@ -69,41 +74,71 @@ impl Backup {
             >= end
     }
 
-    /// Waits briefly for a point. Without one, it logs each of the topics that are about to lose records.
+    /// Waits briefly for a point. It logs and remembers each of the topics that are about to lose records without one.
     pub(crate) async fn precede_deletion(&self, topics: &[&str]) {
-        if self.await_point().await {
-            return;
-        }
-        for topic in topics {
+        let agent = self.agent();
+        let point = self.await_point().await;
+        let saved = agent.as_ref().zip(point);
+        let is_saved = |topic: &str| {
+            saved
+                .as_ref()
+                .is_some_and(|(agent, point)| agent.has_topic_in(point, topic))
+        };
+        for topic in topics.iter().filter(|topic| !is_saved(topic)) {
             tracing::warn!(
                 topic,
                 "deleting records that the backup may lack, because it has not written a complete point in time; see `laminarmq backup status`"
             );
+            let mut missed = self.missed();
+            if missed.len() == MISSED_POINTS_MAX {
+                missed.pop_front();
+            }
+            missed.extend(
+                agent
+                    .as_ref()
+                    .map(|agent| (agent.uptime(), (*topic).to_owned())),
+            );
         }
     }
 
+    /// The topics that have lost records without a point within this time.
+    pub(crate) fn missed_points(&self, within: Duration) -> BTreeSet<String> {
+        let since = self
+            .agent()
+            .map_or(Duration::MAX, |agent| agent.uptime().saturating_sub(within));
+        let missed = self.missed();
+        let recent = missed.iter().filter(|(at, _)| *at >= since);
+        recent.map(|(_, topic)| topic.clone()).collect()
+    }
+
+    fn missed(&self) -> MutexGuard<'_, VecDeque<(Duration, String)>> {
+        self.missed_points.lock().expect("no holder panics")
+    }
+
     pub(crate) async fn precede_shutdown(&self) {
-        if !self.await_point().await {
+        if !self
+            .await_point()
+            .await
+            .is_some_and(|point| point.is_complete())
+        {
             tracing::warn!(
                 "the backup may lack the latest records, because it has not written a complete point in time; it continues after the next start"
             );
         }
     }
 
-    /// Waits briefly, and returns whether there is a new complete point. It does not wait if the backup is known to be stalled.
-    async fn await_point(&self) -> bool {
-        let Some(agent) = self.agent() else {
-            return false;
-        };
+    /// Waits briefly for a new point. It does not wait if the backup is known to be stalled.
+    async fn await_point(&self) -> Option<Summary> {
+        let agent = self.agent()?;
         let last_point = || agent.status().last_point.map_or(0, |point| point.number);
         if self.stalled_after.load(Ordering::Relaxed) == last_point() {
-            return false;
+            return None;
         }
-        let point = timeout(POINT_WAIT_MAX, agent.request_point()).await;
-        let is_complete = matches!(point, Ok(Ok(point)) if point.is_complete());
-        if !is_complete {
+        let point = timeout(POINT_WAIT_MAX, agent.request_point_before_deletion()).await;
+        let point = point.ok().and_then(Result::ok);
+        if point.is_none() {
             self.stalled_after.store(last_point(), Ordering::Relaxed);
         }
-        is_complete
+        point
     }
 }

@@ -1,6 +1,6 @@
 //! Decides what is downloaded from the tiers, and what is kept. It does no I/O, and is given the time.
 //!
-//! - An entry is the subject of one request: consecutive blocks of one object. Entries do not overlap, so readers share downloads.
+//! - An entry is the subject of one request: consecutive blocks of one object, or of several small ones. Entries do not overlap, so readers share downloads.
 //! - The memory of an entry is reserved before its download begins. The sum stays within the capacity, unless a single entry
 //!   exceeds it; that one is then alone.
 //! - *Demands*, for which a reader waits, get requests and memory in the order of their arrival.
@@ -253,9 +253,7 @@ impl Cache {
         turn: Option<u64>,
         now: Duration,
     ) {
-        let is_suspect = self.failures.may_include(position)
-            || self.suspects.iter().any(|range| range.contains(&position));
-        let bytes = if is_suspect {
+        let bytes = if self.is_suspect(position) {
             0
         } else {
             max_bytes.min(REQUEST_BYTES_MAX)
@@ -272,6 +270,19 @@ impl Cache {
             has_slow_reader: self.missed.iter().any(|range| range.contains(&position)),
         };
         self.entries.insert(position, entry);
+    }
+
+    /// Whether it must be read block by block.
+    pub(super) fn is_suspect(&self, position: Position) -> bool {
+        self.failures.may_include(position)
+            || self.suspects.iter().any(|range| range.contains(&position))
+    }
+
+    /// Records that a located entry has several blocks, although its request was for one.
+    pub(super) fn mark_wide(&mut self, position: Position) {
+        if let Some(entry) = self.entries.get_mut(&position) {
+            entry.is_wide = true;
+        }
     }
 
     /// Records that a response has the offsets from `from` to `end`, with this size.

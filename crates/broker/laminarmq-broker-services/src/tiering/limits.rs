@@ -86,3 +86,7 @@ pub(super) const FILL_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Maximum duration of a search by time. It is below the time for which clients wait for a response by default.
 pub(crate) const SEARCH_WAIT_MAX: Duration = Duration::from_secs(20);
+
+/// A download of up to this size in bytes also takes the small runs that follow it, if their pages are read within the next limit.
+pub(super) const SMALL_RUN_BYTES_MAX: u64 = BLOCK_BYTES / 4;
+pub(super) const SMALL_RUNS_WAIT_MAX: Duration = Duration::from_secs(3);

@@ -3,8 +3,8 @@
 use super::cache::{Finding, Request};
 use super::damage::DamageReport;
 use super::limits::{
-    LATENCY_AT_START, REPEAT_DELAY_MIN, REPEAT_FACTOR, REPEATS_MAX, REQUEST_TIME_MAX,
-    REQUEST_TIME_PER_MIB, TICK,
+    BLOCK_BYTES, LATENCY_AT_START, REPEAT_DELAY_MIN, REPEAT_FACTOR, REPEATS_MAX, REQUEST_TIME_MAX,
+    REQUEST_TIME_PER_MIB, SMALL_RUN_BYTES_MAX, SMALL_RUNS_WAIT_MAX, TICK,
 };
 use super::{OpenReaderError, Position, TOO_SLOW, Tiering, disk_room};
 use crate::NodeContext;
@@ -17,6 +17,7 @@ use laminarmq_broker_node::base::supervisor::Work;
 use laminarmq_replica::{Offset, Tier};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::ops::Range;
 use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -64,7 +65,7 @@ impl RequestError {
 struct Downloader<'a> {
     tiering: &'a Tiering,
     /// The blocks of the entries that wait for their download.
-    extents: Mutex<BTreeMap<Position, Extent>>,
+    extents: Mutex<BTreeMap<Position, Vec<Extent>>>,
     /// The moving average of the duration of downloads.
     latency: Mutex<Duration>,
     repeats: Semaphore,
@@ -111,8 +112,8 @@ impl<'a> Downloader<'a> {
                         max_bytes,
                     } => Either::Left(self.locate(position, tier, max_bytes)),
                     Request::Download(position) => {
-                        let extent = lock(&self.extents).remove(&position);
-                        Either::Right(self.download(position, extent.expect("it was located")))
+                        let extents = lock(&self.extents).remove(&position);
+                        Either::Right(self.download(position, extents.expect("it was located")))
                     }
                 });
             }
@@ -143,38 +144,75 @@ impl<'a> Downloader<'a> {
             let reader = self.tiering.reader()?;
             Ok(reader.locate(&tier, position.offset, max_bytes).await?)
         };
-        let mut extent = match self.request(0, attempt).await {
+        let first = match self.request(0, attempt).await {
             Ok(extent) => extent,
             Err(error) => return self.fail(position, error),
         };
+        let mut extents = self.small_runs_after(position, &tier, &first).await;
+        extents.insert(0, first);
         let mut cache = self.tiering.cache();
         if let Some(limit) = cache.limit_after(position) {
-            extent.end_before(limit);
+            let count = extents.partition_point(|extent| extent.offsets().start < limit);
+            extents.truncate(count.max(1));
+            extents
+                .iter_mut()
+                .for_each(|extent| extent.end_before(limit));
         }
-        if let Some(start) = cache.located(position, extent.offsets(), extent.bytes()) {
-            lock(&self.extents).insert(start, extent);
+        if let Some(start) = cache.located(position, offsets_of(&extents), bytes_of(&extents)) {
+            if extents.len() > 1 {
+                cache.mark_wide(start);
+            }
+            lock(&self.extents).insert(start, extents);
         }
     }
 
-    async fn download(&self, position: Position, extent: Extent) {
+    /// Those that fill a block together with the first one. One at a time, they would wait for the latency of the store.
+    async fn small_runs_after(
+        &self,
+        position: Position,
+        tier: &Tier,
+        first: &Extent,
+    ) -> Vec<Extent> {
+        let limit = {
+            let cache = self.tiering.cache();
+            cache
+                .limit_after(position)
+                .filter(|_| !cache.is_suspect(position))
+        };
+        let (Some(limit), Ok(reader)) = (limit, self.tiering.reader()) else {
+            return Vec::new();
+        };
+        if first.bytes() > SMALL_RUN_BYTES_MAX {
+            return Vec::new();
+        }
+        let offsets = first.offsets().end..limit.min(tier.end);
+        let locating = reader.locate_small_runs(tier, offsets, BLOCK_BYTES - first.bytes());
+        timeout(SMALL_RUNS_WAIT_MAX, locating)
+            .await
+            .unwrap_or_default()
+    }
+
+    async fn download(&self, position: Position, extents: Vec<Extent>) {
         let tiering = self.tiering;
+        let bytes = bytes_of(&extents);
         let attempt = || async {
             let reader = tiering.reader()?;
             let began = tiering.env.monotonic();
-            tiering.requests.fetch_add(1, Ordering::Relaxed);
-            let blocks = reader.download(&extent).await?;
+            tiering
+                .requests
+                .fetch_add(extents.len() as u64, Ordering::Relaxed);
+            let blocks = reader.download_all(&extents).await?;
             let duration = tiering.env.monotonic().saturating_sub(began);
             let mut latency = lock(&self.latency);
             *latency = (*latency * 7 + duration) / 8;
             Ok(blocks)
         };
-        match self.request(extent.bytes(), attempt).await {
+        match self.request(bytes, attempt).await {
             Ok(blocks) => {
-                let downloaded_bytes = &tiering.downloaded_bytes;
-                downloaded_bytes.fetch_add(extent.bytes(), Ordering::Relaxed);
+                tiering.downloaded_bytes.fetch_add(bytes, Ordering::Relaxed);
                 let now = tiering.env.monotonic();
                 tiering.cache().downloaded(position, blocks.into(), now);
-                tiering.wake(position.group, extent.offsets());
+                tiering.wake(position.group, offsets_of(&extents));
             }
             Err(error) => self.fail(position, error),
         }
@@ -245,6 +283,15 @@ impl<'a> Downloader<'a> {
         }
         tiering.wake(position.group, position.offset..);
     }
+}
+
+/// The extents are consecutive, and at least one.
+fn offsets_of(extents: &[Extent]) -> Range<Offset> {
+    extents[0].offsets().start..extents[extents.len() - 1].offsets().end
+}
+
+fn bytes_of(extents: &[Extent]) -> u64 {
+    extents.iter().map(Extent::bytes).sum()
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

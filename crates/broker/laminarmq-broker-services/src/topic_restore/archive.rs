@@ -86,9 +86,17 @@ impl Archive {
             ..selection
         };
         let claims = node.image().backup().clone();
-        let found = history
-            .search(selection, (claims.history == id).then_some(claims.number))
-            .await;
+        let newest = (claims.history == id).then_some(claims.number);
+        let any = Selection {
+            partial: Partial::Allow,
+            ..selection
+        };
+        let found = match history.search(any, newest).await {
+            // A point that is partial only for other topics will do.
+            Ok(found) if found.1.catalog.is_complete_for(topic) => Ok(found),
+            Err(error @ BackupError::Store(_)) => Err(error),
+            Ok(_) | Err(_) => history.search(selection, newest).await,
+        };
         let (listing, point) = report_damage(node, &history, found)
             .await
             .map_err(|error| match error {
@@ -102,10 +110,6 @@ impl Archive {
             .range(number..)
             .any(|(_, it)| !it.is_complete())
         {
-            let any = Selection {
-                partial: Partial::Allow,
-                ..selection
-            };
             let newest = history.select(&listing, any).await.ok();
             newer = newest.map(|it| it.summary.number).filter(|it| *it > number);
         }

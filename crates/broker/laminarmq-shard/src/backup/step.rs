@@ -82,6 +82,13 @@ impl<O: ShardTypeConfig> Shard<O> {
                 self.tier_check.clone_from(check);
                 self.each_partition(|partition| partition.limit_evictions(check));
             }
+            ShardRequest::SetStore(store) => {
+                self.store.clone_from(store);
+                self.each_partition(|partition| {
+                    partition.store.clone_from(store);
+                    partition.hand_over_if_cut_off()
+                });
+            }
             ShardRequest::Evict(node, eviction, groups) => {
                 let mut token = self.token;
                 self.each_partition(|partition| {

@@ -84,7 +84,24 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     /// Whether another member should get the leadership.
     pub(super) fn is_fit(&self, id: ReplicaId) -> bool {
-        !self.is_slow(id) && !self.replica.is_damaged_peer(id)
+        !self.is_slow(id) && !self.is_cut_off(id) && !self.replica.is_damaged_peer(id)
+    }
+
+    /// Whether its node cannot reach the store, although others can.
+    pub(super) fn is_cut_off(&self, id: ReplicaId) -> bool {
+        NodeId::of(id).is_some_and(|node| self.store.cut_off.contains(&node))
+    }
+
+    /// Only leaders upload, and read tiers. The successor may have a full disk, which its uploads free. Returns whether it hands over.
+    pub(crate) fn hand_over_if_cut_off(&mut self) -> bool {
+        if !self.is_cut_off(self.replica.id()) || !self.replica.is_leader() {
+            return false;
+        }
+        let successor = self.successor(|id| self.is_fit(id) && self.is_in_sync(id));
+        if let Some(successor) = successor {
+            self.replica.transfer_leadership(successor);
+        }
+        successor.is_some()
     }
 
     /// Hands the leadership over if the disk of this node is slow. Returns whether it is doing that.

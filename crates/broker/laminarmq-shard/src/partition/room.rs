@@ -145,7 +145,9 @@ impl<O: ShardTypeConfig> Partition<O> {
     fn successor_with_room(&self) -> Option<ReplicaId> {
         let own = self.replica.id();
         let full = self.space.full_nodes();
-        self.successor(|id| id != own && has_room(id, &full) && self.is_in_sync(id))
+        self.successor(|id| {
+            id != own && has_room(id, &full) && self.is_in_sync(id) && !self.is_cut_off(id)
+        })
     }
 
     /// Reports to the space keeper that writes wait for disk space.

@@ -77,8 +77,8 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     /// Whether the last point may have records from this offset on that both the log and its tier lack.
     pub(crate) fn awaits_tier_at(&self, offset: Offset) -> bool {
-        let secured = self.secured();
         let loss_end = self.replica.loss_end();
+        let secured = self.secured().after_loss(loss_end);
         if self.has_lost_tier() {
             return offset < secured.end();
         }
@@ -225,6 +225,13 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
     }
 
+    /// For the evictions that no nearly full disk needs.
+    fn evict_if_store_works(&mut self, first: LogIndex, token: &mut Token) {
+        if !self.store.is_failing {
+            self.evict_before(first, token);
+        }
+    }
+
     /// Frees space for a node, if this replica leads and that node has one. Returns whether the partition has work to do.
     pub(crate) fn evict_for(
         &mut self,
@@ -251,7 +258,11 @@ impl<O: ShardTypeConfig> Partition<O> {
         let oldest = starts.get(starts.len().saturating_sub(1) / EVICTED_PART);
         match (eviction, oldest) {
             (Eviction::All, _) => self.evict_before(limit, token),
-            (Eviction::Oldest, Some(first)) => self.evict_before(*first, token),
+            (Eviction::Bytes(bytes), _) => {
+                let index = starts.partition_point(|start| self.bytes_before(*start) < bytes);
+                self.evict_before(starts.get(index).copied().unwrap_or(limit), token);
+            }
+            (Eviction::Oldest, Some(first)) => self.evict_if_store_works(*first, token),
             (Eviction::Oldest, None) => {}
         }
         self.roll_for_eviction(node);
@@ -283,7 +294,7 @@ impl<O: ShardTypeConfig> Partition<O> {
     /// Lets a new replica copy only what the tier lacks, unless the topic says what stays on the disks.
     pub(crate) fn evict_for_new_replica(&mut self, token: &mut Token) {
         if !self.local_retention().has_limits() {
-            self.evict_before(LogIndex(u64::MAX), token);
+            self.evict_if_store_works(LogIndex(u64::MAX), token);
         }
     }
 
@@ -294,7 +305,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         let has_gaps =
             self.replica.is_leader() && self.replica.local_start_offset() < self.replica.loss_end();
         if has_gaps || self.replica.damage().is_some_and(has_no_copy) {
-            self.evict_before(LogIndex(u64::MAX), token);
+            self.evict_if_store_works(LogIndex(u64::MAX), token);
         }
     }
 
@@ -317,8 +328,8 @@ impl<O: ShardTypeConfig> Partition<O> {
             ..Retention::default()
         };
         match self.sightings.plan(segments, time, since, &rules).trim {
-            Some(TrimTo::Index(first)) => self.evict_before(first, token),
-            Some(TrimTo::HighWatermark) => self.evict_before(LogIndex(u64::MAX), token),
+            Some(TrimTo::Index(first)) => self.evict_if_store_works(first, token),
+            Some(TrimTo::HighWatermark) => self.evict_if_store_works(LogIndex(u64::MAX), token),
             Some(TrimTo::Offset(_)) | None => {}
         }
     }

@@ -5,6 +5,7 @@ mod delete;
 mod end;
 mod keep;
 mod list;
+pub(crate) mod missed_points;
 mod now;
 mod point;
 mod prune;
@@ -12,6 +13,7 @@ mod restart;
 mod resume_expiry;
 mod status;
 mod store;
+mod store_lost;
 mod survey;
 mod verify;
 

@@ -8,7 +8,7 @@ use laminarmq_text::output::Out;
 use laminarmq_text::output::page::Page;
 use serde_json::json;
 
-use super::survey;
+use super::{store_lost, survey};
 use crate::confirm::ConfirmArgs;
 use crate::moves::Control;
 use crate::{BrokerArgs, JsonArgs};
@@ -17,6 +17,7 @@ pub(super) const EXAMPLES: &str = "\
 Examples:
   laminarmq backup restart
   laminarmq backup restart --yes && laminarmq backup now
+  laminarmq backup restart --store-lost      with tiered topics, at the same location or at a new one
 
 Use it after a change of the key, or if the cluster cannot continue its history. The old points can
 still be restored with --history. They no longer expire: run `laminarmq backup delete` when you are
@@ -24,6 +25,9 @@ done. Tiers are not uploaded again, so keep an old key in a later line of the ke
 
 #[derive(Debug, Args)]
 pub(crate) struct RestartArgs {
+    /// The contents of the store are permanently lost: delete the tiered records that the disks no longer have, and upload the others again
+    #[arg(long)]
+    store_lost: bool,
     #[command(flatten)]
     confirm: ConfirmArgs,
     #[command(flatten)]
@@ -34,11 +38,20 @@ pub(crate) struct RestartArgs {
 
 pub(super) async fn run(args: &RestartArgs) -> Result<(), Failure> {
     let client = survey::connect(&args.brokers).await?;
-    let (report, _) = survey::take(&client).await?;
+    let (report, found) = survey::take(&client).await?;
     let mut plan = Page::default();
+    let mut lost_tiers = Vec::new();
+    if args.store_lost {
+        lost_tiers = store_lost::plan(&client, &found, &mut plan).await?;
+    }
     plan.line(format_args!(
-        "a new history uploads everything to {} again, except for tiers",
-        report.settings.location
+        "a new history uploads everything to {} again{}",
+        report.settings.location,
+        if args.store_lost {
+            ""
+        } else {
+            ", except for tiers"
+        }
     ));
     if let Some(previous) = &report.history {
         plan.line(format_args!(
@@ -54,7 +67,8 @@ pub(super) async fn run(args: &RestartArgs) -> Result<(), Failure> {
         let request = Request::Backup(BackupRequest::Restart {
             previous: report.history.clone(),
         });
-        history = Some(Control::open(&client).await?.call(request).await?);
+        let restart = async { Control::open(&client).await?.call(request).await };
+        history = Some(store_lost::without_tiers(&client, &lost_tiers, restart).await?);
     }
     if args.json.json {
         out.json(&json!({ "restarted": decision.applies(), "previous": report.history, "history": history }))?;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use laminarmq_control::backup::BackupReport;
+use laminarmq_control::backup::{BackupReport, OtherHistory};
 use laminarmq_control::health::Findings;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{Out, human};
@@ -92,7 +92,22 @@ fn facts(report: &BackupReport) -> Vec<(&'static str, String)> {
             format!("between {from} and {to}, records were deleted that no point has"),
         ));
     }
+    let others = report.other_histories.iter();
+    facts.extend(others.map(|history| ("other history", describe_other(history))));
     facts
+}
+
+fn describe_other(history: &OtherHistory) -> String {
+    let OtherHistory { id, bytes, .. } = history;
+    let freed = if history.is_borrowed {
+        "all of it but the tiered records that are still borrowed"
+    } else {
+        "it"
+    };
+    format!(
+        "{id}, {}; if no cluster writes it, `laminarmq backup delete --history {id} --abandoned` frees {freed}",
+        human::bytes(*bytes)
+    )
 }
 
 fn status_json(report: &BackupReport, found: &Findings) -> Value {
@@ -108,6 +123,7 @@ fn status_json(report: &BackupReport, found: &Findings) -> Value {
         "last_point": report.last_point,
         "age_ms": report.age_ms,
         "stored_bytes": report.stored_bytes,
+        "other_histories": report.other_histories,
         "last_error": report.error,
         "excluded_topics": report.excluded,
         "unprotected": report.unprotected.map(|(from, to)| json!({ "from_ms": from, "to_ms": to })),

@@ -7,12 +7,14 @@ use std::path::PathBuf;
 use clap::Args;
 use laminarmq_backup::{BackupError, Bucket, History, HistoryId, Listing};
 use laminarmq_bucket::Location;
-use laminarmq_control::backup::BackupReport;
+use laminarmq_control::backup::{BackupReport, BackupRequest, PointTicket};
+use laminarmq_control::messages::Request;
 use laminarmq_text::failure::Failure;
 
 use super::survey;
 use crate::BrokerArgs;
 use crate::brokers::variable;
+use crate::moves::Control;
 
 const LOCATION_VARIABLE: &str = "LAMINARMQ_BACKUP";
 const WITHOUT_BROKER: &str = "--from URL reads a backup without a broker";
@@ -112,6 +114,18 @@ impl StoreArgs {
         }
         let found = survey::findings(&survey::connect(&self.brokers).await?).await?;
         Ok(found.backups.best().map(|(_, report)| report.clone()))
+    }
+
+    /// Asks the cluster for a point, unless only the store was named. Returns whether it has accepted that.
+    pub(super) async fn request_point(&self) -> bool {
+        let request = async {
+            let mut control = Control::open(&survey::connect(&self.brokers).await?).await?;
+            control
+                .call::<PointTicket>(Request::Backup(BackupRequest::Point))
+                .await
+        };
+        let names_cluster = self.brokers.is_given() || self.location().is_ok_and(|it| it.is_none());
+        names_cluster && request.await.is_ok()
     }
 
     async fn ask_cluster(&self) -> Result<(Location, Option<HistoryId>), Failure> {

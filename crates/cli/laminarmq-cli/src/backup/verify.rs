@@ -53,7 +53,10 @@ pub(super) async fn run(args: &VerifyArgs) -> Result<(), Failure> {
     let mut meter = Meter::new(view.bytes.saturating_add(tier_bytes));
     let read = read_all(&history, &point, &mut meter, args.repair).await;
     meter.bar.finish();
-    let entries = read.map_err(|error| failure(&point, &error, args.repair))?;
+    let entries = match read {
+        Ok(entries) => entries,
+        Err(error) => return Err(failure(&point, &error, args).await),
+    };
     let topics = point
         .catalog
         .topics
@@ -87,11 +90,15 @@ pub(super) async fn run(args: &VerifyArgs) -> Result<(), Failure> {
     out.flush()
 }
 
-fn failure(point: &Point, error: &BackupError, repairs: bool) -> Failure {
+async fn failure(point: &Point, error: &BackupError, args: &VerifyArgs) -> Failure {
     let number = point.summary.number;
     let failure = Failure::failed(format_args!("cannot verify point {number}: {error}"));
     match (error, point.damage(error)) {
-        (BackupError::TierDamaged { .. }, _) if repairs => failure.hint(
+        (BackupError::TierDamaged { .. }, _) if args.repair && args.store.request_point().await => failure.hint(
+            "each damaged object is marked, and the brokers upload its records again if they still have them; `laminarmq backup now` \
+             waits for that; verify again when `laminarmq backup status` is healthy",
+        ),
+        (BackupError::TierDamaged { .. }, _) if args.repair => failure.hint(
             "each damaged object is marked; first run `laminarmq backup now`, so that the brokers upload its records again if they \
              still have them, and verify again when `laminarmq backup status` is healthy",
         ),

@@ -13,6 +13,7 @@ use serde_json::json;
 
 use super::describe;
 use super::target::Target;
+use crate::backup::missed_points;
 use crate::confirm::ConfirmArgs;
 
 pub(super) const PURGE_EXAMPLES: &str = "\
@@ -76,9 +77,9 @@ pub(super) async fn purge(args: &PurgeArgs) -> Result<(), Failure> {
         &mut out,
     )?;
     let removed: u64 = if decision.applies() && !has_nothing_to_do {
-        queue
-            .explain(queue.change(QueueAction::Purge).await)
-            .await?
+        let purge = queue.change(QueueAction::Purge);
+        let purged = missed_points::watch(&queue.client.cluster, &[name], purge).await;
+        queue.explain(purged).await?
     } else {
         0
     };
@@ -134,7 +135,8 @@ pub(super) async fn delete(args: &DeleteArgs) -> Result<(), Failure> {
         &mut out,
     )?;
     if decision.applies() {
-        let deleted = queue.change::<()>(QueueAction::Delete(dead_letters)).await;
+        let deletion = queue.change::<()>(QueueAction::Delete(dead_letters));
+        let deleted = missed_points::watch(&queue.client.cluster, &[name], deletion).await;
         queue.explain(deleted).await?;
     }
     if args.target.json.json {

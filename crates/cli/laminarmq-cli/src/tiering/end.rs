@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use laminarmq_client::{Client, Missing, Setting, SettingChange, clock};
+use laminarmq_client::{Client, ClientError, DiskUsage, Missing, Setting, SettingChange, clock};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::{self, Out, human};
@@ -46,10 +46,7 @@ pub(crate) async fn confirm(
         // Scripts for Kafka consent in this way. The broker rejects any value but true.
         confirm.yes = true;
     } else {
-        changes.push(SettingChange::Set {
-            name: DELETE_ON_DISABLE.to_owned(),
-            value: true.to_string(),
-        });
+        changes.push(set(DELETE_ON_DISABLE, true));
     }
     let validated = client.alter_topic(topic, changes, true).await;
     validated.map_err(|error| typed_setting::refused_change(error, changes))?;
@@ -58,6 +55,11 @@ pub(crate) async fn confirm(
         "turning off tiered storage for `{topic}` deletes {}",
         losses(client, topic).await?
     ));
+    if !confirm.yes
+        && let Some(offer) = offer_of_copy(client, topic).await
+    {
+        plan.line(offer);
+    }
     let question = format!("Delete the remote records of `{topic}`?");
     match confirm.decide(&plan, &question, json, out)? {
         Decision::Apply | Decision::DryRun => Ok(()),
@@ -82,8 +84,36 @@ pub(crate) async fn withdraw_consent(
     altered.map_err(|error| typed_setting::refused_change(error, &changes))
 }
 
+/// For a caller that has asked already.
+pub(crate) async fn turn_off(client: &Client, topic: &str) -> Result<(), Failure> {
+    let changes = [set(sizes::ENABLE, false), set(DELETE_ON_DISABLE, true)];
+    client.alter_topic(topic, &changes, false).await?;
+    withdraw_consent(client, topic, false).await
+}
+
+pub(crate) async fn turn_on(client: &Client, topic: &str) -> Result<(), ClientError> {
+    client
+        .alter_topic(topic, &[set(sizes::ENABLE, true)], false)
+        .await
+}
+
+fn set(name: &str, value: bool) -> SettingChange {
+    SettingChange::Set {
+        name: name.to_owned(),
+        value: value.to_string(),
+    }
+}
+
 /// Waits until the remote records are deleted. Tiering that is turned on again before that would keep them, and so would a point.
 pub(crate) async fn await_deletion(client: &Client, topic: &str) {
+    if !is_deleted_in_time(client, topic).await {
+        output::warn(format_args!(
+            "the remote records of `{topic}` are not deleted yet; see `laminarmq cluster health`, and leave tiering off until they are"
+        ));
+    }
+}
+
+pub(crate) async fn is_deleted_in_time(client: &Client, topic: &str) -> bool {
     let deletion = async {
         loop {
             let sum = sizes::of_topics(client, &[topic]).await.remove(topic);
@@ -93,14 +123,25 @@ pub(crate) async fn await_deletion(client: &Client, topic: &str) {
             clock::pause(POLL_INTERVAL).await;
         }
     };
-    if timeout(DELETION_WAIT_MAX, deletion).await.is_err() {
-        output::warn(format_args!(
-            "the remote records of `{topic}` are not deleted yet; see `laminarmq cluster health`, and leave tiering off until they are"
-        ));
-    }
+    timeout(DELETION_WAIT_MAX, deletion).await.is_ok()
 }
 
-async fn losses(client: &Client, topic: &str) -> Result<String, Failure> {
+/// Says how to download the evicted records first, if there are any, and if all nodes have room for a copy of the topic.
+async fn offer_of_copy(client: &Client, topic: &str) -> Option<String> {
+    let sum = sizes::of_topics(client, &[topic]).await.remove(topic)?;
+    let bytes = sum.remote_bytes.saturating_add(sum.bytes);
+    let nodes = client.cluster().await.ok()?.nodes;
+    let has_room = |usage: Result<DiskUsage, ClientError>| {
+        usage.is_ok_and(|usage| usage.space.is_some_and(|space| space.free > bytes))
+    };
+    let fits =
+        sum.evicted_records > 0 && client.disk_usage(&nodes).await.into_values().all(has_room);
+    fits.then(|| {
+        format!("the disks have room for them: to download them first, run `laminarmq topic copy {topic} NEW`")
+    })
+}
+
+pub(crate) async fn losses(client: &Client, topic: &str) -> Result<String, Failure> {
     let partitions = client.topic(topic, Missing::Refuse).await?.partitions.len();
     let sum = sizes::of_topics(client, &[topic]).await.remove(topic);
     Ok(match sum.filter(|sum| sum.partitions == partitions) {

@@ -12,6 +12,7 @@ use serde_json::json;
 use super::existing;
 use super::freed_space::FreedByTopic;
 use super::sizes::Sizes;
+use crate::backup::missed_points;
 use crate::confirm::ConfirmArgs;
 use crate::pattern::{self, Patterns};
 use crate::queues::losses::{self, Removal};
@@ -68,10 +69,24 @@ async fn delete_named(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure> {
     let removals = args.names.iter().map(|name| (name, Removal::Everything));
     losses::warn(&client, removals.collect()).await;
     let freed = freed_by(&client, args.names.iter()).await;
-    for name in &args.names {
-        delete(&client, name, args, &freed, out).await?;
-    }
-    Ok(())
+    let names = Vec::from_iter(args.names.iter().map(String::as_str));
+    delete_all(&client, &names, args, &freed, out).await
+}
+
+async fn delete_all(
+    client: &Client,
+    names: &[&str],
+    args: &DeleteArgs,
+    freed: &FreedByTopic,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    let deletions = async {
+        for name in names {
+            delete(client, name, args, freed, out).await?;
+        }
+        Ok(())
+    };
+    missed_points::watch(client, names, deletions).await
 }
 
 async fn delete_matching(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure> {
@@ -98,11 +113,12 @@ async fn delete_matching(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure
         existing::check_not_replaced(&client, &topics).await?;
     }
     let freed = freed_by(&client, topics.iter().map(|topic| &topic.name)).await;
-    for topic in &topics {
-        if decision.applies() {
-            delete(&client, &topic.name, args, &freed, out).await?;
-        } else if args.json.json {
-            out.json(&json!({ "topic": topic.name, "deleted": false }))?;
+    let names = Vec::from_iter(topics.iter().map(|topic| topic.name.as_str()));
+    if decision.applies() {
+        delete_all(&client, &names, args, &freed, out).await?;
+    } else if args.json.json {
+        for name in names {
+            out.json(&json!({ "topic": name, "deleted": false }))?;
         }
     }
     decision.finish("delete the listed topics", out)

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::freed_space::FreedByTopic;
 use super::{blocked_trim, existing};
+use crate::backup::missed_points;
 use crate::gaps::{self, Gaps, is_leader_blocked};
 use crate::offset_position::{self, Bounds, Position};
 use crate::queues::losses::{self, Removal};
@@ -108,7 +109,8 @@ pub(super) async fn apply(
 ) -> Result<Vec<Row>, Failure> {
     let changed = rows.iter().filter(|row| row.deleted() > 0);
     let below: BTreeMap<i32, i64> = changed.map(|row| (row.partition, row.start)).collect();
-    let deleted = client.delete_records(topic, &below).await;
+    let deleted =
+        missed_points::watch(client, &[topic], client.delete_records(topic, &below)).await;
     rows.retain(|row| !deleted.missing.contains_key(&row.partition));
     if rows.is_empty()
         && let Some(error) = deleted.missing.values().next()

@@ -53,7 +53,15 @@ impl BackupReports {
                 "restart the nodes with the same settings for the backup, one at a time",
             ))
         });
-        differences.chain(best.troubles()).collect()
+        let is_cut_off =
+            |report: &Option<BackupReport>| report.as_ref().is_some_and(|it| it.is_cut_off);
+        let cut_off = self.by_node.iter().filter(|(_, report)| is_cut_off(report)).map(|(node, _)| {
+            (
+                format!("node {node} cannot reach the store of the backup, although others can"),
+                "check its network, its firewall and AWS_ENDPOINT_URL; meanwhile the other replicas lead its partitions",
+            )
+        });
+        differences.chain(cut_off).chain(best.troubles()).collect()
     }
 }
 

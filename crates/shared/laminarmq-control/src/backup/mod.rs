@@ -7,6 +7,9 @@ use std::fmt;
 
 pub use laminarmq_types::retention::EXPIRY_SUSPENDED;
 
+/// Brokers that support this level know [`BackupRequest::MissedPoints`].
+pub const MISSED_POINTS_LEVEL: i16 = 25;
+
 /// Any node serves them.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum BackupRequest {
@@ -20,6 +23,8 @@ pub enum BackupRequest {
     End,
     /// Returns the names of the topics whose expiry can be resumed, as far as the caller may describe them. It needs no backup.
     SuspendedTopics,
+    /// Returns the names of the topics that have lost records without a point on this node lately, as far as the caller may describe them.
+    MissedPoints { within_ms: u64 },
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -84,6 +89,21 @@ pub struct BackupReport {
     pub unprotected: Option<(i64, i64)>,
     /// Those with `backup.enable=false`.
     pub excluded: TopicSample,
+    /// Whether the node cannot reach the store, although another one can.
+    #[serde(default)]
+    pub is_cut_off: bool,
+    #[serde(default)]
+    pub other_histories: Vec<OtherHistory>,
+}
+
+/// A history in the same location that the cluster does not write. Also its form in the output of `--json`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct OtherHistory {
+    pub id: String,
+    pub bytes: u64,
+    /// Whether some history still needs objects of its tiers.
+    #[serde(rename = "borrowed")]
+    pub is_borrowed: bool,
 }
 
 /// They must be equal on all nodes.

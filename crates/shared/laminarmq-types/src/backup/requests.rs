@@ -1,7 +1,7 @@
 //! What a backup asks of a shard (`docs/adr/0042-backups.md`).
 
 use crate::ids::NodeId;
-use crate::tiering::{Eviction, SecuredTier, TierCheck, TierReport};
+use crate::tiering::{Eviction, SecuredTier, StoreState, TierCheck, TierReport};
 use laminarmq_replica::{
     GroupId, LogIndex, LogStart, Membership, ReplicaId, Term, Tier, TierChange,
 };
@@ -40,6 +40,8 @@ pub enum ShardRequest {
     SecureTiers(BTreeMap<GroupId, SecuredTier>),
     /// Suspends the evictions that this check does not allow. A node sends it only to its own shards.
     LimitEvictions(TierCheck),
+    /// A node sends it only to its own shards.
+    SetStore(StoreState),
     /// Has the leaders of these partitions evict records, to free space on this node.
     Evict(NodeId, Eviction, BTreeSet<GroupId>),
 }

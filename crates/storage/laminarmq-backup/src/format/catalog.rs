@@ -4,6 +4,7 @@ use super::entries::Span;
 use super::names::ObjectId;
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::{GroupId, LogIndex, LogStart, Offset, Tier};
+use laminarmq_types::topic_names::is_internal;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,7 +21,7 @@ pub struct Catalog {
     pub attachments: BTreeMap<String, String>,
     /// In the order of their blocks of each log.
     pub(crate) packs: Vec<Pack>,
-    /// The last known tiers of logs that must be uploaded again. A partition that has lost its tier gets it from here.
+    /// The last known tiers of logs that must be uploaded again, or that are behind their tiers. A partition that has lost its tier gets it from here.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) detached_tiers: BTreeMap<GroupId, Arc<Tier>>,
 }
@@ -104,6 +105,9 @@ pub(crate) struct Changes {
     /// `None`: they are the same.
     pub(crate) attachments: Option<BTreeMap<String, String>>,
     pub(crate) packs: Vec<Pack>,
+    /// The tiers that have taken a slice while their logs have no change. They become detached. It needs feature level 25.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) growing_tiers: BTreeMap<GroupId, Arc<Tier>>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -174,16 +178,30 @@ impl Catalog {
         self.logs.values().filter_map(|log| log.tier.as_deref())
     }
 
-    pub(crate) fn tier_of(&self, group: GroupId) -> Option<&Arc<Tier>> {
-        let of_log = self.logs.get(&group).and_then(|log| log.tier.as_ref());
-        of_log.or_else(|| self.detached_tiers.get(&group))
+    /// The latest one, which may be detached.
+    pub fn tier_of(&self, group: GroupId) -> Option<&Arc<Tier>> {
+        let of_log = || self.logs.get(&group)?.tier.as_ref();
+        self.detached_tiers.get(&group).or_else(of_log)
     }
 
-    /// With the detached ones.
+    /// Whether it has the log or the tier of a partition.
+    pub(crate) fn knows(&self, group: GroupId) -> bool {
+        self.logs.contains_key(&group) || self.detached_tiers.contains_key(&group)
+    }
+
+    /// Whether it has this topic, and the internal ones on which a restore of it depends, as they were at the time of the point.
+    pub fn is_complete_for(&self, topic: &str) -> bool {
+        let needed = (self.topics.iter()).filter(|(name, _)| *name == topic || is_internal(name));
+        let mut groups = needed.flat_map(|(_, logs)| &logs.groups);
+        groups.all(|group| !self.incomplete.contains(group))
+    }
+
+    /// See [`Self::tier_of`].
     pub(crate) fn tiers_by_group(&self) -> impl Iterator<Item = (GroupId, &Arc<Tier>)> {
         let of_logs = self
             .logs
             .iter()
+            .filter(|(group, _)| !self.detached_tiers.contains_key(group))
             .filter_map(|(group, log)| Some((group, log.tier.as_ref()?)));
         of_logs
             .chain(&self.detached_tiers)
@@ -225,6 +243,7 @@ impl Catalog {
             let mut all = self.logs.remove(&group).map_or(Vec::new(), |log| log.runs);
             all.retain(|run| run.span.first < from && run.span.reaches(head.start.index));
             all.extend(runs);
+            self.detached_tiers.remove(&group);
             self.logs.insert(
                 group,
                 Log {
@@ -234,10 +253,11 @@ impl Catalog {
                 },
             );
         }
+        self.detached_tiers.extend(changes.growing_tiers);
         if !self.detached_tiers.is_empty() {
             let groups = BTreeSet::from_iter(self.topics.values().flat_map(|topic| &topic.groups));
             self.detached_tiers
-                .retain(|group, _| groups.contains(group) && !self.logs.contains_key(group));
+                .retain(|group, _| groups.contains(group));
         }
         self.incomplete = changes.incomplete;
         if let Some(attachments) = changes.attachments {
@@ -287,9 +307,9 @@ impl Catalog {
         self.logs.retain(|group, log| {
             let lacks_run = log.runs.iter().any(|run| missing.contains(&run.id));
             let is_intact = !lacks_run && newest.is_none_or(|pack| !log.may_be_in(pack));
-            let detached = log.tier.clone().filter(|_| !is_intact);
-            self.detached_tiers
-                .extend(detached.map(|tier| (*group, tier)));
+            if let Some(tier) = log.tier.clone().filter(|_| !is_intact) {
+                self.detached_tiers.entry(*group).or_insert(tier);
+            }
             is_intact
         });
     }

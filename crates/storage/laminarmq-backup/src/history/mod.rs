@@ -7,6 +7,7 @@ pub(crate) mod expiry;
 pub(crate) mod folder;
 mod gaps;
 pub(crate) mod inventory;
+pub(crate) mod others;
 pub(crate) mod points;
 pub(crate) mod removal;
 mod suspects;

@@ -9,16 +9,22 @@ use crate::format::names::HistoryId;
 use crate::format::point::Summary;
 use crate::history::folder::{Bucket, History};
 use crate::history::points::Point;
-use crate::limits::{BLOCK_BYTES_MAX, CALL_WAIT_MAX, POLL_FAILURES_MAX, POLL_WAIT, RETRY_PAUSE};
+use crate::limits::{
+    BLOCK_BYTES_MAX, CALL_WAIT_MAX, CUT_OFF_TIME, PEER_PROBE_WAIT_MAX, POLL_FAILURES_MAX,
+    POLL_WAIT, RETRY_PAUSE,
+};
+use crate::store::StoreError;
 use crate::tiering::node::origins as tier_origins;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use laminarmq_replica::{GroupId, LogIndex, Offset};
 use laminarmq_types::backup::{BackupCommand, ShardRequest};
+use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;
-use laminarmq_types::tiering::SecuredTier;
+use laminarmq_types::tiering::{SecuredTier, StoreState};
+use laminarmq_types::topic_names::is_internal;
 use serde::de::{DeserializeOwned, IgnoredAny};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -43,7 +49,7 @@ pub struct Agent {
 /// The sum of the announcements.
 #[derive(Default)]
 pub(crate) struct Heard {
-    status: Status,
+    pub(super) status: Status,
     pub(super) ends: BTreeMap<GroupId, (LogIndex, Offset)>,
     /// Those of the last point, and the origins. `None`: no point was announced since the start of this process.
     pub(crate) tiers: Option<BTreeMap<GroupId, SecuredTier>>,
@@ -52,9 +58,26 @@ pub(crate) struct Heard {
     /// Whether a round has ended since the start of this process.
     pub(crate) has_round: bool,
     pub(super) is_short_of_space: bool,
+    /// The logs that lack entries in the last point.
+    incomplete: BTreeSet<GroupId>,
+    /// The monotonic time of the last announcement.
+    pub(super) announced_at: Duration,
+    /// Whether the last round has written no point.
+    has_failed_round: bool,
+    /// Whether the store has not responded to the last probe of this node, nor to its peers.
+    pub(super) has_failed_probe: bool,
+    /// The nodes that are cut off from the store, each with the monotonic time at which that ends by itself.
+    pub(super) cut_off: BTreeMap<NodeId, Duration>,
 }
 
 impl Heard {
+    pub(crate) fn store(&self) -> StoreState {
+        StoreState {
+            is_failing: self.has_failed_round || self.has_failed_probe,
+            cut_off: self.cut_off.keys().copied().collect(),
+        }
+    }
+
     pub(crate) fn tier_of(&self, group: GroupId) -> Option<SecuredTier> {
         self.tiers.as_ref()?.get(&group).copied()
     }
@@ -66,6 +89,7 @@ pub(super) struct Work {
     pub(super) round: u64,
     pub(super) upload: Option<Arc<Upload>>,
     pub(super) result: Option<Result<Uploaded, String>>,
+    pub(super) is_slice_over: bool,
 }
 
 /// The numbers of tickets.
@@ -75,11 +99,25 @@ pub(crate) struct Demands {
     /// The last that was issued before the round of `result` began.
     pub(super) served: u64,
     pub(super) result: Option<Result<Summary, String>>,
+    /// The last for which the tiers take even few records.
+    last_flush: u64,
+    /// The last for which a deletion or a shutdown waits.
+    last_deletion: u64,
+    /// The monotonic time at which a nearly full disk was last reported.
+    pub(super) shortage_at: Option<Duration>,
 }
 
 impl Demands {
     pub(crate) fn is_pending(&self) -> bool {
         self.issued > self.served
+    }
+
+    pub(crate) fn awaits_flush(&self) -> bool {
+        self.last_flush > self.served
+    }
+
+    pub(super) fn awaits_deletion(&self) -> bool {
+        self.last_deletion > self.served
     }
 }
 
@@ -89,6 +127,7 @@ impl Agent {
         assert!(config.block_bytes <= BLOCK_BYTES_MAX && config.concurrent_writes > 0);
         let heard = Heard {
             hold_start_ms: host.saved_hold_start().unwrap_or(host.now().wall_ms),
+            announced_at: host.now().mono,
             ..Heard::default()
         };
         Self {
@@ -124,9 +163,40 @@ impl Agent {
 
     /// Returns the result of a round that begins after the call, on any node. The point may be partial. It waits without a limit.
     pub async fn request_point(&self) -> Result<Summary, String> {
+        self.request_round(&Request::Demand).await
+    }
+
+    /// As [`Self::request_point`], but the round uploads no more tiers than a regular one, and ends their upload early.
+    pub async fn request_point_before_deletion(&self) -> Result<Summary, String> {
+        if self.host.has_feature(Feature::TierSlices) {
+            self.request_round(&Request::DemandBeforeDeletion).await
+        } else {
+            self.request_point().await
+        }
+    }
+
+    /// Whether this point, or a later one, has all that the restore of a topic needs.
+    pub fn has_topic_in(&self, point: &Summary, topic: &str) -> bool {
+        let heard = self.heard.borrow();
+        let is_known = self.host.has_feature(Feature::TierSlices)
+            && (heard.status.last_point.as_ref()).is_some_and(|last| last.number >= point.number);
+        let needed = || {
+            self.host
+                .layout()
+                .groups_of(|name| name == topic || is_internal(name))
+        };
+        point.is_complete() || (is_known && heard.incomplete.is_disjoint(&needed()))
+    }
+
+    /// Whether this node cannot reach the store, although another one can.
+    pub fn is_cut_off(&self) -> bool {
+        self.heard.borrow().cut_off.contains_key(&self.host.id())
+    }
+
+    async fn request_round(&self, demand: &Request) -> Result<Summary, String> {
         loop {
             if let Some(leader) = self.host.metadata_leader()
-                && let Some(ticket) = self.ask(leader, &Request::Demand).await
+                && let Some(ticket) = self.ask(leader, demand).await
                 && let Some(result) = self.poll(leader, &Request::AwaitPoint(ticket)).await
             {
                 return result;
@@ -202,7 +272,7 @@ impl Agent {
                 self.work.send_replace(Work {
                     round: upload.round,
                     upload: Some(Arc::new(upload)),
-                    result: None,
+                    ..Work::default()
                 });
                 document::encode(&())
             }
@@ -211,7 +281,25 @@ impl Agent {
                 self.hear(*announcement);
                 document::encode(&self.host.is_short_of_space())
             }
-            Request::Demand => document::encode(&self.issue_ticket()),
+            Request::Demand => document::encode(&self.issue_ticket(|it| &mut it.last_flush)),
+            Request::DemandBeforeDeletion => {
+                document::encode(&self.issue_ticket(|it| &mut it.last_deletion))
+            }
+            Request::ReportShortage => {
+                let now = self.host.now().mono;
+                self.demands.send_modify(|it| it.shortage_at = Some(now));
+                document::encode(&())
+            }
+            Request::EndSlice { round } => {
+                self.work
+                    .send_modify(|work| work.is_slice_over |= work.round == round);
+                document::encode(&())
+            }
+            Request::ProbeStore => document::encode(&self.probe_store(PEER_PROBE_WAIT_MAX).await),
+            Request::AnnounceReach { node, is_cut_off } => {
+                self.hear_reach(node, is_cut_off);
+                document::encode(&())
+            }
             Request::AwaitPoint(ticket) => document::encode(&self.await_point(ticket).await),
             Request::CheckTiers => {
                 self.request_maintenance();
@@ -244,8 +332,12 @@ impl Agent {
         self.await_end(&self.work, progress).await
     }
 
-    fn issue_ticket(&self) -> Ticket {
-        self.demands.send_modify(|it| it.issued += 1);
+    /// `last` selects the number of the last ticket of its kind.
+    fn issue_ticket(&self, last: fn(&mut Demands) -> &mut u64) -> Ticket {
+        self.demands.send_modify(|it| {
+            it.issued += 1;
+            *last(it) = it.issued;
+        });
         Ticket {
             process: self.process,
             number: self.demands.borrow().issued,
@@ -284,11 +376,37 @@ impl Agent {
             heard.hold_start_ms = heard.status.last_complete_ms.unwrap_or(heard.hold_start_ms);
             heard.has_round |= announcement.ends.is_some() || heard.status.error.is_some();
             heard.is_short_of_space = announcement.is_short_of_space;
+            heard.announced_at = self.host.now().mono;
+            heard.has_failed_round = announcement.ends.is_none() && heard.status.error.is_some();
             if let Some(ends) = announcement.ends {
+                heard.incomplete = announcement.incomplete;
                 heard.ends = ends;
                 heard.tiers = Some(announcement.tiers);
             }
         });
+    }
+
+    fn hear_reach(&self, node: NodeId, is_cut_off: bool) {
+        let end = self.host.now().mono + CUT_OFF_TIME;
+        self.heard.send_if_modified(|heard| {
+            if is_cut_off {
+                heard.cut_off.insert(node, end).is_none()
+            } else {
+                heard.cut_off.remove(&node).is_some()
+            }
+        });
+    }
+
+    /// Whether the store responds within this time. A rejection counts, because it is reported, and stops the evictions.
+    pub(super) async fn probe_store(&self, wait: Duration) -> bool {
+        let label = HistoryId(self.host.claims().history).label();
+        let read = until(self.host.sleep(wait), self.bucket.store.read(&label, 0..1)).await;
+        read.is_some_and(|read| !matches!(read, Err(StoreError::Transient(_))))
+    }
+
+    /// Whether the upload in progress must end as soon as it may.
+    pub(crate) fn is_slice_over(&self) -> bool {
+        self.work.borrow().is_slice_over
     }
 
     pub(crate) fn leads(&self) -> bool {

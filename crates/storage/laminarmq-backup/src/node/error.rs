@@ -23,13 +23,13 @@ pub(crate) enum RoundError {
     )]
     Foreign(u64),
     #[error(
-        "the points after number {0} are missing in the store; check that all nodes have the same bucket or shared directory; {RESTART}"
+        "the points after number {0} are missing in the store; check that all nodes have the same bucket or shared directory; {RESTART}, and with --store-lost it also gives up the tiered records"
     )]
     Vanished(u64),
     #[error(
         "the new location of the backup lacks the object {0}, from which a tiered topic reads its old records; \
          return to the previous location, or copy its whole prefix to the new one first; \
-         if that location is permanently lost, turn off tiering for the topics, which deletes their remote records"
+         if that location is permanently lost, run `laminarmq backup restart --store-lost`"
     )]
     LacksTiers(String),
     #[error(
@@ -98,6 +98,8 @@ pub(crate) enum Shortfall {
     TierUnderRepair(LogName),
     #[error("node {0} has stopped or was unreachable during its upload")]
     NodeLost(NodeId),
+    #[error("node {0} cannot reach the store")]
+    CutOff(NodeId),
     #[error("node {node} cannot upload: {error}")]
     Store { node: NodeId, error: StoreError },
 }

@@ -52,6 +52,8 @@ impl Agent {
             ShardRequest::Release
         };
         self.host.ask_shards(Arc::new(request)).await;
+        let store = ShardRequest::SetStore(self.heard.borrow().store());
+        self.host.ask_shards(Arc::new(store)).await;
         let limits = ShardRequest::LimitEvictions(self.status().tier_check);
         self.host.ask_shards(Arc::new(limits)).await;
         let tiers = self.heard.borrow().tiers.clone();

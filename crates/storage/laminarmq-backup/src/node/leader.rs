@@ -74,10 +74,21 @@ struct Leader<'a> {
     was_complete: bool,
     /// The number of consecutive rounds whose points are partial because a log could not be read, or its tier was under repair.
     unreadable_rounds: u32,
-    /// The number of entries that the last round has left, if it was catching up.
-    backlog: Option<u64>,
+    /// Set while the rounds are catching up.
+    backlog: Option<Backlog>,
+    /// Whether the time for the tiers was over in the last round.
+    has_growing_tiers: bool,
     /// The monotonic time since which the store has had no room for any point.
     full_since: Option<Duration>,
+}
+
+/// One slice is too short to show whether the backlog shrinks, so it is compared after the time for a whole upload.
+#[derive(Clone, Copy)]
+struct Backlog {
+    entries: u64,
+    /// Monotonic time.
+    counted_at: Duration,
+    is_shrinking: bool,
 }
 
 impl<'a> Leader<'a> {
@@ -100,6 +111,7 @@ impl<'a> Leader<'a> {
             was_complete: false,
             unreadable_rounds: 0,
             backlog: None,
+            has_growing_tiers: false,
             full_since: None,
         }
     }
@@ -175,6 +187,7 @@ impl<'a> Leader<'a> {
         };
         self.retention_error.clone_from(&tiers.retention_error);
         self.note_sharing(&tiers.sharing);
+        self.has_growing_tiers = tiers.has_growing();
         let cut = cut::find(self.agent, &self.offline).await?;
         self.offline.clone_from(&cut.offline);
         // The restore of a topic may have ended during the uploads.
@@ -309,7 +322,11 @@ impl<'a> Leader<'a> {
         match result {
             Ok(Completeness::Complete) => {
                 self.retry_pause = RETRY_PAUSE;
-                began + interval
+                if self.has_growing_tiers {
+                    began
+                } else {
+                    began + interval
+                }
             }
             Ok(Completeness::CatchingUp(_)) => began,
             Ok(Completeness::Partial(_)) | Err(_) => {
@@ -319,14 +336,24 @@ impl<'a> Leader<'a> {
         }
     }
 
+    fn backlog_with(&self, entries: u64) -> Backlog {
+        let now = self.agent.host.now().mono;
+        match self.backlog {
+            Some(earlier) if now < earlier.counted_at + self.agent.config.upload_time => earlier,
+            earlier => Backlog {
+                entries,
+                counted_at: now,
+                is_shrinking: earlier.is_none_or(|earlier| entries < earlier.entries),
+            },
+        }
+    }
+
     fn set_error(&mut self, result: &RoundResult) {
-        let backlog = match result {
-            Ok(Completeness::CatchingUp(backlog)) => Some(*backlog),
+        self.backlog = match result {
+            Ok(Completeness::CatchingUp(entries)) => Some(self.backlog_with(*entries)),
             _ => None,
         };
-        let earlier = std::mem::replace(&mut self.backlog, backlog);
-        let is_catching_up =
-            backlog.is_some_and(|backlog| earlier.is_none_or(|earlier| backlog < earlier));
+        let is_catching_up = self.backlog.is_some_and(|backlog| backlog.is_shrinking);
         let partial = |reason: &str| Some(format!("the last point is partial{reason}"));
         let error = match result {
             Ok(Completeness::Complete) => None,
@@ -390,6 +417,10 @@ impl<'a> Leader<'a> {
                 .as_ref()
                 .map(Writer::secured_tiers)
                 .unwrap_or_default(),
+            incomplete: (self.writer.iter())
+                .flat_map(|writer| &writer.catalog.incomplete)
+                .copied()
+                .collect(),
             status,
             ends,
             is_short_of_space: self.is_short_of_space,
@@ -414,7 +445,7 @@ impl<'a> Leader<'a> {
         let has_unchecked_tiers = match self.maintenance.tier_trust.current() {
             TierCheck::Pending | TierCheck::Postponed | TierCheck::Needed => true,
             TierCheck::Done(tiers) => {
-                let is_in_point = |group| writer.catalog.logs.contains_key(group);
+                let is_in_point = |group: &GroupId| writer.catalog.knows(*group);
                 tiers.unchecked.iter().any(is_in_point)
             }
         };
@@ -546,6 +577,9 @@ impl<'a> Leader<'a> {
                 .size
                 .map(|size| size.now(self.maintenance))
                 .or(before.stored_bytes);
+            if let Some(others) = &findings.other_histories {
+                self.status.other_histories.clone_from(others);
+            }
             // The announcement of the maintenance may have been lost, or have arrived before an earlier one.
             self.status.tier_check = self.maintenance.tier_trust.current();
         }

@@ -192,7 +192,7 @@ impl<'a> LogCopy<'a> {
             self.block
                 .reuse(objects.take_buffer(), objects.block_bytes());
             if self.may_end_at(position) {
-                if self.agent.host.now().mono >= self.deadline {
+                if self.agent.host.now().mono >= self.deadline || self.agent.is_slice_over() {
                     self.copied.change.head.end = position;
                     return Ok(ControlFlow::Break(()));
                 }

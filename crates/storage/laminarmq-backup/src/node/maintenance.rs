@@ -13,6 +13,7 @@ use crate::format::names::{HistoryId, ObjectId, POINTS, parse_point};
 use crate::history::expiry::{ExpiryMode, expiry_horizon};
 use crate::history::folder::History;
 use crate::history::inventory::Inventory;
+use crate::history::others::OtherHistory;
 use crate::history::points::{Partial, Point, Selection};
 use crate::limits::{MAINTENANCE_INTERVAL_MAX, RETRY_PAUSE};
 use crate::tiering::inventory::{TierInventory, TierLoss};
@@ -62,6 +63,8 @@ pub(super) struct Findings {
     pub(super) trimmed_runs: BTreeSet<ObjectId>,
     /// Describes the first of [`PointChecks::superseded`].
     pub(super) superseded_damage: Option<String>,
+    /// `None`: they could not be listed.
+    pub(super) other_histories: Option<Vec<OtherHistory>>,
 }
 
 /// The size of a history up to one point.
@@ -177,6 +180,7 @@ impl Maintenance {
                     let (first, last) = damage.numbers.clone().into_inner();
                     format!("points {first} to {last} are damaged: {}", damage.error)
                 });
+                findings.other_histories = history.others().await.ok();
                 // The damage of a point would hide that nothing expires.
                 let result = match checked {
                     Err(MaintenanceError::Damaged(..)) => expired.and(checked),
@@ -357,11 +361,9 @@ impl Check<'_> {
             size.bytes = size.bytes.saturating_add(inventory.bytes);
         }
         let mut losses = self.check_tier_suspects(&inventory).await?;
-        for (group, log) in &catalog.logs {
-            if let Some(tier) = &log.tier {
-                for loss in inventory.check(tier).await? {
-                    losses.entry(*group).or_default().push(loss);
-                }
+        for (group, tier) in Vec::from_iter(catalog.tiers_by_group()) {
+            for loss in inventory.check(tier).await? {
+                losses.entry(group).or_default().push(loss);
             }
         }
         self.announce_tiers(self.describe_tiers(catalog, &losses))
@@ -449,7 +451,7 @@ impl Check<'_> {
         let tiered = self.agent.host.layout().tiers.into_keys();
         tiers
             .unchecked
-            .extend(tiered.filter(|group| !catalog.logs.contains_key(group)));
+            .extend(tiered.filter(|group| !catalog.knows(*group)));
         tiers
     }
 

@@ -5,9 +5,11 @@
 use crate::format::catalog::{LogChange, LogHead, Pack};
 use crate::format::names::HistoryId;
 use crate::format::point::{Period, Summary};
+use crate::history::others::OtherHistory;
 use crate::store::StoreError;
 use laminarmq_replica::{GroupId, LogIndex, Offset};
 use laminarmq_types::backup::{Bounds, ShardRequest};
+use laminarmq_types::ids::NodeId;
 use laminarmq_types::tiering::{SecuredTier, TierCheck, TierReport};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +36,16 @@ pub(crate) enum Request {
     CheckTiers,
     /// The result of such a run, which must not wait for the end of a round. Returns nothing.
     AnnounceTierCheck(TierCheck),
+    /// As [`Self::Demand`], for a round that is as short as possible. This and the following requests need feature level 25.
+    DemandBeforeDeletion,
+    /// Tells the leader of the metadata that a nearly full disk waits for the next point. Returns nothing.
+    ReportShortage,
+    /// Ends the upload of this round with what it has begun. Returns nothing.
+    EndSlice { round: u64 },
+    /// Returns whether the store responds to the node.
+    ProbeStore,
+    /// Says whether the sender is cut off from the store. Returns nothing.
+    AnnounceReach { node: NodeId, is_cut_off: bool },
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -122,6 +134,9 @@ pub(crate) struct Announcement {
     /// Its tiers.
     #[serde(default)]
     pub(super) tiers: BTreeMap<GroupId, SecuredTier>,
+    /// The logs that lack entries in it.
+    #[serde(default)]
+    pub(super) incomplete: BTreeSet<GroupId>,
     /// Whether any node is. Only leaders trim, also for the disks of their followers.
     pub(super) is_short_of_space: bool,
 }
@@ -154,6 +169,9 @@ pub struct Status {
     pub unprotected: Option<Period>,
     #[serde(default)]
     pub tier_check: TierCheck,
+    /// As of the last maintenance.
+    #[serde(default)]
+    pub other_histories: Vec<OtherHistory>,
 }
 
 /// What an error reveals, and so who may see it.

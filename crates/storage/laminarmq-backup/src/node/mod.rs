@@ -1,4 +1,4 @@
-//! What the nodes of a cluster do for its backup. Each has one [`Agent`](agent::Agent), and runs four tasks with it.
+//! What the nodes of a cluster do for its backup. Each has one [`Agent`](agent::Agent), and runs five tasks with it.
 //!
 //! ```text
 //! leader of each tier      retention ─▶ runs ─▶ pages ─▶ commit, before the cut
@@ -21,12 +21,15 @@ pub(crate) mod objects;
 pub(crate) mod pace;
 mod plan;
 mod point_checks;
+mod reach;
 pub(crate) mod round;
 mod setbacks;
+pub(crate) mod slices;
 mod trimmed_runs;
 mod upload;
 pub(crate) mod writer;
 
 pub use holds::run_holds;
 pub use leader::run_leader;
+pub use reach::run_reach;
 pub use upload::run_uploads;

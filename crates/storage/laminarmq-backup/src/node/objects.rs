@@ -8,7 +8,7 @@ use crate::format::document;
 use crate::format::entries::Span;
 use crate::format::names::ObjectId;
 use crate::history::folder::History;
-use crate::limits::{OBJECT_BYTES_MAX, PACK_BLOCKS_MAX, RETRY_PAUSE};
+use crate::limits::{OBJECT_BYTES_MAX, PACK_BLOCKS_MAX, RETRY_PAUSE, SMALL_WRITES_MAX};
 use crate::store::StoreError;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -27,6 +27,7 @@ pub(crate) struct Objects<'a> {
     point: u64,
     pace: &'a mut Pace,
     writes: FuturesUnordered<BoxFuture<'a, EndedWrite>>,
+    bytes_in_flight: usize,
     /// The buffers of written objects. The page faults of a new one take longer than its encryption.
     spare_buffers: Vec<Vec<u8>>,
     open: Option<OpenPack>,
@@ -75,6 +76,7 @@ impl<'a> Objects<'a> {
             point,
             pace,
             writes: FuturesUnordered::new(),
+            bytes_in_flight: 0,
             spare_buffers: Vec::new(),
             open: None,
             packs: Vec::new(),
@@ -199,7 +201,7 @@ impl<'a> Objects<'a> {
 
     /// Begins to write a sealed object, once there is a place for it.
     pub(crate) async fn write(&mut self, id: ObjectId, path: String, object: Vec<u8>) {
-        while self.writes.len() >= self.pace.writes()
+        while !self.has_place_for(object.len())
             && let Some(ended) = self.writes.next().await
         {
             self.record(ended);
@@ -209,6 +211,7 @@ impl<'a> Objects<'a> {
             self.stored.failed_objects.insert(id);
             return;
         }
+        self.bytes_in_flight += object.len();
         let object = Bytes::from(object);
         let patience = self.patience();
         let writing = create(self.agent, self.history, id, path, object, patience);
@@ -219,7 +222,14 @@ impl<'a> Objects<'a> {
         }
         // One more is for the block that is filled next.
         self.spare_buffers
-            .truncate(self.agent.config.concurrent_writes + 1 - self.writes.len());
+            .truncate((self.agent.config.concurrent_writes + 1).saturating_sub(self.writes.len()));
+    }
+
+    /// Small objects wait for the latency of the store, not for the link.
+    fn has_place_for(&self, bytes: usize) -> bool {
+        self.writes.len() < self.pace.writes()
+            || (self.writes.len() < SMALL_WRITES_MAX
+                && self.bytes_in_flight + bytes <= self.block_bytes() / 2)
     }
 
     /// For how long a failed write is repeated. A compacted log must arrive as a whole, so the wait may be as long as the work at stake.
@@ -241,6 +251,7 @@ impl<'a> Objects<'a> {
             result,
         }: EndedWrite,
     ) {
+        self.bytes_in_flight -= bytes;
         match result {
             Ok(object) => {
                 self.pace.succeeded(bytes, time);

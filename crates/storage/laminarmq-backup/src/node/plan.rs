@@ -91,18 +91,20 @@ pub(super) fn orders(
     orders
 }
 
-/// It assumes that all entries of a log have the same size.
 fn estimated_bytes(order: &Order) -> u64 {
-    let Bounds {
-        start, end, bytes, ..
-    } = order.bounds;
+    let start = order.bounds.start.index;
     let first = match (order.method, order.known) {
         (Method::Append, Some(known)) => known.end.index,
-        (Method::Rewrite, _) => order.rewrite_from.unwrap_or(start.index),
-        _ => start.index,
+        (Method::Rewrite, _) => order.rewrite_from.unwrap_or(start),
+        _ => start,
     };
-    let entries_from = |index: LogIndex| end.index.get().saturating_sub(index.get());
-    bytes / entries_from(start.index).max(1) * entries_from(first)
+    bytes_from(&order.bounds, first)
+}
+
+/// It assumes that all entries of a log have the same size.
+pub(super) fn bytes_from(bounds: &Bounds, first: LogIndex) -> u64 {
+    let entries_from = |index: LogIndex| bounds.end.index.get().saturating_sub(index.get());
+    bounds.bytes / entries_from(bounds.start.index).max(1) * entries_from(first)
 }
 
 /// The upload also compares the entry at the known end.

@@ -1,10 +1,12 @@
 //! Has the logs of a cut uploaded, and collects the changes for their point.
 
-use super::agent::Agent;
+use super::agent::{Agent, wait_for};
 use super::cut::Cut;
 use super::error::{RoundError, Shortfall};
+use super::host::until;
 use super::messages::{Request, Upload, Uploaded};
 use super::plan::{self, Scope};
+use super::slices::{self, Stage};
 use super::writer::Writer;
 use crate::format::catalog::{Catalog, Changes, TopicLogs};
 use crate::store::StoreError;
@@ -68,6 +70,7 @@ pub(super) async fn upload(
     let mut changes = Changes {
         topics: changed_topics(&writer.catalog, cut),
         attachments: (attachments != writer.catalog.attachments).then_some(attachments),
+        growing_tiers: postponed.tiers,
         ..Changes::default()
     };
     let point = writer.next_number();
@@ -91,7 +94,8 @@ pub(super) async fn upload(
         });
     }
     let mut shortfalls = postponed.shortfalls;
-    for (node, result) in nodes.into_iter().zip(join_all(uploads).await) {
+    let results = slices::limit(agent, Stage::Logs, &nodes, cut.round, join_all(uploads)).await;
+    for (node, result) in nodes.into_iter().zip(results) {
         let shortfall = result.map_or_else(Some, |uploaded| add(&mut changes, node, uploaded, cut));
         shortfalls.extend(shortfall.map(|shortfall| (node, shortfall)));
     }
@@ -111,10 +115,15 @@ pub(crate) async fn await_upload(
     request: &Request,
     round: u64,
 ) -> Result<Uploaded, Shortfall> {
-    // The next response says whether it has arrived.
-    agent.ask::<()>(node, request).await;
-    let result = agent.poll(node, &Request::AwaitUpload { round }).await;
-    result
+    let upload = async {
+        // The next response says whether it has arrived.
+        agent.ask::<()>(node, request).await;
+        agent.poll(node, &Request::AwaitUpload { round }).await
+    };
+    let cut_off = wait_for(&agent.heard, |heard| heard.cut_off.contains_key(&node));
+    until(cut_off, upload)
+        .await
+        .ok_or(Shortfall::CutOff(node))?
         .ok_or(Shortfall::NodeLost(node))?
         .map_err(|reason| Shortfall::Store {
             node,

@@ -4,6 +4,7 @@ use super::agent::Agent;
 use super::cut::Cut;
 use super::error::RoundError;
 use super::host::Layout;
+use super::plan::bytes_from;
 use crate::error::BackupError;
 use crate::format::catalog::{Catalog, Changes};
 use crate::format::document;
@@ -18,7 +19,8 @@ use crate::tiering::borrowing::BorrowedPart;
 use crate::tiering::node::origins::TierOrigins;
 use crate::tiering::node::round as tier_round;
 use laminarmq_replica::{GroupId, PointRef, Tier};
-use laminarmq_types::backup::{BackupClaims, BackupCommand};
+use laminarmq_types::backup::{BackupClaims, BackupCommand, Bounds};
+use laminarmq_types::features::Feature;
 use laminarmq_types::tiering::SecuredTier;
 use laminarmq_types::time::millis;
 use laminarmq_types::topic_names::is_internal;
@@ -135,8 +137,21 @@ impl<'a> Writer<'a> {
         let origins = origins.map(|(group, tier)| (group, SecuredTier::of_origin(tier)));
         let tiers = self.catalog.tiers_by_group();
         origins
-            .chain(tiers.map(|(group, tier)| (group, SecuredTier::of(tier))))
+            .chain(tiers.map(|(group, tier)| (group, self.secured(group, tier))))
             .collect()
+    }
+
+    /// `tier` is [`Self::known_tier`].
+    pub(crate) fn secured(&self, group: GroupId, tier: &Tier) -> SecuredTier {
+        let log = self.catalog.logs.get(&group);
+        let log = log.filter(|_| self.agent.host.has_feature(Feature::TierSlices));
+        SecuredTier::of(tier).with_log_end(log.map(|log| log.head.end.offset).unwrap_or_default())
+    }
+
+    /// About the size of the entries within these bounds that the backup lacks.
+    pub(crate) fn new_bytes(&self, group: GroupId, bounds: &Bounds) -> u64 {
+        let known = self.catalog.logs.get(&group).map(|log| log.head.end.index);
+        bytes_from(bounds, known.unwrap_or_default().max(bounds.start.index))
     }
 
     /// Call it before the tiers of these topics are announced or compared.
@@ -247,23 +262,27 @@ impl<'a> Writer<'a> {
 
     /// About the size of the pages by which the changes extend the tiers.
     fn added_tier_bytes(&self, changes: &Changes) -> u64 {
-        let added = changes.logs.iter().filter_map(|(group, change)| {
-            let tier = change.tier.as_ref()?;
-            let known = self.catalog.logs.get(group)?.tier.as_ref();
-            let kept = known
-                .iter()
-                .flat_map(|known| &known.pages)
-                .map(|page| &page.summary);
-            let kept = kept.filter(|summary| {
-                summary.offsets.end
-                    > tier
-                        .pages
-                        .first()
-                        .map_or(tier.end, |first| first.summary.offsets.start)
+        let of_logs = (changes.logs.iter())
+            .filter_map(|(group, change)| Some((group, change.tier.as_ref()?)));
+        let tiers = of_logs.chain(&changes.growing_tiers);
+        let added = tiers
+            .filter(|(group, _)| self.catalog.knows(**group))
+            .map(|(group, tier)| {
+                let known = self.catalog.tier_of(*group);
+                let kept = known
+                    .iter()
+                    .flat_map(|known| &known.pages)
+                    .map(|page| &page.summary);
+                let kept = kept.filter(|summary| {
+                    summary.offsets.end
+                        > tier
+                            .pages
+                            .first()
+                            .map_or(tier.end, |first| first.summary.offsets.start)
+                });
+                let all: u64 = tier.pages.iter().map(|page| page.summary.bytes).sum();
+                all.saturating_sub(kept.map(|summary| summary.bytes).sum())
             });
-            let all: u64 = tier.pages.iter().map(|page| page.summary.bytes).sum();
-            Some(all.saturating_sub(kept.map(|summary| summary.bytes).sum()))
-        });
         added.sum()
     }
 

@@ -46,6 +46,10 @@ impl Borrowed {
         })
     }
 
+    pub(crate) fn has_part_of(&self, history: HistoryId) -> bool {
+        self.offsets.keys().any(|owner| owner.history == history.0)
+    }
+
     /// Whether all records of this tier would stay without the points that name them.
     pub fn covers(&self, tier: &Tier) -> bool {
         let mut start = tier.start;

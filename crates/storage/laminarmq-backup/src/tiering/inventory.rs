@@ -93,11 +93,11 @@ impl<'a> TierInventory<'a> {
         history: &'a History,
         catalog: &'a Catalog,
     ) -> Result<Self, BackupError> {
-        let sources = catalog.tiers().flat_map(|tier| &tier.sources);
+        let sources = catalog.tiers_by_group().flat_map(|(_, tier)| &tier.sources);
         let owners = BTreeSet::from_iter(sources.map(|source| source.owner));
         let mut histories =
             BTreeSet::from_iter(owners.iter().map(|owner| HistoryId(owner.history)));
-        histories.extend(catalog.tiers().next().map(|_| history.id));
+        histories.extend(catalog.tiers_by_group().next().map(|_| history.id));
         let mut inventory = Self {
             history,
             catalog,

@@ -5,9 +5,12 @@ use crate::error::{BackupError, TierDamage};
 use crate::format::block::{self, Cipher};
 use crate::format::document;
 use crate::history::folder::{Bucket, with_retries};
-use crate::limits::{OBJECT_BYTES_MAX, TIER_OBJECT_BYTES_MAX};
-use crate::tiering::format::{Page, TierObject, TierRun, clip_block, decode_block};
+use crate::limits::{
+    JOINED_REQUESTS_MAX, JOINED_RUNS_MAX, OBJECT_BYTES_MAX, TIER_OBJECT_BYTES_MAX,
+};
+use crate::tiering::format::{Page, RUN_LEVEL, TierObject, TierRun, clip_block, decode_block};
 use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use laminarmq_replica::{BatchSummary, Offset, PageRef, Tier, TierBlock, TierSource};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -118,6 +121,80 @@ impl TierReader {
         let mut extent = found.expect("each page has the offsets of its reference");
         extent.truncate(max_bytes);
         Ok(extent)
+    }
+
+    /// The consecutive runs from the start of `offsets` on, as far as they have `max_bytes` together. A slow partition has a run and a
+    /// page for each round, so these pages are read several at a time. An error only ends the list; a later read meets it again.
+    pub async fn locate_small_runs(
+        &self,
+        tier: &Tier,
+        offsets: Range<Offset>,
+        max_bytes: u64,
+    ) -> Vec<Extent> {
+        let leaves = self.small_leaves(tier, &offsets, max_bytes).await;
+        let loads = Vec::from_iter(leaves.iter().map(|leaf| self.load(tier, leaf)));
+        let mut pages = stream::iter(loads).buffered(JOINED_REQUESTS_MAX);
+        let mut extents = Vec::new();
+        let mut next = offsets.start;
+        while let Some(Ok((source, page))) = pages.next().await
+            && let Page::Runs(runs) = &*page
+        {
+            for run in runs {
+                let blocks = run.blocks_before(source.end);
+                let first = blocks.iter().position(|block| block.offsets.start == next);
+                if let Some(first) =
+                    first.filter(|_| next < offsets.end && extents.len() < JOINED_RUNS_MAX)
+                {
+                    let mut extent = Extent::new(tier, source, run, first..blocks.len());
+                    extent.end_before(offsets.end);
+                    next = extent.offsets().end;
+                    extents.push(extent);
+                }
+            }
+        }
+        extents
+    }
+
+    async fn small_leaves(
+        &self,
+        tier: &Tier,
+        offsets: &Range<Offset>,
+        max_bytes: u64,
+    ) -> Vec<PageRef> {
+        let mut unvisited = Vec::from_iter(tier.pages.iter().rev().cloned());
+        let mut leaves = Vec::new();
+        let mut bytes = 0_u64;
+        while leaves.len() < JOINED_RUNS_MAX
+            && let Some(reference) = unvisited.pop()
+            && reference.summary.offsets.start < offsets.end
+        {
+            if reference.summary.offsets.end <= offsets.start {
+                continue;
+            }
+            if reference.level == RUN_LEVEL + 1 {
+                bytes = bytes.saturating_add(reference.summary.bytes);
+                if bytes > max_bytes || reference.written_end.is_some() {
+                    break;
+                }
+                leaves.push(reference);
+            } else if let Ok((_, page)) = self.load(tier, &reference).await
+                && let Page::Pages(pages) = &*page
+            {
+                unvisited.extend(pages.iter().rev().cloned());
+            } else {
+                break;
+            }
+        }
+        leaves
+    }
+
+    /// As [`Self::download`], with several requests at a time.
+    pub async fn download_all(&self, extents: &[Extent]) -> Result<Vec<TierBlock>, BackupError> {
+        let downloads = Vec::from_iter(extents.iter().map(|extent| self.download(extent)));
+        stream::iter(downloads)
+            .buffered(JOINED_REQUESTS_MAX)
+            .try_concat()
+            .await
     }
 
     /// The rest of a run from the first wanted block on. `is_wanted` gets pages and blocks by rising offset. The parts of a page follow

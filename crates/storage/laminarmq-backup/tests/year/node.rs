@@ -19,6 +19,7 @@ use laminarmq_types::backup::{
     BackupClaims, BackupCommand, Bounds, Export, Exported, LeaderReport, Rewrites, ShardAnswer,
     ShardRequest,
 };
+use laminarmq_types::features::Feature;
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use laminarmq_types::time::{Now, millis};
 
@@ -305,6 +306,7 @@ impl Host for Node {
             | ShardRequest::ChangeTiers(_)
             | ShardRequest::SecureTiers(_)
             | ShardRequest::LimitEvictions(_)
+            | ShardRequest::SetStore(_)
             | ShardRequest::Evict(..) => {}
         }
         ready(vec![answer]).boxed()
@@ -340,6 +342,10 @@ impl Host for Node {
             total: u64::MAX,
             evictions_max: usize::MAX,
         }
+    }
+
+    fn has_feature(&self, _: Feature) -> bool {
+        true
     }
 
     fn is_short_of_space(&self) -> bool {

@@ -2,6 +2,7 @@
 
 mod client;
 mod refusal;
+mod silence;
 mod transport;
 mod xml;
 

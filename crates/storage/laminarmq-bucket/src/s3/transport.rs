@@ -1,5 +1,6 @@
 //! Sends the requests of `object_store` with the HTTP client that the rest of the program uses.
 
+use super::silence::SilenceLimit;
 use super::xml;
 use crate::limits::{
     REQUEST_TIME_MAX, SILENCE_MAX, SMALL_REQUEST_BYTES_MAX, SMALL_REQUEST_SILENCE_MAX,
@@ -19,7 +20,7 @@ use std::future::ready;
 use std::io::Read;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use ureq::http::{Method, Request, StatusCode, Uri, request, response};
 
 /// Errors of TLS name flags with this prefix. A variable takes the place of the one for authorities.
@@ -33,6 +34,8 @@ pub(super) struct Transport {
     /// `None`: the authorities of the system.
     ca: Option<PathBuf>,
     clients: Arc<Mutex<Clients>>,
+    small_requests: Arc<SilenceLimit>,
+    large_requests: Arc<SilenceLimit>,
 }
 
 impl Transport {
@@ -40,6 +43,8 @@ impl Transport {
         Self {
             ca,
             clients: Arc::default(),
+            small_requests: Arc::new(SilenceLimit::up_to(SMALL_REQUEST_SILENCE_MAX)),
+            large_requests: Arc::new(SilenceLimit::up_to(SILENCE_MAX)),
         }
     }
 
@@ -67,16 +72,33 @@ impl Transport {
     }
 
     /// Blocks.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the timeouts of sockets use the real time"
+    )]
     fn exchange(&self, head: &request::Parts, body: &Bytes) -> Result<HttpResponse, RequestError> {
-        let is_large = body.len() > SMALL_REQUEST_BYTES_MAX;
-        let client = self.client(
-            &head.uri,
-            if is_large {
-                SILENCE_MAX
-            } else {
-                SMALL_REQUEST_SILENCE_MAX
-            },
-        )?;
+        let limit = if body.len() > SMALL_REQUEST_BYTES_MAX {
+            &self.large_requests
+        } else {
+            &self.small_requests
+        };
+        let silence = limit.current();
+        let began = Instant::now();
+        let result = self.send(head, body, silence);
+        match result {
+            Ok(_) => limit.succeeded(began.elapsed()),
+            Err(_) => limit.failed(began.elapsed(), silence),
+        }
+        result
+    }
+
+    fn send(
+        &self,
+        head: &request::Parts,
+        body: &Bytes,
+        silence: Duration,
+    ) -> Result<HttpResponse, RequestError> {
+        let client = self.client(&head.uri, silence)?;
         let mut request = Request::builder().method(&head.method).uri(&head.uri);
         for (name, value) in &head.headers {
             request = request.header(name, value);

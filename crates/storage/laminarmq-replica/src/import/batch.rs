@@ -63,6 +63,15 @@ impl ImportedBatch {
         self.header.size
     }
 
+    /// With the leader epoch that it had in its source.
+    #[must_use]
+    pub fn into_payload(self) -> Payload {
+        Payload {
+            head: Bytes::copy_from_slice(&self.header.encode()),
+            body: self.body,
+        }
+    }
+
     pub(crate) fn offset_count(&self) -> u64 {
         u64::from(self.header.last_offset_delta.unsigned_abs()) + 1
     }

@@ -12,7 +12,7 @@ use crate::{NodeContext, backup};
 use bytes::Bytes;
 use host::NodeHost;
 use laminarmq_backup::limits::BLOCK_BYTES_MAX;
-use laminarmq_backup::{Agent, Config, run_holds, run_leader, run_tiers, run_uploads};
+use laminarmq_backup::{Agent, Config, run_holds, run_leader, run_reach, run_tiers, run_uploads};
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::base::supervisor::Work;
 use laminarmq_broker_node::cluster::Rpc;
@@ -109,6 +109,7 @@ async fn take_part(node: &NodeContext, agent: &Arc<Agent>) {
         never = deletions::report(node, agent) => match never {},
         never = node.tiering.damage.send(agent) => match never {},
         never = run_tiers(agent) => match never {},
+        never = run_reach(agent) => match never {},
         never = run_leader(agent) => match never {},
         never = run_uploads(agent) => match never {},
     }

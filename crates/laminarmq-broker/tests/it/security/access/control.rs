@@ -83,7 +83,7 @@ fn needs(request: &Request) -> Needs {
         Request::Usage(request) => return needs_for_usage(request),
         Request::EndSession { .. }
         | Request::ApiAddress
-        | Request::Backup(BackupRequest::SuspendedTopics)
+        | Request::Backup(BackupRequest::SuspendedTopics | BackupRequest::MissedPoints { .. })
         | Request::Queue(QueueRequest::List { .. })
         | Request::Authority(AuthorityRequest::List)
         | Request::Explain(ExplainRequest::Decision(Question {
@@ -239,6 +239,7 @@ fn backup_and_mirror_requests() -> Vec<Request> {
         Request::Mirror(MirrorRequest::StoreCommits),
         Request::Backup(BackupRequest::End),
         Request::Backup(BackupRequest::SuspendedTopics),
+        Request::Backup(BackupRequest::MissedPoints { within_ms: 0 }),
         Request::Backup(BackupRequest::AwaitPoint(ticket)),
         Request::Backup(BackupRequest::Restart { previous: None }),
         Request::Restore(RestoreRequest::Progress([1; 16])),

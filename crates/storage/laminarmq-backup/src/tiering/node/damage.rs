@@ -45,8 +45,7 @@ impl Agent {
             match heard.tier_of(*group) {
                 // A replica that has just found corruption makes no report.
                 Some(secured) => report.is_none_or(|report| {
-                    secured.is_lost_in(report.tier.revision)
-                        || secured.repair_end(report.untiered()).is_some()
+                    secured.is_lost_in(report.tier.revision) || report.repair_end(secured).is_some()
                 }),
                 None => {
                     report.is_some_and(|report| report.awaits_tier || report.has_untiered_loss())

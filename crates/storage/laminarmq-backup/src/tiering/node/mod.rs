@@ -4,6 +4,7 @@ mod damage;
 pub(crate) mod origins;
 mod records;
 pub(crate) mod round;
+mod saved_log;
 pub(crate) mod space;
 pub(crate) mod trust;
 pub(crate) mod upload;

@@ -2,15 +2,16 @@
 //!
 //! A repair drops all objects after a lost one from a tier, and they may have the only intact copy of a record. So the points keep the
 //! earlier tier until the new one has reached its end. Where the log has continued after a loss, it has gaps that no read notices, so
-//! the earlier tier comes first there.
+//! the earlier tier comes first there. The point's copy of the log fills the skipped offsets after that tier.
 
+use super::saved_log::SavedLog;
 use crate::error::BackupError;
 use crate::history::folder::History;
+use crate::history::points::Point;
 use crate::limits::AGENT_PAGE_CACHE_BYTES;
 use crate::node::agent::Agent;
 use crate::node::host::StableBatches;
 use crate::tiering::format::{clip_block, next_offset};
-use crate::tiering::origins::TiersByGroup;
 use crate::tiering::reader::TierReader;
 use bytes::Bytes;
 use laminarmq_kafka::batch::BatchHeader;
@@ -18,6 +19,7 @@ use laminarmq_replica::{GroupId, Offset, Payload, TierBlock};
 use laminarmq_types::ShardError;
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 /// It lasts for one round.
 pub(crate) struct TierRecords<'a> {
@@ -28,8 +30,11 @@ pub(crate) struct TierRecords<'a> {
     pub(crate) repair_ends: BTreeMap<GroupId, Offset>,
     /// See [`Tier::loss_end`](laminarmq_replica::Tier::loss_end).
     pub(crate) loss_ends: BTreeMap<GroupId, Offset>,
-    /// Those of the point. They are loaded at the first need, and a failure is not repeated.
-    earlier_tiers: Option<Result<TiersByGroup, BackupError>>,
+    /// See [`SecuredTier::skipped_log_end`](laminarmq_types::tiering::SecuredTier::skipped_log_end).
+    pub(crate) skipped_log_ends: BTreeMap<GroupId, Offset>,
+    /// It is loaded at the first need, and a failure is not repeated.
+    point: Option<Result<Arc<Point>, BackupError>>,
+    saved_log: SavedLog,
     reader: TierReader,
 }
 
@@ -41,7 +46,9 @@ impl<'a> TierRecords<'a> {
             last_point,
             repair_ends: BTreeMap::new(),
             loss_ends: BTreeMap::new(),
-            earlier_tiers: None,
+            skipped_log_ends: BTreeMap::new(),
+            point: None,
+            saved_log: SavedLog::default(),
             reader: TierReader::new(agent.bucket.clone(), AGENT_PAGE_CACHE_BYTES),
         }
     }
@@ -80,7 +87,7 @@ impl<'a> TierRecords<'a> {
         let name = || host.layout().name_of(group);
         match self.download(group, offset).await {
             Ok(Some(block)) => Ok(batches_from(clip_block(block, offsets.end), offset)),
-            Ok(None) => local,
+            Ok(None) => self.fill_skipped(group, offset, local?).await,
             Err(BackupError::TierDamaged { path, end, .. }) if local.is_ok() => {
                 let block = block_before(local?, offset..end);
                 if block.batches.iter().any(has_no_records) {
@@ -105,21 +112,72 @@ impl<'a> TierRecords<'a> {
         }
     }
 
+    /// Replaces the gap with which the log has continued after a loss, as far as the point has its records.
+    async fn fill_skipped(
+        &mut self,
+        group: GroupId,
+        offset: Offset,
+        mut local: StableBatches,
+    ) -> Result<StableBatches, ShardError> {
+        let Some(&log_end) = self.skipped_log_ends.get(&group) else {
+            return Ok(local);
+        };
+        let is_skip = |batch: &Payload| {
+            let batch = batch.clone().joined();
+            has_no_records(&batch) && next_offset(&batch) >= log_end
+        };
+        match local.batches.iter().position(is_skip) {
+            Some(0) if offset < log_end => {}
+            Some(0) | None => return Ok(local),
+            Some(count) => {
+                local.batches.truncate(count);
+                return Ok(local);
+            }
+        }
+        let saved = async {
+            let point = self.point().await?;
+            let (history, config) = (self.history, &self.agent.config);
+            self.saved_log
+                .read(history, &point, group, offset, config)
+                .await
+        };
+        match saved.await {
+            Ok(batches) if batches.is_empty() => Ok(local),
+            Ok(batches) => Ok(StableBatches {
+                batches,
+                aborted: Vec::new(),
+            }),
+            Err(error @ BackupError::Store(_)) => {
+                Err(ShardError::TierUnavailable(error.to_string()))
+            }
+            Err(error) => {
+                tracing::warn!(
+                    partition = %self.agent.host.layout().name_of(group),
+                    %offset,
+                    %error,
+                    "the last restore point is damaged, so the records that the disks have lost from this offset on stay discarded"
+                );
+                Ok(local)
+            }
+        }
+    }
+
+    async fn point(&mut self) -> Result<Arc<Point>, BackupError> {
+        if let Some(point) = &self.point {
+            return point.clone();
+        }
+        let loaded = self.history.load(self.last_point).await;
+        self.point.insert(loaded.map(Arc::new)).clone()
+    }
+
     /// The block with this offset. `None`: the tier of the point does not have it. The error for a damaged run ends with that block.
     async fn download(
         &mut self,
         group: GroupId,
         offset: Offset,
     ) -> Result<Option<TierBlock>, BackupError> {
-        let tiers = match &self.earlier_tiers {
-            Some(tiers) => tiers,
-            None => {
-                let point = self.history.load(self.last_point).await;
-                self.earlier_tiers
-                    .insert(point.map(|point| point.catalog.into_tiers()))
-            }
-        };
-        let tier = tiers.as_ref().map_err(Clone::clone)?.get(&group);
+        let point = self.point().await?;
+        let tier = point.catalog.tier_of(group);
         let Some(tier) = tier.filter(|tier| (tier.start..tier.end).contains(&offset)) else {
             return Ok(None);
         };

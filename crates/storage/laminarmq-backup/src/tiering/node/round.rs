@@ -7,11 +7,13 @@ use crate::node::cut::Cut;
 use crate::node::error::{RoundError, Shortfall};
 use crate::node::messages::{Request, Upload, Uploaded};
 use crate::node::round::await_upload;
+use crate::node::slices::{self, Stage};
 use crate::node::writer::Writer;
 use crate::tiering::reader::TierReader;
 use futures_util::future::join_all;
 use laminarmq_replica::{GroupId, Offset, Tier, TierChange, TierRecovery};
 use laminarmq_types::backup::{LeaderReport, ShardAnswer, ShardRequest};
+use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::restore::offset_after_loss;
 use laminarmq_types::tiering::{SecuredTier, TierReport};
@@ -74,6 +76,8 @@ pub(crate) struct Postponed {
     pub(crate) groups: BTreeSet<GroupId>,
     /// The first reason of each node, unless that is only a lack of time.
     pub(crate) shortfalls: BTreeMap<NodeId, Shortfall>,
+    /// Those of their tiers that have grown. The point names them, so that their records can be evicted.
+    pub(crate) tiers: BTreeMap<GroupId, Arc<Tier>>,
 }
 
 pub(crate) async fn upload(agent: &Agent, writer: &Writer<'_>) -> TierUploads {
@@ -89,7 +93,7 @@ pub(crate) async fn upload(agent: &Agent, writer: &Writer<'_>) -> TierUploads {
         point: writer.next_number(),
         time_ms: agent.host.now().wall_ms,
         orders: Vec::new(),
-        is_demanded: agent.demands.borrow().is_pending(),
+        is_demanded: agent.demands.borrow().awaits_flush(),
         tiers: Some(writer.secured_tiers()),
     });
     let nodes = agent.nodes();
@@ -98,7 +102,8 @@ pub(crate) async fn upload(agent: &Agent, writer: &Writer<'_>) -> TierUploads {
             .iter()
             .map(|node| await_upload(agent, *node, request, round)),
     ));
-    let results = BTreeMap::from_iter(nodes.iter().copied().zip(results.await));
+    let results = slices::limit(agent, Stage::Tiers, &nodes, round, results).await;
+    let results = BTreeMap::from_iter(nodes.iter().copied().zip(results));
     uploads.sharing = Sharing::of(agent.host.id(), &results);
     for (node, result) in results {
         let shortfall = result.map_or_else(Some, |uploaded| {
@@ -163,6 +168,38 @@ pub(crate) async fn check_new_location(agent: &Agent) -> Result<(), RoundError> 
 }
 
 impl TierUploads {
+    pub(crate) fn has_growing(&self) -> bool {
+        !self.growing.is_empty()
+    }
+
+    /// The logs of which the backup would copy too much that their tiers will take. If those only lack time, each node copies at most
+    /// one run, because the next slice waits for that.
+    fn behind(&self, agent: &Agent, writer: &Writer<'_>, cut: &Cut) -> BTreeSet<GroupId> {
+        let run_bytes = agent.config.block_bytes as u64;
+        let mut copied = BTreeMap::<NodeId, u64>::new();
+        let mut behind = BTreeSet::new();
+        for (group, (node, report)) in &cut.reports {
+            let is_copied = cut
+                .layout
+                .tiers
+                .get(group)
+                .is_some_and(|rules| rules.is_copied);
+            if !is_copied || self.current.contains(group) {
+                continue;
+            }
+            let fits = if self.growing.contains(group) {
+                let copied = copied.entry(*node).or_default();
+                let sum = *copied + writer.new_bytes(*group, &report.bounds);
+                *copied = if sum <= run_bytes { sum } else { *copied };
+                sum <= run_bytes
+            } else {
+                report.bounds.bytes <= DUPLICATED_RUNS_MAX * run_bytes
+            };
+            behind.extend((!fits).then_some(*group));
+        }
+        behind
+    }
+
     /// A log waits if its tier will take most of its new records, or is under repair. So does one that has lost its tier, which gets
     /// the known one.
     pub(crate) async fn postpone(
@@ -172,18 +209,26 @@ impl TierUploads {
         cut: &Cut,
     ) -> Postponed {
         let mut postponed = Postponed::default();
+        let behind = self.behind(agent, writer, cut);
+        let names_slices = agent.host.has_feature(Feature::TierSlices);
         for (group, (node, report)) in &cut.reports {
             let known = writer.known_tier(*group);
-            let rules = cut.layout.tiers.get(group);
-            let is_behind = rules.is_some_and(|rules| rules.is_copied)
-                && report.bounds.bytes > DUPLICATED_RUNS_MAX * agent.config.block_bytes as u64
-                && !self.current.contains(group);
+            let is_tiered = cut.layout.tiers.contains_key(group);
             let cause = match known {
                 Some(known) if is_lost(known, report) => Shortfall::TierUnderRepair,
-                Some(known) if rules.is_some() && is_under_repair(known, report) => {
+                Some(known)
+                    if is_tiered && is_under_repair(writer.secured(*group, known), report) =>
+                {
                     Shortfall::TierUnderRepair
                 }
-                _ if is_behind => Shortfall::TierBehind,
+                _ if behind.contains(group) => {
+                    let grown = report
+                        .tier
+                        .clone()
+                        .filter(|tier| names_slices && known != Some(tier));
+                    postponed.tiers.extend(grown.map(|tier| (*group, tier)));
+                    Shortfall::TierBehind
+                }
                 _ => continue,
             };
             postponed.groups.insert(*group);
@@ -239,15 +284,12 @@ fn is_lost(known: &Tier, report: &LeaderReport) -> bool {
     SecuredTier::of(known).is_lost_in(revision)
 }
 
-/// Whether the tier of the log lacks records of the `known` one. That must stay in the points, because the log may be corrupt there.
-fn is_under_repair(known: &Tier, report: &LeaderReport) -> bool {
-    let tier_end = report
-        .tier
-        .as_ref()
-        .map(|tier| tier.end)
-        .unwrap_or_default();
+/// Whether the tier of the log lacks records of the last point. They must stay in the points, because the log may be corrupt there.
+fn is_under_repair(secured: SecuredTier, report: &LeaderReport) -> bool {
+    let ends = report.tier.as_ref().map(|tier| (tier.end, tier.loss_end));
+    let (tier_end, loss_end) = ends.unwrap_or_default();
     let untiered = report.bounds.start.offset.max(tier_end)..report.bounds.end.offset;
-    SecuredTier::of(known).repair_end(untiered).is_some()
+    secured.after_loss(loss_end).repair_end(untiered).is_some()
 }
 
 #[cfg(test)]

@@ -4,11 +4,12 @@
 use crate::limits::{CHECK_INTERVAL, TIER_DEMAND_CHECKS_MAX, TIER_DEMAND_PAUSE, TIER_IDLE_CHECKS};
 use crate::node::agent::{Agent, Heard};
 use crate::node::host::{FreeSpace, Layout, until};
-use crate::node::messages::Reports;
+use crate::node::messages::{Reports, Request};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use laminarmq_replica::{GroupId, TierChange};
 use laminarmq_types::backup::{BackupCommand, ShardRequest};
+use laminarmq_types::features::Feature;
 use laminarmq_types::tiering::{Eviction, TierReport};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -42,22 +43,24 @@ pub async fn run_tiers(agent: &Agent) -> Infallible {
         let reports = agent
             .tier_reports(layout.tiers.keys().copied().collect())
             .await;
+        let is_idle = reports.is_empty() && layout.tiers.is_empty();
+        idle_checks = if is_idle { TIER_IDLE_CHECKS } else { 0 };
         if reports.is_empty() {
-            idle_checks = TIER_IDLE_CHECKS;
             continue;
         }
         clear_disabled(agent, &layout, &reports).await;
         let space = agent.host.free_space();
-        if let Some(eviction) = eviction(space) {
-            let groups = most_evictable(&reports, space.evictions_max);
-            let request = ShardRequest::Evict(agent.host.id(), eviction, groups);
-            agent.send_to_shards(&agent.nodes(), request).await;
+        make_room(agent, &reports, space).await;
+        if !needs_point(agent, &layout, &reports, space) {
+            continue;
         }
-        if demand.is_none()
-            && !is_served
-            && needs_point(agent, &layout, &reports, space)
-            && pace.admits(&reports)
+        if missing_bytes(space) > 0
+            && agent.host.has_feature(Feature::TierSlices)
+            && let Some(leader) = agent.host.metadata_leader()
         {
+            agent.ask::<()>(leader, &Request::ReportShortage).await;
+        }
+        if demand.is_none() && !is_served && pace.admits(&reports) {
             demand = Some(await_point(agent).boxed());
         }
     }
@@ -88,12 +91,40 @@ impl DemandPace {
     }
 }
 
-fn eviction(FreeSpace { free, total, .. }: FreeSpace) -> Option<Eviction> {
-    if free < total / FREE_PART_URGENT {
-        Some(Eviction::All)
+/// The size that a nearly full disk must free, or else 0.
+fn missing_bytes(space: FreeSpace) -> u64 {
+    (space.total / FREE_PART_URGENT).saturating_sub(space.free)
+}
+
+async fn make_room(agent: &Agent, reports: &Reports, space: FreeSpace) {
+    let is_failing = agent.heard.borrow().store().is_failing;
+    let missing = missing_bytes(space);
+    let (eviction, count) = if missing == 0 {
+        if is_failing || space.free >= space.total / FREE_PART_MIN {
+            return;
+        }
+        (Eviction::Oldest, usize::MAX)
+    } else if is_failing && agent.host.has_feature(Feature::TierSlices) {
+        (Eviction::Bytes(missing), partitions_for(missing, reports))
     } else {
-        (free < total / FREE_PART_MIN).then_some(Eviction::Oldest)
-    }
+        (Eviction::All, usize::MAX)
+    };
+    let groups = most_evictable(reports, space.evictions_max.min(count));
+    let request = ShardRequest::Evict(agent.host.id(), eviction, groups);
+    agent.send_to_shards(&agent.nodes(), request).await;
+}
+
+/// The least number of partitions that can evict this size together.
+fn partitions_for(bytes: u64, reports: &Reports) -> usize {
+    let led = reports.values().filter(|report| report.has_leader);
+    let mut sizes = Vec::from_iter(led.map(|report| report.evictable_bytes));
+    sizes.sort_unstable_by_key(|size| Reverse(*size));
+    let mut sum = 0_u64;
+    let is_short = |size: &&u64| {
+        sum = sum.saturating_add(**size);
+        sum < bytes
+    };
+    sizes.iter().take_while(is_short).count() + 1
 }
 
 /// A partition stays among these until its eviction has freed its space, so no more than `count` of them write at a time.
@@ -114,7 +145,7 @@ fn awaits_round(agent: &Agent, heard: &Heard, group: GroupId, report: &TierRepor
     match heard.tier_of(group) {
         Some(secured) => {
             secured.is_lost_in(report.tier.revision)
-                || (has_loss && secured.repair_end(report.untiered()).is_some())
+                || (has_loss && report.repair_end(secured).is_some())
         }
         // Until a round has announced the tier of a restored topic, its consumers would not wait for it after a loss.
         None => heard.tiers.is_some() && report.tier.foreign_end > report.tier.start,
@@ -209,6 +240,21 @@ mod tests {
             .values_mut()
             .for_each(|report| report.pinned_bytes += 1);
         assert_eq!(demands(&reports, 1), 1);
+    }
+
+    #[test]
+    fn outage_evicts_from_as_few_partitions_as_possible() {
+        let reports = Reports::from([(1, 10), (2, 50), (3, 30)].map(|(group, evictable_bytes)| {
+            (
+                GroupId(group),
+                TierReport {
+                    evictable_bytes,
+                    ..report()
+                },
+            )
+        }));
+        let counts = [1, 50, 51, 81].map(|bytes| partitions_for(bytes, &reports));
+        assert_eq!(counts, [1, 1, 2, 3]);
     }
 
     #[test]

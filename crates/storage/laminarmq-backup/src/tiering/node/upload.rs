@@ -205,14 +205,21 @@ impl TierUpload<'_> {
             let is_lost = self.secured(*group).is_lost_in(report.tier.revision);
             report.leads && !is_lost && self.rules.contains_key(group)
         });
-        let repair_ends = reports.iter().filter_map(|(group, report)| {
-            Some((*group, self.secured(*group).repair_end(report.untiered())?))
-        });
+        let repair_ends = reports
+            .iter()
+            .filter_map(|(group, report)| Some((*group, report.repair_end(self.secured(*group))?)));
         self.records.repair_ends = repair_ends.collect();
         let loss_ends = reports
             .iter()
             .map(|(group, report)| (*group, report.tier.loss_end));
         self.records.loss_ends = loss_ends.collect();
+        let log_ends = reports.iter().filter_map(|(group, report)| {
+            Some((
+                *group,
+                self.secured(*group).skipped_log_end(report.tier.loss_end)?,
+            ))
+        });
+        self.records.skipped_log_ends = log_ends.collect();
         self.reports = reports;
         let mut writers = std::mem::take(self.writers);
         writers.retain(|group, writer| {
@@ -289,7 +296,12 @@ impl TierUpload<'_> {
         );
         while !due.is_empty() && self.may_continue() {
             let mut unfinished = BTreeSet::new();
-            for group in smallest_first(&due, &self.reports) {
+            let mut order = smallest_first(&due, &self.reports);
+            if self.agent.host.is_short_of_space() {
+                // Only whole segments free much space.
+                order.sort_by_key(|group| !self.reports[group].has_pending_segment);
+            }
+            for group in order {
                 if !self.may_continue() || !self.copy(group).await {
                     unfinished.insert(group);
                 }
@@ -311,8 +323,10 @@ impl TierUpload<'_> {
         due
     }
 
+    /// Each slice has at least one run.
     fn may_continue(&self) -> bool {
-        !self.objects.has_failed()
+        (self.copied.is_empty() || !self.agent.is_slice_over())
+            && !self.objects.has_failed()
             && self.page_error.is_none()
             && self.agent.host.now().mono < self.deadline
     }

@@ -22,7 +22,7 @@ use std::time::Duration;
 
 impl Config {
     /// The size of a block. Here and below, only very small objects get less than the limit.
-    fn tier_block_bytes(&self) -> usize {
+    pub(super) fn tier_block_bytes(&self) -> usize {
         TIER_BLOCK_BYTES.min(self.block_bytes / 2)
     }
 
@@ -137,7 +137,8 @@ impl TierWriter {
                 .fill(agent, records, &mut run, objects.block_bytes(), end)
                 .await;
             bytes += run.content.len() as u64;
-            is_exhausted = run.blocks.is_empty() || agent.host.now().mono >= deadline;
+            is_exhausted =
+                run.blocks.is_empty() || agent.host.now().mono >= deadline || agent.is_slice_over();
             if !run.blocks.is_empty() {
                 self.store(run, objects).await;
             }

@@ -1,0 +1,60 @@
+//! Warns after a deletion that has not got its restore point.
+
+use std::collections::BTreeSet;
+use std::slice;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use laminarmq_client::{Client, clock};
+use laminarmq_control::backup::{BackupRequest, MISSED_POINTS_LEVEL};
+use laminarmq_control::messages::Request;
+use laminarmq_text::output;
+use tokio::time::timeout;
+
+use crate::disks;
+
+/// A node that hangs delays the command by at most this time.
+const WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// Runs the deletion of records of these topics, and then warns of each one that the backup may lack.
+pub(crate) async fn watch<T>(
+    client: &Client,
+    topics: &[&str],
+    deletion: impl Future<Output = T>,
+) -> T {
+    let began = clock::now();
+    let result = deletion.await;
+    let missed = ask_nodes(client, clock::now() - began)
+        .await
+        .unwrap_or_default();
+    for topic in topics.iter().filter(|topic| missed.contains(**topic)) {
+        output::warn(format_args!(
+            "the backup may lack the latest deleted records of `{topic}`, because it has written no point in time; \
+             see `laminarmq backup status`"
+        ));
+    }
+    result
+}
+
+/// `None`: the broker is a Kafka or an earlier version, or does not respond.
+async fn ask_nodes(client: &Client, duration: Duration) -> Option<BTreeSet<String>> {
+    let began = clock::now();
+    let levels = client.feature_levels().await.ok()?;
+    levels.filter(|levels| levels.supported >= MISSED_POINTS_LEVEL)?;
+    let nodes = client.cluster().await.ok()?.nodes;
+    let within = duration + (clock::now() - began) + WAIT_MAX;
+    let within_ms = u64::try_from(within.as_millis()).unwrap_or(u64::MAX);
+    let request = Request::Backup(BackupRequest::MissedPoints { within_ms });
+    let asks = nodes.iter().map(|node| {
+        timeout(
+            WAIT_MAX,
+            disks::ask_each::<Vec<String>>(client, slice::from_ref(node), &request),
+        )
+    });
+    let responses = join_all(asks).await.into_iter().flatten();
+    Some(
+        responses
+            .flat_map(|response| response.into_values().flatten().flatten())
+            .collect(),
+    )
+}
