@@ -6,7 +6,6 @@ import shutil
 import pytest
 from backups import Backup
 from brokers import cluster, eventually, healthy
-from marks import slow
 from tiered_topics import TIERED, partly_evicted, read, read_values, write
 
 TOPIC = "events"
@@ -49,7 +48,7 @@ def test_lost_partition_gets_back_the_records_that_only_the_point_has(node):
     check_continues_with(node, written)
 
 
-@slow
+@pytest.mark.slow
 def test_only_replica_continues_on_a_new_disk(tmp_path):
     with cluster(tmp_path, 3, Backup(tmp_path).flags()) as nodes:
         nodes[0].run("topic", "create", TOPIC, "-r", "1", "-c", "remote.storage.enable=true")
@@ -57,12 +56,12 @@ def test_only_replica_continues_on_a_new_disk(tmp_path):
         [owner] = [node for node in nodes if (node.directory / f"data/topics/{TOPIC}-0").exists()]
         owner.kill()
         shutil.rmtree(owner.directory / "data")
-        owner.restart()
+        owner.start().ready()
         check_continues_with(owner, written)
         healthy(nodes)
 
 
-def test_deletion_without_a_point_warns_and_one_command_gives_up_the_store(node):
+def test_deletion_without_a_point_warns_and_one_command_replaces_the_store(node):
     written, local_start = partly_evicted(node, TOPIC)
     for topic in ["saved", "unsaved"]:
         node.create(topic)

@@ -163,7 +163,7 @@ pub enum Eviction {
 pub struct StoreState {
     /// Whether rounds write no point. The local records may be the only copy then, so only a nearly full disk evicts.
     pub is_failing: bool,
-    /// The nodes that cannot reach it, although others can. They give up their leaderships.
+    /// The nodes that cannot reach it, although others can. They hand their leaderships over.
     pub cut_off: Arc<[NodeId]>,
 }
 

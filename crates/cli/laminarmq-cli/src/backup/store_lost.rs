@@ -1,4 +1,4 @@
-//! `laminarmq backup restart --store-lost`: gives up the tiers whose objects are lost, by turning tiering off and on again.
+//! `laminarmq backup restart --store-lost`: discards the tiers whose objects are lost, by turning tiering off and on again.
 
 use laminarmq_client::Client;
 use laminarmq_control::health::Findings;
@@ -26,7 +26,7 @@ pub(super) async fn plan(
         let settings = client.topic_settings(&topic.name).await?;
         if sizes::is_enabled(&settings.unwrap_or_default()) {
             let losses = end::losses(client, &topic.name).await?;
-            plan.line(format_args!("`{}` gives up {losses}", topic.name));
+            plan.line(format_args!("`{}` loses {losses}", topic.name));
             tiered.push(topic.name);
         }
     }
@@ -51,7 +51,7 @@ pub(super) async fn without_tiers<T>(
         for topic in topics {
             if !end::is_deleted_in_time(client, topic).await {
                 return Err(Failure::failed(format_args!(
-                    "`{topic}` has not given up its tier yet"
+                    "`{topic}` has not deleted its tier yet"
                 ))
                 .hint("see `laminarmq cluster health`, and repeat the command"));
             }

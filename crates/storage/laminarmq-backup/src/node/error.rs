@@ -23,7 +23,7 @@ pub(crate) enum RoundError {
     )]
     Foreign(u64),
     #[error(
-        "the points after number {0} are missing in the store; check that all nodes have the same bucket or shared directory; {RESTART}, and with --store-lost it also gives up the tiered records"
+        "the points after number {0} are missing in the store; check that all nodes have the same bucket or shared directory; {RESTART}, and with --store-lost it also discards the evicted records"
     )]
     Vanished(u64),
     #[error(
