@@ -136,6 +136,15 @@ impl TierCheck {
         }
     }
 
+    /// Whether the store responds, and has shown that it may lack objects.
+    pub fn has_sign_of_loss(&self) -> bool {
+        match self {
+            Self::Needed => true,
+            Self::Done(tiers) => !tiers.lost_ends.is_empty(),
+            Self::Pending | Self::Postponed => false,
+        }
+    }
+
     /// The offset before which the tier of this partition may lack records.
     pub fn doubtful_end(&self, group: GroupId) -> Offset {
         match self {

@@ -293,6 +293,7 @@ pub fn report(context: RequestContext<'_>) -> Option<BackupReport> {
         is_leader: !has_lost_quorum
             && node.cluster.leaders.node(METADATA_GROUP) == Some(node.cluster.me),
         awaits_upgrade: !node.image().level().has(Feature::Backups),
+        has_sign_of_loss: status.tier_check.has_sign_of_loss(),
         is_cut_off: agent.as_ref().is_some_and(|it| it.is_cut_off()),
         other_histories: Vec::from_iter(
             status

@@ -38,11 +38,11 @@ pub(crate) struct RestartArgs {
 
 pub(super) async fn run(args: &RestartArgs) -> Result<(), Failure> {
     let client = survey::connect(&args.brokers).await?;
-    let (report, found) = survey::take(&client).await?;
+    let (report, _) = survey::take(&client).await?;
     let mut plan = Page::default();
     let mut lost_tiers = Vec::new();
     if args.store_lost {
-        lost_tiers = store_lost::plan(&client, &found, &mut plan).await?;
+        lost_tiers = store_lost::plan(&client, &report, &mut plan).await?;
     }
     plan.line(format_args!(
         "a new history uploads everything to {} again{}",

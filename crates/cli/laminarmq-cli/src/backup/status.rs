@@ -105,7 +105,7 @@ fn describe_other(history: &OtherHistory) -> String {
         "it"
     };
     format!(
-        "{id}, {}; if no cluster writes it, `laminarmq backup delete --history {id} --abandoned` frees {freed}",
+        "{id}, {}; if it was of this cluster, or of one that is permanently gone, `laminarmq backup delete --history {id} --abandoned` frees {freed}, from a day after its last point on",
         human::bytes(*bytes)
     )
 }

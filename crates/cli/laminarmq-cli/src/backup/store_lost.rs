@@ -1,7 +1,7 @@
 //! `laminarmq backup restart --store-lost`: discards the tiers whose objects are lost, by turning tiering off and on again.
 
 use laminarmq_client::Client;
-use laminarmq_control::health::Findings;
+use laminarmq_control::backup::BackupReport;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 use laminarmq_text::output::page::Page;
@@ -11,15 +11,15 @@ use crate::tiering::{end, sizes};
 /// Returns the tiered topics, and adds their losses to the plan.
 pub(super) async fn plan(
     client: &Client,
-    found: &Findings,
+    report: &BackupReport,
     plan: &mut Page,
 ) -> Result<Vec<String>, Failure> {
-    if found.has_healthy_backup() {
-        return Err(
-            Failure::failed("the backup is healthy, so its store is not lost").hint(
-                "if it was lost just now, run `laminarmq backup now`, and repeat the command",
-            ),
-        );
+    if !report.has_sign_of_loss {
+        return Err(Failure::failed("the store is not lost, as far as the brokers know")
+            .hint("they must reach the empty store first: run `laminarmq backup now`, and repeat the command"));
+    }
+    for error in report.error.iter().chain(&report.upkeep_error) {
+        plan.line(format_args!("the brokers report: {error}"));
     }
     let mut tiered = Vec::new();
     for topic in client.topics().await? {

@@ -92,6 +92,9 @@ pub struct BackupReport {
     /// Whether the node cannot reach the store, although another one can.
     #[serde(default)]
     pub is_cut_off: bool,
+    /// Whether the store responds, and has shown that it may lack objects.
+    #[serde(default)]
+    pub has_sign_of_loss: bool,
     #[serde(default)]
     pub other_histories: Vec<OtherHistory>,
 }

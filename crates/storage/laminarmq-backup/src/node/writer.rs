@@ -170,7 +170,8 @@ impl<'a> Writer<'a> {
 
     /// The point from which an operator can restore [`Self::known_tier`].
     pub(crate) fn point_with_tier(&self, group: GroupId) -> PointRef {
-        let has_log = self.catalog.logs.contains_key(&group);
+        let has_log = self.catalog.logs.contains_key(&group)
+            && !self.catalog.detached_tiers.contains_key(&group);
         PointRef {
             history: self.history.id.0,
             number: if has_log { self.head.summary.number } else { 0 },

@@ -36,6 +36,8 @@ pub(super) struct Transport {
     clients: Arc<Mutex<Clients>>,
     small_requests: Arc<SilenceLimit>,
     large_requests: Arc<SilenceLimit>,
+    /// Lists and deletions, which can keep a store busy for much longer.
+    bulk_requests: Arc<SilenceLimit>,
 }
 
 impl Transport {
@@ -44,6 +46,7 @@ impl Transport {
             ca,
             clients: Arc::default(),
             small_requests: Arc::new(SilenceLimit::up_to(SMALL_REQUEST_SILENCE_MAX)),
+            bulk_requests: Arc::new(SilenceLimit::up_to(SMALL_REQUEST_SILENCE_MAX)),
             large_requests: Arc::new(SilenceLimit::up_to(SILENCE_MAX)),
         }
     }
@@ -79,6 +82,8 @@ impl Transport {
     fn exchange(&self, head: &request::Parts, body: &Bytes) -> Result<HttpResponse, RequestError> {
         let limit = if body.len() > SMALL_REQUEST_BYTES_MAX {
             &self.large_requests
+        } else if head.uri.query().is_some() {
+            &self.bulk_requests
         } else {
             &self.small_requests
         };

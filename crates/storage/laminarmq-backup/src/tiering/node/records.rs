@@ -147,10 +147,11 @@ impl<'a> TierRecords<'a> {
                 batches,
                 aborted: Vec::new(),
             }),
-            Err(error @ BackupError::Store(_)) => {
-                Err(ShardError::TierUnavailable(error.to_string()))
-            }
-            Err(error) => {
+            Err(
+                error @ (BackupError::Missing(_)
+                | BackupError::Altered(_)
+                | BackupError::Inconsistent { .. }),
+            ) => {
                 tracing::warn!(
                     partition = %self.agent.host.layout().name_of(group),
                     %offset,
@@ -159,6 +160,7 @@ impl<'a> TierRecords<'a> {
                 );
                 Ok(local)
             }
+            Err(error) => Err(ShardError::TierUnavailable(error.to_string())),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Reads the committed batches of a log from a restore point, as the restore of a topic does.
+//! Reads the batches of a log from a restore point. Those of a transaction count only if the log has its commit marker.
 
 use crate::error::BackupError;
 use crate::history::download::Download;
@@ -33,8 +33,13 @@ impl SavedLog {
             *self = Self::default();
         }
         if self.batches.is_empty() {
-            self.download(history, point, group, offset, config.block_bytes)
-                .await?;
+            let downloaded = self
+                .download(history, point, group, offset, config.block_bytes)
+                .await;
+            // The next download meets the error again.
+            if self.batches.is_empty() {
+                downloaded?;
+            }
         }
         let mut bytes = 0;
         let mut block = Vec::new();

@@ -105,7 +105,8 @@ async fn make_room(agent: &Agent, reports: &Reports, space: FreeSpace) {
         }
         (Eviction::Oldest, usize::MAX)
     } else if is_failing && agent.host.has_feature(Feature::TierSlices) {
-        (Eviction::Bytes(missing), partitions_for(missing, reports))
+        let count = partitions_for(missing, reports);
+        (Eviction::Bytes(missing.div_ceil(count as u64)), count)
     } else {
         (Eviction::All, usize::MAX)
     };
