@@ -1,10 +1,11 @@
-"""A proxy for an S3 server on loopback that counts requests, delays them, and can be taken down.
+"""A proxy for an S3 server on loopback that counts requests, delays them, limits their rate, and can be taken down.
 
 Bodies pass through splice(2), so the proxy takes little processor time from what is measured.
 """
 
 import contextlib
 import itertools
+import math
 import os
 import re
 import socket
@@ -15,6 +16,8 @@ from dataclasses import dataclass
 
 SLOW_EVERY = 100
 STEP_BYTES = 1 << 20
+# A limited link makes up for threads that wake up this late.
+BURST_SECONDS = 0.05
 
 
 @dataclass
@@ -58,6 +61,9 @@ class StoreProxy:
         self.requests: list[Request] = []
         self.numbers = itertools.count(1)
         self.is_down = False
+        self.upload_rate = math.inf
+        self.link = threading.Lock()
+        self.link_is_free_at = 0.0
         self.clients: set[socket.socket] = set()
         self.listener = socket.create_server(("127.0.0.1", 0), backlog=1024)
         self.port: int = self.listener.getsockname()[1]
@@ -73,6 +79,23 @@ class StoreProxy:
             yield
         finally:
             self.is_down = False
+
+    @contextlib.contextmanager
+    def limited(self, bytes_per_second: float) -> Iterator[None]:
+        """The uploads of all connections share this rate."""
+        self.upload_rate = bytes_per_second
+        try:
+            yield
+        finally:
+            self.upload_rate = math.inf
+
+    def pace(self, size: int) -> int:
+        with self.link:
+            now = time.monotonic()
+            self.link_is_free_at = due = max(self.link_is_free_at, now - BURST_SECONDS) + size / self.upload_rate
+        if due > now:
+            time.sleep(due - now)
+        return size
 
     def since(self, moment: float) -> list[Request]:
         return [request for request in self.requests if request.began >= moment]
@@ -110,9 +133,10 @@ class StoreProxy:
         sent.append(request)
         self.requests.append(request)
         time.sleep(self.delay + (self.slow_delay if next(self.numbers) % SLOW_EVERY == 0 else 0))
+        self.pace(len(received))
         store.sendall(received)
         rest = request.uploaded - len(body_start)
-        return sum(splice(client, store, rest)) == rest
+        return sum(map(self.pace, splice(client, store, rest))) == rest
 
     def forward_responses(self, store: socket.socket, client: socket.socket, sent: list[Request]) -> None:
         with contextlib.suppress(OSError):

@@ -101,6 +101,11 @@ class Site:
     def ask(self, words: str, *more: str) -> dict[str, Any]:
         return report_of(*words.split(), *more, "-b", self.brokers)
 
+    def health_text(self) -> str:
+        """Also if the cluster is not healthy."""
+        command = [BINARY, "cluster", "health", "-b", self.brokers]
+        return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False).stdout
+
     def partitions(self, topic: str) -> list[dict[str, Any]]:
         return list(self.ask(f"topic describe {topic}")["partitions"])
 
