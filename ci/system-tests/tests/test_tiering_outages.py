@@ -49,6 +49,21 @@ def test_lost_partition_gets_back_the_records_that_only_the_point_has(node):
 
 
 @pytest.mark.slow
+def test_point_replaces_a_tier_that_has_not_begun_also_after_a_trim_within_a_batch(node):
+    node.create(TOPIC, configs=TIERED | {"remote.log.copy.disable": "true"})
+    written = write(node, TOPIC, 50, size=10)
+    node.run("topic", "trim", TOPIC, "--to", "5")
+    node.run("backup", "now")
+    node.stop()
+    shutil.rmtree(node.directory / f"data/topics/{TOPIC}-0")
+    node.restart()
+    eventually("the advice", lambda: "discard-lost" in node.send("GET", "/v1/cluster").body.decode())
+    node.run("cluster", "discard-lost", "--yes")
+    await_health(node)
+    assert read_values(node, TOPIC)[-45:] == written[5:]
+
+
+@pytest.mark.slow
 def test_only_replica_continues_on_a_new_disk(tmp_path):
     with cluster(tmp_path, 3, Backup(tmp_path).flags()) as nodes:
         nodes[0].run("topic", "create", TOPIC, "-r", "1", "-c", "remote.storage.enable=true")

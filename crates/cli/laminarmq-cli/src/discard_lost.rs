@@ -91,7 +91,7 @@ fn plan(listed: &[Listed]) -> Page {
     for (node, lost) in listed {
         let what = match lost.loss {
             Loss::Directory => {
-                "the directory is missing, and all records are lost, except those that the last restore point has in a tier"
+                "the directory is missing, and all records are lost, except those of a tiered topic that the last restore point has"
             }
             Loss::Majority => {
                 "most replicas have lost files, and the latest records may be missing"

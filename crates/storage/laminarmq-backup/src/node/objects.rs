@@ -103,7 +103,7 @@ impl<'a> Objects<'a> {
         let path = self.history.id.data(id);
         self.history.seal(&path, &mut block, 0);
         let bytes = length(&block);
-        self.write(id, path, block).await;
+        self.write(id, path, block, Pace::writes).await;
         self.first_run_at.get_or_insert(self.agent.host.now().mono);
         Run { id, bytes, span }
     }
@@ -196,12 +196,28 @@ impl<'a> Objects<'a> {
         };
         self.packs
             .push((pack, blocks.iter().map(|block| block.group).collect()));
-        self.write(id, self.history.id.data(id), content).await;
+        self.write(id, self.history.id.data(id), content, Pace::writes)
+            .await;
     }
 
-    /// Begins to write a sealed object, once there is a place for it.
-    pub(crate) async fn write(&mut self, id: ObjectId, path: String, object: Vec<u8>) {
-        while !self.has_place_for(object.len())
+    pub(crate) fn tier_run_bytes(&self) -> usize {
+        self.pace.tier_run_bytes()
+    }
+
+    pub(crate) async fn add_tier_run(&mut self, id: ObjectId, path: String, sealed: Vec<u8>) {
+        self.write(id, path, sealed, Pace::tier_writes).await;
+    }
+
+    /// Begins to write a sealed object, once fewer than `writes_max` are in progress.
+    async fn write(
+        &mut self,
+        id: ObjectId,
+        path: String,
+        object: Vec<u8>,
+        writes_max: fn(&Pace) -> usize,
+    ) {
+        while self.writes.len() >= writes_max(self.pace)
+            && !self.has_place_for_small(object.len())
             && let Some(ended) = self.writes.next().await
         {
             self.record(ended);
@@ -226,10 +242,9 @@ impl<'a> Objects<'a> {
     }
 
     /// Small objects wait for the latency of the store, not for the link.
-    fn has_place_for(&self, bytes: usize) -> bool {
-        self.writes.len() < self.pace.writes()
-            || (self.writes.len() < SMALL_WRITES_MAX
-                && self.bytes_in_flight + bytes <= self.block_bytes() / 2)
+    fn has_place_for_small(&self, bytes: usize) -> bool {
+        self.writes.len() < SMALL_WRITES_MAX
+            && self.bytes_in_flight + bytes <= self.tier_run_bytes() / 2
     }
 
     /// For how long a failed write is repeated. A compacted log must arrive as a whole, so the wait may be as long as the work at stake.

@@ -2,12 +2,16 @@
 //!
 //! The bytes in flight double after a quick write, and halve after a slow one. Objects grow to their full size before their number does.
 //! A proxy may reject large objects, so after a failure they stay smaller for a while.
+//!
+//! A slice of the tiers ends only with its writes, so their runs have the size that one write moves in about two seconds.
 
 use super::host::Config;
 use std::time::Duration;
 
 const BYTES_AT_START: usize = 2 << 20;
 const BYTES_MIN: usize = 256 << 10;
+const TIER_RUN_BYTES_MIN: usize = 1 << 20;
+const TIER_WRITE: Duration = Duration::from_secs(2);
 const QUICK_WRITE: Duration = Duration::from_secs(15);
 const SLOW_WRITE: Duration = Duration::from_secs(60);
 
@@ -19,6 +23,7 @@ pub(crate) struct Pace {
     bytes_in_flight: usize,
     block_bytes_max: usize,
     writes_max: usize,
+    tier_run_bytes: usize,
     /// A lower limit for blocks, and the number of writes for which it still applies.
     after_failure: Option<(usize, u32)>,
 }
@@ -29,6 +34,7 @@ impl Pace {
             bytes_in_flight: BYTES_AT_START.min(config.block_bytes * config.concurrent_writes),
             block_bytes_max: config.block_bytes,
             writes_max: config.concurrent_writes,
+            tier_run_bytes: TIER_RUN_BYTES_MIN,
             after_failure: None,
         }
     }
@@ -44,7 +50,27 @@ impl Pace {
         (self.bytes_in_flight / self.block_bytes_max).max(1)
     }
 
+    pub(super) fn tier_run_bytes(&self) -> usize {
+        self.tier_run_bytes.min(self.block_bytes())
+    }
+
+    /// Those runs adapt their size instead of their number, unless the link is very slow.
+    pub(super) fn tier_writes(&self) -> usize {
+        if self.bytes_in_flight >= BYTES_AT_START {
+            self.writes_max
+        } else {
+            self.writes()
+        }
+    }
+
     pub(super) fn succeeded(&mut self, bytes: usize, time: Duration) {
+        if bytes >= self.tier_run_bytes() / 2 {
+            let fitting =
+                bytes as u128 * TIER_WRITE.as_millis() / time.max(TIER_WRITE / 2).as_millis();
+            self.tier_run_bytes = usize::try_from(fitting)
+                .unwrap_or(usize::MAX)
+                .max(TIER_RUN_BYTES_MIN);
+        }
         let is_full = bytes >= self.block_bytes() / 2;
         if is_full {
             self.after_failure = self
@@ -97,6 +123,7 @@ mod tests {
             bytes_in_flight: BYTES_AT_START,
             block_bytes_max: 15 << 20,
             writes_max: 4,
+            tier_run_bytes: TIER_RUN_BYTES_MIN,
             after_failure: None,
         };
         assert_eq!(settle(&mut pace, 3_000), (8 << 20, 1));
@@ -115,5 +142,27 @@ mod tests {
             BYTES_MIN,
             "a small object shows no speed"
         );
+    }
+
+    #[test]
+    fn runs_of_tiers_take_two_seconds() {
+        let mut pace = Pace {
+            bytes_in_flight: BYTES_AT_START,
+            block_bytes_max: 15 << 20,
+            writes_max: 4,
+            tier_run_bytes: TIER_RUN_BYTES_MIN,
+            after_failure: None,
+        };
+        let megabytes = [8, 1000, 1].map(|megabytes_per_second: u64| {
+            for _ in 0..20 {
+                let bytes = (pace.tier_run_bytes() * pace.tier_writes()) as u64;
+                pace.succeeded(
+                    pace.tier_run_bytes(),
+                    Duration::from_micros(bytes / megabytes_per_second),
+                );
+            }
+            (pace.tier_run_bytes() + 500_000) / 1_000_000
+        });
+        assert_eq!(megabytes, [4, 16, 1]);
     }
 }

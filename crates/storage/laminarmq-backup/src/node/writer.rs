@@ -133,19 +133,29 @@ impl<'a> Writer<'a> {
     }
 
     pub(crate) fn secured_tiers(&self) -> BTreeMap<GroupId, SecuredTier> {
-        let origins = self.origins.iter();
-        let origins = origins.map(|(group, tier)| (group, SecuredTier::of_origin(tier)));
-        let tiers = self.catalog.tiers_by_group();
-        origins
-            .chain(tiers.map(|(group, tier)| (group, self.secured(group, tier))))
+        let tiered = self.agent.host.layout().tiers.into_keys();
+        let groups = tiered.chain(self.catalog.tiers_by_group().map(|(group, _)| group));
+        let secured = groups.map(|group| (group, self.secured(group)));
+        secured
+            .filter(|(_, tier)| *tier != SecuredTier::default())
             .collect()
     }
 
-    /// `tier` is [`Self::known_tier`].
-    pub(crate) fn secured(&self, group: GroupId, tier: &Tier) -> SecuredTier {
+    /// What the last point has of a partition, also if its tier has not begun.
+    pub(crate) fn secured(&self, group: GroupId) -> SecuredTier {
+        let of_point = self
+            .catalog
+            .tier_of(group)
+            .map(|tier| SecuredTier::of(tier));
+        let tier = of_point.or_else(|| {
+            self.origins
+                .get(group)
+                .map(|tier| SecuredTier::of_origin(tier))
+        });
         let log = self.catalog.logs.get(&group);
         let log = log.filter(|_| self.agent.host.has_feature(Feature::TierSlices));
-        SecuredTier::of(tier).with_log_end(log.map(|log| log.head.end.offset).unwrap_or_default())
+        tier.unwrap_or_default()
+            .with_log_end(log.map(|log| log.head.end.offset).unwrap_or_default())
     }
 
     /// About the size of the entries within these bounds that the backup lacks.

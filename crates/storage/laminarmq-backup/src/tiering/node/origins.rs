@@ -46,11 +46,6 @@ impl TierOrigins {
     pub(crate) fn get(&self, group: GroupId) -> Option<&Arc<Tier>> {
         self.0.get(&group)?.as_ref()
     }
-
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (GroupId, &Arc<Tier>)> {
-        let entries = self.0.iter();
-        entries.filter_map(|(group, tier)| Some((*group, tier.as_ref()?)))
-    }
 }
 
 /// Writes the tiers into a history that is about to begin. A partition that has lost its tier gets that of the present history.

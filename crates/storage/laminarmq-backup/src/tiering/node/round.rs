@@ -173,9 +173,10 @@ impl TierUploads {
     }
 
     /// The logs of which the backup would copy too much that their tiers will take. If those only lack time, each node copies at most
-    /// one run, because the next slice waits for that.
+    /// one small run, because the next slice waits for that.
     fn behind(&self, agent: &Agent, writer: &Writer<'_>, cut: &Cut) -> BTreeSet<GroupId> {
         let run_bytes = agent.config.block_bytes as u64;
+        let copied_max = agent.config.run_bytes_min() as u64;
         let mut copied = BTreeMap::<NodeId, u64>::new();
         let mut behind = BTreeSet::new();
         for (group, (node, report)) in &cut.reports {
@@ -190,8 +191,8 @@ impl TierUploads {
             let fits = if self.growing.contains(group) {
                 let copied = copied.entry(*node).or_default();
                 let sum = *copied + writer.new_bytes(*group, &report.bounds);
-                *copied = if sum <= run_bytes { sum } else { *copied };
-                sum <= run_bytes
+                *copied = if sum <= copied_max { sum } else { *copied };
+                sum <= copied_max
             } else {
                 report.bounds.bytes <= DUPLICATED_RUNS_MAX * run_bytes
             };
@@ -216,9 +217,7 @@ impl TierUploads {
             let is_tiered = cut.layout.tiers.contains_key(group);
             let cause = match known {
                 Some(known) if is_lost(known, report) => Shortfall::TierUnderRepair,
-                Some(known)
-                    if is_tiered && is_under_repair(writer.secured(*group, known), report) =>
-                {
+                _ if is_tiered && is_under_repair(writer.secured(*group), report) => {
                     Shortfall::TierUnderRepair
                 }
                 _ if behind.contains(group) => {

@@ -65,7 +65,8 @@ impl SavedLog {
             point: point.summary.number,
             reason: error.to_string(),
         };
-        let mut source = SourceLog::new(offset, self.bookmark);
+        // After a trim, the first batch may begin before the offset.
+        let mut source = SourceLog::new(Offset(0), self.bookmark);
         let mut bytes = 0;
         loop {
             let start = BTreeMap::from([(group, source.bookmark())]);
@@ -73,6 +74,7 @@ impl SavedLog {
             while let Some((_, entries)) = download.next().await? {
                 for entry in entries {
                     let batch = source.read(&entry.record).map_err(invalid)?;
+                    let batch = batch.filter(|batch| batch.offsets().end > offset);
                     bytes += batch.as_ref().map_or(0, ImportedBatch::size);
                     self.batches.extend(batch);
                     self.bookmark = source.bookmark();

@@ -134,7 +134,7 @@ impl TierWriter {
                 blocks: Vec::new(),
             };
             let filled = self
-                .fill(agent, records, &mut run, objects.block_bytes(), end)
+                .fill(agent, records, &mut run, objects.tier_run_bytes(), end)
                 .await;
             bytes += run.content.len() as u64;
             is_exhausted =
@@ -212,7 +212,7 @@ impl TierWriter {
             position += length + trailer.len();
         }
         content.truncate(position);
-        objects.write(run.id, path, content).await;
+        objects.add_tier_run(run.id, path, content).await;
         self.runs.push(run);
     }
 
