@@ -232,6 +232,10 @@ counts! {
     clipped_pages: "tiers with clipped pages",
     /// Reads of a log that have failed while a repair uploaded its records again.
     corrupt_repair_reads: "corrupt reads in repairs",
+    /// Replicas that were added while the store was away, to a partition that could have evicted records for them.
+    replicas_added_in_outages: "replicas added in outages",
+    /// Nodes that have found that they alone cannot reach the store.
+    cut_off_nodes: "nodes cut off from the store",
     /// Fetches below the local start that were compared with the model.
     tier_reads: "tier reads",
     /// Those that announced aborted transactions.
@@ -554,6 +558,7 @@ impl Counts {
             (self.higher_pages, "tiers with higher pages"),
             (self.clipped_pages, "tiers with clipped pages"),
             (self.corrupt_repair_reads, "corrupt reads in repairs"),
+            (self.cut_off_nodes, "nodes cut off from the store"),
             (self.tier_reads_with_aborts, "tier reads with aborts"),
             (self.tier_searches, "tier searches"),
             (self.tier_retentions, "retentions of evicted records"),

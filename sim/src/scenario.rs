@@ -115,6 +115,11 @@ const SCENARIOS: &[(Scenario, &str)] = &[
     (Scenario::Scripted(Script::ReturnedDisk), "returned-disk"),
 ];
 
+/// Whether the store of the tiers is away for most of the run. These seeds also have an operator who moves partitions.
+pub(crate) fn has_long_outage(seed: u64) -> bool {
+    seed.is_multiple_of(10)
+}
+
 /// A fault outside of the model, which the checkers must detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Canary {
@@ -408,6 +413,7 @@ fn run_scenario(options: &Options) -> Ended {
         Scenario::ClockJumps | Scenario::WrongClocks => nodes(with_faults_for(15_000)),
         Scenario::Single => single(&plan),
         Scenario::Restores => nodes(with_faults_for(40_000)),
+        Scenario::Tiers if has_long_outage(options.seed) => nodes(with_faults_for(30_000)),
         Scenario::Backups | Scenario::Tiers => nodes(with_faults_for(22_000)),
         Scenario::Transactions | Scenario::Queues | Scenario::Mirrors => {
             nodes(with_some_bad_disks(with_faults_for(30_000)))

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use laminarmq_metadata::cluster::AddressBook;
-use laminarmq_metadata::{Command, plan_node_state};
+use laminarmq_metadata::{Command, Topic, plan_node_state};
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use laminarmq_types::moves::{MoveCommand, MoveStep, Placement};
 use laminarmq_types::registry::{NodeCommand, NodeState, Registry};
@@ -157,8 +157,17 @@ impl World {
     }
 
     fn move_partition(&mut self, id: NodeId) -> Option<Command> {
+        self.move_partition_of(id, |_| true)
+    }
+
+    pub(super) fn move_partition_of(
+        &mut self,
+        id: NodeId,
+        fits: fn(&Topic) -> bool,
+    ) -> Option<Command> {
         let (mut random, view) = (self.random.fork(), self.engine(id)?.view());
-        let all: Vec<_> = view.topics.iter().flat_map(|it| it.revisions()).collect();
+        let topics = view.topics.iter().filter(|topic| fits(topic));
+        let all: Vec<_> = topics.flat_map(|it| it.revisions()).collect();
         let (of, partition) = (!all.is_empty()).then(|| random.pick(&all))?;
         let mut to: Vec<_> = view
             .registry

@@ -37,9 +37,11 @@ pub(in crate::nodes) struct Agents {
     /// The longest wait for a shard in a step of a cut. Clients go on meanwhile.
     step_millis: u64,
     /// The ends of the shortages of disk space.
-    pub(super) short_until: BTreeMap<NodeId, Time>,
+    pub(crate) short_until: BTreeMap<NodeId, Time>,
     /// The ends of milder ones, in which nodes evict tiered records, but keep their holds.
     pub(super) crowded_until: BTreeMap<NodeId, Time>,
+    /// The ends of the times in which single nodes cannot reach the store.
+    pub(crate) cut_off_until: BTreeMap<NodeId, Time>,
     /// The requests that have not left for the store yet.
     pub(super) outbox: Vec<(Operation, Sender<Response>)>,
 }
@@ -49,6 +51,7 @@ pub(in crate::nodes) struct Process {
     agent: Arc<Agent>,
     host: Arc<SimulatedHost>,
     executor: Executor,
+    pub(crate) started: Time,
     /// Its commands by their numbers, each with its index once that is committed.
     commands: BTreeMap<u64, (Option<LogIndex>, Sender<()>)>,
 }
@@ -81,6 +84,7 @@ impl Agents {
             step_millis,
             short_until: BTreeMap::new(),
             crowded_until: BTreeMap::new(),
+            cut_off_until: BTreeMap::new(),
             outbox: Vec::new(),
         }
     }
@@ -88,6 +92,7 @@ impl Agents {
 
 impl Process {
     fn start(host: SimulatedHost, config: Config) -> Self {
+        let started = lock(&host.view).now;
         let host = Arc::new(host);
         let bucket = Bucket {
             store: host.clone(),
@@ -109,6 +114,7 @@ impl Process {
             agent,
             host,
             executor,
+            started,
             commands: BTreeMap::new(),
         }
     }
@@ -208,8 +214,11 @@ impl World {
         let view = self.view_of(id);
         let process = self.process(id);
         *lock(&process.host.view) = view;
+        let was_cut_off = process.agent.is_cut_off();
         process.executor.run();
         let requests = std::mem::take(&mut *lock(&process.host.requests));
+        let has_noticed = process.agent.is_cut_off() && !was_cut_off;
+        self.counts.cut_off_nodes += u64::from(has_noticed);
         for request in requests {
             self.perform_for_agent(id, request);
         }
@@ -284,7 +293,12 @@ impl World {
                     AgentEvent::ReadStable(id, self.nodes[&id].lifetime, read).into(),
                 );
             }
-            HostRequest::Store(operation, reply) => self.agents().outbox.push((operation, reply)),
+            HostRequest::Store(operation, reply) => {
+                let (now, agents) = (self.clock.now(), self.agents());
+                if agents.cut_off_until.get(&id).is_none_or(|end| *end <= now) {
+                    agents.outbox.push((operation, reply));
+                }
+            }
         }
     }
 

@@ -69,7 +69,7 @@ pub(super) struct Backups {
     keys_end: u64,
     pub(crate) rival: Rival,
     /// Whether disks become so full that nodes release their holds.
-    has_shortages: bool,
+    pub(super) has_shortages: bool,
     /// Whether nodes join and leave, and partitions move. Such a run takes several times as long.
     pub(super) has_operator: bool,
 }
@@ -199,6 +199,7 @@ impl World {
                 self.agents().crowded_until.insert(id, until);
             }
             60..85 if self.tiers.is_some() => self.lose_tier_object(until),
+            85 if self.tiers.is_some() => self.cut_off_from_store(),
             _ => {}
         }
     }

@@ -26,7 +26,7 @@ type PointId = (HistoryId, u64);
 pub(super) struct Points {
     present: BTreeMap<PointId, StoredPoint>,
     expired: BTreeSet<PointId>,
-    /// The greatest end offset of each log in a point of the original cluster.
+    /// The greatest end offset of each log or its tier in a point of the original cluster.
     ends: BTreeMap<GroupId, u64>,
     /// The time of its last complete point.
     pub(super) last_complete: Time,
@@ -221,6 +221,9 @@ impl World {
                 }
                 let log = point.catalog.logs.get(group);
                 *saved = log.map_or(0, |it| it.head.end.offset.get()).max(*saved);
+                // A partial point may have a tier that is ahead of its log.
+                let tier = point.catalog.tier_of(*group);
+                *saved = tier.map_or(0, |tier| tier.end.get()).max(*saved);
             }
         }
         Ok(())

@@ -128,7 +128,7 @@ impl World {
     pub(super) fn send_to_store(&mut self, operation: Operation, reply: Sender<Response>) {
         let (now, store) = (self.clock.now(), &self.backups().store);
         let per_mille = store.faults_per_mille;
-        if now < store.down_until {
+        if now < store.down_until || self.is_in_long_outage() {
             return;
         }
         if self.is_calm() || !self.random.per_mille(per_mille) {

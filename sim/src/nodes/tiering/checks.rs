@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use laminarmq_metadata::Topic;
 use laminarmq_replica::{FetchError, FetchQuery, GroupId, Isolation, Offset, Replica, Tier};
 use laminarmq_types::ids::NodeId;
 
 use super::model::Model;
+use super::outages::Circumstances;
 use super::remote::{Needed, Remote};
 use super::workload::{Limit, is_tiered, limit_of};
 use super::{Followed, Tiers};
@@ -105,6 +107,7 @@ impl Followed {
         &mut self,
         replica: &Replica<Disk>,
         now_ms: i64,
+        circumstances: Circumstances,
         counts: &mut Counts,
     ) -> Result<(), Broken> {
         let local_start = replica.local_start_offset().get();
@@ -116,6 +119,11 @@ impl Followed {
             return Err(format!(
                 "it has evicted the records before {local_start}, but its tier ends at {} in the stored points",
                 self.saved_end
+            ));
+        }
+        if self.keeping.is_required(circumstances) && !self.is_due(local_start, now_ms) {
+            return Err(format!(
+                "it has evicted the records before {local_start} while the store is away, and no disk is nearly full"
             ));
         }
         counts.evictions += 1;
@@ -155,20 +163,24 @@ impl Followed {
 impl Tiers {
     fn check_replica(
         &mut self,
-        key: super::PartitionKey,
+        (topic, number): (&Topic, usize),
         id: NodeId,
         replica: &Replica<Disk>,
+        circumstances: Circumstances,
         counts: &mut Counts,
     ) -> Result<(), Broken> {
+        let key = self.follow(topic, number);
         let followed = self.partitions.get_mut(&key).expect("it was inserted");
         follow_log(&mut followed.model, replica)?;
         if matches!(limit_of(&followed.topic), Some(Limit::Bytes(_))) && replica.is_leader() {
             followed.measure_overhead(replica);
         }
+        followed.keeping.observe(replica, circumstances);
+        followed.count_new_replica(topic, replica, circumstances, counts);
         let start = replica.start_offset().get();
         if knows_start(replica) {
             followed.check_start(start, self.latest_ms, counts)?;
-            followed.check_eviction(replica, self.latest_ms, counts)?;
+            followed.check_eviction(replica, self.latest_ms, circumstances, counts)?;
         }
         if replica.leads_in_full() {
             followed.start = followed.start.max(start);
@@ -199,7 +211,7 @@ impl Tiers {
 impl World {
     /// Call it after each step of a running node.
     pub(in crate::nodes) fn check_tiers(&mut self, id: NodeId) -> Result<(), Broken> {
-        let node = &self.nodes[&id];
+        let (node, circumstances) = (&self.nodes[&id], self.circumstances_of(id));
         let (Some(tiers), Some(engine)) = (&mut self.tiers, &node.engine) else {
             return Ok(());
         };
@@ -212,9 +224,14 @@ impl World {
                 let Some(replica) = engine.shard.replica(placed.group) else {
                     continue;
                 };
-                let key = tiers.follow(topic, number);
                 tiers
-                    .check_replica(key, id, replica, &mut self.counts)
+                    .check_replica(
+                        (topic, number),
+                        id,
+                        replica,
+                        circumstances,
+                        &mut self.counts,
+                    )
                     .map_err(|failure| {
                         format!("{}-{number} on node {id}: {failure}", topic.name)
                     })?;

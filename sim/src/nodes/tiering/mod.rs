@@ -3,6 +3,7 @@
 //! ```text
 //! workload    the configs of the topics, and a producer for retention
 //! losses      objects that the store loses for a while
+//! outages     a store that is away for long, or for one node
 //! model       a partition without a tier
 //! remote      reads tiers from the store
 //! checks      the starts of each replica, and the objects that it needs
@@ -13,11 +14,13 @@ mod checks;
 pub(crate) mod growth;
 mod losses;
 mod model;
+mod outages;
 mod reads;
 mod remote;
 mod workload;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,15 +31,17 @@ use laminarmq_types::ids::NodeId;
 
 use self::checks::Seen;
 use self::model::Model;
+use self::outages::Keeping;
 use self::remote::Remote;
 pub(super) use self::workload::has_trims;
 use super::backup::BackupEvent;
 use super::backup::rivals::{Author, Rival};
 use super::backup::store::DirectStore;
 use crate::checkers::Broken;
+use crate::clock::Time;
 use crate::disk::Disk;
 use crate::nodes::world::{Event, World};
-use crate::scenario::Plan;
+use crate::scenario::{Plan, has_long_outage};
 
 /// What the checks know of one cluster.
 pub(in crate::nodes) struct Tiers {
@@ -50,6 +55,8 @@ pub(in crate::nodes) struct Tiers {
     latest_ms: i64,
     /// Whether the store must keep its objects. Nothing protects those of a copy of the data directories.
     is_protected: bool,
+    /// The time for which the store is away. It is empty in most runs.
+    outage: Range<Time>,
 }
 
 type TopicId = [u8; 16];
@@ -78,6 +85,7 @@ struct Followed {
     overhead_max: u64,
     /// Whether the administrator has ever turned its tier off.
     may_be_disabled: bool,
+    keeping: Keeping,
     replicas: BTreeMap<NodeId, Seen>,
 }
 
@@ -85,6 +93,8 @@ pub(in crate::nodes) enum TierEvent {
     Write,
     Switch,
     Read,
+    BeginOutage,
+    MoveInOutage,
 }
 
 impl From<TierEvent> for Event {
@@ -99,6 +109,7 @@ impl Followed {
         Self {
             topic: self.topic.clone(),
             model: self.model.until(end),
+            keeping: Keeping::default(),
             replicas: BTreeMap::new(),
             ..*self
         }
@@ -114,6 +125,7 @@ impl Tiers {
             repaired_ends: BTreeMap::new(),
             latest_ms: 0,
             is_protected: true,
+            outage: Range::default(),
         }
     }
 
@@ -186,6 +198,9 @@ impl World {
     pub(in crate::nodes) fn prepare_tiers(&mut self, plan: &Plan) {
         self.prepare_backups(plan);
         self.tiers = Some(Box::new(Tiers::new(self.backups().store.direct())));
+        if has_long_outage(plan.seed) {
+            self.plan_long_outage();
+        }
         if self.random.per_mille(400) {
             // Otherwise few runs would last until the points that a borrower needs have expired.
             self.backups().rival = Rival::new(Some(Author::Restored));
@@ -200,6 +215,8 @@ impl World {
         match event {
             TierEvent::Write => self.write_dated_batch(),
             TierEvent::Switch => self.switch_tier(),
+            TierEvent::BeginOutage => self.begin_outage(),
+            TierEvent::MoveInOutage => self.move_in_outage(),
             TierEvent::Read => self.sample_tiers()?,
         }
         Ok(())

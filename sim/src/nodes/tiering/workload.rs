@@ -43,6 +43,11 @@ pub(super) fn is_tiered(topic: &str, configs: &BTreeMap<String, String>) -> bool
         && !configs.contains_key("queue.enable")
 }
 
+pub(super) fn has_local_retention(configs: &BTreeMap<String, String>) -> bool {
+    let mut limits = LOCAL_RETENTIONS.iter().flatten();
+    limits.any(|(name, _)| configs.contains_key(*name))
+}
+
 /// `None`: no record becomes due in a run.
 pub(super) fn limit_of(topic: &str) -> Option<Limit> {
     match topic {
