@@ -10,7 +10,9 @@ use laminarmq_replica::{
 };
 use laminarmq_types::backup::ShardRequest;
 use laminarmq_types::ids::NodeId;
-use laminarmq_types::tiering::{CheckedTiers, Eviction, LocalRetention, SecuredTier, TierCheck};
+use laminarmq_types::tiering::{
+    CheckedTiers, Eviction, LocalRetention, SecuredTier, StoreState, TierCheck,
+};
 use std::time::Duration;
 
 const END: Offset = Offset(100);
@@ -199,4 +201,34 @@ fn local_retention_ignores_a_full_node_without_a_replica() {
     let mut cluster = tiered_cluster();
     cluster.space(1).set_full_nodes([node(4)].into());
     assert_eq!(local_start_after_retention(&mut cluster), END);
+}
+
+#[test]
+fn failing_store_allows_only_needed_evictions_and_a_cut_off_leader_hands_over() {
+    let local_start_after = |is_failing, eviction| {
+        let mut cluster = tiered_cluster();
+        let store = StoreState {
+            is_failing,
+            ..StoreState::default()
+        };
+        ask_leader(&mut cluster, ShardRequest::SetStore(store));
+        cluster.space(1).set_full_nodes([node(2)].into());
+        // The first request seals the only segment.
+        for _ in 0..2 {
+            let request = ShardRequest::Evict(node(2), eviction, [ONE].into());
+            ask_leader(&mut cluster, request);
+        }
+        cluster.replica(1).local_start_offset()
+    };
+    assert_eq!(local_start_after(false, Eviction::Oldest), END);
+    assert_eq!(local_start_after(true, Eviction::Oldest), Offset(0));
+    assert_eq!(local_start_after(true, Eviction::Bytes(1)), END);
+
+    let mut cluster = tiered_cluster();
+    let store = StoreState {
+        is_failing: false,
+        cut_off: [node(1), node(2)].into(),
+    };
+    ask_leader(&mut cluster, ShardRequest::SetStore(store));
+    assert_eq!(cluster.leader(), Some(3));
 }
