@@ -413,7 +413,7 @@ fn run_scenario(options: &Options) -> Ended {
         Scenario::ClockJumps | Scenario::WrongClocks => nodes(with_faults_for(15_000)),
         Scenario::Single => single(&plan),
         Scenario::Restores => nodes(with_faults_for(40_000)),
-        Scenario::Tiers if has_long_outage(options.seed) => nodes(with_faults_for(30_000)),
+        Scenario::Tiers if has_long_outage(options.seed) => nodes(with_faults_for(45_000)),
         Scenario::Backups | Scenario::Tiers => nodes(with_faults_for(22_000)),
         Scenario::Transactions | Scenario::Queues | Scenario::Mirrors => {
             nodes(with_some_bad_disks(with_faults_for(30_000)))

@@ -9,6 +9,7 @@ use laminarmq_types::moves::{MoveCommand, MoveStep, Placement};
 use laminarmq_types::registry::{NodeCommand, NodeState, Registry};
 
 use super::directory::Directory;
+use super::tiering::is_tiered;
 use super::world::{Changes, Event, Node, World, number};
 
 const NODES_MAX: usize = 6;
@@ -27,6 +28,7 @@ impl World {
         let command = match self.random.below(10) {
             _ if self.is_calm() => self.repair(id, &registry),
             0..2 if self.ids.len() < NODES_MAX => Some(self.join()),
+            2..5 if self.awaits_long_outage() => self.repair(id, &registry),
             2 => self.change_node(id, NodeState::Draining),
             3 => {
                 self.race(id);
@@ -157,13 +159,17 @@ impl World {
     }
 
     fn move_partition(&mut self, id: NodeId) -> Option<Command> {
+        if self.awaits_long_outage() {
+            // Otherwise little would be left to evict in the outage.
+            return self.move_partition_of(id, |topic| !is_tiered(&topic.name, &topic.settings));
+        }
         self.move_partition_of(id, |_| true)
     }
 
     pub(super) fn move_partition_of(
         &mut self,
         id: NodeId,
-        fits: fn(&Topic) -> bool,
+        fits: impl Fn(&Topic) -> bool,
     ) -> Option<Command> {
         let (mut random, view) = (self.random.fork(), self.engine(id)?.view());
         let topics = view.topics.iter().filter(|topic| fits(topic));

@@ -208,7 +208,7 @@ impl World {
         }
         let mut settings = self.configs_of(name, 2_000 + choice);
         if let Some(random) = tier_random {
-            Self::add_tier_configs(name, random, &mut settings);
+            self.add_tier_configs(name, random, &mut settings);
         }
         let settings = settings.into_iter();
         let Some(topic) = state.topic(name) else {

@@ -33,7 +33,7 @@ use self::checks::Seen;
 use self::model::Model;
 use self::outages::Keeping;
 use self::remote::Remote;
-pub(super) use self::workload::has_trims;
+pub(super) use self::workload::{has_trims, is_tiered};
 use super::backup::BackupEvent;
 use super::backup::rivals::{Author, Rival};
 use super::backup::store::DirectStore;
@@ -57,6 +57,8 @@ pub(in crate::nodes) struct Tiers {
     is_protected: bool,
     /// The time for which the store is away. It is empty in most runs.
     outage: Range<Time>,
+    /// No topic has a local retention then, so that records are left to evict.
+    has_long_outage: bool,
 }
 
 type TopicId = [u8; 16];
@@ -126,6 +128,7 @@ impl Tiers {
             latest_ms: 0,
             is_protected: true,
             outage: Range::default(),
+            has_long_outage: false,
         }
     }
 

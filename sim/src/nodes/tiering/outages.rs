@@ -9,7 +9,7 @@ use laminarmq_metadata::Topic;
 use laminarmq_replica::Replica;
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 
-use super::workload::{has_local_retention, is_tiered};
+use super::workload::{has_local_retention, limit_of};
 use super::{Followed, TierEvent};
 use crate::clock::Time;
 use crate::disk::Disk;
@@ -22,7 +22,8 @@ const NOTICE_MILLIS: u64 = 12_000;
 const REQUEST_MILLIS: u64 = 4_000;
 /// The time between the commit of an eviction and its effect.
 const EFFECT_MILLIS: u64 = 500;
-const SAVED_TIERS_MIN: usize = 4;
+/// The time in which new tiers are usually announced and checked. Until then, nothing is evicted anyway.
+const CHECK_MILLIS: u64 = 4_000;
 const CUT_OFF_MILLIS_MAX: u64 = 16_000;
 
 /// Whether a partition must keep its local records.
@@ -92,17 +93,33 @@ impl World {
         self.fault_every_millis = self.random.pick(&[3_000, 8_000, 8_000]);
         self.agents().config.upload_time = Duration::from_secs(5);
         self.backups().has_shortages &= self.random.per_mille(400);
+        self.tiers.as_mut().expect("it has tiers").has_long_outage = true;
         self.within(500, TierEvent::BeginOutage.into());
     }
 
-    /// The store goes away soon after its points have some tiers, and returns when the faults end.
+    /// Whether a long outage is planned, and the nodes need not have noticed it yet.
+    pub(in crate::nodes) fn awaits_long_outage(&self) -> bool {
+        let Some(tiers) = self.tiers.as_ref().filter(|it| it.has_long_outage) else {
+            return false;
+        };
+        let noticed = tiers.outage.start.after_millis(NOTICE_MILLIS);
+        !self.is_calm() && (tiers.outage.is_empty() || self.clock.now() < noticed)
+    }
+
+    /// The store goes away soon after a point has records that could be evicted, and returns when the faults end.
     pub(super) fn begin_outage(&mut self) {
-        let start = self.clock.now().after_millis(self.random.below(2_000));
+        let start = self
+            .clock
+            .now()
+            .after_millis(CHECK_MILLIS + self.random.below(2_000));
         let Some(tiers) = self.tiers.as_mut().filter(|_| start < self.calm_at) else {
             return;
         };
-        let saved = tiers.partitions.values().filter(|it| it.saved_end > 0);
-        if saved.count() < SAVED_TIERS_MIN {
+        if !tiers
+            .partitions
+            .values()
+            .any(|it| it.saved_end > it.evicted_end)
+        {
             return self.within(500, TierEvent::BeginOutage.into());
         }
         tiers.outage = start..self.calm_at;
@@ -116,7 +133,7 @@ impl World {
         tiers.is_some_and(|tiers| tiers.outage.contains(&self.clock.now()))
     }
 
-    /// Moves a partition that only shortages and moves evict.
+    /// Moves a partition of a topic with records that could be evicted.
     pub(super) fn move_in_outage(&mut self) {
         if self.is_calm() {
             return;
@@ -125,9 +142,11 @@ impl World {
         let Some(id) = self.pick_node(METADATA_GROUP) else {
             return;
         };
-        let command = self.move_partition_of(id, |topic| {
-            is_tiered(&topic.name, &topic.settings) && !has_local_retention(&topic.settings)
-        });
+        let partitions = self.tiers.iter().flat_map(|tiers| &tiers.partitions);
+        let saved = partitions
+            .filter(|(_, it)| it.saved_end > it.evicted_end && limit_of(&it.topic).is_none());
+        let topics = Vec::from_iter(saved.map(|(key, _)| key.topic));
+        let command = self.move_partition_of(id, |topic| topics.contains(&topic.id.0));
         command.iter().for_each(|command| self.request(id, command));
     }
 

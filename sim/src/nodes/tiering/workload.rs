@@ -38,7 +38,7 @@ pub(super) enum Limit {
 }
 
 /// Queues stay local.
-pub(super) fn is_tiered(topic: &str, configs: &BTreeMap<String, String>) -> bool {
+pub(in crate::nodes) fn is_tiered(topic: &str, configs: &BTreeMap<String, String>) -> bool {
     [TOPIC, OUTPUTS, AGING, BOUNDED, SWITCHED, "a", "b"].contains(&topic)
         && !configs.contains_key("queue.enable")
 }
@@ -66,6 +66,7 @@ impl World {
 
     /// Adds the configs of a tier to those with which a topic is created or changed.
     pub(in crate::nodes) fn add_tier_configs(
+        &self,
         topic: &str,
         mut random: Random,
         configs: &mut BTreeMap<String, String>,
@@ -90,7 +91,12 @@ impl World {
                 _ => {}
             }
         }
-        if let Some((name, value)) = random.pick(&LOCAL_RETENTIONS) {
+        if let Some((name, value)) = random.pick(&LOCAL_RETENTIONS)
+            && !self
+                .tiers
+                .as_ref()
+                .is_some_and(|tiers| tiers.has_long_outage)
+        {
             set(name, &value);
         }
     }
@@ -128,7 +134,8 @@ impl World {
         };
         let topic_id = topic.id;
         let mut settings = self.configs_of(SWITCHED, 2_000);
-        Self::add_tier_configs(SWITCHED, self.random.fork(), &mut settings);
+        let random = self.random.fork();
+        self.add_tier_configs(SWITCHED, random, &mut settings);
         let command = Command::AlterTopic { topic_id, settings };
         self.expect_in_tiers(&command);
         self.request(id, &command);
