@@ -390,7 +390,7 @@ pub enum QueueInput<O: ShardTypeConfig> {
     Request(QueueRequest, O::QueueReply),
     /// Lists the groups that the partition knows.
     Groups(O::QueueReply),
-    /// The answer is [`Answer::Mirror`].
+    /// The answer is `Answer::Mirror`.
     Mirror(queues::MirrorRequest, O::QueueReply),
     /// The response to [`QueueOutput::ClockAt`].
     Clock(QueueTime),
