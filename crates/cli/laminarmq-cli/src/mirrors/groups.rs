@@ -24,7 +24,7 @@ pub(super) struct Known(BTreeMap<String, Before>);
 
 #[derive(Default, Clone)]
 struct Before {
-    /// What it has last committed, and when.
+    /// The last committed offsets, and the time of that commit.
     committed: Option<(AnnotatedOffsets, i64)>,
     /// The offsets in the source, when the group was first found empty and ahead in the target.
     left_at: Option<AnnotatedOffsets>,

@@ -40,7 +40,7 @@ pub(crate) enum Request {
     DemandBeforeDeletion,
     /// Tells the leader of the metadata that a nearly full disk waits for the next point. Returns nothing.
     ReportShortage,
-    /// Ends the upload of this round with what it has begun. Returns nothing.
+    /// Ends the upload of this round after the writes in progress. Returns nothing.
     EndSlice { round: u64 },
     /// Returns whether the store responds to the node.
     ProbeStore,
