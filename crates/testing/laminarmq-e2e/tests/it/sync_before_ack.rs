@@ -1,10 +1,11 @@
-//! Under strace: with `flush=sync` each response is sent after a completed sync of the partition's data.
+//! Under strace: with `flush=sync` each response is sent after a completed sync of the partition's data and of its name.
 
 use std::net::SocketAddr;
+use std::path::Path;
 
 use laminarmq_e2e::load;
 use laminarmq_e2e::trace::{Responses, STRACE, Watch, responses};
-use laminarmq_testkit::strace::parse;
+use laminarmq_testkit::strace::{Call, Trace, parse};
 use laminarmq_testkit::{BrokerBuilder, Client, Deadline, TestDir, eventually};
 
 const TOPIC: &str = "synced";
@@ -43,17 +44,41 @@ fn with_flush_os_responses_are_sent_before_a_sync() {
     assert!(unsynced > 0 && judged.violation(sent).is_some());
 }
 
-/// Sends batches one after another, each with acks=all, to a broker under strace.
-fn traced_sends(flush: &str) -> (Responses, std::ops::Range<i32>) {
-    let dir = TestDir::new("sync-before-ack");
+/// The killed broker may have created the directory of a partition without syncing its name. A power loss would then remove that.
+#[test]
+fn names_that_a_killed_broker_has_left_are_synced_before_anything_is_written() {
+    let dir = TestDir::new("sync-after-kill");
     let data = dir.join("data");
+    let mut killed = BrokerBuilder::new(&data).start();
+    send(killed.addr(), "sync");
+    killed.kill9();
+
+    let (trace, ()) = traced(&dir, |_| ());
+    let data = data.canonicalize().expect("the data directory exists");
+    let has_state =
+        |call: &Call| call.target().ends_with("/raft-state") || call.target().ends_with(".log");
+    let first_write = |call: &&Call| call.name.contains("write") && has_state(call);
+    let early = trace.calls.iter().take_while(|call| !first_write(call));
+    let synced = Vec::from_iter(
+        early
+            .filter(|call| call.name == "fsync")
+            .map(|call| Path::new(call.target())),
+    );
+    for directory in [data.join("topics"), data] {
+        assert!(synced.contains(&&*directory), "{directory:?}: {synced:?}");
+    }
+}
+
+/// Runs a broker under strace while `work` lasts.
+fn traced<T>(dir: &TestDir, work: impl FnOnce(SocketAddr) -> T) -> (Trace, T) {
     let output = dir.join("trace");
     let output_text = output.to_str().expect("a path in UTF-8");
     let wrapper = [&STRACE[..], &[output_text]].concat();
-    let mut broker = BrokerBuilder::new(&data).wrapper(&wrapper).start();
-    let addr = broker.addr();
+    let mut broker = BrokerBuilder::new(&dir.join("data"))
+        .wrapper(&wrapper)
+        .start();
 
-    let sent = send(addr, flush);
+    let result = work(broker.addr());
     broker.sigterm();
     assert!(
         broker.wait_for_exit().success(),
@@ -66,6 +91,14 @@ fn traced_sends(flush: &str) -> (Responses, std::ops::Range<i32>) {
             .ends_with("+++ exited with 0 +++")
             .then_some(trace)
     });
+    (parse(&trace).expect("a trace"), result)
+}
+
+/// Sends batches one after another, each with acks=all, to a broker under strace.
+fn traced_sends(flush: &str) -> (Responses, std::ops::Range<i32>) {
+    let dir = TestDir::new("sync-before-ack");
+    let data = dir.join("data");
+    let (trace, (addr, sent)) = traced(&dir, |addr| (addr, send(addr, flush)));
 
     let directory = data
         .canonicalize()
@@ -78,7 +111,7 @@ fn traced_sends(flush: &str) -> (Responses, std::ops::Range<i32>) {
         listener: &addr.to_string(),
         correlations: sent.clone(),
     };
-    (responses(&parse(&trace).expect("a trace"), &watch), sent)
+    (responses(&trace, &watch), sent)
 }
 
 /// Returns the correlation ids of the requests.

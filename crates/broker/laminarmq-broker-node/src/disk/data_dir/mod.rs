@@ -129,6 +129,9 @@ impl DataDir {
         predecessor::move_old_files(root, owner)?;
         let topics = root.join(TOPICS);
         files::create_dir_all(&topics)?;
+        // A killed process may have left names that it has not synced, and this one is about to rely on them.
+        files::sync_dir(&topics)?;
+        files::sync_dir(root)?;
         let found = Meta::read(root)?;
         let is_new = found.is_none();
         let meta = match found {
