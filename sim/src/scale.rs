@@ -1,7 +1,7 @@
 //! A large cluster. The metadata and the balancer have all partitions, whose replicas are only their sizes. Messages are counted on
 //! as many whole nodes with a few real partitions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use laminarmq_kafka::Uuid;
@@ -198,6 +198,7 @@ impl Cluster {
                 topics,
                 conditions: BTreeMap::new(),
                 sizes: self.sizes.clone(),
+                stranded: BTreeSet::new(),
             };
             let commands = balancer.step(view, Some(&members), Duration::ZERO);
             if commands.is_empty() {

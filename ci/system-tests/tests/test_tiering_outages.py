@@ -2,10 +2,14 @@
 
 import json
 import shutil
+import threading
+import time
 
 import pytest
-from backups import Backup
-from brokers import cluster, eventually, healthy
+from backups import Backup, use_s3
+from brokers import cluster, eventually, healthy, kafka_settings
+from confluent_kafka import Producer
+from faulty_s3 import error, faulty_s3
 from tiered_topics import TIERED, partly_evicted, read, read_values, write
 
 TOPIC = "events"
@@ -18,6 +22,10 @@ def node(own_node):
 
 def await_health(node):
     eventually("health", lambda: node.run("backup", "now", status=None) and node.get("cluster")["healthy"])
+
+
+def owners(nodes):
+    return [node for node in nodes if (node.directory / f"data/topics/{TOPIC}-0").exists()]
 
 
 def write_beyond_the_tier(node):
@@ -68,12 +76,80 @@ def test_only_replica_continues_on_a_new_disk(tmp_path):
     with cluster(tmp_path, 3, Backup(tmp_path).flags()) as nodes:
         nodes[0].run("topic", "create", TOPIC, "-r", "1", "-c", "remote.storage.enable=true")
         written = write_beyond_the_tier(nodes[0])
-        [owner] = [node for node in nodes if (node.directory / f"data/topics/{TOPIC}-0").exists()]
+        [owner] = owners(nodes)
         owner.kill()
         shutil.rmtree(owner.directory / "data")
         owner.start().ready()
         check_continues_with(owner, written)
         healthy(nodes)
+
+
+@pytest.mark.slow
+def test_lost_partition_gets_back_a_committed_transaction_whose_marker_it_never_had(tmp_path):
+    def begin(name):
+        producer = Producer(kafka_settings(other) | {"transactional.id": name, "log_level": 0})
+        producer.init_transactions(60)
+        producer.begin_transaction()
+        producer.produce(TOPIC, name)
+        assert producer.flush(60) == 0
+        return producer
+
+    with cluster(tmp_path, 3, Backup(tmp_path).flags()) as nodes:
+        nodes[0].run("topic", "create", TOPIC, "-r", "1", "-c", "remote.storage.enable=true")
+        written = write_beyond_the_tier(nodes[0])
+        [owner] = owners(nodes)
+        other = next(node for node in nodes if node is not owner)
+        aborted, committed = begin("aborted"), begin("committed")
+        other.run("backup", "now")
+        owner.kill()
+        aborted.abort_transaction(60)
+        committed.commit_transaction(60)
+        eventually("a partial point", lambda: "partial" in other.run("backup", "now", status=None).stderr)
+        shutil.rmtree(owner.directory / "data")
+        owner.start().ready()
+        check_continues_with(owner, [*written, b"committed"])
+
+
+@pytest.mark.slow
+def test_only_replica_leaves_a_node_that_cannot_reach_the_store(tmp_path, monkeypatch):
+    flags = [*Backup(tmp_path, url="s3://bucket/prefix").flags("1s"), "--rebalance-delay", "1s"]
+    with faulty_s3() as store, faulty_s3() as firewall:
+        firewall.fault = lambda *_: error(503, "SlowDown")
+        use_s3(monkeypatch, store.server_port)
+        with cluster(tmp_path, 3, flags) as nodes:
+            nodes[0].run("topic", "create", TOPIC, "-r", "1", "-c", "remote.storage.enable=true")
+            written = write(nodes[0], TOPIC, 64)
+            [owner] = owners(nodes)
+            use_s3(monkeypatch, firewall.server_port)
+            owner.restart()
+            written += write(owner, TOPIC, 64)
+            eventually("the move", lambda: owner not in owners(nodes), seconds=120)
+            eventually("a complete point", lambda: owner.run("backup", "now", status=None).returncode == 0)
+            assert "cannot reach the store" in owner.run("cluster", "health", status=None).stdout
+            assert read_values(owner, TOPIC) == written
+
+
+@pytest.mark.slow
+def test_deletion_waits_for_the_slow_upload_of_a_tier(tmp_path, monkeypatch):
+    is_uploading = threading.Event()
+
+    def delay_first_run(method, key):
+        if method == "PUT" and "/tier/" in key and not is_uploading.is_set():
+            is_uploading.set()
+            time.sleep(5)
+
+    with faulty_s3() as store:
+        store.fault = delay_first_run
+        use_s3(monkeypatch, store.server_port)
+        with cluster(tmp_path, flags=Backup(tmp_path, url="s3://bucket/prefix").flags("1s")) as [node]:
+            node.create("orders")
+            node.create(TOPIC, configs=TIERED)
+            write(node, TOPIC, 64)
+            assert is_uploading.wait(60)
+            written = write(node, "orders", 3)
+            assert "may lack" not in node.run("topic", "delete", "orders", "--yes").stderr
+            node.run("topic", "restore", "orders")
+            assert read_values(node, "orders") == written
 
 
 def test_deletion_without_a_point_warns_and_one_command_replaces_the_store(node):

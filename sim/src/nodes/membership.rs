@@ -1,8 +1,9 @@
 //! Passes the registry between nodes, and runs the balancer of each.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::controller::settings_of;
 use laminarmq_metadata::Command;
 use laminarmq_metadata::balance::{BalanceSettings, Balancer, ClusterView, Condition};
 use laminarmq_types::features::Feature;
@@ -23,7 +24,7 @@ const SETTINGS: BalanceSettings = BalanceSettings {
 impl Engine {
     pub(super) fn view(&self) -> ClusterView<'_> {
         let state = self.metadata.state();
-        ClusterView {
+        let mut view = ClusterView {
             level: state.level(),
             registry: state.registry(),
             topics: state.topics().map(|it| &**it).collect(),
@@ -34,7 +35,13 @@ impl Engine {
                 .map(|it| (it.number(), Condition::Down))
                 .collect(),
             sizes: BTreeMap::new(),
+            stranded: BTreeSet::new(),
+        };
+        if let Some(process) = &self.backup {
+            let is_tiered = |topic: &_| settings_of(topic).tiering.is_enabled;
+            view.avoid_cut_off(&process.agent.cut_off_nodes(), is_tiered);
         }
+        view
     }
 }
 

@@ -58,6 +58,7 @@ pub use history::folder::{Bucket, History};
 pub use history::others::OtherHistory;
 pub use history::points::{Listing, ListingPart, Partial, Point, Selection};
 pub use history::removal::{Removal, TierUse};
+pub use history::replay::Replay;
 pub use node::agent::Agent;
 pub use node::error::RestartError;
 pub use node::host::{

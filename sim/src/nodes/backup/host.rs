@@ -14,6 +14,7 @@ use laminarmq_backup::{
     AttachedFiles, AttachmentError, Creation, FreeSpace, Host, Layout, Listed, StableBatches,
     Store, StoreError,
 };
+use laminarmq_coordinator::transactions::Decisions;
 use laminarmq_metadata::Topic;
 use laminarmq_replica::{FetchPlan, FetchQuery, GroupId, Isolation, Offset};
 use laminarmq_shard::backup::BackupInput;
@@ -25,6 +26,7 @@ use laminarmq_types::backup::{
 use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::time::Now;
+use laminarmq_types::transactions::SavedDecisions;
 use tokio::sync::oneshot::{self, Sender};
 
 use super::store::{Operation, Response, slice};
@@ -288,6 +290,10 @@ impl Host for SimulatedHost {
             self.pause(&[0, 1, 2, 20]).await;
             Ok(StableBatches::read(plan)?)
         })
+    }
+
+    fn new_decisions(&self) -> Box<dyn SavedDecisions> {
+        Box::new(Decisions::default())
     }
 
     fn free_space(&self) -> FreeSpace {

@@ -15,8 +15,14 @@ pub(crate) const TAIL_AGE: Duration = Duration::from_hours(24);
 pub(crate) const TAIL_AGE_MIN: Duration = Duration::from_secs(2);
 pub(crate) const UPLOAD_TIME: Duration = Duration::from_secs(600);
 
-/// A deletion of topics or records, and the shutdown of a single node, wait at most this long for a point.
+/// The shutdown of a single node waits at most this long for a point. So does a deletion, unless the store responds to a probe.
 pub(crate) const POINT_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// Maximum time of that probe, which ends with the wait. Most points are written before it would begin.
+pub(crate) const POINT_PROBE_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// A deletion waits at most this long for a store that responds. It is half of the usual timeout of a client's request.
+pub(crate) const SLOW_POINT_WAIT_MAX: Duration = Duration::from_secs(15);
 
 /// Number of deletions without such a point that a node remembers for the commands.
 pub(crate) const MISSED_POINTS_MAX: usize = 1000;

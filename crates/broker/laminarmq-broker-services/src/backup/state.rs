@@ -1,7 +1,11 @@
 //! The backup of a node, as its services see it.
 
-use crate::backup::limits::{MISSED_POINTS_MAX, POINT_WAIT_MAX};
+use crate::backup::limits::{
+    MISSED_POINTS_MAX, POINT_PROBE_WAIT_MAX, POINT_WAIT_MAX, SLOW_POINT_WAIT_MAX,
+};
+use futures_util::future::join;
 use laminarmq_backup::{Agent, Bucket, Summary};
+use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::config::BackupConfig;
 use laminarmq_broker_node::disk::shared::DataDisk;
 use laminarmq_bucket::Location;
@@ -11,7 +15,6 @@ use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use std::time::Duration;
-use tokio::time::timeout;
 
 pub struct Backup {
     pub location: Location,
@@ -77,7 +80,10 @@ impl Backup {
     /// Waits briefly for a point. It logs and remembers each of the topics that are about to lose records without one.
     pub(crate) async fn precede_deletion(&self, topics: &[&str]) {
         let agent = self.agent();
-        let point = self.await_point().await;
+        let point = match &agent {
+            Some(agent) => self.await_point(agent, patience_of_deletion(agent)).await,
+            None => None,
+        };
         let saved = agent.as_ref().zip(point);
         let is_saved = |topic: &str| {
             saved
@@ -116,29 +122,40 @@ impl Backup {
     }
 
     pub(crate) async fn precede_shutdown(&self) {
-        if !self
-            .await_point()
-            .await
-            .is_some_and(|point| point.is_complete())
-        {
+        let point = match self.agent() {
+            Some(agent) => self.await_point(&agent, pause(POINT_WAIT_MAX)).await,
+            None => None,
+        };
+        if !point.is_some_and(|point| point.is_complete()) {
             tracing::warn!(
                 "the backup may lack the latest records, because it has not written a complete point in time; it continues after the next start"
             );
         }
     }
 
-    /// Waits briefly for a new point. It does not wait if the backup is known to be stalled.
-    async fn await_point(&self) -> Option<Summary> {
-        let agent = self.agent()?;
+    /// Waits for a new point until `patience` ends. It does not wait if the backup is known to be stalled.
+    async fn await_point(&self, agent: &Agent, patience: impl Future) -> Option<Summary> {
         let last_point = || agent.status().last_point.map_or(0, |point| point.number);
         if self.stalled_after.load(Ordering::Relaxed) == last_point() {
             return None;
         }
-        let point = timeout(POINT_WAIT_MAX, agent.request_point_before_deletion()).await;
-        let point = point.ok().and_then(Result::ok);
+        let point = tokio::select! {
+            point = agent.request_point_before_deletion() => point.ok(),
+            _ = patience => None,
+        };
         if point.is_none() {
             self.stalled_after.store(last_point(), Ordering::Relaxed);
         }
         point
+    }
+}
+
+/// Ends when a deletion must proceed without its point. On a slow link, the writes in progress alone can take seconds.
+async fn patience_of_deletion(agent: &Agent) {
+    pause(POINT_WAIT_MAX.saturating_sub(POINT_PROBE_WAIT_MAX)).await;
+    let probe = agent.probe_store(POINT_PROBE_WAIT_MAX);
+    let (responds, ()) = join(probe, pause(POINT_PROBE_WAIT_MAX)).await;
+    if responds {
+        pause(SLOW_POINT_WAIT_MAX.saturating_sub(POINT_WAIT_MAX)).await;
     }
 }

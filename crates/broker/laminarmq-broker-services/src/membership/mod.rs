@@ -18,7 +18,7 @@ use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use laminarmq_types::moves::MoveCommand;
 use laminarmq_types::registry::{NodeCommand, NodeState, Registry, is_node_text};
 use laminarmq_types::topic_names::is_internal;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 type Handled<T> = Result<T, ControlError>;
 
@@ -363,5 +363,6 @@ pub(crate) fn observe<'a>(
         topics: image.topics().map(|it| &*it.topic).collect(),
         conditions,
         sizes,
+        stranded: BTreeSet::new(),
     }
 }

@@ -3,9 +3,8 @@
 use super::error::RestoreError;
 use crate::NodeContext;
 use bytes::Bytes;
-use laminarmq::Record;
 use laminarmq_backup::{
-    Agent, BackupError, Download, Entry, History, HistoryId, Log, Partial, Point, Selection,
+    Agent, BackupError, Download, Entry, History, HistoryId, Log, Partial, Point, Replay, Selection,
 };
 use laminarmq_coordinator::groups::{SavedOffsets, TopicOffsets};
 use laminarmq_coordinator::transactions::Decisions;
@@ -15,7 +14,8 @@ use laminarmq_metadata::topics::settings::RestoreSource;
 use laminarmq_replica::{EntryKind, GroupId, LogIndex, Tier};
 use laminarmq_schema::registry::{Follower, Registry};
 use laminarmq_types::ids::METADATA_GROUP;
-use laminarmq_types::topic_names::{GROUPS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
+use laminarmq_types::topic_names::{GROUPS_TOPIC, SCHEMAS_TOPIC};
+use laminarmq_types::transactions::SavedDecisions;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
@@ -41,14 +41,8 @@ pub(crate) struct ArchiveDownload<'a> {
 impl ArchiveDownload<'_> {
     /// See [`Download::next`].
     pub(crate) async fn next(&mut self) -> Result<Option<(GroupId, Vec<Entry>)>, BackupError> {
-        let archive = self.archive;
         let result = self.download.next().await;
-        if let (Err(error), Some(agent)) = (&result, &archive.agent) {
-            agent
-                .report_damage(&archive.history, Some(&archive.point), error)
-                .await;
-        }
-        result
+        self.archive.report_damage(result).await
     }
 }
 
@@ -150,11 +144,7 @@ impl Archive {
     }
 
     fn partitions_of(&self, topic: &str) -> &[GroupId] {
-        self.point
-            .catalog
-            .topics
-            .get(topic)
-            .map_or(&[], |it| &it.groups)
+        self.point.catalog.groups_of(topic)
     }
 
     pub(super) fn has_records_of(&self, topic: &str) -> bool {
@@ -197,31 +187,25 @@ impl Archive {
     }
 
     pub(crate) fn inconsistent(&self, reason: impl Display) -> RestoreError {
-        RestoreError::Backup(BackupError::Inconsistent {
-            point: self.point.summary.number,
-            reason: reason.to_string(),
-        })
+        RestoreError::Backup(self.point.inconsistent(reason))
     }
 
-    /// Passes each entry of one kind to `apply`, with the position of its log in `groups`.
-    async fn replay(
-        &self,
-        groups: &[GroupId],
-        kind: EntryKind,
-        mut apply: impl FnMut(u32, Record) -> Result<(), String> + Send,
-    ) -> Result<(), RestoreError> {
-        let logs = BTreeMap::from_iter(groups.iter().map(|group| (*group, LogIndex(0))));
-        let positions = BTreeMap::from_iter(groups.iter().copied().zip(0..));
-        let mut download = self.download(&logs);
-        while let Some((group, entries)) = download.next().await? {
-            for entry in entries
-                .into_iter()
-                .filter(|it| it.record.kind == kind.as_u8())
-            {
-                apply(positions[&group], entry.record).map_err(|why| self.inconsistent(why))?;
-            }
+    /// Returns the result of a download, after the backup of this cluster has learned of its error.
+    async fn report_damage<T>(&self, result: Result<T, BackupError>) -> Result<T, BackupError> {
+        if let (Err(error), Some(agent)) = (&result, &self.agent) {
+            agent
+                .report_damage(&self.history, Some(&self.point), error)
+                .await;
         }
-        Ok(())
+        result
+    }
+
+    fn replay(&self) -> Replay<'_> {
+        Replay {
+            history: &self.history,
+            point: &self.point,
+            memory: self.memory,
+        }
     }
 
     pub(super) async fn metadata(&self) -> Result<MetadataMachine, RestoreError> {
@@ -233,11 +217,13 @@ impl Archive {
             .get(&METADATA_GROUP)
             .ok_or_else(incomplete)?;
         let mut metadata = MetadataMachine::for_reading(log.head.start.index);
-        self.replay(&[METADATA_GROUP], EntryKind::Command, |_, record| {
-            let applied = metadata.apply(LogIndex(record.index), &record.value);
-            applied.map(drop).map_err(|error| error.to_string())
-        })
-        .await?;
+        let replayed = self
+            .replay()
+            .entries(&[METADATA_GROUP], EntryKind::Command, |_, record| {
+                let applied = metadata.apply(LogIndex(record.index), &record.value);
+                applied.map(drop).map_err(|error| error.to_string())
+            });
+        self.report_damage(replayed.await).await?;
         metadata
             .is_complete()
             .then_some(metadata)
@@ -247,12 +233,8 @@ impl Archive {
     pub(crate) async fn decisions(&self) -> Result<&Decisions, RestoreError> {
         let loading = async {
             let mut decisions = Decisions::default();
-            self.replay(
-                self.partitions_of(TRANSACTIONS_TOPIC),
-                EntryKind::Command,
-                |partition, record| decisions.apply(partition, &record.value),
-            )
-            .await?;
+            let replayed = self.replay().decisions(&mut decisions).await;
+            self.report_damage(replayed).await?;
             Ok(decisions)
         };
         self.decisions.get_or_try_init(|| loading).await
@@ -263,12 +245,12 @@ impl Archive {
         let id = id.map_err(|_| self.inconsistent("the id of the topic is invalid"))?;
         let decisions = self.decisions().await?;
         let mut saved = SavedOffsets::default();
-        self.replay(
+        let replayed = self.replay().entries(
             self.partitions_of(GROUPS_TOPIC),
             EntryKind::Command,
             |partition, record| saved.apply(partition, &record.value),
-        )
-        .await?;
+        );
+        self.report_damage(replayed.await).await?;
         Ok(saved.of_topic(id, |it| decisions.is_committed(it)))
     }
 
@@ -283,7 +265,7 @@ impl Archive {
         };
         // A follower reads a checkpoint several times. The log has a small multiple of the size of the registry.
         let mut values = BTreeMap::<i64, Bytes>::new();
-        self.replay(groups, EntryKind::Data, |_, batch| {
+        let replayed = self.replay().entries(groups, EntryKind::Data, |_, batch| {
             let batch = Bytes::copy_from_slice(&batch.value);
             let limits = BatchLimits {
                 batch_bytes_max: batch.len(),
@@ -294,8 +276,8 @@ impl Archive {
                 values.insert(record.offset, record.value.unwrap_or_default());
             }
             Ok(())
-        })
-        .await?;
+        });
+        self.report_damage(replayed.await).await?;
         let mut follower = Follower::default();
         follower.restart(&mut registry, log.head.start.offset.get().cast_signed());
         while let Some((offset, value)) = values.range(follower.position()..).next() {

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 pub enum Scope {
     /// Empties nodes that are draining or leaving, and adapts the replicas and the voters of internal topics to the nodes.
     Required,
-    /// Replaces lost nodes, spreads replicas over racks, and evens out the load.
+    /// Replaces lost nodes, moves stranded partitions, spreads replicas over racks, and evens out the load.
     Balance,
     /// Includes pinned partitions, and unpins them.
     All,
@@ -191,6 +191,9 @@ impl Layout<'_> {
             let must_go = match self.view.condition(node) {
                 _ if self.view.registry.state_of(node) != Some(NodeState::Active) => true,
                 Condition::Lost => is_added || scope > Scope::Required,
+                Condition::Closed if self.view.stranded.contains(&partition.group) => {
+                    scope > Scope::Required
+                }
                 Condition::Closed => is_added && partition.placement == Placement::Automatic,
                 Condition::Up | Condition::Down => false,
             };

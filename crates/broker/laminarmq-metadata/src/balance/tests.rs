@@ -67,6 +67,7 @@ impl Cluster {
             topics: vec![&self.topic],
             conditions: self.conditions.clone(),
             sizes: self.sizes.clone(),
+            stranded: BTreeSet::new(),
         }
     }
 
@@ -297,4 +298,20 @@ fn sole_voter_cannot_leave_while_the_other_node_is_down() {
         obstacles(&cluster.view()),
         [(NodeId::ALONE, Obstacle::NoVoter)]
     );
+}
+
+#[test]
+fn only_tiered_partitions_without_another_voter_leave_a_node_that_is_cut_off() {
+    let leaving = |replicas, is_tiered, scope| {
+        let cluster = Cluster::new(3, replicas);
+        let mut view = cluster.view();
+        view.avoid_cut_off(&ids([3]), |_| is_tiered);
+        let moves = plan(&view, scope);
+        let leaves = |planned: &&PlannedMove| planned.from.contains(&3) && !planned.to.contains(&3);
+        moves.iter().filter(leaves).count()
+    };
+    assert_eq!(leaving(1, true, Scope::Balance), 40);
+    assert_eq!(leaving(1, true, Scope::Required), 0);
+    assert_eq!(leaving(1, false, Scope::Balance), 0);
+    assert_eq!(leaving(2, true, Scope::Balance), 0);
 }

@@ -61,6 +61,15 @@ pub struct TransactionRef {
     pub coordinator: u32,
 }
 
+/// What the coordinators in a backup have decided, for readers that do not know the commands of a coordinator.
+pub trait SavedDecisions: Send + Sync {
+    /// Applies the next command of a coordinator's log. An error is human-readable.
+    fn apply(&mut self, coordinator: u32, command: &[u8]) -> Result<(), String>;
+
+    /// False for a transaction that is open or unknown.
+    fn is_committed(&self, transaction: TransactionRef) -> bool;
+}
+
 /// A request of a participant to a coordinator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Question {

@@ -196,6 +196,11 @@ impl Catalog {
         groups.all(|group| !self.incomplete.contains(group))
     }
 
+    /// By partition. Empty if it lacks the topic.
+    pub fn groups_of(&self, topic: &str) -> &[GroupId] {
+        self.topics.get(topic).map_or(&[], |logs| &logs.groups)
+    }
+
     /// See [`Self::tier_of`].
     pub(crate) fn tiers_by_group(&self) -> impl Iterator<Item = (GroupId, &Arc<Tier>)> {
         let of_logs = self

@@ -10,4 +10,5 @@ pub(crate) mod inventory;
 pub(crate) mod others;
 pub(crate) mod points;
 pub(crate) mod removal;
+pub(crate) mod replay;
 mod suspects;

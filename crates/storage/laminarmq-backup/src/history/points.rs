@@ -22,6 +22,16 @@ pub struct Point {
     pub catalog: Catalog,
 }
 
+impl Point {
+    /// The error for entries that are intact, but do not fit together.
+    pub fn inconsistent(&self, reason: impl std::fmt::Display) -> BackupError {
+        BackupError::Inconsistent {
+            point: self.summary.number,
+            reason: reason.to_string(),
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct Listing {
     /// That of the newest readable point.

@@ -96,7 +96,7 @@ pub(super) struct Work {
 #[derive(Default)]
 pub(crate) struct Demands {
     pub(super) issued: u64,
-    /// The last that was issued before the round of `result` began.
+    /// The last that was issued in time for the round of `result`.
     pub(super) served: u64,
     pub(super) result: Option<Result<Summary, String>>,
     /// The last for which the tiers take even few records.
@@ -114,6 +114,16 @@ impl Demands {
 
     pub(crate) fn awaits_flush(&self) -> bool {
         self.last_flush > self.served
+    }
+
+    /// The last ticket that a cut which begins now serves, if its round has begun after the ticket `known`. A deletion needs only the
+    /// cut, but a flush also needs the upload of the tiers before it.
+    pub(super) fn last_for_cut(&self, known: u64) -> u64 {
+        if self.last_flush > known {
+            known
+        } else {
+            self.issued
+        }
     }
 
     pub(super) fn awaits_deletion(&self) -> bool {
@@ -166,7 +176,7 @@ impl Agent {
         self.request_round(&Request::Demand).await
     }
 
-    /// As [`Self::request_point`], but the round uploads no more tiers than a regular one, and ends their upload early.
+    /// As [`Self::request_point`], but any round will do whose cut follows the call. It ends the upload of the tiers early.
     pub async fn request_point_before_deletion(&self) -> Result<Summary, String> {
         if self.host.has_feature(Feature::TierSlices) {
             self.request_round(&Request::DemandBeforeDeletion).await
@@ -191,6 +201,11 @@ impl Agent {
     /// Whether this node cannot reach the store, although another one can.
     pub fn is_cut_off(&self) -> bool {
         self.heard.borrow().cut_off.contains_key(&self.host.id())
+    }
+
+    /// The nodes that cannot reach the store, although others can.
+    pub fn cut_off_nodes(&self) -> Vec<NodeId> {
+        self.heard.borrow().cut_off.keys().copied().collect()
     }
 
     async fn request_round(&self, demand: &Request) -> Result<Summary, String> {
@@ -398,7 +413,7 @@ impl Agent {
     }
 
     /// Whether the store responds within this time. A rejection counts, because it is reported, and stops the evictions.
-    pub(super) async fn probe_store(&self, wait: Duration) -> bool {
+    pub async fn probe_store(&self, wait: Duration) -> bool {
         let label = HistoryId(self.host.claims().history).label();
         let read = until(self.host.sleep(wait), self.bucket.store.read(&label, 0..1)).await;
         read.is_some_and(|read| !matches!(read, Err(StoreError::Transient(_))))

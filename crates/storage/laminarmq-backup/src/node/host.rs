@@ -13,6 +13,7 @@ use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::retention::Retention;
 use laminarmq_types::time::Now;
+use laminarmq_types::transactions::SavedDecisions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::pin::pin;
@@ -107,6 +108,8 @@ pub trait Host: Send + Sync {
         offset: Offset,
         max_bytes: u64,
     ) -> BoxFuture<'_, Result<StableBatches, ShardError>>;
+    /// Returns an empty state for the logs of the transaction coordinators.
+    fn new_decisions(&self) -> Box<dyn SavedDecisions>;
     fn free_space(&self) -> FreeSpace;
     /// It is asked each second.
     fn has_tiered_topics(&self) -> bool {

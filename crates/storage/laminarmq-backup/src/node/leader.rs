@@ -80,6 +80,8 @@ struct Leader<'a> {
     has_growing_tiers: bool,
     /// The monotonic time since which the store has had no room for any point.
     full_since: Option<Duration>,
+    /// The last ticket that the round in progress serves.
+    last_ticket: u64,
 }
 
 /// One slice is too short to show whether the backlog shrinks, so it is compared after the time for a whole upload.
@@ -113,6 +115,7 @@ impl<'a> Leader<'a> {
             backlog: None,
             has_growing_tiers: false,
             full_since: None,
+            last_ticket: 0,
         }
     }
 
@@ -121,14 +124,14 @@ impl<'a> Leader<'a> {
         let demands = &self.agent.demands;
         loop {
             let began = host.now().mono;
-            let issued = demands.borrow().issued;
+            self.last_ticket = demands.borrow().issued;
             let result = self.round_despite_elections().await;
             let due = self.next_round(began, &result);
             self.set_error(&result);
             self.update_tier_trust(&result);
             self.announce().await;
-            let was_demanded = issued > demands.borrow().served;
-            self.serve_demands(issued, &result);
+            let was_demanded = self.last_ticket > demands.borrow().served;
+            self.serve_demands(&result);
             self.request_maintenance(was_demanded);
             if was_demanded || (result.is_ok() && host.has_tiered_topics()) {
                 self.look_for_suspects().await;
@@ -138,10 +141,10 @@ impl<'a> Leader<'a> {
         }
     }
 
-    /// Gives the result to the tickets up to `issued`. An eviction, a trim or the deletion of a topic can remove entries between the cut
+    /// Gives the result to the tickets of the round. An eviction, a trim or the deletion of a topic can remove entries between the cut
     /// and their upload, and a repair can begin just before the cut. The next round gets past that, so the tickets then stay pending, which
     /// starts it at once.
-    fn serve_demands(&mut self, issued: u64, result: &RoundResult) {
+    fn serve_demands(&mut self, result: &RoundResult) {
         self.unreadable_rounds = match result {
             Ok(Completeness::Partial(
                 Shortfall::Unreadable { .. } | Shortfall::TierUnderRepair(_),
@@ -152,7 +155,7 @@ impl<'a> Leader<'a> {
             return;
         }
         self.agent.demands.send_modify(|demands| {
-            demands.served = issued;
+            demands.served = self.last_ticket;
             demands.result = result
                 .as_ref()
                 .map(|_| self.status.last_point.clone())
@@ -188,6 +191,7 @@ impl<'a> Leader<'a> {
         self.retention_error.clone_from(&tiers.retention_error);
         self.note_sharing(&tiers.sharing);
         self.has_growing_tiers = tiers.has_growing();
+        self.last_ticket = self.agent.demands.borrow().last_for_cut(self.last_ticket);
         let cut = cut::find(self.agent, &self.offline).await?;
         self.offline.clone_from(&cut.offline);
         // The restore of a topic may have ended during the uploads.

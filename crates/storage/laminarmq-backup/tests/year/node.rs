@@ -22,6 +22,7 @@ use laminarmq_types::backup::{
 use laminarmq_types::features::Feature;
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use laminarmq_types::time::{Now, millis};
+use laminarmq_types::transactions::SavedDecisions;
 
 use crate::clock::Clock;
 use crate::lock;
@@ -334,6 +335,10 @@ impl Host for Node {
         _: u64,
     ) -> BoxFuture<'_, Result<StableBatches, ShardError>> {
         unreachable!("no topic is tiered")
+    }
+
+    fn new_decisions(&self) -> Box<dyn SavedDecisions> {
+        unreachable!("the node has no tiers")
     }
 
     fn free_space(&self) -> FreeSpace {

@@ -14,6 +14,7 @@ use laminarmq_broker_node::disk::attachments::Attachments;
 use laminarmq_broker_node::disk::budget::Urgency;
 use laminarmq_broker_node::disk::data_dir::BackupHold;
 use laminarmq_broker_node::limits::RPC_WAIT_MAX;
+use laminarmq_coordinator::transactions::Decisions;
 use laminarmq_metadata::Command;
 use laminarmq_replica::TailCacheUse;
 use laminarmq_replica::{FetchError, FetchQuery, GroupId, Isolation, Offset};
@@ -26,6 +27,7 @@ use laminarmq_types::backup::{
 use laminarmq_types::features::Feature;
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use laminarmq_types::time::Now;
+use laminarmq_types::transactions::SavedDecisions;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -244,6 +246,10 @@ impl Host for NodeHost {
             epoch: None,
         })
         .boxed()
+    }
+
+    fn new_decisions(&self) -> Box<dyn SavedDecisions> {
+        Box::new(Decisions::default())
     }
 
     fn free_space(&self) -> FreeSpace {

@@ -8,6 +8,7 @@ use laminarmq_backup::Entry;
 use laminarmq_metadata::TopicImage;
 use laminarmq_replica::import::{ImportState, ImportStep, InvalidSource, Pass, SourceLog};
 use laminarmq_replica::{LogIndex, Offset};
+use laminarmq_types::transactions::SavedDecisions;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

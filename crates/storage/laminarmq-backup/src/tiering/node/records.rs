@@ -136,9 +136,8 @@ impl<'a> TierRecords<'a> {
         }
         let saved = async {
             let point = self.point().await?;
-            let (history, config) = (self.history, &self.agent.config);
             self.saved_log
-                .read(history, &point, group, offset, config)
+                .read(self.agent, self.history, &point, group, offset)
                 .await
         };
         match saved.await {

@@ -1,12 +1,14 @@
-//! Reads the batches of a log from a restore point. Those of a transaction count only if the log has its commit marker.
+//! Reads the committed batches of a log from a restore point.
 
 use crate::error::BackupError;
 use crate::history::download::Download;
 use crate::history::folder::History;
-use crate::history::points::Point;
-use crate::node::host::Config;
+use crate::history::points::{Point, Selection};
+use crate::history::replay::Replay;
+use crate::node::agent::Agent;
 use laminarmq_replica::import::{ImportedBatch, InvalidSource, Pass, SourceLog};
 use laminarmq_replica::{GroupId, LogIndex, Offset, Payload};
+use laminarmq_types::transactions::{SavedDecisions, Transaction};
 use std::collections::{BTreeMap, VecDeque};
 
 /// It keeps about one run of the partition that was read last, and serves one point.
@@ -17,25 +19,26 @@ pub(super) struct SavedLog {
     batches: VecDeque<ImportedBatch>,
     /// See [`SourceLog::bookmark`].
     bookmark: LogIndex,
+    /// They are loaded once a log lacks the marker of a transaction.
+    decisions: Option<Vec<Box<dyn SavedDecisions>>>,
 }
 
 impl SavedLog {
     /// Returns the batches for a block from this offset on, or none at the end of the log.
     pub(super) async fn read(
         &mut self,
+        agent: &Agent,
         history: &History,
         point: &Point,
         group: GroupId,
         offset: Offset,
-        config: &Config,
     ) -> Result<Vec<Payload>, BackupError> {
         if self.next.take() != Some((group, offset)) {
-            *self = Self::default();
+            self.batches.clear();
+            self.bookmark = LogIndex::default();
         }
         if self.batches.is_empty() {
-            let downloaded = self
-                .download(history, point, group, offset, config.block_bytes)
-                .await;
+            let downloaded = self.download(agent, history, point, group, offset).await;
             // The next download meets the error again.
             if self.batches.is_empty() {
                 downloaded?;
@@ -43,7 +46,7 @@ impl SavedLog {
         }
         let mut bytes = 0;
         let mut block = Vec::new();
-        while bytes < config.tier_block_bytes()
+        while bytes < agent.config.tier_block_bytes()
             && let Some(batch) = self.batches.pop_front()
         {
             bytes += batch.size();
@@ -55,16 +58,14 @@ impl SavedLog {
 
     async fn download(
         &mut self,
+        agent: &Agent,
         history: &History,
         point: &Point,
         group: GroupId,
         offset: Offset,
-        max_bytes: usize,
     ) -> Result<(), BackupError> {
-        let invalid = |error: InvalidSource| BackupError::Inconsistent {
-            point: point.summary.number,
-            reason: error.to_string(),
-        };
+        let invalid = |error: InvalidSource| point.inconsistent(error);
+        let max_bytes = agent.config.block_bytes;
         // After a trim, the first batch may begin before the offset.
         let mut source = SourceLog::new(Offset(0), self.bookmark);
         let mut bytes = 0;
@@ -83,10 +84,47 @@ impl SavedLog {
                     }
                 }
             }
-            // The rest of an open transaction is lost.
-            if let Pass::Last(_) = source.end_pass(|_| false).map_err(invalid)? {
+            if source.has_open_transactions() && self.decisions.is_none() {
+                self.decisions = Some(load_decisions(agent, history, point).await?);
+            }
+            let is_committed = |open: &Transaction| {
+                let mut of_points = self.decisions.iter().flatten();
+                of_points.any(|decisions| decisions.is_committed(open.into()))
+            };
+            if let Pass::Last(_) = source.end_pass(is_committed).map_err(invalid)? {
                 return Ok(());
             }
         }
     }
+}
+
+/// A partial point has newer coordinators than logs, and a coordinator forgets old outcomes. So the last complete point is asked too.
+async fn load_decisions(
+    agent: &Agent,
+    history: &History,
+    point: &Point,
+) -> Result<Vec<Box<dyn SavedDecisions>>, BackupError> {
+    let complete = if point.summary.is_complete() {
+        None
+    } else {
+        let newest = Some(point.summary.number);
+        match history.search(Selection::default(), newest).await {
+            Ok((_, complete)) => Some(complete),
+            Err(error @ BackupError::Store(_)) => return Err(error),
+            // There is none, or it is damaged.
+            Err(_) => None,
+        }
+    };
+    let mut of_points = Vec::new();
+    for point in complete.iter().chain([point]) {
+        let replay = Replay {
+            history,
+            point,
+            memory: agent.config.block_bytes,
+        };
+        let mut decisions = agent.host.new_decisions();
+        replay.decisions(&mut *decisions).await?;
+        of_points.push(decisions);
+    }
+    Ok(of_points)
 }

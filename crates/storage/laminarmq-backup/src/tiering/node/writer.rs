@@ -137,11 +137,11 @@ impl TierWriter {
                 .fill(agent, records, &mut run, objects.tier_run_bytes(), end)
                 .await;
             bytes += run.content.len() as u64;
-            is_exhausted =
-                run.blocks.is_empty() || agent.host.now().mono >= deadline || agent.is_slice_over();
-            if !run.blocks.is_empty() {
+            let is_empty = run.blocks.is_empty();
+            if !is_empty {
                 self.store(run, objects).await;
             }
+            is_exhausted = is_empty || agent.host.now().mono >= deadline || agent.is_slice_over();
             filled?;
         }
         Ok(bytes)
