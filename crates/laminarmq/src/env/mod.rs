@@ -35,7 +35,7 @@ pub(crate) use file::Mapped;
 pub(crate) use file::names::{self, bases_in, file_name};
 pub use file::{
     Calls, DirEnv, Direct, FileEnv, FileSlice, LocalFile, LocalReader, LocalSync, LostFile,
-    OpenFiles, StoreLoss, sync_directory,
+    OpenFiles, StoreLoss, create_dir_durably, sync_directory,
 };
 #[cfg(all(feature = "io_uring", target_os = "linux"))]
 pub use file::{Uring, UringEnv};

@@ -48,7 +48,7 @@ pub(in crate::nodes) struct Agents {
 
 /// The agent of a running node.
 pub(in crate::nodes) struct Process {
-    agent: Arc<Agent>,
+    pub(in crate::nodes) agent: Arc<Agent>,
     host: Arc<SimulatedHost>,
     executor: Executor,
     pub(crate) started: Time,

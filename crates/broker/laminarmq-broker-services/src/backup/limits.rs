@@ -1,5 +1,6 @@
 //! Limits of the work of the backup. Those that the settings and the disk need are in [`laminarmq_broker_node::limits::backup`].
 
+use laminarmq_broker_node::limits::api::RESPONSE_WAIT_MAX;
 use std::time::Duration;
 
 /// Minimum size in bytes of a full object, whatever the memory is.
@@ -21,8 +22,10 @@ pub(crate) const POINT_WAIT_MAX: Duration = Duration::from_secs(3);
 /// Maximum time of that probe, which ends with the wait. Most points are written before it would begin.
 pub(crate) const POINT_PROBE_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// A deletion waits at most this long for a store that responds. It is half of the usual timeout of a client's request.
-pub(crate) const SLOW_POINT_WAIT_MAX: Duration = Duration::from_secs(15);
+/// A deletion waits at most this long for a store that responds.
+pub(crate) const SLOW_POINT_WAIT_MAX: Duration = Duration::from_secs(10);
+// The HTTP API must still be waiting for the deletion itself.
+const _: () = assert!(SLOW_POINT_WAIT_MAX.as_secs() + 5 <= RESPONSE_WAIT_MAX.as_secs());
 
 /// Number of deletions without such a point that a node remembers for the commands.
 pub(crate) const MISSED_POINTS_MAX: usize = 1000;

@@ -79,6 +79,9 @@ impl Backup {
 
     /// Waits briefly for a point. It logs and remembers each of the topics that are about to lose records without one.
     pub(crate) async fn precede_deletion(&self, topics: &[&str]) {
+        if topics.is_empty() {
+            return;
+        }
         let agent = self.agent();
         let point = match &agent {
             Some(agent) => self.await_point(agent, patience_of_deletion(agent)).await,

@@ -6,8 +6,8 @@ use crate::membership::observe;
 use laminarmq_broker_engine::controller::Proposer;
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_broker_node::limits::{BALANCE_INTERVAL, MOVES_PER_COMMAND_MAX};
+use laminarmq_metadata::Command;
 use laminarmq_metadata::balance::{BalanceSettings, Balancer};
-use laminarmq_metadata::{Command, Image, Topic};
 use laminarmq_types::ShardError;
 use laminarmq_types::features::Feature;
 use laminarmq_types::ids::METADATA_GROUP;
@@ -54,8 +54,9 @@ pub fn describe(context: &NodeContext) -> Option<Command> {
         .map(Command::Nodes)
 }
 
-pub async fn run(context: Arc<NodeContext>) {
-    let (context, cluster) = (&*context, &context.cluster);
+pub async fn run(node: Arc<NodeContext>) {
+    let context = &*node;
+    let cluster = &node.cluster;
     // The registry of the nodes is founded once this node has an address for it.
     if !cluster.has_port {
         return;
@@ -98,12 +99,9 @@ pub async fn run(context: Arc<NodeContext>) {
                 .ok()
                 .and_then(|it| it.settled_members);
             let image = context.image();
-            let cluster = cluster.clone();
-            let agent = context.backup.as_ref().and_then(|backup| backup.agent());
-            let cut_off = agent.map_or_else(Vec::new, |agent| agent.cut_off_nodes());
+            let node = Arc::clone(&node);
             let planning = blocking(move || {
-                let mut view = observe(&cluster, &image, &sizes);
-                view.avoid_cut_off(&cut_off, |topic| is_tiered(&image, topic));
+                let view = observe(&node, &image, &sizes);
                 (balancer.step(view, members.as_ref(), now), balancer)
             });
             // The runtime is shutting down.
@@ -117,11 +115,6 @@ pub async fn run(context: Arc<NodeContext>) {
             }
         }
     }
-}
-
-fn is_tiered(image: &Image, topic: &Topic) -> bool {
-    let found = image.topic_by_id(topic.id);
-    found.is_some_and(|topic| topic.settings.tiering.is_enabled)
 }
 
 fn log(command: &Command) {

@@ -6,6 +6,7 @@ pub mod quorum;
 
 use super::RequestContext;
 use super::security::access::{self, Permit, op};
+use crate::NodeContext;
 use laminarmq_broker_node::cluster::control::{
     BlockedNode, ControlError, Description, Location, PartitionMove, Remaining, Subject,
 };
@@ -48,7 +49,7 @@ pub(super) fn locate(context: RequestContext<'_>, _: MayDescribe) -> Location {
 pub(super) fn describe(context: RequestContext<'_>, _: MayDescribe) -> Handled<Description> {
     let cluster = founded_cluster(context)?;
     let image = context.node.image();
-    let obstacles = balance::obstacles(&observe(cluster, &image, &ReplicaSizes::new()));
+    let obstacles = balance::obstacles(&observe(context.node, &image, &ReplicaSizes::new()));
     let blocked = obstacles.into_iter().map(|(node, obstacle)| BlockedNode {
         node,
         reason: obstacle.to_string(),
@@ -144,7 +145,7 @@ pub(super) async fn set_state(
     if is_done(&image) {
         return Ok(());
     }
-    let view = observe(cluster, &image, &ReplicaSizes::new());
+    let view = observe(context.node, &image, &ReplicaSizes::new());
     let planned = plan_node_state(view.registry, &view.topics, (node, state), |partition| {
         view.is_available(partition)
     });
@@ -166,7 +167,7 @@ pub(super) async fn remaining(
     let cluster = founded_cluster(context)?;
     let sizes = cluster.replica_sizes(&context.node.router).await;
     let image = context.node.image();
-    let view = observe(cluster, &image, &sizes);
+    let view = observe(context.node, &image, &sizes);
     let is_up = |node: u32| view.condition(node) == Condition::Up;
     let mut remaining = Remaining::default();
     for (topic, it) in view.topics.iter().flat_map(|topic| {
@@ -219,7 +220,7 @@ pub(super) async fn rebalance(
     let cluster = founded_cluster(context)?;
     let sizes = cluster.replica_sizes(&context.node.router).await;
     let image = context.node.image();
-    let view = observe(cluster, &image, &sizes);
+    let view = observe(context.node, &image, &sizes);
     if let Some(node) = view
         .registry
         .in_state(NodeState::Active)
@@ -253,7 +254,7 @@ pub(super) async fn alter_replication(
     if !(1..=REPLICAS_MAX).contains(&replicas) {
         return Err(ControlError::refused(MoveError::Count));
     }
-    let plan = balance::plan_replication(&observe(cluster, &image, &sizes), found.topic.id, replicas).map_err(|nodes| {
+    let plan = balance::plan_replication(&observe(context.node, &image, &sizes), found.topic.id, replicas).map_err(|nodes| {
         ControlError::refused(format_args!("{replicas} replicas need as many nodes, and only {nodes} can have one; see `laminarmq cluster info`"))
     })?;
     let listed = list(&image, &plan);
@@ -334,10 +335,11 @@ pub async fn start_moves(
 
 /// Collects what this node knows for a plan.
 pub(crate) fn observe<'a>(
-    cluster: &Cluster,
+    node: &NodeContext,
     image: &'a Image,
     replicas: &ReplicaSizes,
 ) -> ClusterView<'a> {
+    let cluster = &node.cluster;
     let mut closed = cluster.leaders.offline.nodes(cluster.me);
     closed.extend(cluster.rooms.full(cluster.liveness.ticks()).iter());
     closed.extend(cluster.rooms.is_own_full().then_some(cluster.me));
@@ -357,12 +359,19 @@ pub(crate) fn observe<'a>(
         let largest = sizes.entry(*group).or_default();
         *largest = *bytes.max(largest);
     }
-    ClusterView {
+    let mut view = ClusterView {
         level: image.level(),
         registry: image.registry(),
         topics: image.topics().map(|it| &*it.topic).collect(),
         conditions,
         sizes,
         stranded: BTreeSet::new(),
+    };
+    if let Some(agent) = node.backup.as_ref().and_then(|backup| backup.agent()) {
+        view.avoid_cut_off(&agent.cut_off_nodes(), |topic| {
+            let found = image.topic_by_id(topic.id);
+            found.is_some_and(|topic| topic.settings.tiering.is_enabled)
+        });
     }
+    view
 }

@@ -30,4 +30,4 @@ pub use produce::{Appending, Sent, Wait, check_batch};
 pub use read::Batches;
 pub(crate) use read::unreadable;
 pub use service::{PartitionService, Pending};
-pub use trim::Compacted;
+pub use trim::{Compacted, Trim};

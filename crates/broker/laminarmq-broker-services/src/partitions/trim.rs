@@ -1,10 +1,12 @@
 //! Deletes the oldest records of a partition on request.
 
 use super::{PartitionService, Pending, TrimError};
+use crate::backup::Backup;
 use crate::security::access::{Permit, Topic, op};
 use laminarmq_replica::{GroupId, Offset, TrimTo};
 use laminarmq_shard::Input;
 use laminarmq_types::ShardError;
+use std::collections::BTreeSet;
 
 /// What a trim does to a topic that is only compacted, where old records are the only values of their keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -13,15 +15,22 @@ pub enum Compacted {
     Trim,
 }
 
+/// A trim that is allowed.
+pub struct Trim<'a> {
+    permit: Permit<op::DeleteRecords, Topic<&'a str>>,
+    group: GroupId,
+    to: TrimTo,
+}
+
 impl PartitionService<'_> {
-    /// Deletes the records before an offset; `None` is invalid in any log. The result is the new log start offset.
-    pub async fn trim(
+    /// Checks the deletion of the records before an offset; `None` is invalid in any log.
+    pub fn check_trim<'a>(
         self,
-        permit: Permit<op::DeleteRecords, Topic<&str>>,
+        permit: Permit<op::DeleteRecords, Topic<&'a str>>,
         partition: i32,
         to: Option<TrimTo>,
         compacted: Compacted,
-    ) -> Result<Pending<Offset>, TrimError> {
+    ) -> Result<Trim<'a>, TrimError> {
         let topic = permit.name();
         self.guard_internal(topic)?;
         self.guard_restoring(topic)?;
@@ -30,15 +39,28 @@ impl PartitionService<'_> {
             self.check_policy(topic, group)?;
         }
         let to = to.ok_or(ShardError::NEGATIVE_OFFSET)?;
-        self.back_up(topic, group, to).await;
-        let input = |group, reply| Input::Trim { group, to, reply };
-        Ok(self.send(Ok(group), input).await)
+        Ok(Trim { permit, group, to })
     }
 
-    /// Asks for a restore point, if the last one lacks records that the trim deletes.
-    async fn back_up(self, topic: &str, group: GroupId, to: TrimTo) {
-        let (Some(backup), Ok(route)) = (&self.context.backup, self.route(group)) else {
+    /// Waits for one restore point, if the last one lacks records that these trims delete.
+    pub async fn back_up(self, trims: &[&Trim<'_>]) {
+        let Some(backup) = &self.context.backup else {
             return;
+        };
+        let unsaved = trims.iter().filter(|trim| self.needs_point(backup, trim));
+        let topics = BTreeSet::from_iter(unsaved.map(|trim| trim.permit.name()));
+        Box::pin(backup.precede_deletion(&Vec::from_iter(topics))).await;
+    }
+
+    /// Call [`Self::back_up`] first. The result is the new log start offset.
+    pub async fn trim(self, Trim { group, to, .. }: Trim<'_>) -> Pending<Offset> {
+        let input = |group, reply| Input::Trim { group, to, reply };
+        self.send(Ok(group), input).await
+    }
+
+    fn needs_point(self, backup: &Backup, &Trim { permit, group, to }: &Trim<'_>) -> bool {
+        let Ok(route) = self.route(group) else {
+            return false;
         };
         let status = route.watch.status();
         let end = match to {
@@ -47,11 +69,9 @@ impl PartitionService<'_> {
         };
         let is_backed_up = self
             .image
-            .topic(topic)
+            .topic(permit.name())
             .is_some_and(|it| it.settings.is_backed_up);
-        if status.leads && is_backed_up && !backup.covers(group, end) {
-            Box::pin(backup.precede_deletion(&[topic])).await;
-        }
+        status.leads && is_backed_up && !backup.covers(group, end)
     }
 
     /// As in Kafka, only the leader rejects a trim, and an empty policy allows it.

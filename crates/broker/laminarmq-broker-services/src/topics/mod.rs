@@ -74,9 +74,7 @@ pub async fn delete(
 ) -> Changed<Arc<Topic>, DeleteError> {
     ChangeError::check_count(topics.len(), "topics")?;
     let topics = Vec::from_iter(topics.into_iter().map(Deletion::into_topic));
-    if let Some(backup) = &context.node.backup
-        && !topics.is_empty()
-    {
+    if let Some(backup) = &context.node.backup {
         let image = context.node.image();
         let known = topics.iter().filter_map(|topic| match topic {
             TopicRef::Name(name) => image.topic(name),

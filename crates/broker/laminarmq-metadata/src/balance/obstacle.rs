@@ -13,8 +13,8 @@ pub enum Obstacle {
     #[error(transparent)]
     Invalid(#[from] NodeError),
     #[error(
-        "partition {partition} of topic `{topic}` has to move to node {to}, which is down, has a full disk, or lacks its data \
-         directory; repair that node, or add another one"
+        "partition {partition} of topic `{topic}` has to move to node {to}, which is down, has a full disk, lacks its data \
+         directory, or cannot reach the store of the backup; repair that node, or add another one"
     )]
     Receiver {
         topic: String,

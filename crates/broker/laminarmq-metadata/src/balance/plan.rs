@@ -191,10 +191,11 @@ impl Layout<'_> {
             let must_go = match self.view.condition(node) {
                 _ if self.view.registry.state_of(node) != Some(NodeState::Active) => true,
                 Condition::Lost => is_added || scope > Scope::Required,
-                Condition::Closed if self.view.stranded.contains(&partition.group) => {
-                    scope > Scope::Required
+                Condition::Closed => {
+                    let is_stranded = self.view.stranded.contains(&partition.group);
+                    (is_added && partition.placement == Placement::Automatic)
+                        || (is_stranded && scope > Scope::Required)
                 }
-                Condition::Closed => is_added && partition.placement == Placement::Automatic,
                 Condition::Up | Condition::Down => false,
             };
             if must_go && let Some(to) = self.receiver(at, Some(node)) {

@@ -50,6 +50,7 @@ pub(crate) use lock::{is_in_use, is_partition};
 pub use lost_file::LostFile;
 #[cfg(target_os = "linux")]
 pub(crate) use mapped::Mapped;
+pub use names::create_dir_durably;
 use new_file::NewLocalFile;
 pub use open_files::OpenFiles;
 pub use slice::FileSlice;
@@ -126,7 +127,7 @@ impl DirEnv<Uring> {
 impl<C: Calls> DirEnv<C> {
     fn open_dir(dir: impl AsRef<Path>, files: &OpenFiles) -> io::Result<Self> {
         let dir = dir.as_ref().to_path_buf();
-        files.with_room(|| names::create_dir_durably(&dir))?;
+        files.with_room(|| create_dir_durably(&dir))?;
         let lock = Lock::take(&dir, files)?;
         let names = files.open(dir.clone(), Kind::Directory)?;
         let open = (!files.counts_all()).then(|| names.pin()).transpose()?;

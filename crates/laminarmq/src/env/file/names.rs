@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::directory::sync_directory;
@@ -69,20 +70,37 @@ pub(crate) fn bases_in(dir: &Path) -> io::Result<Vec<u64>> {
 }
 
 /// Creates a directory and its missing parents, and syncs their names.
-pub(crate) fn create_dir_durably(dir: &Path) -> io::Result<()> {
-    if dir.is_dir() {
-        return Ok(());
-    }
+///
+/// An empty one may be from a process that was killed before that sync, so it is synced too.
+#[doc(hidden)]
+pub fn create_dir_durably(dir: &Path) -> io::Result<()> {
     let parent = match dir.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
         _ => Path::new("."),
     };
-    create_dir_durably(parent)?;
-    match std::fs::create_dir(dir) {
-        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
-        _ => {}
+    if !dir.is_dir() {
+        create_dir_durably(parent)?;
+        match std::fs::create_dir(dir) {
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists || !dir.is_dir() => {
+                return Err(error);
+            }
+            _ => {}
+        }
+    } else if !may_be_new(dir, parent) {
+        return Ok(());
     }
-    sync_directory(&File::open(parent)?)
+    match File::open(parent) {
+        // Without read permission on the parent, nothing can sync it.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        opened => sync_directory(&opened?),
+    }
+}
+
+/// Whether a directory is empty, and no mount point.
+fn may_be_new(dir: &Path, parent: &Path) -> bool {
+    let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
+    std::fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_none())
+        && device(dir) == device(parent)
 }
 
 /// Returns the base index in a store's file name, or `None` for any other file.

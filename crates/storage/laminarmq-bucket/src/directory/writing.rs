@@ -56,8 +56,13 @@ pub(super) fn create(
 }
 
 fn create_folder(path: &Path, owner: Option<&Metadata>) -> io::Result<()> {
+    let sync_name = || File::open(path.parent().expect("it is below the root"))?.sync_all();
     match fs::create_dir(path) {
-        Err(error) if error.kind() == ErrorKind::AlreadyExists => return Ok(()),
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+            // The attempt that has created it may have ended before its sync.
+            let is_empty = fs::read_dir(path)?.next().is_none();
+            return if is_empty { sync_name() } else { Ok(()) };
+        }
         created => created?,
     }
     // The owner of the history could have replaced it by a link to a directory of root.
@@ -67,7 +72,7 @@ fn create_folder(path: &Path, owner: Option<&Metadata>) -> io::Result<()> {
         Mode::empty(),
     )?;
     hand_over(&folder.into(), owner, 0o2777)?;
-    File::open(path.parent().expect("it is below the root"))?.sync_all()
+    sync_name()
 }
 
 fn create_file(

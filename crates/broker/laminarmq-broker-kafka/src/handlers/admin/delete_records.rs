@@ -6,7 +6,7 @@ use crate::handlers::change_wait_of;
 use crate::handlers::error_codes::{denied, shard_error_code, trim_code};
 use laminarmq_broker_node::limits::CHANGE_WAIT_MAX;
 use laminarmq_broker_services::RequestContext;
-use laminarmq_broker_services::partitions::{Compacted, PartitionService};
+use laminarmq_broker_services::partitions::{Compacted, PartitionService, Trim};
 use laminarmq_broker_services::security::access::{Topic, op};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::delete_records::{
@@ -26,37 +26,26 @@ pub(crate) async fn handle(
     context: RequestContext<'_>,
     request: DeleteRecordsRequest,
 ) -> DeleteRecordsResponse {
-    let until = Instant::now() + change_wait_of(request.timeout_ms, CHANGE_WAIT_MAX);
     let image = context.node.image();
     let service = PartitionService::new(context, &image);
-    let compacted = match context.client_id {
-        TRIM_CLIENT_ID => Compacted::Trim,
-        _ => Compacted::Reject,
-    };
+    let checked = request.topics.iter();
+    let checked = Vec::from_iter(checked.map(|topic| check(context, service, topic)));
+    let allowed = Vec::from_iter(checked.iter().flatten().flatten());
+    service.back_up(&allowed).await;
+
+    let until = Instant::now() + change_wait_of(request.timeout_ms, CHANGE_WAIT_MAX);
     let mut topics = Vec::with_capacity(request.topics.len());
-    for DeleteRecordsTopic { name, partitions } in request.topics {
-        let offsets = partitions.iter().take(AUDITED_PARTITIONS_MAX);
-        let offsets = offsets.map(|it| format!("{}:{}", it.partition_index, it.offset));
-        let detail = format!("offsets={}", offsets.collect::<Vec<_>>().join(","));
-        let permit = context.permit_for(op::DeleteRecords, Topic(&*name), &detail);
+    for (topic, trims) in request.topics.iter().zip(checked) {
         // Sends all requests before waiting for the first result.
-        let mut asked = Vec::with_capacity(partitions.len());
-        for wanted in &partitions {
-            let to = match wanted.offset {
-                EVERYTHING => Some(TrimTo::HighWatermark),
-                offset => u64::try_from(offset).ok().map(Offset).map(TrimTo::Offset),
-            };
-            let answer = match &permit {
-                Ok(permit) => {
-                    let trim = service.trim(*permit, wanted.partition_index, to, compacted);
-                    trim.await.map_err(|error| trim_code(&error))
-                }
-                Err(error) => Err(denied(error)),
-            };
-            asked.push((wanted.partition_index, answer));
+        let mut asked = Vec::with_capacity(trims.len());
+        for trim in trims {
+            asked.push(match trim {
+                Ok(trim) => Ok(service.trim(trim).await),
+                Err(code) => Err(code),
+            });
         }
         let mut partitions = Vec::with_capacity(asked.len());
-        for (partition_index, asked) in asked {
+        for (wanted, asked) in topic.partitions.iter().zip(asked) {
             let result = async {
                 asked?
                     .result()
@@ -66,15 +55,42 @@ pub(crate) async fn handle(
             let start = timeout_at(until, result).await;
             let start = start.unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT));
             partitions.push(DeleteRecordsPartitionResult {
-                partition_index,
+                partition_index: wanted.partition_index,
                 low_watermark: start.map_or(-1, |start| start.0.cast_signed()),
                 error_code: start.err().unwrap_or(ErrorCode::NONE),
             });
         }
+        let name = topic.name.clone();
         topics.push(DeleteRecordsTopicResult { name, partitions });
     }
     DeleteRecordsResponse {
         topics,
         ..DeleteRecordsResponse::default()
     }
+}
+
+/// Returns a result for each partition.
+fn check<'a>(
+    context: RequestContext<'_>,
+    service: PartitionService<'_>,
+    DeleteRecordsTopic { name, partitions }: &'a DeleteRecordsTopic,
+) -> Vec<Result<Trim<'a>, ErrorCode>> {
+    let compacted = match context.client_id {
+        TRIM_CLIENT_ID => Compacted::Trim,
+        _ => Compacted::Reject,
+    };
+    let offsets = partitions.iter().take(AUDITED_PARTITIONS_MAX);
+    let offsets = offsets.map(|it| format!("{}:{}", it.partition_index, it.offset));
+    let detail = format!("offsets={}", offsets.collect::<Vec<_>>().join(","));
+    let permit = context.permit_for(op::DeleteRecords, Topic(&**name), &detail);
+    let checked = partitions.iter().map(|wanted| {
+        let to = match wanted.offset {
+            EVERYTHING => Some(TrimTo::HighWatermark),
+            offset => u64::try_from(offset).ok().map(Offset).map(TrimTo::Offset),
+        };
+        let permit = *permit.as_ref().map_err(denied)?;
+        let trim = service.check_trim(permit, wanted.partition_index, to, compacted);
+        trim.map_err(|error| trim_code(&error))
+    });
+    checked.collect()
 }

@@ -8,33 +8,11 @@ use std::path::Path;
 
 /// Creates the directory `path` and its parents. Each new entry is durable when this returns.
 pub(super) fn create_dir_all(path: &Path) -> Result<(), DataDirError> {
-    if path.is_dir() {
-        return Ok(());
-    }
-    let parent = parent(path);
-    create_dir_all(parent)?;
-    match fs::create_dir(path) {
-        // Without read permission on the parent it cannot be synced either.
-        Ok(()) => match File::open(parent) {
-            Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
-            _ => sync_dir(parent),
-        },
-        // Another process created it first; the lock decides which one may use it.
-        Err(error) if error.kind() == ErrorKind::AlreadyExists && path.is_dir() => Ok(()),
-        Err(error) => Err(DataDirError::io("create the directory", path, error)),
-    }
+    let _watched = on_path("creating", path);
+    laminarmq::create_dir_durably(path)
+        .map_err(|error| DataDirError::io("create the directory", path, error))
 }
 
-/// Returns the parent directory of `path`, which is the current directory for a bare name.
-fn parent(path: &Path) -> &Path {
-    match path.parent() {
-        Some(parent) if parent.as_os_str().is_empty() => Path::new("."),
-        Some(parent) => parent,
-        None => Path::new("/"),
-    }
-}
-
-/// Syncs the entries of the directory `path`.
 pub(super) fn sync_dir(path: &Path) -> Result<(), DataDirError> {
     let _watched = on_path("syncing", path);
     File::open(path)

@@ -123,8 +123,15 @@ async fn load_decisions(
             memory: agent.config.block_bytes,
         };
         let mut decisions = agent.host.new_decisions();
-        replay.decisions(&mut *decisions).await?;
-        of_points.push(decisions);
+        match replay.decisions(&mut *decisions).await {
+            Ok(()) => of_points.push(decisions),
+            Err(error @ BackupError::Store(_)) => return Err(error),
+            Err(error) => tracing::warn!(
+                point = point.summary.number,
+                %error,
+                "cannot read the outcomes of transactions from a restore point, so a lost partition may not get back its last ones"
+            ),
+        }
     }
     Ok(of_points)
 }
