@@ -1,11 +1,11 @@
 //! A large cluster. The metadata and the balancer have all partitions, whose replicas are only their sizes. Messages are counted on
 //! as many whole nodes with a few real partitions.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use laminarmq_kafka::Uuid;
-use laminarmq_metadata::balance::{BalanceSettings, Balancer, ClusterView};
+use laminarmq_metadata::balance::{BalanceSettings, Balancer, ClusterView, Tiers};
 use laminarmq_metadata::{Command, CreateTopic, MetadataState, TopicPartition, spread};
 use laminarmq_replica::{GroupId, Membership, MembershipAt, Term};
 use laminarmq_types::ids::NodeId;
@@ -198,7 +198,7 @@ impl Cluster {
                 topics,
                 conditions: BTreeMap::new(),
                 sizes: self.sizes.clone(),
-                stranded: BTreeSet::new(),
+                tiers: Tiers::default(),
             };
             let commands = balancer.step(view, Some(&members), Duration::ZERO);
             if commands.is_empty() {

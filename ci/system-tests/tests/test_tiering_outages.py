@@ -130,6 +130,23 @@ def test_only_replica_leaves_a_node_that_cannot_reach_the_store(tmp_path, monkey
 
 
 @pytest.mark.slow
+def test_deletion_waits_again_once_the_store_is_back(tmp_path, monkeypatch):
+    with faulty_s3() as store:
+        use_s3(monkeypatch, store.server_port)
+        with cluster(tmp_path, flags=Backup(tmp_path, url="s3://bucket/prefix").flags()) as [node]:
+            node.create("during")
+            node.create("after")
+            node.run("backup", "now")
+            store.fault = lambda *_: error(503, "SlowDown")
+            assert "may lack" in node.run("topic", "delete", "during", "--yes").stderr
+            written = write(node, "after", 3)
+            store.fault = lambda method, _: time.sleep(0.5) if method == "PUT" else None
+            node.run("topic", "delete", "after", "--yes")
+            node.run("topic", "restore", "after")
+            assert read_values(node, "after") == written
+
+
+@pytest.mark.slow
 def test_deletion_waits_for_the_slow_upload_of_a_tier(tmp_path, monkeypatch):
     is_uploading = threading.Event()
 

@@ -1,11 +1,11 @@
 //! Passes the registry between nodes, and runs the balancer of each.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::controller::settings_of;
 use laminarmq_metadata::Command;
-use laminarmq_metadata::balance::{BalanceSettings, Balancer, ClusterView, Condition};
+use laminarmq_metadata::balance::{BalanceSettings, Balancer, ClusterView, Condition, Tiers};
 use laminarmq_types::features::Feature;
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use laminarmq_types::registry::{NodeProfile, Registry};
@@ -35,7 +35,7 @@ impl Engine {
                 .map(|it| (it.number(), Condition::Down))
                 .collect(),
             sizes: BTreeMap::new(),
-            stranded: BTreeSet::new(),
+            tiers: Tiers::default(),
         };
         if let Some(process) = &self.backup {
             let is_tiered = |topic: &_| settings_of(topic).tiering.is_enabled;

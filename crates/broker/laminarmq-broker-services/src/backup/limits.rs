@@ -22,10 +22,15 @@ pub(crate) const POINT_WAIT_MAX: Duration = Duration::from_secs(3);
 /// Maximum time of that probe, which ends with the wait. Most points are written before it would begin.
 pub(crate) const POINT_PROBE_WAIT_MAX: Duration = Duration::from_secs(2);
 
+/// Maximum time of the probe that comes first if the last wait was in vain.
+pub(crate) const STALLED_PROBE_WAIT_MAX: Duration = Duration::from_secs(1);
+
 /// A deletion waits at most this long for a store that responds.
 pub(crate) const SLOW_POINT_WAIT_MAX: Duration = Duration::from_secs(10);
 // The HTTP API must still be waiting for the deletion itself.
-const _: () = assert!(SLOW_POINT_WAIT_MAX.as_secs() + 5 <= RESPONSE_WAIT_MAX.as_secs());
+const _: () = assert!(
+    STALLED_PROBE_WAIT_MAX.as_secs() + SLOW_POINT_WAIT_MAX.as_secs() < RESPONSE_WAIT_MAX.as_secs()
+);
 
 /// Number of deletions without such a point that a node remembers for the commands.
 pub(crate) const MISSED_POINTS_MAX: usize = 1000;

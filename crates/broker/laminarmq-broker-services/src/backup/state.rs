@@ -2,6 +2,7 @@
 
 use crate::backup::limits::{
     MISSED_POINTS_MAX, POINT_PROBE_WAIT_MAX, POINT_WAIT_MAX, SLOW_POINT_WAIT_MAX,
+    STALLED_PROBE_WAIT_MAX,
 };
 use futures_util::future::join;
 use laminarmq_backup::{Agent, Bucket, Summary};
@@ -136,10 +137,12 @@ impl Backup {
         }
     }
 
-    /// Waits for a new point until `patience` ends. It does not wait if the backup is known to be stalled.
+    /// Waits for a new point until `patience` ends. After a wait in vain, it waits only if the store responds.
     async fn await_point(&self, agent: &Agent, patience: impl Future) -> Option<Summary> {
         let last_point = || agent.status().last_point.map_or(0, |point| point.number);
-        if self.stalled_after.load(Ordering::Relaxed) == last_point() {
+        if self.stalled_after.load(Ordering::Relaxed) == last_point()
+            && !agent.probe_store(STALLED_PROBE_WAIT_MAX).await
+        {
             return None;
         }
         let point = tokio::select! {

@@ -13,13 +13,13 @@ use laminarmq_broker_node::cluster::control::{
 use laminarmq_broker_node::cluster::{Cluster, ReplicaSizes};
 use laminarmq_broker_node::config::HostPort;
 use laminarmq_broker_node::limits::{MOVES_PER_COMMAND_MAX, NODES_MAX, REPLICAS_MAX};
-use laminarmq_metadata::balance::{self, ClusterView, Condition, PlannedMove, Scope};
+use laminarmq_metadata::balance::{self, ClusterView, Condition, PlannedMove, Scope, Tiers};
 use laminarmq_metadata::{Applied, Command, Image, MoveError, plan_node_state};
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use laminarmq_types::moves::MoveCommand;
 use laminarmq_types::registry::{NodeCommand, NodeState, Registry, is_node_text};
 use laminarmq_types::topic_names::is_internal;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 type Handled<T> = Result<T, ControlError>;
 
@@ -137,7 +137,7 @@ pub(super) async fn set_state(
     node: NodeId,
     state: NodeState,
 ) -> Handled<()> {
-    let cluster = founded_cluster(context)?;
+    founded_cluster(context)?;
     // An operator repeats a removal to wait for its end, which can also come while the command is in flight.
     let is_done =
         |image: &Image| state == NodeState::Leaving && image.registry().removed.contains(&node);
@@ -365,7 +365,7 @@ pub(crate) fn observe<'a>(
         topics: image.topics().map(|it| &*it.topic).collect(),
         conditions,
         sizes,
-        stranded: BTreeSet::new(),
+        tiers: Tiers::default(),
     };
     if let Some(agent) = node.backup.as_ref().and_then(|backup| backup.agent()) {
         view.avoid_cut_off(&agent.cut_off_nodes(), |topic| {

@@ -5,13 +5,14 @@ mod even_out;
 mod layout;
 mod obstacle;
 mod plan;
+mod stranded;
 mod view;
 mod voters;
 
 pub use balancer::{BalanceSettings, Balancer};
 pub use obstacle::{Obstacle, obstacles};
 pub use plan::{PlannedMove, Scope, plan, plan_replication, startable};
-pub use view::{ClusterView, Condition};
+pub use view::{ClusterView, Condition, Tiers};
 
 #[cfg(test)]
 mod tests;

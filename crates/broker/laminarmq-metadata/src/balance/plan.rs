@@ -80,6 +80,9 @@ pub fn plan(view: &ClusterView<'_>, scope: Scope) -> Vec<PlannedMove> {
             layout.spread_over_racks(at);
         }
     }
+    if scope > Scope::Required {
+        layout.move_stranded();
+    }
     if balances {
         layout.even_out(Role::Replica);
         layout.even_out(Role::Leader);
@@ -191,11 +194,7 @@ impl Layout<'_> {
             let must_go = match self.view.condition(node) {
                 _ if self.view.registry.state_of(node) != Some(NodeState::Active) => true,
                 Condition::Lost => is_added || scope > Scope::Required,
-                Condition::Closed => {
-                    let is_stranded = self.view.stranded.contains(&partition.group);
-                    (is_added && partition.placement == Placement::Automatic)
-                        || (is_stranded && scope > Scope::Required)
-                }
+                Condition::Closed => is_added && partition.placement == Placement::Automatic,
                 Condition::Up | Condition::Down => false,
             };
             if must_go && let Some(to) = self.receiver(at, Some(node)) {

@@ -67,7 +67,7 @@ impl Cluster {
             topics: vec![&self.topic],
             conditions: self.conditions.clone(),
             sizes: self.sizes.clone(),
-            stranded: BTreeSet::new(),
+            tiers: Tiers::default(),
         }
     }
 
@@ -314,4 +314,29 @@ fn only_tiered_partitions_without_another_voter_leave_a_node_that_is_cut_off() {
     assert_eq!(leaving(1, true, Scope::Required), 0);
     assert_eq!(leaving(1, false, Scope::Balance), 0);
     assert_eq!(leaving(2, true, Scope::Balance), 0);
+}
+
+#[test]
+fn stranded_partition_moves_only_to_a_disk_with_room() {
+    let mut cluster = Cluster::new(3, 1);
+    cluster
+        .topic
+        .partitions
+        .retain(|partition| partition.nodes == [3]);
+    cluster.topic.partitions.truncate(3);
+    let groups = cluster
+        .topic
+        .partitions
+        .iter()
+        .map(|partition| partition.group);
+    cluster.sizes = groups.map(|group| (group, 50)).collect();
+    for (node, disk_bytes) in [(1, 60), (2, 140), (3, 200)] {
+        cluster.node(node).profile.disk_bytes = disk_bytes;
+    }
+    let mut view = cluster.view();
+    view.avoid_cut_off(&ids([3]), |_| true);
+    let targets = plan(&view, Scope::Balance)
+        .into_iter()
+        .map(|planned| planned.to);
+    assert_eq!(Vec::from_iter(targets), [[2], [2]]);
 }

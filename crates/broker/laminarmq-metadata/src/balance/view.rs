@@ -17,8 +17,16 @@ pub struct ClusterView<'a> {
     pub conditions: BTreeMap<u32, Condition>,
     /// The size of each partition in bytes, if it is known.
     pub sizes: BTreeMap<GroupId, u64>,
-    /// The tiered partitions that no node could lead and upload. See [`Self::avoid_cut_off`].
-    pub stranded: BTreeSet<GroupId>,
+    pub tiers: Tiers,
+}
+
+/// Empty while all nodes reach the store of the backup. See [`ClusterView::avoid_cut_off`].
+#[derive(Debug, Default)]
+pub struct Tiers {
+    /// The tiered partitions that no node can lead and upload, unless a move ends.
+    pub(super) stranded: BTreeSet<GroupId>,
+    /// The other tiered ones, which free their space when a disk fills.
+    pub(super) evictable: BTreeSet<GroupId>,
 }
 
 /// Ordered from good to bad.
@@ -47,12 +55,14 @@ impl ClusterView<'_> {
             condition.or_insert(Condition::Closed);
         }
         let is_cut_off = |number: &u32| nodes.iter().any(|node| node.number() == *number);
-        let tiered = self.topics.iter().filter(|topic| is_tiered(topic));
-        self.stranded = tiered
-            .flat_map(|topic| &topic.partitions)
-            .filter(|partition| partition.target_voters().iter().all(is_cut_off))
-            .map(|partition| partition.group)
-            .collect();
+        let tiered = (self.topics.iter()).filter(|topic| !nodes.is_empty() && is_tiered(topic));
+        for partition in tiered.flat_map(|topic| &topic.partitions) {
+            if partition.source_voters().iter().all(is_cut_off) {
+                self.tiers.stranded.insert(partition.group);
+            } else {
+                self.tiers.evictable.insert(partition.group);
+            }
+        }
     }
 
     /// Whether a partition can have a leader, without which it does not move.

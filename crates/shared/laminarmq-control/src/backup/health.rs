@@ -58,7 +58,7 @@ impl BackupReports {
         let cut_off = self.by_node.iter().filter(|(_, report)| is_cut_off(report)).map(|(node, _)| {
             (
                 format!("node {node} cannot reach the store of the backup, although others can"),
-                "check its network, its firewall and AWS_ENDPOINT_URL; meanwhile other nodes lead its partitions, and the balancer moves the tiered ones without another replica",
+                "check its network, its firewall and AWS_ENDPOINT_URL; meanwhile other nodes lead its partitions, and the balancer moves the tiered ones without another replica if a node has room for them",
             )
         });
         differences.chain(cut_off).chain(best.troubles()).collect()

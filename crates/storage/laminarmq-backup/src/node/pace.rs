@@ -10,7 +10,6 @@ use std::time::Duration;
 
 const BYTES_AT_START: usize = 2 << 20;
 const BYTES_MIN: usize = 256 << 10;
-const TIER_RUN_BYTES_MIN: usize = 1 << 20;
 const TIER_WRITE: Duration = Duration::from_secs(2);
 const QUICK_WRITE: Duration = Duration::from_secs(15);
 const SLOW_WRITE: Duration = Duration::from_secs(60);
@@ -34,7 +33,7 @@ impl Pace {
             bytes_in_flight: BYTES_AT_START.min(config.block_bytes * config.concurrent_writes),
             block_bytes_max: config.block_bytes,
             writes_max: config.concurrent_writes,
-            tier_run_bytes: TIER_RUN_BYTES_MIN,
+            tier_run_bytes: BYTES_MIN,
             after_failure: None,
         }
     }
@@ -64,12 +63,13 @@ impl Pace {
     }
 
     pub(super) fn succeeded(&mut self, bytes: usize, time: Duration) {
-        if bytes >= self.tier_run_bytes() / 2 {
-            let fitting =
-                bytes as u128 * TIER_WRITE.as_millis() / time.max(TIER_WRITE / 2).as_millis();
+        // A run has whole blocks, so it may be well below its size.
+        if bytes >= self.tier_run_bytes() / 4 {
+            let fitting = bytes as u128 * TIER_WRITE.as_millis() / time.as_millis().max(1);
             self.tier_run_bytes = usize::try_from(fitting)
                 .unwrap_or(usize::MAX)
-                .max(TIER_RUN_BYTES_MIN);
+                .min(2 * self.tier_run_bytes())
+                .max(BYTES_MIN);
         }
         let is_full = bytes >= self.block_bytes() / 2;
         if is_full {
@@ -123,7 +123,7 @@ mod tests {
             bytes_in_flight: BYTES_AT_START,
             block_bytes_max: 15 << 20,
             writes_max: 4,
-            tier_run_bytes: TIER_RUN_BYTES_MIN,
+            tier_run_bytes: BYTES_MIN,
             after_failure: None,
         };
         assert_eq!(settle(&mut pace, 3_000), (8 << 20, 1));
@@ -150,10 +150,10 @@ mod tests {
             bytes_in_flight: BYTES_AT_START,
             block_bytes_max: 15 << 20,
             writes_max: 4,
-            tier_run_bytes: TIER_RUN_BYTES_MIN,
+            tier_run_bytes: BYTES_MIN,
             after_failure: None,
         };
-        let megabytes = [8, 1000, 1].map(|megabytes_per_second: u64| {
+        let kilobytes = [8, 1000, 1].map(|megabytes_per_second: u64| {
             for _ in 0..20 {
                 let bytes = (pace.tier_run_bytes() * pace.tier_writes()) as u64;
                 pace.succeeded(
@@ -161,8 +161,8 @@ mod tests {
                     Duration::from_micros(bytes / megabytes_per_second),
                 );
             }
-            (pace.tier_run_bytes() + 500_000) / 1_000_000
+            pace.tier_run_bytes() / 100_000 * 100
         });
-        assert_eq!(megabytes, [4, 16, 1]);
+        assert_eq!(kilobytes, [4000, 15_700, 500]);
     }
 }
