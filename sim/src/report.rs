@@ -154,6 +154,8 @@ counts! {
     cancelled_jobs: "cancelled jobs",
     /// Jobs that a producer sent again.
     repeated_ids: "jobs that were sent again with their id",
+    removed_originals: "duplicates of removed jobs",
+    freed_ids: "requests that have freed ids",
     /// Times that an operator paused a queue.
     queue_pauses: "pauses of queues",
     /// Dead letters that became jobs again.
@@ -614,6 +616,8 @@ impl Counts {
             (self.purges, "purges"),
             (self.cancelled_jobs, "cancelled jobs"),
             (self.repeated_ids, "jobs that were sent again with their id"),
+            (self.removed_originals, "duplicates of removed jobs"),
+            (self.freed_ids, "requests that have freed ids"),
             (self.queue_pauses, "pauses of queues"),
             (self.redriven_jobs, "redriven jobs"),
             (self.parked_lists, "ledgers with parked jobs"),

@@ -205,3 +205,44 @@ def test_a_position_finds_the_letter_of_its_job(tmp_path):
         console.sees("Nothing with this position, id or key was found in dlq.mails")
         console.go("queues/dlq.mails?job=0-1")
         expect(letters).to_contain_text(["to alan"])
+
+
+def test_a_job_is_replaced_and_a_duplicate_is_reported(tmp_path):
+    with cluster(tmp_path) as [node], console_of(node.url, "ids") as console:
+        queue = Queue.create([node], "mails")
+        queue.send("at ten", id="visit/4", delay=3600)
+        console.go("topics/mails/records/0/0")
+        console.press("Edit and send")
+        console.sees("Replace the jobs with this id")
+        console.page.get_by_role("dialog").get_by_role("textbox", name="Value").fill("at eleven")
+        console.submit("Write")
+        queue.reaches(delayed=1)
+        assert node.get(f"{queue.path}/jobs/id:visit%2F4")["record"]["value"] == "at eleven"
+
+        console.go("queues/mails")
+        console.press("Purge")
+        console.submit("Purge queue")
+        console.sees("The queue keeps 1 id")
+        console.press("Send job")
+        console.enter("Value", "at noon")
+        console.page.get_by_role("textbox", name="Id", exact=True).fill("visit/4")
+        console.press("Send")
+        console.sees("Nothing was stored, because the purged job 0-1 has this id")
+        console.check("duplicate")
+        console.page.get_by_label("Replace the jobs").check()
+        console.submit("Send")
+        queue.reaches(ready=1)
+
+
+def test_settings_are_shown_and_changed(tmp_path):
+    with cluster(tmp_path) as [node], console_of(node.url, "settings") as console:
+        queue = Queue.create([node], "mails")
+        console.go("queues/mails")
+        console.sees("Id window")
+        console.press("Change settings")
+        console.enter("Deliveries", "9")
+        console.enter("Id window", "7200")
+        console.check("change")
+        console.submit("Save")
+        console.sees("If delivery 9 fails")
+        assert {"max_deliveries": 9, "id_window": 7200, "lease": 600, "max_held": None}.items() <= queue.describe().items()

@@ -51,6 +51,22 @@ def read_in(node, group, count):
     node.run("consume", "t", "-g", group, "-o", "start", "-n", str(count))
 
 
+def test_ids_that_are_freed_later_follow(both):
+    queue = Queue.create([both.source], "jobs", id_window=3600)
+    for id in ["freed", "cancelled"]:
+        queue.send("old", id=id)
+    with both.running():
+        both.await_ends("jobs")
+        both.run("verify")
+        both.source.run("queue", "cancel", "jobs", "--id", "freed", "--free-id")
+        both.source.run("queue", "cancel", "jobs", "--id", "cancelled")
+        both.run("verify")
+    both.source.kill()
+    both.promote("--force")
+    places = [queue.at(both.target).post("jobs", b"new", id=id) for id in ["freed", "cancelled"]]
+    assert [(place["duplicate"], place.get("original")) for place in places] == [(False, None), (True, "cancelled")]
+
+
 def test_forced_promotion_delivers_only_the_unfinished_jobs(both):
     queue = busy_queue(both.source)
     with both.running():

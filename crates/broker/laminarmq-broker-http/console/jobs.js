@@ -15,7 +15,8 @@ import {
   warning,
 } from "./dom.js";
 import { count, time } from "./format.js";
-import { confirmDanger } from "./forms.js";
+import { ask, checkbox } from "./forms.js";
+import { ID_HEADER, idIn } from "./job-ids.js";
 import { live } from "./live.js";
 import { needing } from "./permissions.js";
 import { Reading, SEARCH_S, withDeadline } from "./reading.js";
@@ -26,7 +27,6 @@ const OLDEST_FIRST = 10;
 const OLDEST_MAX = 500;
 /** Each takes a request with every refresh. */
 const MATCHES_MAX = 10;
-const ID_HEADER = "laminarmq-id";
 const ID_BYTES_MAX = 255;
 const ORIGIN_HEADER_PREFIX = "__dlq.errors.";
 
@@ -79,9 +79,15 @@ export function cancelButton(queue, job, onChange, noun) {
   const [verb, done] = noun === "job" ? ["Cancel", "Cancelled"] : ["Discard", "Discarded"];
   const position = positionOf(job);
   const consequence = `This removes the ${noun} ${position} from ${queue}. It cannot be undone.`;
+  const action = `${verb} ${noun}`;
+  const hasId = noun === "job" && !job.lacksRecord && Boolean(idIn(job.headers));
+  const fields = () => [
+    h("p", {}, consequence),
+    hasId && checkbox("Free its id, so that it can be sent again", "free_id"),
+  ];
   const confirm = () =>
-    confirmDanger(`${verb} ${noun}`, consequence, async () => {
-      await send("DELETE", path`queues/${queue}/jobs/${position}`);
+    ask({ title: action, action, kind: "danger" }, fields(), async (values) => {
+      await send("DELETE", withQuery(path`queues/${queue}/jobs/${position}`, values));
       notify(`${done} the ${noun} ${position}.`);
       onChange();
     });
@@ -229,7 +235,7 @@ function lettersOf(queue, source, position, signal) {
 }
 
 /**
- * The queue knows an id at once, but only within its id window. Later, the header has it.
+ * The queue finds one job by its id. The headers also show the others, and finished ones after the id window.
  * @param {string} queue
  * @param {string} text
  * @param {string} source
@@ -244,7 +250,11 @@ async function search(queue, text, source, signal) {
   const searches = [
     /^\d{1,9}-\d{1,15}$/.test(text) &&
       (source === queue ? lookUp(text) : lettersOf(queue, source, text, signal)),
-    mayBeId && lookUp(`id:${text}`),
+    // It is rejected if several jobs have the id.
+    mayBeId &&
+      lookUp(`id:${text}`).catch((error) =>
+        hasStatus(error, 400) ? { found: [], gaps: [] } : Promise.reject(error),
+      ),
     mayBeId && scan(queue, { header: `${ID_HEADER}=${text}` }, signal),
     scan(queue, { key: text }, signal),
   ].filter((result) => result !== false);

@@ -18,13 +18,15 @@ import {
   update,
   warning,
 } from "./dom.js";
-import { bytes, count, duration, plural } from "./format.js";
-import { area, ask, checkbox, confirmDanger, field, form } from "./forms.js";
+import { count, duration, plural } from "./format.js";
+import { area, ask, checkbox, field, form } from "./forms.js";
 import { DEAD_LETTER_LAYOUTS, historyCharts } from "./history.js";
-import { foundJobs, jobTable, oldestJobs, workerRights } from "./jobs.js";
+import { checkStored, replacementField, replacing } from "./job-ids.js";
+import { foundJobs, jobTable, oldestJobs, positionOf, workerRights } from "./jobs.js";
 import { letterTable, redriveAllButton } from "./letters.js";
 import { live } from "./live.js";
 import { needing } from "./permissions.js";
+import { settingsCard } from "./queue-settings.js";
 import { COUNT_COLUMNS, deadCount, oldestAge, unfinishedCount } from "./queues.js";
 
 /**
@@ -49,7 +51,7 @@ export function queuePage(visit) {
   /** @type {() => Promise<Queue>} */
   const load = () => get(path`queues/${name}`, signal);
   const contents = stack();
-  const partitions = stack();
+  const details = stack();
   /** @type {ReturnType<typeof lists> | undefined} */
   let shown;
   /** @type {() => unknown} */
@@ -59,10 +61,14 @@ export function queuePage(visit) {
     if (!shown) {
       shown = lists(visit, queue, refresh);
       const layouts = queue.dead_letter_queue === null ? DEAD_LETTER_LAYOUTS : undefined;
-      update(contents, shown.content, historyCharts(signal, "queues", name, layouts), partitions);
+      update(contents, shown.content, historyCharts(signal, "queues", name, layouts), details);
     }
     shown.reveal(queue);
-    update(partitions, queue.partitions > 1 && card("Partitions", partitionTable(queue)));
+    update(
+      details,
+      queue.dead_letter_queue !== null && settingsCard(queue, refresh),
+      queue.partitions > 1 && card("Partitions", partitionTable(queue)),
+    );
     return summary(queue, refresh);
   });
   update(root, state, contents);
@@ -216,7 +222,6 @@ function policy(queue) {
           ". ",
         ],
     queue.order === "key" && "Jobs with the same key run one after another. ",
-    queue.max_bytes !== null && `A partition is full at ${bytes(queue.max_bytes)}. `,
     "The ",
     link(path`#/topics/${queue.name}`, "topic"),
     " also has recently finished jobs.",
@@ -242,11 +247,16 @@ function sendJob({ name, max_delay: max }, refresh) {
       field("Key", "key"),
       max > 0 && field("Delay in seconds", "delay", { type: "number", min: 0, max, step: "any" }),
     ),
+    field("Id", "id", { placeholder: "none; a job with an id is stored once" }),
+    replacementField(),
   ];
-  ask({ title: "Send job", action: "Send" }, fields, async ({ value, key, delay }) => {
-    const target = withQuery(path`queues/${name}/jobs`, { key, delay, format: "value" });
-    await request(target, { method: "POST", body: value });
-    notify("Sent the job.");
+  ask({ title: "Send job", action: "Send" }, fields, async ({ value, key, delay, id, replace }) => {
+    const target = withQuery(path`queues/${name}/jobs`, { key, delay, id, format: "value" });
+    const post = () => request(target, { method: "POST", body: value });
+    /** @type {Place} */
+    const place = await (id && replace ? replacing(name, id, post) : post());
+    checkStored(place);
+    notify(`Sent the job ${positionOf(place)}.`);
     refresh();
   });
 }
@@ -266,9 +276,19 @@ function purge(queue, refresh) {
   const consequence =
     `This removes ${unfinished(queue)} from ${queue.name}, ` +
     "including those that are held or delayed.";
-  confirmDanger("Purge queue", consequence, async () => {
-    const { removed } = await send("POST", path`queues/${queue.name}/purge`);
-    notify(`Removed ${plural(removed, "job")}.`);
+  const content = [
+    h("p", {}, consequence),
+    queue.dead_letter_queue !== null &&
+      checkbox("Free the ids of removed jobs, so that they can be sent again", "free_ids"),
+  ];
+  ask({ title: "Purge queue", action: "Purge queue", kind: "danger" }, content, async (values) => {
+    const purged = await send("POST", withQuery(path`queues/${queue.name}/purge`, values));
+    const ids = [
+      purged.freed_ids > 0 && ` Freed ${plural(purged.freed_ids, "id")}.`,
+      purged.taken_ids > 0 &&
+        ` The queue keeps ${plural(purged.taken_ids, "id")} for the id window.`,
+    ];
+    notify(`Removed ${plural(purged.removed, "job")}.${ids.filter(Boolean).join("")}`);
     refresh();
   });
 }

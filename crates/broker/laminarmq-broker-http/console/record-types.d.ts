@@ -50,16 +50,26 @@ interface Queue extends JobCounts {
   partitions: number;
   max_deliveries: number | null;
   backoff: number;
+  max_backoff: number;
   lease: number;
   order: "none" | "key";
   max_delay: number;
   max_bytes: number | null;
+  max_held: number | null;
+  id_window: number | null;
   dead_letter_queue: string | null;
   dead_letters_of?: string[];
   paused: boolean;
   mirrored: boolean;
   mirror: MirrorState | null;
   partition_states: (JobCounts & { partition: number; start_offset: number | null })[];
+}
+/** Where an append has stored a record. */
+interface Place {
+  partition: number;
+  offset: number;
+  duplicate?: boolean;
+  original?: "cancelled" | "purged";
 }
 interface DeadLetter {
   queue: string;

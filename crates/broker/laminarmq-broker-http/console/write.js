@@ -5,6 +5,7 @@ import { NUMBER_FORMS, asNumber, isNumberForm, keyOf, numberToBase64 } from "./c
 import { hint, messageOf, notify, pair, update } from "./dom.js";
 import { FORMATS, splitOnce } from "./format.js";
 import { area, ask, choice, controlOf, field } from "./forms.js";
+import { checkStored, idIn, replacementOf, replacing } from "./job-ids.js";
 import { fullDisks } from "./nodes.js";
 import { partitionList, placement, storedKey } from "./tombstone.js";
 
@@ -179,7 +180,7 @@ function schemaHint(target, original) {
  * @param {string} message of Protobuf
  */
 async function append(topic, record, targets, message) {
-  /** @type {LogRecord[]} */
+  /** @type {Place[]} */
   const places = [];
   for (const target of targets) {
     const stored = storedKey(record.key, target);
@@ -210,7 +211,7 @@ async function append(topic, record, targets, message) {
 /**
  * @param {string} topic
  * @param {import("./tombstone.js").Target[]} targets
- * @param {LogRecord[]} places
+ * @param {Place[]} places
  */
 function report(topic, targets, places) {
   const written = `Written to ${partitionList(places.map((place) => place.partition))} of ${topic}`;
@@ -262,6 +263,7 @@ export function writeRecord(topic, onWritten, original) {
     editors.value.selector,
     schemaHint(target, original),
     editors.headers.input,
+    replacementOf(topic, original),
     place.element,
   ];
 
@@ -281,12 +283,11 @@ export function writeRecord(topic, onWritten, original) {
     const entered = values.partition === "" ? undefined : Number(values.partition);
     const draft = { topic: name, key, isTombstone: value.value === null, partition: entered };
     const targets = await place.choose(draft, closed);
-    const places = await append(
-      name,
-      { key, value, headers },
-      targets,
-      values.schema_message.trim(),
-    );
+    const write = () =>
+      append(name, { key, value, headers }, targets, values.schema_message.trim());
+    const id = name === topic && values.replace && idIn(headers);
+    const places = await (id ? replacing(name, id, write) : write());
+    places.forEach(checkStored);
     notify(report(name, targets, places));
     if (name === topic) onWritten();
   });

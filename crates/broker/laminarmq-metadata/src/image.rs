@@ -156,6 +156,7 @@ impl Image {
         let mut policy = self.share_configs(Some(topic), group).policy();
         if policy.kind == Kind::Queue {
             policy.has_job_control = self.level().has(Feature::JobControl);
+            policy.notes_removals = self.level().has(Feature::FreeIds);
             policy.bytes_max = topic.settings.retention.bytes;
             if let held_max @ 1.. = topic.settings.queue.held_max {
                 let share = held_max / topic.topic.partitions.len().max(1);

@@ -3,6 +3,7 @@
 
 use super::{Output, ShardTypeConfig};
 use laminarmq::LogEnv;
+use laminarmq_replica::queues::DuplicateIds;
 use laminarmq_replica::{LogIndex, Offset, Replica, Term};
 use laminarmq_types::ShardError;
 
@@ -16,6 +17,7 @@ pub(super) struct DelayedAppend<O: ShardTypeConfig> {
     pub(super) base_offset: Offset,
     /// Set if the batch is a duplicate: the max timestamp of the original, in milliseconds.
     pub(super) repeated: Option<i64>,
+    pub(super) duplicates: DuplicateIds,
     pub(super) reply: O::AppendReply,
 }
 

@@ -451,7 +451,7 @@ pub enum Ack {
 }
 
 /// An appended batch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Appended {
     /// Offset of its first record.
     pub base_offset: Offset,
@@ -459,6 +459,16 @@ pub struct Appended {
     pub start_offset: Offset,
     /// Set if the batch is a duplicate: the max timestamp of the original, in milliseconds.
     pub repeated: Option<i64>,
+    pub duplicates: Box<[Duplicate]>,
+}
+
+/// A job that is not stored, because an earlier one has its id.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Duplicate {
+    /// Of its record in the batch.
+    pub index: u32,
+    /// `None`: the id has expired, or has a later job by now.
+    pub original: Option<laminarmq_replica::queues::StoredId>,
 }
 
 /// A read request for one partition.

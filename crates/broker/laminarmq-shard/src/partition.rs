@@ -134,6 +134,7 @@ pub(crate) enum Waiting<O: ShardTypeConfig> {
     Append {
         ack: Ack,
         reply: O::AppendReply,
+        duplicates: laminarmq_replica::queues::DuplicateIds,
     },
     /// An append that was answered before its commit.
     Answered,
@@ -520,6 +521,15 @@ impl<O: ShardTypeConfig> Partition<O> {
 }
 
 impl<O: ShardTypeConfig> Waiting<O> {
+    /// For an entry without jobs.
+    pub(crate) fn append(ack: Ack, reply: O::AppendReply) -> Self {
+        Self::Append {
+            ack,
+            reply,
+            duplicates: Box::default(),
+        }
+    }
+
     fn refuse(self, error: ShardError, out: &mut Outputs<O>) {
         match self {
             Waiting::Append { reply, .. } => out.push(Output::Appended {

@@ -93,7 +93,7 @@ pub use producer::{
     Acks, Identity, Producer, ProducerOptions, Refused, Sequences, Stopped, Summary, Trace, copied,
     identity, written_by,
 };
-pub use producer::{Unwritten, Written};
+pub use producer::{Duplicates, Unwritten, Written};
 pub use reassignments::Moves;
 pub use security::{Login, SecretSource, Security, Tls};
 pub use throttle::Throttle;

@@ -75,6 +75,20 @@ schema! {
         error_message: Option<String>, ignorable 8.., nullable 8..;
         /// The current leader.
         current_leader: LeaderIdAndEpoch, ignorable 10.., tag 0;
+        /// The jobs that a queue has not stored, because of their ids. Only laminarmq has this field; other clients skip it.
+        duplicate_jobs: Vec<DuplicateJob>, ignorable 9.., tag 10_000;
+    }
+
+    /// A job whose id an earlier one has.
+    DuplicateJob {
+        /// Index of its record within the batch, from 0.
+        batch_index: i32, in 9..;
+        /// Offset of the earlier job, or -1 if that is no longer known.
+        original_offset: i64, in 9..;
+        /// Whether that job was cancelled.
+        is_cancelled: bool, in 9..;
+        /// Whether it was purged.
+        is_purged: bool, in 9..;
     }
 
     /// A record that caused its batch to be rejected.

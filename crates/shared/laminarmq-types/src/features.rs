@@ -102,6 +102,8 @@ pub enum Feature {
     Standby,
     /// Uploads of tiers in slices, restore points that name those, and the requests between nodes about the reach of the store.
     TierSlices,
+    /// The removals of jobs in their ids, the duplicates in the response to a batch, and the search for an id.
+    FreeIds,
 }
 
 impl Feature {
@@ -141,7 +143,9 @@ impl Feature {
             Self::Mirrors | Self::LaterTopicConfigs => FeatureLevel(22),
             Self::Tiering => FeatureLevel(23),
             Self::Histories => FeatureLevel(24),
-            Self::CursorEpochs | Self::Standby | Self::TierSlices => FeatureLevel(25),
+            Self::CursorEpochs | Self::Standby | Self::TierSlices | Self::FreeIds => {
+                FeatureLevel(25)
+            }
         }
     }
 }

@@ -196,6 +196,7 @@ fn read_timetable(replica: &Replica<Disk>, index: LogIndex) -> Option<Vec<DueJob
         | Change::Delete
         | Change::Claim(..)
         | Change::Mirror(_)
-        | Change::Ids(_) => None,
+        | Change::Ids(_)
+        | Change::Removals(_) => None,
     }
 }

@@ -5,14 +5,19 @@
 //! delivery contradicts only what was acknowledged before the worker asked for it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use super::skews::Skews;
 use crate::checkers::Broken;
 use crate::clock::Time;
 use crate::nodes::backup::Partition;
 
+mod ids;
 #[cfg(test)]
 mod tests;
+
+use self::ids::Ids;
+pub(super) use self::ids::Original;
 
 /// Nodes read their clocks in whole milliseconds, once when a wait begins and once when it ends.
 const ROUNDING_MILLIS: u64 = 2;
@@ -85,15 +90,10 @@ struct Job {
     cancelled: Option<Exchange>,
     /// Whether an operator may have ended a delay of the job.
     may_come_early: bool,
-}
-
-/// An id that a producer has sent.
-#[derive(Debug, Default)]
-struct Id {
-    /// Its job has no lower offset.
-    offset_min: u64,
-    offset: Option<u64>,
-    is_acknowledged: bool,
+    /// Whether an operator has asked to remove it before it was known to be accepted.
+    was_to_be_removed: bool,
+    /// Whether a purge of its offset was requested before any client saw it.
+    seen_after_purge: bool,
 }
 
 #[derive(Default)]
@@ -107,7 +107,7 @@ pub(super) struct Checker {
     removable_before: u64,
     pub(super) skews: Skews,
     /// Set if the value of each job is its id.
-    ids: Option<BTreeMap<String, Id>>,
+    ids: Option<Ids>,
     /// The ends of the acknowledged purges.
     purges: Vec<(u64, Exchange)>,
     pub(super) paused_since: Option<Time>,
@@ -140,22 +140,12 @@ impl Checker {
 
     pub(super) fn with_ids(self) -> Self {
         Self {
-            ids: Some(BTreeMap::new()),
+            ids: Some(Ids::default()),
             ..self
         }
     }
 
     pub(super) fn sent(&mut self, content: &Content, now: Time) {
-        if let Some(ids) = &mut self.ids {
-            let offset_min = self
-                .jobs
-                .last_key_value()
-                .map_or(0, |(offset, _)| offset + 1);
-            ids.entry(content.value.clone()).or_insert(Id {
-                offset_min,
-                ..Id::default()
-            });
-        }
         if content.due.is_some() {
             self.sent.insert(content.value.clone(), now);
         }
@@ -163,14 +153,12 @@ impl Checker {
 
     /// A client has learned that the partition has this job.
     pub(super) fn stored(&mut self, offset: u64, content: &Content) -> Result<(), Broken> {
-        let earlier = self
-            .id(&content.value)
-            .and_then(|id| id.offset.replace(offset));
-        if let Some(earlier) = earlier.filter(|earlier| *earlier != offset) {
-            return Err(format!("the jobs {earlier} and {offset} have the same id"));
+        if let Some(ids) = &mut self.ids {
+            ids.stored(offset, &content.value)?;
         }
         let job = self.jobs.entry(offset).or_insert_with(|| Job {
             content: content.clone(),
+            seen_after_purge: offset < self.removable_before,
             ..Job::default()
         });
         if job.content != *content {
@@ -371,7 +359,9 @@ impl Checker {
     }
 
     pub(super) fn cancellation_requested(&mut self, offset: u64) {
-        self.job(offset).possible_cancellations += 1;
+        let job = self.job(offset);
+        job.possible_cancellations += 1;
+        job.was_to_be_removed = true;
     }
 
     /// `None`: the cancellation was refused.
@@ -389,25 +379,15 @@ impl Checker {
         self.purges.push((end, by));
     }
 
-    pub(super) fn id_acknowledged(&mut self, id: &str) {
-        self.id(id).expect("it was sent").is_acknowledged = true;
-    }
-
-    /// Checks at the end of a run that no job was taken for the duplicate of one that is not stored.
-    pub(super) fn check_ids(&self) -> Result<(), Broken> {
-        let lost = self.ids.iter().flatten().find(|(_, id)| {
-            id.is_acknowledged && id.offset.is_none() && id.offset_min >= self.removable_before
-        });
-        lost.map_or(Ok(()), |(id, _)| {
-            Err(format!("no job has the acknowledged id {id}"))
-        })
-    }
-
-    fn id(&mut self, value: &str) -> Option<&mut Id> {
-        self.ids.as_mut()?.get_mut(value)
+    /// The contents of the jobs at these offsets that clients have seen.
+    pub(super) fn contents(&self, offsets: Range<u64>) -> impl Iterator<Item = &Content> {
+        self.jobs.range(offsets).map(|(_, job)| &job.content)
     }
 
     pub(super) fn allow_removal(&mut self, before: u64) {
+        for (_, job) in self.jobs.range_mut(..before) {
+            job.was_to_be_removed |= job.accepted.is_none();
+        }
         self.removable_before = self.removable_before.max(before);
     }
 

@@ -169,11 +169,7 @@ impl SharePartition {
     fn unfinished_job(&self, log_end: Offset) -> Option<String> {
         // A report from before the last append or commit says nothing about its jobs.
         let is_final = |it: Progress| it.unfinished() == 0 && it.start_offset == log_end;
-        let reason = match self
-            .checker
-            .check_finished(u64::MAX)
-            .and_then(|()| self.checker.check_ids())
-        {
+        let reason = match self.checker.check_finished(u64::MAX) {
             Err(failure) => failure,
             Ok(()) if self.progress.is_some_and(is_final) => return None,
             Ok(()) => "its workers know no unfinished job".to_owned(),

@@ -11,12 +11,13 @@ use laminarmq_shard::queues::{Answer, Holder, Jobs, Progress, QueueRequest, Queu
 use laminarmq_shard::{Ack, Append, Appended, Input, QueueInput, QueueOutput};
 use laminarmq_types::ShardError;
 use laminarmq_types::ids::NodeId;
-use laminarmq_types::queues::{Kind, Policy, Run, ids};
+use laminarmq_types::queues::{Kind, Policy, RemovedIds, Run, ids};
 use laminarmq_types::time::millis;
 
 use super::QueueEvent;
 use super::checker::{Content, Exchange};
 use super::mover::Letters;
+use super::operator::PURGED_JOBS_MAX;
 use super::records::{decode, numbers, true_wall_ms};
 use super::redriver::Redrive;
 use super::setup::{ID_WINDOW, ORDERED};
@@ -49,9 +50,9 @@ pub(super) enum Caller {
     Mover,
     Describer,
     /// With the end of the purge.
-    Purger(u64),
+    Purger(u64, RemovedIds),
     /// With the offset of the job.
-    Canceller(u64),
+    Canceller(u64, RemovedIds),
     Redriver(Holder),
     Nobody,
 }
@@ -60,7 +61,11 @@ pub(super) enum Caller {
 pub(in crate::nodes) struct QueueAppend(Sender);
 
 pub(super) enum Sender {
-    Producer { producer: usize, jobs: Vec<Content> },
+    Producer {
+        producer: usize,
+        jobs: Vec<Content>,
+        sent: Time,
+    },
     Mover(Letters),
     Redriver(Box<Redrive>),
 }
@@ -221,19 +226,29 @@ impl World {
             (Caller::Worker(call), answer) => {
                 self.on_worker_response(target, &call, exchange, answer)?;
             }
-            (Caller::Purger(end), Some(_)) => {
+            (Caller::Purger(end, ids), Some(_)) => {
                 self.counts.purges += 1;
                 let share = &mut self.queues.shares[target.share];
                 // The broker purges only queues. A plain group that has not started yet ignores the request.
                 if share.policy.kind == Kind::Queue {
                     share.checker.purged(end, exchange);
+                    self.on_removed(
+                        target,
+                        end.saturating_sub(PURGED_JOBS_MAX)..end,
+                        ids,
+                        exchange,
+                    );
                 }
             }
-            (Caller::Canceller(offset), Some(Answer::Job(result))) => {
-                self.counts.cancelled_jobs += u64::from(result.is_ok());
+            (Caller::Canceller(offset, ids), Some(answer)) => {
+                let is_cancelled = matches!(answer, Answer::Cancelled(_));
+                self.counts.cancelled_jobs += u64::from(is_cancelled);
                 self.queues.shares[target.share]
                     .checker
-                    .cancellation_answered(offset, result.ok().map(|_| exchange));
+                    .cancellation_answered(offset, is_cancelled.then_some(exchange));
+                if is_cancelled {
+                    self.on_removed(target, offset..offset + 1, ids, exchange);
+                }
             }
             (Caller::Redriver(holder), Some(Answer::Jobs(jobs))) => {
                 self.on_letters_leased(target, holder, jobs)?;
@@ -334,16 +349,21 @@ impl World {
         QueueAppend(sender): QueueAppend,
         result: &Result<Appended, ShardError>,
     ) -> Result<(), Broken> {
-        let offset = match result {
-            Ok(appended) => appended.base_offset.get(),
+        let appended = match result {
+            Ok(appended) => appended,
             Err(error) => {
                 self.counts.full_queues += u64::from(matches!(error, ShardError::QueueFull { .. }));
                 self.note(format_args!("a queue rejects a batch: {error}"));
                 return Ok(());
             }
         };
+        let offset = appended.base_offset.get();
         match sender {
-            Sender::Producer { producer, jobs } => self.on_jobs_stored(producer, offset, &jobs),
+            Sender::Producer {
+                producer,
+                jobs,
+                sent,
+            } => self.on_jobs_stored(producer, appended, &jobs, sent),
             Sender::Mover(letters) => self.on_letters_stored(letters, offset),
             Sender::Redriver(redrive) => self.on_redriven(redrive, offset),
         }

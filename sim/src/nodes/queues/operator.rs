@@ -1,14 +1,20 @@
 //! An operator who purges, pauses and redrives queues, cancels jobs and transfers leaderships. The operator also
 //! starts, resets and deletes a further group on their partitions.
 
+use std::ops::Range;
+
 use laminarmq_replica::Offset;
 use laminarmq_shard::Input;
 use laminarmq_shard::queues::Request;
-use laminarmq_types::queues::{JobAction, Kind, Policy, Position};
+use laminarmq_types::queues::{JobAction, Kind, Policy, Position, RemovedIds};
 
 use super::QueueEvent;
+use super::checker::Exchange;
 use super::host::{Caller, Target};
+use super::setup::ORDERED;
 use crate::nodes::world::{Event, World};
+
+pub(super) const PURGED_JOBS_MAX: u64 = 12;
 
 impl World {
     pub(super) fn operate_queues(&mut self) {
@@ -45,9 +51,48 @@ impl World {
         let oldest = share
             .progress
             .map_or(0, |progress| progress.start_offset.get());
-        let end = committed.min(oldest + self.random.below(12));
+        let end = committed.min(oldest + self.random.below(PURGED_JOBS_MAX));
         share.checker.allow_removal(end);
-        self.ask_share(target, Request::Purge(Offset(end)), Caller::Purger(end));
+        let ids = self.random.pick(&[RemovedIds::Keep, RemovedIds::Free]);
+        if ids == RemovedIds::Free {
+            share.checker.freeing_requested(0..end);
+        }
+        self.note(format_args!(
+            "an operator purges g{} before {end}: {ids:?}",
+            target.group
+        ));
+        self.ask_share(
+            target,
+            Request::Purge(Offset(end), ids),
+            Caller::Purger(end, ids),
+        );
+    }
+
+    /// A producer sends some of the removed jobs again, whether their ids are free or not.
+    pub(super) fn on_removed(
+        &mut self,
+        target: Target,
+        offsets: Range<u64>,
+        ids: RemovedIds,
+        by: Exchange,
+    ) {
+        let share = &mut self.queues.shares[target.share];
+        if share.topic != ORDERED {
+            return;
+        }
+        if ids == RemovedIds::Free {
+            share.checker.freed(offsets.clone(), by);
+            self.counts.freed_ids += 1;
+        }
+        let producers = self.queues.producers.iter_mut();
+        for producer in producers.filter(|producer| producer.topic == ORDERED) {
+            // Several copies, because it repeats only some.
+            for _ in 0..3 {
+                producer
+                    .to_repeat
+                    .extend(share.checker.contents(offsets.clone()).cloned());
+            }
+        }
     }
 
     fn act_on_job(&mut self, target: Target) {
@@ -59,7 +104,11 @@ impl World {
         let offset = self.random.pick(&unfinished);
         let (action, caller) = if self.random.per_mille(700) {
             checker.cancellation_requested(offset);
-            (JobAction::Cancel, Caller::Canceller(offset))
+            let ids = self.random.pick(&[RemovedIds::Keep, RemovedIds::Free]);
+            if ids == RemovedIds::Free {
+                checker.freeing_requested(offset..offset + 1);
+            }
+            (ids.cancellation(), Caller::Canceller(offset, ids))
         } else {
             checker.allow_early_delivery(offset);
             (JobAction::RunNow, Caller::Nobody)

@@ -1,11 +1,10 @@
 //! Producers of jobs. They repeat only some jobs with ids, so the logs also have jobs that were never acknowledged.
 
-use std::collections::BTreeSet;
-
 use laminarmq_kafka::batch::Compression;
+use laminarmq_shard::{Appended, Duplicate};
 
 use super::QueueEvent;
-use super::checker::Content;
+use super::checker::{Content, Original};
 use super::host::Sender;
 use super::records::{encode, true_wall_ms};
 use super::setup::{DELAYED, ORDERED};
@@ -14,11 +13,10 @@ use crate::clock::Time;
 use crate::nodes::world::{Event, World};
 
 pub(super) struct Producer {
-    topic: &'static str,
+    pub(super) topic: &'static str,
     jobs_sent: u64,
-    last_batch: Vec<Content>,
-    /// The values of the jobs that it has sent more than once. No response says which offsets these have.
-    repeated: BTreeSet<String>,
+    /// The jobs of which it may send some again: those of its last batch, and those that an operator is removing.
+    pub(super) to_repeat: Vec<Content>,
     /// Whether it had an acknowledgement after the last fault, and has stopped.
     pub(super) is_done: bool,
 }
@@ -28,8 +26,7 @@ impl Producer {
         Self {
             topic,
             jobs_sent: 0,
-            last_batch: Vec::new(),
-            repeated: BTreeSet::new(),
+            to_repeat: Vec::new(),
             is_done: false,
         }
     }
@@ -46,7 +43,7 @@ impl World {
         let count = self.random.pick(&[1, 1, 2, 4, 12]);
         let mut jobs = self.jobs_to_repeat(producer);
         jobs.extend((jobs.len()..count).map(|_| self.next_job(producer)));
-        self.queues.producers[producer].last_batch.clone_from(&jobs);
+        self.queues.producers[producer].to_repeat.clone_from(&jobs);
         let now = self.clock.now();
         for share in self.queues.shares_of(topic, 0) {
             jobs.iter().for_each(|job| share.checker.sent(job, now));
@@ -55,16 +52,21 @@ impl World {
         let timestamp = self.random.pick(&[1, true_wall_ms(now)]);
         let codec = self.random.pick(&[Compression::None, Compression::Snappy]);
         let batch = encode(&jobs, timestamp, codec);
-        self.append_to_queue(topic, batch, Sender::Producer { producer, jobs });
+        self.append_to_queue(
+            topic,
+            batch,
+            Sender::Producer {
+                producer,
+                jobs,
+                sent: now,
+            },
+        );
     }
 
     fn jobs_to_repeat(&mut self, producer: usize) -> Vec<Content> {
         let sender = &mut self.queues.producers[producer];
-        let mut jobs = std::mem::take(&mut sender.last_batch);
+        let mut jobs = std::mem::take(&mut sender.to_repeat);
         jobs.retain(|_| sender.topic == ORDERED && self.random.per_mille(300));
-        sender
-            .repeated
-            .extend(jobs.iter().map(|job| job.value.clone()));
         self.counts.repeated_ids += jobs.len() as u64;
         jobs
     }
@@ -100,21 +102,31 @@ impl World {
     pub(super) fn on_jobs_stored(
         &mut self,
         producer: usize,
-        base_offset: u64,
+        appended: &Appended,
         jobs: &[Content],
+        sent: Time,
     ) -> Result<(), Broken> {
         self.queues.producers[producer].is_done = self.is_calm();
         let topic = self.queues.producers[producer].topic;
-        for (offset, job) in (base_offset..).zip(jobs) {
-            if self.queues.producers[producer]
-                .repeated
-                .contains(&job.value)
-            {
-                self.queues
-                    .shares_of(topic, 0)
-                    .for_each(|share| share.checker.id_acknowledged(&job.value));
-            } else {
+        for (index, job) in (0..).zip(jobs) {
+            let offset = appended.base_offset.get() + u64::from(index);
+            let mut duplicates = appended.duplicates.iter();
+            let Some(Duplicate { original, .. }) =
+                duplicates.find(|duplicate| duplicate.index == index)
+            else {
                 self.expect_jobs(topic, offset, std::slice::from_ref(job))?;
+                continue;
+            };
+            let original = original.map(|stored| Original {
+                offset: stored.offset.get(),
+                is_removed: stored.removal.is_some(),
+            });
+            self.note(format_args!(
+                "{topic} has at {offset} a duplicate of {original:?}"
+            ));
+            self.counts.removed_originals += u64::from(original.is_some_and(|job| job.is_removed));
+            for share in self.queues.shares_of(topic, 0) {
+                share.check(|checker| checker.duplicate(offset, job, original, sent))?;
             }
         }
         Ok(())

@@ -23,11 +23,12 @@ use laminarmq_broker_services::security::access::{Permit, Topic, op};
 use laminarmq_broker_services::transactions::Transactional;
 use laminarmq_broker_services::{RequestContext, TopicRef};
 use laminarmq_kafka::messages::produce::{
-    PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceData,
+    DuplicateJob, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceData,
     TopicProduceResponse,
 };
 use laminarmq_metadata::Image;
-use laminarmq_shard::Appended;
+use laminarmq_replica::queues::RemovalCause;
+use laminarmq_shard::{Appended, Duplicate};
 use laminarmq_types::ShardError;
 use laminarmq_types::features::Feature;
 use std::time::Duration;
@@ -324,6 +325,7 @@ impl StartedPartition {
                     _ => self.append_time_ms,
                 },
                 log_start_offset: appended.start_offset.0.cast_signed(),
+                duplicate_jobs: appended.duplicates.iter().map(duplicate_job).collect(),
                 ..PartitionProduceResponse::default()
             },
             Err(error) => PartitionProduceResponse {
@@ -341,6 +343,16 @@ impl StartedPartition {
                 ..PartitionProduceResponse::default()
             },
         }
+    }
+}
+
+fn duplicate_job(&Duplicate { index, original }: &Duplicate) -> DuplicateJob {
+    let cause = original.and_then(|original| Some(original.removal?.cause));
+    DuplicateJob {
+        batch_index: index.cast_signed(),
+        original_offset: original.map_or(-1, |original| original.offset.0.cast_signed()),
+        is_cancelled: cause == Some(RemovalCause::Cancelled),
+        is_purged: cause == Some(RemovalCause::Purged),
     }
 }
 

@@ -96,7 +96,10 @@ impl Finished {
     ) -> Result<(), String> {
         let throttle_time_ms = peer.meter.throttle_time_ms(node, ApiKey::Produce);
         let Self { to, response } = &self;
-        if response.error_code.is_none() && throttle_time_ms == 0 {
+        if response.error_code.is_none()
+            && response.duplicate_jobs.is_empty()
+            && throttle_time_ms == 0
+        {
             to.put_appended(
                 out,
                 response.base_offset,

@@ -4,7 +4,7 @@ use crate::RequestContext;
 use bytes::Bytes;
 use laminarmq_broker_node::cluster::RelayError;
 use laminarmq_kafka::messages::produce::{
-    PartitionProduceData, PartitionProduceResponse, TopicProduceData,
+    DuplicateJob, PartitionProduceData, PartitionProduceResponse, TopicProduceData,
 };
 use laminarmq_kafka::messages::{ProduceRequest, ProduceResponse};
 use laminarmq_kafka::{ErrorCode, Uuid};
@@ -65,10 +65,23 @@ impl<Batches: IntoIterator<Item = (i32, Bytes)>> Append<Batches> {
     }
 }
 
-/// Each partition of a response, with the offset of its first record.
-pub fn results(response: ProduceResponse) -> impl Iterator<Item = (i32, Result<i64, Rejection>)> {
+/// A batch that is committed.
+#[derive(Debug, Clone)]
+pub struct Stored {
+    pub base_offset: i64,
+    /// In the order of the batch.
+    pub duplicates: Vec<DuplicateJob>,
+}
+
+/// Each partition of a response, with its result.
+pub fn results(
+    response: ProduceResponse,
+) -> impl Iterator<Item = (i32, Result<Stored, Rejection>)> {
     let result = |partition: PartitionProduceResponse| match partition.error_code {
-        ErrorCode::NONE => Ok(partition.base_offset),
+        ErrorCode::NONE => Ok(Stored {
+            base_offset: partition.base_offset,
+            duplicates: partition.duplicate_jobs,
+        }),
         code => Err(Rejection {
             code,
             message: partition.error_message,

@@ -79,6 +79,7 @@ pub(super) async fn describe(
             .collect(),
         id_count: snapshot.id_count as u64,
         ids_end: snapshot.ids_end.get(),
+        id_removals: snapshot.id_removals as u64,
         ids: if has_details {
             Encoded::of(&snapshot.ids.encode())
         } else {

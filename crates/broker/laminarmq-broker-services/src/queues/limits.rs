@@ -47,6 +47,11 @@ pub(crate) const LEASE_FILL_MAX: Duration = Duration::from_millis(100);
 /// A step of a redrive takes no further letters after this time.
 pub(crate) const REDRIVE_STEP: Duration = Duration::from_secs(2);
 
+/// A leader searches for an id for this long, and is then asked to continue.
+pub(crate) const SEARCH_STEP: Duration = Duration::from_secs(1);
+/// No further step of a search begins after this time, so that the command still gets its response.
+pub(crate) const SEARCH_TIME_MAX: Duration = Duration::from_secs(15);
+
 /// The description of a queue names a transaction that has been open for so many milliseconds.
 pub(crate) const SLOW_TRANSACTION_MS: i64 = 5000;
 

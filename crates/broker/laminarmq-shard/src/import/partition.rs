@@ -41,7 +41,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             && matches!(&import.step, ImportStep::Mirror(step) if step.is_last());
         match room.and_then(|()| Ok(self.replica.propose_import(import, this)?)) {
             Ok(()) => {
-                self.waiting.insert(this, Waiting::Append { ack, reply });
+                self.waiting.insert(this, Waiting::append(ack, reply));
                 if ends_mirror {
                     self.end_dispatchers(out);
                 }

@@ -68,7 +68,7 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     pub(super) fn answer(&self, delayed: DelayedAppend<O>, out: &mut Outputs<O>) {
         out.push(Output::Appended {
-            result: Ok(self.placed(delayed.base_offset, delayed.repeated)),
+            result: Ok(self.placed(delayed.base_offset, delayed.repeated, &delayed.duplicates)),
             reply: delayed.reply,
         });
     }

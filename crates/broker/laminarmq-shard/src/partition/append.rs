@@ -82,7 +82,10 @@ impl<O: ShardTypeConfig> Partition<O> {
         // The batch is reference-counted, so this clone is cheap.
         let batch = append.batch.clone();
         let proposed = match &append.ids {
-            None => self.replica.propose_batch(batch, this),
+            None => {
+                let proposed = self.replica.propose_batch(batch, this);
+                proposed.map(|proposed| (proposed, Box::default()))
+            }
             Some(ids) => {
                 let ids_max = self
                     .queue_resources
@@ -92,21 +95,31 @@ impl<O: ShardTypeConfig> Partition<O> {
             }
         };
         match proposed {
-            Ok(Proposed::Queued) => {
+            Ok((Proposed::Queued, duplicates)) => {
                 let Append { ack, reply, .. } = append;
                 if let Some(stamp) = stamp.filter(|_| !self.sequence_gaps.is_empty()) {
                     self.sequence_gaps.taken(stamp.id);
                 }
-                self.waiting.insert(this, Waiting::Append { ack, reply });
+                self.waiting.insert(
+                    this,
+                    Waiting::Append {
+                        ack,
+                        reply,
+                        duplicates,
+                    },
+                );
             }
-            Ok(Proposed::Duplicate {
-                index,
-                base_offset,
-                timestamp,
-            }) => {
+            Ok((
+                Proposed::Duplicate {
+                    index,
+                    base_offset,
+                    timestamp,
+                },
+                duplicates,
+            )) => {
                 let min_in_sync = match append.ack {
                     Ack::Leader => {
-                        let appended = self.placed(base_offset, Some(timestamp));
+                        let appended = self.placed(base_offset, Some(timestamp), &duplicates);
                         self.answer_as_written(appended, append.reply, out)?;
                         return Ok(None);
                     }
@@ -119,6 +132,7 @@ impl<O: ShardTypeConfig> Partition<O> {
                         min_in_sync,
                         base_offset,
                         repeated: Some(timestamp),
+                        duplicates,
                         reply: append.reply,
                     },
                     out,

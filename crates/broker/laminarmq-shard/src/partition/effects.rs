@@ -1,9 +1,11 @@
 //! Runs the replica, and converts its effects to outputs of the shard.
 
 use super::{Outputs, Partition, Waiting};
+use crate::Duplicate;
 use crate::delayed_appends::DelayedAppend;
 use crate::envelope::{Envelope, Lane};
 use crate::{Ack, Appended, Output, ShardTypeConfig};
+use laminarmq_replica::queues::IdHash;
 use laminarmq_replica::{
     DropReason, Effects, Fatal, LogIndex, Offset, PeerBody, PeerMessage, Token,
 };
@@ -150,10 +152,12 @@ impl<O: ShardTypeConfig> Partition<O> {
                 ack: Ack::Leader,
                 ..
             }
-        ) && let Waiting::Append { reply, .. } = std::mem::replace(waiting, Waiting::Answered)
+        ) && let Waiting::Append {
+            reply, duplicates, ..
+        } = std::mem::replace(waiting, Waiting::Answered)
         {
             self.acknowledged_early = Some((self.replica.leader_epoch(), base_offset));
-            self.answer_as_written(self.placed(base_offset, None), reply, out)?;
+            self.answer_as_written(self.placed(base_offset, None, &duplicates), reply, out)?;
         }
         Ok(())
     }
@@ -166,7 +170,11 @@ impl<O: ShardTypeConfig> Partition<O> {
         out: &mut Outputs<O>,
     ) {
         match self.waiting.remove(&token) {
-            Some(Waiting::Append { ack, reply }) => {
+            Some(Waiting::Append {
+                ack,
+                reply,
+                duplicates,
+            }) => {
                 let delayed = DelayedAppend {
                     index,
                     term: self.replica.leader_epoch(),
@@ -176,6 +184,7 @@ impl<O: ShardTypeConfig> Partition<O> {
                     },
                     base_offset,
                     repeated: None,
+                    duplicates,
                     reply,
                 };
                 self.delay(delayed, out);
@@ -194,11 +203,24 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
     }
 
-    pub(crate) fn placed(&self, base_offset: Offset, repeated: Option<i64>) -> Appended {
+    /// The originals of duplicates are looked up only now, because they may have been proposed just before the batch, or within it.
+    pub(crate) fn placed(
+        &self,
+        base_offset: Offset,
+        repeated: Option<i64>,
+        duplicates: &[(u32, IdHash)],
+    ) -> Appended {
+        let with_original = |&(index, id): &(u32, IdHash)| {
+            let stored = self.replica.job_ids().find(id, i64::MIN);
+            let offset = base_offset.get() + u64::from(index);
+            let original = stored.filter(|stored| stored.offset.get() < offset);
+            Duplicate { index, original }
+        };
         Appended {
             base_offset,
             start_offset: self.replica.start_offset(),
             repeated,
+            duplicates: duplicates.iter().map(with_original).collect(),
         }
     }
 }

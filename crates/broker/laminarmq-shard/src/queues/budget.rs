@@ -12,7 +12,7 @@ const DISPATCHED_BYTES: u64 = 160;
 /// The same for a note, for the longest reason in a note, and for the id of a job.
 const NOTE_BYTES: u64 = 64;
 const REASON_BYTES: u64 = 256;
-const ID_BYTES: u64 = 112;
+const ID_BYTES: u64 = 128;
 /// The number of ids that a partition may have, whatever the others use.
 const IDS_GUARANTEED: usize = 1000;
 

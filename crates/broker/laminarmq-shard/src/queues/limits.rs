@@ -46,6 +46,9 @@ pub(super) const CENSUS_BYTES_MAX: u64 = 64 << 20;
 /// Maximum number of jobs that one read counts.
 pub(super) const CENSUS_READ_JOBS_MAX: usize = 32_768;
 
+/// A search reads on from one job in memory to the next if fewer offsets than this are between them.
+pub(super) const SEARCH_GAP_MAX: u64 = 1024;
+
 /// A partition without new jobs forgets expired ids after this number of milliseconds, all in one entry.
 pub(super) const ID_SWEEP_MS: i64 = 5000;
 

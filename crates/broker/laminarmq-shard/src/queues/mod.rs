@@ -38,7 +38,7 @@ pub use limits::QueueLimits;
 pub use notes::shorten;
 pub use read::{ReadDone, ReadJob};
 pub use request::{
-    Acknowledgement, Acquire, AcquireMode, Amount, Answer, Atomicity, Hold, Jobs, Listing,
-    MirrorAnswer, MirrorRequest, Progress, QueueRequest, QueueTime, Request, Stale, Stall, Totals,
-    Waiter,
+    Acknowledgement, Acquire, AcquireMode, Amount, Answer, Atomicity, Cancelled, Candidates, Hold,
+    Jobs, Listing, MirrorAnswer, MirrorRequest, Progress, QueueRequest, QueueTime, Request, Stale,
+    Stall, Totals, Waiter,
 };

@@ -174,7 +174,8 @@ impl<O: ShardTypeConfig> Partition<O> {
             Request::Describe
             | Request::List(..)
             | Request::Job(_, JobAction::Show)
-            | Request::FindId(_) => return Ok(()),
+            | Request::FindId(_)
+            | Request::Candidates(_) => return Ok(()),
             // The last of the reserve is for what finishes jobs, and for the trims after that.
             Request::Acquire(_) | Request::Wait(_) => {
                 self.check_room_for_command()?;
@@ -182,7 +183,7 @@ impl<O: ShardTypeConfig> Partition<O> {
                 self.check_not_mirror()?;
             }
             // The next step of the mirror would undo these.
-            Request::Purge(_) | Request::Job(..) | Request::Archive(_) => {
+            Request::Purge(..) | Request::Job(..) | Request::Archive(_) => {
                 self.check_not_mirror()?;
             }
             _ => {}
@@ -218,6 +219,8 @@ fn answer_without_ledger<E: LogEnv>(request: &Request) -> Answer<E> {
         Request::Describe => Answer::Progress(None),
         Request::Job(..) => Answer::Job(Err(JobRefusal::Unknown)),
         Request::FindId(_) => Answer::Found(None),
+        Request::Candidates(_) => Answer::Candidates(None),
+        Request::Purge(..) => Answer::Purged(0),
         Request::List(..) | Request::Acquire(_) => Answer::Jobs(Jobs {
             runs: Vec::new(),
             reads: Vec::new(),
@@ -228,7 +231,6 @@ fn answer_without_ledger<E: LogEnv>(request: &Request) -> Answer<E> {
         | Request::Wait(_)
         | Request::Disconnect(_)
         | Request::Close(_)
-        | Request::Purge(_)
         | Request::Archive(_) => Answer::Done,
     }
 }

@@ -3,7 +3,7 @@
 use laminarmq::{LogEnv, ReadPlan};
 use laminarmq_replica::queues::{Holder, IdHash, ShareSnapshot, ShareStep};
 use laminarmq_replica::{FetchPlan, LogIndex, Offset, Term};
-use laminarmq_types::queues::{JobAction, JobRefusal, Outcome, Policy, Position, Run};
+use laminarmq_types::queues::{JobAction, JobRefusal, Outcome, Policy, Position, RemovedIds, Run};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,12 +50,14 @@ pub enum Request {
     Disconnect(Holder),
     /// Ends all locks of a session that its worker has closed. The answer is [`Answer::Done`].
     Close(Holder),
-    /// Removes the jobs before this offset, and leaves all others as they are. The answer is [`Answer::Done`].
-    Purge(Offset),
-    /// The answer is [`Answer::Job`].
+    /// Removes the jobs before this offset, and leaves all others as they are. The answer is [`Answer::Purged`].
+    Purge(Offset, RemovedIds),
+    /// The answer is [`Answer::Job`], or [`Answer::Cancelled`].
     Job(Offset, JobAction),
     /// Finds the job to which a sender has given this id within the window. The answer is [`Answer::Found`].
     FindId(IdHash),
+    /// Plans to read the next records from this offset on that may be unfinished jobs. The answer is [`Answer::Candidates`].
+    Candidates(Offset),
     /// The answer is [`Answer::Progress`].
     Describe,
     /// Returns the oldest jobs of those in memory, without taking them. The answer is [`Answer::Jobs`].
@@ -149,7 +151,12 @@ pub enum Answer<E: LogEnv> {
     Jobs(Jobs<E>),
     /// The job after the action. Only [`JobAction::Show`] has a read, unless the record was deleted.
     Job(Result<Jobs<E>, JobRefusal>),
+    Cancelled(Cancelled),
+    /// The number of ids that the purge has kept or freed.
+    Purged(u64),
     Found(Option<Offset>),
+    /// `None`: all later jobs are finished.
+    Candidates(Option<Box<Candidates<E>>>),
     /// In the order of the request.
     Acknowledged(Vec<Result<(), Stale>>),
     /// `None`: the partition does not know the group.
@@ -157,6 +164,22 @@ pub enum Answer<E: LogEnv> {
     /// The groups that the partition knows.
     Groups(Vec<Arc<str>>),
     Mirror(Box<MirrorAnswer<E>>),
+}
+
+pub struct Cancelled {
+    pub job: Run,
+    /// Otherwise it was removed before, and only its id is freed.
+    pub was_unfinished: bool,
+    /// Whether the partition remembers an id of it.
+    pub has_id: bool,
+}
+
+pub struct Candidates<E: LogEnv> {
+    pub offsets: Range<Offset>,
+    /// Its batches may have other records too.
+    pub read: FetchPlan<E>,
+    /// Whether it ends with the last committed record.
+    pub is_last: bool,
 }
 
 /// What a mirror asks about the share groups of its source and of its target.

@@ -16,7 +16,7 @@ use laminarmq::MemEnv;
 use laminarmq_kafka::batch::{BatchBuilder, BatchLimits, Compression, NewRecord, validate};
 use laminarmq_types::queues::delay::DUE_HEADER;
 use laminarmq_types::queues::limits::GROUPS_MAX;
-use laminarmq_types::queues::{Order, Outcome, Policy, Position};
+use laminarmq_types::queues::{Order, Outcome, Policy, Position, RemovedIds};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 const LEASE: Hold = Hold::Lease(Duration::from_hours(1));

@@ -110,14 +110,14 @@ impl<O: ShardTypeConfig> Partition<O> {
         let result = match open.filter(|it| !it.is_orphan()) {
             _ if !self.replica.is_leader() => Err(ShardError::NotLeader),
             // The transaction has no batch here, and its marker would take an offset of the source.
-            None if self.replica.is_mirror() => Ok(self.placed(Offset(0), None)),
+            None if self.replica.is_mirror() => Ok(self.placed(Offset(0), None, &[])),
             // The next transaction has begun, so this is a repetition.
-            Some(open) if open.number > ending.number => Ok(self.placed(Offset(0), None)),
+            Some(open) if open.number > ending.number => Ok(self.placed(Offset(0), None, &[])),
             Some(open) if open.number < ending.number => Err(TransactionError::Concurrent.into()),
             _ => match self.propose_marker(ending, token, out) {
                 Ok(this) => {
                     let ack = Ack::Quorum { min_in_sync: 1 };
-                    self.waiting.insert(this, Waiting::Append { ack, reply });
+                    self.waiting.insert(this, Waiting::append(ack, reply));
                     return;
                 }
                 Err(error) => Err(error),

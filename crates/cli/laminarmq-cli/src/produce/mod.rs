@@ -18,6 +18,7 @@ use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+pub(crate) use self::outcome::warn_of_removed_originals;
 use clap::{Args, ValueEnum};
 use laminarmq_client::{Acks, Client, ClientError, Producer, ProducerOptions, Topic, clock};
 use laminarmq_input::chunk::Chunk;
@@ -115,7 +116,7 @@ pub(super) struct ProduceArgs {
     partition: Option<u32>,
     /// Acknowledgements to wait for: 0 none, 1 the leader, `all` a quorum
     #[arg(long, value_name = "0|1|all", default_value = "all", value_parser = parse_acks)]
-    acks: Acks,
+    pub(super) acks: Acks,
     /// Compression of batches
     #[arg(short = 'z', long, value_name = "CODEC", default_value = "none")]
     compression: Codec,
@@ -177,6 +178,9 @@ pub(super) struct ProduceArgs {
     pub(super) destination: Destination,
     #[arg(skip)]
     pub(super) job_id: Option<IdSource>,
+    /// Whether the jobs have ids, and the broker is known to report their duplicates.
+    #[arg(skip)]
+    pub(super) counts_duplicates: bool,
 }
 
 /// Compression codecs, as named by `--compression`.

@@ -1,8 +1,8 @@
 //! The result of an import, and the line to continue with after it stopped.
 
-use laminarmq_client::{Acks, Refused, Summary};
+use laminarmq_client::{Acks, Duplicates, Refused, Summary, Written};
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{Out, human};
+use laminarmq_text::output::{self, Out, human};
 use serde_json::{Value, json};
 
 use super::{OnError, ProduceArgs};
@@ -47,18 +47,18 @@ impl Outcome {
             out.line(describe(noun, &args.topic, args.acks, &self.summary))?;
         }
         out.flush()?;
+        warn_of_removed_originals(&args.topic, self.summary.duplicates());
         self.failure(args, is_file).map_or(Ok(()), Err)
     }
 
-    /// The partition and the offset of the record, if the input had exactly one and that was written.
-    pub(crate) fn only_place(&self) -> Option<(i32, i64)> {
+    /// The result of the only record of the input, if that was acknowledged with an offset.
+    pub(crate) fn only_record(&self) -> Option<&Written> {
         let summary = &self.summary;
         let is_complete = matches!(self.end, End::Input)
             && summary.refused_count == 0
             && summary.failures.is_empty();
         let written = summary.partitions.first()?;
-        let (first, _) = written.offsets?;
-        (is_complete && summary.records() == 1).then_some((written.partition, first))
+        (is_complete && summary.records() == 1 && written.offsets.is_some()).then_some(written)
     }
 
     /// The first line that may not have been written, except rejected lines.
@@ -73,7 +73,7 @@ impl Outcome {
         let partitions = summary.partitions.iter().map(|written| {
             json!({
                 "partition": written.partition,
-                "records": written.records,
+                "records": written.records - written.duplicates.count,
                 "first_offset": written.offsets.map(|(first, _)| first),
                 "last_offset": written.offsets.map(|(_, last)| last),
             })
@@ -84,14 +84,21 @@ impl Outcome {
                 "error": refused.error.to_string(),
             })
         });
-        json!({
+        let duplicates = summary.duplicates();
+        let mut json = json!({
             "topic": args.topic,
-            "records": summary.records(),
+            "records": summary.records() - duplicates.count,
             "partitions": Value::Array(partitions.collect()),
             "refused_count": summary.refused_count,
             "refused": Value::Array(refused.collect()),
             "next_line": self.resume_at(),
-        })
+        });
+        if args.counts_duplicates || duplicates.count > 0 {
+            json["duplicates"] = duplicates.count.into();
+            json["duplicates_of_cancelled"] = duplicates.of_cancelled.into();
+            json["duplicates_of_purged"] = duplicates.of_purged.into();
+        }
+        json
     }
 
     fn failure(self, args: &ProduceArgs, is_file: bool) -> Option<Failure> {
@@ -152,6 +159,29 @@ impl Outcome {
     }
 }
 
+/// No worker gets such a job, neither as the original nor as its duplicate. So `--quiet` does not hide it.
+pub(crate) fn warn_of_removed_originals(queue: &str, duplicates: Duplicates) {
+    let causes = [
+        (duplicates.of_cancelled, "cancelled"),
+        (duplicates.of_purged, "purged"),
+    ];
+    for (count, cause) in causes.into_iter().filter(|(count, _)| *count > 0) {
+        let (what, remedy) = match count {
+            1 => (
+                format!("1 job was not stored, because a {cause} job still has its id"),
+                format!("`laminarmq queue cancel {queue} --free-id --id ID` frees it"),
+            ),
+            _ => (
+                format!("{count} jobs were not stored, because {cause} jobs still have their ids"),
+                format!(
+                    "`laminarmq queue purge {queue} --free-ids` empties the queue and frees them"
+                ),
+            ),
+        };
+        output::warn(format_args!("{what}; {remedy}"));
+    }
+}
+
 fn except(summary: &Summary) -> String {
     match summary.refused_count {
         0 => String::new(),
@@ -181,10 +211,16 @@ fn name(summary: &Summary) -> String {
 
 /// `wrote 3 records to `greetings`: partition 0 offsets 0 to 2`
 fn describe(noun: &str, topic: &str, acks: Acks, summary: &Summary) -> String {
-    let records = human::plural(summary.records(), noun);
+    let duplicates = summary.duplicates().count;
+    let records = human::plural(summary.records() - duplicates, noun);
     let verb = if acks == Acks::None { "sent" } else { "wrote" };
     let mut text = format!("{verb} {records} to `{topic}`");
     match &summary.partitions[..] {
+        // The offsets of duplicates have no records.
+        _ if duplicates > 0 => {
+            let duplicates = human::plural(duplicates, "duplicate");
+            text.push_str(&format!(", and left out {duplicates}"));
+        }
         [] => {}
         [only] => match only.offsets {
             Some((first, last)) if first == last => {

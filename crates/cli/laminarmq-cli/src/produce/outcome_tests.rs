@@ -93,6 +93,7 @@ fn unreadable_input_keeps_its_own_hint() {
 
 fn written(partition: i32, records: u64, offsets: Option<(i64, i64)>) -> Written {
     Written {
+        duplicates: Duplicates::default(),
         partition,
         records,
         offsets,

@@ -11,7 +11,8 @@ use laminarmq_client::{BrokerAddress, Client, ClientError, FrameConnection, cloc
 use laminarmq_control::limits::CONTROL_WAIT_MAX;
 use laminarmq_control::messages::{ControlError, Request};
 use laminarmq_control::queues::{
-    JOB_CONTROL_LEVEL, LEVEL, QueueDescription, QueueError, QueuePage, QueueRequest,
+    FREE_IDS_LEVEL, JOB_CONTROL_LEVEL, LEVEL, QueueDescription, QueueError, QueuePage,
+    QueueRequest, RemovedIds,
 };
 use laminarmq_text::failure::Failure;
 use serde::de::DeserializeOwned;
@@ -21,8 +22,8 @@ use crate::brokers::control;
 
 pub(super) struct QueueClient {
     pub(super) cluster: Client,
-    /// Whether the cluster had [`JOB_CONTROL_LEVEL`] when this client connected.
-    pub(super) has_job_control: bool,
+    /// The feature level of the cluster when this client connected.
+    level: i16,
     /// Never locked across an await.
     routes: Mutex<Routes>,
 }
@@ -37,8 +38,8 @@ struct Routes {
 impl QueueClient {
     /// Fails if the cluster has no queues: its brokers would close the connection without a reason.
     pub(super) async fn new(cluster: Client) -> Result<Self, Failure> {
-        let has_job_control = match cluster.feature_levels().await? {
-            Some(levels) if levels.finalized >= LEVEL => levels.finalized >= JOB_CONTROL_LEVEL,
+        let level = match cluster.feature_levels().await? {
+            Some(levels) if levels.finalized >= LEVEL => levels.finalized,
             Some(_) => return Err(Failure::failed(QueueError::Disabled)),
             None => {
                 let hint =
@@ -52,15 +53,30 @@ impl QueueClient {
         };
         let client = Self {
             cluster,
-            has_job_control,
+            level,
             routes: Mutex::new(routes),
         };
         client.refresh_nodes().await;
         Ok(client)
     }
 
+    pub(super) fn has_job_control(&self) -> bool {
+        self.level >= JOB_CONTROL_LEVEL
+    }
+
+    pub(super) fn has_free_ids(&self) -> bool {
+        self.level >= FREE_IDS_LEVEL
+    }
+
+    pub(super) fn check_removed_ids(&self, ids: RemovedIds) -> Result<(), Failure> {
+        if ids == RemovedIds::Free && !self.has_free_ids() {
+            return Err(Failure::failed(QueueError::no_free_ids()));
+        }
+        Ok(())
+    }
+
     pub(super) fn check_job_control(&self) -> Result<(), Failure> {
-        self.has_job_control
+        self.has_job_control()
             .then_some(())
             .ok_or_else(|| Failure::failed(QueueError::NoJobControl))
     }

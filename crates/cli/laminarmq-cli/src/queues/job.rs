@@ -2,9 +2,11 @@
 
 use clap::Args;
 use laminarmq_client::clock;
-use laminarmq_control::queues::{JobAction, JobId, JobReport, JobSelector, JobState, QueueAction};
+use laminarmq_control::queues::{
+    Cancellation, JobAction, JobId, JobReport, JobSelector, JobState, QueueAction, RemovedIds,
+};
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{Out, human};
+use laminarmq_text::output::{self, Out, human};
 use serde_json::{Value, json};
 
 use super::peek::{escaped, job_json, state_json, state_name};
@@ -19,7 +21,8 @@ Examples:
 pub(super) const CANCEL_EXAMPLES: &str = "\
 Examples:
   laminarmq queue cancel mails 0-17
-  laminarmq queue cancel mails --id order-7
+  laminarmq queue cancel mails --id order-7              all unfinished jobs with this id
+  laminarmq queue cancel mails --id order-7 --free-id    so that it can be sent again at once
 
 Exit code 0: no worker gets the job from now on. Its record stays until retention deletes it.";
 
@@ -31,7 +34,7 @@ The job becomes ready. Older ready jobs, and earlier ones with its key, still co
 
 #[derive(Debug, Args)]
 pub(crate) struct JobArgs {
-    /// The id that the sender has given the job; it is known within the --id-window of the queue
+    /// The id that the sender has given the job
     #[arg(long, value_name = "ID", conflicts_with = "job")]
     id: Option<String>,
     #[command(flatten)]
@@ -41,32 +44,101 @@ pub(crate) struct JobArgs {
     job: Option<JobId>,
 }
 
-pub(super) async fn run(args: &JobArgs, action: JobAction) -> Result<(), Failure> {
+#[derive(Debug, Args)]
+pub(crate) struct CancelArgs {
+    /// Let a new job have its id at once; also for a job that was cancelled or purged before
+    #[arg(long, alias = "free-ids")]
+    free_id: bool,
+    #[command(flatten)]
+    pub(super) job: JobArgs,
+}
+
+async fn act(args: &JobArgs, action: JobAction) -> Result<JobReport, Failure> {
     let queue = args.target.connect().await?;
     queue.client.check_job_control()?;
+    if let Some(ids) = action.removed_ids() {
+        queue.client.check_removed_ids(ids)?;
+    }
     let job = args
         .job
         .map(JobSelector::At)
         .or(args.id.clone().map(JobSelector::SentAs));
     let request = QueueAction::Job(job.expect("one of them is required"), action);
-    let report: JobReport = queue.explain(queue.change(request).await).await?;
+    queue.explain(queue.change(request).await).await
+}
+
+pub(super) async fn show(args: &JobArgs) -> Result<(), Failure> {
+    let report = act(args, JobAction::Show).await?;
     let mut out = Out::stdout();
-    let name = &queue.name;
-    let id = report.job.id();
-    match action {
-        _ if args.target.json.json => out.json(&report_json(name, &report))?,
-        JobAction::Cancel => out.line(format_args!("cancelled job {id} of queue `{name}`"))?,
-        JobAction::RunNow => out.line(format_args!("job {id} of queue `{name}` is ready"))?,
-        JobAction::Show => {
-            for (label, value) in lines(&report) {
-                out.line(format_args!("{label:12}{}", human::or_dash(value)))?;
-            }
+    if args.target.json.json {
+        out.json(&report_json(&args.target.name, &report))?;
+    } else {
+        for (label, value) in lines(&report) {
+            out.line(format_args!("{label:12}{}", human::or_dash(value)))?;
         }
     }
     out.flush()
 }
 
-fn report_json(queue: &str, JobReport { job, has_record }: &JobReport) -> Value {
+pub(super) async fn run_now(args: &JobArgs) -> Result<(), Failure> {
+    let report = act(args, JobAction::RunNow).await?;
+    let mut out = Out::stdout();
+    let name = &args.target.name;
+    if args.target.json.json {
+        out.json(&report_json(name, &report))?;
+    } else {
+        out.line(format_args!(
+            "job {} of queue `{name}` is ready",
+            report.job.id()
+        ))?;
+    }
+    out.flush()
+}
+
+pub(super) async fn cancel(CancelArgs { free_id, job: args }: &CancelArgs) -> Result<(), Failure> {
+    let report = act(args, RemovedIds::free_if(*free_id).cancellation()).await?;
+    let cancellation = report.cancellation.clone().unwrap_or_else(|| Cancellation {
+        jobs: vec![report.job.id()],
+        ..Cancellation::default()
+    });
+    let has_freed = *free_id && cancellation.has_id;
+    let jobs = Vec::from_iter(cancellation.jobs.iter().map(JobId::to_string));
+    let mut out = Out::stdout();
+    let name = &args.target.name;
+    if args.target.json.json {
+        let mut json = report_json(name, &report);
+        json["cancelled"] = jobs.into();
+        json["id_freed"] = has_freed.into();
+        out.json(&json)?;
+    } else {
+        let what = match &jobs[..] {
+            [] => format!(
+                "job {} of queue `{name}` was removed before",
+                report.job.id()
+            ),
+            [job] => format!("cancelled job {job} of queue `{name}`"),
+            _ => format!("cancelled {} jobs of queue `{name}`", jobs.len()),
+        };
+        let freed = if has_freed { "; the id is free" } else { "" };
+        out.line(format_args!("{what}{freed}"))?;
+        if cancellation.has_id && !has_freed {
+            output::note(
+                "the id stays taken until the id window ends; repeat the command with --free-id to send it again now",
+            );
+        }
+    }
+    if let Some(error) = cancellation.search_error {
+        output::warn(format_args!("older jobs with this id may be left: {error}"));
+    }
+    out.flush()
+}
+
+fn report_json(
+    queue: &str,
+    JobReport {
+        job, has_record, ..
+    }: &JobReport,
+) -> Value {
     if *has_record {
         job_json(queue, job)
     } else {
@@ -77,7 +149,11 @@ fn report_json(queue: &str, JobReport { job, has_record }: &JobReport) -> Value 
     }
 }
 
-fn lines(JobReport { job, has_record }: &JobReport) -> [(&'static str, Option<String>); 8] {
+fn lines(
+    JobReport {
+        job, has_record, ..
+    }: &JobReport,
+) -> [(&'static str, Option<String>); 8] {
     let now_ms = clock::wall_ms();
     let elapsed = |from_ms: i64, to_ms: i64| {
         human::elapsed(to_ms.saturating_sub(from_ms).max(0).unsigned_abs() / 1000)

@@ -17,7 +17,7 @@ mod target;
 mod work;
 
 use clap::Subcommand;
-use laminarmq_control::queues::{JobAction, QueueOptions};
+use laminarmq_control::queues::QueueOptions;
 use laminarmq_text::failure::Failure;
 pub use work::guard;
 
@@ -49,7 +49,7 @@ pub(super) enum QueueCommand {
     Job(job::JobArgs),
     /// Remove one job that no worker holds
     #[command(after_help = job::CANCEL_EXAMPLES)]
-    Cancel(job::JobArgs),
+    Cancel(job::CancelArgs),
     /// End the delay of one job, or its wait for a retry
     #[command(after_help = job::RUN_NOW_EXAMPLES, alias = "promote")]
     RunNow(job::JobArgs),
@@ -77,7 +77,8 @@ impl QueueCommand {
             Self::List(args) => args.json.json,
             Self::Describe(target) | Self::Pause(target) | Self::Resume(target) => target.json.json,
             Self::Redrive(args) => args.target.json.json,
-            Self::Job(args) | Self::Cancel(args) | Self::RunNow(args) => args.target.json.json,
+            Self::Job(args) | Self::RunNow(args) => args.target.json.json,
+            Self::Cancel(args) => args.job.target.json.json,
             Self::Alter(args) => args.target.json.json,
             Self::Send(args) => args.produce.json.json,
             Self::Work(args) => args.target.json.json,
@@ -99,9 +100,9 @@ pub(super) async fn run(command: QueueCommand) -> Result<(), Failure> {
         QueueCommand::Peek(args) => peek::run(&args).await,
         QueueCommand::Purge(args) => remove::purge(&args).await,
         QueueCommand::Redrive(args) => redrive::run(&args).await,
-        QueueCommand::Job(args) => job::run(&args, JobAction::Show).await,
-        QueueCommand::Cancel(args) => job::run(&args, JobAction::Cancel).await,
-        QueueCommand::RunNow(args) => job::run(&args, JobAction::RunNow).await,
+        QueueCommand::Job(args) => job::show(&args).await,
+        QueueCommand::Cancel(args) => job::cancel(&args).await,
+        QueueCommand::RunNow(args) => job::run_now(&args).await,
         QueueCommand::Pause(target) => alter::apply(&target, QueueOptions::pause(), "paused").await,
         QueueCommand::Resume(target) => {
             alter::apply(&target, QueueOptions::resume(), "resumed").await

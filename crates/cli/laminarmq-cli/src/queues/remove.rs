@@ -4,15 +4,16 @@ use std::slice;
 
 use clap::Args;
 use laminarmq_control::queues::{
-    Counts, DEAD_LETTER_PREFIX, DeadLetters, QueueAction, QueueDescription, QueueError,
+    Counts, DEAD_LETTER_PREFIX, DeadLetters, Purged, QueueAction, QueueDescription, QueueError,
+    RemovedIds,
 };
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
-use laminarmq_text::output::{Out, human};
+use laminarmq_text::output::{self, Out, human};
 use serde_json::json;
 
 use super::describe;
-use super::target::Target;
+use super::target::{Queue, Target};
 use crate::backup::missed_points;
 use crate::confirm::ConfirmArgs;
 
@@ -20,6 +21,7 @@ pub(super) const PURGE_EXAMPLES: &str = "\
 Examples:
   laminarmq queue purge mails              show the numbers of jobs, and ask
   laminarmq queue purge dlq.mails --yes    remove the dead letters of `mails`
+  laminarmq queue purge mails --free-ids   so that jobs with the same ids can be sent at once
 
 It removes ready, held, delayed and failed jobs, also those that arrive while it asks. Workers are
 not stopped, and dead letters stay.";
@@ -33,6 +35,9 @@ Examples:
 
 #[derive(Debug, Args)]
 pub(crate) struct PurgeArgs {
+    /// Let new jobs have the ids of the removed ones at once; also of those that were cancelled or purged before
+    #[arg(long, alias = "free-id")]
+    free_ids: bool,
     #[command(flatten)]
     confirm: ConfirmArgs,
     #[command(flatten)]
@@ -55,43 +60,85 @@ pub(crate) struct DeleteArgs {
 
 pub(super) async fn purge(args: &PurgeArgs) -> Result<(), Failure> {
     let queue = args.target.connect().await?;
+    let ids = RemovedIds::free_if(args.free_ids);
+    queue.client.check_removed_ids(ids)?;
     let described = queue.describe().await?;
     let name = &queue.name;
     let unfinished = described.counts.map(Counts::unfinished);
     let jobs = amount(unfinished, "unfinished job");
     if described.counts.is_some_and(|counts| counts.is_estimate) {
-        laminarmq_text::output::note("the number of jobs is an estimate");
+        output::note("the number of jobs is an estimate");
     }
     // Without a question, a job that arrives now must not be removed.
-    let has_nothing_to_do = unfinished == Some(0) && !args.confirm.yes;
+    let has_nothing_to_do = unfinished == Some(0) && !args.confirm.yes && !args.free_ids;
     let confirm = ConfirmArgs {
         yes: args.confirm.yes || has_nothing_to_do,
         ..args.confirm
     };
     let mut out = Out::stdout();
-    let question = format!("Remove {jobs} of queue `{name}`?");
+    let freeing = if args.free_ids {
+        ", and free the ids of all removed jobs"
+    } else {
+        ""
+    };
+    let question = format!("Remove {jobs} of queue `{name}`{freeing}?");
     let decision = confirm.decide(
         &plan(&described, &jobs),
         &question,
         args.target.json,
         &mut out,
     )?;
-    let removed: u64 = if decision.applies() && !has_nothing_to_do {
-        let purge = queue.change(QueueAction::Purge);
+    let purged = if decision.applies() && !has_nothing_to_do {
+        let purge = remove_jobs(&queue, ids);
         let purged = missed_points::watch(&queue.client.cluster, &[name], purge).await;
         queue.explain(purged).await?
     } else {
-        0
+        Purged::default()
     };
+    let removed = purged.jobs.unfinished();
+    let freed_ids = if args.free_ids { purged.id_count } else { 0 };
+    let taken_ids = purged.id_count - freed_ids;
     if args.target.json.json {
-        out.json(&json!({ "queue": name, "purged": decision.applies(), "unfinished": unfinished, "removed": removed }))?;
+        out.json(&json!({
+            "queue": name,
+            "purged": decision.applies(),
+            "unfinished": unfinished,
+            "removed": removed,
+            "taken_ids": taken_ids,
+            "freed_ids": freed_ids,
+        }))?;
     } else if decision.applies() {
+        let freed = args
+            .free_ids
+            .then(|| format!(", and freed {}", human::plural(freed_ids, "id")));
+        let removed = human::plural(removed, "job");
         out.line(format_args!(
-            "removed {} of queue `{name}`",
-            human::plural(removed, "job")
+            "removed {removed} of queue `{name}`{}",
+            freed.unwrap_or_default()
         ))?;
+        if taken_ids > 0 {
+            output::note(format_args!(
+                "the queue keeps {} until the id window ends; repeat the command with --free-ids to send such jobs again now",
+                human::plural(taken_ids, "id")
+            ));
+        }
     }
     decision.finish("remove these jobs", &mut out)
+}
+
+async fn remove_jobs(queue: &Queue, ids: RemovedIds) -> Result<Purged, QueueError> {
+    if queue.client.has_free_ids() {
+        return queue.change(QueueAction::PurgeWith(ids)).await;
+    }
+    // It reports only their sum.
+    let ready = queue.change(QueueAction::Purge).await?;
+    Ok(Purged {
+        jobs: Counts {
+            ready,
+            ..Counts::default()
+        },
+        id_count: 0,
+    })
 }
 
 pub(super) async fn delete(args: &DeleteArgs) -> Result<(), Failure> {

@@ -4,7 +4,7 @@ use laminarmq_kafka::partitioner::Partitioner;
 use std::time::Duration;
 
 use clap::Args;
-use laminarmq_client::clock;
+use laminarmq_client::{Acks, Written, clock};
 use laminarmq_control::queues::{JobId, QueueAction};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out};
@@ -74,7 +74,7 @@ pub(super) async fn run(mut args: SendArgs) -> Result<(), Failure> {
     if args.id.is_some() {
         queue.client.check_job_control()?;
     }
-    if queue.client.has_job_control {
+    if queue.client.has_job_control() {
         let name: Option<String> = queue
             .explain(queue.ask(QueueAction::Partitioner).await)
             .await?;
@@ -83,6 +83,8 @@ pub(super) async fn run(mut args: SendArgs) -> Result<(), Failure> {
             .follow(name.as_deref().and_then(Partitioner::named));
     }
     args.produce.job_id = args.id.clone();
+    args.produce.counts_duplicates =
+        args.id.is_some() && queue.client.has_free_ids() && args.produce.acks != Acks::None;
     args.produce.destination = Destination::Queue(due);
     match args.id {
         Some(IdSource::Fixed(id)) if !args.produce.quiet || args.produce.json.json => {
@@ -90,31 +92,39 @@ pub(super) async fn run(mut args: SendArgs) -> Result<(), Failure> {
         }
         _ => {
             drop(queue);
-            if args.produce.job_id.is_some() && !args.produce.quiet {
-                output::note("the count of written jobs includes duplicates, which are not stored");
+            if args.produce.job_id.is_some()
+                && !args.produce.counts_duplicates
+                && !args.produce.quiet
+            {
+                output::note(
+                    "the count of written jobs may include duplicates, which are not stored",
+                );
             }
             produce::run(args.produce).await
         }
     }
 }
 
-/// The offset that a producer gets for a duplicate has no job, so this reports the job that has the id.
+/// Reports the job that has the id, which for a duplicate is its original.
 async fn send_one(queue: &Queue, id: String, mut args: ProduceArgs) -> Result<(), Failure> {
     let (outcome, is_file) = produce::write(&mut args).await?;
-    let Some((partition, offset)) = outcome.only_place() else {
+    let Some(written) = outcome.only_record() else {
         return outcome.report(&args, is_file);
     };
-    let Ok(job) = queue
-        .ask::<JobId>(QueueAction::FindJob(partition, id))
-        .await
-    else {
+    let Some((job, is_duplicate)) = job_with_id(queue, id, written).await else {
         return outcome.report(&args, is_file);
     };
     let mut out = Out::stdout();
     let name = &queue.name;
-    let is_duplicate = job.offset < offset;
+    let duplicates = written.duplicates;
     if args.json.json {
-        out.json(&json!({ "queue": name, "job": job.to_string(), "duplicate": is_duplicate }))?;
+        let mut sent = json!({ "queue": name, "job": job.to_string(), "duplicate": is_duplicate });
+        if duplicates.of_cancelled > 0 {
+            sent["original"] = "cancelled".into();
+        } else if duplicates.of_purged > 0 {
+            sent["original"] = "purged".into();
+        }
+        out.json(&sent)?;
     } else if is_duplicate {
         out.line(format_args!(
             "job {job} of queue `{name}` has this id already; stored nothing"
@@ -122,7 +132,25 @@ async fn send_one(queue: &Queue, id: String, mut args: ProduceArgs) -> Result<()
     } else {
         out.line(format_args!("sent job {job} to queue `{name}`"))?;
     }
-    out.flush()
+    out.flush()?;
+    produce::warn_of_removed_originals(name, duplicates);
+    Ok(())
+}
+
+/// Also returns whether that is an earlier job. `None`: it is unknown.
+async fn job_with_id(queue: &Queue, id: String, written: &Written) -> Option<(JobId, bool)> {
+    let partition = written.partition;
+    let (offset, _) = written.offsets?;
+    let job = if written.duplicates.count > 0 {
+        let offset = written.duplicates.first_original?;
+        JobId { partition, offset }
+    } else if queue.client.has_free_ids() {
+        JobId { partition, offset }
+    } else {
+        // The leader may be of a version that reports no duplicates.
+        queue.ask(QueueAction::FindJob(partition, id)).await.ok()?
+    };
+    Some((job, job.offset < offset))
 }
 
 fn check_delay(name: &str, due: Due, delay_max_ms: Option<u64>) -> Result<(), Failure> {

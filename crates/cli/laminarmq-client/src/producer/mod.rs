@@ -6,6 +6,7 @@
 //! callers that write to it.
 
 pub mod copied;
+mod duplicates;
 mod partition_queue;
 mod refused;
 mod resume;
@@ -18,6 +19,7 @@ use laminarmq_kafka::batch::{Compression, NewRecord};
 use laminarmq_kafka::messages::InitProducerIdRequest;
 use tokio::task::JoinSet;
 
+pub use self::duplicates::Duplicates;
 use self::partition_queue::{PartitionQueue, QueueReport, Target};
 pub use self::refused::Refused;
 pub use self::resume::{Trace, written_by};
@@ -93,9 +95,11 @@ pub struct Producer {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Written {
     pub partition: i32,
+    /// Including the duplicates.
     pub records: u64,
     /// First and last offset; `None` if the broker does not return them (`acks=0`).
     pub offsets: Option<(i64, i64)>,
+    pub duplicates: Duplicates,
 }
 
 /// A partition that could not be written completely, and the reason.
@@ -122,6 +126,11 @@ pub struct Summary {
 impl Summary {
     pub fn records(&self) -> u64 {
         self.partitions.iter().map(|written| written.records).sum()
+    }
+
+    pub fn duplicates(&self) -> Duplicates {
+        let all = self.partitions.iter().map(|written| written.duplicates);
+        all.fold(Duplicates::default(), Duplicates::plus)
     }
 }
 

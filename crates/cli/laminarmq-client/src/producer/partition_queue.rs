@@ -20,7 +20,7 @@ use tokio::task::JoinHandle;
 
 use super::copied;
 use super::refused::Refusals;
-use super::{Acks, Identity, Sequences, Unwritten, Written};
+use super::{Acks, Duplicates, Identity, Sequences, Unwritten, Written};
 use crate::Right;
 use crate::retry::Attempts;
 use crate::{Client, ClientError};
@@ -93,6 +93,7 @@ impl PartitionQueue {
                 partition,
                 records: 0,
                 offsets: None,
+                duplicates: Duplicates::default(),
             },
         };
         Self {
@@ -280,8 +281,8 @@ impl Sender {
         bytes: &Bytes,
         tags: &[u64],
     ) -> Result<Result<(), ClientError>, Unwritten> {
-        let base_offset = match self.target.send(self.written.partition, bytes).await {
-            Ok(base_offset) => base_offset,
+        let acknowledged = match self.target.send(self.written.partition, bytes).await {
+            Ok(acknowledged) => acknowledged,
             Err(error) if error.blames_records() => return Ok(Err(error)),
             Err(error) => {
                 let tag = tags.first().copied();
@@ -290,7 +291,8 @@ impl Sender {
         };
         self.next_sequence = sequence_after(self.next_sequence, tags.len());
         self.written.records += tags.len() as u64;
-        if let Some(base) = base_offset {
+        self.written.duplicates = self.written.duplicates.plus(acknowledged.duplicates);
+        if let Some(base) = acknowledged.base_offset {
             let last = base + tags.len() as i64 - 1;
             let first = self.written.offsets.map_or(base, |(first, _)| first);
             self.written.offsets = Some((first, last));
@@ -312,6 +314,13 @@ fn push_again(builder: &mut BatchBuilder, record: &Record) {
     builder.push(&record).expect("it was in a batch before");
 }
 
+/// What the broker has said about a batch, which may be nothing.
+#[derive(Default)]
+struct Acknowledged {
+    base_offset: Option<i64>,
+    duplicates: Duplicates,
+}
+
 impl Target {
     fn first_sequence(&self, partition: i32) -> i32 {
         let sequences = self.sequences.as_ref();
@@ -319,8 +328,8 @@ impl Target {
         first.copied().unwrap_or(0)
     }
 
-    /// Sends a batch until it is acknowledged. Returns its base offset, if the broker returns it.
-    async fn send(&self, partition: i32, batch: &Bytes) -> Result<Option<i64>, ClientError> {
+    /// Sends a batch until it is acknowledged.
+    async fn send(&self, partition: i32, batch: &Bytes) -> Result<Acknowledged, ClientError> {
         let request = ProduceRequest {
             acks: self.acks.number(),
             timeout_ms: i32::try_from(self.client.options().request_timeout.as_millis())
@@ -342,7 +351,7 @@ impl Target {
                 .attempt(partition, &request, header.max_timestamp)
                 .await
             {
-                Ok(base_offset) => return Ok(base_offset),
+                Ok(acknowledged) => return Ok(acknowledged),
                 Err(error) => {
                     self.client.forget(&self.topic);
                     attempts.after(error).await?;
@@ -356,11 +365,11 @@ impl Target {
         partition: i32,
         request: &ProduceRequest,
         max_timestamp: i64,
-    ) -> Result<Option<i64>, ClientError> {
+    ) -> Result<Acknowledged, ClientError> {
         if self.acks == Acks::None {
             let leader = self.client.leader(&self.topic, partition).await?;
             leader.send_unanswered(request).await?;
-            return Ok(None);
+            return Ok(Acknowledged::default());
         }
         let leader = self.client.leader_node(&self.topic, partition).await?;
         let response = self
@@ -392,9 +401,15 @@ impl Target {
                 let code = ErrorCode::INVALID_CONFIG;
                 Err(ClientError::refused(what(), code, Some(message)))
             }
-            ErrorCode::NONE => Ok(Some(answer.base_offset).filter(|offset| *offset >= 0)),
+            ErrorCode::NONE => {
+                let duplicates = answer.duplicate_jobs.iter().map(Duplicates::of);
+                Ok(Acknowledged {
+                    base_offset: Some(answer.base_offset).filter(|offset| *offset >= 0),
+                    duplicates: duplicates.fold(Duplicates::default(), Duplicates::plus),
+                })
+            }
             // An earlier attempt was written, and only its response was lost.
-            ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Ok(None),
+            ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Ok(Acknowledged::default()),
             code => {
                 let error = ClientError::refused(what(), code, answer.error_message);
                 Err(error.needing(Right::Produce { topic: &self.topic }, self.client.options()))

@@ -78,6 +78,7 @@ async fn batches_fill_up_to_their_size_and_keep_the_order() {
     assert_eq!(
         summary.partitions,
         [Written {
+            duplicates: Duplicates::default(),
             partition: 0,
             records: 100,
             offsets: Some((0, 99)),

@@ -29,6 +29,9 @@ pub struct ShareState {
     pub id_count: u64,
     /// The offset after the newest job with an id.
     pub ids_end: u64,
+    /// It grows when the job of such an id is removed, or the id is freed.
+    #[serde(default)]
+    pub id_removals: u64,
     /// Empty without details.
     pub ids: Encoded,
 }

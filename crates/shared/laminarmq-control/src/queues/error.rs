@@ -56,3 +56,12 @@ impl From<laminarmq_types::access::Denied> for QueueError {
         Self::Denied(denied.to_string())
     }
 }
+
+impl QueueError {
+    /// For a cluster before [`FREE_IDS_LEVEL`](super::FREE_IDS_LEVEL). It is no variant, because earlier clients must decode it.
+    pub fn no_free_ids() -> Self {
+        Self::Invalid(
+            "freeing ids needs a later feature level; upgrade all nodes, then run `laminarmq cluster finalize-upgrade`".to_owned(),
+        )
+    }
+}

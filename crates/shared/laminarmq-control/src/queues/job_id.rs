@@ -14,7 +14,7 @@ pub struct JobId {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum JobSelector {
     At(JobId),
-    /// The id that its sender has chosen, which is known within the window of the queue.
+    /// The id that its sender has chosen, which is known while the job is unfinished, and within the window of the queue.
     SentAs(String),
 }
 

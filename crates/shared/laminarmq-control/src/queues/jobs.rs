@@ -30,6 +30,19 @@ pub struct JobReport {
     pub job: Job,
     /// Otherwise only the offset of its record is set: the action needs no more, or the record is deleted or too large.
     pub has_record: bool,
+    /// Set after a cancellation, unless the leader is of an earlier version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cancellation: Option<Cancellation>,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Cancellation {
+    /// Empty if the job was removed before, and only its id is freed.
+    pub jobs: Vec<JobId>,
+    /// Whether the queue remembers the id of one of them. That is now taken or free, as requested.
+    pub has_id: bool,
+    /// Why further jobs with the id may be left.
+    pub search_error: Option<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

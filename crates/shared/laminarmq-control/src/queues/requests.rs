@@ -1,7 +1,7 @@
 //! What a client can ask of a queue.
 
-use super::{JobId, JobSelector, Verdict};
-use laminarmq_types::queues::{JobAction, Order, Outcome};
+use super::{Counts, JobId, JobSelector, Verdict};
+use laminarmq_types::queues::{JobAction, Order, Outcome, RemovedIds};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -60,6 +60,16 @@ pub enum QueueAction {
     RedriveLetter(JobId),
     /// Returns the name of the partitioner that senders must use, if the queue has one.
     Partitioner,
+    /// As [`Self::Purge`], but returns what was [`Purged`]. It needs [`FREE_IDS_LEVEL`](super::FREE_IDS_LEVEL).
+    PurgeWith(RemovedIds),
+}
+
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub struct Purged {
+    /// The jobs that were unfinished just before.
+    pub jobs: Counts,
+    /// The number of ids of removed jobs that the purge has kept or freed.
+    pub id_count: u64,
 }
 
 /// What is `None` has its default.

@@ -35,7 +35,7 @@ pub struct Lease {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum PartitionAction {
-    /// Returns [`ShareAnswer::Done`].
+    /// Returns [`ShareAnswer::Done`], or [`ShareAnswer::Purged`].
     Change(Change),
     Describe,
     Acknowledge(Vec<LeaseOutcome>),
@@ -48,6 +48,11 @@ pub enum PartitionAction {
     Job(i64, JobAction),
     /// With the id that a sender has chosen. Returns [`ShareAnswer::Found`].
     FindId(String),
+    /// Reads the unfinished jobs from this offset on, for a short time. Returns [`ShareAnswer::Searched`].
+    Search {
+        id: String,
+        from: i64,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,6 +63,7 @@ pub enum Change {
     Delete,
     /// Removes the jobs before this offset.
     Purge(i64),
+    PurgeAndFreeIds(i64),
 }
 
 /// The outcome of one leased job.
@@ -81,6 +87,17 @@ pub enum ShareAnswer {
     Job(Result<JobReport, JobRefusal>),
     /// The offset of a job.
     Found(Option<i64>),
+    /// The number of ids that the purge has kept or freed, unless that is 0.
+    Purged(u64),
+    Searched(Searched),
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Searched {
+    /// Those of the unfinished jobs with the id.
+    pub offsets: Vec<i64>,
+    /// Where the search continues.
+    pub next: Option<i64>,
 }
 
 /// An acknowledgement that has had no effect.

@@ -37,15 +37,15 @@ pub enum InvalidId {
     Disabled,
 }
 
-/// The id of a job. If the header is repeated, the last one counts.
 pub fn id_of(record: &Record) -> Result<Option<IdHash>, InvalidId> {
-    let header = record
-        .headers
-        .iter()
-        .rfind(|header| header.key == ID_HEADER);
-    header
-        .map(|header| checked(header.value.as_deref().unwrap_or_default()))
-        .transpose()
+    text_of(record).map(checked).transpose()
+}
+
+/// The id of a job, as its sender has written it. If the header is repeated, the last one counts.
+pub fn text_of(record: &Record) -> Option<&[u8]> {
+    let mut headers = record.headers.iter();
+    let header = headers.rfind(|header| header.key == ID_HEADER)?;
+    Some(header.value.as_deref().unwrap_or_default())
 }
 
 pub fn checked(id: &[u8]) -> Result<IdHash, InvalidId> {

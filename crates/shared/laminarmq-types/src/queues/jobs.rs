@@ -23,13 +23,49 @@ pub enum JobAction {
     Cancel,
     /// Ends the delay of the job, or its wait for a retry.
     RunNow,
+    /// As [`Self::Cancel`], and frees its id. It also frees that of a job that was cancelled or purged before.
+    CancelAndFreeId,
+}
+
+impl JobAction {
+    /// `None`: it removes no job.
+    pub fn removed_ids(self) -> Option<RemovedIds> {
+        match self {
+            Self::Show | Self::RunNow => None,
+            Self::Cancel => Some(RemovedIds::Keep),
+            Self::CancelAndFreeId => Some(RemovedIds::Free),
+        }
+    }
+}
+
+/// What becomes of the ids of the jobs that an operator removes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RemovedIds {
+    /// They stay taken until their window ends, so that a late retry of a sender revives no job.
+    Keep,
+    /// New jobs may have them at once.
+    Free,
+}
+
+impl RemovedIds {
+    /// For a flag or a parameter.
+    pub fn free_if(is_wanted: bool) -> Self {
+        if is_wanted { Self::Free } else { Self::Keep }
+    }
+
+    pub fn cancellation(self) -> JobAction {
+        match self {
+            Self::Keep => JobAction::Cancel,
+            Self::Free => JobAction::CancelAndFreeId,
+        }
+    }
 }
 
 /// Why a [`JobAction`] has had no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum JobRefusal {
     #[error(
-        "there is no such job; an id of a sender is known only within the id window of the queue"
+        "there is no such job; a finished job is known by its id only within the id window of the queue"
     )]
     Unknown,
     #[error(

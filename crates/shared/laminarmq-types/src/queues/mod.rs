@@ -9,5 +9,5 @@ pub mod partitioning;
 mod policy;
 pub mod redrive;
 
-pub use jobs::{JobAction, JobRefusal, JobState, Outcome, Position, Run};
+pub use jobs::{JobAction, JobRefusal, JobState, Outcome, Position, RemovedIds, Run};
 pub use policy::{Backoff, Kind, OnFailure, Order, Policy};

@@ -57,6 +57,8 @@ pub struct Policy {
     pub is_paused: bool,
     /// Whether the ledger may have notes and parked jobs. Only a queue has them, from feature level 21.
     pub has_job_control: bool,
+    /// Whether an id may say that its job was removed. Only a queue notes that, from feature level 25.
+    pub notes_removals: bool,
     /// For how long a queue remembers the id of a job.
     pub id_window: Duration,
     /// The size of the unfinished jobs from which a queue rejects new ones, in bytes.
@@ -80,6 +82,7 @@ impl Policy {
         held_max: 2000,
         is_paused: false,
         has_job_control: false,
+        notes_removals: false,
         id_window: super::ids::WINDOW_DEFAULT,
         bytes_max: None,
     };
@@ -90,6 +93,7 @@ impl Policy {
         isolation: Isolation::ReadCommitted,
         has_delays: true,
         has_job_control: true,
+        notes_removals: true,
         on_failure: OnFailure::DeadLetter,
         backoff: Backoff {
             first: Duration::from_secs(1),

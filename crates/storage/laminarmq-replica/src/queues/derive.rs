@@ -82,6 +82,9 @@ impl Outcomes {
                 return Some(Before::Mirror(self.table.mirror.replace(Box::new(mark))));
             }
             Change::Ids(list) => return Some(Before::Ids(self.table.ids.apply(&list), None)),
+            Change::Removals(removed) => {
+                return Some(Before::Ids(self.table.ids.apply_removals(&removed), None));
+            }
             Change::Claim(claim, batch_crc) => {
                 let forgotten = self.table.ids.forget_before(claim.horizon_ms);
 

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use super::derive::Table;
-use super::job_ids::{Claim, IdHash, IdList, JobIds, StoredId};
+use super::job_ids::{Claim, IdHash, IdList, JobIds, Removal, RemovalCause, StoredId};
 use super::ledger::{
     Amendment, Change, Deadline, DueJob, Failure, Holder, Job, KeyHash, Ledger, Note, Stage,
     Timetable, Update,
@@ -25,6 +25,14 @@ const AMEND_WITH_NOTES: u8 = 4;
 const CLAIM: u8 = 5;
 const MIRROR: u8 = 6;
 const IDS: u8 = 7;
+const REMOVALS: u8 = 8;
+
+/// Added to the count of a list of ids in which the removal of each replaces the highest byte of its time. A further byte would
+/// not fit into a checkpoint. Versions before feature level 25 know no such list.
+const WITH_REMOVALS: u32 = 1 << 31;
+const BY_CANCELLATION: u8 = 1;
+const BY_PURGE: u8 = 2;
+const FREES_ID: u8 = 4;
 
 const REMOVED: u8 = 0;
 const READY: u8 = 1;
@@ -78,9 +86,11 @@ impl Update {
             Change::Ids(list) => {
                 out.push(IDS);
                 out.extend(list.horizon_ms.to_le_bytes());
-                write_list(&mut out, &list.added, |out, (id, stored)| {
-                    write_id(out, *id, *stored);
-                });
+                write_ids(&mut out, list.added.iter().copied());
+            }
+            Change::Removals(removed) => {
+                out.push(REMOVALS);
+                write_ids(&mut out, removed.iter().copied());
             }
             Change::Claim(claim, batch_crc) => {
                 out.push(CLAIM);
@@ -149,9 +159,7 @@ impl Table {
                 write_note(out, *offset, Some(note));
             });
         }
-        write_list(out, &self.ids.all, |out, (id, stored)| {
-            write_id(out, *id, *stored);
-        });
+        write_ids(out, self.ids.all.iter().map(|(id, stored)| (*id, *stored)));
     }
 
     /// Decodes and checks its part of the checkpoint in the entry at `index`.
@@ -163,10 +171,42 @@ impl Table {
     }
 }
 
-fn write_id(out: &mut Vec<u8>, id: IdHash, stored: StoredId) {
-    out.extend(id.0);
-    out.extend(stored.offset.get().to_le_bytes());
-    out.extend(stored.stored_ms.to_le_bytes());
+fn write_ids(out: &mut Vec<u8>, ids: impl ExactSizeIterator<Item = (IdHash, StoredId)> + Clone) {
+    let has_removals = ids.clone().any(|(_, stored)| stored.removal.is_some());
+    let count = u32::try_from(ids.len()).expect("bounded by IDS_MAX");
+    let flag = if has_removals { WITH_REMOVALS } else { 0 };
+    out.extend((count | flag).to_le_bytes());
+    for (id, stored) in ids {
+        out.extend(id.0);
+        out.extend(stored.offset.get().to_le_bytes());
+        let mut time = stored.stored_ms.to_le_bytes();
+        if has_removals {
+            time[7] = stored.removal.map_or(0, removal_byte);
+        }
+        out.extend(time);
+    }
+}
+
+fn removal_byte(removal: Removal) -> u8 {
+    let cause = match removal.cause {
+        RemovalCause::Cancelled => BY_CANCELLATION,
+        RemovalCause::Purged => BY_PURGE,
+    };
+    if removal.frees_id {
+        cause | FREES_ID
+    } else {
+        cause
+    }
+}
+
+fn removal_of(byte: u8) -> Result<Option<Removal>, Invalid> {
+    let cause = match byte & !FREES_ID {
+        BY_CANCELLATION => RemovalCause::Cancelled,
+        BY_PURGE => RemovalCause::Purged,
+        _ => return require(byte == 0).map(|()| None),
+    };
+    let frees_id = byte & FREES_ID != 0;
+    Ok(Some(Removal { frees_id, cause }))
 }
 
 fn write_mark(out: &mut Vec<u8>, mark: &MirrorMark) {
@@ -340,8 +380,9 @@ impl<'a> Reader<'a> {
             CLAIM => Change::Claim(self.claim()?, self.u32()?),
             IDS => Change::Ids(IdList {
                 horizon_ms: self.i64()?,
-                added: self.list(Self::id)?,
+                added: self.ids()?,
             }),
+            REMOVALS => Change::Removals(self.ids()?),
             _ => return Err(Invalid),
         };
         Ok(Update { group, change })
@@ -384,20 +425,30 @@ impl<'a> Reader<'a> {
                 ledger.notes.insert(offset, note.ok_or(Invalid)?);
             }
         }
-        for _ in 0..self.u32()? {
-            let (id, stored) = self.id()?;
+        for (id, stored) in self.ids()? {
             table.ids.replace(id, Some(stored));
         }
         Ok(())
     }
 
-    fn id(&mut self) -> Result<(IdHash, StoredId), Invalid> {
-        let id = IdHash(self.array()?);
-        let stored = StoredId {
-            offset: self.offset()?,
-            stored_ms: self.i64()?,
-        };
-        Ok((id, stored))
+    fn ids(&mut self) -> Result<Vec<(IdHash, StoredId)>, Invalid> {
+        let count = self.u32()?;
+        let has_removals = count & WITH_REMOVALS != 0;
+        let mut ids = Vec::new();
+        for _ in 0..count & !WITH_REMOVALS {
+            let id = IdHash(self.array()?);
+            let mut stored = StoredId {
+                offset: self.offset()?,
+                stored_ms: self.i64()?,
+                removal: None,
+            };
+            if has_removals {
+                stored.removal = removal_of(stored.stored_ms.to_le_bytes()[7])?;
+                stored.stored_ms = stored.stored_ms << 8 >> 8;
+            }
+            ids.push((id, stored));
+        }
+        Ok(ids)
     }
 
     fn notes(&mut self) -> Result<Vec<(Offset, Option<Note>)>, Invalid> {

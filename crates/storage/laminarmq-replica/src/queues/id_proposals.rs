@@ -1,14 +1,19 @@
-//! Proposes batches whose records have [ids](crate::queues::JobIds), without the records whose ids are stored already.
+//! Proposes batches whose records have [ids](crate::queues::JobIds), without the records whose ids are stored already, and the
+//! removals of their jobs.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use laminarmq::LogEnv;
 use laminarmq_kafka::batch::CheckedBatch;
 
-use crate::queues::{BatchIds, Change, Claim, IDS_MAX, JobIds, Update};
+use crate::queues::{BatchIds, Change, Claim, IDS_MAX, IdHash, JobIds, Removal, StoredId, Update};
 use crate::replica::Replica;
-use crate::{ProposeError, Proposed, Token};
+use crate::{LogIndex, Offset, ProposeError, Proposed, Token};
+
+/// The records of a batch that are not stored, each with its index and its id.
+pub type DuplicateIds = Box<[(u32, IdHash)]>;
 
 impl<E: LogEnv> Replica<E> {
     /// The ids of recent jobs, as of the last entry of the log.
@@ -29,9 +34,18 @@ impl<E: LogEnv> Replica<E> {
         wanted: &BatchIds,
         ids_max: usize,
         token: Token,
-    ) -> Result<Proposed, ProposeError> {
+    ) -> Result<(Proposed, DuplicateIds), ProposeError> {
         if let Some(repeated) = self.check_batch(&batch)? {
-            return Ok(repeated);
+            let duplicates = match (repeated, wanted) {
+                (
+                    Proposed::Duplicate {
+                        index, base_offset, ..
+                    },
+                    BatchIds::New(wanted),
+                ) => self.duplicates_in(index, base_offset, wanted),
+                _ => DuplicateIds::default(),
+            };
+            return Ok((repeated, duplicates));
         }
         let (claim, duplicates) = match wanted {
             BatchIds::New(wanted) => {
@@ -43,15 +57,16 @@ impl<E: LogEnv> Replica<E> {
                 let mut claim = wanted.clone();
                 claim
                     .ids
-                    .retain(|(_, id)| self.job_ids().find(*id, wanted.horizon_ms).is_some());
+                    .retain(|(_, id)| self.job_ids().is_taken(*id, wanted.horizon_ms));
                 (claim, Vec::new())
             }
         };
         let batch = if duplicates.is_empty() {
             batch
         } else {
+            let indexes = Vec::from_iter(duplicates.iter().map(|(index, _)| *index));
             batch
-                .without_records(&duplicates)
+                .without_records(&indexes)
                 .expect("the batch was validated")
         };
         let new_ids = Vec::from_iter(claim.ids.iter().map(|(_, id)| *id));
@@ -59,7 +74,63 @@ impl<E: LogEnv> Replica<E> {
         self.propose_claim(claim, batch.crc())?;
         self.enqueue_batch(batch, token)?;
         self.derived.outcomes.proposed_ids.extend(new_ids);
-        Ok(Proposed::Queued)
+        Ok((Proposed::Queued, duplicates.into()))
+    }
+
+    /// The records that a stored batch lacks, for a producer that has repeated it.
+    fn duplicates_in(&self, batch: LogIndex, base_offset: Offset, wanted: &Claim) -> DuplicateIds {
+        // The ids say that without a read, unless one has expired or has a later job by now.
+        let claim = LazyCell::new(|| self.claim_before(batch));
+        let is_duplicate = |&&(index, id): &&(u32, IdHash)| {
+            let offset = Offset(base_offset.get() + u64::from(index));
+            match self.job_ids().find(id, i64::MIN) {
+                Some(stored) if stored.offset <= offset => stored.offset < offset,
+                _ => (claim.as_ref())
+                    .is_some_and(|claim| claim.ids.binary_search(&(index, id)).is_err()),
+            }
+        };
+        wanted.ids.iter().filter(is_duplicate).copied().collect()
+    }
+
+    /// `None`: it is trimmed or unreadable.
+    fn claim_before(&self, batch: LogIndex) -> Option<Claim> {
+        let index = LogIndex(batch.get().checked_sub(1)?);
+        let entry = self.plan_outcomes(index).ok()??.read().ok()?.pop()?;
+        match Update::decode(&entry.value, index)?.change {
+            Change::Claim(claim, _) => Some(claim),
+            _ => None,
+        }
+    }
+
+    /// Proposes to note a removal in the ids that `is_removed` selects, unless they were stored before `horizon_ms`.
+    /// A job that was removed before keeps that cause. Returns the number of those ids.
+    pub fn propose_removal(
+        &mut self,
+        removal: Removal,
+        horizon_ms: i64,
+        is_removed: impl Fn(&StoredId) -> bool,
+    ) -> Result<u64, ProposeError> {
+        let mut count = 0;
+        let mut changed = Vec::new();
+        let all = self.job_ids().all.iter();
+        let known = all.filter(|(_, stored)| stored.stored_ms >= horizon_ms);
+        for (id, stored) in known.filter(|(_, stored)| is_removed(stored)) {
+            count += 1;
+            let cause = stored
+                .removal
+                .map_or(removal.cause, |earlier| earlier.cause);
+            let removal = Some(Removal { cause, ..removal });
+            if removal > stored.removal {
+                changed.push((*id, StoredId { removal, ..*stored }));
+            }
+        }
+        if !changed.is_empty() {
+            self.propose_outcomes(&Update {
+                group: Arc::default(),
+                change: Change::Removals(changed),
+            })?;
+        }
+        Ok(count)
     }
 
     /// Proposes to forget the ids that were stored before this time, in milliseconds since the Unix epoch.
@@ -86,24 +157,25 @@ impl<E: LogEnv> Replica<E> {
         self.enqueue_outcomes(&update).map(drop)
     }
 
-    /// Returns the claim of the new ids, and the indexes of the records with other ones.
-    fn separate_duplicates(&self, wanted: &Claim) -> (Claim, Vec<u32>) {
+    /// Returns the claim of the new ids, and the records with other ones.
+    fn separate_duplicates(&self, wanted: &Claim) -> (Claim, Vec<(u32, IdHash)>) {
         let mut in_batch = BTreeSet::new();
         let (ids, duplicates): (Vec<_>, Vec<_>) = wanted.ids.iter().partition(|(_, id)| {
-            self.job_ids().find(*id, wanted.horizon_ms).is_none()
+            !self.job_ids().is_taken(*id, wanted.horizon_ms)
                 && !self.derived.outcomes.proposed_ids.contains(id)
                 && in_batch.insert(*id)
         });
-        (
-            Claim { ids, ..*wanted },
-            duplicates.into_iter().map(|(index, _)| index).collect(),
-        )
+        (Claim { ids, ..*wanted }, duplicates)
     }
 
     fn check_id_count(&mut self, claim: &Claim, max: usize) -> Result<(), ProposeError> {
         let count = self.job_ids().count() + self.derived.outcomes.proposed_ids.len();
-        let excess = (count + claim.ids.len()).saturating_sub(max);
-        if claim.ids.is_empty()
+        // A free id needs no further place.
+        let is_new =
+            |(_, id): &&(u32, IdHash)| self.job_ids().find(*id, claim.horizon_ms).is_none();
+        let added = claim.ids.iter().filter(is_new).count();
+        let excess = (count + added).saturating_sub(max);
+        if added == 0
             || self
                 .job_ids()
                 .expired(claim.horizon_ms)

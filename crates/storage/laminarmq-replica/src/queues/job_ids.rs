@@ -2,6 +2,8 @@
 //!
 //! The leader writes a [`Claim`] directly before each batch with ids, so no replica parses records. A claim takes effect with
 //! its batch. If the log continues with another entry, as after a change of leader, the ids stay free.
+//!
+//! An id outlasts its job. If an operator removes the job, the id gets a [`Removal`], which only grows until a new job takes the id.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,11 +51,41 @@ pub enum BatchIds {
     Returning(Claim),
 }
 
+/// The job that has an id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct StoredId {
-    pub(super) offset: Offset,
+pub struct StoredId {
+    /// Its record.
+    pub offset: Offset,
     /// Milliseconds since the Unix epoch.
     pub(super) stored_ms: i64,
+    /// Set if an operator has removed it.
+    pub removal: Option<Removal>,
+}
+
+/// How an operator has removed a job. A later removal of the same job counts only if it is greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Removal {
+    /// Whether another job may take its id at once.
+    pub frees_id: bool,
+    /// The operation.
+    pub cause: RemovalCause,
+}
+
+/// See [`Removal`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RemovalCause {
+    /// Together with all other jobs.
+    Purged,
+    /// As a single job.
+    Cancelled,
+}
+
+impl StoredId {
+    /// Whether a further job with the id is a duplicate, as long as the id has not expired.
+    #[must_use]
+    pub fn is_taken(self) -> bool {
+        !self.removal.is_some_and(|removal| removal.frees_id)
+    }
 }
 
 /// Ids with the values that they had before a change.
@@ -75,9 +107,28 @@ impl JobIds {
 
     /// The job with this id, unless it was stored before `horizon_ms`.
     #[must_use]
-    pub fn find(&self, id: IdHash, horizon_ms: i64) -> Option<Offset> {
-        let stored = self.all.get(&id)?;
-        (stored.stored_ms >= horizon_ms).then_some(stored.offset)
+    pub fn find(&self, id: IdHash, horizon_ms: i64) -> Option<StoredId> {
+        let stored = self.all.get(&id).copied();
+        stored.filter(|stored| stored.stored_ms >= horizon_ms)
+    }
+
+    pub(super) fn is_taken(&self, id: IdHash, horizon_ms: i64) -> bool {
+        self.find(id, horizon_ms).is_some_and(StoredId::is_taken)
+    }
+
+    /// The offset of the oldest job with an id.
+    #[must_use]
+    pub fn start(&self) -> Option<Offset> {
+        self.all.values().map(|stored| stored.offset).min()
+    }
+
+    /// The number of ids whose jobs are removed, in which a free one counts twice. It grows with each removal.
+    #[must_use]
+    pub fn removal_count(&self) -> usize {
+        let removals = self.all.values().filter_map(|stored| stored.removal);
+        removals
+            .map(|removal| 1 + usize::from(removal.frees_id))
+            .sum()
     }
 
     /// The ids that were stored before `horizon_ms`, oldest first.
@@ -94,10 +145,11 @@ impl JobIds {
         offsets.max().unwrap_or_default()
     }
 
-    /// What a copy lacks that has this [end](Self::end).
+    /// What a copy may lack that has this [end](Self::end).
     #[must_use]
     pub fn after(&self, end: Offset) -> IdList {
-        let added = self.all.iter().filter(|(_, stored)| stored.offset >= end);
+        let all = self.all.iter();
+        let added = all.filter(|(_, stored)| stored.offset >= end || stored.removal.is_some());
         IdList {
             horizon_ms: self
                 .by_age
@@ -111,6 +163,21 @@ impl JobIds {
         let mut former = self.forget_before(list.horizon_ms);
         for &(id, stored) in &list.added {
             former.push((id, self.replace(id, Some(stored))));
+        }
+        former
+    }
+
+    /// Skips the ids that have expired, or that another job has taken, since the leader has listed them.
+    pub(super) fn apply_removals(&mut self, removed: &[(IdHash, StoredId)]) -> FormerIds {
+        let mut former = Vec::new();
+        for (id, new) in removed {
+            if let Some(stored) = self.all.get_mut(id)
+                && stored.offset == new.offset
+                && stored.removal < new.removal
+            {
+                former.push((*id, Some(*stored)));
+                stored.removal = new.removal;
+            }
         }
         former
     }
@@ -142,6 +209,7 @@ impl JobIds {
             let stored = StoredId {
                 offset: Offset(base_offset.get() + u64::from(index)),
                 stored_ms: claim.now_ms,
+                removal: None,
             };
             (id, self.replace(id, Some(stored)))
         };

@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::{Claim, IdList};
+use super::{Claim, IdHash, IdList, StoredId};
 use crate::import::MirrorMark;
 use crate::{LogIndex, Offset};
 
@@ -139,6 +139,8 @@ pub enum Change {
     Mirror(MirrorMark),
     /// Leaves it as it is, and changes the ids of a mirror.
     Ids(IdList),
+    /// Leaves it as it is, and notes that the jobs of these ids are removed.
+    Removals(Vec<(IdHash, StoredId)>),
 }
 
 /// New values of a ledger.

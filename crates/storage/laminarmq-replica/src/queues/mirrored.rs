@@ -34,7 +34,9 @@ pub struct ShareSnapshot {
     pub id_count: usize,
     /// See [`JobIds::end`](super::JobIds::end).
     pub ids_end: Offset,
-    /// The ids that were asked for.
+    /// See [`JobIds::removal_count`](super::JobIds::removal_count).
+    pub id_removals: usize,
+    /// The ids that were asked for, and those of removed jobs.
     pub ids: IdList,
 }
 
@@ -102,6 +104,7 @@ impl<E: LogEnv> Replica<E> {
             with_workers: Vec::new(),
             id_count: ids.count(),
             ids_end: ids.end(),
+            id_removals: ids.removal_count(),
             ids: ids.after(ids_from),
         }
     }
@@ -182,10 +185,16 @@ impl<E: LogEnv> Replica<E> {
     fn propose_ids(
         &mut self,
         expected_end: Offset,
-        list: IdList,
+        mut list: IdList,
     ) -> Result<LogIndex, ShareStepError> {
         let ids = self.job_ids();
         require(ids.end() == expected_end, ShareStepError::Stale)?;
+        // A late step must not take an id again that is free.
+        list.added.retain(|(id, new)| {
+            let present = ids.find(*id, list.horizon_ms);
+            present
+                .is_none_or(|present| present.offset != new.offset || present.removal < new.removal)
+        });
         let expired = ids.expired(list.horizon_ms).count();
         let is_new = |(id, _): &&_| ids.find(*id, list.horizon_ms).is_none();
         let count = ids.count() - expired + list.added.iter().filter(is_new).count();

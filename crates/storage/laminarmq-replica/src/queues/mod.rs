@@ -16,7 +16,8 @@ mod replica;
 mod tests;
 
 pub(crate) use derive::{Outcomes, Table};
-pub use job_ids::{BatchIds, Claim, IdHash, IdList, JobIds};
+pub use id_proposals::DuplicateIds;
+pub use job_ids::{BatchIds, Claim, IdHash, IdList, JobIds, Removal, RemovalCause, StoredId};
 pub use ledger::{
     Amendment, Change, Deadline, DueJob, Failure, Holder, Job, KeyHash, Ledger, Note, Stage,
     Timetable, Update, key_hash,

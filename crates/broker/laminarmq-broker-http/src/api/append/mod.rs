@@ -26,6 +26,7 @@ use axum::extract::Request;
 use axum::http::HeaderMap;
 use bytes::Bytes;
 use laminarmq_broker_node::limits::api::APPEND_BYTES_MAX;
+use laminarmq_broker_services::client::produce::Stored;
 use laminarmq_broker_services::partitions;
 use laminarmq_broker_services::security::access::{Topic, op};
 use laminarmq_broker_services::topics::{NotCreated, create_missing, preview_missing};
@@ -109,9 +110,42 @@ impl Input for Records {
 pub(super) struct Place {
     pub(crate) partition: i32,
     pub(crate) offset: i64,
-    /// For a job with the parameter `id`: whether the queue had it already. The offset is then that of the earlier job.
+    /// For a job with an id: whether the queue had that already, and has stored nothing. The offset is then that of the earlier job.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) duplicate: Option<bool>,
+    /// For a duplicate whose earlier job an operator has removed. No worker gets either of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    original: Option<RemovedJob>,
+}
+
+#[derive(Clone, Copy, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum RemovedJob {
+    Cancelled,
+    Purged,
+}
+
+impl Place {
+    /// Of the record with this index in a batch.
+    fn of(partition: i32, index: i64, batch: &Stored) -> Self {
+        let offset = batch.base_offset.saturating_add(index);
+        let duplicates = &batch.duplicates;
+        let position = duplicates.binary_search_by_key(&index, |job| job.batch_index.into());
+        let duplicate = position.ok().map(|position| &duplicates[position]);
+        let original_offset = duplicate.map(|job| job.original_offset);
+        Self {
+            partition,
+            offset: original_offset
+                .filter(|offset| *offset >= 0)
+                .unwrap_or(offset),
+            duplicate: duplicate.map(|_| true),
+            original: match duplicate {
+                Some(job) if job.is_cancelled => Some(RemovedJob::Cancelled),
+                Some(job) if job.is_purged => Some(RemovedJob::Purged),
+                _ => None,
+            },
+        }
+    }
 }
 
 /// The records are on disk on a quorum.
@@ -123,6 +157,15 @@ pub(super) enum Appended {
     Lines {
         records: Vec<Place>,
     },
+}
+
+impl Appended {
+    pub(super) fn places(&mut self) -> &mut [Place] {
+        match self {
+            Self::One(place) => std::slice::from_mut(place),
+            Self::Lines { records } => records,
+        }
+    }
 }
 
 pub(super) async fn handle(
@@ -218,29 +261,24 @@ async fn store(
     stored_places(&places, &results)
 }
 
-/// `places` has the partition of each record and its number in that batch, and `results` the first offset of each batch.
-fn stored_places(places: &[(i32, i64)], results: &ByPartition<i64>) -> Result<Vec<Place>, Problem> {
-    let offsets = places.iter().map(|(partition, at)| {
-        results[partition]
-            .as_ref()
-            .ok()
-            .map(|base| base.saturating_add(*at))
+/// `places` has the partition of each record and its number in that batch.
+fn stored_places(
+    places: &[(i32, i64)],
+    results: &ByPartition<Stored>,
+) -> Result<Vec<Place>, Problem> {
+    let stored = places.iter().map(|&(partition, index)| {
+        let batch = results[&partition].as_ref().ok()?;
+        Some(Place::of(partition, index, batch))
     });
     if let Some((partition, Err(problem))) = results.iter().find(|(_, result)| result.is_err()) {
         let mut problem = problem.clone().about(format_args!("partition {partition}"));
-        problem.offsets = offsets
+        problem.offsets = stored
+            .map(|place| Some(place?.offset))
             .filter(|_| results.values().any(Result::is_ok))
             .collect();
         return Err(problem);
     }
-    let stored = places.iter().zip(offsets.flatten());
-    Ok(stored
-        .map(|(&(partition, _), offset)| Place {
-            partition,
-            offset,
-            duplicate: None,
-        })
-        .collect())
+    Ok(stored.flatten().collect())
 }
 
 /// Creates a missing topic where a Kafka producer would, unless it would reject the records.

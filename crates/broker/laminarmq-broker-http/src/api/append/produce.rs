@@ -12,7 +12,7 @@ use laminarmq_types::ShardError;
 use crate::api::gateway::{ByPartition, LeaderQuery};
 use crate::api::problem::{Problem, Retry};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
-use laminarmq_broker_services::client::produce::{self, Rejection};
+use laminarmq_broker_services::client::produce::{self, Rejection, Stored};
 
 pub(super) struct Append {
     pub(super) batches: BTreeMap<i32, Bytes>,
@@ -21,7 +21,7 @@ pub(super) struct Append {
 
 impl LeaderQuery for Append {
     type Request = ProduceRequest;
-    type Result = i64;
+    type Result = Stored;
     const VERSION: i16 = produce::VERSION;
 
     fn may_retry(&self, problem: &Problem) -> bool {
@@ -38,7 +38,7 @@ impl LeaderQuery for Append {
         append.into_request()
     }
 
-    fn results(response: ProduceResponse) -> ByPartition<i64> {
+    fn results(response: ProduceResponse) -> ByPartition<Stored> {
         produce::results(response)
             .map(|(partition, result)| (partition, result.map_err(problem)))
             .collect()

@@ -8,7 +8,7 @@ use crate::api::parameters::OfQueue;
 use crate::api::problem::Problem;
 use crate::api::seconds::Seconds;
 use laminarmq_broker_services::queues::declared;
-use laminarmq_control::queues::{self as messages, DeadLetters, JobId, Order};
+use laminarmq_control::queues::{self as messages, DeadLetters, JobId, Order, RemovedIds};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::num::{NonZeroU16, NonZeroU32, NonZeroU64};
@@ -180,17 +180,32 @@ pub(in crate::api) struct Purged {
     /// Present if that number is an estimate.
     #[serde(skip_serializing_if = "Option::is_none")]
     estimated: Option<bool>,
+    /// The number of ids of removed jobs that stay taken. Until the `id_window` ends, a job with such an id is a duplicate.
+    taken_ids: u64,
+    freed_ids: u64,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(in crate::api) struct Purge {
+    queue: String,
+    /// Lets new jobs have the ids of the removed ones at once, also of those that were cancelled or purged before.
+    #[serde(default)]
+    free_ids: bool,
 }
 
 pub(in crate::api) async fn purge(
     call: Call,
-    OfQueue { queue }: OfQueue,
+    Purge { queue, free_ids }: Purge,
     _: EmptyBody,
 ) -> Result<Json<Purged>, Problem> {
-    let counts = declared::purge(call.checked_context()?, &queue).await?;
+    let ids = RemovedIds::free_if(free_ids);
+    let purged = declared::purge(call.checked_context()?, &queue, ids).await?;
     Ok(Json(Purged {
-        removed: counts.unfinished(),
-        estimated: counts.is_estimate.then_some(true),
+        removed: purged.jobs.unfinished(),
+        estimated: purged.jobs.is_estimate.then_some(true),
+        taken_ids: if free_ids { 0 } else { purged.id_count },
+        freed_ids: if free_ids { purged.id_count } else { 0 },
     }))
 }
 

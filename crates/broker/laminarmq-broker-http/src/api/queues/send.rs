@@ -101,10 +101,12 @@ pub(in crate::api) async fn send(
         schema_message: sending.schema_message,
     };
     let ids = IdSource::of(sending.id.clone(), sending.id_field.as_deref())?;
+    let level = call.node().image().level();
     // A leader of an earlier version would ignore the ids.
-    if ids.is_some() && !call.node().image().level().has(Feature::JobControl) {
+    if ids.is_some() && !level.has(Feature::JobControl) {
         return Err(QueueError::NoJobControl.into());
     }
+    let has_ids = ids.is_some();
     let Json(mut appended) = append(
         &call,
         parameters,
@@ -114,24 +116,28 @@ pub(in crate::api) async fn send(
         ids,
     )
     .await?;
-    if let Some(id) = &sending.id {
+    if has_ids && level.has(Feature::FreeIds) {
+        for place in appended.places() {
+            place.duplicate.get_or_insert(false);
+        }
+    } else if let Some(id) = &sending.id {
         name_original(&call, &sending.queue, id, &mut appended).await?;
     }
     Ok(Json(appended))
 }
 
-/// The offset of a duplicate has no job, so the response gets that of the original.
+/// Asks for the original of a duplicate, which a leader before feature level 25 may not have reported.
 async fn name_original(
     call: &Call,
     queue: &str,
     id: &str,
     appended: &mut Appended,
 ) -> Result<(), Problem> {
-    let places = match appended {
-        Appended::One(place) => std::slice::from_mut(place),
-        Appended::Lines { records } => records,
-    };
-    for place in places {
+    for place in appended
+        .places()
+        .iter_mut()
+        .filter(|place| place.duplicate.is_none())
+    {
         match declared::find_sent(call.context(), queue, place.partition, id).await {
             Ok(job) => {
                 place.duplicate = Some(job.offset < place.offset);

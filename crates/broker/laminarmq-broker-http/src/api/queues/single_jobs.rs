@@ -3,12 +3,16 @@
 use super::letters::DeadLetter;
 use crate::api::budget::hold;
 use crate::api::call::Call;
-use crate::api::operation::{EmptyBody, JSON, encode, json_response};
+use crate::api::operation::{EmptyBody, JSON, Output, Reply, encode, json_response};
 use crate::api::problem::Problem;
 use crate::api::read::{Form, Read, RecordView};
+use axum::http::StatusCode;
+use axum::response::IntoResponse;
 use laminarmq_broker_services::queues::declared;
 use laminarmq_broker_services::queues::limits::JOBS_BYTES_MAX;
-use laminarmq_control::queues::{JobAction, JobId, JobReport, JobSelector, JobState};
+use laminarmq_control::queues::{
+    Cancellation, JobAction, JobId, JobReport, JobSelector, JobState, RemovedIds,
+};
 use laminarmq_metadata::QuotaKey;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
@@ -71,7 +75,9 @@ pub(in crate::api) async fn show(
     quota.admit(0).await?;
     let memory = call.reserve(JOBS_BYTES_MAX).await?;
     let asking = of.act(&call, JobAction::Show);
-    let JobReport { job, has_record } = call.accounts.responses.depending_on(asking).await?;
+    let JobReport {
+        job, has_record, ..
+    } = call.accounts.responses.depending_on(asking).await?;
     call.check_login()?;
     let body = encode(&ShownJob {
         job: job.id().to_string(),
@@ -86,8 +92,57 @@ pub(in crate::api) async fn show(
     Ok(Read::new(JSON, hold(body, memory)))
 }
 
-pub(in crate::api) async fn cancel(call: Call, of: OfJob, (): ()) -> Result<(), Problem> {
-    of.act(&call, JobAction::Cancel).await.map(drop)
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(in crate::api) struct Cancelling {
+    queue: String,
+    /// Its partition and offset, as in `0-17`; or `id:` and an id, which cancels all unfinished jobs that have it.
+    job: String,
+    /// Lets a new job have its id at once, also if the job was cancelled or purged before.
+    #[serde(default)]
+    free_id: bool,
+}
+
+/// The response has always had status 204, so its numbers are in headers.
+pub(in crate::api) struct Cancelled(Option<Cancellation>);
+
+const CANCELLED_JOBS: &str = "laminarmq-cancelled-jobs";
+const SEARCH_COMPLETE: &str = "laminarmq-search-complete";
+
+impl Output for Cancelled {
+    fn describe(_: &mut SchemaGenerator) -> Value {
+        let headers = json!({
+            CANCELLED_JOBS: { "description": "The number of cancelled jobs.", "schema": { "type": "integer" } },
+            SEARCH_COMPLETE: { "description": "If false, further jobs with the id may be left.", "schema": { "type": "boolean" } },
+        });
+        json!({ "204": { "description": "Success", "headers": headers } })
+    }
+
+    fn respond(self) -> Reply {
+        let count = self.0.as_ref().map_or(1, |cancelled| cancelled.jobs.len());
+        let is_complete = self
+            .0
+            .is_none_or(|cancelled| cancelled.search_error.is_none());
+        let headers = [
+            (CANCELLED_JOBS, count.to_string()),
+            (SEARCH_COMPLETE, is_complete.to_string()),
+        ];
+        Reply::Complete((StatusCode::NO_CONTENT, headers).into_response())
+    }
+}
+
+pub(in crate::api) async fn cancel(
+    call: Call,
+    Cancelling {
+        queue,
+        job,
+        free_id,
+    }: Cancelling,
+    (): (),
+) -> Result<Cancelled, Problem> {
+    let action = RemovedIds::free_if(free_id).cancellation();
+    let report = OfJob { queue, job }.act(&call, action).await?;
+    Ok(Cancelled(report.cancellation))
 }
 
 pub(in crate::api) async fn run_now(call: Call, of: OfJob, _: EmptyBody) -> Result<(), Problem> {

@@ -33,6 +33,7 @@ async fn only_pending_partitions_time_out() {
     let (late, third) = oneshot::channel();
     let appended = |offset| {
         Ok(Appended {
+            duplicates: Box::default(),
             base_offset: Offset(offset),
             start_offset: Offset(0),
             repeated: None,

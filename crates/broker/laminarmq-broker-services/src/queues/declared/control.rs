@@ -10,7 +10,9 @@ use crate::queues::limits::JOB_WAIT_MAX;
 use crate::security::access::{Topic, op};
 use crate::security::throttles::{Exceeded, Quota};
 use laminarmq_broker_node::cluster::control::ControlError;
-use laminarmq_control::queues::{Job, JobAction, QueueAction, QueueError, QueueRequest, Verdict};
+use laminarmq_control::queues::{
+    Job, JobAction, QueueAction, QueueError, QueueRequest, RemovedIds, Verdict,
+};
 use laminarmq_kafka::partitioner::Partitioner;
 use laminarmq_metadata::QuotaKey;
 use laminarmq_types::queues::partitioning::partitioner_in;
@@ -31,12 +33,12 @@ pub(crate) fn name(request: &QueueRequest) -> &'static str {
         QueueAction::Wait { .. } => "WaitForJobs",
         QueueAction::Receive { .. } => "ReceiveJobs",
         QueueAction::Job(_, JobAction::Show) => "DescribeJob",
-        QueueAction::Job(_, JobAction::Cancel) => "CancelJob",
+        QueueAction::Job(_, JobAction::Cancel | JobAction::CancelAndFreeId) => "CancelJob",
         QueueAction::Job(_, JobAction::RunNow) => "RunJob",
         QueueAction::FindJob(..) => "FindJob",
         QueueAction::Acknowledge(_) | QueueAction::Report(_) => "AcknowledgeJobs",
         QueueAction::Peek { .. } => "PeekJobs",
-        QueueAction::Purge => "PurgeQueue",
+        QueueAction::Purge | QueueAction::PurgeWith(_) => "PurgeQueue",
         QueueAction::Redrive { .. } | QueueAction::RedriveLetter(_) => "RedriveQueue",
         QueueAction::Delete(_) => "DeleteQueue",
     }
@@ -111,21 +113,32 @@ async fn act(
             json!(find_sent(context, name, partition, &id).await?)
         }
         QueueAction::RedriveLetter(letter) => json!(redrive_letter(context, name, letter).await?),
-        QueueAction::Partitioner => {
-            context.permit(op::Describe, Topic(name))?;
-            let queue = find(&context.node.image(), name)?;
-            learn_partitioner(context.node, &queue).await;
-            let queue = find(&context.node.image(), name)?;
-            json!(partitioner_in(&queue.topic.settings).map(Partitioner::name))
-        }
+        QueueAction::Partitioner => json!(partitioner(context, name).await?.map(Partitioner::name)),
         QueueAction::Peek { jobs_max } => {
             quota.admit(0).await.map_err(throttled)?;
             let peeked = peek(&as_worker()?, jobs_max).await;
             quota.charge(peeked.jobs.iter().map(Job::json_bytes).sum());
             json!(peeked)
         }
-        QueueAction::Purge => json!(purge(context, name).await?.unfinished()),
+        QueueAction::Purge => json!(
+            purge(context, name, RemovedIds::Keep)
+                .await?
+                .jobs
+                .unfinished()
+        ),
+        QueueAction::PurgeWith(ids) => json!(purge(context, name, ids).await?),
         QueueAction::Redrive { cursor } => json!(redrive(context, name, cursor.as_deref()).await?),
         QueueAction::Delete(dead_letters) => json!(delete(context, name, dead_letters).await?),
     })
+}
+
+async fn partitioner(
+    context: RequestContext<'_>,
+    name: &str,
+) -> Result<Option<Partitioner>, QueueError> {
+    context.permit(op::Describe, Topic(name))?;
+    let queue = find(&context.node.image(), name)?;
+    learn_partitioner(context.node, &queue).await;
+    let queue = find(&context.node.image(), name)?;
+    Ok(partitioner_in(&queue.topic.settings))
 }

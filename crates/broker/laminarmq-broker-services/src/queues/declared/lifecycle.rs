@@ -15,7 +15,9 @@ use crate::{Caller, ChangeError, NodeContext, RequestContext};
 use laminarmq_broker_node::limits::BATCH_BYTES_MAX;
 use laminarmq_broker_node::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX};
 use laminarmq_control::queues::shares::{Change, Position};
-use laminarmq_control::queues::{Counts, DeadLetters, NewQueue, Order, QueueError, QueueOptions};
+use laminarmq_control::queues::{
+    DeadLetters, NewQueue, Order, Purged, QueueError, QueueOptions, RemovedIds,
+};
 use laminarmq_kafka::messages::{DescribeGroupsRequest, FindCoordinatorRequest};
 use laminarmq_metadata::queues::settings::{
     DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_HELD_MAX, QUEUE_ID_WINDOW,
@@ -393,12 +395,17 @@ async fn alter_configs(
         })
 }
 
-/// Returns the counts of the jobs that were unfinished just before. It starts only if all partitions respond soon, and
-/// ends at the offsets that they name. So an attempt that is repeated after its client has left removes no later job.
-pub async fn purge(context: RequestContext<'_>, name: &str) -> Result<Counts, QueueError> {
+/// It starts only if all partitions respond soon, and ends at the offsets that they name.
+/// So an attempt that is repeated after its client has left removes no later job.
+pub async fn purge(
+    context: RequestContext<'_>,
+    name: &str,
+    ids: RemovedIds,
+) -> Result<Purged, QueueError> {
     let queue = &Queue::open(context, op::Read, name)?;
     context.permit(op::DeleteRecords, Topic(name))?;
     queue.check_not_mirror()?;
+    queue.check_removed_ids(ids)?;
     let clock = &context.node.env;
     let reports = progress(queue, clock.monotonic() + NODE_WAIT_MAX).await;
     let counts = total(&reports)
@@ -414,15 +421,15 @@ pub async fn purge(context: RequestContext<'_>, name: &str) -> Result<Counts, Qu
             .map(|report| report.end_offset),
     );
     let requests = Vec::from_iter(ends.map(|(partition, end)| async move {
-        // A leader of an earlier version can only start the group again, which repeats later jobs that are finished.
-        let change = if queue.policy.has_job_control {
-            Change::Purge(end)
-        } else {
-            Change::Reset(Position::At(end))
+        let change = match ids {
+            RemovedIds::Free => Change::PurgeAndFreeIds(end),
+            RemovedIds::Keep if queue.policy.has_job_control => Change::Purge(end),
+            // A leader of an earlier version can only start the group again, which repeats later jobs that are finished.
+            RemovedIds::Keep => Change::Reset(Position::At(end)),
         };
         let result = queue
             .partition(partition, deadline)
-            .change(name, change)
+            .purge(name, change)
             .await;
         result.map_err(|error| {
             QueueError::Unconfirmed(format!(
@@ -430,11 +437,11 @@ pub async fn purge(context: RequestContext<'_>, name: &str) -> Result<Counts, Qu
             ))
         })
     }));
-    concurrently(requests)
-        .await
-        .into_iter()
-        .collect::<Result<(), _>>()?;
-    Ok(counts)
+    let id_counts = concurrently(requests).await;
+    Ok(Purged {
+        jobs: counts,
+        id_count: id_counts.into_iter().sum::<Result<u64, _>>()?,
+    })
 }
 
 pub async fn delete(

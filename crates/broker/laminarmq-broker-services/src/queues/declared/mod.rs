@@ -4,6 +4,7 @@
 mod acknowledge;
 mod control;
 mod describe;
+mod id_search;
 mod lifecycle;
 mod queue;
 mod receipt;

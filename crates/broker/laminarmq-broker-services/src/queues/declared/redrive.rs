@@ -15,7 +15,7 @@ use crate::security::access::{Topic, op};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::queues::shares::LeaderError;
 use laminarmq_control::queues::{
-    JobAction, JobId, JobRefusal, JobSelector, JobState, Outcome, QueueError, RedriveStep,
+    JobAction, JobId, JobRefusal, JobState, Outcome, QueueError, RedriveStep,
 };
 use laminarmq_metadata::TopicImage;
 use laminarmq_types::queues::redrive::{Home, Round};
@@ -108,8 +108,7 @@ pub async fn redrive_letter(
             return Ok(redrive.step);
         }
     }
-    let selector = JobSelector::At(letter);
-    let report = act(&redrive.source, &selector, JobAction::Show).await?;
+    let report = act(&redrive.source, letter, JobAction::Show).await?;
     match report.job.state {
         JobState::Finished => return Err(JobRefusal::Finished.into()),
         JobState::Held => return Err(JobRefusal::Held.into()),
@@ -122,7 +121,7 @@ pub async fn redrive_letter(
     let mut round = Round::new(&redrive.home, [report.job.record], i64::MAX);
     redrive.send(&mut round).await?;
     if round.moved > 0 {
-        match act(&redrive.source, &selector, JobAction::Cancel).await {
+        match act(&redrive.source, letter, JobAction::Cancel).await {
             Ok(_) | Err(QueueError::Job(JobRefusal::Finished)) => {}
             Err(error) => {
                 return Err(QueueError::Unconfirmed(format!(

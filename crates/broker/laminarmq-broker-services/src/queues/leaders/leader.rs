@@ -2,7 +2,8 @@
 
 use super::local::{LocalGroup, log_offset};
 use super::problems::problems;
-use super::reading::{Extracted, Omission, read, report};
+use super::reading::{Extracted, Omission, read, report, report_cancelled};
+use super::search::search;
 use super::waiting::wait;
 use crate::NodeContext;
 use crate::queues::limits::{JOBS_BYTES_MAX, JOBS_MAX, LEASE_FILL_MAX};
@@ -10,7 +11,7 @@ use laminarmq_control::queues::shares::{
     Change, LeaderError, Lease, LeaseOutcome, PartitionAction, RefusedOutcome, ShareAction,
     ShareAnswer, ShareRequest,
 };
-use laminarmq_control::queues::{Counts, Job, Outcome, PartitionProgress};
+use laminarmq_control::queues::{Counts, Job, Outcome, PartitionProgress, RemovedIds};
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::Offset;
 use laminarmq_replica::queues::IdHash;
@@ -42,6 +43,10 @@ async fn serve_partition(
     partition: i32,
     action: PartitionAction,
 ) -> Result<ShareAnswer, LeaderError> {
+    if let PartitionAction::Search { id, from } = action {
+        let searched = search(group, partition, id, log_offset(from)).await;
+        return searched.map(ShareAnswer::Searched);
+    }
     let request = request_for(action);
     let outcomes = match &request {
         Request::Acknowledge(list, _) => list.iter().map(|given| given.outcome).collect(),
@@ -50,10 +55,14 @@ async fn serve_partition(
     Ok(match group.ask(partition, request).await? {
         Answer::Job(Ok(job)) => ShareAnswer::Job(Ok(report(group, partition, job).await?)),
         Answer::Job(Err(refusal)) => ShareAnswer::Job(Err(refusal)),
+        Answer::Cancelled(cancelled) => {
+            ShareAnswer::Job(Ok(report_cancelled(partition, &cancelled)))
+        }
+        Answer::Purged(id_count @ 1..) => ShareAnswer::Purged(id_count),
         Answer::Found(offset) => {
             ShareAnswer::Found(offset.map(|offset| offset.get().cast_signed()))
         }
-        Answer::Done => ShareAnswer::Done,
+        Answer::Done | Answer::Purged(0) => ShareAnswer::Done,
         Answer::Jobs(jobs) => ShareAnswer::Jobs(read(group, partition, jobs, 0).await?.jobs),
         Answer::Acknowledged(results) => {
             let results = results
@@ -66,7 +75,9 @@ async fn serve_partition(
         Answer::Progress(Some(progress)) => ShareAnswer::Progress(Some(
             describe(group, partition, &progress).ok_or(LeaderError::NoLeader)?,
         )),
-        Answer::Groups(_) | Answer::Mirror(_) => unreachable!("each request is about one group"),
+        Answer::Groups(_) | Answer::Mirror(_) | Answer::Candidates(_) => {
+            unreachable!("the answer matches its request")
+        }
     })
 }
 
@@ -74,7 +85,12 @@ fn request_for(action: PartitionAction) -> Request {
     match action {
         PartitionAction::Change(Change::Start(position)) => Request::Start(position),
         PartitionAction::Change(Change::Reset(position)) => Request::Reset(position),
-        PartitionAction::Change(Change::Purge(end)) => Request::Purge(log_offset(end)),
+        PartitionAction::Change(Change::Purge(end)) => {
+            Request::Purge(log_offset(end), RemovedIds::Keep)
+        }
+        PartitionAction::Change(Change::PurgeAndFreeIds(end)) => {
+            Request::Purge(log_offset(end), RemovedIds::Free)
+        }
         PartitionAction::Change(Change::Delete) => Request::Delete,
         PartitionAction::Describe => Request::Describe,
         PartitionAction::Peek { jobs_max } => {
@@ -84,6 +100,7 @@ fn request_for(action: PartitionAction) -> Request {
         PartitionAction::Report(outcomes, reasons) => acknowledge_request(&outcomes, &reasons),
         PartitionAction::Job(offset, action) => Request::Job(log_offset(offset), action),
         PartitionAction::FindId(id) => Request::FindId(IdHash::of(id.as_bytes())),
+        PartitionAction::Search { .. } => unreachable!("a search takes many requests"),
     }
 }
 

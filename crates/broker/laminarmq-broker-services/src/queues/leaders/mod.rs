@@ -5,6 +5,7 @@ mod local;
 mod problems;
 mod reading;
 mod routing;
+mod search;
 mod waiting;
 
 pub(crate) use leader::serve;

@@ -4,13 +4,13 @@ use super::local::{LocalGroup, leader_error, log_offset};
 use crate::queues::limits::{JOB_BYTES_MAX, JOBS_BYTES_MAX};
 use bytes::Bytes;
 use laminarmq::FileEnv;
-use laminarmq_broker_node::base::budget::Account;
+use laminarmq_broker_node::base::budget::{Account, Reservation};
 use laminarmq_control::queues::shares::LeaderError;
-use laminarmq_control::queues::{Job, JobReport};
+use laminarmq_control::queues::{Cancellation, Job, JobReport};
 use laminarmq_kafka::batch::{BatchHeader, Compression, Header, Record};
-use laminarmq_replica::Offset;
+use laminarmq_replica::{FetchPlan, Offset};
 use laminarmq_shard::queues::records::each_job;
-use laminarmq_shard::queues::{Jobs, shorten};
+use laminarmq_shard::queues::{Cancelled, Jobs, shorten};
 use laminarmq_types::queues::Run;
 use laminarmq_types::queues::dead_letter::origin;
 
@@ -41,17 +41,26 @@ pub(super) async fn read(
         return Ok(Extracted::default());
     }
     let node = group.node;
-    let bytes: u64 = reads.iter().map(|plan| plan.bytes).sum();
-    let account = Account::open(&node.budgets.responses, None);
-    let bytes = usize::try_from(bytes).unwrap_or(0);
-    let _memory = account.take_for_reserved_response(bytes).await;
-    let batches = group.service.read_jobs(reads).await.map_err(leader_error)?;
+    let (batches, _memory) = read_batches(group, reads).await?;
     if !batches.iter().any(is_compressed) {
         return extract(partition, &batches, &runs, used_bytes);
     }
     node.run_batch_job(move || extract(partition, &batches, &runs, used_bytes))
         .await
         .map_err(leader_error)?
+}
+
+/// Also returns their share of the memory.
+pub(super) async fn read_batches(
+    group: &LocalGroup<'_>,
+    reads: Vec<FetchPlan<FileEnv>>,
+) -> Result<(Vec<Bytes>, Reservation), LeaderError> {
+    let bytes: u64 = reads.iter().map(|plan| plan.bytes).sum();
+    let account = Account::open(&group.node.budgets.responses, None);
+    let bytes = usize::try_from(bytes).unwrap_or(0);
+    let memory = account.take_for_reserved_response(bytes).await;
+    let batches = group.service.read_jobs(reads).await.map_err(leader_error)?;
+    Ok((batches, memory))
 }
 
 fn is_compressed(batch: &Bytes) -> bool {
@@ -121,17 +130,36 @@ pub(super) async fn report(
 ) -> Result<JobReport, LeaderError> {
     let run = single.runs[0].clone();
     let whole = read(group, partition, single, 0).await?.jobs.pop();
-    let bare = Record {
+    Ok(JobReport {
+        has_record: whole.is_some(),
+        job: whole.unwrap_or_else(|| without_record(partition, &run)),
+        cancellation: None,
+    })
+}
+
+pub(super) fn report_cancelled(partition: i32, cancelled: &Cancelled) -> JobReport {
+    let job = without_record(partition, &cancelled.job);
+    let cancellation = Cancellation {
+        jobs: Vec::from_iter(cancelled.was_unfinished.then(|| job.id())),
+        has_id: cancelled.has_id,
+        search_error: None,
+    };
+    JobReport {
+        job,
+        has_record: false,
+        cancellation: Some(cancellation),
+    }
+}
+
+fn without_record(partition: i32, run: &Run) -> Job {
+    let record = Record {
         offset: run.offsets.start.get().cast_signed(),
         timestamp: 0,
         key: None,
         value: None,
         headers: Vec::new(),
     };
-    Ok(JobReport {
-        has_record: whole.is_some(),
-        job: whole.unwrap_or_else(|| job(partition, &run, bare)),
-    })
+    job(partition, run, record)
 }
 
 /// Returns a record that does not keep its batch in memory.

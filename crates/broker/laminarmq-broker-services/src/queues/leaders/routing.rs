@@ -9,8 +9,8 @@ use laminarmq_broker_node::cluster::RelayError;
 use laminarmq_broker_node::cluster::control::{ControlError, Request};
 use laminarmq_broker_node::limits::api::{NODE_WAIT_MAX, RETRY_PAUSE};
 use laminarmq_control::queues::shares::{
-    Change, LeaderError, LeaseOutcome, PartitionAction, RefusedOutcome, ShareAction, ShareAnswer,
-    ShareRequest,
+    Change, LeaderError, LeaseOutcome, PartitionAction, RefusedOutcome, Searched, ShareAction,
+    ShareAnswer, ShareRequest,
 };
 use laminarmq_control::queues::{
     Job, JobAction, JobRefusal, JobReport, PartitionProgress, QueueError,
@@ -36,6 +36,16 @@ impl SharePartition<'_> {
         self.ask(group, PartitionAction::Change(change))
             .await
             .map(drop)
+    }
+
+    /// Returns the number of ids that it has kept or freed.
+    pub(crate) async fn purge(self, group: &str, change: Change) -> Result<u64, LeaderError> {
+        Ok(
+            match self.ask(group, PartitionAction::Change(change)).await? {
+                ShareAnswer::Purged(id_count) => id_count,
+                _ => 0,
+            },
+        )
     }
 
     /// `None`: the partition does not know the group.
@@ -78,6 +88,23 @@ impl SharePartition<'_> {
             .await?
         {
             ShareAnswer::Found(offset) => Ok(offset),
+            _ => Err(LeaderError::Unconfirmed),
+        }
+    }
+
+    /// Takes one step of the search for the unfinished jobs with an id.
+    pub(crate) async fn search(
+        self,
+        group: &str,
+        id: &str,
+        from: i64,
+    ) -> Result<Searched, LeaderError> {
+        let id = id.to_owned();
+        match self
+            .ask(group, PartitionAction::Search { id, from })
+            .await?
+        {
+            ShareAnswer::Searched(searched) => Ok(searched),
             _ => Err(LeaderError::Unconfirmed),
         }
     }

@@ -42,7 +42,7 @@ impl Dispatcher {
         let result = match (self.lookup.error.take(), request) {
             (Some(error), _) => Err(Step::Unreadable(error.to_string())),
             _ if self.lookup.is_reading => Err(Step::Wait),
-            (None, Request::Purge(end)) => self.purge(*end, replica),
+            (None, Request::Purge(end, ids)) => self.purge(*end, *ids, replica),
             (None, Request::Job(offset, action)) => {
                 self.act_on_job(*offset, *action, room, replica)
             }

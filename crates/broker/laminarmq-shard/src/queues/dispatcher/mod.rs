@@ -15,6 +15,7 @@ mod overflow;
 mod progress;
 mod read_state;
 mod removal;
+mod search;
 mod single_jobs;
 
 use super::budget::{Room, Usage};
@@ -219,10 +220,12 @@ impl Dispatcher {
                 self.close(holder);
                 AfterCommit(Answer::Done)
             }
-            Request::FindId(id) => Now(Answer::Found(
-                replica.job_ids().find(id, self.id_horizon_ms()),
-            )),
-            Request::Purge(_) | Request::Job(..) => unreachable!("these are served in steps"),
+            Request::FindId(id) => {
+                let stored = replica.job_ids().find(id, self.id_horizon_ms());
+                Now(Answer::Found(stored.map(|stored| stored.offset)))
+            }
+            Request::Candidates(from) => Now(Answer::Candidates(self.plan_search(from, replica)?)),
+            Request::Purge(..) | Request::Job(..) => unreachable!("these are served in steps"),
             Request::Describe => {
                 self.tidy();
                 self.sweep_ids(replica);

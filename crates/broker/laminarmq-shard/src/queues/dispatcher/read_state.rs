@@ -86,6 +86,8 @@ pub(super) struct Lookup {
     pub(super) timetable: Option<(LogIndex, Vec<DueJob>)>,
     /// The timetables that do not have the job of the request.
     pub(super) searched: BTreeSet<LogIndex>,
+    /// The number of ids that a purge has kept or freed so far.
+    pub(super) id_count: u64,
 }
 
 impl Lookup {

@@ -1,25 +1,72 @@
 //! Removes all jobs before an offset: for a purge, and after a trim of the log.
+//!
+//! The ids of removed jobs change before the ledger does. So a request that is repeated after a change of leader still finds its jobs.
 
 use super::{Dispatcher, Served, Step};
 use crate::queues::request::Answer;
 use laminarmq::LogEnv;
+use laminarmq_replica::queues::{Removal, RemovalCause, StoredId};
 use laminarmq_replica::{LogIndex, Offset, Replica};
+use laminarmq_types::queues::RemovedIds;
+use std::collections::BTreeSet;
+
+pub(super) fn removal(cause: RemovalCause, ids: RemovedIds) -> Removal {
+    Removal {
+        frees_id: ids == RemovedIds::Free,
+        cause,
+    }
+}
 
 impl Dispatcher {
     pub(super) fn purge<E: LogEnv>(
         &mut self,
         end: Offset,
+        ids: RemovedIds,
         replica: &mut Replica<E>,
     ) -> Result<Served<E>, Step<E>> {
         let end = end.min(replica.high_watermark());
-        self.remove_before(end);
+        let removal = removal(RemovalCause::Purged, ids);
+        self.lookup.id_count += self.note_removal(removal, replica, |stored| {
+            let is_loaded = self.jobs.all().contains_key(&stored.offset);
+            match stored.removal {
+                _ if stored.offset >= end => false,
+                Some(earlier) => removal.frees_id && !earlier.frees_id,
+                None => is_loaded || stored.offset >= self.cursor,
+            }
+        })?;
+        // Only the list of a timetable says which of the ids in its range are of its jobs.
+        let first_id = replica
+            .job_ids()
+            .start()
+            .filter(|_| self.policy.notes_removals);
+        self.remove_before(end, first_id.map_or(end, |first| first.min(end)));
         while let Some(index) = self.timetable_with_jobs_before(end) {
             let mut jobs = self.look_up_timetable(index, replica)?;
-            jobs.retain(|job| job.offset >= end);
+            let removed = jobs.extract_if(.., |job| job.offset < end);
+            let removed = BTreeSet::from_iter(removed.map(|job| job.offset));
+            let is_removed = |stored: &StoredId| removed.contains(&stored.offset);
+            self.lookup.id_count += self.note_removal(removal, replica, is_removed)?;
             self.rewrite_timetable(index, jobs, replica)
                 .map_err(Step::Lost)?;
         }
-        Ok(Served::AfterCommit(Answer::Done))
+        // The answer must follow the commit of the ids too.
+        self.needs_update |= self.lookup.id_count > 0;
+        Ok(Served::AfterCommit(Answer::Purged(self.lookup.id_count)))
+    }
+
+    /// Returns the number of the selected ids that have not expired.
+    pub(super) fn note_removal<E: LogEnv>(
+        &self,
+        removal: Removal,
+        replica: &mut Replica<E>,
+        is_removed: impl Fn(&StoredId) -> bool,
+    ) -> Result<u64, Step<E>> {
+        if !self.policy.notes_removals {
+            return Ok(0);
+        }
+        replica
+            .propose_removal(removal, self.id_horizon_ms(), is_removed)
+            .map_err(Step::Lost)
     }
 
     fn timetable_with_jobs_before(&self, end: Offset) -> Option<LogIndex> {
@@ -30,12 +77,12 @@ impl Dispatcher {
     /// Follows the start of the log, which retention moves past the jobs of a plain group, and an operator past any.
     pub(super) fn forget_trimmed(&mut self, start: Offset) {
         if std::mem::replace(&mut self.log_start, start) != start {
-            self.totals.dropped += self.remove_before(start);
+            self.totals.dropped += self.remove_before(start, start);
         }
     }
 
-    /// Returns the number of removed jobs, in which each unread offset counts. Timetables that also have later jobs stay.
-    fn remove_before(&mut self, end: Offset) -> u64 {
+    /// Returns the number of removed jobs, in which each unread offset counts. Timetables with jobs from `listed_end` on stay.
+    fn remove_before(&mut self, end: Offset, listed_end: Offset) -> u64 {
         let mut count = end.get().saturating_sub(self.cursor.get());
         self.skip_to(end);
         self.touched_end = self.touched_end.max(end);
@@ -45,8 +92,9 @@ impl Dispatcher {
             count += 1;
         }
         let timetables = self.timetables.all().iter();
-        let emptied = timetables
-            .filter_map(|(index, timetable)| (timetable.offsets.end <= end).then_some(*index));
+        let emptied = timetables.filter_map(|(index, timetable)| {
+            (timetable.offsets.end <= listed_end).then_some(*index)
+        });
         for index in emptied.collect::<Vec<_>>() {
             count += u64::from(self.timetables.remove(index, &mut self.jobs).remaining);
         }

@@ -1,13 +1,14 @@
 //! Shows one job, cancels it or lets it run now, wherever it waits.
 
+use super::removal::removal;
 use super::{Dispatcher, Served, Step};
 use crate::queues::budget::Room;
 use crate::queues::read::NewJob;
-use crate::queues::request::{Answer, Jobs};
+use crate::queues::request::{Answer, Cancelled, Jobs};
 use laminarmq::LogEnv;
-use laminarmq_replica::queues::{DueJob, Note, Stage, Timetable};
+use laminarmq_replica::queues::{DueJob, Note, RemovalCause, Stage, Timetable};
 use laminarmq_replica::{LogIndex, Offset, ProposeError, Replica};
-use laminarmq_types::queues::{JobAction, JobRefusal, JobState, Order, Run};
+use laminarmq_types::queues::{JobAction, JobRefusal, JobState, Order, RemovedIds, Run};
 
 /// Where a job is.
 enum Place {
@@ -41,32 +42,22 @@ impl Dispatcher {
             return Ok(Served::AfterCommit(Answer::Job(Err(JobRefusal::Unknown))));
         };
         let run = self.run_at(offset, &place, replica);
-        let (changed, state) = match (action, run.state) {
-            (JobAction::Show, _) => {
-                return Ok(Served::Now(Answer::Job(
-                    Ok(self.with_record(run, replica)?),
-                )));
-            }
-            (_, JobState::Finished) => (Ok(Err(JobRefusal::Finished)), run.state),
-            (_, JobState::Held) => (Ok(Err(JobRefusal::Held)), run.state),
-            (_, JobState::Failed) => (Ok(Err(JobRefusal::Failed)), run.state),
-            (JobAction::Cancel, _) => (self.cancel(offset, place, replica), JobState::Finished),
-            (JobAction::RunNow, JobState::Ready) => (Ok(Ok(())), run.state),
-            (JobAction::RunNow, JobState::Delayed) => {
-                (self.run_now(offset, place, room, replica), JobState::Ready)
+        if action == JobAction::Show {
+            let shown = self.with_record(run, replica)?;
+            return Ok(Served::Now(Answer::Job(Ok(shown))));
+        }
+        let answer = match (run.state, action.removed_ids()) {
+            (JobState::Held, _) => Answer::Job(Err(JobRefusal::Held)),
+            (JobState::Failed, _) => Answer::Job(Err(JobRefusal::Failed)),
+            (_, Some(ids)) => self.cancel(run, place, ids, replica)?,
+            (JobState::Finished, None) => Answer::Job(Err(JobRefusal::Finished)),
+            (JobState::Ready, None) => Answer::Job(Ok(ready(run))),
+            (JobState::Delayed, None) => {
+                let changed = self.run_now(offset, place, room, replica);
+                Answer::Job(changed.map_err(Step::Lost)?.map(|()| ready(run)))
             }
         };
-        let jobs = Jobs {
-            runs: vec![Run {
-                state,
-                due_ms: None,
-                ..run
-            }],
-            reads: Vec::new(),
-        };
-        Ok(Served::AfterCommit(Answer::Job(
-            changed.map_err(Step::Lost)?.map(|()| jobs),
-        )))
+        Ok(Served::AfterCommit(answer))
     }
 
     fn with_record<E: LogEnv>(&self, run: Run, replica: &Replica<E>) -> Result<Jobs<E>, Step<E>> {
@@ -150,19 +141,42 @@ impl Dispatcher {
 
     fn cancel<E: LogEnv>(
         &mut self,
-        offset: Offset,
+        run: Run,
         place: Place,
+        ids: RemovedIds,
         replica: &mut Replica<E>,
-    ) -> Changed {
+    ) -> Result<Answer<E>, Step<E>> {
+        let offset = run.offsets.start;
+        // Before the id changes, because only this can be refused.
+        if let Place::Unread(_) = place
+            && let Err(refusal) = self.mark_unread(offset, Note::Cancelled)
+        {
+            return Ok(Answer::Job(Err(refusal)));
+        }
+        let was_unfinished = run.state != JobState::Finished;
+        let id_count =
+            self.note_removal(removal(RemovalCause::Cancelled, ids), replica, |stored| {
+                let may_be_freed = ids == RemovedIds::Free && stored.removal.is_some();
+                stored.offset == offset && (was_unfinished || may_be_freed)
+            })?;
         match place {
             Place::Memory => self.remove(offset),
             Place::Timetable { index, others, .. } => {
-                self.rewrite_timetable(index, others, replica)?;
+                self.rewrite_timetable(index, others, replica)
+                    .map_err(Step::Lost)?;
             }
-            Place::Unread(_) => return Ok(self.mark_unread(offset, Note::Cancelled)),
-            Place::Finished => unreachable!("a finished job is refused"),
+            Place::Finished if id_count == 0 => return Ok(Answer::Job(Err(JobRefusal::Finished))),
+            Place::Unread(_) | Place::Finished => {}
         }
-        Ok(Ok(()))
+        Ok(Answer::Cancelled(Cancelled {
+            job: Run {
+                state: JobState::Finished,
+                due_ms: None,
+                ..run
+            },
+            was_unfinished,
+            has_id: id_count > 0,
+        }))
     }
 
     fn run_now<E: LogEnv>(
@@ -198,5 +212,16 @@ impl Dispatcher {
     fn mark_unread(&mut self, offset: Offset, note: Note) -> Result<(), JobRefusal> {
         let is_noted = self.policy.has_job_control && self.notes.mark_unread(offset, note);
         is_noted.then_some(()).ok_or(JobRefusal::NoRoom)
+    }
+}
+
+fn ready<E: LogEnv>(run: Run) -> Jobs<E> {
+    Jobs {
+        runs: vec![Run {
+            state: JobState::Ready,
+            due_ms: None,
+            ..run
+        }],
+        reads: Vec::new(),
     }
 }

@@ -6,16 +6,25 @@ use laminarmq_types::queues::{JobAction, JobRefusal, JobState, Run, ids};
 
 impl Queue {
     fn act(&mut self, offset: u64, action: JobAction) -> Result<Run, JobRefusal> {
-        let Answer::Job(result) = self.ask(Request::Job(Offset(offset), action)) else {
-            panic!("no job")
-        };
-        result.map(|mut jobs| jobs.runs.remove(0))
+        match self.ask(Request::Job(Offset(offset), action)) {
+            Answer::Job(result) => result.map(|mut jobs| jobs.runs.remove(0)),
+            Answer::Cancelled(cancelled) => Ok(cancelled.job),
+            _ => panic!("no job"),
+        }
     }
 
     fn send_ids(&mut self, ids: impl IntoIterator<Item = usize>) -> Result<u64, ShardError> {
+        self.send_due_ids(ids, None)
+    }
+
+    fn send_due_ids(
+        &mut self,
+        ids: impl IntoIterator<Item = usize>,
+        due_ms: Option<i64>,
+    ) -> Result<u64, ShardError> {
         let hashes =
             Vec::from_iter((0..).zip(ids.into_iter().map(|id| IdHash::of(&id.to_le_bytes()))));
-        let jobs = vec![(None, None); hashes.len()];
+        let jobs = vec![(None, due_ms); hashes.len()];
         self.ids = ids::claim(
             BatchIds::New,
             hashes,
@@ -75,7 +84,7 @@ fn delayed_job_is_cancelled_or_run_wherever_it_waits() {
 fn purge_leaves_later_jobs_and_their_outcomes() {
     let mut queue = Queue::with_jobs_everywhere();
     assert_eq!(queue.work_off(Outcome::Accept).len(), 200);
-    queue.ask(Request::Purge(Offset(2000)));
+    queue.ask(Request::Purge(Offset(2000), RemovedIds::Keep));
     queue.fail_over();
     queue.pass(60_000);
     assert!(
@@ -122,6 +131,57 @@ fn id_is_stored_once_within_its_window() {
 }
 
 #[test]
+fn purge_frees_the_ids_of_its_jobs_wherever_they_wait() {
+    let mut queue = Queue::with(Policy::QUEUE, 0);
+    // The last ones stay unread, and the ready ones are within the range of a timetable.
+    for (ids, due_ms) in [
+        (0..2000, Some(60_000)),
+        (2000..2010, None),
+        (2010..5000, Some(60_000)),
+        (5000..5300, None),
+    ] {
+        queue.send_due_ids(ids, due_ms).unwrap();
+    }
+    assert_eq!(queue.take(LEASE, 10).len(), 10);
+    queue
+        .end(&Vec::from_iter(2000..2010), Outcome::Accept)
+        .unwrap();
+    assert!(
+        !queue.cluster.replica(2).ledgers()["mails"]
+            .timetables
+            .is_empty()
+    );
+    let purged = queue.ask(Request::Purge(Offset(5299), RemovedIds::Free));
+    assert!(matches!(purged, Answer::Purged(5289)));
+    queue.fail_over();
+    queue.send_ids(0..5300).unwrap();
+    let expected = [5299].into_iter().chain(5300..7300).chain(7310..10_599);
+    assert!(queue.work_off(Outcome::Accept).into_iter().eq(expected));
+}
+
+#[test]
+fn search_skips_the_finished_jobs_between_unfinished_ones() {
+    let mut queue = Queue::with(Policy::QUEUE, 0);
+    for (count, due_ms) in [(1, Some(60_000)), (3000, None), (1, Some(60_000))] {
+        queue.send(vec![(None, due_ms); count]).unwrap();
+    }
+    queue.work_off(Outcome::Accept);
+    let mut candidates = |from| match queue.ask(Request::Candidates(Offset(from))) {
+        Answer::Candidates(next) => next.map(|next| {
+            (
+                next.offsets.start.get(),
+                next.offsets.end.get(),
+                next.is_last,
+            )
+        }),
+        _ => panic!("no candidates"),
+    };
+    assert_eq!(candidates(0), Some((0, 1, false)));
+    assert_eq!(candidates(1), Some((3001, 3002, true)));
+    assert_eq!(candidates(3002), None);
+}
+
+#[test]
 fn new_ids_are_rejected_at_the_limit_and_known_ones_are_not() {
     let mut queue = Queue::with(Policy::QUEUE, 0);
     queue.send_ids(0..IDS_MAX).unwrap();
@@ -161,7 +221,7 @@ fn busy_key_stops_no_other_and_keeps_its_order() {
     let ledger = &queue.cluster.replica(2).ledgers()["mails"];
     let parked_end = ledger.timetables.values().next().unwrap().offsets.end.get();
     queue.act(parked_end - 70, JobAction::Cancel).unwrap();
-    queue.ask(Request::Purge(Offset(parked_end - 70)));
+    queue.ask(Request::Purge(Offset(parked_end - 70), RemovedIds::Keep));
     queue.fail_over();
     for offset in parked_end - 69..parked_end + 5 {
         assert_eq!(queue.take(LEASE, 9), [offset]);

@@ -197,7 +197,7 @@ fn dispatcher_of_a_mirror_writes_nothing_and_loses_no_job() {
         assert_eq!(mirror.progress().unfinished(), DELAYED + 3);
         for request in [
             acquire(LEASE, 1),
-            Request::Purge(Offset(9)),
+            Request::Purge(Offset(9), RemovedIds::Keep),
             Request::Job(Offset(9), JobAction::Cancel),
             Request::Archive(vec![Offset(DELAYED + 2)]),
         ] {

@@ -40,7 +40,14 @@ struct Before {
 struct Version {
     term: u32,
     ledgers: Vec<u64>,
-    ids: (u64, u64),
+    ids: IdsVersion,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+struct IdsVersion {
+    count: u64,
+    end: u64,
+    removals: u64,
 }
 
 impl Version {
@@ -52,7 +59,11 @@ impl Version {
                 .values()
                 .map(|ledger| ledger.updated)
                 .collect(),
-            ids: (state.id_count, state.ids_end),
+            ids: IdsVersion {
+                count: state.id_count,
+                end: state.ids_end,
+                removals: state.id_removals,
+            },
         }
     }
 }

@@ -292,6 +292,12 @@ impl Comparison<'_> {
                     format!("{} before offset {}", state.id_count, state.ids_end),
                 );
             }
+            if state.id_removals > 0 {
+                facts.insert(
+                    format!("the removals among the ids of {topic}/{number}"),
+                    state.id_removals.to_string(),
+                );
+            }
             for (group, ledger) in state
                 .ledgers
                 .iter()

@@ -166,7 +166,7 @@ impl Delivery {
         reason: Option<String>,
     ) -> Result<(), QueueError> {
         let receipt = self.receipt.clone();
-        let action = if self.queue.client.has_job_control {
+        let action = if self.queue.client.has_job_control() {
             QueueAction::Report(vec![Verdict {
                 receipt,
                 outcome,

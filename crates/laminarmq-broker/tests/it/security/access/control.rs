@@ -77,7 +77,8 @@ fn needs(request: &Request) -> Needs {
             | QueueAction::Peek { .. }
             | QueueAction::Report(_)
             | QueueAction::Job(..)
-            | QueueAction::Purge => return Needs::TopicAndGroup(Read),
+            | QueueAction::Purge
+            | QueueAction::PurgeWith(_) => return Needs::TopicAndGroup(Read),
         },
         Request::Discard { .. } => (Delete, Topic),
         Request::Usage(request) => return needs_for_usage(request),

@@ -146,6 +146,7 @@ fn with_timetable(mut ledger: Ledger, index: LogIndex, offsets: &[u64]) -> Ledge
 
 fn first_id(offset: u64) -> ShareChange {
     let stored = StoredId {
+        removal: None,
         offset: Offset(offset),
         stored_ms: 50,
     };
@@ -265,7 +266,10 @@ fn timetable_and_ids_survive_a_restart_and_a_checkpoint() {
             }
         );
         assert_eq!(
-            replica.job_ids().find(IdHash::of(b"order-7"), 0),
+            replica
+                .job_ids()
+                .find(IdHash::of(b"order-7"), 0)
+                .map(|stored| stored.offset),
             Some(Offset(4))
         );
         let entries = replica

@@ -1,0 +1,83 @@
+// The settings of a queue, and the dialog that changes them.
+
+import { path, send } from "./api.js";
+import { button, card, facts, heading, hint, notify, pair } from "./dom.js";
+import { bytes, count, duration } from "./format.js";
+import { ask, field } from "./forms.js";
+import { needing } from "./permissions.js";
+
+/**
+ * @typedef {object} Setting
+ * @property {"max_deliveries" | "lease" | "backoff" | "max_backoff" | "max_delay" | "id_window" | "max_held" | "max_bytes"} name
+ * @property {string} label
+ * @property {"" | "seconds" | "bytes"} unit
+ * @property {number} min
+ */
+
+/** @type {Setting[]} */
+const SETTINGS = [
+  { name: "max_deliveries", label: "Deliveries", unit: "", min: 1 },
+  { name: "lease", label: "Lease", unit: "seconds", min: 0 },
+  { name: "backoff", label: "First backoff", unit: "seconds", min: 0 },
+  { name: "max_backoff", label: "Longest backoff", unit: "seconds", min: 0 },
+  { name: "max_delay", label: "Longest delay", unit: "seconds", min: 0 },
+  { name: "id_window", label: "Id window", unit: "seconds", min: 1 },
+  { name: "max_held", label: "Held jobs", unit: "", min: 0 },
+  { name: "max_bytes", label: "Size of a partition", unit: "bytes", min: 1 },
+];
+
+/**
+ * @param {Setting} setting
+ * @param {number | null} value
+ */
+function shown({ unit }, value) {
+  if (value === null) return "no limit";
+  if (unit === "seconds") return Number.isInteger(value) ? duration(value) : `${value} s`;
+  return unit === "bytes" ? bytes(value) : count(value);
+}
+
+/**
+ * @param {Queue} queue
+ * @param {() => unknown} refresh
+ */
+export function settingsCard(queue, refresh) {
+  const change = needing(
+    button("Change settings", () => changeSettings(queue, refresh), "small"),
+    ["AlterConfigs", "topic", queue.name],
+    ["AlterConfigs", "group", queue.name],
+  );
+  const values = SETTINGS.map((setting) => [setting.label, shown(setting, queue[setting.name])]);
+  return card(heading("h2", "Settings", change), facts(Object.fromEntries(values)));
+}
+
+/**
+ * @param {Queue} queue
+ * @param {() => unknown} refresh
+ */
+function changeSettings(queue, refresh) {
+  const fields = SETTINGS.map(({ name, label, unit, min }) =>
+    field(unit ? `${label}, in ${unit}` : label, name, {
+      type: "number",
+      min,
+      step: unit === "seconds" ? "any" : 1,
+      value: queue[name] ?? undefined,
+      required: queue[name] !== null,
+      placeholder: "no limit",
+    }),
+  );
+  const rows = fields.flatMap((first, index) => (index % 2 ? [] : pair(first, fields[index + 1])));
+  const note = hint(
+    "Waits and leases that have begun keep their times. 0 held jobs means no limit.",
+  );
+  ask({ title: "Change settings", action: "Save" }, [rows, note], async (values) => {
+    // The others keep following their defaults.
+    const changed = SETTINGS.map(({ name }) => name).filter(
+      (name) => values[name] !== "" && Number(values[name]) !== queue[name],
+    );
+    if (changed.length === 0) return;
+    const change = changed.map((name) => [name, Number(values[name])]);
+    await send("PATCH", path`queues/${queue.name}`, Object.fromEntries(change));
+    notify(`Changed the settings of ${queue.name}.`);
+    refresh();
+  });
+}
