@@ -214,7 +214,7 @@ def test_a_job_is_replaced_and_a_duplicate_is_reported(tmp_path):
         console.go("topics/mails/records/0/0")
         console.press("Edit and send")
         console.sees("Replace the jobs with this id")
-        console.page.get_by_role("dialog").get_by_role("textbox", name="Value").fill("at eleven")
+        console.page.get_by_role("dialog").get_by_role("textbox", name="Value", exact=True).fill("at eleven")
         console.submit("Write")
         queue.reaches(delayed=1)
         assert node.get(f"{queue.path}/jobs/id:visit%2F4")["record"]["value"] == "at eleven"

@@ -35,7 +35,7 @@ def test_duplicates_are_counted_with_the_fate_of_their_originals(node):
     assert "wrote 2 jobs" in again.stdout and "11 duplicates" in again.stdout
     assert "a cancelled job still has its id" in again.stderr and "9 jobs were not stored" in again.stderr
     counts = json.loads(command(queue, "send", "--id", ".order", "--json", input=orders(range(13))).stdout)
-    assert [counts[name] for name in ["records", "duplicates", "duplicates_of_cancelled", "duplicates_of_purged"]] == [1, 12, 1, 9]
+    assert {"records": 1, "duplicates": 12, "duplicates_of_cancelled": 1, "duplicates_of_purged": 9}.items() <= counts.items()
     assert "purged job" in command(queue, "send", "--id", "1", "--value", "job", "--quiet").stderr
 
     places = queue.post("jobs", orders([0, 1, 12, 13, 13]).encode(), format="lines", id_field="order")["records"]

@@ -35,7 +35,7 @@ export function replacementOf(topic, original) {
   if (!original || !idIn(original.headers)) return null;
   const field = replacementField(true);
   field.hidden = true;
-  const reveal = () => (field.hidden = false);
+  const reveal = () => field.removeAttribute("hidden");
   // Otherwise it is no queue, or the user could not cancel its jobs either.
   get(path`queues/${topic}`).then(reveal, () => field.remove());
   return field;

@@ -235,7 +235,7 @@ function lettersOf(queue, source, position, signal) {
 }
 
 /**
- * The queue finds one job by its id. The headers also show the others, and finished ones after the id window.
+ * The queue finds one job by its id. The headers also show the others, and older finished ones.
  * @param {string} queue
  * @param {string} text
  * @param {string} source

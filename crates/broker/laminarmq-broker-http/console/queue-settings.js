@@ -8,7 +8,7 @@ import { needing } from "./permissions.js";
 
 /**
  * @typedef {object} Setting
- * @property {"max_deliveries" | "lease" | "backoff" | "max_backoff" | "max_delay" | "id_window" | "max_held" | "max_bytes"} name
+ * @property {keyof QueueSettings} name
  * @property {string} label
  * @property {"" | "seconds" | "bytes"} unit
  * @property {number} min

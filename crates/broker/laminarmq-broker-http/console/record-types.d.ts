@@ -42,21 +42,24 @@ interface JobCounts {
   failed: number | null;
   estimated: boolean;
 }
-interface Queue extends JobCounts {
+/** Times are seconds. */
+interface QueueSettings {
+  max_deliveries: number | null;
+  backoff: number;
+  max_backoff: number;
+  lease: number;
+  max_delay: number;
+  max_bytes: number | null;
+  max_held: number | null;
+  id_window: number | null;
+}
+interface Queue extends JobCounts, QueueSettings {
   name: string;
   dead: number | null;
   oldest_age: number | null;
   problems: string[];
   partitions: number;
-  max_deliveries: number | null;
-  backoff: number;
-  max_backoff: number;
-  lease: number;
   order: "none" | "key";
-  max_delay: number;
-  max_bytes: number | null;
-  max_held: number | null;
-  id_window: number | null;
   dead_letter_queue: string | null;
   dead_letters_of?: string[];
   paused: boolean;
