@@ -180,6 +180,7 @@ ADMINISTRATION = {
     "deleteOffsets": ("DELETE", "/v1/groups/other/offsets/{out}"),
     "getNodeConfigs": ("GET", "/v1/nodes/1/configs"),
     "changeClusterConfigs": ("PATCH", "/v1/cluster/configs", {"message.max.bytes": 5000}),
+    "previewClusterConfigs": ("POST", "/v1/cluster/configs/preview", {"log.retention.bytes": 1}),
     "createTopic": ("POST", "/v1/topics", {"name": "other"}),
     "getTopic": ("GET", "/v1/topics/{out}"),
     "changeTopic": ("PATCH", "/v1/topics/{out}", {"partitions": 2}),
@@ -187,6 +188,7 @@ ADMINISTRATION = {
     "trimTopic": ("POST", "/v1/topics/{out}/trim", {"before": "end"}),
     "getConfigs": ("GET", "/v1/topics/{out}/configs"),
     "changeConfigs": ("PATCH", "/v1/topics/{out}/configs", {"retention.ms": 1}),
+    "previewConfigs": ("POST", "/v1/topics/{out}/configs/preview", {"retention.ms": 1}),
     # test_queue_clusters.py ends the right of a worker while it waits.
     "receiveJobs": ("POST", "/v1/queues/{out}/receive"),
     "sendJobs": ("POST", "/v1/queues/{out}/jobs"),

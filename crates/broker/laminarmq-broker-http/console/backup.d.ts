@@ -27,6 +27,7 @@ interface BackupDetails {
   last_point: { point: number } | null;
   age_ms: number | null;
   stored_bytes: number | null;
+  tier_bytes: number;
   last_error: string | null;
   excluded_topics: SomeTopics;
   unprotected: { from_ms: number; to_ms: number } | null;

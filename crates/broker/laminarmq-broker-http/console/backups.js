@@ -193,6 +193,7 @@ const details = (backup) => [
     "Last complete point":
       backup.age_ms === null ? "none" : `${duration(backup.age_ms / 1000)} ago`,
     "Stored size": backup.stored_bytes === null ? "not measured yet" : bytes(backup.stored_bytes),
+    ...(backup.tier_bytes > 0 && { "In tiered storage": bytes(backup.tier_bytes) }),
     Interval: period(backup.interval_ms),
     Retention: backup.retention_ms === null ? "until pruned" : period(backup.retention_ms),
     Encryption: backup.encrypted ? "on" : "off",

@@ -1,8 +1,9 @@
 // The configs of a topic or of a node.
 
-import { get, send } from "./api.js";
-import { badge, button, h, hint, notify, table } from "./dom.js";
-import { ask, field } from "./forms.js";
+import { get, isTemporary, send } from "./api.js";
+import { badge, button, h, hint, notify, table, warning } from "./dom.js";
+import { plural } from "./format.js";
+import { ask, field, withPreview } from "./forms.js";
 import { filtered } from "./live.js";
 import { needing } from "./permissions.js";
 import { withUnit, withoutUnit } from "./units.js";
@@ -17,6 +18,72 @@ const rank = (config) =>
 /** @param {Config} config */
 const shownValue = ({ name, value }) => withUnit(name, value ?? "");
 
+/** @param {TopicLoss} loss */
+function countedLoss(loss) {
+  const { retention_ms: age, retention_bytes: size } = loss;
+  const causes = [
+    age !== null && `those older than ${age > 0 ? withUnit("retention.ms", String(age)) : "0 ms"}`,
+    size !== null &&
+      `the oldest ones beyond ${withUnit("retention.bytes", String(size))} in a partition`,
+    loss.compaction && "all but the newest of each key",
+    loss.end_of_tiering && "those that only tiered storage has",
+  ];
+  const amount = `${size === null ? "up to" : "about"} ${plural(loss.records, "record")}`;
+  return `${amount} (${causes.filter(Boolean).join("; ")})`;
+}
+
+/** @param {TopicLoss} loss */
+function lossWarning(loss) {
+  const { records, uncounted_partitions: uncounted } = loss;
+  const amounts = [
+    records > 0 && countedLoss(loss),
+    uncounted > 0 && `an unknown number of records in ${plural(uncounted, "partition")}`,
+  ];
+  return warning(`From ${loss.topic}, this deletes ${amounts.filter(Boolean).join(", and ")}.`);
+}
+
+/**
+ * One warning for each topic that would lose records.
+ * @param {string} target the path that changes the configs
+ * @param {ConfigChanges} changes
+ */
+export async function lossWarnings(target, changes) {
+  try {
+    /** @type {{topics: TopicLoss[]}} */
+    const { topics } = await send("POST", `${target}/preview`, changes);
+    return topics.map(lossWarning);
+  } catch (error) {
+    // A shorter retention is how an operator frees a full disk, so it must stay possible.
+    if (!isTemporary(error)) throw error;
+    return [warning("The broker cannot say now whether this deletes records.")];
+  }
+}
+
+/**
+ * A dialog that shows what a change would delete, and makes none whose loss it has not shown.
+ * @param {{title: string, action: string}} labels
+ * @param {Child} fields
+ * @param {string} target the path that changes the configs
+ * @param {(values: Values) => ConfigChanges} changesOf
+ * @param {() => unknown} onChange
+ */
+function askToChange(labels, fields, target, changesOf, onChange) {
+  let previewed = "";
+  const content = withPreview(fields, async (values) => {
+    const warnings = await lossWarnings(target, changesOf(values));
+    previewed = JSON.stringify(values);
+    return warnings;
+  });
+  ask(labels, content, async (values) => {
+    const changes = changesOf(values);
+    if (previewed !== JSON.stringify(values) && (await lossWarnings(target, changes)).length > 0) {
+      throw new Error(`This can delete records. To confirm, press “${labels.action}” again.`);
+    }
+    await send("PATCH", target, changes);
+    await onChange();
+  });
+}
+
 /**
  * @param {AbortSignal} signal
  * @param {string} source the path that lists them
@@ -26,12 +93,17 @@ const shownValue = ({ name, value }) => withUnit(name, value ?? "");
 export function configList(signal, source, target, right = ["AlterConfigs", "cluster"]) {
   /**
    * @param {Config} config
-   * @param {string | null} value
+   * @param {string} action
+   * @param {Child} content
+   * @param {(values: Values) => string | null} valueOf
    */
-  async function set({ name }, value) {
-    await send("PATCH", target, { [name]: value });
-    await list.refresh();
-    notify(`${name} is changed.`);
+  function change({ name }, action, content, valueOf) {
+    /** @param {Values} values */
+    const changesOf = (values) => ({ [name]: valueOf(values) });
+    askToChange({ title: name, action }, content, target, changesOf, async () => {
+      await list.refresh();
+      notify(`${name} is changed.`);
+    });
   }
 
   /** @param {Config} config */
@@ -40,15 +112,13 @@ export function configList(signal, source, target, right = ["AlterConfigs", "clu
       h("p", {}, config.documentation),
       field("Value", "value", { value: shownValue(config) }),
     ];
-    ask({ title: config.name, action: "Save" }, content, ({ value }) =>
-      set(config, withoutUnit(config.name, value)),
-    );
+    change(config, "Save", content, ({ value }) => withoutUnit(config.name, value));
   }
 
   /** @param {Config} config */
   function reset(config) {
     const content = h("p", {}, `The value ${shownValue(config)} is removed.`);
-    ask({ title: config.name, action: "Use the default" }, content, () => set(config, null));
+    change(config, "Use the default", content, () => null);
   }
 
   /** @type {Column<Config>[]} */

@@ -1,6 +1,7 @@
 // The restore of a topic: its plan, its progress, and the resumption of its expiry.
 
 import { get, path, send } from "./api.js";
+import { lossWarnings } from "./configs.js";
 import {
   badge,
   bar,
@@ -276,6 +277,7 @@ async function resumeExpiry(topic, reload) {
   const { configs } = await get(address);
   /** @param {string} name */
   const value = (name) => withUnit(name, configs.find((row) => row.name === name)?.value ?? "");
+  const changes = { "expiry.suspended": null };
   const policy = value("cleanup.policy");
   const limits = {
     "Retention time": value("retention.ms"),
@@ -289,9 +291,10 @@ async function resumeExpiry(topic, reload) {
         " first.",
       ]),
     policy.includes("compact") && h("p", {}, "Compaction removes the older values of each key."),
+    await lossWarnings(address, changes),
   ];
   ask({ title: "Resume expiry", action: "Resume expiry", kind: "danger" }, content, async () => {
-    await send("PATCH", address, { "expiry.suspended": null });
+    await send("PATCH", address, changes);
     notify(`Resumed the expiry of ${topic}.`);
     reload();
   });

@@ -147,7 +147,7 @@ function partitions({ signal, session }, name, load) {
       ["Replicas", replicas],
       ["Start offset", (state) => count(state.start_offset), "number"],
       ["End offset", (state) => count(state.end_offset), "number"],
-      ["Size", (state) => bytes(state.bytes), "number"],
+      ["Size", (state) => bytes(state.total_bytes), "number"],
       ["Records/s", (state) => short(state.records_per_second), "number"],
       [
         "",
@@ -223,10 +223,8 @@ function trim(topic, reload) {
       partition: partitionOrAll(values.partition),
       ...options,
     };
-    /** @type {{partitions: OffsetChange[]}} */
-    const { partitions } = await send("POST", path`topics/${topic.name}/trim`, body);
-    const offsets = partitions.reduce((sum, { from, to }) => sum + to - (from ?? 0), 0);
-    return plural(offsets, "record");
+    const { records } = await send("POST", path`topics/${topic.name}/trim`, body);
+    return plural(records, "record");
   }
   const kinds = [
     ["time", "before a time"],
@@ -248,8 +246,21 @@ function trim(topic, reload) {
   );
 }
 
+/**
+ * Unlike the `records` of the topic, it leaves out a gap in the offsets. Null if it is unknown.
+ * @param {Topic} topic
+ * @returns {Promise<number | null>}
+ */
+async function countRecords({ name, records }) {
+  if (!records) return records;
+  const trim = send("POST", path`topics/${name}/trim`, { before: "end", dry_run: true });
+  return (await trim.catch(() => ({ records }))).records;
+}
+
 /** @param {Topic} topic */
-function remove({ name, records, partitions, bytes: size }) {
+async function remove(topic) {
+  const { name, partitions, total_bytes: size } = topic;
+  const records = await countRecords(topic);
   const amount = records === null ? "all records" : `${plural(records, "record")} (${bytes(size)})`;
   const content = [
     h(

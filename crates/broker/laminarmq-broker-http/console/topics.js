@@ -43,15 +43,15 @@ const SORT_KEYS = {
   partitions: (topic) => topic.partitions,
   replication_factor: (topic) => topic.replication_factor,
   records: (topic) => topic.records,
-  bytes: (topic) => topic.bytes,
+  bytes: (topic) => topic.total_bytes,
   records_per_second: (topic) => topic.records_per_second,
   retention: retentionTime,
   policy: (topic) => topic.retention && policyText(topic),
 };
 
 /** @param {TopicSummary} topic */
-function size({ bytes: local, remote_bytes: remote }) {
-  return [bytes(local), remote ? hint(`${bytes(remote)} remote`) : null];
+function size({ total_bytes: total, remote_bytes: remote }) {
+  return [bytes(total), remote ? hint(`${bytes(remote)} remote`) : null];
 }
 
 /** @param {Visit} visit */

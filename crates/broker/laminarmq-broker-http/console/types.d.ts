@@ -28,6 +28,7 @@ interface Size {
   records: number | null;
   bytes: number | null;
   remote_bytes: number | null;
+  total_bytes: number | null;
   records_per_second: number | null;
 }
 interface TopicSummary extends Size {
@@ -52,6 +53,16 @@ interface Config {
   is_set: boolean;
   is_read_only: boolean;
   documentation: string;
+}
+type ConfigChanges = Record<string, string | null>;
+interface TopicLoss {
+  topic: string;
+  records: number;
+  uncounted_partitions: number;
+  retention_ms: number | null;
+  retention_bytes: number | null;
+  compaction: boolean;
+  end_of_tiering: boolean;
 }
 interface OffsetChange {
   partition: number;

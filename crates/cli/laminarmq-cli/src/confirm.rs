@@ -58,6 +58,21 @@ impl ConfirmArgs {
             Decision::Declined
         })
     }
+
+    /// Warns of each loss, and asks `question` if there is one. Without a terminal it proceeds, because scripts use these commands
+    /// without `--yes`.
+    pub(super) fn warn_and_ask(self, losses: &[String], question: &str) -> Decision {
+        losses.iter().for_each(output::warn);
+        // A question that nobody sees would stop a script for ever.
+        let is_interactive = can_ask() && io::stderr().is_terminal();
+        if self.dry_run {
+            Decision::DryRun
+        } else if losses.is_empty() || self.yes || !is_interactive || ask(question) {
+            Decision::Apply
+        } else {
+            Decision::Declined
+        }
+    }
 }
 
 impl Decision {

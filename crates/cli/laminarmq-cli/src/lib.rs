@@ -31,6 +31,7 @@ mod interrupt;
 mod isolation;
 pub mod local_login;
 mod login;
+mod losses;
 mod membership;
 pub mod memory;
 mod mirrors;

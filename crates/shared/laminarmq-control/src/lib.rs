@@ -13,6 +13,7 @@ pub mod health;
 mod host_port;
 pub mod limits;
 mod local_brokers;
+pub mod losses;
 pub mod messages;
 pub mod mirrors;
 pub mod queues;

@@ -1,5 +1,6 @@
 //! Asks a node for the sizes and rates of what it leads and coordinates. Nodes know it from feature level 11.
 
+use crate::losses::ConfigChange;
 use laminarmq_types::features::Feature;
 pub use laminarmq_types::lag::read_position;
 use serde::{Deserialize, Serialize};
@@ -49,6 +50,11 @@ pub enum UsageRequest {
     Resources,
     /// Returns the first [`ReplicaUsage`]s of the node that match. From level 24.
     Replicas(ReplicaQuery),
+    /// Returns the [`ConfigLosses`](crate::losses::ConfigLosses) of the topics whose configs the caller may describe. It changes
+    /// nothing. From level 25.
+    LostBy(ConfigChange),
+    /// Returns the [`OffsetGaps`](crate::losses::OffsetGaps) of the partitions of a topic, by their numbers. From level 25.
+    Gaps(String),
 }
 
 /// What a command is about to delete.
@@ -127,9 +133,20 @@ pub struct LogUsage {
     /// The part of `records` that only the tier has.
     #[serde(default)]
     pub evicted_records: u64,
+    /// The part of `remote_bytes` that these records have, by their share of the offsets of the tier.
+    #[serde(default)]
+    pub evicted_bytes: u64,
     /// The first offset on the disk of the leader. `None` in a sum, and from earlier versions.
     #[serde(default)]
     pub local_start_offset: Option<u64>,
+}
+
+impl LogUsage {
+    /// The size of all records. Those that are both on the disk and in the tier count once.
+    pub fn total_bytes(&self) -> u64 {
+        // Earlier versions report no evicted bytes.
+        (self.bytes.saturating_add(self.evicted_bytes)).max(self.remote_bytes)
+    }
 }
 
 impl std::ops::AddAssign for LogUsage {
@@ -140,6 +157,7 @@ impl std::ops::AddAssign for LogUsage {
         self.records_per_second += other.records_per_second;
         self.remote_bytes = self.remote_bytes.saturating_add(other.remote_bytes);
         self.evicted_records = self.evicted_records.saturating_add(other.evicted_records);
+        self.evicted_bytes = self.evicted_bytes.saturating_add(other.evicted_bytes);
         self.local_start_offset = None;
     }
 }

@@ -6,6 +6,10 @@ use super::nodes::{OfNode, known};
 use super::operation::{Json, NoParameters};
 use super::parameters::OfTopic;
 use super::problem::Problem;
+use laminarmq_broker_services::security::access::{Cluster, Topic, op};
+use laminarmq_control::losses::{ConfigChange, ConfigLoss, ConfigLosses, ConfigTarget, LossCause};
+use laminarmq_control::messages::Request;
+use laminarmq_control::usage::UsageRequest;
 use laminarmq_kafka::messages::describe_configs::DescribeConfigsResource;
 use laminarmq_kafka::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
 use laminarmq_kafka::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
@@ -127,6 +131,86 @@ pub(super) async fn change_cluster(
 ) -> Result<(), Problem> {
     // The empty name stands for all brokers.
     alter(&call, BROKER, String::new(), configs).await
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct ConfigPreview {
+    /// Those that would lose records, or may, among the topics whose configs the caller may describe.
+    topics: Vec<TopicLoss>,
+}
+
+#[derive(Default, Serialize, JsonSchema)]
+struct TopicLoss {
+    topic: String,
+    /// An upper bound. If `retention_bytes` is set, an estimate from the mean size of the records.
+    records: u64,
+    /// The partitions that `records` leaves out, because their leaders have not responded.
+    uncounted_partitions: usize,
+    /// The new limit, if records are older.
+    retention_ms: Option<u64>,
+    /// The new limit, if a partition is larger.
+    retention_bytes: Option<u64>,
+    /// Whether compaction begins. All records then count.
+    compaction: bool,
+    /// Whether tiering ends, and the disks no longer have some records.
+    end_of_tiering: bool,
+}
+
+impl From<(String, ConfigLoss)> for TopicLoss {
+    fn from((topic, loss): (String, ConfigLoss)) -> Self {
+        let mut shown = Self {
+            topic,
+            records: loss.records,
+            uncounted_partitions: loss.uncounted_partitions(),
+            ..Self::default()
+        };
+        for cause in loss.causes {
+            match cause {
+                LossCause::Age(ms) => shown.retention_ms = Some(ms),
+                LossCause::Size(bytes) => shown.retention_bytes = Some(bytes),
+                LossCause::Compaction => shown.compaction = true,
+                LossCause::EndOfTier => shown.end_of_tiering = true,
+            }
+        }
+        shown
+    }
+}
+
+pub(super) async fn preview(
+    call: Call,
+    OfTopic { topic }: OfTopic,
+    Json(configs): Json<Configs>,
+) -> Result<Json<ConfigPreview>, Problem> {
+    call.context().permit(op::DescribeConfigs, Topic(&topic))?;
+    call.topic(&topic)?;
+    count_losses(&call, ConfigTarget::Topic(topic), configs).await
+}
+
+pub(super) async fn preview_cluster(
+    call: Call,
+    _: NoParameters,
+    Json(configs): Json<Configs>,
+) -> Result<Json<ConfigPreview>, Problem> {
+    call.context().permit(op::DescribeConfigs, Cluster)?;
+    count_losses(&call, ConfigTarget::Defaults(None), configs).await
+}
+
+async fn count_losses(
+    call: &Call,
+    target: ConfigTarget,
+    configs: Configs,
+) -> Result<Json<ConfigPreview>, Problem> {
+    let values = configs.texts().collect();
+    let request = Request::Usage(UsageRequest::LostBy(ConfigChange { target, values }));
+    let mut responses = call.control_all::<ConfigLosses>(request).await;
+    // This node names all affected topics, so the partitions of a node that fails appear as uncounted.
+    let own = responses.remove(&call.node().node_id).ok_or_else(|| {
+        Problem::unavailable("this node is not in the list of the cluster's nodes; ask another one")
+    })??;
+    let losses = ConfigLoss::sum(responses.into_values().flatten().chain([own]));
+    Ok(Json(ConfigPreview {
+        topics: losses.into_iter().map(TopicLoss::from).collect(),
+    }))
 }
 
 async fn alter(

@@ -42,6 +42,7 @@ fn of_topics() -> Vec<Operation> {
         POST "/v1/topics/{topic}/trim" trimTopic "Delete the records before a position" => trim::handle;
         GET "/v1/topics/{topic}/configs" getConfigs "List the configs of a topic" => configs::describe;
         PATCH "/v1/topics/{topic}/configs" changeConfigs "Set configs of a topic; null restores the default" => configs::change;
+        POST "/v1/topics/{topic}/configs/preview" previewConfigs "Count the records that these configs would delete, and change nothing" => configs::preview;
         GET "/v1/topics/{topic}/groups" listTopicGroups "List the first 1000 groups that read a topic" => groups::of_topic;
         GET "/v1/topics/{topic}/history" getTopicHistory "Get the writes and the size of a topic over time" => history::of_topic;
     }
@@ -100,6 +101,7 @@ fn of_cluster() -> Vec<Operation> {
         PATCH "/v1/nodes/{node}" changeNode "Drain or remove a node, or stop that" => nodes::change;
         GET "/v1/nodes/{node}/configs" getNodeConfigs "List the configs of a node" => configs::of_node;
         PATCH "/v1/cluster/configs" changeClusterConfigs "Set configs of all nodes; null restores the default" => configs::change_cluster;
+        POST "/v1/cluster/configs/preview" previewClusterConfigs "Count the records that these configs of all nodes would delete, and change nothing" => configs::preview_cluster;
         GET "/v1/nodes/{node}/clients" listClients "List the Kafka clients that are connected to a node" => nodes::clients;
         GET "/v1/moves" listMoves "List the partitions that are moving" => moves::list;
         PUT "/v1/topics/{topic}/partitions/{partition}/move" startMove "Move a partition to other nodes" => moves::start;

@@ -64,6 +64,8 @@ struct Size {
     bytes: Option<u64>,
     /// In tiered storage. The newest of these records may be on the disks too.
     remote_bytes: Option<u64>,
+    /// Of all records, wherever they are. Each counts once.
+    total_bytes: Option<u64>,
     records_per_second: Option<f64>,
 }
 
@@ -74,6 +76,7 @@ impl Size {
             records: usage.map(|usage| usage.records),
             bytes: usage.map(|usage| usage.bytes),
             remote_bytes: usage.map(|usage| usage.remote_bytes),
+            total_bytes: usage.map(LogUsage::total_bytes),
             records_per_second: usage.map(|usage| usage.records_per_second),
         }
     }

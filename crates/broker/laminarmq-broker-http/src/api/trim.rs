@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use laminarmq_control::losses::OffsetGaps;
+use laminarmq_control::messages::Request;
+use laminarmq_control::usage::UsageRequest;
 use laminarmq_kafka::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use laminarmq_kafka::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use laminarmq_metadata::TopicImage;
@@ -31,6 +34,8 @@ pub(super) struct Trim {
 
 #[derive(Serialize, JsonSchema)]
 pub(super) struct Trimmed {
+    /// The deleted offsets, without large gaps such as that of a restore.
+    records: u64,
     partitions: Vec<OffsetChange>,
 }
 
@@ -53,17 +58,26 @@ pub(super) async fn handle(
         return Err(mistake.about("nothing was deleted"));
     }
     let mut targets = offsets_of(&places);
+    let request = Request::Usage(UsageRequest::Gaps(topic.topic.name.clone()));
+    let responses = call.control_all::<BTreeMap<i32, OffsetGaps>>(request).await;
+    let mut gaps = BTreeMap::from_iter(responses.into_values().flatten().flatten());
     if !trim.dry_run {
         targets = all(call
             .ask_leaders(&topic, numbers, &DeleteBefore(targets))
             .await)?;
     }
+    let records = targets.iter().map(|(partition, to)| {
+        let gaps = gaps.remove(partition).unwrap_or_default();
+        gaps.records_between(places[partition].bounds.start, *to)
+    });
+    let records = records.fold(0, u64::saturating_add);
     let changes = targets.into_iter().map(|(partition, to)| OffsetChange {
         partition,
         from: Some(places[&partition].bounds.start),
         to,
     });
     Ok(Json(Trimmed {
+        records,
         partitions: changes.collect(),
     }))
 }

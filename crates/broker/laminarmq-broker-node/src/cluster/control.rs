@@ -8,7 +8,7 @@ pub use laminarmq_control::backup as backups;
 pub use laminarmq_control::messages::*;
 pub use laminarmq_control::queues::{self, shares};
 pub use laminarmq_control::{
-    authorities, backup, explain, health, mirrors, restores, tokens, usage,
+    authorities, backup, explain, health, losses, mirrors, restores, tokens, usage,
 };
 use serde::de::DeserializeOwned;
 use std::io;

@@ -308,6 +308,7 @@ pub fn report(context: RequestContext<'_>) -> Option<BackupReport> {
         age_ms: status.last_complete_ms.filter(|_| is_current).map(since),
         error,
         stored_bytes: status.stored_bytes.filter(|_| is_current),
+        tier_bytes: crate::monitoring::usage::tier_bytes(node),
         failing_ms: status.failing_since_ms.map_or(0, since),
         upkeep_error: status.maintenance_error,
         superseded_damage: status.superseded_damage.filter(|_| is_current),

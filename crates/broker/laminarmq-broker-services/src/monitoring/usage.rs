@@ -1,7 +1,9 @@
 //! Reports the sizes and rates of the partitions that this node leads, and the lag of the groups that it coordinates.
 
 use super::resources;
+use crate::configs::losses;
 use crate::disks::freed_space;
+use crate::partitions::PartitionService;
 use crate::security::access::{Cluster, Denied, Group, Permit, Topic, op};
 use crate::{NodeContext, RequestContext, groups};
 use laminarmq_broker_node::cluster::LogBound;
@@ -11,8 +13,10 @@ use laminarmq_broker_node::cluster::control::usage::{
     UsageRequest,
 };
 use laminarmq_broker_node::limits::api::LISTED_MAX;
+use laminarmq_control::losses::OffsetGaps;
 use laminarmq_coordinator::groups::{Answer, GroupError, GroupLag, GroupOverview, Request};
 use laminarmq_metadata::TopicImage;
+use laminarmq_shard::PartitionStatus;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -76,6 +80,8 @@ pub(crate) async fn handle(
             json!(of_groups(context, &query, Some(&topic)).await?.groups)
         }
         UsageRequest::FreedBy(deletions) => json!(freed_space::preview(context, deletions).await?),
+        UsageRequest::LostBy(change) => json!(Box::pin(losses::preview(context, change)).await?),
+        UsageRequest::Gaps(topic) => json!(Box::pin(gaps(context, &topic)).await?),
         UsageRequest::GroupHistory(group) => {
             context.permit(op::Describe, Group(&group))?;
             json!(history.lag_of(&group, now_ms))
@@ -135,35 +141,86 @@ fn of_topics(
     sums
 }
 
+/// The size of the tiers of the partitions that the node leads.
+pub(crate) fn tier_bytes(node: &NodeContext) -> u64 {
+    let image = node.image();
+    let tiered = image
+        .topics()
+        .filter(|topic| topic.settings.tiering.is_enabled);
+    let partitions = tiered.flat_map(|topic| led_partitions(node, topic));
+    partitions.fold(0, |sum, (_, status)| sum.saturating_add(status.tier_bytes))
+}
+
+/// The partitions that the node leads, with their numbers.
+pub(crate) fn led_partitions<'a>(
+    node: &'a NodeContext,
+    topic: &'a TopicImage,
+) -> impl Iterator<Item = (i32, PartitionStatus)> + 'a {
+    (0..)
+        .zip(&topic.topic.partitions)
+        .filter_map(|(number, partition)| {
+            let status = node.router.route(partition.group)?.watch.status();
+            // The size of a tier that is still to come is unknown, and must not count as 0.
+            (status.leads && !status.awaits_tier).then_some((number, status))
+        })
+}
+
 fn of_partitions<'a>(
     node: &'a NodeContext,
     topic: &'a TopicImage,
 ) -> impl Iterator<Item = (i32, LogUsage)> + 'a {
-    (0..)
-        .zip(&topic.topic.partitions)
-        .filter_map(|(number, partition)| {
-            let status = Some(node.router.route(partition.group)?.watch.status());
-            // The size of a tier that is still to come is unknown, and must not count as 0.
-            let status = status.filter(|status| status.leads && !status.awaits_tier)?;
-            Some((
-                number,
-                LogUsage {
-                    partitions: 1,
-                    records: status
-                        .readable_end
-                        .get()
-                        .saturating_sub(status.start_offset.get()),
-                    bytes: status.log_bytes,
-                    remote_bytes: status.tier_bytes,
-                    evicted_records: status
-                        .local_start_offset
-                        .get()
-                        .saturating_sub(status.start_offset.get()),
-                    local_start_offset: Some(status.local_start_offset.get()),
-                    records_per_second: node.monitoring.history.records_per_second(partition.group),
-                },
-            ))
-        })
+    led_partitions(node, topic).filter_map(|(number, status)| {
+        let group = topic.topic.partition(number)?.group;
+        let usage = LogUsage {
+            records_per_second: node.monitoring.history.records_per_second(group),
+            ..sizes_of(&status)
+        };
+        Some((number, usage))
+    })
+}
+
+/// The usage of a partition, without its rate.
+pub(crate) fn sizes_of(status: &PartitionStatus) -> LogUsage {
+    let start = status.start_offset.get();
+    let evicted_records = status.local_start_offset.get().saturating_sub(start);
+    let remote_records = status.tier_end.get().saturating_sub(start);
+    LogUsage {
+        partitions: 1,
+        records: status.readable_end.get().saturating_sub(start),
+        bytes: status.log_bytes,
+        remote_bytes: status.tier_bytes,
+        evicted_records,
+        evicted_bytes: share(status.tier_bytes, evicted_records, remote_records),
+        local_start_offset: Some(status.local_start_offset.get()),
+        records_per_second: 0.0,
+    }
+}
+
+/// `amount` times `part` divided by `whole`, rounded down, and at most `amount`.
+pub(crate) fn share(amount: u64, part: u64, whole: u64) -> u64 {
+    let product = u128::from(amount) * u128::from(part.min(whole));
+    let share = product.checked_div(whole.into()).unwrap_or(0);
+    u64::try_from(share).expect("it is at most the amount")
+}
+
+/// Leaves out a partition that cannot be searched: its offsets then count as records, which overstates a loss and hides none.
+async fn gaps(
+    context: RequestContext<'_>,
+    name: &str,
+) -> Result<BTreeMap<i32, OffsetGaps>, Denied> {
+    let permit = context.permit(op::Describe, Topic(name))?;
+    let image = context.node.image();
+    let service = PartitionService::new(context, &image);
+    let led = image
+        .topic(name)
+        .map(|topic| Vec::from_iter(led_partitions(context.node, topic)));
+    let mut found = BTreeMap::new();
+    for (number, _) in led.unwrap_or_default() {
+        if let Ok(gaps) = service.gaps(permit, number).await {
+            found.insert(number, gaps);
+        }
+    }
+    Ok(found)
 }
 
 /// Only in the topics that the caller may describe, as in OffsetFetch.

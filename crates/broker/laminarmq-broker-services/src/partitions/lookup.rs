@@ -5,9 +5,10 @@ use crate::security::access::{Permit, Topic, op};
 use crate::tiering::{self, SEARCH_WAIT_MAX};
 use laminarmq::FileEnv;
 use laminarmq_broker_node::limits::LOOKUP_INFLATION_BYTES_MAX;
+use laminarmq_control::losses::OffsetGaps;
 use laminarmq_coordinator::groups::record_times;
 use laminarmq_kafka::batch::BatchLimits;
-use laminarmq_replica::{FoundOffset, GroupId, Isolation, OffsetAnswer, OffsetQuery};
+use laminarmq_replica::{FetchError, FoundOffset, GroupId, Isolation, OffsetAnswer, OffsetQuery};
 use laminarmq_shard::{Input, Lookup};
 use laminarmq_types::ShardError;
 use std::time::Duration;
@@ -81,6 +82,25 @@ impl PartitionService<'_> {
         // Boxed, so that the future of all other lookups stays small.
         let found = Box::pin(searching).await?;
         Ok(found.filter(|found| isolation == Isolation::ReadUncommitted || found.offset < stable))
+    }
+
+    /// The large gaps in the offsets of the local log. A tier does not say where its gaps are.
+    pub(crate) async fn gaps(
+        self,
+        permit: Permit<op::Describe, Topic<&str>>,
+        partition: i32,
+    ) -> Result<OffsetGaps, ShardError> {
+        // Any lookup by time returns the readable entries.
+        let lookup = self.look_up(permit, partition, OffsetQuery::MaxTimestamp, -1);
+        let local = match lookup.await.answer.result().await? {
+            OffsetAnswer::Tiered(_, local) => *local,
+            local => local,
+        };
+        let OffsetAnswer::Search(search) = local else {
+            return Ok(OffsetGaps::default());
+        };
+        let gaps = self.context.run_batch_job(move || search.gaps()).await?;
+        Ok(OffsetGaps(gaps.map_err(FetchError::from)?))
     }
 
     async fn found_locally(

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use laminarmq_client::{Client, Setting, SettingChange};
 use laminarmq_control::backup::{BackupRequest, EXPIRY_SUSPENDED};
+use laminarmq_control::losses::ConfigTarget;
 use laminarmq_control::messages::Request;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
@@ -18,7 +19,7 @@ use crate::brokers::control;
 use crate::confirm::ConfirmArgs;
 use crate::topic::existing;
 use crate::values::quantity;
-use crate::{BrokerArgs, JsonArgs, names};
+use crate::{BrokerArgs, JsonArgs, losses, names};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -53,6 +54,15 @@ pub(super) async fn run(args: &ResumeArgs) -> Result<(), Failure> {
     if !topics.is_empty() {
         plan.table(table(&topics));
     }
+    let change = [SettingChange::Unset {
+        name: EXPIRY_SUSPENDED.to_owned(),
+    }];
+    for topic in topics.keys() {
+        let lost = losses::of_change(&client, ConfigTarget::Topic(topic.clone()), &change).await;
+        for sentence in losses::describe(&lost) {
+            plan.line(sentence);
+        }
+    }
     let confirm = ConfirmArgs {
         dry_run: args.confirm.dry_run || topics.is_empty(),
         ..args.confirm
@@ -61,9 +71,6 @@ pub(super) async fn run(args: &ResumeArgs) -> Result<(), Failure> {
     let mut out = Out::stdout();
     let decision = confirm.decide(&plan, question, args.json, &mut out)?;
     if decision.applies() {
-        let change = [SettingChange::Unset {
-            name: EXPIRY_SUSPENDED.to_owned(),
-        }];
         for topic in topics.keys() {
             let altered = client.alter_topic(topic, &change, false).await;
             altered.map_err(|error| {

@@ -36,7 +36,7 @@ pub(super) async fn run(args: &StatusArgs) -> Result<(), Failure> {
     if args.json.json {
         out.json(&status_json(&report, &found))?;
     } else {
-        for (name, value) in facts(&report) {
+        for (name, value) in facts(&report, found.backups.tier_bytes()) {
             out.line(format_args!("{name:<14} {value}"))?;
         }
         for problem in found.backup_problems().iter().chain(&found.reminders()) {
@@ -52,7 +52,19 @@ pub(super) async fn run(args: &StatusArgs) -> Result<(), Failure> {
     }
 }
 
-fn facts(report: &BackupReport) -> Vec<(&'static str, String)> {
+/// The size of a point with the tiers, which its restore needs too.
+fn size_text(point_bytes: u64, tier_bytes: u64) -> String {
+    let total = human::bytes(point_bytes.saturating_add(tier_bytes));
+    match tier_bytes {
+        0 => total,
+        _ => format!(
+            "{total}, of which {} in tiered storage",
+            human::bytes(tier_bytes)
+        ),
+    }
+}
+
+fn facts(report: &BackupReport, tier_bytes: u64) -> Vec<(&'static str, String)> {
     let settings = &report.settings;
     let period = |ms| quantity::exact_duration(Duration::from_millis(ms));
     let encryption = settings.key_id.map_or("not encrypted", |_| "encrypted");
@@ -63,7 +75,7 @@ fn facts(report: &BackupReport) -> Vec<(&'static str, String)> {
         });
     let newest = report
         .last_point
-        .map(|it| format!("{}, {}", point::title(it), human::bytes(it.bytes)));
+        .map(|it| format!("{}, {}", point::title(it), size_text(it.bytes, tier_bytes)));
     let age = report
         .age_ms
         .map(|ms| format!("{} ago", human::elapsed(ms / 1000)));
@@ -123,6 +135,7 @@ fn status_json(report: &BackupReport, found: &Findings) -> Value {
         "last_point": report.last_point,
         "age_ms": report.age_ms,
         "stored_bytes": report.stored_bytes,
+        "tier_bytes": found.backups.tier_bytes(),
         "other_histories": report.other_histories,
         "last_error": report.error,
         "excluded_topics": report.excluded,

@@ -90,6 +90,9 @@ pub(super) fn finish(command: &mut Command, first: &str, second: &str) -> Added 
                 "rpk asks before it deletes records; add --no-confirm to delete them, or --dry-run to list them",
             ));
         }
+        ("topic", "trim" | "trim-prefix") if command.executes => {
+            command.unless_given(&["--yes", "-y"], &["--yes"]);
+        }
         ("cluster", "demo") => {
             command.note("this demo kills a node and ends; `laminarmq serve` keeps running");
         }

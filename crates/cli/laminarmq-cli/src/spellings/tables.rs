@@ -217,7 +217,7 @@ const ALTER_CONFIG: Table = &[
 const TRIM: Table = &[
     TOPIC,
     (&["--before"], Flag("--to")),
-    (&["--no-confirm"], Nothing),
+    (&["--no-confirm"], Words(&["--yes"])),
     (
         &["--from-file", "-f"],
         Missing("`laminarmq topic trim NAME --to OFFSET --partition N` trims one partition"),

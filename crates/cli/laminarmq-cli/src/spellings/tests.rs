@@ -305,7 +305,7 @@ fn whole_commands_of_rpk() {
         ),
         (
             "rpk topic trim-prefix t -o 5 --no-confirm",
-            "topic trim-prefix t -o 5",
+            "topic trim-prefix t -o 5 --yes",
         ),
         ("-b a:1 rpk topic list", "topic list -b a:1"),
     ]);

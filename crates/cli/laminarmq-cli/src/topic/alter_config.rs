@@ -2,6 +2,7 @@
 
 use clap::Args;
 use laminarmq_client::{Client, Setting, SettingChange};
+use laminarmq_control::losses::{ConfigTarget, LossCause};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{self, Out};
@@ -9,9 +10,9 @@ use serde_json::{Value, json};
 
 use super::describe::value_text;
 use super::{existing, typed_setting};
-use crate::confirm::ConfirmArgs;
+use crate::confirm::{ConfirmArgs, Decision};
 use crate::tiering::end;
-use crate::{BrokerArgs, JsonArgs, names};
+use crate::{BrokerArgs, JsonArgs, losses, names};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -19,7 +20,9 @@ Examples:
   laminarmq topic alter-config orders logs -c max.message.bytes=8MiB -c flush=os
   laminarmq topic alter-config orders --unset retention.ms
 
-Only turning off remote.storage.enable asks, because it deletes the records that are not on the disks.";
+If a shorter retention or compaction would delete records, it says how many, and asks; without a
+terminal it proceeds. Turning off remote.storage.enable deletes the records that are not on the
+disks, and needs --yes without a terminal.";
 
 #[derive(Debug, Args)]
 pub(crate) struct AlterArgs {
@@ -144,6 +147,7 @@ async fn alter(
         .map_err(existing::failure)?;
     let given = changes.len();
     let ends_tiering = end::is_requested(before.as_deref().unwrap_or_default(), changes);
+    confirm_losses(client, topic, changes, args.confirm).await?;
     if ends_tiering {
         end::confirm(client, topic, changes, args.confirm, args.json, out).await?;
     }
@@ -162,6 +166,26 @@ async fn alter(
         client.topic_settings(topic).await?
     };
     Ok((before, after))
+}
+
+/// Fails if the changes would delete records, and the user declines.
+async fn confirm_losses(
+    client: &Client,
+    topic: &str,
+    changes: &[SettingChange],
+    confirm: ConfirmArgs,
+) -> Result<(), Failure> {
+    let mut lost = losses::of_change(client, ConfigTarget::Topic(topic.to_owned()), changes).await;
+    // The end of tiering has a question of its own.
+    lost.retain(|_, loss| !loss.causes.iter().eq(&[LossCause::EndOfTier]));
+    if confirm.warn_and_ask(&losses::describe(&lost), losses::CONFIG_QUESTION) == Decision::Declined
+    {
+        let what = format_args!("topic `{topic}` was not changed");
+        return Err(
+            Failure::failed(what).hint("to delete these records, repeat the command with --yes")
+        );
+    }
+    Ok(())
 }
 
 fn find<'a>(settings: &'a Settings, change: &SettingChange) -> Option<&'a Setting> {

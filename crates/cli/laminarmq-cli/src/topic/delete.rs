@@ -8,12 +8,13 @@ use laminarmq_text::output::page::Page;
 use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{self, Out, human};
 use serde_json::json;
+use tokio::time::timeout;
 
 use super::existing;
 use super::freed_space::FreedByTopic;
-use super::sizes::Sizes;
 use crate::backup::missed_points;
-use crate::confirm::ConfirmArgs;
+use crate::confirm::{self, ConfirmArgs};
+use crate::losses::{GapsByPartition, WAIT_MAX};
 use crate::pattern::{self, Patterns};
 use crate::queues::losses::{self, Removal};
 use crate::{BrokerArgs, JsonArgs, names};
@@ -25,8 +26,9 @@ Examples:
   laminarmq topic delete --regex 'tmp-.*'          list the matching topics, and ask
   laminarmq topic delete --regex 'tmp-.*' --yes
 
-Only --regex asks. It never matches internal topics. For a queue, a warning has the number of its
-unfinished jobs, also with --dry-run; `laminarmq queue delete` asks first.";
+It says how many records it deletes, and asks; without a terminal it proceeds. --regex needs --yes
+there, and never matches internal topics. For a queue, a warning has the number of its unfinished
+jobs, also with --dry-run.";
 
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
@@ -68,9 +70,57 @@ async fn delete_named(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
     let removals = args.names.iter().map(|name| (name, Removal::Everything));
     losses::warn(&client, removals.collect()).await;
+    let topics = timeout(WAIT_MAX, deletable(&client, &args.names)).await;
+    let topics = topics.unwrap_or_default();
+    let counts = count_records(&client, &topics).await;
+    let warnings = topics.iter().zip(counts).filter_map(|(topic, records)| {
+        let amount = match records {
+            Some(0) => return None,
+            Some(records) => human::plural(records, "record"),
+            None => String::from("an unknown number of records"),
+        };
+        Some(format!("topic `{}` loses {amount}", topic.name))
+    });
+    let question = "Delete these records permanently, with their topics?";
+    let decision = args
+        .confirm
+        .warn_and_ask(&Vec::from_iter(warnings), question);
+    decision.finish("delete these topics", out)?;
+    if decision.applies() && confirm::can_ask() {
+        existing::check_not_replaced(&client, &topics).await?;
+    }
     let freed = freed_by(&client, args.names.iter()).await;
     let names = Vec::from_iter(args.names.iter().map(String::as_str));
     delete_all(&client, &names, args, &freed, out).await
+}
+
+/// Leaves out the names for which the deletion itself reports an error.
+async fn deletable(client: &Client, names: &[String]) -> Vec<Topic> {
+    let mut topics = Vec::new();
+    for name in names {
+        topics.extend(client.topic(name, Missing::Refuse).await);
+    }
+    topics.retain(|topic| !topic.internal);
+    topics
+}
+
+/// The records of each topic; `None` if one of its leaders does not respond.
+async fn count_records(client: &Client, topics: &[Topic]) -> Vec<Option<u64>> {
+    let names = Vec::from_iter(topics.iter().map(|topic| topic.name.as_str()));
+    let (bounds, gaps) = tokio::join!(
+        timeout(WAIT_MAX, client.all_bounds(topics)),
+        GapsByPartition::ask(client, &names)
+    );
+    let bounds = bounds.unwrap_or_default();
+    let of_topic = |topic: &Topic| {
+        let counts = topic.partitions.iter().map(|partition| {
+            let (start, end) = bounds.get(&(topic.name.clone(), partition.index))?;
+            let gaps = gaps.of(&topic.name, partition.index);
+            Some(gaps.records_between(*start, *end))
+        });
+        counts.sum()
+    };
+    topics.iter().map(of_topic).collect()
 }
 
 async fn delete_all(
@@ -102,7 +152,7 @@ async fn delete_matching(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure
     let count = human::plural(topics.len() as u64, "topic");
     let mut plan = Page::default();
     plan.line(format_args!("{count} to delete"));
-    plan.table(table(&topics, &Sizes::fetch(&client, &topics).await));
+    plan.table(table(&topics, &count_records(&client, &topics).await));
     let removals = topics
         .iter()
         .map(|topic| (&topic.name, Removal::Everything));
@@ -128,17 +178,17 @@ async fn freed_by(client: &Client, names: impl Iterator<Item = &String>) -> Free
     FreedByTopic::ask(client, &Vec::from_iter(names.cloned().map(Deletion::Topic))).await
 }
 
-fn table(topics: &[Topic], sizes: &Sizes) -> Table {
+fn table(topics: &[Topic], counts: &[Option<u64>]) -> Table {
     let mut table = Table::new(&[
         ("TOPIC", Align::Left),
         ("PARTITIONS", Align::Right),
         ("RECORDS", Align::Right),
     ]);
-    for topic in topics {
+    for (topic, records) in topics.iter().zip(counts) {
         table.row([
             topic.name.clone(),
             topic.partitions.len().to_string(),
-            human::or_dash(sizes.records(topic)),
+            human::or_dash(*records),
         ]);
     }
     table

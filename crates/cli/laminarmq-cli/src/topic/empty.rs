@@ -17,6 +17,7 @@ use super::freed_space::FreedByTopic;
 use super::trim::{self, Row};
 use crate::confirm::ConfirmArgs;
 use crate::gaps::Gaps;
+use crate::losses::GapsByPartition;
 use crate::offset_position::Bounds;
 use crate::pattern::{self, Patterns};
 use crate::queues::losses;
@@ -132,6 +133,8 @@ async fn select(client: &Client, args: &EmptyArgs) -> Result<Vec<Topic>, Failure
 
 /// The partitions of each topic, trimmed to their current end. Fails unless all leaders respond.
 async fn list(client: &Client, topics: &[Topic]) -> Result<Vec<Vec<Row>>, Failure> {
+    let names = Vec::from_iter(topics.iter().map(|topic| topic.name.as_str()));
+    let skipped = GapsByPartition::ask(client, &names).await;
     let mut listed = Vec::new();
     for topic in topics {
         let bounds = client.known_bounds(&topic.name, &topic.numbers()).await;
@@ -142,6 +145,7 @@ async fn list(client: &Client, topics: &[Topic]) -> Result<Vec<Vec<Row>>, Failur
             partition,
             before: Bounds { start, end },
             start: end,
+            skipped: skipped.of(&topic.name, partition),
         };
         listed.push(bounds.found.into_iter().map(row).collect());
     }

@@ -26,9 +26,9 @@ Examples:
   laminarmq topic list --watch
   laminarmq topic list -b 10.0.0.5:9092 --json
 
-SIZE is that of one replica. RATE is the number of records per second in the last minute, by their
-timestamps. With --watch, RATE and THROUGHPUT are the records and bytes per second that were written
-since the previous update. If a topic has records in tiered storage, REMOTE is their size there.";
+RATE is the number of records per second in the last minute, by their timestamps. With --watch, RATE
+and THROUGHPUT are the records and bytes per second that were written since the previous update.
+SIZE is that of one replica, with its records in tiered storage. REMOTE is the part that is there.";
 
 /// The time for which the rate of a topic is measured without `--watch`.
 const RATE_SECONDS: u32 = 60;
@@ -154,12 +154,12 @@ async fn print(
                 topics.iter().filter_map(|it| sizes.records(it)).sum(),
                 "record"
             ),
-            human::bytes(topics.iter().filter_map(|it| sizes.bytes(it)).sum())
+            human::bytes(topics.iter().filter_map(|it| sizes.total_bytes(it)).sum())
         ));
         if sizes.has_tiers(topics) {
             let remote = topics.iter().filter_map(|topic| sizes.remote_bytes(topic));
             output::note(format_args!(
-                "{} in tiered storage",
+                "of these, {} in tiered storage",
                 human::bytes(remote.sum())
             ));
         }
@@ -205,7 +205,7 @@ fn cells(topic: &Topic, sizes: &Sizes, rate: Option<f64>) -> [String; COLUMNS.le
         topic.partitions.len().to_string(),
         replicas(topic).to_string(),
         human::or_dash(sizes.records(topic)),
-        sizes::size_text(sizes.bytes(topic)),
+        sizes::size_text(sizes.total_bytes(topic)),
         rate::text(rate),
     ]
 }
@@ -220,6 +220,7 @@ fn object(topic: &Topic, sizes: &Sizes, rate: Option<f64>) -> Value {
         "records": sizes.records(topic),
         "bytes": sizes.bytes(topic),
         "remote_bytes": sizes.remote_bytes(topic),
+        "total_bytes": sizes.total_bytes(topic),
         "records_per_second": rate,
     })
 }

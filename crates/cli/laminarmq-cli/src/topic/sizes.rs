@@ -96,6 +96,15 @@ impl Sizes {
             .sum()
     }
 
+    /// With the records that only tiered storage has. `None` if one of the partitions is unknown.
+    pub(super) fn total_bytes(&self, topic: &Topic) -> Option<u64> {
+        let usage = LogUsage {
+            bytes: self.bytes(topic)?,
+            ..self.usage.get(&topic.name).copied().unwrap_or_default()
+        };
+        Some(usage.total_bytes())
+    }
+
     /// The growth of these partitions since `before`; `None` if the end of one is unknown, or has decreased.
     ///
     /// If old data of a partition was deleted or evicted, its size does not show the bytes that were written. Its new records then

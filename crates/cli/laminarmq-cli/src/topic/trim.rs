@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use laminarmq_client::{Client, clock};
+use laminarmq_control::losses::OffsetGaps;
 use laminarmq_control::usage::Deletion;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
@@ -13,7 +14,9 @@ use serde_json::{Value, json};
 use super::freed_space::FreedByTopic;
 use super::{blocked_trim, existing};
 use crate::backup::missed_points;
+use crate::confirm::ConfirmArgs;
 use crate::gaps::{self, Gaps, is_leader_blocked};
+use crate::losses::GapsByPartition;
 use crate::offset_position::{self, Bounds, Position};
 use crate::queues::losses::{self, Removal};
 use crate::{BrokerArgs, JsonArgs, partitions};
@@ -27,6 +30,7 @@ Examples:
   laminarmq topic trim orders --to @-7d --dry-run       what would be deleted
 
 The record at this position and all later ones are kept. Deleted records cannot be recovered.
+It says how many they are, and asks; without a terminal it proceeds.
 In a compacted topic, this also deletes keys whose newest record is before the position.
 In a queue, it also deletes unfinished jobs; a warning has their number, also with --dry-run.
 `laminarmq topic empty` deletes all records.";
@@ -47,9 +51,8 @@ pub(crate) struct TrimArgs {
     /// Trim only these partitions; may be repeated or separated by commas
     #[arg(short, long, alias = "partitions", value_name = "N", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]
     partition: Vec<i32>,
-    /// Only show what would be deleted
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
     #[command(flatten)]
     brokers: BrokerArgs,
     #[command(flatten)]
@@ -65,14 +68,16 @@ pub(super) async fn run(args: &TrimArgs) -> Result<(), Failure> {
     let mut known =
         offset_position::look_up(&client, &topic.name, &chosen, [args.to], &mut gaps).await;
     let is_blocked = gaps.has_blocked_leaders() || known.as_ref().is_err_and(is_leader_blocked);
-    if is_blocked
-        && !args.dry_run
-        && blocked_trim::run(&client, &topic.name, &chosen, args.to).await?
-    {
-        gaps = Gaps::default();
-        known = offset_position::look_up(&client, &topic.name, &chosen, [args.to], &mut gaps).await;
+    if is_blocked && !args.confirm.dry_run {
+        confirm(args, "an unknown number of records")?;
+        if blocked_trim::run(&client, &topic.name, &chosen, args.to).await? {
+            gaps = Gaps::default();
+            known =
+                offset_position::look_up(&client, &topic.name, &chosen, [args.to], &mut gaps).await;
+        }
     }
     let known = known.map_err(gaps::failure)?;
+    let skipped = GapsByPartition::ask(&client, &[&topic.name]).await;
     let mut rows = Vec::new();
     for (&partition, (bounds, found)) in &known {
         let target = args.to.resolve(*bounds, found);
@@ -85,18 +90,30 @@ pub(super) async fn run(args: &TrimArgs) -> Result<(), Failure> {
             partition,
             before: *bounds,
             start: target,
+            skipped: skipped.of(&topic.name, partition),
         });
     }
     losses::warn(&client, vec![(&topic.name, removal(&rows))]).await;
+    // The report of a dry run has the count, and a blocked trim has asked already.
+    if deleted(&rows) > 0 && !args.confirm.dry_run && !is_blocked {
+        confirm(args, &human::plural(deleted(&rows), "record"))?;
+    }
     let freed = FreedByTopic::ask(&client, &deletions(&topic.name, &rows)).await;
-    if !args.dry_run {
+    if !args.confirm.dry_run {
         rows = apply(&client, &topic.name, rows, &mut gaps).await?;
     }
     report(args, &rows, &freed)?;
     if gaps.is_empty() {
-        freed.report(&topic.name, args.dry_run);
+        freed.report(&topic.name, args.confirm.dry_run);
     }
     gaps.report("only some partitions were trimmed")
+}
+
+/// Fails if the user declines.
+fn confirm(args: &TrimArgs, amount: &str) -> Result<(), Failure> {
+    let loss = format!("topic `{}` loses {amount}", args.name);
+    let decision = (args.confirm).warn_and_ask(&[loss], "Delete these records permanently?");
+    decision.finish("delete these records", &mut Out::stdout())
 }
 
 /// Deletes the records before the start of each row. Returns the rows of the partitions that have this start or a later
@@ -107,7 +124,7 @@ pub(super) async fn apply(
     mut rows: Vec<Row>,
     gaps: &mut Gaps,
 ) -> Result<Vec<Row>, Failure> {
-    let changed = rows.iter().filter(|row| row.deleted() > 0);
+    let changed = rows.iter().filter(|row| row.start > row.before.start);
     let below: BTreeMap<i32, i64> = changed.map(|row| (row.partition, row.start)).collect();
     let deleted =
         missed_points::watch(client, &[topic], client.delete_records(topic, &below)).await;
@@ -124,7 +141,7 @@ pub(super) async fn apply(
     Ok(rows)
 }
 
-/// Number of deleted offsets in all these partitions.
+/// Number of deleted records in all these partitions.
 pub(super) fn deleted(rows: &[Row]) -> u64 {
     rows.iter().map(Row::deleted).sum()
 }
@@ -148,12 +165,13 @@ pub(super) struct Row {
     pub(super) before: Bounds,
     /// The new log start offset.
     pub(super) start: i64,
+    pub(super) skipped: OffsetGaps,
 }
 
 impl Row {
-    /// Number of deleted offsets, including those of records that compaction removed earlier.
+    /// Number of deleted offsets outside of large gaps. It can include records that compaction removed earlier.
     fn deleted(&self) -> u64 {
-        u64::try_from(self.start - self.before.start).unwrap_or(0)
+        self.skipped.records_between(self.before.start, self.start)
     }
 
     pub(super) fn json(&self) -> Value {
@@ -172,13 +190,13 @@ fn report(args: &TrimArgs, rows: &[Row], freed: &FreedByTopic) -> Result<(), Fai
     if args.json.json {
         out.json(&json!({
             "topic": args.name,
-            "trimmed": !args.dry_run,
+            "trimmed": !args.confirm.dry_run,
             "space": freed.json(&args.name),
             "partitions": rows.iter().map(Row::json).collect::<Value>(),
         }))?;
         return out.flush();
     }
-    let verb = if args.dry_run {
+    let verb = if args.confirm.dry_run {
         "would delete"
     } else {
         "deleted"

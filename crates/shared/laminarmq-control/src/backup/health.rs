@@ -29,6 +29,12 @@ impl BackupReports {
         reports.min_by_key(|(_, report)| (!report.is_leader, report.age_ms.unwrap_or(u64::MAX)))
     }
 
+    /// The size of all tiers whose leaders have reported.
+    pub fn tier_bytes(&self) -> u64 {
+        let sizes = self.by_node.values().flatten();
+        sizes.fold(0, |sum, report| sum.saturating_add(report.tier_bytes))
+    }
+
     pub(crate) fn troubles(&self) -> Vec<Trouble> {
         let Some((reference, best)) = self.best() else {
             return self

@@ -80,6 +80,9 @@ pub struct BackupReport {
     /// The size of the history in the store. It is measured with each expiry.
     #[serde(default)]
     pub stored_bytes: Option<u64>,
+    /// The size of the tiers of the partitions that the node leads. The size of a point leaves them out.
+    #[serde(default)]
+    pub tier_bytes: u64,
     /// The error of the last expiry, or the missing or damaged object that it reported.
     pub upkeep_error: Option<String>,
     /// Points that lack an object, and that cannot be pruned because intact ones build on them.

@@ -16,6 +16,12 @@ use laminarmq_kafka::batch::{self, BatchLimits, NO_TIMESTAMP};
 use crate::replica::{FetchPlan, Isolation, Replica};
 use crate::{EntryKind, FetchError, LogIndex, Offset, Term, TierQuery};
 
+/// Smaller gaps are not looked for: compaction leaves more of them than a search could find.
+const GAP_OFFSETS_MIN: u64 = 1000;
+
+/// Limits the reads of a search for gaps. Each gap takes one for each halving of the entries.
+const GAP_SEARCH_STEPS_MAX: usize = 256;
+
 /// The requested offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetQuery {
@@ -113,6 +119,35 @@ impl<E: LogEnv> OffsetSearch<E> {
             }
             found => found,
         }
+    }
+
+    /// Instead of the search, finds the largest ranges of offsets without records, such as the one that a restore leaves.
+    pub fn gaps(&self) -> Result<Vec<Range<u64>>, ReadError> {
+        let span = |first: &EntryInfo, last: &EntryInfo| {
+            (last.key.saturating_sub(first.key), first.index, last.index)
+        };
+        let first = self.log.entry(self.entries.start)?;
+        let last = self.log.entry(self.entries.end - 1)?;
+        // The widest span is halved first, because it can hide the largest gap.
+        let mut spans = BinaryHeap::from([span(&first, &last)]);
+        let mut gaps = Vec::new();
+        for _ in 0..GAP_SEARCH_STEPS_MAX {
+            let Some((GAP_OFFSETS_MIN.., first, last)) = spans.pop() else {
+                break;
+            };
+            let first = self.log.entry(first)?;
+            let last = self.log.entry(last)?;
+            if last.index - first.index > 1 {
+                let middle = self.log.entry(first.index.midpoint(last.index))?;
+                spans.extend([span(&first, &middle), span(&middle, &last)]);
+            } else if !EntryKind::stored_has_offsets(first.kind) {
+                // The last offset of a gap belongs to a batch without records.
+                let is_empty_batch = EntryKind::stored_has_offsets(last.kind)
+                    && last.length == batch::HEAD_BYTES as u64;
+                gaps.push(first.key..last.key + u64::from(is_empty_batch));
+            }
+        }
+        Ok(gaps)
     }
 
     /// The last stable offset at the time of the query. With [`Isolation::ReadCommitted`], a result at or after it does not count.

@@ -43,6 +43,8 @@ struct BackupDetails {
     age_ms: Option<u64>,
     /// The size of the history at its last expiry.
     stored_bytes: Option<u64>,
+    /// The size of the tiers, which the `bytes` of a point leave out.
+    tier_bytes: u64,
     /// Why the last attempt has written no complete point.
     last_error: Option<String>,
     /// Those with `backup.enable=false`.
@@ -70,8 +72,8 @@ impl From<TopicSample> for SomeTopics {
     }
 }
 
-impl From<BackupReport> for BackupDetails {
-    fn from(report: BackupReport) -> Self {
+impl BackupDetails {
+    fn new(report: BackupReport, tier_bytes: u64) -> Self {
         Self {
             location: report.settings.location,
             encrypted: report.settings.key_id.is_some(),
@@ -81,6 +83,7 @@ impl From<BackupReport> for BackupDetails {
             last_point: report.last_point.map(RestorePoint::from),
             age_ms: report.age_ms,
             stored_bytes: report.stored_bytes,
+            tier_bytes,
             last_error: report.error,
             excluded_topics: report.excluded.into(),
             unprotected: report
@@ -133,7 +136,7 @@ pub(in crate::api) async fn describe(
         backup: found
             .backups
             .best()
-            .map(|(_, report)| report.clone().into()),
+            .map(|(_, report)| BackupDetails::new(report.clone(), found.backups.tier_bytes())),
         unfinished_restores: found.restored.unfinished.into(),
         suspended_topics: found.restored.suspended.into(),
         silent_nodes,

@@ -1,7 +1,8 @@
 //! `kafka-configs` for topics, brokers, loggers and groups.
 
 use clap::{Args, ValueEnum};
-use laminarmq_client::{Client, ClientError, Node};
+use laminarmq_client::{Client, ClientError, Node, SettingChange};
+use laminarmq_control::losses::ConfigTarget;
 use laminarmq_kafka::messages::describe_configs::{
     DescribeConfigsResource, DescribeConfigsResourceResult,
 };
@@ -12,7 +13,8 @@ use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out};
 
 use super::nodes;
-use crate::BrokerArgs;
+use crate::confirm::ConfirmArgs;
+use crate::{BrokerArgs, losses};
 
 /// Operations of a change, in the protocol.
 const SET: i8 = 0;
@@ -57,6 +59,9 @@ pub(super) struct ConfigsArgs {
     /// Configs to reset
     #[arg(long, value_name = "KEY", value_delimiter = ',')]
     delete_config: Vec<String>,
+    /// Do not ask if the change deletes records
+    #[arg(short, long, alias = "force")]
+    yes: bool,
     #[command(flatten)]
     brokers: BrokerArgs,
 }
@@ -159,6 +164,7 @@ pub(super) async fn run(args: &ConfigsArgs) -> Result<(), Failure> {
     let mut out = Out::stdout();
     for entity in entities(&client, args).await? {
         if args.alter {
+            confirm_losses(&client, &entity, args, &mut out).await?;
             alter(&client, &entity, args).await?;
             let default = if args.entity_default { "default " } else { "" };
             out.line(format_args!(
@@ -229,6 +235,35 @@ async fn entities(client: &Client, args: &ConfigsArgs) -> Result<Vec<Entity>, Fa
                 .collect()
         }
     })
+}
+
+/// Fails if the change would delete records, and the user declines.
+async fn confirm_losses(
+    client: &Client,
+    entity: &Entity,
+    args: &ConfigsArgs,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    let node = entity.node.as_ref().map(|node| node.id.unsigned_abs());
+    let target = match entity.kind {
+        Kind::Topics => ConfigTarget::Topic(entity.name.clone()),
+        Kind::Brokers => ConfigTarget::Defaults(node),
+        Kind::BrokerLoggers | Kind::Groups => return Ok(()),
+    };
+    let set = args.config.iter().map(|(name, value)| SettingChange::Set {
+        name: name.clone(),
+        value: value.clone(),
+    });
+    let unset = args.delete_config.iter().map(|name| SettingChange::Unset {
+        name: name.trim().to_owned(),
+    });
+    let lost = losses::of_change(client, target, &Vec::from_iter(set.chain(unset))).await;
+    let confirm = ConfirmArgs {
+        yes: args.yes,
+        dry_run: false,
+    };
+    let decision = confirm.warn_and_ask(&losses::describe(&lost), losses::CONFIG_QUESTION);
+    decision.finish("delete these records", out)
 }
 
 async fn alter(client: &Client, entity: &Entity, args: &ConfigsArgs) -> Result<(), ClientError> {

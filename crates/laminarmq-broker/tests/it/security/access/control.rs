@@ -5,6 +5,7 @@ use crate::common::Client;
 use laminarmq_broker::control::authorities::AuthorityRequest;
 use laminarmq_broker::control::backup::{BackupRequest, PointTicket};
 use laminarmq_broker::control::explain::{ExplainRequest, Explanation, Question, Reason, Rule};
+use laminarmq_broker::control::losses::{ConfigChange, ConfigTarget};
 use laminarmq_broker::control::mirrors::MirrorRequest;
 use laminarmq_broker::control::queues::{
     DeadLetters, JobAction, JobSelector, NewQueue, QueueAction, QueueRequest,
@@ -106,6 +107,7 @@ fn needs_for_usage(request: &UsageRequest) -> Needs {
         | UsageRequest::Recording(HistorySubject::Node, _) => Needs::Right((Describe, Cluster)),
         UsageRequest::Partitions(_)
         | UsageRequest::GroupsOfTopic(_)
+        | UsageRequest::Gaps(_)
         | UsageRequest::Recording(HistorySubject::Topic(_), _) => Needs::Right((Describe, Topic)),
         UsageRequest::Recording(HistorySubject::Queue(_), _) => Needs::TopicAndGroup(Describe),
         UsageRequest::GroupHistory(_)
@@ -114,11 +116,12 @@ fn needs_for_usage(request: &UsageRequest) -> Needs {
         UsageRequest::Topics { .. }
         | UsageRequest::Groups { .. }
         | UsageRequest::SortedGroups(_)
+        | UsageRequest::LostBy(_)
         | UsageRequest::FreedBy(_) => Needs::Login,
     }
 }
 
-fn history_requests() -> [Request; 8] {
+fn usage_requests() -> [Request; 10] {
     let recording = |subject| UsageRequest::Recording(subject, HistoryRange::Day);
     let replicas = ReplicaQuery {
         after: None,
@@ -137,6 +140,11 @@ fn history_requests() -> [Request; 8] {
         UsageRequest::Stalls(SECRET.to_owned()),
         UsageRequest::Resources,
         UsageRequest::Replicas(replicas),
+        UsageRequest::Gaps(SECRET.to_owned()),
+        UsageRequest::LostBy(ConfigChange {
+            target: ConfigTarget::Defaults(None),
+            values: [("log.retention.bytes".to_owned(), Some("1".to_owned()))].into(),
+        }),
     ]
     .map(Request::Usage)
 }
@@ -329,7 +337,7 @@ async fn each_control_request_needs_a_login_and_its_right() {
     for request in [
         requests(),
         disk_requests(),
-        history_requests().into(),
+        usage_requests().into(),
         backup_and_mirror_requests(),
         queue_requests(),
     ]

@@ -1,0 +1,144 @@
+//! Asks the nodes how many records a command would delete.
+//!
+//! It never makes the command fail: the broker may be a Kafka or an earlier version, and deletions are how an operator frees a full disk.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use laminarmq_client::{Client, Node, SettingChange};
+use laminarmq_control::losses::{
+    ConfigChange, ConfigLoss, ConfigLosses, ConfigTarget, LOSSES_LEVEL, LossCause, OffsetGaps,
+};
+use laminarmq_control::messages::{ControlError, Request};
+use laminarmq_control::usage::UsageRequest;
+use laminarmq_text::output::{self, human};
+use serde::de::DeserializeOwned;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use crate::brokers::control;
+use crate::values::quantity;
+
+/// A node that hangs delays each count by at most this time.
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(3);
+
+pub(crate) const CONFIG_QUESTION: &str = "Change the configs, and delete these records?";
+
+/// What these changes would delete. Empty also if the brokers cannot count, or reject the changes.
+pub(crate) async fn of_change(
+    client: &Client,
+    target: ConfigTarget,
+    changes: &[SettingChange],
+) -> ConfigLosses {
+    let values = changes.iter().map(|change| match change {
+        SettingChange::Set { name, value } => (name.clone(), Some(value.clone())),
+        SettingChange::Unset { name } => (name.clone(), None),
+    });
+    let values = values.collect();
+    let request = UsageRequest::LostBy(ConfigChange { target, values });
+    let responses = ask(client, &counting_nodes(client).await, request).await;
+    let is_silent = |response: &Result<_, _>| matches!(response, Err(ControlError::Unavailable(_)));
+    if !responses.is_empty() && responses.iter().all(is_silent) {
+        output::warn(
+            "no node has said whether this change deletes records; see `laminarmq cluster health`",
+        );
+    }
+    ConfigLoss::sum(responses.into_iter().flatten())
+}
+
+/// One sentence for each topic.
+pub(crate) fn describe(losses: &ConfigLosses) -> Vec<String> {
+    let sentences = losses.iter().map(|(topic, loss)| {
+        let uncounted = human::plural(loss.uncounted_partitions() as u64, "partition");
+        let unknown = format!("an unknown number of records in {uncounted}");
+        let amount = match (loss.records, loss.uncounted_partitions()) {
+            (0, _) => unknown,
+            (_, 0) => counted(loss),
+            _ => format!("{}, and {unknown}", counted(loss)),
+        };
+        format!("topic `{topic}` loses {amount}")
+    });
+    sentences.collect()
+}
+
+fn counted(loss: &ConfigLoss) -> String {
+    let causes = loss.causes.iter().map(|cause| match *cause {
+        LossCause::Age(ms) => {
+            let age = quantity::exact_duration(Duration::from_millis(ms));
+            format!("those older than {age}")
+        }
+        LossCause::Size(bytes) => {
+            let size = quantity::exact_bytes(bytes);
+            format!("the oldest ones beyond {size} in a partition")
+        }
+        LossCause::Compaction => String::from("all but the newest of each key"),
+        LossCause::EndOfTier => String::from("those that only tiered storage has"),
+    });
+    let is_estimate = (loss.causes.iter()).any(|cause| matches!(cause, LossCause::Size(_)));
+    format!(
+        "{} {} ({})",
+        if is_estimate { "about" } else { "up to" },
+        human::plural(loss.records, "record"),
+        Vec::from_iter(causes).join("; ")
+    )
+}
+
+/// The gaps in the offsets of topics. Where they are unknown, all offsets count as records.
+#[derive(Debug, Default)]
+pub(crate) struct GapsByPartition(BTreeMap<(String, i32), OffsetGaps>);
+
+impl GapsByPartition {
+    /// Call it before the deletion.
+    pub(crate) async fn ask(client: &Client, topics: &[&str]) -> Self {
+        let mut found = Self::default();
+        let asking = async {
+            let nodes = counting_nodes(client).await;
+            for &topic in topics {
+                let request = UsageRequest::Gaps(topic.to_owned());
+                let responses = ask::<BTreeMap<i32, OffsetGaps>>(client, &nodes, request).await;
+                for (partition, gaps) in responses.into_iter().flatten().flatten() {
+                    found.0.insert((topic.to_owned(), partition), gaps);
+                }
+            }
+        };
+        // The gaps that are known by then still improve the counts.
+        timeout(2 * WAIT_MAX, asking).await.ok();
+        found
+    }
+
+    pub(crate) fn of(&self, topic: &str, partition: i32) -> OffsetGaps {
+        let gaps = self.0.get(&(topic.to_owned(), partition));
+        gaps.cloned().unwrap_or_default()
+    }
+}
+
+/// Empty unless the brokers know the requests. Kafka would log them as errors.
+async fn counting_nodes(client: &Client) -> Vec<Node> {
+    let asking = async {
+        let levels = client.feature_levels().await.ok()?;
+        levels.filter(|levels| levels.supported >= LOSSES_LEVEL)?;
+        Some(client.cluster().await.ok()?.nodes)
+    };
+    let nodes = timeout(WAIT_MAX, asking).await;
+    nodes.ok().flatten().unwrap_or_default()
+}
+
+/// Each node has its own time limit, so that one that hangs does not hide the counts of the others.
+async fn ask<T: DeserializeOwned + Send + 'static>(
+    client: &Client,
+    nodes: &[Node],
+    request: UsageRequest,
+) -> Vec<Result<T, ControlError>> {
+    let request = Request::Usage(request);
+    let mut asking = JoinSet::new();
+    for node in nodes {
+        let client = client.clone();
+        let address = node.address.clone();
+        let request = request.clone();
+        asking.spawn(async move {
+            let response = timeout(WAIT_MAX, control::call(&client, &address, &request)).await;
+            response.map_err(ControlError::unavailable)?
+        });
+    }
+    asking.join_all().await
+}
