@@ -7,7 +7,7 @@ from playwright.sync_api import expect
 from registry import Registry
 from test_permissions import SHOP, grant
 from test_topic_lists import create_fragile_topics
-from tiered_topics import create_evicted_topic
+from tiered_topics import partly_evicted, write
 
 pytestmark = pytest.mark.long
 
@@ -151,8 +151,9 @@ def test_a_name_of_dots_gets_a_reason(node):
 
 
 def test_topics_are_sorted_by_their_size_with_the_tier(own_node):
-    create_evicted_topic(own_node, "evicted")
-    own_node.append(own_node.create("local"), [{"value": "v" * 500_000}])
+    written, _ = partly_evicted(own_node, "evicted")
+    own_node.create("local")
+    write(own_node, "local", len(written) - 30)
     with console_of(own_node.url, "tiered-sizes") as console:
         console.go("topics?sort=-bytes")
         expect(console.page.get_by_role("row").nth(1)).to_contain_text("evicted")

@@ -20,7 +20,7 @@ from playwright.sync_api import expect
 from queues import Queue
 from test_health import corrupt_records
 from test_time_and_power import HOUR_MS, weekend_passes
-from tiered_topics import ENABLE, create_evicted_topic, now_ms, tiered_node
+from tiered_topics import ENABLE, create_evicted_topic, now_ms
 from tiered_topics import RECORDS as EVICTED
 
 NAME = "ledger"
@@ -103,7 +103,7 @@ def queue(node, _directory):
 def tier(*configs):
     @contextlib.contextmanager
     def scene(_node, directory):
-        with tiered_node(directory) as node:
+        with cluster(directory, flags=Backup(directory).flags()) as [node]:
             create_evicted_topic(node, NAME)
             node.call("PATCH", CONFIGS, dict.fromkeys(configs, True))
             yield Scene(node, lambda: topic_state(node))
@@ -114,7 +114,7 @@ def tier(*configs):
 @contextlib.contextmanager
 def lost_store(node, directory):
     with tier()(node, directory) as scene:
-        for history in scene.node.backup.directory.iterdir():
+        for history in (directory / "backup").iterdir():
             shutil.rmtree(history)
         scene.node.run("backup", "now", status=1)
         yield scene
@@ -304,7 +304,8 @@ def test_nothing_is_asked_if_nothing_is_deleted(shared, tmp_path, command, scene
 
 def test_table_has_every_command_with_yes(shared, tmp_path):
     shared.run("man-pages", str(tmp_path))
-    pages = [page for page in tmp_path.iterdir() if r"[\fB\-y\fR|\fB\-\-yes\fR]" in (text := page.read_text()) or r"[\fB\-\-yes" in text]
+    # The synopsis has it in brackets, whereas an example may name the flag of another command.
+    pages = [page for page in tmp_path.iterdir() if r"\-\-yes\fR]" in page.read_text()]
     with_yes = {page.stem.removeprefix("laminarmq-") for page in pages}
     listed = {"-".join(command.split()[:2]) for command, *_ in COMMANDS + SLOW_COMMANDS}
     others = {command.replace(" ", "-") for command in OTHER_COMMANDS}
@@ -439,13 +440,14 @@ def test_dialog_saves_no_loss_that_it_has_not_shown(shared, console, tmp_path):
 
 def test_retention_deletes_what_was_counted(tmp_path):
     with cluster(tmp_path) as [node]:
-        fill(node, FOR_EVER | {"segment.bytes": 1 << 20})
-        # Only whole segments go, so all records have to expire.
-        change = {"retention.ms": 1}
-        eventually("the age of the records", lambda: previewed(node, CONFIGS, change) == len(node.read(f"{TOPIC}/records", offset="start")))
-        node.call("PATCH", CONFIGS, change)
+        path = node.create(NAME, configs=FOR_EVER | {"segment.bytes": 1 << 20})
+        # Only whole segments go, so each record has one.
+        for days in 90, 80, 1, 70:
+            node.append(path, [{"value": "v" * 900_000, "timestamp": now_ms() - days * DAY_MS}])
+        assert previewed(node, CONFIGS, {"retention.ms": None}) == 2
+        node.call("PATCH", CONFIGS, {"retention.ms": None})
         node.restart()  # Retention is checked at each start.
-        eventually("the expiry", lambda: node.get(TOPIC)["records"] == 0)
+        eventually("the expiry", lambda: node.get(TOPIC)["records"] == 2)
 
 
 def test_gap_of_a_restore_is_not_counted(tmp_path):

@@ -9,7 +9,7 @@ from backups import Backup
 from brokers import cluster, eventually, kafka_settings, known_to_all, small_disk
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
-from tiered_topics import ENABLE, MIB, RECORDS, TIERED, create_evicted_topic, write
+from tiered_topics import ENABLE, MIB, RECORDS, create_evicted_topic, partly_evicted
 
 CONSENT = "remote.log.delete.on.disable"
 
@@ -181,20 +181,15 @@ def test_backup_cannot_end_while_a_topic_is_tiered(tmp_path):
 
 
 def test_sizes_include_the_tier_and_count_each_record_once(own_node):
-    create_evicted_topic(own_node, "evicted")
-    own_node.create("both", configs=TIERED)
-    write(own_node, "both", 128)
-    own_node.run("backup", "now")
-    listed = {topic["topic"]: topic for topic in json.loads(own_node.run("topic", "list", "--json").stdout)}
-    served = {topic["name"]: topic for topic in own_node.get("topics")["topics"]}
-    for topics in listed, served:
-        evicted, both = topics["evicted"], topics["both"]
-        assert evicted["total_bytes"] == evicted["bytes"] + evicted["remote_bytes"] > RECORDS * evicted["bytes"]
-        assert both["total_bytes"] == both["bytes"] >= both["remote_bytes"] > 0
-    [size] = re.findall(r"^evicted +1 +1 +\d+ +([\d.]+)MiB", own_node.run("topic", "list").stdout, re.MULTILINE)
-    assert float(size) == pytest.approx(listed["evicted"]["total_bytes"] / MIB, abs=0.1)
+    written, _ = partly_evicted(own_node, "t")
+    size = pytest.approx(sum(map(len, written)), rel=0.03)
+    [listed] = json.loads(own_node.run("topic", "list", "--json").stdout)
+    [served] = own_node.get("topics")["topics"]
+    for topic in listed, served:
+        assert topic["bytes"] != size and topic["total_bytes"] == size
+    [shown] = re.findall(r"^t +1 +1 +\d+ +([\d.]+)MiB", own_node.run("topic", "list").stdout, re.MULTILINE)
+    assert float(shown) * MIB == size
 
-    tiers = sum(topic["remote_bytes"] for topic in served.values())
-    assert own_node.get("backup")["backup"]["tier_bytes"] == tiers
+    assert own_node.get("backup")["backup"]["tier_bytes"] == served["remote_bytes"]
     [(total, tiered)] = re.findall(r"([\d.]+) MiB, of which ([\d.]+) MiB in tiered", own_node.run("backup", "status").stdout)
-    assert float(total) >= float(tiered) == pytest.approx(tiers / MIB, abs=0.1)
+    assert float(total) * MIB == size and float(tiered) * MIB == size
