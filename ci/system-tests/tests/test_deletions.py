@@ -168,6 +168,7 @@ OF_ALL = "kafka-configs --alter --entity-type brokers --entity-default"
 OF_NODE = "kafka-configs --alter --entity-type brokers --entity-name 1"
 SMALL_DEFAULT = {"log.retention.bytes": LIMIT}
 UNLIMITED_SIZE = topic(FOR_EVER | {"retention.bytes": -1}, SMALL_DEFAULT)
+UNLIMITED_NODE = topic(FOR_EVER, SMALL_DEFAULT, "log.retention.bytes=-1")
 SUSPENDED = topic({"expiry.suspended": True})
 
 COMMANDS = [
@@ -190,7 +191,7 @@ COMMANDS = [
     (f"{OF_ALL} --add-config log.cleanup.policy=compact", topic(), BY_COMPACTION, PROCEEDS),
     (f"{OF_ALL} --delete-config log.cleanup.policy", topic({}, {"log.cleanup.policy": ""}), BY_AGE, PROCEEDS),
     (f"{OF_NODE} --add-config log.retention.bytes={LIMIT}", topic(), BY_SIZE, PROCEEDS),
-    (f"{OF_NODE} --delete-config log.retention.bytes", topic(FOR_EVER, SMALL_DEFAULT, "log.retention.bytes=-1"), BY_SIZE, PROCEEDS),
+    (f"{OF_NODE} --delete-config log.retention.bytes", UNLIMITED_NODE, BY_SIZE, PROCEEDS),
     ("backup resume-expiry", SUSPENDED, BY_AGE, REFUSES),
     (f"queue purge {NAME}", queue, f"{JOBS} unfinished jobs", REFUSES),
     (f"queue delete {NAME}", queue, f"{JOBS} unfinished jobs and 0 dead letters", REFUSES),

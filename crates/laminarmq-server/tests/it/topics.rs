@@ -1,6 +1,7 @@
 //! Commands that change topics, and those for the cluster, against a real broker.
 
 use laminarmq_testkit::commands::broker::Broker;
+use laminarmq_testkit::commands::said;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -176,6 +177,19 @@ fn the_oldest_records_are_trimmed() {
     assert_eq!(starts(), [10, 10]);
     broker.produce(&["t", "-p", "0"], b"after\n");
     assert_eq!(broker.all("t", r"%o %s\n"), "10 after\n");
+}
+
+#[test]
+fn reset_of_the_retention_counts_by_the_default_that_will_apply() {
+    let (_dir, broker) = broker();
+    let set_default = "kafka-configs --alter --entity-type brokers --entity-default --add-config log.retention.ms=0";
+    let changed = said(&mut broker.command(&Vec::from_iter(set_default.split(' '))));
+    assert_eq!(changed.code, Some(0), "{}", changed.stderr);
+    broker.ok(&["topic", "create", "t", "-c", "retention=forever"]);
+    broker.produce(&["t"], b"a\nb\nc\n");
+    let reset = ["topic", "alter-config", "t", "--unset", "retention.ms"];
+    let warning = said(&mut broker.command(&reset)).stderr;
+    assert!(warning.contains("`t` loses up to 3 records"), "{warning}");
 }
 
 #[test]

@@ -172,7 +172,7 @@ impl Broker {
         command
     }
 
-    /// Runs a command, which must succeed without output on stderr. Returns its stdout.
+    /// Runs a command, which must succeed without output on stderr, except the count that each deletion of records has. Returns its stdout.
     #[track_caller]
     pub fn ok(&self, arguments: &[&str]) -> String {
         let Said {
@@ -180,9 +180,15 @@ impl Broker {
             stdout,
             stderr,
         } = said(&mut self.command(arguments));
+        let is_deletion = matches!(arguments, ["topic", "delete" | "trim", ..]);
+        let is_count =
+            |line: &str| line.starts_with("warning: topic `") && line.contains("` loses ");
+        let unexpected = stderr
+            .lines()
+            .filter(|line| !(is_deletion && is_count(line)));
         assert_eq!(
-            (code, stderr.as_str()),
-            (Some(0), ""),
+            (code, Vec::from_iter(unexpected)),
+            (Some(0), Vec::new()),
             "{arguments:?}: {stdout}"
         );
         stdout
