@@ -226,6 +226,15 @@ def cases(rows, *marks):
     return [pytest.param(*row, id=row[0], marks=marks) for row in rows]
 
 
+def cases_by_command(*behaviours):
+    """Only the first row of each command is in the quick suite."""
+    first, further = {}, []
+    for row in COMMANDS:
+        if row[-1] in behaviours and first.setdefault(tuple(row[0].split()[:2]), row) is not row:
+            further.append(row)
+    return cases(first.values()) + cases(further, pytest.mark.slow)
+
+
 def on_terminal(node, words, answer):
     """Returns the exit status, and all that the terminal has shown. The answer is typed ahead."""
     keyboard, terminal = pty.openpty()
@@ -269,14 +278,14 @@ def test_command_counts_and_asks(shared, tmp_path, command, scene, count, behavi
         assert status == 0, shown
 
 
-@pytest.mark.parametrize("command, scene, count, _behaviour", cases(row for row in COMMANDS if row[-1] != NEVER_ASKS))
+@pytest.mark.parametrize("command, scene, count, _behaviour", cases_by_command(PROCEEDS, REFUSES))
 def test_yes_skips_the_question_and_keeps_the_count(shared, tmp_path, command, scene, count, _behaviour):
     with deleting(scene, shared, tmp_path):
         status, shown = on_terminal(shared, [*command.split(), "--yes"], "no")
         assert status == 0 and re.search(count, shown) and QUESTION not in shown, shown
 
 
-@pytest.mark.parametrize("command, scene, count, _behaviour", cases(row for row in COMMANDS if row[-1] == PROCEEDS))
+@pytest.mark.parametrize("command, scene, count, _behaviour", cases_by_command(PROCEEDS))
 def test_script_gets_a_warning(shared, tmp_path, command, scene, count, _behaviour):
     with deleting(scene, shared, tmp_path):
         assert re.search(f"warning: .*{count}", shared.run(*command.split()).stderr)
