@@ -73,6 +73,9 @@ def serving(node, text):
         ),
         (f"{LISTENERS} | NODE_ID=0 | CONTROLLER_QUORUM_VOTERS=0@kafka:9093", {"cluster": None, "listen": "0.0.0.0:9092"}),
         (f"{LISTENERS} | CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=localhost:9093", {"cluster": None}),
+        # Only the resolver knows this spelling of 127.0.0.1.
+        (f"{LISTENERS} | CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=0x7f000001:9093", {"cluster": None}),
+        (f"{LISTENERS} | CONTROLLER_QUORUM_VOTERS=1@0x7f000001:9093", {"cluster": None}),
         (f"{ZOOKEEPER} | BROKER_ID=1", {"cluster": None}),
         (f"{ZOOKEEPER} | ADVERTISED_LISTENERS=PLAINTEXT://kafka:29092", {"cluster": None}),
         ("DELETE_TOPIC_ENABLE=true | ZEBRA=hunter2", {"KAFKA_DELETE_TOPIC_ENABLE": "needless", "KAFKA_ZEBRA": "unsupported"}),
@@ -103,6 +106,8 @@ def test_translations(given, expected):
         "PROCESS_ROLES=broker | CONTROLLER_QUORUM_VOTERS=1@controller:9093",
         "CONTROLLER_QUORUM_VOTERS=1@first:9093 | NODE_ID=2",
         f"CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=first:9093 | {LISTENERS}",
+        f"CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=0x7f000001:9094 | {LISTENERS}",
+        f"CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=0x7f000001:9093,0x7f000002:9093 | {LISTENERS}",
         f"{ZOOKEEPER} | BROKER_ID=2",
         f"{ZOOKEEPER} | BROKER_ID=1 | OFFSETS_TOPIC_REPLICATION_FACTOR=3",
         f"{ZOOKEEPER} | ADVERTISED_LISTENERS=PLAINTEXT://kafka1:9092",

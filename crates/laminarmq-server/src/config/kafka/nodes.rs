@@ -3,6 +3,7 @@
 //! Brokers that were one cluster must not become single nodes: clients would spread their records over them without an error.
 
 use std::collections::BTreeMap;
+use std::net::{ToSocketAddrs as _, UdpSocket};
 
 use laminarmq_broker::{HostPort, SecurityProtocol};
 use laminarmq_cli::values::address;
@@ -120,7 +121,9 @@ fn translate_voters(
     let voters = parse_voters(value)?;
     let own = match given.first_of(&IDS) {
         Some(own) => own,
-        None if voters.len() == 1 && voters.values().all(|it| is_this_node(it, listeners)) => {
+        None if voters.len() == 1
+            && voters.values().all(|it| leads_to_this_node(it, listeners)) =>
+        {
             return Ok(Size::SingleNode);
         }
         None => return Err(value.problem("node.id must say which of these nodes this is")),
@@ -179,9 +182,13 @@ fn parse_voters(value: &Value) -> Result<BTreeMap<i128, HostPort>, String> {
 }
 
 fn check_is_only_server(servers: &Value, listeners: &Listeners<'_>) -> Result<(), String> {
+    let is_own = match servers.items().count() {
+        1 => leads_to_this_node,
+        _ => is_this_node,
+    };
     if servers
         .items()
-        .all(|item| address::parse(item).is_ok_and(|server| is_this_node(&server, listeners)))
+        .all(|item| address::parse(item).is_ok_and(|server| is_own(&server, listeners)))
     {
         Ok(())
     } else {
@@ -195,11 +202,27 @@ fn is_this_node(controller: &HostPort, listeners: &Listeners<'_>) -> bool {
         || listeners
             .addresses_for_others()
             .any(|it| it.host == controller.host);
-    has_host
-        && listeners
-            .for_controllers
+    has_host && has_port(controller, listeners)
+}
+
+/// For the only entry of a list, which may have the name of a Compose service.
+fn leads_to_this_node(controller: &HostPort, listeners: &Listeners<'_>) -> bool {
+    is_this_node(controller, listeners)
+        || (has_port(controller, listeners) && resolves_to_this_machine(&controller.host))
+}
+
+fn has_port(controller: &HostPort, listeners: &Listeners<'_>) -> bool {
+    let mut own = listeners.for_controllers.iter();
+    own.any(|it| it.listen.port == controller.port)
+}
+
+/// Only the addresses of this machine can be bound. A name that also has others stands for several nodes.
+fn resolves_to_this_machine(host: &str) -> bool {
+    let addresses = Vec::from_iter((host, 0).to_socket_addrs().into_iter().flatten());
+    !addresses.is_empty()
+        && addresses
             .iter()
-            .any(|it| it.listen.port == controller.port)
+            .all(|address| UdpSocket::bind(address).is_ok())
 }
 
 /// With ZooKeeper, the settings of brokers do not name each other.
