@@ -55,6 +55,22 @@ def allow_describing(node):
     node.call("POST", "acls", rule)
 
 
+def test_check_also_verifies_as_in_version_0_2(tmp_path):
+    backup = Backup(tmp_path)
+    assert "no restore point" in backup.run("backup", "check").stderr
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        node.append(node.create("t"), [{"value": "v"}])
+        node.run("backup", "now")
+        assert "verified point" in node.run("backup", "check").stdout
+    checked = result(backup, "check")
+    assert checked["ok"] and checked["checks"] and result(backup, "verify").items() < checked.items()
+    assert result(backup, "check", "--point", checked["point"])["entries"] == checked["entries"]
+    for folder in ["data", "points"]:
+        for file in backup.objects(folder):
+            file.write_text("damaged")
+        assert not result(backup, "check", status=1)["ok"]
+
+
 def test_all_commands_name_the_same_point(tmp_path, monkeypatch):
     backup = Backup(tmp_path)
     assert "no restore point" in failure(backup, "list")

@@ -32,7 +32,7 @@ pub(crate) enum BackupCommand {
     /// Show the age of the last restore point, and what is wrong
     #[command(aliases = ["info", "describe"], after_help = status::EXAMPLES)]
     Status(status::StatusArgs),
-    /// Try everything that a broker needs of a store, and say what is missing
+    /// Try everything that a broker needs of a store, and verify its newest restore point
     #[command(after_help = check::EXAMPLES)]
     Check(check::CheckArgs),
     /// List the restore points

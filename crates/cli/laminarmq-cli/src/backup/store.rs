@@ -87,6 +87,16 @@ impl StoreArgs {
         })
     }
 
+    /// Whether [`Self::open_history`] would find points in `source`, readable or not.
+    pub(super) async fn has_points(&self, source: &Source) -> Result<bool, Failure> {
+        if source.history.is_none() && self.location()?.is_none() {
+            return Ok(false);
+        }
+        Ok(!histories_with_points(&source.bucket, source.history)
+            .await?
+            .is_empty())
+    }
+
     /// `None`: it is that of the cluster.
     fn location(&self) -> Result<Option<Location>, Failure> {
         let (name, text) = match (&self.from, variable(LOCATION_VARIABLE)) {
@@ -135,11 +145,13 @@ impl StoreArgs {
     }
 }
 
-/// The histories that have points, of which at least one can be read. Others may have another key.
-pub(super) async fn histories(
+type Histories = Vec<(History, Result<Listing, BackupError>)>;
+
+/// The histories that have points, readable or not.
+async fn histories_with_points(
     bucket: &Bucket,
     wanted: Option<HistoryId>,
-) -> Result<Vec<(History, Result<Listing, BackupError>)>, Failure> {
+) -> Result<Histories, Failure> {
     let candidates = match wanted {
         Some(id) => vec![bucket.history(id)],
         None => bucket.histories().await.map_err(Failure::failed)?,
@@ -152,6 +164,15 @@ pub(super) async fn histories(
             listing => found.push((history, listing)),
         }
     }
+    Ok(found)
+}
+
+/// The histories that have points, of which at least one can be read. Others may have another key.
+pub(super) async fn histories(
+    bucket: &Bucket,
+    wanted: Option<HistoryId>,
+) -> Result<Histories, Failure> {
+    let found = histories_with_points(bucket, wanted).await?;
     match (found.first(), wanted) {
         (None, Some(id)) => Err(Failure::failed(format_args!(
             "the backup has no restore point in history {id}"

@@ -3,13 +3,15 @@
 use std::time::Instant;
 
 use clap::Args;
-use laminarmq_backup::{BackupError, Download, Extent, History, Point, TierReader, TierSuspect};
+use laminarmq_backup::{
+    BackupError, Download, Extent, History, Listing, Point, TierReader, TierSuspect,
+};
 use laminarmq_client::clock;
 use laminarmq_control::messages::is_internal;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::progress::{Progress, Unit};
 use laminarmq_text::output::{self, Out, human};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::point::{self, PointArgs};
 use super::store::StoreArgs;
@@ -46,12 +48,33 @@ pub(crate) struct VerifyArgs {
 
 pub(super) async fn run(args: &VerifyArgs) -> Result<(), Failure> {
     let (history, listing) = args.store.open_history(args.point.history).await?;
-    let point = args.point.load(&history, &listing).await?;
+    let verified = verify(args, &history, &listing).await?;
+    let mut out = Out::stdout();
+    if args.json.json {
+        out.json(&verified.json)?;
+    } else {
+        out.line(verified.text)?;
+    }
+    out.flush()
+}
+
+/// The two forms of the result.
+pub(super) struct Verified {
+    pub(super) json: Value,
+    pub(super) text: String,
+}
+
+pub(super) async fn verify(
+    args: &VerifyArgs,
+    history: &History,
+    listing: &Listing,
+) -> Result<Verified, Failure> {
+    let point = args.point.load(history, listing).await?;
     let view = point::view(&point.summary);
     let tier_sizes = point.catalog.tiers().map(|tier| tier.bytes());
     let tier_bytes = tier_sizes.fold(0, u64::saturating_add);
     let mut meter = Meter::new(view.bytes.saturating_add(tier_bytes));
-    let read = read_all(&history, &point, &mut meter, args.repair).await;
+    let read = read_all(history, &point, &mut meter, args.repair).await;
     meter.bar.finish();
     let entries = match read {
         Ok(entries) => entries,
@@ -63,31 +86,25 @@ pub(super) async fn run(args: &VerifyArgs) -> Result<(), Failure> {
         .keys()
         .filter(|name| !is_internal(name))
         .count();
-    let mut out = Out::stdout();
-    if args.json.json {
-        let fields = [
-            ("history", json!(history.id.to_string())),
-            ("topics", json!(topics)),
-            ("entries", json!(entries)),
-            ("tier_bytes", json!(tier_bytes)),
-        ];
-        out.json(&point::json_with(view, fields))?;
-    } else {
-        let topics = human::plural(topics as u64, "topic");
-        let size = match tier_bytes {
-            0 => human::bytes(view.bytes),
-            bytes => format!(
-                "{}, and {} in tiers",
-                human::bytes(view.bytes),
-                human::bytes(bytes)
-            ),
-        };
-        out.line(format_args!(
-            "verified {}: {topics}, {size}",
-            point::title(view)
-        ))?;
-    }
-    out.flush()
+    let fields = [
+        ("history", json!(history.id.to_string())),
+        ("topics", json!(topics)),
+        ("entries", json!(entries)),
+        ("tier_bytes", json!(tier_bytes)),
+    ];
+    let topics = human::plural(topics as u64, "topic");
+    let size = match tier_bytes {
+        0 => human::bytes(view.bytes),
+        bytes => format!(
+            "{}, and {} in tiers",
+            human::bytes(view.bytes),
+            human::bytes(bytes)
+        ),
+    };
+    Ok(Verified {
+        json: point::json_with(view, fields),
+        text: format!("verified {}: {topics}, {size}", point::title(view)),
+    })
 }
 
 async fn failure(point: &Point, error: &BackupError, args: &VerifyArgs) -> Failure {
