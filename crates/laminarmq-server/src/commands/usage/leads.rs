@@ -28,6 +28,14 @@ const NEW_PASSWORD: &str = "a password is generated, unless --new-password-file 
 const GRANT: &str = "`laminarmq acl create --principal NAME --produce --topic TOPIC` allows something, `laminarmq acl list` shows what is allowed";
 const PREFIXES: &str = "--topic NAME and --group NAME are literal names, --topic-prefix TEXT and --group-prefix TEXT are prefixes";
 const WORK: &str = "`laminarmq queue work NAME -- COMMAND` runs a command for each job, `laminarmq queue peek NAME` only shows jobs";
+const BACKUP_PLACE: &str = "`laminarmq serve --backup URL` backs up continuously, to file:///DIRECTORY or s3://BUCKET/PREFIX; \
+    `laminarmq backup now` then writes a restore point; `laminarmq topic export TOPIC FILE` saves one topic";
+const MIRROR: &str = "`laminarmq mirror run -b SOURCE:PORT --to-brokers TARGET:PORT` mirrors a cluster; -b always names the source";
+const TIERING: &str = "`laminarmq topic describe TOPIC` shows the local and the remote size, `laminarmq backup status` the state of the uploads; \
+    `laminarmq topic alter-config TOPIC -c remote.storage.enable=true` turns tiering on";
+const MIRROR_ENDS: &[&str] = &["--from", "--source", "--to", "--target", "--destination"];
+/// Stands for any path or URL among the guessed words.
+const ANY_PATH: &str = "/";
 const JOIN: &str = "`laminarmq serve --join HOST:PORT` on the new machine adds a node";
 
 /// The command, the guessed words after it, and the lead.
@@ -107,6 +115,13 @@ const LEADS: &[(&str, &[&str], &str)] = &[
     ("queue create", &["--fifo", "--ordered"], "--order key delivers the jobs of each key one at a time, in their order"),
     ("queue create", &["--retries", "--max-retries", "--max-receive-count", "--delivery-limit"], "--max-deliveries N limits the deliveries of a job, the first one included"),
     ("queue", &["count", "size", "stats", "length", "status"], "`laminarmq queue list` shows the numbers of jobs"),
+    ("", &["tiering", "tier", "tiers", "tiered-storage"], TIERING),
+    ("mirror", MIRROR_ENDS, MIRROR),
+    ("mirror run", MIRROR_ENDS, MIRROR),
+    ("mirror verify", MIRROR_ENDS, MIRROR),
+    ("mirror promote", MIRROR_ENDS, MIRROR),
+    ("backup", &[ANY_PATH, "--to", "--dir"], BACKUP_PLACE),
+    ("backup now", &[ANY_PATH, "--to", "--dir"], BACKUP_PLACE),
     ("backup", &["restore", "recover"], RESTORE),
     ("backup", &["enable", "init", "start"], "`laminarmq serve --backup s3://BUCKET/PREFIX` turns the backup on"),
     ("backup", &["unpin", "release"], "`laminarmq backup keep --point 17 --undo` lets a kept point expire again"),
@@ -223,7 +238,9 @@ const OF_CLIENTS: &[(&[&str], &str)] = &[
 pub(super) fn find(path: &[&str], word: &str) -> Option<&'static str> {
     let command = path.join(" ");
     let word = word.to_lowercase();
-    let is_guess = |guesses: &[&str]| guesses.contains(&word.as_str());
+    let is_path = word.contains(['/', '.']) && !word.starts_with('-');
+    let word = if is_path { ANY_PATH } else { &word };
+    let is_guess = |guesses: &[&str]| guesses.contains(&word);
     let own = LEADS
         .iter()
         .find(|(known, guesses, _)| *known == command && is_guess(guesses));
