@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use laminarmq_client::{BrokerAddress, Client, ClientError, ClientOptions, Security, clock};
 use laminarmq_control::LocalBrokers;
+use laminarmq_query::quoting::shell_word;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 
@@ -177,14 +178,15 @@ impl Bootstrap {
             ),
             ([], _) => String::from("is the broker running? start one with `laminarmq serve`"),
             ([one], Source::Default) => format!(
-                "a broker of this machine has the address {one}; add `-b {one}`, or save it for all commands with \
-                 `laminarmq profile create local -b {one} --use`"
+                "a broker of this machine has the address {one}; add `-b {word}`, or save it for all commands with \
+                 `laminarmq profile create local -b {word} --use`",
+                word = shell_word(one)
             ),
-            ([one], _) => format!("a broker of this machine has the address {one}; use `{flag} {one}`"),
+            ([one], _) => format!("a broker of this machine has the address {one}; use `{flag} {}`", shell_word(one)),
             (all, _) => format!(
                 "brokers of this machine have the addresses {}; name one, as in `{flag} {}`",
                 all.join(", "),
-                all[0]
+                shell_word(&all[0])
             ),
         })
     }

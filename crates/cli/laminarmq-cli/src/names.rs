@@ -1,5 +1,7 @@
 //! Names of topics, queues and groups on the command line.
 
+use laminarmq_query::quoting::shell_word;
+
 use crate::values::typed;
 
 /// Kafka's limit for the name of a topic.
@@ -21,7 +23,8 @@ pub(super) fn topic(text: &str) -> Result<String, String> {
     }
     if name.contains('=') && !name.starts_with('=') {
         return Err(format!(
-            "this is no name of a topic; a topic config needs -c: -c {name}"
+            "this is no name of a topic; a topic config needs -c: -c {}",
+            shell_word(name)
         ));
     }
     Ok(name.to_owned())

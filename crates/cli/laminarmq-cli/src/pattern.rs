@@ -4,6 +4,7 @@
 
 use std::ffi::OsString;
 
+use laminarmq_query::quoting::shell_word;
 use laminarmq_text::failure::Failure;
 use regex::Regex;
 
@@ -20,7 +21,7 @@ impl Patterns {
                 let what = format_args!(
                     "in the regular expression `{text}`, `*` does not stand for any text"
                 );
-                return Err(Failure::usage(what).hint(format_args!("write '{meant}'")));
+                return Err(Failure::usage(what).hint(format_args!("write {}", shell_word(meant))));
             }
             anchored(text).map_err(|error| {
                 // The last line has the reason; the others draw a marker below the pattern.

@@ -21,6 +21,7 @@ use laminarmq_client::{
     Acks, Client, Landmark, Producer, ProducerOptions, Stopped, Summary, Topic,
 };
 use laminarmq_kafka::batch::{Compression, NewRecord};
+use laminarmq_query::quoting::shell_word;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, human};
 
@@ -369,7 +370,7 @@ fn warn_of_losses(source: &TopicConfig, topic: &str, configs: &Configs) {
         output::warn(format_args!(
             "the configs of `{topic}` will remove records that the original topic retains: \
              `laminarmq topic alter-config {topic} -c {}` keeps them",
-            losses.join(" -c ")
+            Vec::from_iter(losses.iter().map(shell_word)).join(" -c ")
         ));
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use crate::{BrokerAddress, ClientOptions};
 use laminarmq_kafka::batch::BatchError;
 use laminarmq_kafka::{ApiKey, DecodeError, EncodeError, ErrorCode};
+use laminarmq_query::quoting::shell_operand;
 
 use laminarmq_security::tls;
 
@@ -251,16 +252,21 @@ impl ClientError {
             Self::Timeout { .. } => String::from("is the broker overloaded? try again later"),
             Self::Unsupported { .. } => String::from("use the same version on both sides"),
             Self::NoSuchTopic(topic) => {
+                let topic = shell_operand(topic);
                 format!(
                     "`laminarmq topic list` lists all topics, `laminarmq topic create {topic}` \
                      creates it"
                 )
             }
             Self::NoSuchPartition { topic, .. } => {
-                format!("`laminarmq topic describe {topic}` lists them")
+                format!(
+                    "`laminarmq topic describe {}` lists them",
+                    shell_operand(topic)
+                )
             }
             Self::NoSuchGroup(_) => String::from("`laminarmq group list` lists all groups"),
             Self::GroupInUse(group) => {
+                let group = shell_operand(group);
                 format!("stop them first; `laminarmq group describe {group}` lists them")
             }
             Self::NoLeader { .. } => String::from("wait for an election, then try again"),

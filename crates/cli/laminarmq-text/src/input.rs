@@ -14,7 +14,8 @@ use laminarmq_input::options::{InputOptions, Origin};
 use laminarmq_input::splitter::Line;
 use laminarmq_input::stream::read_all;
 use laminarmq_input::warnings::Warnings;
-use rustix::fs::FileType;
+use laminarmq_query::quoting::shell_word;
+use rustix::fs::{FileType, SeekFrom};
 use tokio::sync::mpsc;
 
 use crate::failure::Failure;
@@ -35,28 +36,22 @@ pub struct Input {
     length: Option<u64>,
     is_terminal: bool,
     is_compressed: bool,
+    /// The position at which standard input began, if it is a regular file.
+    stdin_start: Option<u64>,
 }
 
 impl Input {
     /// Opens `file`, or standard input, and starts to read.
     pub fn open(file: Option<&Path>, options: InputOptions) -> Result<Self, Failure> {
         let Some(path) = file.filter(|path| *path != Path::new("-")) else {
-            let stat = rustix::fs::fstat(io::stdin());
-            let origin = Origin {
-                name: String::from("standard input"),
-                is_file: stat.is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file()),
-            };
-            return Ok(Self {
-                is_terminal: io::stdin().is_terminal(),
-                ..Self::read(io::stdin(), origin, options)
-            });
+            return Ok(Self::standard(options));
         };
         let cannot = |error: io::Error| {
             let failure = Failure::failed(format_args!("cannot read {}: {error}", path.display()));
             match error.kind() {
                 io::ErrorKind::NotFound if !options.is_structured() => failure.hint(format_args!(
                     "give a readable file, or nothing for standard input; `--value {}` writes this text",
-                    path.display()
+                    shell_word(path.display())
                 )),
                 _ => failure.hint("give a readable file, or nothing for standard input"),
             }
@@ -78,6 +73,41 @@ impl Input {
             is_compressed: compressed::is_compressed(&head[..count]),
             ..Self::read(file, origin, options)
         })
+    }
+
+    fn standard(options: InputOptions) -> Self {
+        let stat = rustix::fs::fstat(io::stdin()).ok();
+        let file = stat.filter(|stat| FileType::from_raw_mode(stat.st_mode).is_file());
+        // Another program may have read the first lines.
+        let start = file.and_then(|_| rustix::fs::tell(io::stdin()).ok());
+        let mut head = [0; compressed::HEAD_BYTES];
+        let count = start.and_then(|start| rustix::io::pread(io::stdin(), &mut head, start).ok());
+        let origin = Origin {
+            name: String::from("standard input"),
+            is_file: file.is_some(),
+        };
+        Self {
+            is_terminal: io::stdin().is_terminal(),
+            is_compressed: compressed::is_compressed(&head[..count.unwrap_or(0)]),
+            stdin_start: start,
+            ..Self::read(io::stdin(), origin, options)
+        }
+    }
+
+    /// Whether it is a regular file, which can be opened again after [`Self::rewind`].
+    pub fn is_repeatable(&self) -> bool {
+        self.length.is_some() || self.stdin_start.is_some()
+    }
+
+    /// Returns standard input to where it began. All records must have been read.
+    pub fn rewind(self) -> Result<(), Failure> {
+        if let Some(start) = self.stdin_start {
+            rustix::fs::seek(io::stdin(), SeekFrom::Start(start)).map_err(|error| {
+                Failure::failed(format_args!("cannot read standard input again: {error}"))
+                    .hint("name the file as an argument")
+            })?;
+        }
+        Ok(())
     }
 
     /// The input that `--value` gives: one record, unless it is JSON or CSV.
@@ -129,10 +159,11 @@ impl Input {
             length: None,
             is_terminal: false,
             is_compressed: false,
+            stdin_start: None,
         }
     }
 
-    /// Size in bytes of a named, regular file. Only such an input can be read again.
+    /// Size in bytes of a named, regular file.
     pub fn length(&self) -> Option<u64> {
         self.length
     }
@@ -142,7 +173,7 @@ impl Input {
         self.is_terminal
     }
 
-    /// Whether it is a named file that is compressed.
+    /// Whether it is a regular file that is compressed.
     pub fn is_compressed(&self) -> bool {
         self.is_compressed
     }

@@ -9,6 +9,7 @@ use laminarmq_broker_node::config::{
 use laminarmq_broker_node::disk::data_dir::{DataDir, DataDirError, FirstStart, Secured};
 use laminarmq_broker_services::NodeContext;
 use laminarmq_metadata::Image;
+use laminarmq_query::quoting::{shell_flag, shell_word};
 use laminarmq_security::Secret;
 use laminarmq_types::ids::NodeId;
 use std::collections::BTreeSet;
@@ -245,13 +246,15 @@ fn flags(config: &BrokerConfig) -> String {
         flags.push(format!("--security {}", protocols.join(",")));
     }
     if let Some(Certificates::Files { cert, key }) = &security.certificates {
-        flags.push(format!("--tls-cert {cert:?} --tls-key {key:?}"));
+        let cert = shell_word(cert.display());
+        let key = shell_word(key.display());
+        flags.push(format!("--tls-cert {cert} --tls-key {key}"));
     }
     flags.extend(
         security
             .client_ca
             .iter()
-            .map(|it| format!("--tls-client-ca {it:?}")),
+            .map(|it| format!("--tls-client-ca {}", shell_word(it.display()))),
     );
     flags.extend(login_flags(security));
     flags.join(" ")
@@ -261,7 +264,7 @@ fn flags(config: &BrokerConfig) -> String {
 fn login_flags(security: &SecurityConfig) -> Vec<String> {
     let default = SecurityConfig::default();
     let mut flags = Vec::new();
-    let mut add = |name: &str, value: &str| flags.push(format!("--{name} {}", quoted(value)));
+    let mut add = |name: &str, value: &str| flags.push(shell_flag(&format!("--{name}"), value));
     let list = |names: &BTreeSet<String>, separator| {
         Vec::from_iter(names.iter().map(String::as_str)).join(separator)
     };
@@ -311,13 +314,4 @@ fn login_flags(security: &SecurityConfig) -> Vec<String> {
         .iter()
         .for_each(|it| add("audit-log", &it.to_string_lossy()));
     flags
-}
-
-/// Makes one word for a shell.
-fn quoted(text: &str) -> String {
-    let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_./:,".contains(it);
-    if !text.is_empty() && text.chars().all(is_plain) {
-        return text.to_owned();
-    }
-    format!("'{}'", text.replace('\'', r"'\''"))
 }

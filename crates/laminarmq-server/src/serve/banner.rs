@@ -9,6 +9,7 @@ use laminarmq_broker::{BrokerConfig, FlushMode, ListenerConfig, Running};
 use laminarmq_cli::backup::Location;
 use laminarmq_cli::values::address::KAFKA_PORT;
 use laminarmq_cli::values::quantity;
+use laminarmq_query::quoting::shell_word;
 use laminarmq_text::{development_build, output};
 use serde_json::json;
 
@@ -214,11 +215,11 @@ impl Facts<'_> {
     }
 
     /// The shell command for this program: its path, if it was started by path.
-    fn program(&self) -> &str {
+    fn program(&self) -> String {
         if self.program.contains('/') {
-            &self.program
+            shell_word(&self.program)
         } else {
-            "laminarmq"
+            String::from("laminarmq")
         }
     }
 
@@ -233,7 +234,7 @@ impl Facts<'_> {
         if self.is_default_selected && address == SocketAddr::from(([127, 0, 0, 1], KAFKA_PORT)) {
             String::new()
         } else {
-            format!(" -b {address}")
+            format!(" -b {}", shell_word(address))
         }
     }
 }
@@ -273,7 +274,10 @@ mod tests {
             "target/release/laminarmq consume greetings -o start -b 127.0.0.1:9093"
         );
         assert_eq!(facts("0.0.0.0:9092", "laminarmq").brokers(), "");
-        assert_eq!(facts("[::]:9092", "laminarmq").brokers(), " -b [::1]:9092");
+        assert_eq!(
+            facts("[::]:9092", "laminarmq").brokers(),
+            " -b '[::1]:9092'"
+        );
         let with_profile = Facts {
             is_default_selected: false,
             ..usual

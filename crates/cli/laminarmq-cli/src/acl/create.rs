@@ -7,6 +7,7 @@ use laminarmq_client::Client;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::DescribeUserScramCredentialsRequest;
 use laminarmq_kafka::messages::describe_user_scram_credentials::UserName;
+use laminarmq_query::quoting::shell_flag;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out, human};
 use serde_json::{Value, json};
@@ -124,7 +125,10 @@ fn star_warning(pattern: &Pattern) -> Option<String> {
     let meant = match start.trim_end_matches('.') {
         _ if name == WILDCARD && pattern.pattern_type == LITERAL => return None,
         "" => format!("--{flag} '*' stands for all names"),
-        _ => format!("--{flag}-prefix {start} stands for all names that start so"),
+        _ => format!(
+            "{} stands for all names that start so",
+            shell_flag(&format!("--{flag}-prefix"), start)
+        ),
     };
     Some(format!(
         "the `*` in `{name}` is no wildcard, and matches only itself; {meant}"

@@ -6,6 +6,7 @@
 use std::io::{self, BufRead, Read, Write as _};
 use std::path::Path;
 
+use laminarmq_query::quoting::{shell_operand, shell_word};
 use laminarmq_text::failure::Failure;
 
 /// Extensions of compressed files that an export does not write, with the program that does.
@@ -44,13 +45,15 @@ impl ExportFormat {
         };
         let extension = stem.rsplit_once('.').map_or("", |(_, extension)| extension);
         let path = path.display();
+        let topic = shell_operand(topic);
+        let file = shell_word(&path);
         let compressor = COMPRESSORS.iter().find(|(known, _)| *known == extension);
         let hint = if let Some((_, program)) = compressor {
-            format!("use .gz or .zst, or `laminarmq topic export {topic} | {program} > {path}`")
+            format!("use .gz or .zst, or `laminarmq topic export {topic} | {program} > {file}`")
         } else if TABLES.contains(&extension) {
             format!(
                 "use a name that ends in .jsonl, or convert the records: `laminarmq topic export {topic} | \
-                 jq -r '[.partition, .offset, .timestamp, .key, .value] | @{extension}'{pipe} > {path}`"
+                 jq -r '[.partition, .offset, .timestamp, .key, .value] | @{extension}'{pipe} > {file}`"
             )
         } else if OTHERS.contains(&extension) {
             String::from("use a name that ends in .jsonl, .jsonl.gz or .jsonl.zst")

@@ -16,6 +16,7 @@ use std::process::ExitStatus;
 use std::task::Poll;
 
 use clap::Args;
+use laminarmq_query::quoting::shell_word;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{self, Out};
@@ -239,7 +240,7 @@ fn report_exit(place: &Place, id: u16, status: Option<ExitStatus>, left: usize, 
     if left > 0 {
         output::note(format_args!(
             "to restart it:  {}",
-            command_line(&place.words(id))
+            command_line(place.words(id))
         ));
     }
 }
@@ -263,7 +264,7 @@ fn introduce(args: &DemoArgs, place: &Place, nodes: &[Node]) -> Result<(), Failu
         ]);
     }
     let victim = nodes.first().and_then(Node::pid).unwrap_or(0);
-    let say = |words: &str| command_line(&[words.to_owned()]);
+    let say = |words: &str| command_line(words.split(' '));
     let mut commands = vec![(
         "variable",
         format!("export LAMINARMQ_BROKERS={}", place.brokers()),
@@ -308,8 +309,9 @@ fn introduce(args: &DemoArgs, place: &Place, nodes: &[Node]) -> Result<(), Failu
 }
 
 /// The shell command that runs this program with these arguments, for pasting.
-fn command_line(words: &[String]) -> String {
+fn command_line(words: impl IntoIterator<Item: std::fmt::Display>) -> String {
     let called = std::env::args().next().filter(|name| name.contains('/'));
     let program = called.unwrap_or_else(|| String::from("laminarmq"));
-    format!("{program} {}", words.join(" "))
+    let words = Vec::from_iter(words.into_iter().map(shell_word));
+    format!("{} {}", shell_word(program), words.join(" "))
 }

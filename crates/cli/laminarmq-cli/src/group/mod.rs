@@ -9,15 +9,13 @@ mod progress;
 mod seek;
 mod to_group;
 
-use std::ffi::OsString;
 use std::fmt::Display;
 
 use clap::Subcommand;
+use laminarmq_query::quoting::shell_operand;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 use laminarmq_text::output::shown::{self, Keep};
-
-use super::spellings;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum GroupCommand {
@@ -82,6 +80,6 @@ fn warn_without_offset(group: &str, topic: &str, partitions: &[i32]) {
 
 /// The hint for a group that lacks the requested offsets.
 fn describe_hint(group: &str) -> String {
-    let command = spellings::command_line(&["group", "describe", group].map(OsString::from));
+    let command = format!("laminarmq group describe {}", shell_operand(group));
     format!("`{command}` shows those it has")
 }

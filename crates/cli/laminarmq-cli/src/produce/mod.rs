@@ -31,6 +31,7 @@ use laminarmq_text::output;
 use laminarmq_text::output::progress::{Progress, Unit};
 use laminarmq_text::print::format::parse_delimiter;
 
+use self::check::Check;
 use self::conventions::Conventions;
 use self::csv_args::CsvArgs;
 pub(super) use self::destination::{Destination, Due};
@@ -263,6 +264,14 @@ impl ProduceArgs {
         file.filter(|file| *file != Path::new("-"))
     }
 
+    fn open_input(&self, reading: &Reading) -> Result<Input, Failure> {
+        match &self.value {
+            Some(value) => Ok(Input::value(value.clone(), reading.options.clone())),
+            None if reading.deletes_key && io::stdin().is_terminal() => Ok(Input::empty()),
+            None => Input::open(self.file(), reading.options.clone()),
+        }
+    }
+
     /// The partition of every record, if one was given; an error if it does not exist.
     fn partition(&self, topic: &Topic) -> Result<Option<usize>, ClientError> {
         let Some(partition) = self.partition else {
@@ -298,28 +307,25 @@ pub(super) async fn write(args: &mut ProduceArgs) -> Result<(Outcome, bool), Fai
     }
     args.from_line = reading.first_line;
     // Before the connection to the broker: a wrong file must not create a topic.
-    let mut input = match &args.value {
-        Some(value) => Input::value(value.clone(), reading.options.clone()),
-        None if reading.deletes_key && io::stdin().is_terminal() => Input::empty(),
-        None => Input::open(args.file(), reading.options.clone())?,
-    };
+    let mut input = args.open_input(&reading)?;
     let mut first = match input.length() {
         Some(_) => input.next().await?,
         None => None,
     };
     let client = args.brokers.connect().await?;
-    if args.on_error == OnError::Stop
-        && input.length().is_some()
-        && (reading.can_reject() || input.is_compressed())
-    {
-        if let Err(outcome) = check::run(input, first.take(), &mut reading, &mut interrupt).await {
-            return Ok((*outcome, true));
-        }
-        input = Input::open(args.file(), reading.options.clone())?;
-    }
-    let mut writer = open_writer(args, reading, &client).await?;
     if input.is_terminal() {
         output::note("one record per line; Ctrl-D ends");
+    }
+    let mut check = Check::new(args);
+    if let Err(end) = check
+        .run(&mut input, &mut first, &mut reading, &mut interrupt)
+        .await
+    {
+        return Ok((check.into_outcome(end), true));
+    }
+    let mut writer = open_writer(args, reading, &client).await?;
+    if let Err(end) = check.compare_partitions(writer.partitions) {
+        return Ok((check.into_outcome(end), true));
     }
     let progress = match input.length() {
         Some(length) => Progress::new("writing", Unit::Bytes, length),

@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use laminarmq_client::BrokerAddress;
+use laminarmq_query::quoting::shell_word;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 use serde::Deserialize;
@@ -156,7 +157,8 @@ impl Profiles {
         let brokers = self.brokers.get(name).ok_or_else(|| self.unknown(name))?;
         brokers.clone().map_err(|what| {
             Failure::usage(what).hint(format_args!(
-                "correct it with `laminarmq profile create {name} -b HOST:PORT --replace`"
+                "correct it with `laminarmq profile create {} -b HOST:PORT --replace`",
+                shell_word(name)
             ))
         })
     }

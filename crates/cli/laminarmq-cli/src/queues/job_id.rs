@@ -34,7 +34,13 @@ impl IdSource {
                     .find(value)
                     .and_then(json::plain)
                     .map_err(ClientError::NoRecord)?;
-                Ok(id.ok_or_else(|| invalid("its id is null"))?.into_owned())
+                match id.ok_or_else(|| invalid("its id is null"))? {
+                    id if (1..=ID_BYTES_MAX).contains(&id.len()) => Ok(id.into_owned()),
+                    id => Err(invalid(&format!(
+                        "its id has {} bytes instead of 1 to {ID_BYTES_MAX}",
+                        id.len()
+                    ))),
+                }
             }
         }
     }

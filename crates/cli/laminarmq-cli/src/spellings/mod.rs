@@ -24,9 +24,10 @@ mod properties;
 mod rpk;
 mod tables;
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::time::Duration;
 
+use laminarmq_query::quoting::shell_word;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 
@@ -336,20 +337,11 @@ pub fn flags_without_effect(first: &str, second: &str) -> impl Iterator<Item = &
 
 /// The shell command for these arguments, without the program name.
 pub fn command_line(words: &[OsString]) -> String {
-    let quoted = words.iter().map(|word| quoted(word));
+    let quoted = words.iter().map(|word| shell_word(word.display()));
     let words: Vec<String> = std::iter::once(String::from("laminarmq"))
         .chain(quoted)
         .collect();
     words.join(" ")
-}
-
-fn quoted(word: &OsStr) -> String {
-    let word = word.to_string_lossy();
-    let is_plain = |c: char| c.is_alphanumeric() || "-_./:=,@+%".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        return word.into_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 #[cfg(test)]

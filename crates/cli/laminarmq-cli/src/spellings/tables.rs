@@ -6,6 +6,7 @@ use super::flags::Means::{
 use super::flags::{Command, Means, Table};
 use super::native::KCAT_GROUP;
 use super::properties;
+use laminarmq_query::quoting::shell_word;
 
 /// Names of flags of ours, for which other tools have other defaults.
 pub(super) const OFFSET: &[&str] = &["-o", "--offset"];
@@ -532,7 +533,8 @@ fn topics_only(_: &mut Command, kind: &str) -> Added {
     match kind {
         "topic" | "topics" => Ok(()),
         _ => Err(format!(
-            "this command is for topics; `laminarmq kafka-configs --entity-type {kind}` is for others"
+            "this command is for topics; `laminarmq kafka-configs --entity-type {}` is for others",
+            shell_word(kind)
         )),
     }
 }

@@ -40,14 +40,22 @@ pub(crate) struct AddArgs {
 pub(super) async fn run(args: &AddArgs) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
     let mut out = Out::stdout();
+    // Partitions cannot be removed, and a repeated --num would add more of them.
+    if args.names.len() > 1 && !args.dry_run {
+        for name in &args.names {
+            let validated = add(&client, name, args, true).await;
+            validated.map_err(|failure| failure.also("no topic was changed"))?;
+        }
+    }
     for name in &args.names {
-        let (before, total) = match add(&client, name, args).await {
+        let (before, total) = match add(&client, name, args, args.dry_run).await {
             Ok(counts) => counts,
             Err(failure) => {
                 out.flush()?;
                 return Err(failure);
             }
         };
+        warn_if_queue(&client, name).await;
         if args.json.json {
             out.json(&json!({
                 "topic": name,
@@ -67,7 +75,12 @@ pub(super) async fn run(args: &AddArgs) -> Result<(), Failure> {
 }
 
 /// Returns the number of partitions before and after the change.
-async fn add(client: &Client, name: &str, args: &AddArgs) -> Result<(usize, i32), Failure> {
+async fn add(
+    client: &Client,
+    name: &str,
+    args: &AddArgs,
+    dry_run: bool,
+) -> Result<(usize, i32), Failure> {
     let before = existing::topic(client, name).await?.partitions.len();
     let known = i32::try_from(before).unwrap_or(i32::MAX);
     let more = known.saturating_add(args.num.unwrap_or(0));
@@ -78,8 +91,7 @@ async fn add(client: &Client, name: &str, args: &AddArgs) -> Result<(usize, i32)
             format_args!("topic `{name}` has {have} already, and partitions cannot be removed");
         return Err(Failure::failed(what).hint("-p is the total number of partitions"));
     }
-    client.add_partitions(name, total, args.dry_run).await?;
-    warn_if_queue(client, name).await;
+    client.add_partitions(name, total, dry_run).await?;
     Ok((before, total))
 }
 

@@ -5,6 +5,7 @@ use laminarmq_client::{
     Assignment, CheckedConsumer, Client, ClientError, Delivery, Isolation, Missing, Stopped, Topic,
     copied, record_digest,
 };
+use laminarmq_query::quoting::{shell_flag, shell_word};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::progress::{Progress, Unit};
 use laminarmq_text::output::{self, Out, human};
@@ -316,10 +317,11 @@ fn failure(args: &CopyArgs, outcome: Outcome, end: End, is_resumable: bool) -> O
         End::Unread(error @ ClientError::OtherHistory { .. }) if is_resumable => {
             return Some(Failure::failed(error).hint(format_args!(
                 "copy to a new topic, since `{to}` may have records that the source has lost; or, to add all records \
-                 again, run `laminarmq group delete {group} --topic {to}` at the destination, then this command \
+                 again, run `laminarmq group delete {group} {topic}` at the destination, then this command \
                  with --append",
                 to = args.to,
-                group = copy_group(&args.from),
+                group = shell_word(copy_group(&args.from)),
+topic = shell_flag("--topic", &args.to),
             )));
         }
         End::Unread(error) => format!("the copy is incomplete: {error}"),

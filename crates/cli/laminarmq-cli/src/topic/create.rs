@@ -1,6 +1,7 @@
 //! `laminarmq topic create`.
 
 use clap::Args;
+use laminarmq_client::Client;
 use laminarmq_client::NewTopic;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{Out, human};
@@ -55,18 +56,39 @@ fn refuse_count(args: &CreateArgs) -> Result<(), Failure> {
     }
 }
 
+/// So that the same command can be repeated after a wrong name is corrected.
+async fn validate_all(
+    client: &Client,
+    topics: &[NewTopic],
+    may_exist: bool,
+) -> Result<(), Failure> {
+    for topic in topics {
+        match client.create_topic(topic, true).await {
+            Err(error) if !(may_exist && error.is_already_there()) => {
+                let names = topic.configs.iter().map(|(name, _)| name.as_str());
+                return Err(typed_setting::refused(error, names).also("no topic was created"));
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
 pub(super) async fn run(args: CreateArgs) -> Result<(), Failure> {
     refuse_count(&args)?;
     let client = args.brokers.connect().await?;
     let mut out = Out::stdout();
     let mut replicas = None;
-    for name in args.names {
-        let topic = NewTopic {
-            name,
-            partitions: args.partitions,
-            replicas: args.replicas,
-            configs: args.configs.clone(),
-        };
+    let topics = Vec::from_iter(args.names.iter().map(|name| NewTopic {
+        name: name.clone(),
+        partitions: args.partitions,
+        replicas: args.replicas,
+        configs: args.configs.clone(),
+    }));
+    if topics.len() > 1 && !args.dry_run {
+        validate_all(&client, &topics, args.if_not_exists).await?;
+    }
+    for topic in topics {
         let name = &topic.name;
         let created = match client.create_topic(&topic, args.dry_run).await {
             Ok(created) => created,

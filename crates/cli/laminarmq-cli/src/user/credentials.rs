@@ -11,11 +11,10 @@ use laminarmq_kafka::messages::describe_user_scram_credentials::{CredentialInfo,
 use laminarmq_kafka::messages::{
     AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest,
 };
+use laminarmq_query::quoting::shell_operand;
 use laminarmq_security::Secret;
 use laminarmq_security::sasl::scram::{self, Hash};
 use laminarmq_text::failure::Failure;
-
-use crate::spellings;
 
 /// Kafka's numbers and names.
 const MECHANISMS: [(i8, Hash, &str); 2] = [
@@ -32,7 +31,7 @@ pub(super) fn mechanism_name(credential: &CredentialInfo) -> &'static str {
 }
 
 pub(super) fn no_such_user(name: &str) -> Failure {
-    let create = spellings::command_line(&["user", "create", name].map(Into::into));
+    let create = format!("laminarmq user create {}", shell_operand(name));
     let hint = format_args!("`laminarmq user list` lists the users, `{create}` creates this one");
     Failure::failed(format_args!("there is no user `{name}`")).hint(hint)
 }

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use laminarmq_client::{Client, ClientError, SecurityError};
 use laminarmq_control::SecurityProtocol;
+use laminarmq_query::quoting::{shell_flag, shell_operand};
 use laminarmq_security::Secret;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out};
@@ -21,7 +22,7 @@ use super::credentials;
 use super::settings::{Library, MECHANISM, Settings};
 use super::trust::{Trust, warn_about_host};
 use crate::acl::{requests, rule, spread::Nodes};
-use crate::{BrokerArgs, JsonArgs, login, spellings};
+use crate::{BrokerArgs, JsonArgs, login};
 
 pub(super) const CREATE_EXAMPLES: &str = "\
 Examples:
@@ -96,7 +97,7 @@ pub(super) async fn run(args: &PasswordArgs, verb: Verb) -> Result<(), Failure> 
     credentials::set(&client, name, &password).await?;
     nodes.wait().await;
     let printed = print(args, verb, &settings, text.as_deref());
-    let again = spellings::command_line(&["user", "password", name].map(Into::into));
+    let again = format!("laminarmq user password {}", shell_operand(name));
     printed.map_err(|_| {
         let what =
             format_args!("the password of `{name}` is set, but standard output cannot be written");
@@ -169,7 +170,7 @@ async fn check_existence(client: &Client, name: &str, verb: Verb) -> Result<(), 
     let exists = !credentials::describe(client, &[name]).await?.is_empty();
     match (verb, exists) {
         (Verb::Create, true) => {
-            let replace = spellings::command_line(&["user", "password", name].map(Into::into));
+            let replace = format!("laminarmq user password {}", shell_operand(name));
             let hint = format_args!("`{replace}` replaces the password");
             Err(Failure::failed(format_args!("user `{name}` already exists")).hint(hint))
         }
@@ -244,9 +245,8 @@ fn print(
 /// ACLs of a deleted user with the same name apply again, which may be a surprise.
 async fn note_rights(client: &Client, name: &str) {
     let acls = requests::list(client).await.unwrap_or_default();
-    let principal = rule::principal_argument(name);
-    let command =
-        |verb| spellings::command_line(&["acl", verb, "--principal", &principal].map(Into::into));
+    let principal = shell_flag("--principal", &rule::principal_argument(name));
+    let command = |verb| format!("laminarmq acl {verb} {principal}");
     output::note(if acls.iter().any(|it| it.user() == Some(name)) {
         format!(
             "ACLs for this name exist already: `{}` lists them",

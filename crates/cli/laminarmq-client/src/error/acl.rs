@@ -1,6 +1,7 @@
 //! The command that allows what a broker has denied.
 
 use laminarmq_kafka::ErrorCode;
+use laminarmq_query::quoting::shell_flag;
 
 use crate::ClientOptions;
 
@@ -37,33 +38,21 @@ impl Right<'_> {
 
     /// The next step for a client with these options that lacks the right.
     pub fn hint(self, options: &ClientOptions) -> String {
-        let grant = match self {
-            Self::Produce { topic } => format!("--produce --topic {}", word(topic)),
-            Self::Consume { topic, group } => {
-                format!("--consume --topic {} --group {}", word(topic), word(group))
-            }
-            Self::OnTopic(operation, name) => {
-                format!("--operation {operation} --topic {}", word(name))
-            }
-            Self::OnGroup(operation, name) => {
-                format!("--operation {operation} --group {}", word(name))
-            }
+        let allowing = |operation| format!("--operation {operation}");
+        let (access, resource) = match self {
+            Self::Produce { topic } => (String::from("--produce"), shell_flag("--topic", topic)),
+            Self::Consume { topic, group } => (
+                format!("--consume {}", shell_flag("--topic", topic)),
+                shell_flag("--group", group),
+            ),
+            Self::OnTopic(operation, name) => (allowing(operation), shell_flag("--topic", name)),
+            Self::OnGroup(operation, name) => (allowing(operation), shell_flag("--group", name)),
             Self::OnTransactionalId(operation, id) => {
-                format!("--operation {operation} --transactional-id {}", word(id))
+                (allowing(operation), shell_flag("--transactional-id", id))
             }
-            Self::OnCluster(operation) => format!("--operation {operation} --cluster"),
+            Self::OnCluster(operation) => (allowing(operation), String::from("--cluster")),
         };
-        let user = word(options.security.user().unwrap_or("USER"));
-        format!("an administrator allows it with `laminarmq acl create --principal {user} {grant}`")
-    }
-}
-
-/// Quotes a name for a shell.
-fn word(name: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@+%".contains(c);
-    if !name.is_empty() && name.chars().all(is_plain) {
-        name.to_owned()
-    } else {
-        format!("'{}'", name.replace('\'', r"'\''"))
+        let user = shell_flag("--principal", options.security.user().unwrap_or("USER"));
+        format!("an administrator allows it with `laminarmq acl create {user} {access} {resource}`")
     }
 }

@@ -7,25 +7,14 @@
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
+pub use laminarmq_query::quoting::acts;
+
 /// The control characters that are not escaped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Keep {
     Nothing,
     /// Line ends and tabs.
     Lines,
-}
-
-/// Whether a character affects its surroundings instead of being displayed.
-pub fn acts(c: char) -> bool {
-    c.is_control()
-        || matches!(c,
-            // Bidirectional control characters.
-            '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
-            // Line ends that are not control characters.
-            | '\u{2028}' | '\u{2029}'
-            // Zero-width characters, with which two different texts look the same.
-            | '\u{200b}' | '\u{2060}'..='\u{2064}' | '\u{206a}'..='\u{206f}' | '\u{feff}'
-            | '\u{fff9}'..='\u{fffb}' | '\u{e0000}'..='\u{e007f}')
 }
 
 fn is_hidden(c: char, keep: Keep) -> bool {

@@ -11,6 +11,7 @@ use laminarmq_broker::{
     DataDirError, Env, NodeId, RecoverError, RecoveredPartition, RecoveryPlan, RecoveryTarget,
 };
 use laminarmq_cli::{RecoverArgs, TRANSACTIONS_ADVICE};
+use laminarmq_query::quoting::shell_word;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::progress::{Progress, Unit};
 use laminarmq_text::output::table::{Align, Table};
@@ -186,7 +187,7 @@ fn print_next(plan: &RecoveryPlan, target: &RecoveryTarget, out: &mut Out) -> Re
     if target.nodes.is_empty() {
         return out.line(format_args!(
             "recovered; start the broker with `laminarmq serve --data-dir {}{flags}`",
-            target.directory.display()
+            shell_word(target.directory.display())
         ));
     }
     let id = plan.cluster_id();

@@ -10,6 +10,7 @@ use laminarmq_broker::{
 };
 use laminarmq_cli::backup::{Location, time_text};
 use laminarmq_cli::{RecoverArgs, offset_gap_advice};
+use laminarmq_query::quoting::shell_word;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::progress::{Progress, Unit};
 use laminarmq_text::output::table::{Align, Table};
@@ -118,7 +119,8 @@ fn warn_of_gap(args: &RecoverArgs, recovery: &PointRecovery) {
 fn backup_advice(location: &Location, tier_bytes: Option<u64>) -> String {
     match tier_bytes {
         Some(_) => format!(
-            "all nodes need `--backup {location}` and any --backup-key-file, because the older records of tiered topics are only there"
+            "all nodes need `--backup {}` and any --backup-key-file, because the older records of tiered topics are only there",
+            shell_word(location)
         ),
         None => String::from(
             "unless this is a trial, add the flags --backup and --backup-key-file of the old nodes",
