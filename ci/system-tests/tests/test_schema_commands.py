@@ -9,7 +9,7 @@ from decimal import Decimal
 import fastavro
 import pytest
 from brokers import ADMIN, BINARY, Node, cluster, known_to_all, supervised
-from changes import closed, enum, fixed, message, of
+from changes import closed, enum, fixed, message, of, opened
 from registry import Registry, record, reference
 
 
@@ -173,3 +173,50 @@ def test_decoding_continues_with_the_registry_of_another_node(tmp_path):
                 nodes[1].run("produce", "t", "--schema", "t-value", input="7")
                 assert consumer.stdout.readline() == "7\n"
                 nodes[0].kill()
+
+
+ROW_TYPES = {
+    "AVRO": record(("zip", ["null", "string"]), ("id", "long"), ("paid", "boolean"), ("rest", ["null", "double"])),
+    "PROTOBUF": message("string zip = 1; int64 id = 2; bool paid = 3; optional double rest = 4;"),
+    "JSON": {
+        **closed(zip=of("string"), id={"$ref": "#/$defs/id"}, paid=of("boolean"), rest={"oneOf": [of("null"), of("number")]}),
+        "$defs": {"id": of("integer")},
+    },
+}
+
+
+@pytest.mark.parametrize("kind", ROW_TYPES)
+def test_cells_get_the_types_of_the_schema_as_in_the_console(node, tmp_path, kind):
+    topic, file = f"rows-{kind}", tmp_path / "rows.csv"
+    Registry(node).register(f"{topic}-value", ROW_TYPES[kind], kind)
+    header, *lines = table = ["zip;id;paid;rest", f"123;{2**63 - 1};TRUE;1.5", "007;2;false;"]
+    rows = [dict(zip(header.split(";"), line.split(";"), strict=True)) for line in lines]
+    file.write_text("\n".join(table), "utf-8-sig", newline="\r\n")
+    produce = ["produce", topic, file, "--input", "csv", "--schema", f"{topic}-value"]
+    command(node, *produce)
+    node.append(f"topics/{topic}/records", [{"value": json.dumps(row)} for row in rows], encode="value", csv_rows="true")
+    file.write_text("zip,id,paid,rest\n1,1,true,1\n2,two,true,1\n")
+    assert "line 3" in command(node, *produce, status=1).stderr
+    stored = list(map(json.loads, command(node, "consume", topic, "--decode", "-o", "start", "-e").stdout.splitlines()))
+    cells = [(it["zip"], int(it["id"]), it.get("paid", False), it.get("rest")) for it in stored]
+    assert cells == [("123", 2**63 - 1, True, 1.5), ("007", 2, False, None)] * 2
+
+
+def linked(count, last):
+    """A JSON Schema whose only property leads to `last` through a chain of references."""
+    links = {str(number): {"allOf": [{"$ref": f"#/$defs/{number + 1}"}]} for number in range(count)}
+    draft = "2019-09" if "$recursiveRef" in last else "2020-12"
+    anchor = {"$recursiveAnchor": True} if "$recursiveRef" in last else {"$dynamicAnchor": "root"}
+    root = {"$schema": f"https://json-schema.org/draft/{draft}/schema", **anchor, **opened(next={"$ref": "#/$defs/0"})}
+    return {**root, "$defs": {**links, str(count): last}}
+
+
+@pytest.mark.parametrize(("keyword", "target"), [("ref", "#"), ("recursiveRef", "#"), ("dynamicRef", "#root")])
+def test_a_deep_value_of_a_recursive_schema_is_rejected(node, keyword, target):
+    subject = f"linked-{keyword}"
+    Registry(node).register(subject, linked(200, {f"${keyword}": target}), "JSON")
+    for flags in [["--schema", subject], ["--key-schema", subject, "-K", "="]]:
+        for depth, status in [(2, 0), (99, 1)]:
+            text = '{"next":' * depth + "{}" + "}" * depth
+            said = command(node, "produce", subject, *flags, input=text + ("=v" if "-K" in flags else ""), status=status).stderr
+            assert ("nested subschemas" in said) == bool(status)

@@ -1,8 +1,10 @@
 //! The list of the commands, and their runtime.
 
 use std::pin::Pin;
+use std::{panic, thread};
 
 use clap::{Args, Subcommand};
+use laminarmq_schema::limits::STACK_BYTES;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 
@@ -94,13 +96,13 @@ impl ClientCommand {
         match self {
             Self::Topic(command) => on_client_runtime(topic::run(command)),
             Self::Group(command) => on_client_runtime(group::run(command)),
-            Self::Queue(command) => on_client_runtime(queues::run(*command)),
+            Self::Queue(command) => with_stack_for_schemas(|| queues::run(*command)),
             Self::Transaction(command) => on_client_runtime(transactions::run(command)),
             Self::Cluster(command) => on_client_runtime(cluster::run(command)),
             Self::Backup(command) => on_client_runtime(backup::run(*command)),
             Self::Mirror(command) => on_client_runtime(mirrors::run(*command)),
-            Self::Produce(args) => on_client_runtime(produce::run(args)),
-            Self::Consume(args) => on_client_runtime(consume::run(args)),
+            Self::Produce(args) => with_stack_for_schemas(|| produce::run(args)),
+            Self::Consume(args) => with_stack_for_schemas(|| consume::run(args)),
             Self::Schema(command) => on_client_runtime(schema::run(*command)),
             Self::User(command) => on_client_runtime(user::run(command)),
             Self::Acl(command) => on_client_runtime(acl::run(*command)),
@@ -108,6 +110,23 @@ impl ClientCommand {
             Self::Profile(command) => profile::run(&command),
         }
     }
+}
+
+/// Runs a command that may encode or decode records, with the stack for which the limits of schemas are chosen.
+fn with_stack_for_schemas<Work: Future<Output = Result<(), Failure>>>(
+    command: impl FnOnce() -> Work + Send + 'static,
+) -> Result<(), Failure> {
+    let thread = thread::Builder::new()
+        .name(String::from("command"))
+        .stack_size(STACK_BYTES)
+        .spawn(|| on_client_runtime(command()))
+        .map_err(|error| {
+            Failure::failed(format_args!("cannot start a thread: {error}"))
+                .hint("check the limits of threads and memory")
+        })?;
+    thread
+        .join()
+        .unwrap_or_else(|cause| panic::resume_unwind(cause))
 }
 
 /// Runs a command that connects to brokers, on a single-threaded runtime.

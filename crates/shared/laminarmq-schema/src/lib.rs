@@ -7,6 +7,7 @@
 )]
 
 mod avro;
+mod cells;
 mod comparison;
 mod definition;
 mod json_schema;

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use crate::TopLevelBytes;
+use crate::cells::TypedColumns;
 use crate::comparison::Comparison;
 use crate::limits::{ENCODED_BYTES_MAX, SCHEMA_BYTES_MAX};
 use crate::notes::Notes;
@@ -111,15 +112,26 @@ impl Schema {
         }
     }
 
-    /// `message` names a message of a Protobuf schema; the default is its first.
+    /// `message` names a message of a Protobuf schema; the default is its first. The thread needs
+    /// [`STACK_BYTES`](crate::limits::STACK_BYTES), also to encode.
     pub fn into_encoder(self, id: u32, message: Option<&str>) -> Result<Encoder, String> {
         let mut prefix = SchemaId::prefix(id);
-        let target = match self.0 {
-            Parsed::Avro(schema) => Target::Avro(schema),
-            Parsed::Protobuf(schema) => Target::Protobuf(schema.message(message, &mut prefix)?),
-            Parsed::Json(schema) => Target::Json(schema.validator()?),
+        let (columns, target) = match self.0 {
+            Parsed::Avro(schema) => (schema.typed_columns(), Target::Avro(schema)),
+            Parsed::Protobuf(schema) => {
+                let message = schema.message(message, &mut prefix)?;
+                (protobuf::typed_columns(&message), Target::Protobuf(message))
+            }
+            Parsed::Json(schema) => (
+                schema.typed_columns(),
+                Target::Json(json_schema::DepthLimitedValidator::new(schema)?),
+            ),
         };
-        Ok(Encoder { prefix, target })
+        Ok(Encoder {
+            prefix,
+            columns,
+            target,
+        })
     }
 
     /// The same for a broker, where no schema may take unbounded time or stack.
@@ -127,6 +139,7 @@ impl Schema {
         match self.0 {
             Parsed::Json(schema) => Ok(Encoder {
                 prefix: SchemaId::prefix(id),
+                columns: schema.typed_columns(),
                 target: Target::GuardedJson(json_schema::GuardedValidator::new(schema)?),
             }),
             _ => self.into_encoder(id, message),
@@ -161,6 +174,7 @@ pub(crate) fn inlined_normal_form(source: &Source) -> Result<String, String> {
 #[derive(Debug)]
 pub struct Encoder {
     prefix: Vec<u8>,
+    columns: TypedColumns,
     target: Target,
 }
 
@@ -168,7 +182,7 @@ pub struct Encoder {
 enum Target {
     Avro(avro::Schema),
     Protobuf(prost_reflect::MessageDescriptor),
-    Json(jsonschema::Validator),
+    Json(json_schema::DepthLimitedValidator),
     GuardedJson(json_schema::GuardedValidator),
 }
 
@@ -183,13 +197,17 @@ impl Encoder {
                 out.extend_from_slice(json_text::compact(json).as_bytes());
             }
             Target::Json(validator) => {
-                validator
-                    .validate(&json_text::parse(json)?)
-                    .map_err(|error| json_schema::describe(&error))?;
+                validator.validate(&json_text::parse(json)?)?;
                 out.extend_from_slice(json_text::compact(json).as_bytes());
             }
         }
         Ok(out)
+    }
+
+    /// Encodes a row of CSV, which is a JSON object of strings. Cells become numbers or booleans where the schema has no
+    /// string for them, and are null there if they are empty.
+    pub fn encode_row(&self, row: &str) -> Result<Vec<u8>, String> {
+        self.encode(self.columns.convert(row).as_deref().unwrap_or(row))
     }
 
     /// A string needs no quotes here.

@@ -1,8 +1,7 @@
 //! `consume --decode`: replaces keys and values by their JSON, before they are searched and printed.
 
-use std::cell::RefCell;
 use std::collections::HashMap;
-use std::rc::Rc;
+use std::sync::{Arc, Mutex};
 
 use laminarmq_client::{ClientError, Delivery};
 use laminarmq_kafka::batch::Record;
@@ -16,7 +15,7 @@ const SCHEMAS_MAX: usize = 1000;
 
 /// The default changes no record. Clones share their schemas.
 #[derive(Clone, Default)]
-pub(super) struct Decoding(Option<Rc<RefCell<Decoder>>>);
+pub(super) struct Decoding(Option<Arc<Mutex<Decoder>>>);
 
 impl std::fmt::Debug for Decoding {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -34,7 +33,7 @@ struct Decoder {
 
 impl Decoding {
     pub(super) fn with(registry: Registry, form: TopLevelBytes) -> Self {
-        Self(Some(Rc::new(RefCell::new(Decoder {
+        Self(Some(Arc::new(Mutex::new(Decoder {
             registry,
             form,
             schemas: HashMap::new(),
@@ -58,7 +57,8 @@ impl Decoding {
         let Some(decoder) = &self.0 else {
             return Ok(record);
         };
-        let decoded = decoder.borrow_mut().decode(partition, record);
+        let mut decoder = decoder.lock().expect("a panic ends the command");
+        let decoded = decoder.decode(partition, record);
         decoded.map_err(|error| ClientError::NoRecord(error.to_string()))
     }
 }

@@ -280,7 +280,7 @@ fn lines_that_suggest_another_format_are_written_with_a_warning() {
     read("", "{}\n\n").is(&["1 {}", "2 "], "--skip-blank");
     read("", b"\xfc").is(&["1 \u{fffd}"], "--encoding");
     read("a.TSV", "a").is(&["1 a"], "--input csv");
-    read("-k id", "{\"id\":1}").is(&["1 {\"id\":1}"], "-k '.id'");
+    read("-k id", "{\"id\":1}").is(&["1 {\"id\":1}"], "-k .id");
     read("-k ./a", "a").is(&["1 a"], "--literal-key");
     read("--literal-key .a", "a").is(&["1 a"], "");
     read("--skip-blank --skip-lines 1", "title\n \na").is(&["3 a"], "");

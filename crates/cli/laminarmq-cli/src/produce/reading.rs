@@ -12,6 +12,7 @@ use laminarmq_input::splitter::{Line, RECORD_BYTES_MAX};
 use laminarmq_input::warnings::Warnings;
 use laminarmq_query::field_path::FieldPath;
 use laminarmq_query::json;
+use laminarmq_query::quoting::shell_word;
 use laminarmq_text::encoding::{self, Encoding};
 use laminarmq_text::input::printed_warnings;
 
@@ -139,7 +140,7 @@ impl Reading {
             mut parsed => {
                 if let Some((encoders, parsed)) = self.encoders.as_ref().zip(parsed.as_mut()) {
                     encoders
-                        .encode(parsed, self.empty_is_null)
+                        .encode(parsed, self.empty_is_null, self.form.or(chunk.form))
                         .map_err(ClientError::NoRecord)?;
                 }
                 Ok(parsed)
@@ -171,10 +172,11 @@ impl Reading {
                 } else {
                     name.unwrap_or(key)
                 };
+                let field = shell_word(format_args!(".{name}"));
                 warnings.once(
                     "key",
                     format_args!(
-                        "every record gets the key `{key}`: -k '.{name}' takes it from that field, \
+                        "every record gets the key `{key}`: -k {field} takes it from that field, \
                      --literal-key disables this warning"
                     ),
                 );

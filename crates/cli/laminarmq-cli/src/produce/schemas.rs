@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use clap::Args;
-use laminarmq_input::record::Parsed;
+use laminarmq_input::record::{Form, Parsed};
 use laminarmq_schema::{Encoder, Part};
 use laminarmq_text::failure::Failure;
 
@@ -70,6 +70,7 @@ impl Encoders {
         &self,
         record: &mut Parsed<'_>,
         empty_is_null: bool,
+        form: Option<Form>,
     ) -> Result<(), String> {
         // Readers would take the id from such a header, and the new prefix for data.
         for (part, encoder) in [(Part::Key, &self.key), (Part::Value, &self.value)] {
@@ -93,7 +94,10 @@ impl Encoders {
                 .filter(|it| !(empty_is_null && it.is_empty())),
         ) {
             *value = text(value)
-                .and_then(|it| encoder.encode(it))
+                .and_then(|json| match form {
+                    Some(Form::Csv) => encoder.encode_row(json),
+                    _ => encoder.encode(json),
+                })
                 .map_err(|why| format!("the value does not match its schema: {why}"))?
                 .into();
         }

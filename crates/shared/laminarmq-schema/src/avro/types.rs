@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use super::datum::Datum;
 use super::decimal::Decimal;
 use super::names::split;
+use crate::cells::TypedColumns;
 
 #[derive(Debug, Default)]
 pub(crate) struct Schema {
@@ -12,6 +13,30 @@ pub(crate) struct Schema {
     pub(super) root: usize,
     /// Whether one of its unions [is a choice](is_choice).
     pub(super) has_choices: bool,
+}
+
+impl Schema {
+    pub(crate) fn typed_columns(&self) -> TypedColumns {
+        let fields = self.branches(self.root).flat_map(|branch| match branch {
+            Type::Record(_, fields) => &fields[..],
+            _ => &[],
+        });
+        let typed = fields.filter(|field| {
+            let names = Vec::from_iter(self.branches(field.of).map(Type::name));
+            let literals = ["boolean", "int", "long", "float", "double"];
+            !names.contains(&"string") && literals.iter().any(|name| names.contains(name))
+        });
+        TypedColumns(typed.map(|field| field.name.clone()).collect())
+    }
+
+    /// The branches of a union, or else the type itself.
+    fn branches(&self, at: usize) -> impl Iterator<Item = &Type> {
+        let indexes = match &self.types[at] {
+            Type::Union(branches) => branches.clone(),
+            _ => vec![at],
+        };
+        indexes.into_iter().map(|index| &self.types[index])
+    }
 }
 
 #[derive(Debug)]

@@ -34,6 +34,14 @@ const META_SCHEMAS: [&str; 2] = ["http://json-schema.org/", "https://json-schema
 /// Bounds the memory of paths, which repeat the names of their ancestors.
 const PATH_BYTES_MAX: usize = 2048;
 
+impl Document {
+    /// Finds a subschema by its anchor, or by a JSON pointer.
+    pub(super) fn at_fragment(&self, fragment: &str) -> Option<&Value> {
+        let named = self.named.get(&format!("#{fragment}"));
+        self.root.pointer(named.map_or(fragment, String::as_str))
+    }
+}
+
 impl Schema {
     pub(crate) fn parse(text: &str, imports: &[(&str, &str)]) -> Result<(Self, Texts), String> {
         let mut schema = Self {

@@ -94,28 +94,16 @@ fn estimate(
     budget.charge(32 + size(value) + size(&node.value["enum"]) + size(&node.value["required"]))?;
     let mut apply = |child, value: &Value| estimate(child, value, depth + 1, budget);
 
-    let single = ["not", "if", "then", "else"]
-        .into_iter()
-        .filter_map(|keyword| node.get(keyword));
-    let listed = ["allOf", "anyOf", "oneOf"]
-        .into_iter()
-        .flat_map(|keyword| node.list(keyword));
-    let dependent = node
-        .members("dependencies")
-        .chain(node.members("dependentSchemas"))
-        .map(|(_, child)| child);
-    for child in single.chain(listed).chain(dependent).chain(node.target()) {
+    for child in node.applied_in_place() {
         apply(child, value)?;
     }
     for (index, item) in value.as_array().into_iter().flatten().enumerate() {
-        for child in node.item(index).into_iter().chain(node.get("contains")) {
+        for child in node.applied_to_item(index) {
             apply(child, item)?;
         }
     }
     for (name, member) in value.as_object().into_iter().flatten() {
-        let named = node.get("properties").and_then(|all| all.get(name));
-        let patterned = node.members("patternProperties").map(|(_, child)| child);
-        for child in patterned.chain(named.or(node.additional())) {
+        for child in node.applied_to_member(name) {
             apply(child, member)?;
         }
         if let Some(child) = node.get("propertyNames") {

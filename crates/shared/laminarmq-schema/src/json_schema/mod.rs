@@ -2,6 +2,7 @@
 
 mod compatibility;
 mod conditions;
+mod depth;
 mod documents;
 mod guarded;
 mod node;
@@ -12,7 +13,8 @@ mod tidy;
 mod writer;
 
 pub(crate) use compatibility::compare;
-pub(crate) use documents::{Schema, describe};
+pub(crate) use documents::Schema;
 pub(crate) use records::decode;
 
+pub(crate) use depth::DepthLimitedValidator;
 pub(crate) use guarded::GuardedValidator;

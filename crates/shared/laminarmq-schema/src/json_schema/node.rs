@@ -51,6 +51,61 @@ impl<'a> Node<'a> {
             .map(move |(name, member)| (name.as_str(), self.with(member)))
     }
 
+    pub(super) fn combined(self) -> impl Iterator<Item = Self> {
+        ["allOf", "anyOf", "oneOf"]
+            .into_iter()
+            .flat_map(move |keyword| self.list(keyword))
+    }
+
+    /// The subschemas that may apply to the same value as this one.
+    pub(super) fn applied_in_place(self) -> impl Iterator<Item = Self> {
+        let single = ["not", "if", "then", "else"]
+            .into_iter()
+            .filter_map(move |keyword| self.get(keyword));
+        let dependent = self
+            .members("dependencies")
+            .chain(self.members("dependentSchemas"))
+            .map(|(_, child)| child);
+        single
+            .chain(self.combined())
+            .chain(dependent)
+            .chain(self.target())
+    }
+
+    /// The subschemas that may apply to an item of an array.
+    pub(super) fn applied_to_item(self, index: usize) -> impl Iterator<Item = Self> {
+        let own = self.item(index).or_else(|| self.get("unevaluatedItems"));
+        own.into_iter().chain(self.get("contains"))
+    }
+
+    /// The subschemas that may apply to a member of an object.
+    pub(super) fn applied_to_member(self, name: &str) -> impl Iterator<Item = Self> + use<'a> {
+        let named = self.get("properties").and_then(|all| all.get(name));
+        let own = named
+            .or_else(|| self.additional())
+            .or_else(|| self.get("unevaluatedProperties"));
+        self.members("patternProperties")
+            .map(|(_, child)| child)
+            .chain(own)
+    }
+
+    /// What a `$dynamicRef` or a `$recursiveRef` may lead to. The schemas around it decide between these.
+    pub(super) fn dynamic_targets(self) -> impl Iterator<Item = Self> {
+        let references = ["$dynamicRef", "$recursiveRef"]
+            .into_iter()
+            .filter_map(move |keyword| self.value[keyword].as_str());
+        references.flat_map(move |reference| {
+            let (_, fragment) = reference.split_once('#').unwrap_or_default();
+            self.schema.documents.iter().filter_map(move |document| {
+                Some(Self {
+                    document,
+                    value: document.at_fragment(fragment)?,
+                    ..self
+                })
+            })
+        })
+    }
+
     pub(super) fn required(self) -> impl Iterator<Item = &'a str> {
         self.value["required"]
             .as_array()

@@ -1,11 +1,14 @@
 //! Records with a JSON Schema are JSON text.
 
 use super::documents::{Schema, describe};
+use super::node::Node;
 use super::tidy::escape_hyphens;
-use crate::json_text;
+use crate::cells::TypedColumns;
+use crate::{Budget, TooComplex, json_text};
 use jsonschema::{PatternOptions, PatternSyntax, Retrieve, Uri, Validator};
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
+use std::collections::HashSet;
 use std::error::Error;
 
 /// By this, the validator retrieves the schema itself.
@@ -19,7 +22,54 @@ pub(crate) fn decode(bytes: Vec<u8>) -> Result<String, String> {
         .map_err(|_| "it is not UTF-8".to_owned())
 }
 
+/// A subschema, and those that it refers to, combines or chooses from.
+fn parts<'a>(node: Node<'a>, budget: &mut Budget) -> Result<Vec<Node<'a>>, TooComplex> {
+    let mut seen = HashSet::new();
+    let mut pending = vec![node];
+    let mut found = Vec::new();
+    while let Some(part) = pending.pop() {
+        budget.charge(32)?;
+        if seen.insert(part.address()) {
+            pending.extend(part.combined().chain(part.target()));
+            found.push(part);
+        }
+    }
+    Ok(found)
+}
+
 impl Schema {
+    pub(crate) fn typed_columns(&self) -> TypedColumns {
+        // The cells of a schema that is too complex for this stay text.
+        TypedColumns(self.typed_properties().unwrap_or_default())
+    }
+
+    fn typed_properties(&self) -> Result<HashSet<String>, TooComplex> {
+        let mut budget = Budget::default();
+        let mut typed = HashSet::new();
+        let mut textual = HashSet::new();
+        let objects = parts(Node::root(self), &mut budget)?;
+        for (name, property) in objects.iter().flat_map(|it| it.members("properties")) {
+            for part in parts(property, &mut budget)? {
+                let declared = &part.value["type"];
+                let types = declared
+                    .as_array()
+                    .map_or(std::slice::from_ref(declared), Vec::as_slice);
+                budget.charge(types.len())?;
+                for kind in types.iter().filter_map(Value::as_str) {
+                    match kind {
+                        "integer" | "number" | "boolean" => typed.insert(name),
+                        "string" => textual.insert(name),
+                        _ => continue,
+                    };
+                }
+            }
+        }
+        Ok(typed
+            .difference(&textual)
+            .map(|name| (*name).to_owned())
+            .collect())
+    }
+
     pub(crate) fn validator(self) -> Result<Validator, String> {
         self.validator_with(PatternOptions::fancy_regex)
     }

@@ -13,4 +13,4 @@ mod respell;
 
 pub(crate) use compatibility::compare;
 pub(crate) use parse::Schema;
-pub(crate) use records::encode;
+pub(crate) use records::{encode, typed_columns};

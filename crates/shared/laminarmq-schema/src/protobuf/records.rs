@@ -5,11 +5,12 @@
 use super::Schema;
 use super::numbers;
 use super::repair::{declared_name, restore_names};
+use crate::cells::TypedColumns;
 use crate::json_text::{self, Output};
 use crate::wire::{read_long, write_length, write_long};
 use prost::Message as _;
 use prost_reflect::{
-    DynamicMessage, MessageDescriptor, ReflectMessage as _, SerializeOptions, Value,
+    DynamicMessage, Kind, MessageDescriptor, ReflectMessage as _, SerializeOptions, Value,
 };
 
 const NO_MESSAGE: &str = "the schema has no message with its index";
@@ -105,6 +106,24 @@ pub(crate) fn encode(
         DynamicMessage::deserialize(message.clone(), json).map_err(|error| error.to_string())?;
     check_required(&parsed)?;
     parsed.encode(out).map_err(|error| error.to_string())
+}
+
+/// A column may have the name of its field, or the name for JSON.
+pub(crate) fn typed_columns(message: &MessageDescriptor) -> TypedColumns {
+    let is_typed = |kind| {
+        !matches!(
+            kind,
+            Kind::String | Kind::Bytes | Kind::Message(_) | Kind::Enum(_)
+        )
+    };
+    let fields = message.fields().filter(|field| is_typed(field.kind()));
+    let names = fields.flat_map(|field| {
+        [
+            declared_name(field.name()).to_owned(),
+            field.json_name().to_owned(),
+        ]
+    });
+    TypedColumns(names.collect())
 }
 
 /// Other libraries cannot read a record that lacks a required field.

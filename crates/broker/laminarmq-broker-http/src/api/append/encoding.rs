@@ -28,15 +28,25 @@ pub(crate) enum Encoded {
     Both,
 }
 
+/// The parameters that apply only to the values.
+#[derive(Clone, Copy)]
+pub(super) struct Values<'a> {
+    /// For Protobuf.
+    pub(super) message: Option<&'a str>,
+    pub(super) are_rows: bool,
+}
+
+/// How an encoder reads its text.
+type Conversion = fn(&Encoder, &str) -> Result<Vec<u8>, String>;
+
 /// One part of each record. Null stays null.
 type Column = Vec<(Option<Number>, Option<Vec<u8>>)>;
 
-/// `message` is that of the values, for Protobuf.
 pub(super) async fn encode(
     call: &Call,
     topic: &str,
     encoded: Encoded,
-    message: Option<&str>,
+    values: Values<'_>,
     drafts: &mut [Draft<'_>],
 ) -> Result<(), Problem> {
     let unavailable = |error: Unavailable| Problem::unavailable(error.to_string());
@@ -50,14 +60,21 @@ pub(super) async fn encode(
     };
     for &part in parts {
         let stored = latest(call, &part.subject(topic))?;
-        let message = message.filter(|_| part == Part::Value).map(str::to_owned);
+        let message = values
+            .message
+            .filter(|_| part == Part::Value)
+            .map(str::to_owned);
+        let conversion: Conversion = match part {
+            Part::Value if values.are_rows => Encoder::encode_row,
+            _ => Encoder::encode_json_or_text,
+        };
         let column = take_column(drafts, part)?;
         let env = call.node().env.clone();
         let encoding = job(call.node(), move |catalog| {
             let encoder = encoder(catalog, &stored, message.as_deref()).map_err(|why| {
                 Problem::invalid(format!("cannot use the schema {}: {why}", stored.id))
             })?;
-            encode_column(&encoder, part, column, &env)
+            encode_column(&encoder, conversion, part, column, &env)
         });
         let column = encoding.await.map_err(unavailable)??;
         for (draft, (_, bytes)) in drafts.iter_mut().zip(column) {
@@ -122,6 +139,7 @@ fn encoder(catalog: &Catalog, stored: &Stored, message: Option<&str>) -> Result<
 
 fn encode_column(
     encoder: &Encoder,
+    conversion: Conversion,
     part: Part,
     mut column: Column,
     env: &Env,
@@ -130,7 +148,8 @@ fn encode_column(
     let mut total_bytes = 0;
     for (number, bytes) in &mut column {
         let Some(bytes) = bytes else { continue };
-        *bytes = encode_one(encoder, part, bytes).map_err(|problem| blame(*number, problem))?;
+        *bytes = encode_one(encoder, conversion, part, bytes)
+            .map_err(|problem| blame(*number, problem))?;
         total_bytes += bytes.len();
         if total_bytes > APPEND_BYTES_MAX || env.monotonic() > deadline {
             return Err(too_much());
@@ -139,7 +158,12 @@ fn encode_column(
     Ok(column)
 }
 
-fn encode_one(encoder: &Encoder, part: Part, json: &[u8]) -> Result<Vec<u8>, Problem> {
+fn encode_one(
+    encoder: &Encoder,
+    conversion: Conversion,
+    part: Part,
+    json: &[u8],
+) -> Result<Vec<u8>, Problem> {
     let name = part.name();
     if json.len() > ENCODED_JSON_BYTES_MAX {
         return Err(Problem::too_large(format!(
@@ -148,6 +172,6 @@ fn encode_one(encoder: &Encoder, part: Part, json: &[u8]) -> Result<Vec<u8>, Pro
     }
     str::from_utf8(json)
         .map_err(|_| "it is not UTF-8".to_owned())
-        .and_then(|text| encoder.encode_json_or_text(text.trim_start_matches('\u{feff}')))
+        .and_then(|text| conversion(encoder, text.trim_start_matches('\u{feff}')))
         .map_err(|why| Problem::invalid(format!("the {name} does not match its schema: {why}")))
 }

@@ -11,7 +11,7 @@ mod produce;
 
 use self::batches::{Batches, Sequence, Sorted};
 use self::draft::{Common, Headers};
-use self::encoding::Encoded;
+use self::encoding::{Encoded, Values};
 use self::formats::Format;
 use self::produce::Append;
 use super::body::{self, Received};
@@ -60,9 +60,18 @@ pub(super) struct Parameters {
     pub(crate) encode: Option<Encoded>,
     /// The message of the values, for Protobuf; by default the first of the schema.
     pub(crate) schema_message: Option<String>,
+    /// The values are rows of CSV, as the preview returns them: `encode` converts their cells to the types of the schema.
+    pub(crate) csv_rows: Option<bool>,
 }
 
 impl Parameters {
+    fn values(&self) -> Values<'_> {
+        Values {
+            message: self.schema_message.as_deref(),
+            are_rows: self.csv_rows == Some(true),
+        }
+    }
+
     fn common(&self, now_ms: i64) -> Result<Common, String> {
         let key = self.key.clone().map(String::into_bytes);
         let key_field = self.key_field.as_deref().map(|path| {
@@ -214,8 +223,8 @@ pub(crate) async fn append(
         shared_headers.extend(headers::select(chosen, &headers)?);
     }
     if let Some(encoded) = parameters.encode {
-        let message = parameters.schema_message.as_deref();
-        Box::pin(encoding::encode(call, name, encoded, message, &mut drafts)).await?;
+        let values = parameters.values();
+        Box::pin(encoding::encode(call, name, encoded, values, &mut drafts)).await?;
     }
     let sort = |topic: &TopicImage| {
         let mut batches = Batches::new(call, topic, sequence);
