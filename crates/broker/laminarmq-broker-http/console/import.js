@@ -18,7 +18,6 @@ import {
 import { readParts } from "./files.js";
 import { count, plural } from "./format.js";
 import { ask, checkbox, choice, controlOf, field } from "./forms.js";
-import { jsonParts, tryParse } from "./json.js";
 import { KINDS, checkRecords, forDialog, previewOf } from "./preview.js";
 import { acceptsIds, encodedParts, exactJson, latestSchema } from "./write.js";
 
@@ -26,38 +25,6 @@ import { acceptsIds, encodedParts, exactJson, latestSchema } from "./write.js";
 const REQUEST_CHARS = 250_000;
 const REQUEST_LINES = 5000;
 const TYPING_PAUSE_MS = 200;
-const LITERAL = /^(null|true|false|-?(0|[1-9]\d*)(\.\d+)?(e[+-]?\d+)?)$/i;
-
-/**
- * Cells are text, unless a schema has a number or a boolean for them. Protobuf reads both.
- * @param {SchemaVersion | null} schema
- */
-function textColumns(schema) {
-  /** @type {{fields?: {name: string}[], properties?: object}} */
-  const { fields = [], properties = {} } = tryParse(schema?.schema ?? "") ?? {};
-  const declared = [...fields.map((field) => [field.name, field]), ...Object.entries(properties)];
-  const types = new Map(declared.map(([name, field]) => [name, JSON.stringify(field.type ?? "")]));
-  return (/** @type {string} */ name) => {
-    const type = types.get(name) ?? "";
-    return (
-      type.includes('"string"') || !/"(int|long|float|double|integer|number|boolean)"/.test(type)
-    );
-  };
-}
-
-/**
- * @param {string} row a JSON object of strings
- * @param {(name: string) => boolean} isText whether the cells of a column stay text
- */
-function withTypes(row, isText) {
-  const members = jsonParts(row).map((member) => {
-    const [[name, text]] = Object.entries(JSON.parse(`{${member}}`));
-    const literal = text.trim() || "null";
-    const isLiteral = !isText(name) && LITERAL.test(literal);
-    return isLiteral ? `${JSON.stringify(name)}:${literal.toLowerCase()}` : member;
-  });
-  return `{${members.join(",")}}`;
-}
 
 /**
  * Exported records keep their bytes if the topic has their schemas, or none.
@@ -84,17 +51,16 @@ async function prepare(topic, content) {
   if (encodesValues && others.length > 0) {
     throw new Error("The file has several Protobuf messages. Register its schema for this topic.");
   }
-  const isText = content.csv && valueSchema && textColumns(valueSchema);
   // The topic may have other partitions, and its retention could delete records with old times.
   const lines = records.map((record) => {
     const key = bytesOrJson(keyOf(record), encodesKeys);
     const value = bytesOrJson(record, encodesValues);
-    if (isText) value.value = withTypes(value.value ?? "", isText);
     const { headers } = record;
     return JSON.stringify({ key: key.value, key_base64: key.value_base64, ...value, headers });
   });
   const encode = encodedParts(encodesKeys, encodesValues);
-  return { lines, query: { format: "records", encode, schema_message: message } };
+  const rows = content.csv ? "true" : undefined;
+  return { lines, query: { format: "records", encode, schema_message: message, csv_rows: rows } };
 }
 
 /**
