@@ -154,7 +154,9 @@ counts! {
     cancelled_jobs: "cancelled jobs",
     /// Jobs that a producer sent again.
     repeated_ids: "jobs that were sent again with their id",
+    /// Duplicates whose original had been cancelled or purged.
     removed_originals: "duplicates of removed jobs",
+    /// Cancellations and purges that have freed an id.
     freed_ids: "requests that have freed ids",
     /// Times that an operator paused a queue.
     queue_pauses: "pauses of queues",
