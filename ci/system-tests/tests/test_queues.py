@@ -53,7 +53,7 @@ def test_delays_and_leases_decide_which_job_is_next(node):
     assert sorted(values(queue.take(2))) == ["shortened", "soon"]
     queue.reaches(held=3, delayed=2)
 
-    assert queue.post("purge", {}) == {"removed": 5}
+    assert queue.post("purge", {}) == {"removed": 5, "taken_ids": 0, "freed_ids": 0}
     queue.reaches()
     queue.send("after")
     assert values(queue.receive(limit=10)) == ["after"]
@@ -276,7 +276,8 @@ def test_jobs_behind_an_open_transaction_are_counted_and_purged(node):
     producer.produce(queue.name, "inside")
     producer.flush()
     queue.send("behind")
-    assert (queue.describe()["delayed"], queue.post("purge")) == (2, {"removed": 2, "estimated": True})
+    assert queue.describe()["delayed"] == 2
+    assert queue.post("purge") == {"removed": 2, "estimated": True, "taken_ids": 0, "freed_ids": 0}
     producer.commit_transaction()
     queue.send("later")
     assert values(queue.take(1)) == ["later"]

@@ -393,7 +393,7 @@ impl World {
             Output::Appended {
                 reply: Some(AppendCall::Mirror(call)),
                 result: Ok(appended),
-            } => self.on_mirror_appended(call, appended)?,
+            } => self.on_mirror_appended(call, &appended)?,
             Output::Backup(output) => output.deliver(),
             Output::TrimPreview { reply, result } => reply(result),
             Output::Compactable { reply, result } => reply(result),
@@ -403,7 +403,7 @@ impl World {
             Output::Appended {
                 reply: Some(AppendCall::Plain(reply)),
                 result: Ok(appended),
-            } => self.acknowledged(reply, appended),
+            } => self.acknowledged(reply, &appended),
             Output::Appended {
                 result: Err(error), ..
             } => self.note(format_args!("{id} rejects a batch: {error}")),

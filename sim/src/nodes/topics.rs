@@ -307,7 +307,7 @@ impl World {
         }));
     }
 
-    pub(super) fn acknowledged(&mut self, call: Call, appended: Appended) {
+    pub(super) fn acknowledged(&mut self, call: Call, appended: &Appended) {
         let is_calm = self.is_calm();
         self.counts.duplicates += u64::from(appended.repeated.is_some());
         let request = self.topics.partitions[call.partition]

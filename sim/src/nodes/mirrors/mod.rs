@@ -257,7 +257,7 @@ impl World {
     pub(super) fn on_mirror_appended(
         &mut self,
         call: MirrorCall,
-        appended: Appended,
+        appended: &Appended,
     ) -> Result<(), Broken> {
         match call {
             MirrorCall::Producer(number) => self.mirrors.partitions[number]

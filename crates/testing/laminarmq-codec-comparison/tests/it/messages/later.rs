@@ -18,8 +18,9 @@ pub(crate) const FIELDS: &[&str] = &[
     "InitProducerIdResponse.ongoing_txn_producer_id",
 ];
 
-/// Fields of this codec from versions that the other implementation does not have.
-pub(crate) const OWN_FIELDS: [&str; 11] = [
+/// Fields of this codec that the other implementation does not have: those of later versions, and our own tagged one.
+pub(crate) const OWN_FIELDS: [&str; 12] = [
+    "PartitionProduceResponse.duplicate_jobs",
     "OffsetCommitRequestTopic.topic_id",
     "OffsetCommitResponseTopic.topic_id",
     "OffsetFetchRequestTopics.topic_id",
