@@ -71,6 +71,20 @@ def test_check_also_verifies_as_in_version_0_2(tmp_path):
         assert not result(backup, "check", status=1)["ok"]
 
 
+def test_check_verifies_each_history(tmp_path):
+    backup = Backup(tmp_path)
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        node.append(node.create("t"), [{"value": "v"}])
+        histories = [result(node, "now")["history"]]
+        result(node, "restart", "--yes")
+        histories.append(result(node, "now")["history"])
+    assert {point["history"] for point in result(backup, "check")["verified"]} == set(histories)
+    for file in (tmp_path / "backup" / min(histories) / "data").rglob("*"):
+        if file.is_file():
+            file.write_text("damaged")
+    assert [point["history"] for point in result(backup, "check", status=1)["verified"]] == [max(histories)]
+
+
 def test_all_commands_name_the_same_point(tmp_path, monkeypatch):
     backup = Backup(tmp_path)
     assert "no restore point" in failure(backup, "list")
@@ -175,6 +189,8 @@ def test_a_new_key_needs_a_new_history_and_no_command_guesses_between_two(tmp_pa
         text = failure(plain, *command)
         assert "--history" in text and old in text and new in text
     assert {it["history"]: bool(it["error"]) for it in result(plain, "list")["histories"]} == {old: False, new: True}
+    checked = plain.run("backup", "check")
+    assert f"history {old}: verified" in checked.stdout and f"history {new} was not verified" in checked.stderr
     plain.run("backup", "verify", "--history", old)
     encrypted.run("backup", "verify", "--history", new)
 

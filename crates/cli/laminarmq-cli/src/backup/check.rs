@@ -1,13 +1,13 @@
 //! `laminarmq backup check`.
 
 use clap::Args;
-use laminarmq_backup::{CheckError, Requirement};
+use laminarmq_backup::{BackupError, CheckError, Requirement};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out};
 use serde_json::{Value, json};
 
 use super::point::PointArgs;
-use super::store::{self, Source, StoreArgs};
+use super::store::{Source, StoreArgs};
 use super::verify::{self, Verified, VerifyArgs};
 use crate::JsonArgs;
 
@@ -18,7 +18,7 @@ Examples:
 
 It writes, reads, lists and deletes two objects in a folder `check-...`. Run it as the user of the
 broker, with its variables. If the store has restore points, it also downloads and checks the newest
-one, as `laminarmq backup verify` does, which needs only the right to read.";
+one of each history, as `laminarmq backup verify` does, which needs only the right to read.";
 
 #[derive(Debug, Args)]
 #[command(mut_args = |flag| match ["history", "at", "point", "allow_partial"].contains(&flag.get_id().as_str()) {
@@ -64,23 +64,29 @@ pub(super) async fn run(CheckArgs { point, store, json }: CheckArgs) -> Result<(
         }
         out.flush()?;
     }
-    let verified = verify_newest(&args, &source).await;
-    let point = verified.as_ref().ok().and_then(Option::as_ref);
+    let mut points = Vec::new();
+    let verified = verify_newest(&args, &source, &mut points).await;
     if json.json {
         // Scripts for version 0.2.0 read the fields of the point.
-        let mut report = point.map_or_else(|| json!({}), |point| point.json.clone());
+        let mut report = match &points[..] {
+            [point] => point.json.clone(),
+            _ => json!({}),
+        };
+        report["verified"] = points.iter().map(|point| point.json.clone()).collect();
         report["location"] = json!(location.to_string());
         report["ok"] = json!(is_usable && verified.is_ok());
         report["checks"] = checks_json(&results);
         out.json(&report)?;
-    } else if let Some(point) = point {
-        out.line(&point.text)?;
+    } else {
+        for point in &points {
+            out.line(&point.text)?;
+        }
     }
     out.flush()?;
     let lacking = Failure::failed(format_args!(
         "{location} lacks something that a backup needs"
     ));
-    match verified {
+    match verified.map(|()| points.first()) {
         Ok(Some(_)) if is_usable => Ok(()),
         Ok(None) if is_usable => {
             output::warn(format_args!("{location} has no restore point, so none was verified"));
@@ -93,13 +99,52 @@ pub(super) async fn run(CheckArgs { point, store, json }: CheckArgs) -> Result<(
     }
 }
 
-/// `None`: the store has no point.
-async fn verify_newest(args: &VerifyArgs, source: &Source) -> Result<Option<Verified>, Failure> {
-    if !args.store.has_points(source).await? {
-        return Ok(None);
+/// Adds the intact newest point of each history to `points`, and returns the first failure.
+///
+/// A new key begins a new history, so one with another key is only a warning, unless all have one.
+async fn verify_newest(
+    args: &VerifyArgs,
+    source: &Source,
+    points: &mut Vec<Verified>,
+) -> Result<(), Failure> {
+    let histories = args.store.with_points(source).await?;
+    let is_one_of_several = histories.len() > 1;
+    let has_readable = histories.iter().any(|(_, listing)| listing.is_ok());
+    let mut first_failure = None;
+    for (history, listing) in histories {
+        let id = history.id;
+        let verified = match listing {
+            Ok(listing) => verify::verify(args, &history, &listing).await,
+            Err(error) if has_readable && is_of_another_key(&error) => {
+                output::warn(format_args!("history {id} was not verified: {error}"));
+                continue;
+            }
+            Err(error) => Err(Failure::failed(error)),
+        };
+        match verified {
+            Ok(mut point) => {
+                if is_one_of_several {
+                    point.text = format!("history {id}: {}", point.text);
+                }
+                points.push(point);
+            }
+            Err(failure) if is_one_of_several => {
+                let hint = format_args!(
+                    "this is history {id}; `laminarmq backup verify --history ID` checks a single one"
+                );
+                first_failure = first_failure.or(Some(failure.also(hint)));
+            }
+            Err(failure) => return Err(failure),
+        }
     }
-    let (history, listing) = store::choose_history(&source.bucket, source.history).await?;
-    verify::verify(args, &history, &listing).await.map(Some)
+    first_failure.map_or(Ok(()), Err)
+}
+
+fn is_of_another_key(error: &BackupError) -> bool {
+    matches!(
+        error,
+        BackupError::NeedsKey | BackupError::WrongKey | BackupError::NotEncrypted
+    )
 }
 
 fn checks_json(results: &Results) -> Value {

@@ -87,14 +87,12 @@ impl StoreArgs {
         })
     }
 
-    /// Whether [`Self::open_history`] would find points in `source`, readable or not.
-    pub(super) async fn has_points(&self, source: &Source) -> Result<bool, Failure> {
+    /// The histories of `source` that have points, readable or not. A cluster that was asked has at most its own.
+    pub(super) async fn with_points(&self, source: &Source) -> Result<Histories, Failure> {
         if source.history.is_none() && self.location()?.is_none() {
-            return Ok(false);
+            return Ok(Vec::new());
         }
-        Ok(!histories_with_points(&source.bucket, source.history)
-            .await?
-            .is_empty())
+        histories_with_points(&source.bucket, source.history).await
     }
 
     /// `None`: it is that of the cluster.
@@ -145,7 +143,7 @@ impl StoreArgs {
     }
 }
 
-type Histories = Vec<(History, Result<Listing, BackupError>)>;
+pub(super) type Histories = Vec<(History, Result<Listing, BackupError>)>;
 
 /// The histories that have points, readable or not.
 async fn histories_with_points(
