@@ -102,8 +102,8 @@ impl<E: LogEnv> Replica<E> {
         }
     }
 
-    /// Proposes to note a removal in the ids that `is_removed` selects, unless they were stored before `horizon_ms`.
-    /// A job that was removed before keeps that cause. Returns the number of those ids.
+    /// Proposes to note a removal in the ids that `is_removed` selects, also in expired ones, which a longer window revives.
+    /// A job that was removed before keeps that cause. Returns the number of those ids that were stored from `horizon_ms` on.
     pub fn propose_removal(
         &mut self,
         removal: Removal,
@@ -113,9 +113,8 @@ impl<E: LogEnv> Replica<E> {
         let mut count = 0;
         let mut changed = Vec::new();
         let all = self.job_ids().all.iter();
-        let known = all.filter(|(_, stored)| stored.stored_ms >= horizon_ms);
-        for (id, stored) in known.filter(|(_, stored)| is_removed(stored)) {
-            count += 1;
+        for (id, stored) in all.filter(|(_, stored)| is_removed(stored)) {
+            count += u64::from(stored.stored_ms >= horizon_ms);
             let cause = stored
                 .removal
                 .map_or(removal.cause, |earlier| earlier.cause);

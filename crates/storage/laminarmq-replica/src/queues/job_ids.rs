@@ -131,6 +131,13 @@ impl JobIds {
             .sum()
     }
 
+    /// The offsets of the cancelled jobs.
+    pub fn cancelled(&self) -> impl Iterator<Item = Offset> {
+        self.all.values().filter_map(|stored| {
+            (stored.removal?.cause == RemovalCause::Cancelled).then_some(stored.offset)
+        })
+    }
+
     /// The ids that were stored before `horizon_ms`, oldest first.
     pub fn expired(&self, horizon_ms: i64) -> impl Iterator<Item = IdHash> {
         self.by_age

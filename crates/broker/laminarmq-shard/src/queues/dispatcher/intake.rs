@@ -31,7 +31,7 @@ impl Dispatcher {
         room: Room,
         replica: &mut Replica<E>,
     ) -> Result<Option<ReadJob<E>>, ProposeError> {
-        self.forget_trimmed(replica.start_offset());
+        self.forget_trimmed(replica)?;
         self.intake.retry_at.take_if(|at| *at <= self.now.steady);
         while !self.intake.is_reading && self.intake.retry_at.is_none() {
             self.move_to_disk(room, replica)?;

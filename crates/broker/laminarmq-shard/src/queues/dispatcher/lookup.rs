@@ -38,7 +38,7 @@ impl Dispatcher {
         room: Room,
         replica: &mut Replica<E>,
     ) -> Result<Served<E>, Step<E>> {
-        self.forget_trimmed(replica.start_offset());
+        self.forget_trimmed(replica).map_err(Step::Lost)?;
         let result = match (self.lookup.error.take(), request) {
             (Some(error), _) => Err(Step::Unreadable(error.to_string())),
             _ if self.lookup.is_reading => Err(Step::Wait),

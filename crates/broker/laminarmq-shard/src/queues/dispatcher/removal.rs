@@ -5,10 +5,11 @@
 use super::{Dispatcher, Served, Step};
 use crate::queues::request::Answer;
 use laminarmq::LogEnv;
-use laminarmq_replica::queues::{Removal, RemovalCause, StoredId};
-use laminarmq_replica::{LogIndex, Offset, Replica};
+use laminarmq_replica::queues::{JobIds, Removal, RemovalCause, StoredId};
+use laminarmq_replica::{LogIndex, Offset, ProposeError, Replica};
 use laminarmq_types::queues::RemovedIds;
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 pub(super) fn removal(cause: RemovalCause, ids: RemovedIds) -> Removal {
     Removal {
@@ -26,14 +27,16 @@ impl Dispatcher {
     ) -> Result<Served<E>, Step<E>> {
         let end = end.min(replica.high_watermark());
         let removal = removal(RemovalCause::Purged, ids);
-        self.lookup.id_count += self.note_removal(removal, replica, |stored| {
-            let is_loaded = self.jobs.all().contains_key(&stored.offset);
-            match stored.removal {
-                _ if stored.offset >= end => false,
-                Some(earlier) => removal.frees_id && !earlier.frees_id,
-                None => is_loaded || stored.offset >= self.cursor,
-            }
-        })?;
+        self.lookup.id_count += self
+            .note_removal(removal, replica, |stored| {
+                let is_loaded = self.jobs.all().contains_key(&stored.offset);
+                match stored.removal {
+                    _ if stored.offset >= end => false,
+                    Some(earlier) => removal.frees_id && !earlier.frees_id,
+                    None => is_loaded || stored.offset >= self.cursor,
+                }
+            })
+            .map_err(Step::Lost)?;
         // Only the list of a timetable says which of the ids in its range are of its jobs.
         let first_id = replica
             .job_ids()
@@ -45,12 +48,14 @@ impl Dispatcher {
             let removed = jobs.extract_if(.., |job| job.offset < end);
             let removed = BTreeSet::from_iter(removed.map(|job| job.offset));
             let is_removed = |stored: &StoredId| removed.contains(&stored.offset);
-            self.lookup.id_count += self.note_removal(removal, replica, is_removed)?;
+            self.lookup.id_count += self
+                .note_removal(removal, replica, is_removed)
+                .map_err(Step::Lost)?;
             self.rewrite_timetable(index, jobs, replica)
                 .map_err(Step::Lost)?;
         }
-        // The answer must follow the commit of the ids too.
-        self.needs_update |= self.lookup.id_count > 0;
+        // The answer must follow the commit of the ids too, also of expired ones.
+        self.needs_update |= first_id.is_some();
         Ok(Served::AfterCommit(Answer::Purged(self.lookup.id_count)))
     }
 
@@ -60,13 +65,11 @@ impl Dispatcher {
         removal: Removal,
         replica: &mut Replica<E>,
         is_removed: impl Fn(&StoredId) -> bool,
-    ) -> Result<u64, Step<E>> {
+    ) -> Result<u64, ProposeError> {
         if !self.policy.notes_removals {
             return Ok(0);
         }
-        replica
-            .propose_removal(removal, self.id_horizon_ms(), is_removed)
-            .map_err(Step::Lost)
+        replica.propose_removal(removal, self.id_horizon_ms(), is_removed)
     }
 
     fn timetable_with_jobs_before(&self, end: Offset) -> Option<LogIndex> {
@@ -75,10 +78,68 @@ impl Dispatcher {
     }
 
     /// Follows the start of the log, which retention moves past the jobs of a plain group, and an operator past any.
-    pub(super) fn forget_trimmed(&mut self, start: Offset) {
-        if std::mem::replace(&mut self.log_start, start) != start {
+    pub(super) fn forget_trimmed<E: LogEnv>(
+        &mut self,
+        replica: &mut Replica<E>,
+    ) -> Result<(), ProposeError> {
+        let start = replica.start_offset();
+        if self.log_start != start {
+            self.note_trimmed(start, replica)?;
+            self.log_start = start;
             self.totals.dropped += self.remove_before(start, start);
         }
+        Ok(())
+    }
+
+    /// The unfinished jobs before the start count as purged. The ids of a mirror follow its source.
+    fn note_trimmed<E: LogEnv>(
+        &self,
+        start: Offset,
+        replica: &mut Replica<E>,
+    ) -> Result<(), ProposeError> {
+        let removes_jobs = self.cursor < start
+            || self.jobs.offsets(..start).next().is_some()
+            || self.timetable_with_jobs_before(start).is_some();
+        if !removes_jobs || replica.is_mirror() {
+            return Ok(());
+        }
+        let listed = self.listed_without_finished(replica.job_ids());
+        let is_unfinished = |offset: Offset| {
+            let next = listed.partition_point(|offsets| offsets.end <= offset);
+            offset >= self.cursor
+                || self.jobs.all().contains_key(&offset)
+                || listed
+                    .get(next)
+                    .is_some_and(|offsets| offsets.contains(&offset))
+        };
+        let is_removed = |stored: &StoredId| stored.offset < start && is_unfinished(stored.offset);
+        let removal = removal(RemovalCause::Purged, RemovedIds::Keep);
+        self.note_removal(removal, replica, is_removed).map(drop)
+    }
+
+    /// The ranges of timetables in which no worker has finished a job, in ascending order.
+    ///
+    /// A trim may have deleted the lists, so the jobs are counted: each offset must have an unfinished or a cancelled one.
+    fn listed_without_finished(&self, ids: &JobIds) -> Vec<Range<Offset>> {
+        let mut timetables = Vec::from_iter(self.timetables.all().values());
+        timetables.sort_by_key(|timetable| timetable.offsets.start);
+        let mut joined: Vec<(Range<Offset>, u64)> = Vec::new();
+        for timetable in timetables {
+            match joined.last_mut() {
+                Some((offsets, count)) if timetable.offsets.start < offsets.end => {
+                    offsets.end = offsets.end.max(timetable.offsets.end);
+                    *count += u64::from(timetable.remaining);
+                }
+                _ => joined.push((timetable.offsets.clone(), timetable.remaining.into())),
+            }
+        }
+        let cancelled = BTreeSet::from_iter(ids.cancelled());
+        joined.retain(|(offsets, listed)| {
+            let loaded = self.jobs.offsets(offsets.clone()).count();
+            let others = loaded + cancelled.range(offsets.clone()).count();
+            listed + others as u64 == offsets.end.get() - offsets.start.get()
+        });
+        joined.into_iter().map(|(offsets, _)| offsets).collect()
     }
 
     /// Returns the number of removed jobs, in which each unread offset counts. Timetables with jobs from `listed_end` on stay.

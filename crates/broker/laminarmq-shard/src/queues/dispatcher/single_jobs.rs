@@ -154,11 +154,12 @@ impl Dispatcher {
             return Ok(Answer::Job(Err(refusal)));
         }
         let was_unfinished = run.state != JobState::Finished;
-        let id_count =
-            self.note_removal(removal(RemovalCause::Cancelled, ids), replica, |stored| {
+        let id_count = self
+            .note_removal(removal(RemovalCause::Cancelled, ids), replica, |stored| {
                 let may_be_freed = ids == RemovedIds::Free && stored.removal.is_some();
                 stored.offset == offset && (was_unfinished || may_be_freed)
-            })?;
+            })
+            .map_err(Step::Lost)?;
         match place {
             Place::Memory => self.remove(offset),
             Place::Timetable { index, others, .. } => {
