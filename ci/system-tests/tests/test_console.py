@@ -77,7 +77,7 @@ def hostile_records(console, node):
     eventually("the whole line", lambda: console.page.evaluate("document.querySelector('main').textContent.length") > 1_047_000)
     console.press("Trim")
     console.enter("Position", "end")
-    console.sees("This deletes 3 records")
+    console.sees("This deletes up to 3 records")
     console.submit("Delete records")
     console.sees("0 records; there are no more")
     console.press("Delete")

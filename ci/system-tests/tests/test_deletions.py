@@ -88,16 +88,26 @@ def topic(configs=FOR_EVER, defaults=None, of_node=None):
 
 
 @contextlib.contextmanager
-def queue(node, _directory):
+def queue(node, _directory, count=JOBS):
     def state():
         return node.send("GET", f"/v1/{QUEUE}").status == 200 and len(node.get(f"{QUEUE}/jobs")["jobs"])
 
-    Queue.create([node], NAME, partitions=1).send(*["job"] * JOBS)
+    created = Queue.create([node], NAME, partitions=1)
+    if count:
+        created.send(*["job"] * count)
     try:
         yield Scene(node, state)
     finally:
         for path in QUEUE, f"topics/dlq.{NAME}":
             node.send("DELETE", f"/v1/{path}")
+
+
+@contextlib.contextmanager
+def finished_jobs(node, directory):
+    with queue(node, directory, 0):
+        node.append(f"{TOPIC}/records", [{"key": "same", "value": "v" * RECORD_BYTES}] * ALL)
+        node.call("POST", f"{QUEUE}/purge")
+        yield Scene(node, lambda: topic_state(node))
 
 
 def tier(*configs):
@@ -172,12 +182,12 @@ UNLIMITED_NODE = topic(FOR_EVER, SMALL_DEFAULT, "log.retention.bytes=-1")
 SUSPENDED = topic({"expiry.suspended": True})
 
 COMMANDS = [
-    (f"topic delete {NAME}", topic(), f"loses {ALL} records", PROCEEDS),
+    (f"topic delete {NAME}", topic(), f"loses up to {ALL} records", PROCEEDS),
     (f"topic delete --regex {NAME}", topic(), rf"{NAME} +1 +{ALL}\b", REFUSES),
-    (f"kafka-topics --delete --topic {NAME}", topic(), f"loses {ALL} records", PROCEEDS),
-    (f"topic trim {NAME} --to 12", topic(), "loses 12 records", PROCEEDS),
-    (f"rpk topic trim-prefix {NAME} -o 12 --no-confirm", topic(), "deleted 12 records", NEVER_ASKS),
-    (f"topic empty {NAME}", topic(), f"{ALL} records to delete", REFUSES),
+    (f"kafka-topics --delete --topic {NAME}", topic(), f"loses up to {ALL} records", PROCEEDS),
+    (f"topic trim {NAME} --to 12", topic(), "loses up to 12 records", PROCEEDS),
+    (f"rpk topic trim-prefix {NAME} -o 12 --no-confirm", topic(), "deleted up to 12 records", NEVER_ASKS),
+    (f"topic empty {NAME}", topic(), f"up to {ALL} records to delete", REFUSES),
     (f"{ALTER} -c retention=7d", topic(), BY_AGE, PROCEEDS),
     (f"{ALTER} --unset retention.ms", topic(), BY_AGE, PROCEEDS),
     (f"{ALTER} -c retention.bytes={LIMIT}", topic(), BY_SIZE, PROCEEDS),
@@ -193,6 +203,7 @@ COMMANDS = [
     (f"{OF_NODE} --add-config log.retention.bytes={LIMIT}", topic(), BY_SIZE, PROCEEDS),
     (f"{OF_NODE} --delete-config log.retention.bytes", UNLIMITED_NODE, BY_SIZE, PROCEEDS),
     ("backup resume-expiry", SUSPENDED, BY_AGE, REFUSES),
+    (f"queue alter {NAME} --max-bytes {LIMIT}", finished_jobs, BY_SIZE, PROCEEDS),
     (f"queue purge {NAME}", queue, f"{JOBS} unfinished jobs", REFUSES),
     (f"queue delete {NAME}", queue, f"{JOBS} unfinished jobs and 0 dead letters", REFUSES),
     # The user has named the only job that it removes.
@@ -301,6 +312,7 @@ def test_script_gets_a_warning(shared, tmp_path, command, scene, count, _behavio
             (f"{ALTER} -c retention=1d", SUSPENDED),
             (f"{ALTER} -c retention=2d", topic({"cleanup.policy": "compact"})),
             (f"{ALTER} -c retention=1ms", queue),
+            (f"queue alter {NAME} --max-bytes 1GiB --lease 1m", finished_jobs),
             (f"{OF_ALL} --add-config log.retention.bytes={LIMIT}", topic(FOR_EVER | {"retention.bytes": -1})),
             (f"topic trim {NAME} --to 0", topic()),
         ]
@@ -328,6 +340,10 @@ def previewed(node, path, body):
     return loss["records"]
 
 
+def previewed_limit(node, _path, body):
+    return previewed(node, CONFIGS, {"retention.bytes": body["max_bytes"]})
+
+
 def trimmed(node, _path=None, body=None):
     return node.call("POST", f"{TOPIC}/trim", (body or {"before": "end"}) | {"dry_run": True})["records"]
 
@@ -343,13 +359,14 @@ ROUTES = [
     ("changeConfigs", ("PATCH", CONFIGS, {"retention.ms": None}), topic(), previewed, OLD, None),
     ("changeConfigs", ("PATCH", CONFIGS, {"cleanup.policy": "compact"}), topic(), previewed, ALL, None),
     ("changeClusterConfigs", ("PATCH", "cluster/configs", SMALL_DEFAULT), topic(), previewed, OLD, None),
+    ("changeQueue", ("PATCH", QUEUE, {"max_bytes": LIMIT}), finished_jobs, previewed_limit, OLD, None),
     ("purgeQueue", ("POST", f"{QUEUE}/purge", None), queue, waiting_jobs, JOBS, "removed"),
     ("deleteQueue", ("DELETE", QUEUE, None), queue, waiting_jobs, JOBS, None),
     ("cancelJob", ("DELETE", f"{QUEUE}/jobs/0-3", None), queue, None, None, None),
 ]
 # Those with the method DELETE or PATCH that delete no record and no unfinished job.
 OTHER_ROUTES = {
-    *["changeTopic", "changeQueue", "changeNode", "cancelMove"],
+    *["changeTopic", "changeNode", "cancelMove"],
     *["deleteGroup", "deleteOffsets", "endSession", "deleteUser", "deleteAcl"],
 }
 
@@ -397,8 +414,8 @@ def config(name, value=None):
 
 # The button that confirms, the page, the scene, how to open the dialog, and its count.
 DIALOGS = [
-    ("Delete topic", TOPIC, topic(), press("Delete", Type_the_name=NAME), f"deletes {ALL} records"),
-    ("Delete records", TOPIC, topic(), press("Trim", Position="end"), f"deletes {ALL} records"),
+    ("Delete topic", TOPIC, topic(), press("Delete", Type_the_name=NAME), f"deletes up to {ALL} records"),
+    ("Delete records", TOPIC, topic(), press("Trim", Position="end"), f"deletes up to {ALL} records"),
     ("Use the default", CONFIGS, topic(), config("retention.ms"), BY_AGE),
     ("Use the default", CONFIGS, UNLIMITED_SIZE, config("retention.bytes"), BY_SIZE),
     ("Save", CONFIGS, topic(), config("retention.ms", "7 d"), BY_AGE),
@@ -406,6 +423,7 @@ DIALOGS = [
     ("Save", CONFIGS, tier(CONSENT), config(ENABLE, "false"), BY_TIER),
     ("Save", "nodes/1/configs", topic(), config("log.retention.bytes", "200 KiB"), BY_SIZE),
     ("Resume expiry", "backups", suspended_with_backup, press("Resume expiry"), BY_AGE),
+    ("Save", QUEUE, finished_jobs, press("Change settings", Size_of_a_partition=str(LIMIT)), BY_SIZE),
     ("Purge queue", QUEUE, queue, press("Purge"), f"{JOBS} unfinished jobs"),
     ("Delete queue", QUEUE, queue, press("Delete", Type_the_name=NAME), f"{JOBS} unfinished jobs"),
     ("Cancel job", QUEUE, queue, press("Cancel"), "the job 0-0"),

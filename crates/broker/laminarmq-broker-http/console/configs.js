@@ -48,6 +48,7 @@ function lossWarning(loss) {
  * @param {ConfigChanges} changes
  */
 export async function lossWarnings(target, changes) {
+  if (Object.keys(changes).length === 0) return [];
   try {
     /** @type {{topics: TopicLoss[]}} */
     const { topics } = await send("POST", `${target}/preview`, changes);
@@ -65,9 +66,9 @@ export async function lossWarnings(target, changes) {
  * @param {Child} fields
  * @param {string} target the path that changes the configs
  * @param {(values: Values) => ConfigChanges} changesOf
- * @param {() => unknown} onChange
+ * @param {(values: Values) => Promise<void>} apply makes the change
  */
-function askToChange(labels, fields, target, changesOf, onChange) {
+export function askToChange(labels, fields, target, changesOf, apply) {
   let previewed = "";
   const content = withPreview(fields, async (values) => {
     const warnings = await lossWarnings(target, changesOf(values));
@@ -79,8 +80,7 @@ function askToChange(labels, fields, target, changesOf, onChange) {
     if (previewed !== JSON.stringify(values) && (await lossWarnings(target, changes)).length > 0) {
       throw new Error(`This can delete records. To confirm, press “${labels.action}” again.`);
     }
-    await send("PATCH", target, changes);
-    await onChange();
+    await apply(values);
   });
 }
 
@@ -100,7 +100,8 @@ export function configList(signal, source, target, right = ["AlterConfigs", "clu
   function change({ name }, action, content, valueOf) {
     /** @param {Values} values */
     const changesOf = (values) => ({ [name]: valueOf(values) });
-    askToChange({ title: name, action }, content, target, changesOf, async () => {
+    askToChange({ title: name, action }, content, target, changesOf, async (values) => {
+      await send("PATCH", target, changesOf(values));
       await list.refresh();
       notify(`${name} is changed.`);
     });

@@ -1,9 +1,10 @@
 // The settings of a queue, and the dialog that changes them.
 
 import { path, send } from "./api.js";
+import { askToChange } from "./configs.js";
 import { button, card, facts, heading, hint, notify, pair } from "./dom.js";
 import { bytes, count, duration } from "./format.js";
-import { ask, field } from "./forms.js";
+import { field } from "./forms.js";
 import { needing } from "./permissions.js";
 
 /**
@@ -61,7 +62,7 @@ function changeSettings(queue, refresh) {
       min,
       step: unit === "seconds" ? "any" : 1,
       value: queue[name] ?? undefined,
-      required: queue[name] !== null,
+      required: name !== "max_bytes" && queue[name] !== null,
       placeholder: "no limit",
     }),
   );
@@ -69,15 +70,41 @@ function changeSettings(queue, refresh) {
   const note = hint(
     "Waits and leases that have begun keep their times. 0 held jobs means no limit.",
   );
-  ask({ title: "Change settings", action: "Save" }, [rows, note], async (values) => {
-    // The others keep following their defaults.
-    const changed = SETTINGS.map(({ name }) => name).filter(
-      (name) => values[name] !== "" && Number(values[name]) !== queue[name],
-    );
-    if (changed.length === 0) return;
-    const change = changed.map((name) => [name, Number(values[name])]);
-    await send("PATCH", path`queues/${queue.name}`, Object.fromEntries(change));
+  const configs = path`topics/${queue.name}/configs`;
+  const labels = { title: "Change settings", action: "Save" };
+  /** @param {Values} values */
+  const retentionOf = (values) => retention(changesIn(values, queue).max_bytes);
+  askToChange(labels, [rows, note], configs, retentionOf, async (values) => {
+    const changes = changesIn(values, queue);
+    if (Object.keys(changes).length === 0) return;
+    // The route of a queue cannot remove a limit.
+    const numbers = Object.entries(changes).filter(([, value]) => value !== null);
+    if (numbers.length > 0) {
+      await send("PATCH", path`queues/${queue.name}`, Object.fromEntries(numbers));
+    }
+    if (changes.max_bytes === null) await send("PATCH", configs, retention(null));
     notify(`Changed the settings of ${queue.name}.`);
     refresh();
   });
 }
+
+/**
+ * Leaves out the other settings, so that they keep following their defaults. Null is no limit.
+ * @param {Values} values
+ * @param {Queue} queue
+ * @returns {Record<string, number | null>}
+ */
+function changesIn(values, queue) {
+  const changes = SETTINGS.flatMap(({ name }) => {
+    const value = values[name] === "" ? null : Number(values[name]);
+    return value === queue[name] ? [] : [[name, value]];
+  });
+  return Object.fromEntries(changes);
+}
+
+/**
+ * The size of a partition is also the retention of the topic, which deletes finished jobs.
+ * @param {number | null | undefined} size undefined if it is not changed
+ * @returns {ConfigChanges}
+ */
+const retention = (size) => (size === undefined ? {} : { "retention.bytes": String(size ?? -1) });

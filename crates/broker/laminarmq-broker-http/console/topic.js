@@ -224,7 +224,7 @@ function trim(topic, reload) {
       ...options,
     };
     const { records } = await send("POST", path`topics/${topic.name}/trim`, body);
-    return plural(records, "record");
+    return upTo(records);
   }
   const kinds = [
     ["time", "before a time"],
@@ -247,6 +247,12 @@ function trim(topic, reload) {
 }
 
 /**
+ * Duplicate jobs, markers of transactions and compaction leave offsets without records.
+ * @param {number} offsets
+ */
+const upTo = (offsets) => `${offsets > 0 ? "up to " : ""}${plural(offsets, "record")}`;
+
+/**
  * Unlike the `records` of the topic, it leaves out a gap in the offsets. Null if it is unknown.
  * @param {Topic} topic
  * @returns {Promise<number | null>}
@@ -261,7 +267,7 @@ async function countRecords({ name, records }) {
 async function remove(topic) {
   const { name, partitions, total_bytes: size } = topic;
   const records = await countRecords(topic);
-  const amount = records === null ? "all records" : `${plural(records, "record")} (${bytes(size)})`;
+  const amount = records === null ? "all records" : `${upTo(records)} (${bytes(size)})`;
   const content = [
     h(
       "p",

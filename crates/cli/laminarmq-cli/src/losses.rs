@@ -83,6 +83,12 @@ fn counted(loss: &ConfigLoss) -> String {
     )
 }
 
+/// For a count of offsets. Duplicate jobs, markers of transactions and compaction leave offsets without records.
+pub(crate) fn up_to(offsets: u64) -> String {
+    let bound = if offsets > 0 { "up to " } else { "" };
+    format!("{bound}{}", human::plural(offsets, "record"))
+}
+
 /// The gaps in the offsets of topics. Where they are unknown, all offsets count as records.
 #[derive(Debug, Default)]
 pub(crate) struct GapsByPartition(BTreeMap<(String, i32), OffsetGaps>);

@@ -147,7 +147,7 @@ fn emptied_topics_keep_their_configs_and_groups() {
     assert_eq!(
         shell.plan("topic empty t c t"),
         [
-            "5 records to delete",
+            "up to 5 records to delete",
             "TOPIC PARTITIONS RECORDS",
             "c 1 2",
             "t 2 3"
@@ -159,7 +159,7 @@ fn emptied_topics_keep_their_configs_and_groups() {
 
     let emptied = shell.ok("topic purge t c --yes");
     assert!(
-        emptied.ends_with("deleted 3 records of topic `t`\n"),
+        emptied.ends_with("deleted up to 3 records of topic `t`\n"),
         "{emptied}"
     );
     assert_eq!(shell.broker.all("t", "%s"), "");

@@ -115,7 +115,7 @@ fn commands_show_available_data_and_name_missing_nodes() {
         "{read:?}"
     );
     assert!(
-        trim.stdout.starts_with("would delete 2 records"),
+        trim.stdout.starts_with("would delete up to 2 records"),
         "{trim:?}"
     );
     let info: Value = serde_json::from_str(&info.stdout).expect("JSON");

@@ -141,7 +141,7 @@ fn the_oldest_records_are_trimmed() {
         |arguments: &[&str]| broker.ok(&[&["topic", "trim", "t", "--to"], arguments].concat());
     let would = trim(&["4", "--dry-run"]);
     assert!(
-        would.starts_with("would delete 8 records of topic `t`\n"),
+        would.starts_with("would delete up to 8 records of topic `t`\n"),
         "{would}"
     );
     assert_eq!(starts(), [0, 0]);

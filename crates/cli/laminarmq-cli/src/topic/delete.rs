@@ -14,7 +14,7 @@ use super::existing;
 use super::freed_space::FreedByTopic;
 use crate::backup::missed_points;
 use crate::confirm::{self, ConfirmArgs};
-use crate::losses::{GapsByPartition, WAIT_MAX};
+use crate::losses::{GapsByPartition, WAIT_MAX, up_to};
 use crate::pattern::{self, Patterns};
 use crate::queues::losses::{self, Removal};
 use crate::{BrokerArgs, JsonArgs, names};
@@ -76,7 +76,7 @@ async fn delete_named(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure> {
     let warnings = topics.iter().zip(counts).filter_map(|(topic, records)| {
         let amount = match records {
             Some(0) => return None,
-            Some(records) => human::plural(records, "record"),
+            Some(records) => up_to(records),
             None => String::from("an unknown number of records"),
         };
         Some(format!("topic `{}` loses {amount}", topic.name))

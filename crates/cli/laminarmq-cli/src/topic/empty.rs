@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use clap::Args;
 use laminarmq_client::{Client, Topic};
 use laminarmq_text::failure::Failure;
+use laminarmq_text::output::Out;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::table::{Align, Table};
-use laminarmq_text::output::{Out, human};
 use serde_json::{Value, json};
 
 use super::existing;
@@ -17,7 +17,7 @@ use super::freed_space::FreedByTopic;
 use super::trim::{self, Row};
 use crate::confirm::ConfirmArgs;
 use crate::gaps::Gaps;
-use crate::losses::GapsByPartition;
+use crate::losses::{GapsByPartition, up_to};
 use crate::offset_position::Bounds;
 use crate::pattern::{self, Patterns};
 use crate::queues::losses;
@@ -59,7 +59,7 @@ async fn empty(args: &EmptyArgs, out: &mut Out) -> Result<(), Failure> {
     let topics = select(&client, args).await?;
     let listed = list(&client, &topics).await?;
     let total = listed.iter().map(|rows| trim::deleted(rows)).sum();
-    let count = human::plural(total, "record");
+    let count = up_to(total);
     let mut plan = Page::default();
     plan.line(format_args!("{count} to delete"));
     plan.table(table(&topics, &listed));
@@ -96,7 +96,7 @@ async fn empty(args: &EmptyArgs, out: &mut Out) -> Result<(), Failure> {
                 "partitions": rows.iter().map(Row::json).collect::<Value>(),
             }))?;
         } else if decision.applies() {
-            let count = human::plural(trim::deleted(&rows), "record");
+            let count = up_to(trim::deleted(&rows));
             out.line(format_args!("deleted {count} of topic `{}`", topic.name))?;
         }
         if decision.applies() && rows.len() == partitions {

@@ -7,8 +7,8 @@ use laminarmq_client::{Client, clock};
 use laminarmq_control::losses::OffsetGaps;
 use laminarmq_control::usage::Deletion;
 use laminarmq_text::failure::Failure;
+use laminarmq_text::output::Out;
 use laminarmq_text::output::table::{Align, Table};
-use laminarmq_text::output::{Out, human};
 use serde_json::{Value, json};
 
 use super::freed_space::FreedByTopic;
@@ -16,7 +16,7 @@ use super::{blocked_trim, existing};
 use crate::backup::missed_points;
 use crate::confirm::ConfirmArgs;
 use crate::gaps::{self, Gaps, is_leader_blocked};
-use crate::losses::GapsByPartition;
+use crate::losses::{GapsByPartition, up_to};
 use crate::offset_position::{self, Bounds, Position};
 use crate::queues::losses::{self, Removal};
 use crate::{BrokerArgs, JsonArgs, partitions};
@@ -96,7 +96,7 @@ pub(super) async fn run(args: &TrimArgs) -> Result<(), Failure> {
     losses::warn(&client, vec![(&topic.name, removal(&rows))]).await;
     // The report of a dry run has the count, and a blocked trim has asked already.
     if deleted(&rows) > 0 && !args.confirm.dry_run && !is_blocked {
-        confirm(args, &human::plural(deleted(&rows), "record"))?;
+        confirm(args, &up_to(deleted(&rows)))?;
     }
     let freed = FreedByTopic::ask(&client, &deletions(&topic.name, &rows)).await;
     if !args.confirm.dry_run {
@@ -201,7 +201,7 @@ fn report(args: &TrimArgs, rows: &[Row], freed: &FreedByTopic) -> Result<(), Fai
     } else {
         "deleted"
     };
-    let deleted = human::plural(deleted(rows), "record");
+    let deleted = up_to(deleted(rows));
     out.line(format_args!("{verb} {deleted} of topic `{}`", args.name))?;
     let mut table = Table::new(&[
         ("PARTITION", Align::Right),
