@@ -103,6 +103,22 @@ fn the_hint_for_a_group_with_members_can_be_pasted() {
 }
 
 #[test]
+fn the_hint_for_a_cancelled_id_can_be_pasted() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let broker = Broker::start(dir.path());
+    broker.ok(&["queue", "create", "mails"]);
+    for id in TEXTS {
+        let send = ["queue", "send", "mails", "--value", "v", "--id", id];
+        broker.ok(&send);
+        broker.ok(&["queue", "cancel", "mails", "--id", id]);
+        let message = said(&mut broker.command(&send)).stderr;
+        let around = ["`laminarmq queue cancel mails ", "` frees"];
+        let hint = between(&message, around).expect(&message);
+        assert_eq!(read_by_shell(dir.path(), hint), ["--free-id", "--id", id]);
+    }
+}
+
+#[test]
 fn the_hint_of_a_recovery_can_be_pasted() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let broker = Broker::start(dir.path());

@@ -109,9 +109,9 @@ impl Parser {
         };
         if let Key::Field(path) = &self.key {
             parsed.key = match &parsed.value {
-                Some(Cow::Borrowed(value)) => json::plain(path.find(value)?)?,
+                Some(Cow::Borrowed(value)) => json::plain(path.find_key(value)?)?,
                 value => {
-                    let key = json::plain(path.find(value.as_deref().unwrap_or_default())?)?;
+                    let key = json::plain(path.find_key(value.as_deref().unwrap_or_default())?)?;
                     key.map(|key| Cow::Owned(key.into_owned()))
                 }
             };

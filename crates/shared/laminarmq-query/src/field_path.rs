@@ -75,20 +75,33 @@ impl FieldPath {
 
     /// The field of a document, as it is written there.
     pub fn find<'a>(&self, document: &'a [u8]) -> Result<&'a str, String> {
-        let path = &self.text;
-        let not_json = |why| {
-            format!("it has no field `.{path}` (--literal-key takes a key as it is), since {why}")
+        self.find_or_advise(document, None)
+    }
+
+    /// Like [`Self::find`], for the path of a key, which the user may have meant as a text.
+    pub fn find_key<'a>(&self, document: &'a [u8]) -> Result<&'a str, String> {
+        self.find_or_advise(document, Some("--literal-key takes a key as it is"))
+    }
+
+    fn find_or_advise<'a>(
+        &self,
+        document: &'a [u8],
+        advice: Option<&str>,
+    ) -> Result<&'a str, String> {
+        let lacking = |has: Option<&str>| {
+            let path = &self.text;
+            match &Vec::from_iter(has.into_iter().chain(advice))[..] {
+                [] => format!("it has no field `.{path}`"),
+                notes => format!("it has no field `.{path}` ({})", notes.join("; ")),
+            }
         };
+        let not_json = |why| format!("{}, since {why}", lacking(None));
         let document = json::text(document)?;
         self.look_up(document).map_err(not_json)?.ok_or_else(|| {
             let mut names = Vec::new();
             let _ = json::fields(document, |name, _| names.push(name));
-            let has = if names.is_empty() {
-                String::new()
-            } else {
-                format!("it has {}; ", listed(names))
-            };
-            format!("it has no field `.{path}` ({has}--literal-key takes a key as it is)")
+            let has = (!names.is_empty()).then(|| format!("it has {}", listed(names)));
+            lacking(has.as_deref())
         })
     }
 }
@@ -200,7 +213,7 @@ mod tests {
             let error = find(path).expect_err(path);
             let want = format!("no field `{path}` (it has `Order ID`, `items`, ");
             assert!(
-                error.contains(&want) && error.contains("--literal-key"),
+                error.contains(&want) && !error.contains("--literal-key"),
                 "{error}"
             );
         }

@@ -1,11 +1,12 @@
 //! The result of an import, and the line to continue with after it stopped.
 
 use laminarmq_client::{Acks, Duplicates, Refused, Summary, Written};
+use laminarmq_query::quoting::shell_flag;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out, human};
 use serde_json::{Value, json};
 
-use super::{OnError, ProduceArgs};
+use super::{IdSource, OnError, ProduceArgs};
 
 /// Maximum number of rejected lines in the error message; `--json` has more of them.
 const NAMED_MAX: usize = 5;
@@ -47,7 +48,7 @@ impl Outcome {
             out.line(describe(noun, &args.topic, args.acks, &self.summary))?;
         }
         out.flush()?;
-        warn_of_removed_originals(&args.topic, self.summary.duplicates());
+        warn_of_removed_originals(args, self.summary.duplicates());
         self.failure(args, is_file).map_or(Ok(()), Err)
     }
 
@@ -160,23 +161,25 @@ impl Outcome {
 }
 
 /// No worker gets such a job, neither as the original nor as its duplicate. So `--quiet` does not hide it.
-pub(crate) fn warn_of_removed_originals(queue: &str, duplicates: Duplicates) {
+pub(crate) fn warn_of_removed_originals(args: &ProduceArgs, duplicates: Duplicates) {
+    let queue = &args.topic;
+    let cancel = format!("laminarmq queue cancel {queue} --free-id");
     let causes = [
         (duplicates.of_cancelled, "cancelled"),
         (duplicates.of_purged, "purged"),
     ];
     for (count, cause) in causes.into_iter().filter(|(count, _)| *count > 0) {
-        let (what, remedy) = match count {
-            1 => (
-                format!("1 job was not stored, because a {cause} job still has its id"),
-                format!("`laminarmq queue cancel {queue} --free-id --id ID` frees it"),
+        let what = match count {
+            1 => format!("1 job was not stored, because a {cause} job still has its id"),
+            _ => format!("{count} jobs were not stored, because {cause} jobs still have their ids"),
+        };
+        let remedy = match &args.job_id {
+            Some(IdSource::Fixed(id)) => format!("`{cancel} {}` frees it", shell_flag("--id", id)),
+            _ if count > 1 && cause == "purged" => format!(
+                "`laminarmq queue purge {queue} --free-ids` frees them, but also removes all jobs that were sent since, \
+                 including those of this command"
             ),
-            _ => (
-                format!("{count} jobs were not stored, because {cause} jobs still have their ids"),
-                format!(
-                    "`laminarmq queue purge {queue} --free-ids` empties the queue and frees them"
-                ),
-            ),
+            _ => format!("to free an id, add it to `{cancel} --id`"),
         };
         output::warn(format_args!("{what}; {remedy}"));
     }

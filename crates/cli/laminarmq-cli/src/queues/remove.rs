@@ -118,7 +118,7 @@ pub(super) async fn purge(args: &PurgeArgs) -> Result<(), Failure> {
         ))?;
         if taken_ids > 0 {
             output::note(format_args!(
-                "the queue keeps {} until the id window ends; repeat the command with --free-ids to send such jobs again now",
+                "the queue keeps {} until the id window ends; repeat the command with --free-ids to send such jobs again now, which also removes the jobs that were sent since",
                 human::plural(taken_ids, "id")
             ));
         }

@@ -133,7 +133,7 @@ async fn send_one(queue: &Queue, id: String, mut args: ProduceArgs) -> Result<()
         out.line(format_args!("sent job {job} to queue `{name}`"))?;
     }
     out.flush()?;
-    produce::warn_of_removed_originals(name, duplicates);
+    produce::warn_of_removed_originals(&args, duplicates);
     Ok(())
 }
 
