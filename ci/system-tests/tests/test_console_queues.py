@@ -216,6 +216,7 @@ def test_a_job_is_replaced_and_a_duplicate_is_reported(tmp_path):
         console.sees("Replace the jobs with this id")
         console.page.get_by_role("dialog").get_by_role("textbox", name="Value", exact=True).fill("at eleven")
         console.submit("Write")
+        console.sees("Cancelled 1 job with this id")
         queue.reaches(delayed=1)
         assert node.get(f"{queue.path}/jobs/id:visit%2F4")["record"]["value"] == "at eleven"
 
@@ -234,15 +235,43 @@ def test_a_job_is_replaced_and_a_duplicate_is_reported(tmp_path):
         queue.reaches(ready=1)
 
 
+def test_a_replacement_cancels_no_other_job_and_stops_if_it_cannot_succeed(tmp_path):
+    with cluster(tmp_path) as [node], console_of(node.url, "replacements") as console:
+        queue = Queue.create([node], "mails")
+        for id in "first", "second":
+            queue.send("job", id=id, delay=3600)
+        console.go("topics/mails/records/0/0")
+        console.press("Edit and send")
+        console.sees("Replace the jobs with this id")
+        headers = console.page.get_by_role("dialog").get_by_role("textbox", name="Headers")
+        original = headers.input_value()
+        headers.fill(original.replace("first", "second"))
+        console.press("Write")
+        console.sees("Nothing was stored, because the job 0-1 has this id")
+
+        headers.fill(original)
+        for header, message in [
+            ({"laminarmq-search-complete": "false"}, "further ones may be left"),
+            ({"laminarmq-id-kept-by": "0-7"}, "the finished job 0-7 keeps the id"),
+        ]:
+            response = {"status": 204, "headers": {"laminarmq-cancelled-jobs": "2"} | header}
+            console.page.route("**/jobs/id*", lambda route, _request, response=response: route.fulfill(**response), times=1)
+            console.press("Write")
+            console.sees(f"Cancelled 2 jobs with this id. Nothing was sent, because {message}")
+        queue.reaches(delayed=2)
+
+
 def test_settings_are_shown_and_changed(tmp_path):
     with cluster(tmp_path) as [node], console_of(node.url, "settings") as console:
-        queue = Queue.create([node], "mails")
+        queue = Queue.create([node], "mails", max_bytes=1 << 30)
         console.go("queues/mails")
         console.sees("Id window")
         console.press("Change settings")
         console.enter("Deliveries", "9")
         console.enter("Id window", "7200")
+        console.enter("Size of a partition", "")
         console.check("change")
         console.submit("Save")
         console.sees("If delivery 9 fails")
         assert {"max_deliveries": 9, "id_window": 7200, "lease": 600, "max_held": None}.items() <= queue.describe().items()
+        assert queue.describe()["max_bytes"] is None

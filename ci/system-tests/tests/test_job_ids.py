@@ -95,6 +95,92 @@ def test_unfinished_jobs_are_found_after_the_window(node):
     eventually("the count", lambda: queue.describe()["delayed"] + queue.describe()["ready"] == 10_000)
 
 
+@pytest.mark.parametrize("delay, count", [("0s", 10), ("1h", 10), ("1h", 20_000)])
+def test_a_trim_purges_the_unfinished_jobs(node, delay, count):
+    queue = Queue.create([node], f"trimmed-{delay}-{count}", partitions=1)
+    command(queue, "send", "--id", ".order", input=orders([0]))
+    queue.finish_all(queue.take(1), "accept")
+    command(queue, "send", "--id", ".order", "--delay", delay, input=orders(range(1, count)))
+    if delay == "1h":
+        # A worker makes the leader read the jobs, and move those to timetables that do not fit in memory.
+        queue.send("ready")
+        queue.take(1)
+    command(queue, "cancel", "--id", str(count // 2))
+    node.run("topic", "empty", queue.name, "--yes")
+    counts = json.loads(command(queue, "send", "--id", ".order", "--json", input=orders(range(count))).stdout)
+    assert {"duplicates": count, "duplicates_of_cancelled": 1, "duplicates_of_purged": count - 2}.items() <= counts.items()
+    assert "the id is free" in command(queue, "cancel", "--id", "1", "--free-id").stdout
+    assert queue.post("purge", free_ids="true")["freed_ids"] == count - 2
+    assert command(queue, "send", "--id", ".order", input=orders(range(count))).stdout.endswith("left out 1 duplicate\n")
+
+
+def test_an_id_that_a_finished_job_keeps_is_reported(node):
+    queue = Queue.create([node], "kept", partitions=1, id_window=1)
+    for id in "ab":
+        queue.send("old", id=id, delay=3600)
+    for id in "ab":
+        eventually("the end of the window", lambda id=id: not queue.post("jobs", b"new", id=id)["duplicate"])
+    node.call("PATCH", queue.path, {"id_window": 3600})
+    queue.finish_all(queue.take(2), "accept")
+    result = command(queue, "cancel", "--id", "a", "--free-id", "--json", status=1)
+    report = json.loads(result.stdout)
+    assert (report["cancelled"], report["id_freed"], "stays taken" in result.stderr) == (["0-0"], False, True)
+    assert node.get(f"{queue.path}/jobs/id:a")["job"] == report["id_kept_by"]
+    headers = cancel(queue, "id:b", free_id="true").headers
+    assert node.get(f"{queue.path}/jobs/id:b")["job"] == headers["laminarmq-id-kept-by"]
+
+
+def test_a_held_job_is_a_conflict_also_if_another_is_cancelled(node):
+    queue = Queue.create([node], "conflict", partitions=1, id_window=1)
+    queue.send("old", id="a")
+    queue.take(1)
+    await_end_of_window(queue, "a")
+    response = cancel(queue, "id:a")
+    assert response.status == 409 and b"job_held" in response.body and b"cancelled 1 of" in response.body
+    await_end_of_window(queue, "a")
+    assert "but not job 0-0" in command(queue, "cancel", "--id", "a", status=1).stderr
+
+
+def test_a_longer_window_does_not_take_a_freed_id_again(node):
+    queue = Queue.create([node], "longer", partitions=1, id_window=1)
+    for id in "ab":
+        queue.send("old", id=id, delay=3600)
+    queue.send("clock", id="c", delay=3600)
+    command(queue, "cancel", "--id", "c")
+    # A further job would make the queue forget the expired ids.
+    eventually("the end of the window", lambda: node.send("GET", f"/v1/{queue.path}/jobs/id:c").status == 404)
+    command(queue, "cancel", "--id", "a", "--free-id")
+    queue.post("purge", free_ids="true")
+    node.call("PATCH", queue.path, {"id_window": 3600})
+    assert not any(queue.post("jobs", b"new", id=id)["duplicate"] for id in "abc")
+
+
+def test_advice_loses_no_job_without_saying_so(node):
+    queue = Queue.create([node], "advice")
+    command(queue, "send", "--id", ".order", input=orders(range(2)))
+    for id in "01":
+        command(queue, "cancel", "--id", id)
+    warning = command(queue, "send", "--id", ".order", input=orders(range(4))).stderr
+    assert "queue cancel" in warning and "purge" not in warning
+    assert "sent since" in command(queue, "purge", "--yes").stderr
+    assert "sent since" in command(queue, "send", "--id", ".order", input=orders([2, 3])).stderr
+    lacking = ["--value", '{"other": 1}']
+    assert "--literal-key" not in command(queue, "send", "--id", ".order", *lacking, status=1).stderr
+    assert "--literal-key" in command(queue, "send", "--key", ".order", *lacking, status=1).stderr
+
+
+@pytest.mark.slow
+def test_an_incomplete_search_fails_the_command(tmp_path):
+    with cluster(tmp_path, 3) as nodes:
+        queue = Queue.create(nodes, "partial", partitions=3, replication_factor=1)
+        states = nodes[0].get("topics/partial")["partition_states"]
+        partition = queue.post("jobs", b"job", id="a", delay=3600)["partition"]
+        leader = nodes[states[partition]["leader"] - 1]
+        next(node for node in nodes if node is not leader).kill()
+        report = json.loads(command(queue.at(leader), "cancel", "--id", "a", "--json", status=1).stdout)
+        assert (report["cancelled"], report["search_complete"]) == ([f"{partition}-0"], False)
+
+
 @pytest.mark.slow
 def test_any_node_serves_ids_while_one_is_down(tmp_path):
     with cluster(tmp_path, 3) as nodes:

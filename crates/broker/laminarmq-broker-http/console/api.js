@@ -58,6 +58,16 @@ export function withQuery(base, query) {
  * @returns {Promise<any>}
  */
 export async function request(target, options) {
+  const response = await responseTo(target, options);
+  return response.status === 204 ? response.text() : response.json();
+}
+
+/**
+ * Throws unless the request succeeds.
+ * @param {string} target
+ * @param {RequestInit & {headers?: Values}} options
+ */
+export async function responseTo(target, options) {
   // A browser would resolve such a name as a step in the path, and address something else.
   if (/\/\.\.?(\/|$)/.test(target.split("?")[0])) {
     throw new Problem(400, "a browser cannot address the names . and ..; use the command line");
@@ -68,7 +78,7 @@ export async function request(target, options) {
   const response = await fetch(`v1/${target}`, { ...options, headers }).catch((error) => {
     throw options.signal?.aborted ? error : new Problem(0, "the broker does not respond");
   });
-  if (response.ok) return response.status === 204 ? response.text() : response.json();
+  if (response.ok) return response;
   if (response.status === 401) credentials.onRejected();
   const { detail, message } = await response.json().catch(() => ({}));
   const fallback = `the request has failed with status ${response.status}`;

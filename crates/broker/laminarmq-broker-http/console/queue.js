@@ -252,11 +252,13 @@ function sendJob({ name, max_delay: max }, refresh) {
   ];
   ask({ title: "Send job", action: "Send" }, fields, async ({ value, key, delay, id, replace }) => {
     const target = withQuery(path`queues/${name}/jobs`, { key, delay, id, format: "value" });
-    const post = () => request(target, { method: "POST", body: value });
-    /** @type {Place} */
-    const place = await (id && replace ? replacing(name, id, post) : post());
-    checkStored(place);
-    notify(`Sent the job ${positionOf(place)}.`);
+    const post = async () => {
+      /** @type {Place} */
+      const place = await request(target, { method: "POST", body: value });
+      checkStored(place);
+      return `Sent the job ${positionOf(place)}.`;
+    };
+    notify(await replacing(name, replace ? id : undefined, post));
     refresh();
   });
 }

@@ -283,12 +283,16 @@ export function writeRecord(topic, onWritten, original) {
     const entered = values.partition === "" ? undefined : Number(values.partition);
     const draft = { topic: name, key, isTombstone: value.value === null, partition: entered };
     const targets = await place.choose(draft, closed);
-    const write = () =>
-      append(name, { key, value, headers }, targets, values.schema_message.trim());
-    const id = name === topic && values.replace && idIn(headers);
-    const places = await (id ? replacing(name, id, write) : write());
-    places.forEach(checkStored);
-    notify(report(name, targets, places));
+    const write = async () => {
+      const record = { key, value, headers };
+      const places = await append(name, record, targets, values.schema_message.trim());
+      places.forEach(checkStored);
+      return report(name, targets, places);
+    };
+    // Another id makes it another job, and the jobs with that id are not the user's to lose.
+    const id = idIn(original?.headers ?? []);
+    const replaces = name === topic && values.replace && id && id === idIn(headers);
+    notify(await replacing(name, replaces ? id : undefined, write));
     if (name === topic) onWritten();
   });
 }

@@ -148,7 +148,9 @@ fn add_headers(headers: &mut HeaderMap, origin: Option<HeaderValue>) {
         headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
         headers.insert(
             header::ACCESS_CONTROL_EXPOSE_HEADERS,
-            header::RETRY_AFTER.into(),
+            HeaderValue::from_static(
+                "retry-after, laminarmq-cancelled-jobs, laminarmq-search-complete, laminarmq-id-kept-by",
+            ),
         );
     }
 }

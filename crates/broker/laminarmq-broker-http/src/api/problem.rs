@@ -267,6 +267,14 @@ impl From<ControlError> for Problem {
 
 impl From<QueueError> for Problem {
     fn from(error: QueueError) -> Self {
+        let detail = error.to_string();
+        Self::of_queue(error, detail)
+    }
+}
+
+impl Problem {
+    /// An error that has a text of its own keeps that instead of `detail`.
+    pub(crate) fn of_queue(error: QueueError, detail: String) -> Self {
         let (status, code) = match error {
             QueueError::Unknown => (StatusCode::NOT_FOUND, "unknown_queue"),
             QueueError::NotAQueue => (StatusCode::CONFLICT, "not_a_queue"),
@@ -290,7 +298,7 @@ impl From<QueueError> for Problem {
                 return Self::kafka(ErrorCode::REQUEST_TIMED_OUT, Some(why));
             }
         };
-        Self::new(status, code, error.to_string())
+        Self::new(status, code, detail)
     }
 }
 

@@ -1,9 +1,10 @@
 //! Limits of the requests about queues that the HTTP API and the command line make, and of the background work.
 
-use laminarmq_broker_node::limits::api::REMOTE_WAITS_MAX;
+use laminarmq_broker_node::limits::api::{LEADER_WAIT_MAX, REMOTE_WAITS_MAX};
 use laminarmq_broker_node::limits::{
     CONTROL_REQUEST_BYTES_MAX, PEER_CALL_BYTES_MAX, PEER_FORWARDS_MAX, TOPIC_PARTITIONS_MAX,
 };
+use laminarmq_control::limits::CONTROL_WAIT_MAX;
 pub(crate) use laminarmq_control::limits::{JOB_WAIT_MAX, JOBS_MAX, LEASE_MIN};
 use laminarmq_types::queues::limits::REASON_BYTES_MAX;
 use std::time::Duration;
@@ -51,6 +52,12 @@ pub(crate) const REDRIVE_STEP: Duration = Duration::from_secs(2);
 pub(crate) const SEARCH_STEP: Duration = Duration::from_secs(1);
 /// No further step of a search begins after this time, so that the command still gets its response.
 pub(crate) const SEARCH_TIME_MAX: Duration = Duration::from_secs(15);
+/// No further job with the id is cancelled after this time. The rest is for those that the search has found last.
+pub(crate) const CANCEL_TIME_MAX: Duration = Duration::from_secs(18);
+const _: () =
+    assert!(SEARCH_TIME_MAX.as_secs() + SEARCH_STEP.as_secs() < CANCEL_TIME_MAX.as_secs());
+const _: () =
+    assert!(CANCEL_TIME_MAX.as_secs() + LEADER_WAIT_MAX.as_secs() < CONTROL_WAIT_MAX.as_secs());
 
 /// The description of a queue names a transaction that has been open for so many milliseconds.
 pub(crate) const SLOW_TRANSACTION_MS: i64 = 5000;

@@ -24,7 +24,8 @@ Examples:
   laminarmq queue cancel mails --id order-7              all unfinished jobs with this id
   laminarmq queue cancel mails --id order-7 --free-id    so that it can be sent again at once
 
-Exit code 0: no worker gets the job from now on. Its record stays until retention deletes it.";
+Exit code 0: no worker gets the job from now on. Its record stays until retention deletes it.
+Exit code 1 can follow a cancellation: a job with the id may be left, or --free-id cannot free it.";
 
 pub(super) const RUN_NOW_EXAMPLES: &str = "\
 Examples:
@@ -101,7 +102,7 @@ pub(super) async fn cancel(CancelArgs { free_id, job: args }: &CancelArgs) -> Re
         jobs: vec![report.job.id()],
         ..Cancellation::default()
     });
-    let has_freed = *free_id && cancellation.has_id;
+    let has_freed = *free_id && cancellation.has_id && cancellation.id_kept_by.is_none();
     let jobs = Vec::from_iter(cancellation.jobs.iter().map(JobId::to_string));
     let mut out = Out::stdout();
     let name = &args.target.name;
@@ -109,6 +110,8 @@ pub(super) async fn cancel(CancelArgs { free_id, job: args }: &CancelArgs) -> Re
         let mut json = report_json(name, &report);
         json["cancelled"] = jobs.into();
         json["id_freed"] = has_freed.into();
+        json["id_kept_by"] = cancellation.id_kept_by.map(|job| job.to_string()).into();
+        json["search_complete"] = cancellation.search_error.is_none().into();
         out.json(&json)?;
     } else {
         let what = match &jobs[..] {
@@ -121,16 +124,35 @@ pub(super) async fn cancel(CancelArgs { free_id, job: args }: &CancelArgs) -> Re
         };
         let freed = if has_freed { "; the id is free" } else { "" };
         out.line(format_args!("{what}{freed}"))?;
-        if cancellation.has_id && !has_freed {
+        if cancellation.has_id && !free_id {
             output::note(
                 "the id stays taken until the id window ends; repeat the command with --free-id to send it again now",
             );
+        } else if *free_id && !cancellation.has_id && args.id.is_none() {
+            output::note(
+                "no id was freed: the job has none, or it has expired, or a later job has taken it",
+            );
         }
     }
-    if let Some(error) = cancellation.search_error {
-        output::warn(format_args!("older jobs with this id may be left: {error}"));
+    // A closed pipe must not hide the failure.
+    let flushed = out.flush();
+    check_complete(&cancellation).and(flushed)
+}
+
+/// Fails unless a replacement of the job could follow.
+fn check_complete(cancellation: &Cancellation) -> Result<(), Failure> {
+    if let Some(error) = &cancellation.search_error {
+        let what = format_args!("further jobs with this id may be left: {error}");
+        return Err(
+            Failure::failed(what).hint("check `laminarmq cluster health`, and repeat the command")
+        );
     }
-    out.flush()
+    if let Some(job) = cancellation.id_kept_by {
+        let what =
+            format_args!("the id stays taken, because a worker has finished job {job} with it");
+        return Err(Failure::failed(what).hint("use another id, or wait until the id window ends"));
+    }
+    Ok(())
 }
 
 fn report_json(

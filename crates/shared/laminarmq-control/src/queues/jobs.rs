@@ -43,6 +43,19 @@ pub struct Cancellation {
     pub has_id: bool,
     /// Why further jobs with the id may be left.
     pub search_error: Option<String>,
+    /// A finished job that keeps the id, although that was to be freed.
+    pub id_kept_by: Option<JobId>,
+    /// A further job with the id that was not cancelled. The API turns it into an error.
+    #[serde(skip)]
+    pub refused: Option<(JobId, super::JobRefusal)>,
+}
+
+impl Cancellation {
+    /// The message for a job that is left.
+    pub fn except(&self, job: JobId, reason: impl std::fmt::Display) -> String {
+        let count = self.jobs.len();
+        format!("cancelled {count} of the jobs with this id, but not job {job}: {reason}")
+    }
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

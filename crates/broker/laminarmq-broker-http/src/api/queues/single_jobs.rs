@@ -106,6 +106,7 @@ pub(in crate::api) struct Cancelling {
 /// The response has always had status 204, so its numbers are in headers.
 pub(in crate::api) struct Cancelled(Option<Cancellation>);
 
+const ID_KEPT_BY: &str = "laminarmq-id-kept-by";
 const CANCELLED_JOBS: &str = "laminarmq-cancelled-jobs";
 const SEARCH_COMPLETE: &str = "laminarmq-search-complete";
 
@@ -114,12 +115,15 @@ impl Output for Cancelled {
         let headers = json!({
             CANCELLED_JOBS: { "description": "The number of cancelled jobs.", "schema": { "type": "integer" } },
             SEARCH_COMPLETE: { "description": "If false, further jobs with the id may be left.", "schema": { "type": "boolean" } },
+            ID_KEPT_BY: { "description": "A finished job that keeps the id despite `free_id`.", "schema": { "type": "string" } },
         });
         json!({ "204": { "description": "Success", "headers": headers } })
     }
 
     fn respond(self) -> Reply {
         let count = self.0.as_ref().map_or(1, |cancelled| cancelled.jobs.len());
+        let kept_by = self.0.as_ref().and_then(|cancelled| cancelled.id_kept_by);
+        let kept_by = kept_by.map(|job| [(ID_KEPT_BY, job.to_string())]);
         let is_complete = self
             .0
             .is_none_or(|cancelled| cancelled.search_error.is_none());
@@ -127,7 +131,7 @@ impl Output for Cancelled {
             (CANCELLED_JOBS, count.to_string()),
             (SEARCH_COMPLETE, is_complete.to_string()),
         ];
-        Reply::Complete((StatusCode::NO_CONTENT, headers).into_response())
+        Reply::Complete((StatusCode::NO_CONTENT, kept_by, headers).into_response())
     }
 }
 
@@ -142,6 +146,12 @@ pub(in crate::api) async fn cancel(
 ) -> Result<Cancelled, Problem> {
     let action = RemovedIds::free_if(free_id).cancellation();
     let report = OfJob { queue, job }.act(&call, action).await?;
+    if let Some(cancellation) = &report.cancellation
+        && let Some((job, refusal)) = cancellation.refused
+    {
+        let detail = cancellation.except(job, refusal);
+        return Err(Problem::of_queue(refusal.into(), detail));
+    }
     Ok(Cancelled(report.cancellation))
 }
 

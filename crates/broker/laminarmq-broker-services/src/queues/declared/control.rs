@@ -11,7 +11,7 @@ use crate::security::access::{Topic, op};
 use crate::security::throttles::{Exceeded, Quota};
 use laminarmq_broker_node::cluster::control::ControlError;
 use laminarmq_control::queues::{
-    Job, JobAction, QueueAction, QueueError, QueueRequest, RemovedIds, Verdict,
+    Job, JobAction, JobReport, QueueAction, QueueError, QueueRequest, RemovedIds, Verdict,
 };
 use laminarmq_kafka::partitioner::Partitioner;
 use laminarmq_metadata::QuotaKey;
@@ -107,6 +107,7 @@ async fn act(
             quota.admit(0).await.map_err(throttled)?;
             let report = act_on_job(context, name, &job, action).await?;
             quota.charge(report.job.json_bytes());
+            check_not_refused(&report)?;
             json!(report)
         }
         QueueAction::FindJob(partition, id) => {
@@ -141,4 +142,14 @@ async fn partitioner(
     learn_partitioner(context.node, &queue).await;
     let queue = find(&context.node.image(), name)?;
     Ok(partitioner_in(&queue.topic.settings))
+}
+
+/// The error has no variant of its own, because earlier clients must decode it.
+fn check_not_refused(report: &JobReport) -> Result<(), QueueError> {
+    if let Some(cancellation) = &report.cancellation
+        && let Some((job, refusal)) = cancellation.refused
+    {
+        return Err(QueueError::Invalid(cancellation.except(job, refusal)));
+    }
+    Ok(())
 }

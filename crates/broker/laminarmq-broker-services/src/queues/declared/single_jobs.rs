@@ -3,11 +3,15 @@
 use super::id_search::{self, Matches};
 use super::queue::Queue;
 use crate::RequestContext;
+use crate::queues::limits::CANCEL_TIME_MAX;
 use crate::security::access::{Topic, op};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::queues::{
     Cancellation, JobAction, JobId, JobRefusal, JobReport, JobSelector, JobState, QueueError,
+    RemovedIds,
 };
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// It needs the rights of a worker. The audit log has each change.
 pub async fn act_on_job(
@@ -29,7 +33,7 @@ pub async fn act_on_job(
         }
         JobSelector::SentAs(id) if action.removed_ids().is_some() => {
             check(&queue, action)?;
-            cancel_all(&queue, all_with(&queue, id).await?, action, record_change).await
+            cancel_all(&queue, id, action, record_change).await
         }
         JobSelector::SentAs(id) => {
             check(&queue, action)?;
@@ -98,55 +102,107 @@ async fn one_with(queue: &Queue<'_, op::Read>, id: &str) -> Result<JobId, QueueE
     }
 }
 
-/// The unfinished jobs with the id, and those that have it now.
-async fn all_with(queue: &Queue<'_, op::Read>, id: &str) -> Result<Matches, QueueError> {
-    let began = queue.node.env.monotonic();
-    let recent = id_search::recent(queue, queue.partitions(), id).await?;
-    if !queue.policy.notes_removals {
-        return Ok(recent);
-    }
-    Ok(recent.join(id_search::unfinished(queue, id, began).await))
-}
-
-/// A job that cannot be cancelled does not save the others.
+/// The jobs of the window come first, so that none of them runs during the search for older ones.
 async fn cancel_all(
     queue: &Queue<'_, op::Read>,
-    matches: Matches,
+    id: &str,
     action: JobAction,
     record_change: impl Fn(JobId),
 ) -> Result<JobReport, QueueError> {
-    let mut all = Cancellation::default();
-    let mut last_report = None;
-    let mut failure = None;
-    for &job in &matches.jobs {
-        match act(queue, job, action).await {
-            Ok(mut report) => {
-                record_change(job);
-                let cancellation = report.cancellation.take();
-                all.has_id |= cancellation.as_ref().is_some_and(|one| one.has_id);
-                all.jobs
-                    .extend(cancellation.map_or(vec![job], |one| one.jobs));
-                last_report = Some(report);
+    let began = queue.node.env.monotonic();
+    let mut cancelling = Cancelling {
+        action,
+        deadline: began + CANCEL_TIME_MAX,
+        tried: BTreeSet::new(),
+        all: Cancellation::default(),
+        last_report: None,
+        finished: None,
+        failure: None,
+        search_error: None,
+    };
+    let recent = id_search::recent(queue, queue.partitions(), id).await?;
+    cancelling.cancel(queue, recent, &record_change).await;
+    if action.removed_ids() == Some(RemovedIds::Free) {
+        cancelling.all.id_kept_by = cancelling.finished;
+    }
+    if queue.policy.notes_removals {
+        let older = id_search::unfinished(queue, id, began).await;
+        cancelling.cancel(queue, older, &record_change).await;
+    }
+    cancelling.report()
+}
+
+/// The progress of a cancellation by an id.
+struct Cancelling {
+    action: JobAction,
+    /// Monotonic.
+    deadline: Duration,
+    tried: BTreeSet<JobId>,
+    all: Cancellation,
+    last_report: Option<JobReport>,
+    /// The last job that was finished already.
+    finished: Option<JobId>,
+    /// The last job that was not cancelled for another reason.
+    failure: Option<(JobId, QueueError)>,
+    search_error: Option<QueueError>,
+}
+
+impl Cancelling {
+    /// A job that cannot be cancelled does not save the others.
+    async fn cancel(
+        &mut self,
+        queue: &Queue<'_, op::Read>,
+        matches: Matches,
+        record_change: &impl Fn(JobId),
+    ) {
+        self.search_error = self.search_error.take().or(matches.error);
+        for job in matches.jobs {
+            if !self.tried.insert(job) {
+                continue;
             }
-            Err(QueueError::Job(JobRefusal::Finished)) => {}
-            Err(error) => failure = Some((job, error)),
+            if queue.node.env.monotonic() >= self.deadline {
+                self.search_error = Some(QueueError::Invalid(format!(
+                    "the cancellation has reached its limit of {} s at job {job}; repeat it",
+                    CANCEL_TIME_MAX.as_secs()
+                )));
+                return;
+            }
+            match act(queue, job, self.action).await {
+                Ok(mut report) => {
+                    record_change(job);
+                    let one = report.cancellation.take();
+                    self.all.has_id |= one.as_ref().is_some_and(|one| one.has_id);
+                    self.all.jobs.extend(one.map_or(vec![job], |one| one.jobs));
+                    self.last_report = Some(report);
+                }
+                Err(QueueError::Job(JobRefusal::Finished)) => self.finished = Some(job),
+                Err(error) => self.failure = Some((job, error)),
+            }
         }
     }
-    match (failure, last_report, matches.error) {
-        (Some((job, error)), Some(_), _) => Err(QueueError::Unconfirmed(format!(
-            "cancelled {} of the jobs with this id, but not job {job}: {error}",
-            all.jobs.len()
-        ))),
-        (Some((_, error)), None, _) | (None, None, Some(error)) => Err(error),
-        (None, None, None) if matches.jobs.is_empty() => Err(JobRefusal::Unknown.into()),
-        (None, None, None) => Err(JobRefusal::Finished.into()),
-        (None, Some(report), search_error) => {
-            all.search_error = search_error.map(|error| error.to_string());
-            let cancellation = Some(all);
-            Ok(JobReport {
-                cancellation,
-                ..report
-            })
+
+    fn report(self) -> Result<JobReport, QueueError> {
+        let Some(report) = self.last_report else {
+            let refusal = self
+                .finished
+                .map_or(JobRefusal::Unknown, |_| JobRefusal::Finished);
+            let error = self.failure.map(|(_, error)| error).or(self.search_error);
+            return Err(error.unwrap_or(refusal.into()));
+        };
+        let mut all = self.all;
+        all.jobs.sort_unstable();
+        all.search_error = self.search_error.map(|error| error.to_string());
+        match self.failure {
+            None => {}
+            Some((job, QueueError::Job(refusal))) => all.refused = Some((job, refusal)),
+            Some((job, QueueError::Unconfirmed(why))) => {
+                return Err(QueueError::Unconfirmed(all.except(job, why)));
+            }
+            Some((job, error)) => all.search_error = Some(format!("job {job}: {error}")),
         }
+        Ok(JobReport {
+            cancellation: Some(all),
+            ..report
+        })
     }
 }

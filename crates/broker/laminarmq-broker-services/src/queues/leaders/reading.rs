@@ -142,7 +142,7 @@ pub(super) fn report_cancelled(partition: i32, cancelled: &Cancelled) -> JobRepo
     let cancellation = Cancellation {
         jobs: Vec::from_iter(cancelled.was_unfinished.then(|| job.id())),
         has_id: cancelled.has_id,
-        search_error: None,
+        ..Cancellation::default()
     };
     JobReport {
         job,
