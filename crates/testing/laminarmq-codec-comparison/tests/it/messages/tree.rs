@@ -10,7 +10,7 @@ pub(crate) enum Tree {
     Struct(String, Vec<(String, Tree)>),
     /// `Name(value, ..)`
     Tuple(String, Vec<Tree>),
-    /// `[value, ..]`, and `{}` for an empty map.
+    /// `[value, ..]`, and the values of a map.
     List(Vec<Tree>),
     /// Any other value: numbers, names, quoted text.
     Atom(String),
@@ -125,7 +125,7 @@ fn parse(rest: &mut &str) -> Tree {
         return Tree::Atom(quoted(rest));
     }
     if rest.starts_with('{') {
-        return Tree::List(parse_list(rest, '{', '}', parse));
+        return Tree::List(parse_list(rest, '{', '}', |entry| parse_field(entry).1));
     }
     let end = rest
         .find(['{', '(', ',', '}', ')', ']'])
@@ -159,7 +159,9 @@ fn parse_list<T>(rest: &mut &str, open: char, close: char, item: fn(&mut &str) -
             *rest = tail;
             return items;
         }
+        let length = rest.len();
         items.push(item(rest));
+        assert!(rest.len() < length, "no value at {rest:?}");
         *rest = rest.trim_start_matches([',', ' ']);
     }
 }
