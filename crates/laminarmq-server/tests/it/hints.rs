@@ -110,7 +110,7 @@ fn the_hint_for_a_cancelled_id_can_be_pasted() {
     for id in TEXTS {
         let send = ["queue", "send", "mails", "--value", "v", "--id", id];
         broker.ok(&send);
-        broker.ok(&["queue", "cancel", "mails", "--id", id]);
+        said(&mut broker.command(&["queue", "cancel", "mails", "--id", id]));
         let message = said(&mut broker.command(&send)).stderr;
         let around = ["`laminarmq queue cancel mails ", "` frees"];
         let hint = between(&message, around).expect(&message);

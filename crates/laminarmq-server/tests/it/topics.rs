@@ -147,7 +147,7 @@ fn the_oldest_records_are_trimmed() {
     assert_eq!(starts(), [0, 0]);
     let trimmed = trim(&["4", "--partition", "1"]);
     let want = [
-        &["deleted", "4", "records", "of", "topic", "`t`"][..],
+        &["deleted", "up", "to", "4", "records", "of", "topic", "`t`"][..],
         &["PARTITION", "OLD-START", "NEW-START", "END", "DELETED"],
         &["1", "0", "4", "10", "4"],
     ];
