@@ -1,5 +1,8 @@
 #![doc = include_str!("../README.md")]
 
+#[cfg(not(unix))]
+compile_error!("laminarmq needs Linux or macOS. On Windows, build and run your program in WSL 2.");
+
 mod checksum;
 pub mod common;
 pub mod engine;
@@ -24,6 +27,7 @@ pub use log::Log;
 pub use record::Record;
 pub use storage::commit_log::segmented_log::SegmentedLog;
 pub use stream::builder::StreamBuilder;
+pub use stream::committer::Committer;
 pub use stream::consumer::Consumer;
 pub use stream::error::Error;
 pub use stream::follower::Follower;

@@ -21,6 +21,8 @@
 
 mod apply;
 
+pub(crate) use apply::Protection;
+
 use crate::env::SegmentEnv;
 use crate::error::{AppendError, TruncateError};
 use crate::limits::{RECLAIMED_BYTES_MIN, RETENTION_PARTS};

@@ -37,9 +37,11 @@ pub use file::{
     Calls, DirEnv, Direct, FileEnv, FileSlice, LocalFile, LocalReader, LocalSync, LostFile,
     OpenFiles, StoreLoss, create_dir_durably, sync_directory,
 };
+pub(crate) use file::{
+    FileLock, forget_pages, is_in_use, is_partition, system_about_now_ms, system_now_ms,
+};
 #[cfg(all(feature = "io_uring", target_os = "linux"))]
 pub use file::{Uring, UringEnv};
-pub(crate) use file::{forget_pages, is_in_use, is_partition, system_about_now_ms, system_now_ms};
 pub use mem::{CrashPoint, MemEnv, MemFile, MemReader, MemSync};
 pub use write_buffer::{BufferWriter, WriteBehind};
 

@@ -29,7 +29,7 @@ const AT_CRC: usize = BLOCK_LENGTH - 4;
 const _: () = assert!(AT_NAME + NAME_BYTES_MAX <= AT_CRC);
 
 /// The records of a stream that readers may see.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Bounds {
     /// A random number that distinguishes the stream from an earlier one in the same directory.
     pub(crate) id: u64,

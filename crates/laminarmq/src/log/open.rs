@@ -140,7 +140,11 @@ impl<E: SegmentEnv> Log<E> {
 
 /// Opens and locks a directory, and creates it if it is missing.
 pub(crate) fn lock_dir(dir: &Path) -> Result<FileEnv, OpenError> {
-    FileEnv::new(dir).map_err(|source| match source.kind() {
+    FileEnv::new(dir).map_err(lock_failed(dir))
+}
+
+pub(crate) fn lock_failed(dir: &Path) -> impl FnOnce(std::io::Error) -> OpenError {
+    |source| match source.kind() {
         std::io::ErrorKind::WouldBlock => OpenError::InUse {
             dir: dir.to_path_buf(),
         },
@@ -148,7 +152,7 @@ pub(crate) fn lock_dir(dir: &Path) -> Result<FileEnv, OpenError> {
             what: format!("open the directory {}", dir.display()),
             source,
         },
-    })
+    }
 }
 
 pub(crate) fn io(what: &str) -> impl FnOnce(std::io::Error) -> OpenError + use<> {

@@ -1,5 +1,7 @@
 //! Keeps a log near the limits of a policy, whatever the size of its segments.
 
+use std::time::Duration;
+
 use super::{Policy, is_older, plan};
 use crate::env::{LogEnv, poll_ready};
 use crate::error::TruncateError;
@@ -7,6 +9,15 @@ use crate::format::INDEX_ENTRY_LENGTH;
 use crate::limits::{RECLAIMED_BYTES_MIN, RETENTION_PARTS};
 use crate::log::{Log, ReclaimError};
 use crate::record::SegmentInfo;
+
+/// What the owner of a log knows about its records, beyond their timestamps.
+#[derive(Clone, Copy)]
+pub(crate) struct Protection<'a> {
+    /// The records from this index on are kept.
+    pub(crate) needed: u64,
+    /// By the base index of a segment: an age that its newest record does not exceed, whatever the system's clock says.
+    pub(crate) max_age_of: &'a dyn Fn(u64) -> Option<Duration>,
+}
 
 impl<E: LogEnv> Log<E> {
     /// Deletes the records that a policy does not retain, and frees their space. Blocks. Sizes include the index files.
@@ -19,22 +30,27 @@ impl<E: LogEnv> Log<E> {
     ///
     /// See [`ReclaimError`]. Some of the records may be deleted nevertheless.
     pub fn apply_retention(&mut self, policy: &Policy) -> Result<(), ReclaimError> {
-        self.apply_retention_below(policy, u64::MAX, &|| {})
+        let protection = Protection {
+            needed: u64::MAX,
+            max_age_of: &|_| None,
+        };
+        self.apply_retention_with(policy, protection, &|| {})
     }
 
-    /// As [`Log::apply_retention`], but keeps all records from `needed` on. It calls `make_room` if a deletion needs free space.
-    pub(crate) fn apply_retention_below(
+    /// As [`Log::apply_retention`], for records that are not protected. It calls `make_room` if a deletion needs free space.
+    pub(crate) fn apply_retention_with(
         &mut self,
         policy: &Policy,
-        needed: u64,
+        protection: Protection<'_>,
         make_room: &dyn Fn(),
     ) -> Result<(), ReclaimError> {
-        let mut segments = Vec::from_iter(self.sized_segments());
+        let needed = protection.needed;
+        let mut segments = self.dated_segments(protection);
         redate_future_segments(&mut segments, self.now_ms());
         let start = plan(&segments, self.now_ms(), policy).start_index;
         self.delete_segments_below(start.min(needed))?;
         if let Some(max_age_ms) = policy.max_age_ms {
-            self.expire_write_segment(max_age_ms, needed, make_room)?;
+            self.expire_write_segment(max_age_ms, protection, make_room)?;
         }
         let Some(max_bytes) = policy.max_bytes else {
             return Ok(());
@@ -70,21 +86,35 @@ impl<E: LogEnv> Log<E> {
             })
     }
 
+    fn dated_segments(&self, protection: Protection<'_>) -> Vec<SegmentInfo> {
+        let now_ms = self.now_ms();
+        Vec::from_iter(self.sized_segments().map(|mut segment| {
+            if let Some(newest) = &mut segment.max_timestamp
+                && let Some(age) = (protection.max_age_of)(segment.base_index)
+            {
+                let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
+                *newest = now_ms.saturating_sub(age_ms).max(*newest);
+            }
+            segment
+        }))
+    }
+
     fn expire_write_segment(
         &mut self,
         max_age_ms: u64,
-        needed: u64,
+        protection: Protection<'_>,
         make_room: &dyn Fn(),
     ) -> Result<(), TruncateError> {
-        let write = self.segments().last().expect("a log has a segment");
+        let segments = self.dated_segments(protection);
+        let write = segments.last().expect("a log has a segment");
         let now_ms = self.now_ms();
         let has_expired = |segment: &SegmentInfo| is_older(segment, None, now_ms, max_age_ms);
-        let count = self.segments().len();
-        if count == 1 && has_expired(&write) && write.end_index <= needed {
+        let count = segments.len();
+        if count == 1 && has_expired(write) && write.end_index <= protection.needed {
             return poll_ready(self.clear_safely(make_room));
         }
         // While needed records hold up the deletion, further rolls would only multiply the files.
-        let is_held_up = count > 1 && self.segments().take(1).any(|first| has_expired(&first));
+        let is_held_up = count > 1 && has_expired(&segments[0]);
         if !is_held_up && now_ms.abs_diff(write.created_ms) > max_age_ms / RETENTION_PARTS {
             poll_ready(self.roll_if_possible())?;
         }

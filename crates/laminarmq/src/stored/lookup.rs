@@ -1,6 +1,7 @@
 //! Looks up single records of a stored log.
 
 use std::io;
+use std::ops::Range;
 
 use super::source::StoredFile;
 use super::{StoredLog, removed};
@@ -10,7 +11,7 @@ use crate::format::{FILE_HEADER_LENGTH, IndexEntry};
 use crate::log::open::io_in;
 use crate::log::segment_probe::SegmentProbe;
 use crate::record::{EntryInfo, Record};
-use crate::segment::{Step, Window, describe, entry_of, parse_record, step};
+use crate::segment::{Extent, Step, Window, describe, entry_of, parse_record, step};
 
 /// A record that was located, but not read.
 struct Located {
@@ -76,13 +77,61 @@ impl StoredLog {
                 return Ok(Some(Located { probe, entry, end }));
             }
         }
-        let walked = walk_to(&probe, index).map_err(io_in("read", bases[number]))?;
-        Ok(walked.map(|(entry, end)| Located { probe, entry, end }))
+        let walked = walk_to(&probe, |extent| index < extent.head.end())
+            .map_err(io_in("read", bases[number]))?;
+        Ok(walked.map(|(extent, entry)| Located {
+            probe,
+            entry,
+            end: entry.position + extent.stored,
+        }))
+    }
+
+    /// Returns the first record of `range` whose timestamp is at or after `timestamp`. It reads the headers of one sealed segment and of the
+    /// last one. If records cannot be read, it returns the first of those, so that a reader reports them.
+    pub(crate) fn first_at_or_after_time(
+        &self,
+        range: Range<u64>,
+        timestamp: i64,
+    ) -> Result<Option<u64>, OpenError> {
+        let (_, bases) = self.list()?;
+        for (number, &base) in bases.iter().enumerate() {
+            let end = (bases.get(number + 1)).map_or(range.end, |next| range.end.min(*next));
+            let mut unread = range.start.max(base);
+            if unread >= end {
+                continue;
+            }
+            let probe = match self.probe(&bases, number) {
+                Err(_) if self.deletion_of(end - 1)?.is_some() => continue,
+                probe => probe?,
+            };
+            if probe.trusted
+                && probe.segment.end() >= end
+                && probe.segment.summary.max_timestamp < timestamp
+            {
+                continue;
+            }
+            walk_to(&probe, |Extent { head, .. }| {
+                let is_match =
+                    head.index >= unread && !head.is_gap() && head.timestamp >= timestamp;
+                if !is_match {
+                    unread = unread.max(head.end());
+                }
+                is_match || unread >= end
+            })
+            .map_err(io_in("read", base))?;
+            if unread < end {
+                return Ok(Some(unread));
+            }
+        }
+        Ok(None)
     }
 }
 
-/// Finds a record by the headers of the records before it.
-fn walk_to(probe: &SegmentProbe<StoredFile>, index: u64) -> io::Result<Option<(IndexEntry, u64)>> {
+/// Finds the first record that `is_goal` accepts, by the headers of the records before it.
+fn walk_to(
+    probe: &SegmentProbe<StoredFile>,
+    mut is_goal: impl FnMut(&Extent) -> bool,
+) -> io::Result<Option<(Extent, IndexEntry)>> {
     if !probe.has_header {
         return Ok(None);
     }
@@ -108,8 +157,8 @@ fn walk_to(probe: &SegmentProbe<StoredFile>, index: u64) -> io::Result<Option<(I
         let (position, ..) = place;
         let entry = entry_of(&extent, position, max_timestamp);
         let end = position + extent.stored;
-        if index < extent.head.end() {
-            return Ok(Some((entry, end)));
+        if is_goal(&extent) {
+            return Ok(Some((extent, entry)));
         }
         max_timestamp = entry.max_timestamp;
         place = (end, extent.head.end(), extent.last_crc);

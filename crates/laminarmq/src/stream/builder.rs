@@ -1,21 +1,23 @@
 //! The settings of a stream.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
+use super::dir_lock::DirLock;
 use super::error::Error;
 use super::files::{Disk, Files};
 use super::handle::Stream;
-use super::limits::{BUFFER_BYTES_DEFAULT, SEGMENT_BYTES_MAX};
-use super::owner::{Owner, Producer};
+use super::limits::{BUFFER_BYTES_DEFAULT, SEGMENT_BYTES_MAX, SEGMENT_FILES_OPEN_MAX};
+use super::owner::Owner;
+use super::queue::Limits;
+use super::retention::Retention;
 use super::state_file::{self, END_FILE, POSITIONS_FILE};
-use super::writer::Retention;
+use super::workers::now;
 use crate::env::names::create_dir_durably;
-use crate::env::{LogEnv, is_partition};
+use crate::env::{FileEnv, LogEnv, OpenFiles, is_partition};
 use crate::limits::{RECORD_BYTES_CEILING, RECORD_BYTES_DEFAULT};
 use crate::log::LogOptions;
-use crate::log::open::lock_dir;
+use crate::log::open::lock_failed;
 use crate::log::segment_probe::OnDamage;
 use crate::stored::StoredLog;
 
@@ -42,7 +44,8 @@ impl StreamBuilder {
     }
 
     /// Deletes records that are older than this by the system's clock. A record can stay an eighth longer, and a few seconds. Records
-    /// from before this setting stay as long as the newest one of their segment.
+    /// from before this setting stay as long as the newest one of their segment. Setting the clock forward does not age the records that
+    /// were appended since the stream was opened.
     pub fn max_age(mut self, age: Duration) -> Self {
         self.retention.policy.max_age_ms = Some(u64::try_from(age.as_millis()).unwrap_or(u64::MAX));
         self
@@ -58,9 +61,26 @@ impl StreamBuilder {
 
     /// Lets `max_age` and `max_bytes` delete only records that all consumers have committed, and none while there is no consumer. With
     /// `max_bytes(0)`, the stream is a queue. [Remove](Stream::remove_consumer) a consumer that will not return, or the disk fills up.
+    /// Leave 16 MiB of space for consumed records.
     pub fn keep_unconsumed(mut self) -> Self {
         self.retention.keeps_unconsumed = true;
         self
+    }
+
+    /// Limits the size of the records that some consumer has not committed, or of all records while there is no consumer. From this size
+    /// on, [`Stream::ready`] waits, and appends fail with [`Error::Full`]. So one append can exceed it. A record counts its value and 104 bytes.
+    ///
+    /// It includes [`keep_unconsumed`](Self::keep_unconsumed). With `max_bytes(0)`, the stream is a bounded queue. Its files take up to a half
+    /// more than this size, and 4 MiB.
+    ///
+    /// ```
+    /// # let dir = tempfile::tempdir()?;
+    /// let outbox = laminarmq::Stream::builder(&dir).max_bytes(0).max_unconsumed_bytes(1 << 30).open()?;
+    /// # Ok::<(), std::io::Error>(())
+    /// ```
+    pub fn max_unconsumed_bytes(mut self, bytes: u64) -> Self {
+        self.retention.max_unconsumed_bytes = Some(bytes.max(1));
+        self.keep_unconsumed()
     }
 
     /// The size of the waiting appends from which [`Stream::ready`] waits. The default is 8 MiB.
@@ -108,14 +128,18 @@ impl StreamBuilder {
             "open the directory {}",
             self.dir.display()
         )))?;
-        let env = lock_dir(&dir)?;
+        let lock = DirLock::take(&dir)?;
+        let open_files = OpenFiles::within(SEGMENT_FILES_OPEN_MAX);
+        let opened = now();
         self.open_on(Disk {
-            open_files: env.open_files().clone(),
-            env,
+            env: FileEnv::sharing(&dir, &open_files).map_err(lock_failed(&dir))?,
+            open_files,
             stored: StoredLog::in_dir(&dir)?,
             end_file: state_file::open(&dir, END_FILE)?,
             positions_file: state_file::open(&dir, POSITIONS_FILE)?,
             dir,
+            lock,
+            uptime: Box::new(move || now() - opened),
         })
     }
 
@@ -129,13 +153,12 @@ impl StreamBuilder {
             record_bytes_max: self.record_bytes_max,
             ..LogOptions::default()
         };
-        let owner = Owner::start(
-            Files::open(disk, options, self.on_damage)?,
-            self.retention,
-            self.buffer_bytes,
-        )?;
-        Ok(Stream {
-            producer: Arc::new(Producer { owner }),
-        })
+        let limits = Limits {
+            buffer: self.buffer_bytes,
+            record: self.record_bytes_max,
+            unconsumed: self.retention.max_unconsumed_bytes.unwrap_or(u64::MAX),
+        };
+        let files = Files::open(disk, options, self.on_damage)?;
+        Ok(Stream::new(Owner::start(files, self.retention, limits)?))
     }
 }

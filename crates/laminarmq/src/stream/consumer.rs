@@ -4,11 +4,14 @@ use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
+use super::committer::Committer;
 use super::error::Error;
 use super::owner::Owner;
 use super::pending::Pending;
-use super::reader::{Reader, Records};
+use super::reader::{Batches, Reader, Records};
+use super::round::Work;
 use crate::record::Record;
 
 /// A [`Reader`] that continues after a restart where it last [committed](Consumer::commit). A program that commits after it has
@@ -20,8 +23,10 @@ use crate::record::Record;
 /// log.append("invoice 1")?.wait()?;
 /// let billing = log.consumer("billing")?;
 /// drop(log); // otherwise the loop waits for more records
-/// for record in &billing {
-///     println!("{:?}", record?.value);
+/// for batch in billing.batches(1000, 1 << 20, std::time::Duration::from_millis(10)) {
+///     for record in batch? {
+///         println!("{:?}", record.value);
+///     }
 ///     billing.commit().wait()?;
 /// }
 /// # Ok::<(), std::io::Error>(())
@@ -30,17 +35,15 @@ use crate::record::Record;
 /// A consumer keeps the directory locked, unless the stream is [closed](crate::Stream::close). Dropping it does not commit.
 pub struct Consumer {
     reader: Reader,
-    name: String,
-    owner: Arc<Owner>,
+    committer: Committer,
 }
 
 impl Consumer {
     pub(super) fn open(owner: &Arc<Owner>, name: &str) -> Result<Self, Error> {
-        let position = owner.registry.open(name, owner.reads.bounds().start)?;
+        let (committer, position) = Committer::open(owner, name)?;
         Ok(Self {
-            reader: Reader::new(&owner.reads, &(position..)),
-            name: name.to_owned(),
-            owner: Arc::clone(owner),
+            reader: Reader::new(&owner.reads, &(position..), Some(committer.acks())),
+            committer,
         })
     }
 
@@ -54,9 +57,23 @@ impl Consumer {
         self.reader.iter()
     }
 
-    /// Stores the current position durably: all records that were returned count as handled. This takes a sync, so a fast consumer
-    /// commits after many records, or does not await each commit. Await the appends of your results first: a commit succeeds even
-    /// if they have failed.
+    /// Returns the next records, as [`Reader::next_batch`] does.
+    pub async fn next_batch(
+        &mut self,
+        max_records: usize,
+        max_bytes: u64,
+        max_wait: Duration,
+    ) -> Option<Result<Vec<Record>, Error>> {
+        (self.reader.next_batch(max_records, max_bytes, max_wait)).await
+    }
+
+    /// Returns the same batches as [`Consumer::next_batch`], and blocks the thread while it waits.
+    pub fn batches(&self, max_records: usize, max_bytes: u64, max_wait: Duration) -> Batches<'_> {
+        self.reader.batches(max_records, max_bytes, max_wait)
+    }
+
+    /// Stores the current position durably: all records that were returned count as handled. A new position takes a sync, so a fast
+    /// consumer commits once for each batch. Await the appends of your results first: a commit succeeds even if they have failed.
     pub fn commit(&self) -> Pending<()> {
         self.commit_at(self.position())
     }
@@ -64,13 +81,13 @@ impl Consumer {
     /// Stores that the records below `index` are handled, for a program that reads ahead. It fails with [`Error::PastEnd`] if some of
     /// them do not exist yet.
     pub fn commit_at(&self, index: u64) -> Pending<()> {
-        let end = self.owner.reads.bounds().end;
-        let committed = if index <= end {
-            self.owner.registry.commit(&self.name, index)
-        } else {
-            Err(Error::PastEnd { index, end })
-        };
-        Pending::new(async move { committed?.await })
+        self.committer.commit_at(index)
+    }
+
+    /// Returns a handle through which other threads and tasks acknowledge single records, in any order.
+    #[must_use]
+    pub fn committer(&self) -> Committer {
+        self.committer.clone()
     }
 
     /// The index of the next record.
@@ -82,11 +99,16 @@ impl Consumer {
     /// The number of durable records from the position on. Unless it is 0, the next read does not wait for an append.
     #[must_use]
     pub fn lag(&self) -> u64 {
-        self.owner
-            .reads
-            .bounds()
-            .end
-            .saturating_sub(self.position())
+        let end = self.committer.owner().reads.bounds().end;
+        end.saturating_sub(self.position())
+    }
+
+    /// The size of the records from the position on, as [`Stream::size_bytes`](crate::Stream::size_bytes) counts it. It waits for earlier
+    /// appends, and includes them.
+    pub fn lag_bytes(&self) -> Pending<u64> {
+        let queue = &self.committer.owner().queue;
+        let receipt = queue.submit(0, Work::Measure(self.position()));
+        Pending::of_writer(&queue.writer, async move { receipt?.result().await })
     }
 
     /// Continues at this index, as [`Reader::seek`] does. The stored position changes with the next commit.
@@ -112,16 +134,10 @@ impl<'a> IntoIterator for &'a Consumer {
     }
 }
 
-impl Drop for Consumer {
-    fn drop(&mut self) {
-        self.owner.registry.release(&self.name);
-    }
-}
-
 impl fmt::Debug for Consumer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Consumer")
-            .field("name", &self.name)
+            .field("name", &self.committer.name())
             .field("position", &self.position())
             .finish_non_exhaustive()
     }

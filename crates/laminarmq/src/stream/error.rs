@@ -45,6 +45,26 @@ pub enum Error {
         "the buffer is full of appends that are not awaited; await `Stream::ready` and try again"
     )]
     BufferFull,
+    /// The stream has reached [`max_unconsumed_bytes`](crate::StreamBuilder::max_unconsumed_bytes). This append was not accepted.
+    #[error(
+        "the stream has {bytes} unconsumed bytes, and the limit is {max}; await `Stream::ready` while the consumers commit, and try again"
+    )]
+    Full {
+        /// The size of the records that some consumer has not committed.
+        bytes: u64,
+        /// The limit in bytes.
+        max: u64,
+    },
+    /// [`Stream::append_at`](crate::Stream::append_at) has expected another index. Nothing was appended.
+    #[error(
+        "the next record gets index {next}, not {expected}; read the records before it, and try again"
+    )]
+    Conflict {
+        /// The index that the caller has expected.
+        expected: u64,
+        /// The index of the next record. The records before it may not be durable yet.
+        next: u64,
+    },
     /// A value or a batch exceeds [`max_record_bytes`](crate::StreamBuilder::max_record_bytes). Nothing was appended.
     #[error(
         "the append has at least {bytes} bytes, and the limit is {max}; split the batch, use `value_writer`, or raise `max_record_bytes`"
@@ -88,12 +108,19 @@ pub enum Error {
     /// A durable record is corrupt or missing. A reader stays before it.
     #[error("{0}, or open the stream with `allow_corruption` and `seek` past the record")]
     Corrupt(Damage),
-    /// The stream that a [`Follower`](crate::Follower) reads was deleted and created again, or restored from an older copy.
-    #[error("the stream was replaced by another one or by an older copy; open a new follower")]
+    /// The stream that a [`Follower`](crate::Follower) reads was deleted, created again, or restored from an older copy.
+    #[error(
+        "the stream was deleted, or replaced by another one or by an older copy; open a new follower"
+    )]
     Replaced,
     /// [`Stream::close`](crate::Stream::close) was called.
     #[error("the stream is closed; open it again")]
     Closed,
+    /// The handle was copied into a child process by `fork`.
+    #[error(
+        "the stream was opened before this process was forked; drop its handles, and open it after the fork"
+    )]
+    Forked,
     /// A sync has failed, or the files were removed. Appends that were not acknowledged may be stored or not.
     #[error(transparent)]
     Stopped(#[from] Poisoned),
@@ -113,10 +140,11 @@ impl Error {
             | Self::TooManyConsumers
             | Self::AppendTooLarge { .. }
             | Self::RecordTooLarge { .. } => ErrorKind::InvalidInput,
-            Self::BufferFull => ErrorKind::WouldBlock,
+            Self::BufferFull | Self::Full { .. } => ErrorKind::WouldBlock,
+            Self::Conflict { .. } => ErrorKind::AlreadyExists,
             Self::Deleted { .. } | Self::PastEnd { .. } | Self::Replaced => ErrorKind::NotFound,
             Self::Corrupt(_) => ErrorKind::InvalidData,
-            Self::Closed => ErrorKind::BrokenPipe,
+            Self::Closed | Self::Forked => ErrorKind::BrokenPipe,
             Self::Stopped(_) => ErrorKind::Other,
             Self::Io(error) => error.kind(),
         }

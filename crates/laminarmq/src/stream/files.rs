@@ -4,10 +4,15 @@ use std::hash::{BuildHasher, RandomState};
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 
+use super::descriptors::Descriptors;
+use super::dir_lock::DirLock;
 use super::error::Error;
 use super::group::BATCH_CONTINUES;
 use super::positions::Positions;
+use super::reserve;
 use super::state_file::{END_FILE, POSITIONS_FILE, StateFile};
 use crate::env::{LogEnv, OpenFiles, Part, file_name, poll_ready};
 use crate::error::{Damage, Poisoned};
@@ -22,6 +27,9 @@ const LOST: Poisoned = Poisoned {
     kind: ErrorKind::NotFound,
 };
 
+/// Returns the time since some start, by a clock that nobody sets.
+pub(super) type Uptime = Box<dyn Fn() -> Duration + Send>;
+
 /// Where a stream is stored.
 pub(super) struct Disk<E> {
     pub(super) env: E,
@@ -31,6 +39,8 @@ pub(super) struct Disk<E> {
     pub(super) end_file: Box<dyn StateFile>,
     pub(super) positions_file: Box<dyn StateFile>,
     pub(super) dir: PathBuf,
+    pub(super) lock: Arc<DirLock>,
+    pub(super) uptime: Uptime,
 }
 
 pub(super) struct Files<E: LogEnv> {
@@ -39,11 +49,17 @@ pub(super) struct Files<E: LogEnv> {
     pub(super) stored: StoredLog,
     pub(super) dir: PathBuf,
     end_file: Box<dyn StateFile>,
-    open_files: OpenFiles,
+    pub(super) descriptors: Arc<Descriptors>,
+    are_closed: bool,
+    uptime: Uptime,
+    /// The size of each reserve file at the last attempt to fill it.
+    reserve_bytes: u64,
     /// The base index and the inode of the write segment at the last check.
     written_store: Option<(u64, u64)>,
     /// The content of the end file.
     published: Bounds,
+    /// It is the last field, so that it is dropped after the files.
+    pub(super) lock: Arc<DirLock>,
 }
 
 impl<E: LogEnv> Files<E> {
@@ -59,6 +75,8 @@ impl<E: LogEnv> Files<E> {
             mut end_file,
             positions_file,
             dir,
+            lock,
+            uptime,
         } = disk;
         let failed = || Error::cannot(format!("open {END_FILE}"));
         let block = end_file.read().map_err(failed())?;
@@ -100,24 +118,65 @@ impl<E: LogEnv> Files<E> {
             dir,
             end_file,
             published,
-            open_files,
+            descriptors: Arc::new(Descriptors::new(open_files)),
+            are_closed: false,
+            uptime,
+            reserve_bytes: 0,
             written_store: None,
+            lock,
         })
     }
 
-    /// Shows the durable records to other processes, and returns their bounds. The file is not synced: the next open corrects an old end.
-    pub(super) fn publish(&mut self) -> Bounds {
+    pub(super) fn uptime(&self) -> Duration {
+        (self.uptime)()
+    }
+
+    pub(super) fn store_bytes(&self) -> u64 {
+        self.log.segments().map(|segment| segment.store_bytes).sum()
+    }
+
+    /// Precedes appends of this size, because they may fill the disk.
+    pub(super) fn grow_reserve(&mut self, appended_bytes: u64) -> Result<(), Poisoned> {
+        if appended_bytes > 0 && self.reserve_bytes < reserve::file_bytes_for(u64::MAX) {
+            let wanted = reserve::file_bytes_for(self.store_bytes() + appended_bytes);
+            if wanted > self.reserve_bytes {
+                self.check_names()?;
+                self.reserve_bytes = wanted;
+                self.refill_reserve();
+            }
+        }
+        Ok(())
+    }
+
+    /// An incomplete reset needs the space first.
+    pub(super) fn refill_reserve(&mut self) {
+        if self.log.start_index() < self.log.end_index() {
+            let wanted = reserve::file_bytes_for(self.store_bytes());
+            self.reserve_bytes = self.reserve_bytes.max(wanted);
+        }
+        if !self.log.is_reset_due() {
+            reserve::refill(&self.dir, self.reserve_bytes);
+        }
+    }
+
+    /// The indexes of the durable records.
+    pub(super) fn bounds(&self) -> Bounds {
         let log = &self.log;
         let (start, end) = if log.is_reset_due() {
             (log.end_index(), log.end_index())
         } else {
             (log.start_index(), log.durable_index())
         };
-        let bounds = Bounds {
+        Bounds {
             start,
             end,
             ..self.published
-        };
+        }
+    }
+
+    /// Shows the durable records to other processes, and returns their bounds. The file is not synced: the next open corrects an old end.
+    pub(super) fn publish(&mut self) -> Bounds {
+        let bounds = self.bounds();
         if bounds != self.published {
             match self.end_file.write(0, &bounds.encode()) {
                 Ok(()) => self.published = bounds,
@@ -149,7 +208,8 @@ impl<E: LogEnv> Files<E> {
     /// Checks that the directory is still that of this stream, before files in it are created or deleted by name.
     pub(super) fn check_names(&self) -> Result<(), Poisoned> {
         let write = self.log.all_segments().back().expect("a log has a segment");
-        if !self.open_files.lost_stores().is_empty()
+        if self.lock.is_lost(&self.dir)
+            || !self.descriptors.files.lost_stores().is_empty()
             || self.end_file.is_lost()
             || self.positions.is_lost()
             || (!self.log.is_reset_due()
@@ -158,6 +218,39 @@ impl<E: LogEnv> Files<E> {
             return Err(LOST);
         }
         Ok(())
+    }
+
+    /// Frees all descriptors but that of the lock. Each file is opened again when it is used.
+    pub(super) fn close_files(&mut self) -> Result<(), Poisoned> {
+        // This remembers both ends of the write segment, for the next check.
+        self.check_last_store()?;
+        self.descriptors.give_up();
+        self.end_file.close();
+        self.positions.close_file();
+        // Some file systems give a closed file a new inode.
+        (self.are_closed, self.written_store) = (true, None);
+        self.descriptors
+            .files
+            .close_all()
+            .map_err(|error| Poisoned {
+                during: "syncing",
+                kind: error.kind(),
+            })
+    }
+
+    /// Precedes the use of closed files, whose names may now be those of another stream, or of an older copy.
+    pub(super) fn check_closed_files(&mut self) -> Result<(), Poisoned> {
+        if std::mem::take(&mut self.are_closed) {
+            self.check_names()?;
+            self.check_last_store()?;
+        }
+        Ok(())
+    }
+
+    fn check_last_store(&self) -> Result<(), Poisoned> {
+        let is_found =
+            self.log.is_reset_due() || self.descriptors.files.lost_last_stores().is_empty();
+        is_found.then_some(()).ok_or(LOST)
     }
 
     pub(super) fn close(mut self) -> Result<(), Error> {

@@ -5,12 +5,13 @@ use std::ops::{Range, RangeBounds};
 use std::path::Path;
 use std::sync::Arc;
 
+use super::end_file::EndFile;
 use super::error::Error;
 use super::long_values::ValueReader;
 use super::pending::Pending;
 use super::reader::Reader;
-use super::reads::{Reads, View, read_bounds};
-use super::state_file::END_FILE;
+use super::reads::Reads;
+use super::view::View;
 use crate::env::is_partition;
 use crate::limits::RECORD_BYTES_DEFAULT;
 use crate::record::Record;
@@ -48,10 +49,11 @@ impl Follower {
         if is_partition(&dir) {
             return Err(Error::BrokerPartition { dir });
         }
-        let end_file = dir.join(END_FILE);
+        let log = Arc::new(StoredLog::in_dir(&dir)?);
+        let (end_file, bounds) = EndFile::open(&dir)?;
         let view = View {
-            log: Arc::new(StoredLog::in_dir(&dir)?),
-            bounds: read_bounds(&end_file)?,
+            log,
+            bounds,
             ending: None,
             locator: None,
             value_bytes_max: RECORD_BYTES_DEFAULT,
@@ -67,10 +69,41 @@ impl Follower {
             .query(|view| Ok(view.bounds.start..view.bounds.end))
     }
 
-    /// As [`Stream::reader`](crate::Stream::reader), for values of up to 64 MiB.
+    /// A random number that tells this stream from an earlier or later one in the same directory. Save it with each index that you save.
+    #[must_use]
+    pub fn id(&self) -> u64 {
+        self.reads.bounds().id
+    }
+
+    /// Continues reading at an index that was saved with this [id](Follower::id).
+    ///
+    /// It fails with [`Error::Replaced`] if the stream was created again. It fails with [`Error::PastEnd`] if the stream ends before the
+    /// index: it was restored from an older copy, or its writer has not opened it since a power loss.
+    pub fn resume(&self, id: u64, index: u64) -> Pending<Reader> {
+        let reads = Arc::clone(&self.reads);
+        let bounds = self.reads.query(|view| Ok(view.bounds));
+        Pending::new(async move {
+            let bounds = bounds.await?;
+            if bounds.id != id {
+                return Err(Error::Replaced);
+            }
+            if index > bounds.end {
+                let end = bounds.end;
+                return Err(Error::PastEnd { index, end });
+            }
+            Ok(Reader::new(&reads, &(index..), None))
+        })
+    }
+
+    /// As [`Stream::first_at_or_after_time`](crate::Stream::first_at_or_after_time). It reads the headers of the records of one segment.
+    pub fn first_at_or_after_time(&self, timestamp: i64) -> Pending<u64> {
+        (self.reads).query(move |view| view.first_at_or_after_time(timestamp))
+    }
+
+    /// As [`Stream::reader`](crate::Stream::reader), for values of up to 64 MiB. To continue at a saved index, use [`Follower::resume`].
     #[must_use]
     pub fn reader(&self, range: impl RangeBounds<u64>) -> Reader {
-        Reader::new(&self.reads, &range)
+        Reader::new(&self.reads, &range, None)
     }
 
     /// As [`Stream::read`](crate::Stream::read), for a value of up to 64 MiB.

@@ -26,6 +26,10 @@ impl Group {
         self.records.len() as u64
     }
 
+    pub(super) fn value_bytes(&self) -> u64 {
+        self.values.len() as u64
+    }
+
     /// The share of the buffer that the group takes.
     pub(super) fn bytes(&self) -> usize {
         self.values.len() + self.records.len() * OVERHEAD_BYTES

@@ -9,11 +9,13 @@ use std::{fmt, io};
 use bytes::{Buf, Bytes};
 
 use super::error::Error;
+use super::failures::Witness;
 use super::group::Group;
 use super::owner::Producer;
 use super::pending::{Pending, Receiver, block_on};
-use super::queue::{Receipt, Work};
+use super::queue::{Append, Receipt};
 use super::reads::Reads;
+use super::round::Work;
 use super::spool::Spool;
 use crate::limits::STREAM_CHUNK_BYTES;
 use crate::stored::{Chunks, Cursor};
@@ -36,6 +38,9 @@ use crate::stored::{Chunks, Cursor};
 #[must_use = "without `finish`, nothing is appended"]
 pub struct ValueWriter {
     producer: Arc<Producer>,
+    witness: Arc<Witness>,
+    /// The length of the value so far.
+    length: u64,
     /// The bytes after those in the spool.
     buffer: Vec<u8>,
     spool: Option<Arc<Mutex<Spool>>>,
@@ -44,8 +49,10 @@ pub struct ValueWriter {
 }
 
 impl ValueWriter {
-    pub(super) fn new(producer: &Arc<Producer>) -> Self {
+    pub(super) fn new(producer: &Arc<Producer>, witness: &Arc<Witness>) -> Self {
         Self {
+            witness: Arc::clone(witness),
+            length: 0,
             producer: Arc::clone(producer),
             buffer: Vec::new(),
             spool: None,
@@ -69,8 +76,9 @@ impl ValueWriter {
     fn add(&mut self, bytes: &[u8]) -> Result<Option<Receipt>, Error> {
         self.rejection.clone().map_or(Ok(()), Err)?;
         self.buffer.extend_from_slice(bytes);
+        self.length += bytes.len() as u64;
         let owner = &self.producer.owner;
-        if self.buffer.len() as u64 <= owner.record_bytes_max.min(STREAM_CHUNK_BYTES as u64) {
+        if self.buffer.len() as u64 <= owner.queue.limits.record.min(STREAM_CHUNK_BYTES as u64) {
             return Ok(None);
         }
         let spool = Arc::clone(self.spool.get_or_insert_default());
@@ -85,18 +93,23 @@ impl ValueWriter {
     ///
     /// # Errors
     ///
-    /// As [`Stream::append`](crate::Stream::append), without a limit of the length.
+    /// As [`Stream::append`](crate::Stream::append), without a limit of the length. A rejected value is lost, so await
+    /// [`Stream::ready`](crate::Stream::ready) first if the stream is bounded.
     pub fn finish(self) -> Result<Pending<u64>, Error> {
         self.rejection.map_or(Ok(()), Err)?;
         let queue = &self.producer.owner.queue;
+        let append = Append {
+            value_bytes: self.length,
+            ..Append::of_value(&self.witness, self.buffer.len())
+        };
         let receipt = if let Some(spool) = self.spool {
-            queue.submit(self.buffer.len(), Work::AppendSpool(spool, self.buffer))?
+            queue.append_alone(&append, Work::AppendSpool(spool, self.buffer))?
         } else {
             let mut record = Group::default();
             record.push(&self.buffer);
-            queue.append(record.bytes(), |group| group.extend(record))?
+            queue.append(&append, |group| group.extend(record))?
         };
-        Ok(Pending::new(receipt.result()))
+        Ok(Pending::of_writer(&queue.writer, receipt.result()))
     }
 }
 

@@ -4,23 +4,42 @@
 
 use std::fmt;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 
 use super::error::Error;
+use super::process::ProcessMutex;
+use super::task::Task;
 
 /// The result of an operation. Await it in any runtime, or block with [`Pending::wait`].
 ///
 /// A change begins when its method is called. Dropping this future does not cancel it.
 #[must_use = "only `.await` or `.wait()` shows that the operation has succeeded"]
-pub struct Pending<T>(Pin<Box<dyn Future<Output = Result<T, Error>> + Send + Sync>>);
+pub struct Pending<T> {
+    future: Pin<Box<dyn Future<Output = Result<T, Error>> + Send + Sync>>,
+    /// The writer, if its next round completes the operation.
+    writer: Option<Arc<Task>>,
+}
 
 impl<T> Pending<T> {
     pub(super) fn new(
         future: impl Future<Output = Result<T, Error>> + Send + Sync + 'static,
     ) -> Self {
-        Self(Box::pin(future))
+        Self {
+            future: Box::pin(future),
+            writer: None,
+        }
+    }
+
+    pub(super) fn of_writer(
+        writer: &Arc<Task>,
+        future: impl Future<Output = Result<T, Error>> + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            future: Box::pin(future),
+            writer: Some(Arc::clone(writer)),
+        }
     }
 
     /// Blocks this thread until the operation has ended.
@@ -28,7 +47,14 @@ impl<T> Pending<T> {
     /// # Errors
     ///
     /// Those of the operation.
-    pub fn wait(self) -> Result<T, Error> {
+    pub fn wait(mut self) -> Result<T, Error> {
+        if let Some(writer) = self.writer.take() {
+            let mut context = Context::from_waker(Waker::noop());
+            if let Poll::Ready(result) = self.future.as_mut().poll(&mut context) {
+                return result;
+            }
+            writer.help();
+        }
         block_on(self)
     }
 }
@@ -37,7 +63,7 @@ impl<T> Future for Pending<T> {
     type Output = Result<T, Error>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        self.0.as_mut().poll(context)
+        self.future.as_mut().poll(context)
     }
 }
 
@@ -66,25 +92,23 @@ pub(super) fn block_on<F: Future>(future: F) -> F::Output {
     }
 }
 
-/// Ignores a panic of another holder, because destructors take these locks to report it to the waiting futures.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 struct Slot<T> {
     result: Option<Result<T, Error>>,
     /// One entry for each receiver that has waited.
     wakers: Vec<Option<Waker>>,
+    /// The entries of receivers that were dropped.
+    free_entries: Vec<usize>,
 }
 
 /// Sends one result to any number of receivers. If it is dropped before that, they get [`Error::Closed`].
-pub(super) struct Sender<T>(Option<Arc<Mutex<Slot<T>>>>);
+pub(super) struct Sender<T>(Option<Arc<ProcessMutex<Slot<T>>>>);
 
 impl<T> Default for Sender<T> {
     fn default() -> Self {
-        Self(Some(Arc::new(Mutex::new(Slot {
+        Self(Some(Arc::new(ProcessMutex::new(Slot {
             result: None,
             wakers: Vec::new(),
+            free_entries: Vec::new(),
         }))))
     }
 }
@@ -110,7 +134,7 @@ impl<T> Sender<T> {
     fn complete(&mut self, result: Result<T, Error>) {
         let Some(slot) = self.0.take() else { return };
         let wakers = {
-            let mut slot = lock(&slot);
+            let Ok(mut slot) = slot.lock() else { return };
             slot.result = Some(result);
             std::mem::take(&mut slot.wakers)
         };
@@ -125,7 +149,7 @@ impl<T> Drop for Sender<T> {
 }
 
 pub(super) struct Receiver<T> {
-    slot: Arc<Mutex<Slot<T>>>,
+    slot: Arc<ProcessMutex<Slot<T>>>,
     /// The place of its waker in the slot.
     entry: Option<usize>,
 }
@@ -136,19 +160,25 @@ impl<T> Receiver<T> {
         self.poll_with(context, Option::take)
     }
 
-    fn poll_with<R>(
+    pub(super) fn has_succeeded(&self) -> bool {
+        (self.slot.lock()).is_ok_and(|slot| matches!(slot.result, Some(Ok(_))))
+    }
+
+    fn poll_with(
         &mut self,
         context: &Context<'_>,
-        get: impl FnOnce(&mut Option<Result<T, Error>>) -> Option<R>,
-    ) -> Poll<R> {
-        let mut slot = lock(&self.slot);
+        get: impl FnOnce(&mut Option<Result<T, Error>>) -> Option<Result<T, Error>>,
+    ) -> Poll<Result<T, Error>> {
+        let mut slot = self.slot.lock()?;
         if let Some(result) = get(&mut slot.result) {
             self.entry = None;
             return Poll::Ready(result);
         }
         let entry = *self.entry.get_or_insert_with(|| {
-            slot.wakers.push(None);
-            slot.wakers.len() - 1
+            slot.free_entries.pop().unwrap_or_else(|| {
+                slot.wakers.push(None);
+                slot.wakers.len() - 1
+            })
         });
         let previous = slot.wakers[entry].replace(context.waker().clone());
         drop(slot);
@@ -176,9 +206,12 @@ impl<T> Clone for Receiver<T> {
 
 impl<T> Drop for Receiver<T> {
     fn drop(&mut self) {
-        let waker = self
-            .entry
-            .and_then(|entry| lock(&self.slot).wakers.get_mut(entry)?.take());
+        let waker = self.entry.and_then(|entry| {
+            let mut slot = self.slot.lock().ok()?;
+            let waker = slot.wakers.get_mut(entry)?.take();
+            slot.free_entries.push(entry);
+            waker
+        });
         drop(waker);
     }
 }

@@ -60,18 +60,25 @@ impl Positions {
         self.file.is_lost()
     }
 
+    pub(super) fn close_file(&mut self) {
+        self.file.close();
+    }
+
     /// Stores the changes with one sync; `None` removes a consumer. After [`Error::Stopped`], nothing more may be stored.
     pub(super) fn store(&mut self, changes: &BTreeMap<String, Option<u64>>) -> Result<(), Error> {
         // Removals are first, so that the file never has more pairs than there can be consumers.
         let (removals, moves): (Vec<_>, Vec<_>) =
             changes.iter().partition(|(_, position)| position.is_none());
         let mut result = Ok(());
-        for step in [removals, moves]
-            .into_iter()
-            .filter(|step| !step.is_empty())
-        {
+        for step in [removals, moves] {
+            let mut has_written = false;
             for (name, position) in step {
-                result = result.and(self.write(name, *position));
+                let written = self.write(name, *position);
+                has_written |= matches!(written, Ok(true));
+                result = result.and(written.map(drop));
+            }
+            if !has_written {
+                continue;
             }
             self.file.sync().map_err(|error| Poisoned {
                 during: "syncing the positions of consumers",
@@ -81,12 +88,16 @@ impl Positions {
         result
     }
 
-    fn write(&mut self, name: &str, next_index: Option<u64>) -> Result<(), Error> {
+    /// Returns false if the file has this position already.
+    fn write(&mut self, name: &str, next_index: Option<u64>) -> Result<bool, Error> {
         let find = |name: &str| self.pairs.iter().position(|pair| pair.name == name);
         let number = match (find(name), next_index) {
+            (Some(number), Some(index)) if self.pairs[number].next_index == index => {
+                return Ok(false);
+            }
             (Some(number), _) => number,
             (None, Some(_)) => find("").unwrap_or(self.pairs.len()),
-            (None, None) => return Ok(()),
+            (None, None) => return Ok(false),
         };
         if number == CONSUMERS_MAX {
             return Err(Error::TooManyConsumers);
@@ -105,6 +116,6 @@ impl Positions {
             "store the position of the consumer {name:?}"
         )))?;
         self.pairs[number] = copy;
-        Ok(())
+        Ok(true)
     }
 }

@@ -1,57 +1,34 @@
-//! The thread that reads for a stream or a follower, so that no future waits for the disk, and no read for a sync.
+//! The task that reads for a stream or a follower, so that no future waits for the disk, and no read for a sync.
 //!
-//! A read of a record that is not durable yet stays in the list of jobs. The writer of a stream publishes each new end; a follower
-//! polls the end file while a job waits.
+//! A read of a record that is not durable yet waits in a list. The writer of a stream publishes each new end; a follower polls the end
+//! file while a read waits.
 
-use std::fs::File;
-use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
+use super::end_file::EndFile;
 use super::error::Error;
-use super::files::decode_bounds;
 use super::limits::{POLL_INTERVAL_MAX, POLL_INTERVAL_MIN};
-use super::pending::{Pending, Receiver, Sender, lock};
-use super::state_file;
-use crate::env::LostFile;
-use crate::error::OutOfBounds;
+use super::pending::{Pending, Receiver, Sender};
+use super::process::ProcessMutex;
+use super::tail::Tail;
+use super::task::{Next, Runner, Task};
+use super::view::View;
+use super::workers::{Urgency, Workers};
 use crate::format::stream_state::Bounds;
-use crate::limits::READ_RETRIES_MAX;
 use crate::record::Record;
-use crate::stored::{Cursor, StoredLog};
-
-/// Finds the [`Cursor::hint`] of a record in the index of the writer, which is faster than the files are.
-pub(super) type Locator = Arc<dyn Fn(u64) -> Option<(u64, u64)> + Send + Sync>;
-
-/// What a job knows about the stream.
-#[derive(Clone)]
-pub(super) struct View {
-    pub(super) bounds: Bounds,
-    /// Is set once no more records follow, with the failure if that is the reason.
-    pub(super) ending: Option<Result<(), Error>>,
-    pub(super) log: Arc<StoredLog>,
-    pub(super) locator: Option<Locator>,
-    pub(super) value_bytes_max: u64,
-}
-
-impl View {
-    /// Checks that the next record of a cursor may be read, and finds it.
-    pub(super) fn place(&self, cursor: Cursor) -> Result<Cursor, Error> {
-        let index = cursor.next;
-        let Bounds { start, end, .. } = self.bounds;
-        if !(start..end).contains(&index) {
-            return Err(OutOfBounds { index, start, end }.into());
-        }
-        let hint = cursor.hint.or_else(|| self.locator.as_ref()?(index));
-        Ok(Cursor { hint, ..cursor })
-    }
-}
+use crate::stored::Cursor;
 
 trait Job: Send {
     /// The record that must be durable before the job runs.
     fn awaited(&self) -> Option<u64>;
     fn is_wanted(&self) -> bool;
     fn run(self: Box<Self>, view: Result<&View, &Error>);
+
+    fn must_wait(&self, view: &View) -> bool {
+        self.awaited().is_some_and(|index| view.lacks(index))
+    }
 }
 
 struct Read<T, F> {
@@ -77,64 +54,91 @@ impl<T: Send, F: FnOnce(&View) -> Result<T, Error> + Send> Job for Read<T, F> {
 
 struct State {
     view: View,
-    jobs: Vec<Box<dyn Job>>,
-    /// A job or the bounds have changed since the thread last looked.
-    has_news: bool,
-    is_dropped: bool,
+    /// The jobs for the next step.
+    due: Vec<Box<dyn Job>>,
+    waiting: Vec<Box<dyn Job>>,
+    /// It exists while a reader does.
+    tail: Weak<Tail>,
 }
 
-struct Shared {
-    state: Mutex<State>,
-    changed: Condvar,
-    /// The end file that a follower polls. It stays open, so that a restored copy cannot get its inode.
-    end_file: Option<(PathBuf, Arc<File>)>,
+impl State {
+    /// Follows each change of the view.
+    fn release_waiting(&mut self) {
+        let view = &self.view;
+        (self.due).extend(self.waiting.extract_if(.., |job| !job.must_wait(view)));
+    }
 }
 
-/// The thread ends when this is dropped.
-pub(super) struct Reads(Arc<Shared>);
+pub(super) struct Reads {
+    state: ProcessMutex<State>,
+    task: Arc<Task>,
+    /// Only a follower has it.
+    end_file: Option<EndFile>,
+}
 
 impl Reads {
-    /// A follower passes the path of the end file.
-    pub(super) fn start(view: View, end_file: Option<PathBuf>) -> Result<Arc<Self>, Error> {
-        let state = Mutex::new(State {
-            view,
-            jobs: Vec::new(),
-            has_news: false,
-            is_dropped: false,
+    pub(super) fn start(view: View, end_file: Option<EndFile>) -> Result<Arc<Self>, Error> {
+        let reads = Arc::new(Self {
+            state: ProcessMutex::new(State {
+                view,
+                due: Vec::new(),
+                waiting: Vec::new(),
+                tail: Weak::new(),
+            }),
+            task: Task::new()?,
+            end_file,
         });
-        let shared = Arc::new(Shared {
-            state,
-            changed: Condvar::new(),
-            end_file: end_file
-                .map(|path| File::open(&path).map(|file| (path, Arc::new(file))))
-                .transpose()?,
-        });
-        let reads = Arc::new(Self(Arc::clone(&shared)));
-        let thread = std::thread::Builder::new().name("laminarmq-read".into());
-        thread
-            .spawn(move || shared.serve())
-            .map_err(Error::cannot("start a thread"))?;
+        let weak = Arc::downgrade(&reads);
+        let mut interval = POLL_INTERVAL_MIN;
+        let step = move || (weak.upgrade()).map_or(Next::End, |reads| reads.step(&mut interval));
+        reads.task.start(step, Next::Idle);
         Ok(reads)
     }
 
+    pub(super) fn workers(&self) -> &Workers {
+        &self.task.workers
+    }
+
     pub(super) fn is_follower(&self) -> bool {
-        self.0.end_file.is_some()
+        self.end_file.is_some()
     }
 
     pub(super) fn bounds(&self) -> Bounds {
-        lock(&self.0.state).view.bounds
+        let bounds = self.state.lock().map(|state| state.view.bounds);
+        bounds.unwrap_or_default()
+    }
+
+    /// The tail that all readers share.
+    pub(super) fn tail(&self) -> Arc<Tail> {
+        let Ok(mut state) = self.state.lock() else {
+            return Arc::default();
+        };
+        let tail = state.tail.upgrade().unwrap_or_default();
+        state.tail = Arc::downgrade(&tail);
+        tail
     }
 
     pub(super) fn publish(&self, bounds: Bounds) {
-        self.change(|state| state.view.bounds = bounds);
+        self.change_view(|view| view.bounds = bounds);
     }
 
     /// Reports that no more records follow, and releases the files of the writer.
     pub(super) fn finish(&self, ending: Result<(), Error>) {
-        self.change(|state| {
-            state.view.ending = Some(ending);
-            state.view.locator.take()
+        self.change_view(|view| {
+            view.ending = Some(ending);
+            view.locator.take()
         });
+    }
+
+    fn change_view<T>(&self, change: impl FnOnce(&mut View) -> T) -> T {
+        let mut state = self.state.lock_in_task();
+        let result = change(&mut state.view);
+        state.release_waiting();
+        if !state.due.is_empty() {
+            drop(state);
+            self.task.schedule(Urgency::Urgent);
+        }
+        result
     }
 
     /// Runs `read` once the record `awaited` is durable, or cannot follow any more. Dropping the receiver cancels it.
@@ -145,17 +149,26 @@ impl Reads {
     ) -> Receiver<T> {
         let done = Sender::default();
         let receiver = done.subscribe();
-        self.change(|state| {
-            // Cancelled jobs must not pile up while the disk holds the thread.
-            if state.jobs.len() == state.jobs.capacity() {
-                state.jobs.retain(|job| job.is_wanted());
+        let mut state = match self.state.lock() {
+            Ok(state) => state,
+            Err(error) => {
+                done.send(Err(error));
+                return receiver;
             }
-            state.jobs.push(Box::new(Read {
-                awaited,
-                read,
-                done,
-            }));
+        };
+        let job = Box::new(Read {
+            awaited,
+            read,
+            done,
         });
+        // The view of a follower can be old.
+        if !self.is_follower() && job.must_wait(&state.view) {
+            push(&mut state.waiting, job);
+        } else {
+            push(&mut state.due, job);
+            drop(state);
+            self.task.schedule(Urgency::Urgent);
+        }
         receiver
     }
 
@@ -180,115 +193,66 @@ impl Reads {
         })
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
-        let mut state = lock(&self.0.state);
-        let result = change(&mut state);
-        if (state.is_dropped || !state.jobs.is_empty())
-            && !std::mem::replace(&mut state.has_news, true)
-        {
-            drop(state);
-            self.0.changed.notify_one();
-        }
-        result
-    }
-}
-
-impl Drop for Reads {
-    fn drop(&mut self) {
-        self.change(|state| state.is_dropped = true);
-    }
-}
-
-impl Shared {
-    fn serve(&self) {
-        let mut interval = POLL_INTERVAL_MIN;
-        loop {
-            let mut state = lock(&self.state);
-            state = if state.has_news {
-                state
-            } else if self.end_file.is_some() && !state.jobs.is_empty() {
-                self.changed
-                    .wait_timeout(state, interval)
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .0
-            } else {
-                self.changed
-                    .wait(state)
-                    .unwrap_or_else(PoisonError::into_inner)
-            };
-            if state.is_dropped {
-                return;
-            }
-            state.has_news = false;
-            // The jobs are taken first, so that each sees all records that were acknowledged before its call.
-            let jobs = std::mem::take(&mut state.jobs);
-            let view = state.view.clone();
-            drop(state);
-            let view = match &self.end_file {
-                Some((path, file)) => self.refresh(view, path, file),
-                None => Ok(view),
-            };
-            let has_run = self.run_due(jobs, view.as_ref());
-            interval = if has_run {
-                POLL_INTERVAL_MIN
-            } else {
-                POLL_INTERVAL_MAX.min(2 * interval)
-            };
-        }
-    }
-
-    /// Returns whether a job was due. The others return to the list.
-    fn run_due(&self, mut jobs: Vec<Box<dyn Job>>, view: Result<&View, &Error>) -> bool {
+    /// `interval` is the time between two looks of a follower at the end file.
+    fn step(&self, interval: &mut Duration) -> Next {
+        // The jobs are taken first, so that each sees all records that were acknowledged before its call.
+        let mut jobs = std::mem::take(&mut self.state.lock_in_task().due);
+        let view = self.refresh(&mut jobs);
         jobs.retain(|job| job.is_wanted());
-        let must_wait = |job: &dyn Job, view: &View| {
-            view.ending.is_none() && job.awaited().is_some_and(|index| index >= view.bounds.end)
+        *interval = if jobs.is_empty() {
+            POLL_INTERVAL_MAX.min(2 * *interval)
+        } else {
+            POLL_INTERVAL_MIN
         };
-        let (waiting, due): (Vec<_>, Vec<_>) = jobs
-            .into_iter()
-            .partition(|job| view.is_ok_and(|view| must_wait(&**job, view)));
-        let mut state = lock(&self.state);
-        state.has_news |= waiting.iter().any(|job| !must_wait(&**job, &state.view));
-        state.jobs.extend(waiting);
-        drop(state);
-        let has_run = !due.is_empty();
-        for job in due {
+        // Readers that are behind others come first, because their read of the tail serves the others too.
+        jobs.sort_by_key(|job| job.awaited());
+        for job in jobs {
             // After a panic, the future of that job gets an error, and the other readers continue.
-            let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| job.run(view)));
+            let _ = catch_unwind(AssertUnwindSafe(|| job.run(view.as_ref())));
         }
-        has_run
+        let has_waiting = || (self.state.lock_in_task().waiting.iter()).any(|job| job.is_wanted());
+        if self.is_follower() && has_waiting() {
+            return Next::Within(*interval, Runner::Worker);
+        }
+        Next::Idle
     }
 
-    fn refresh(&self, view: View, path: &Path, file: &Arc<File>) -> Result<View, Error> {
-        let bounds = read_bounds(path)?;
-        if bounds.id != view.bounds.id
-            || bounds.end < view.bounds.end
-            || LostFile::check(path, file).is_some()
-        {
-            lock(&self.state).view.ending = Some(Err(Error::Replaced));
-            return Err(Error::Replaced);
+    /// Returns the current view, and leaves in `jobs` all that can run with it.
+    fn refresh(&self, jobs: &mut Vec<Box<dyn Job>>) -> Result<View, Error> {
+        let known = self.state.lock_in_task().view.clone();
+        let Some(end_file) = &self.end_file else {
+            return Ok(known);
+        };
+        let read =
+            (known.ending.clone().transpose()).and_then(|_| end_file.read_after(known.bounds));
+        let mut state = self.state.lock_in_task();
+        match read {
+            Ok(bounds) => {
+                state.view.bounds = bounds;
+                if bounds != known.bounds {
+                    jobs.append(&mut state.waiting);
+                }
+                for job in Vec::from_iter(jobs.extract_if(.., |job| job.must_wait(&state.view))) {
+                    push(&mut state.waiting, job);
+                }
+                Ok(state.view.clone())
+            }
+            Err(error) => {
+                if matches!(error, Error::Replaced) {
+                    state.view.ending = Some(Err(Error::Replaced));
+                }
+                jobs.append(&mut state.waiting);
+                Err(error)
+            }
         }
-        view.ending.clone().transpose()?;
-        lock(&self.state).view.bounds = bounds;
-        Ok(View { bounds, ..view })
     }
 }
 
-/// Reads the end file of a stream. A read that overlaps with a write can see a part of it, and is repeated.
-#[expect(clippy::disallowed_methods, reason = "the writer is another process")]
-pub(super) fn read_bounds(path: &Path) -> Result<Bounds, Error> {
-    let advice = "opening the directory as a `Stream` writes it";
-    for _ in 0..READ_RETRIES_MAX {
-        let block = state_file::read(path).map_err(Error::cannot(format_args!(
-            "read {} ({advice})",
-            path.display()
-        )))?;
-        if let Some(bounds) = decode_bounds(&block)? {
-            return Ok(bounds);
-        }
-        std::thread::sleep(POLL_INTERVAL_MAX / 2);
+/// Cancelled jobs must not pile up while their record is missing, or the disk holds the task.
+fn push(jobs: &mut Vec<Box<dyn Job>>, job: Box<dyn Job>) {
+    if jobs.len() == jobs.capacity() {
+        jobs.retain(|job| job.is_wanted());
+        jobs.reserve(jobs.len());
     }
-    Err(Error::of_kind(
-        ErrorKind::InvalidData,
-        format!("{} is empty or corrupt; {advice}", path.display()),
-    ))
+    jobs.push(job);
 }

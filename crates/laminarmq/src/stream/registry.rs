@@ -1,18 +1,19 @@
 //! The consumers of a stream in memory, so that opening one does not wait for the disk.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use super::error::Error;
 use super::limits::CONSUMERS_MAX;
-use super::pending::{Receiver, lock};
+use super::pending::Receiver;
 use super::positions::Positions;
+use super::process::ProcessMutex;
 use super::queue::Queue;
 use crate::format::stream_state::NAME_BYTES_MAX;
 
 /// Changes enter the queue under the lock of the registry, so both have them in the same order.
 pub(super) struct Registry {
-    consumers: Mutex<BTreeMap<String, Entry>>,
+    consumers: ProcessMutex<BTreeMap<String, Entry>>,
     queue: Arc<Queue>,
 }
 
@@ -34,7 +35,7 @@ impl Registry {
             )
         });
         Arc::new(Self {
-            consumers: Mutex::new(entries.collect()),
+            consumers: ProcessMutex::new(entries.collect()),
             queue,
         })
     }
@@ -45,7 +46,7 @@ impl Registry {
             return Err(Error::InvalidName);
         }
         self.queue.check_open()?;
-        let mut consumers = lock(&self.consumers);
+        let mut consumers = self.consumers.lock()?;
         if let Some(entry) = consumers.get_mut(name) {
             if std::mem::replace(&mut entry.is_open, true) {
                 return Err(Error::ConsumerInUse {
@@ -69,7 +70,7 @@ impl Registry {
     }
 
     pub(super) fn commit(&self, name: &str, position: u64) -> Result<Receiver<()>, Error> {
-        let mut consumers = lock(&self.consumers);
+        let mut consumers = self.consumers.lock()?;
         let committed = self.queue.commit(name, Some(position))?;
         consumers
             .get_mut(name)
@@ -79,17 +80,17 @@ impl Registry {
     }
 
     pub(super) fn release(&self, name: &str) {
-        lock(&self.consumers)
-            .get_mut(name)
-            .expect("an open consumer is not removed")
-            .is_open = false;
+        if let Ok(mut consumers) = self.consumers.lock() {
+            let entry = consumers.get_mut(name);
+            entry.expect("an open consumer is not removed").is_open = false;
+        }
     }
 
     pub(super) fn remove(&self, name: &str) -> Result<Receiver<()>, Error> {
         if !(1..=NAME_BYTES_MAX).contains(&name.len()) {
             return Err(Error::InvalidName);
         }
-        let mut consumers = lock(&self.consumers);
+        let mut consumers = self.consumers.lock()?;
         if consumers.get(name).is_some_and(|entry| entry.is_open) {
             return Err(Error::ConsumerInUse {
                 name: name.to_owned(),
@@ -101,7 +102,10 @@ impl Registry {
     }
 
     pub(super) fn positions(&self) -> BTreeMap<String, u64> {
-        lock(&self.consumers)
+        let Ok(consumers) = self.consumers.lock() else {
+            return BTreeMap::new();
+        };
+        consumers
             .iter()
             .map(|(name, entry)| (name.clone(), entry.position))
             .collect()

@@ -1,33 +1,45 @@
 //! Keeps the space that a deletion needs on a full disk: the last segment can be deleted only after its successor was created.
 
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io::{self, Read};
 use std::path::Path;
 
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use rustix::io::Errno;
 
-use super::limits::RESERVE_FILE_BYTES;
+use super::limits::{RESERVE_FILE_BYTES_MAX, RESERVE_FILE_BYTES_MIN};
 
 /// A segment takes two inodes.
 const FILES: [&str; 2] = ["stream.reserve-0", "stream.reserve-1"];
 
-/// Creates the missing files, as far as they fit.
-pub(super) fn refill(dir: &Path) {
+/// The size of each file for a stream of this size. An empty stream has nothing to delete, and a small one little.
+pub(super) fn file_bytes_for(stream_bytes: u64) -> u64 {
+    match stream_bytes {
+        0 => 0,
+        RESERVE_FILE_BYTES_MAX.. => RESERVE_FILE_BYTES_MAX,
+        _ => stream_bytes.next_power_of_two().max(RESERVE_FILE_BYTES_MIN),
+    }
+}
+
+/// Extends the files to this size, as far as they fit.
+pub(super) fn refill(dir: &Path, file_bytes: u64) {
     for path in FILES.map(|name| dir.join(name)) {
-        let is_full = fs::metadata(&path).is_ok_and(|file| file.len() >= RESERVE_FILE_BYTES as u64);
-        if !is_full && allocate(&path).is_err() {
+        let length = fs::metadata(&path).map_or(0, |file| file.len());
+        if length < file_bytes && extend(&path, length, file_bytes).is_err() && length == 0 {
             let _ = fs::remove_file(path);
         }
     }
 }
 
-fn allocate(path: &Path) -> io::Result<()> {
-    let mut file = File::create(path)?;
-    match fallocate(&file, FallocateFlags::empty(), 0, RESERVE_FILE_BYTES as u64) {
-        Err(error) if error != Errno::NOSPC => file.write_all(&vec![0; RESERVE_FILE_BYTES]),
-        allocated => Ok(allocated?),
-    }
+fn extend(path: &Path, from: u64, to: u64) -> io::Result<()> {
+    let mut file = File::options().append(true).create(true).open(path)?;
+    let extended = match fallocate(&file, FallocateFlags::empty(), from, to - from) {
+        Err(error) if error != Errno::NOSPC => {
+            io::copy(&mut io::repeat(0).take(to - from), &mut file).map(drop)
+        }
+        allocated => allocated.map_err(Into::into),
+    };
+    extended.inspect_err(|_| drop(file.set_len(from)))
 }
 
 pub(super) fn release(dir: &Path) {

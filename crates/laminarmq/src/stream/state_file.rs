@@ -20,11 +20,23 @@ pub(super) trait StateFile: Send {
     fn sync(&mut self) -> io::Result<()>;
     /// Whether another program has removed or replaced the file.
     fn is_lost(&self) -> bool;
+    /// Frees the descriptor until the next write. Only a sync before this call proves that the earlier writes are durable.
+    fn close(&mut self);
 }
 
 struct LocalStateFile {
     path: PathBuf,
-    file: Arc<File>,
+    file: Option<Arc<File>>,
+}
+
+impl LocalStateFile {
+    fn file(&mut self) -> io::Result<&File> {
+        let file = match self.file.take() {
+            Some(file) => file,
+            None => Arc::new(File::options().write(true).open(&self.path)?),
+        };
+        Ok(self.file.insert(file))
+    }
 }
 
 /// Opens a file, and creates it durably if it is missing.
@@ -39,7 +51,7 @@ pub(super) fn open(dir: &Path, name: &str) -> Result<Box<dyn StateFile>, Error> 
             if file.metadata()?.len() == 0 {
                 sync_directory(&File::open(dir)?)?;
             }
-            Ok(Arc::new(file))
+            Ok(Some(Arc::new(file)))
         });
     let file = opened.map_err(Error::cannot(format_args!("open {}", path.display())))?;
     Ok(Box::new(LocalStateFile { path, file }))
@@ -59,16 +71,22 @@ impl StateFile for LocalStateFile {
     }
 
     fn write(&mut self, position: usize, bytes: &[u8]) -> io::Result<()> {
-        self.file.write_all_at(bytes, position as u64)
+        self.file()?.write_all_at(bytes, position as u64)
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        self.file
-            .sync_data()
-            .inspect_err(|_| forget_pages(&self.file))
+        let file = self.file()?;
+        file.sync_data().inspect_err(|_| forget_pages(file))
     }
 
     fn is_lost(&self) -> bool {
-        LostFile::check(&self.path, &self.file).is_some()
+        match &self.file {
+            Some(file) => LostFile::check(&self.path, file).is_some(),
+            None => self.path.try_exists().is_ok_and(|exists| !exists),
+        }
+    }
+
+    fn close(&mut self) {
+        self.file = None;
     }
 }

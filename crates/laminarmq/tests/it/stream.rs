@@ -2,6 +2,9 @@
 
 mod kills;
 mod model;
+#[cfg(target_os = "linux")]
+mod process;
+mod queue;
 
 use std::io::{ErrorKind, Read, Write};
 use std::os::unix::fs::FileExt;
@@ -282,5 +285,31 @@ fn reader_from_the_start_reports_the_deletion_of_its_first_records() {
     assert!(matches!(
         reader.iter().next(),
         Some(Err(Error::Deleted { index: 0, start: 1 }))
+    ));
+}
+
+#[test]
+fn follower_resumes_only_in_the_stream_of_its_index() {
+    let dir = tempfile::tempdir().unwrap();
+    let create = |records| {
+        std::fs::remove_dir_all(&dir).unwrap();
+        drop(Stream::open(&dir).unwrap().append_batch(vec!["a"; records]));
+        Follower::open(&dir).unwrap()
+    };
+    let first = create(3);
+    assert_eq!(first.first_at_or_after_time(i64::MAX).wait().unwrap(), 3);
+    assert!(matches!(
+        first.resume(first.id(), 4).wait(),
+        Err(Error::PastEnd { .. })
+    ));
+    let reader = first.resume(first.id(), 2).wait().unwrap();
+    assert_eq!(reader.iter().next().unwrap().unwrap().index, 2);
+    assert!(matches!(
+        create(9).resume(first.id(), 3).wait(),
+        Err(Error::Replaced)
+    ));
+    assert!(matches!(
+        Vec::from_iter(reader.iter().take(3))[..],
+        [Err(Error::Replaced)]
     ));
 }

@@ -6,7 +6,9 @@
 use std::fs::{File, TryLockError};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use super::lost_file::LostFile;
 use super::open_files::{OpenFiles, Owned};
 use crate::limits::{LOCK_ATTEMPTS_MAX, LOCK_RETRY_WAIT};
 
@@ -36,13 +38,29 @@ impl Lock {
 }
 
 #[derive(Debug)]
-pub(super) struct FileLock(File);
+pub(crate) struct FileLock {
+    file: Arc<File>,
+    /// The id of the process that has taken the lock.
+    process: u32,
+}
 
 impl FileLock {
+    fn of(file: File) -> Self {
+        Self {
+            file: Arc::new(file),
+            process: std::process::id(),
+        }
+    }
+
+    /// Whether `path` no longer leads to the locked file.
+    pub(crate) fn is_lost(&self, path: &Path) -> bool {
+        LostFile::check(path, &self.file).is_some()
+    }
+
     fn shared(path: &Path) -> io::Result<Self> {
         let file = File::open(path)?;
         file.try_lock_shared()?;
-        Ok(Self(file))
+        Ok(Self::of(file))
     }
 
     /// Waits only for shared locks, which [`is_in_use`] holds for a moment.
@@ -50,11 +68,11 @@ impl FileLock {
         clippy::disallowed_methods,
         reason = "a file lock has no wait with a deadline"
     )]
-    fn exclusive(path: &Path) -> io::Result<Self> {
+    pub(crate) fn exclusive(path: &Path) -> io::Result<Self> {
         let file = File::open(path)?;
         for _ in 0..LOCK_ATTEMPTS_MAX {
             match file.try_lock() {
-                Ok(()) => return Ok(Self(file)),
+                Ok(()) => return Ok(Self::of(file)),
                 Err(TryLockError::WouldBlock) => drop(Self::shared(path)?),
                 Err(TryLockError::Error(error)) => return Err(error),
             }
@@ -65,9 +83,12 @@ impl FileLock {
 }
 
 impl Drop for FileLock {
-    /// Closing the file is not enough: a child process shares its lock until it has started its program.
+    /// Closing the file is not enough: a child process shares its lock until it has started its program. For the same reason, a
+    /// child must not unlock it.
     fn drop(&mut self) {
-        let _ = self.0.unlock();
+        if self.process == std::process::id() {
+            let _ = self.file.unlock();
+        }
     }
 }
 

@@ -46,7 +46,7 @@ pub use directory::sync_directory;
 pub use last_stores::StoreLoss;
 pub use local::{LocalFile, LocalReader, LocalSync};
 use lock::Lock;
-pub(crate) use lock::{is_in_use, is_partition};
+pub(crate) use lock::{FileLock, is_in_use, is_partition};
 pub use lost_file::LostFile;
 #[cfg(target_os = "linux")]
 pub(crate) use mapped::Mapped;
@@ -168,10 +168,6 @@ impl<C: Calls> DirEnv<C> {
     #[must_use]
     pub fn dir(&self) -> &Path {
         &self.dir
-    }
-
-    pub(crate) fn open_files(&self) -> &OpenFiles {
-        &self.files
     }
 
     /// Path of a file of a segment.

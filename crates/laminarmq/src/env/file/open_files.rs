@@ -144,12 +144,28 @@ impl OpenFiles {
     /// If a sync fails, or has failed earlier for a file that had to be closed because of the limit. Written bytes
     /// may then be lost: the process must not acknowledge any further writes.
     pub fn tend(&self) -> io::Result<()> {
-        let slots: Vec<_> = lock(&self.shared.listed)
-            .iter()
-            .filter_map(Weak::upgrade)
-            .collect();
-        for slot in slots {
-            if slot.is_due() && slot.sync_for_closing() {
+        self.sync_and_close(Slot::is_due)
+    }
+
+    /// Syncs and closes all files. It fails as [`OpenFiles::tend`] does.
+    pub(crate) fn close_all(&self) -> io::Result<()> {
+        self.sync_and_close(|_| true)
+    }
+
+    /// Closes the files that need no sync.
+    pub(crate) fn close_synced(&self) {
+        for slot in self.slots() {
+            slot.close();
+        }
+    }
+
+    fn slots(&self) -> Vec<Arc<Slot>> {
+        Vec::from_iter(lock(&self.shared.listed).iter().filter_map(Weak::upgrade))
+    }
+
+    fn sync_and_close(&self, is_due: impl Fn(&Slot) -> bool) -> io::Result<()> {
+        for slot in self.slots() {
+            if is_due(&slot) && slot.sync_for_closing() {
                 slot.close();
             }
         }
@@ -166,10 +182,7 @@ impl OpenFiles {
     /// A log that is replacing a store itself can appear once. A file that is lost appears in each call.
     #[must_use]
     pub fn lost_stores(&self) -> Vec<LostFile> {
-        let slots: Vec<_> = lock(&self.shared.listed)
-            .iter()
-            .filter_map(Weak::upgrade)
-            .collect();
+        let slots = self.slots();
         slots.iter().filter_map(|slot| slot.lost()).collect()
     }
 
@@ -337,10 +350,7 @@ impl OpenFiles {
 
     /// Closes some idle files. Returns whether there was one.
     fn shed(&self) -> bool {
-        let slots: Vec<_> = lock(&self.shared.listed)
-            .iter()
-            .filter_map(Weak::upgrade)
-            .collect();
+        let slots = self.slots();
         let closed = slots.iter().filter(|slot| slot.close()).take(FILES_SHED);
         if closed.count() > 0 {
             return true;

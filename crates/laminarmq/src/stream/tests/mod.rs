@@ -1,5 +1,7 @@
 //! Streams on a simulated disk: power losses, stalls and the clock. The tests on real files are in `tests/it/stream`.
 
+mod model;
+
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::sync::{Arc, Mutex};
@@ -8,6 +10,7 @@ use std::time::Duration;
 use futures_lite::future::{block_on, poll_once};
 
 use super::files::Disk;
+use super::limits::URGENT_WORKERS;
 use super::state_file::StateFile;
 use crate::{Error, MemEnv, Part, SegmentEnv, StoredLog, Stream, StreamBuilder, poll_ready};
 
@@ -66,6 +69,8 @@ impl StateFile for MemStateFile {
     fn is_lost(&self) -> bool {
         false
     }
+
+    fn close(&mut self) {}
 }
 
 #[derive(Default)]
@@ -73,10 +78,12 @@ struct Machine {
     segments: MemEnv,
     end: MemStateFile,
     positions: MemStateFile,
+    uptime: Arc<Mutex<Duration>>,
 }
 
 impl Machine {
     fn open(&self, settings: &StreamBuilder) -> Result<Stream, Error> {
+        let uptime = Arc::clone(&self.uptime);
         settings.open_on(Disk {
             env: self.segments.clone(),
             open_files: crate::OpenFiles::default(),
@@ -84,7 +91,16 @@ impl Machine {
             end_file: Box::new(self.end.clone()),
             positions_file: Box::new(self.positions.clone()),
             dir: "unused".into(),
+            lock: Arc::default(),
+            uptime: Box::new(move || *uptime.lock().unwrap()),
         })
+    }
+
+    /// Lets time pass until the system's clock shows this time.
+    fn wait_until(&self, now_ms: i64) {
+        let passed_ms = now_ms.abs_diff(self.segments.now_ms());
+        *self.uptime.lock().unwrap() += Duration::from_millis(passed_ms);
+        self.segments.set_now_ms(now_ms);
     }
 
     /// Keeps none of the unsynced writes for the seed 0, all for 1, and otherwise most.
@@ -100,6 +116,7 @@ impl Machine {
             segments: self.segments.crashed_copy(|_| keep()),
             end: self.end.crashed(&mut keep),
             positions: self.positions.crashed(&mut keep),
+            uptime: Arc::default(),
         }
     }
 
@@ -288,8 +305,8 @@ fn full_disk_is_reported_and_freed_by_consumers() {
         ErrorKind::StorageFull
     );
     consumer.commit_at(200).wait().unwrap();
-    machine.segments.set_now_ms(1000);
-    log.flush().wait().unwrap_err();
+    machine.wait_until(1000);
+    log.flush().wait().unwrap();
     assert_eq!(log.append("c").unwrap().wait().unwrap(), 200);
 }
 
@@ -301,7 +318,7 @@ fn records_get_timestamps_and_expire_without_further_appends() {
         .unwrap();
     let consumer = log.consumer("late").unwrap();
     for second in 1..200_u32 {
-        machine.segments.set_now_ms(i64::from(second) * 1000);
+        machine.wait_until(i64::from(second) * 1000);
         if second <= 100 {
             let index = log.append("a").unwrap().wait().unwrap();
             assert_eq!(
@@ -386,9 +403,126 @@ fn record_from_a_wrong_clock_expires() {
         .open(&settings().max_age(Duration::from_secs(80)))
         .unwrap();
     log.append("a").unwrap().wait().unwrap();
-    for (now_ms, start) in [(10_000, 0), (90_000, 0), (91_000, 1)] {
-        machine.segments.set_now_ms(now_ms);
+    machine.segments.set_now_ms(9000);
+    for (now_ms, start) in [(10_000, 0), (89_000, 0), (91_000, 1)] {
+        machine.wait_until(now_ms);
         log.flush().wait().unwrap();
         assert_eq!(log.start_index(), start, "{now_ms}");
     }
+}
+
+#[test]
+fn setting_the_clock_forward_does_not_age_new_records() {
+    let machine = Machine::default();
+    machine.segments.set_now_ms(1000);
+    let log = machine
+        .open(&settings().max_age(Duration::from_secs(80)))
+        .unwrap();
+    log.append("a").unwrap().wait().unwrap();
+    machine.segments.set_now_ms(1 << 40);
+    for (passed_ms, start) in [(2000, 0), (79_000, 0), (81_000, 1)] {
+        machine.wait_until((1 << 40) + passed_ms);
+        log.flush().wait().unwrap();
+        assert_eq!(log.start_index(), start, "{passed_ms}");
+    }
+}
+
+#[test]
+fn each_handle_reports_a_lost_append_once() {
+    let machine = Machine::default();
+    let log = machine.open(&settings()).unwrap();
+    let [loser, other] = [log.clone(), log.clone()];
+    machine.segments.set_capacity(Some(machine.used_bytes()));
+    drop(loser.append("lost").unwrap());
+    other.flush().wait().unwrap_err();
+    machine.segments.set_capacity(None);
+    assert_eq!(other.append("a").unwrap().wait().unwrap(), 0);
+    assert_eq!(
+        loser.append("b").unwrap_err().kind(),
+        ErrorKind::StorageFull
+    );
+    assert_eq!(loser.append("b").unwrap().wait().unwrap(), 1);
+    loser.flush().wait().unwrap();
+    log.clone().flush().wait().unwrap();
+    log.close().wait().unwrap_err();
+    log.close().wait().unwrap();
+}
+
+#[test]
+fn appends_that_are_queued_behind_a_failed_one_fail_too() {
+    let machine = Machine::default();
+    let log = machine.open(&settings()).unwrap();
+    machine.segments.set_capacity(Some(10_000));
+    let stall = machine.end.0.lock().unwrap();
+    let calls = machine.segments.calls();
+    let written = log.append_batch(["a"]).unwrap();
+    let lost = log.append([0; 70_000]).unwrap();
+    let same_round = log.append("b").unwrap();
+    while machine.segments.calls() == calls {
+        std::thread::yield_now();
+    }
+    let next_round = log.append_at(3, ["c"]).unwrap();
+    drop(stall);
+    assert_eq!(written.wait().unwrap(), 0..1);
+    assert!(lost.wait().is_err() && same_round.wait().is_err() && next_round.wait().is_err());
+    assert_eq!(log.append_at(1, ["d"]).unwrap().wait().unwrap(), 1..2);
+}
+
+#[test]
+fn blocked_streams_do_not_stop_another_one() {
+    let machines = Vec::from_iter((0..=URGENT_WORKERS).map(|_| Machine::default()));
+    let logs = Vec::from_iter(machines.iter().map(|it| it.open(&settings()).unwrap()));
+    let stalls = Vec::from_iter(machines[1..].iter().map(|it| it.end.0.lock().unwrap()));
+    for log in &logs[1..] {
+        drop(log.append("blocked").unwrap());
+    }
+    block_on(logs[0].append("a").unwrap()).unwrap();
+    assert_eq!(block_on(logs[0].read(0)).unwrap().value, "a");
+    drop(stalls);
+}
+
+#[test]
+fn readers_of_the_tail_share_one_read() {
+    let machine = Machine::default();
+    let log = machine.open(&settings()).unwrap();
+    let mut readers = Vec::from_iter((0..100).map(|_| log.reader(..)));
+    log.append("a").unwrap().wait().unwrap();
+    let values = Vec::from_iter(
+        (readers.iter_mut()).map(|reader| block_on(reader.next()).unwrap().unwrap().value),
+    );
+    assert!(
+        values
+            .iter()
+            .all(|value| value.as_ptr() == values[0].as_ptr())
+    );
+}
+
+#[test]
+fn replay_begins_at_the_first_record_at_or_after_a_time() {
+    let machine = Machine::default();
+    let log = machine.open(&settings().segment_bytes(2000)).unwrap();
+    let times = [50, 10, 20, 90, 30, 20, 60, 40, 70, 10, 95, 80, 15];
+    for (index, time) in (0..).zip(times) {
+        machine.segments.set_now_ms(time);
+        log.append(value(index)).unwrap().wait().unwrap();
+    }
+    let check = |start: u64| {
+        for time in 0..100 {
+            let found = (0..)
+                .zip(times)
+                .find(|(index, other)| *index >= start && *other >= time);
+            let expected = found.map_or(13, |(index, _)| index);
+            assert_eq!(
+                log.first_at_or_after_time(time).wait().unwrap(),
+                expected,
+                "{time}"
+            );
+        }
+    };
+    check(0);
+    log.trim(1).wait().unwrap();
+    check(1);
+    // Without the index of the writer, it searches the files, as a follower does.
+    log.close().wait().unwrap();
+    check(1);
 }

@@ -1,8 +1,8 @@
-//! Appends standard input as one record of any length, and reads it back, with one chunk in memory at a
+//! Appends standard input to a `SegmentedLog` as one record of any length, and reads it back, with one chunk in memory at a
 //! time:
 //!
 //! ```text
-//! cargo run --example stream < /path/to/something/large
+//! cargo run --example segmented-log < /path/to/something/large
 //! ```
 
 use std::convert::Infallible;
