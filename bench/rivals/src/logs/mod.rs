@@ -1,4 +1,4 @@
-//! Compares `Log` and `Stream` with `raft-engine`, `okaywal` and `commitlog`.
+//! Compares `Log` and `Stream` with `raft-engine`, `okaywal`, `commitlog` and `yaque`.
 //!
 //! An append ends in the page cache, and a durable one after `fdatasync`. `okaywal` has only durable appends, and `commitlog` has none.
 //! Reads are sequential, from the page cache, and verify checksums.
@@ -6,6 +6,7 @@
 mod load;
 mod others;
 mod ours;
+mod queues;
 mod tasks;
 
 use std::path::Path;
@@ -42,12 +43,17 @@ const TASKS: &[Subject] = &[
     ("Stream", tasks::stream),
     ("commit task", tasks::commit_task),
 ];
+const QUEUES: &[Subject] = &[
+    ("Stream", queues::stream),
+    ("Stream, each append awaited", queues::awaited_stream),
+    ("yaque, no syncs", queues::yaque),
+];
 const SEGMENTED: &[Subject] = &[
     ("streamed", ours::streamed),
     ("contiguous", ours::contiguous),
 ];
 
-const COMPARISONS: [Comparison; 7] = [
+const COMPARISONS: [Comparison; 9] = [
     Comparison {
         name: "append, single",
         batch: 1,
@@ -88,6 +94,20 @@ const COMPARISONS: [Comparison; 7] = [
         batch: 1,
         writers: 64,
         subjects: TASKS,
+        reads: None,
+    },
+    Comparison {
+        name: "queue, single",
+        batch: 1,
+        writers: 1,
+        subjects: QUEUES,
+        reads: None,
+    },
+    Comparison {
+        name: "queue, 64 at a time",
+        batch: 64,
+        writers: 1,
+        subjects: QUEUES,
         reads: None,
     },
     Comparison {

@@ -443,7 +443,8 @@ fn each_handle_reports_a_lost_append_once() {
     );
     assert_eq!(loser.append("b").unwrap().wait().unwrap(), 1);
     loser.flush().wait().unwrap();
-    log.clone().flush().wait().unwrap();
+    let later = log.clone();
+    later.flush().wait().unwrap();
     log.close().wait().unwrap_err();
     log.close().wait().unwrap();
 }

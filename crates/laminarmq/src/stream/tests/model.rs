@@ -119,7 +119,7 @@ impl History {
                     Event::Accepted => lost = Some(number),
                 }
             }
-            assert_eq!(lost, None, "nobody was told");
+            assert_eq!(lost, None, "no call has returned the error");
         }
     }
 }
