@@ -6,7 +6,7 @@ use super::parameters::{Listing, OfTopic};
 use super::problem::Problem;
 use axum::http::StatusCode;
 use laminarmq_broker_services::mirrors;
-use laminarmq_broker_services::monitoring::usage::matches;
+use laminarmq_broker_services::monitoring::search::matches;
 use laminarmq_broker_services::security::access::{Cluster, op};
 use laminarmq_control::mirrors::{Direction, MirrorView, Remark, Severity, distinct_remarks};
 use schemars::JsonSchema;

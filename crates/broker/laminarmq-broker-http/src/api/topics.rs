@@ -13,7 +13,7 @@ use laminarmq_broker_node::cluster::control::usage::{LogUsage, UsageRequest};
 use laminarmq_broker_node::cluster::control::{PartitionMove, Request};
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::metadata::describe_partitions;
-use laminarmq_broker_services::monitoring::usage::matches;
+use laminarmq_broker_services::monitoring::search::matches;
 use laminarmq_broker_services::security::access::{self, Permit, op};
 use laminarmq_kafka::messages::create_partitions::CreatePartitionsTopic;
 use laminarmq_kafka::messages::create_topics::{CreatableTopic, CreatableTopicConfig};

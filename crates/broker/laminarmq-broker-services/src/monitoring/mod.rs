@@ -8,6 +8,7 @@ mod history;
 mod in_sync;
 mod readings;
 pub mod resources;
+pub mod search;
 mod series;
 mod stalls;
 mod state;

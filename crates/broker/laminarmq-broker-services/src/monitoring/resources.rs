@@ -1,6 +1,6 @@
 //! Reports the memory shares and the replicas of a node.
 
-use super::usage::matches;
+use super::search::matches;
 use crate::security::access::{Topic, op};
 use crate::{NodeContext, RequestContext, metadata};
 use laminarmq_broker_node::cluster::control::usage::{

@@ -1,6 +1,7 @@
 //! Reports the sizes and rates of the partitions that this node leads, and the lag of the groups that it coordinates.
 
 use super::resources;
+use super::search::matches;
 use crate::configs::losses;
 use crate::disks::freed_space;
 use crate::partitions::PartitionService;
@@ -99,11 +100,6 @@ pub fn permit_history(context: RequestContext<'_>, subject: &HistorySubject) -> 
         HistorySubject::Queue(name) => topic(name).and_then(|()| group(name)),
         HistorySubject::Group(name) => group(name),
     }
-}
-
-/// Whether a name contains the text, in either case.
-pub fn matches(name: &str, search: &str) -> bool {
-    search.is_empty() || name.to_lowercase().contains(&search.to_lowercase())
 }
 
 fn of_node(node: &NodeContext) -> NodeUsage {

@@ -2,7 +2,7 @@
 
 use super::queue::{Queue, check_level, destination};
 use crate::RequestContext;
-use crate::monitoring::usage::matches;
+use crate::monitoring::search::matches;
 use crate::queues::leaders::concurrently;
 use crate::queues::limits::{CONCURRENT_PEEKS_MAX, JOBS_BYTES_MAX, JOBS_MAX, LISTED_PARTITIONS};
 use crate::security::access::{Topic, op};
