@@ -21,9 +21,10 @@ async fn main() -> std::io::Result<()> {
         .max_unconsumed_bytes(64 << 10) // the service waits if the deliveries fall behind
         .open()?;
     let (stop, stopped) = watch::channel(false);
-    let relay = tokio::spawn(relay(outbox.consumer("relay")?, stopped));
+    let mut relay = tokio::spawn(relay(outbox.consumer("relay")?, stopped));
     let served = tokio::select! {
         failed = serve(&outbox) => failed,
+        failed = &mut relay => return failed?,
         signal = tokio::signal::ctrl_c() => signal.map_err(Error::from),
     };
     // The relay ends first, because a closed stream takes no commits.

@@ -2,13 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::error::Error;
 use super::process::ProcessMutex;
 
-pub(super) struct Acks(ProcessMutex<Handled>);
+pub(super) struct Acks {
+    handled: ProcessMutex<Handled>,
+    /// The index of the next record that the consumer returns.
+    pub(super) reader_position: Arc<AtomicU64>,
+}
 
-/// It has at most one range for each record that is not acknowledged.
+/// The records that are acknowledged or were skipped, and have not been returned again since. It has at most one range for each other one.
 #[derive(Debug, Default)]
 struct Handled {
     /// All records below it are handled.
@@ -19,35 +25,51 @@ struct Handled {
 
 impl Acks {
     pub(super) fn new(position: u64) -> Self {
-        Self(ProcessMutex::new(Handled {
-            position,
-            ranges: BTreeMap::new(),
-        }))
+        Self {
+            handled: ProcessMutex::new(Handled {
+                position,
+                ranges: BTreeMap::new(),
+            }),
+            reader_position: Arc::new(position.into()),
+        }
     }
 
-    /// Calls `then` with the new position. It does so under the lock, so that commits have the order of their positions.
+    /// Calls `then` with the first record that is not handled or still to be read. It does so under the lock, so that commits have the
+    /// order of their positions.
     pub(super) fn add<T>(
         &self,
         indexes: Range<u64>,
         then: impl FnOnce(u64) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        let mut handled = self.0.lock()?;
+        let mut handled = self.handled.lock()?;
         handled.add(indexes);
-        then(handled.position)
+        then(
+            handled
+                .position
+                .min(self.reader_position.load(Ordering::Relaxed)),
+        )
     }
 
-    /// Nobody will acknowledge the records that were skipped, and those that are repeated need a new acknowledgement.
-    pub(super) fn reader_has_jumped(&self, from: u64, to: u64) {
-        match self.0.lock() {
-            Ok(mut handled) if from < to => handled.add(from..to),
-            Ok(mut handled) => handled.forget_from(to),
-            Err(_) => {}
+    /// Nobody will acknowledge records that the consumer has never returned.
+    pub(super) fn skip(&self, indexes: Range<u64>) {
+        if let Ok(mut handled) = self.handled.lock() {
+            handled.add(indexes);
+        }
+    }
+
+    /// A record that is returned again needs a new acknowledgement.
+    pub(super) fn repeat(&self, index: u64) {
+        if let Ok(mut handled) = self.handled.lock() {
+            handled.remove(index);
         }
     }
 }
 
 impl Handled {
     fn add(&mut self, Range { mut start, mut end }: Range<u64>) {
+        if start >= end {
+            return;
+        }
         while let Some((&first, &after)) = self.ranges.range(..=end).next_back()
             && after >= start
         {
@@ -61,11 +83,16 @@ impl Handled {
         }
     }
 
-    fn forget_from(&mut self, index: u64) {
-        self.position = self.position.min(index);
-        self.ranges.split_off(&index);
-        if let Some(mut last) = self.ranges.last_entry() {
-            last.insert(index.min(*last.get()));
+    fn remove(&mut self, index: u64) {
+        if index < self.position {
+            let end = std::mem::replace(&mut self.position, index);
+            self.add(index + 1..end);
+        } else if let Some((&start, &end)) = self.ranges.range(..=index).next_back()
+            && index < end
+        {
+            self.ranges.remove(&start);
+            self.add(start..index);
+            self.add(index + 1..end);
         }
     }
 }

@@ -45,7 +45,7 @@ impl StreamBuilder {
 
     /// Deletes records that are older than this by the system's clock. A record can stay an eighth longer, and a few seconds. Records
     /// from before this setting stay as long as the newest one of their segment. Setting the clock forward does not age the records that
-    /// were appended since the stream was opened.
+    /// were appended since the stream was opened, and neither does the time for which the machine is suspended.
     pub fn max_age(mut self, age: Duration) -> Self {
         self.retention.policy.max_age_ms = Some(u64::try_from(age.as_millis()).unwrap_or(u64::MAX));
         self

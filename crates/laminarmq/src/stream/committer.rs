@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::acks::Acks;
 use super::error::Error;
 use super::owner::Owner;
-use super::pending::Pending;
+use super::pending::{Pending, Receiver};
 
 /// Commits the position of a [`Consumer`](crate::Consumer) whose records are handled concurrently. Clones are handles of the same consumer.
 ///
@@ -50,7 +50,7 @@ impl Committer {
     }
 
     /// Records that one record is handled, and commits the position of the first one that is not. Acknowledgements can have any order.
-    /// Records that the consumer has skipped, by `seek` or because they were deleted, need none.
+    /// A record needs one each time that the consumer returns it. Those that it has skipped, by `seek` or because they were deleted, need none.
     ///
     /// Only the position is stored. So while an earlier record lacks its acknowledgement, the future is ready at once, and a restart
     /// would repeat this record too. It fails with [`Error::PastEnd`] if the record does not exist yet.
@@ -62,21 +62,14 @@ impl Committer {
                 return Err(Error::PastEnd { index, end });
             }
             acks.add(index..index + 1, |position| {
+                if position <= index {
+                    return Ok(None);
+                }
                 // A `seek` can have skipped records that do not exist yet.
-                let commit = || {
-                    owner
-                        .registry
-                        .commit(name, position.min(owner.reads.bounds().end))
-                };
-                (position > index).then(commit).transpose()
+                (owner.registry).commit(name, position.min(owner.reads.bounds().end))
             })
         });
-        Pending::of_writer(&owner.queue.writer, async move {
-            match committed? {
-                Some(committed) => committed.await,
-                None => Ok(()),
-            }
-        })
+        self.pending(committed)
     }
 
     pub(super) fn commit_at(&self, index: u64) -> Pending<()> {
@@ -88,7 +81,16 @@ impl Committer {
             }
             acks.add(0..index, |_| owner.registry.commit(name, index))
         });
-        Pending::of_writer(&owner.queue.writer, async move { committed?.await })
+        self.pending(committed)
+    }
+
+    fn pending(&self, committed: Result<Option<Receiver<()>>, Error>) -> Pending<()> {
+        Pending::of_writer(&self.0.owner.queue.writer, async move {
+            match committed? {
+                Some(committed) => committed.await,
+                None => Ok(()),
+            }
+        })
     }
 
     pub(super) fn name(&self) -> &str {

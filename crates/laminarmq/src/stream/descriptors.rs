@@ -1,14 +1,12 @@
 //! Decides which streams keep their files open between two rounds, so that a process needs little more than one descriptor for each.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::process::{Resource, getrlimit};
 
 use super::limits::DESCRIPTORS_FOR_EACH_OPEN_STREAM;
+use super::process::STREAMS_WITH_OPEN_FILES;
 use crate::env::OpenFiles;
-
-/// The number of streams in this process that keep their files open.
-static KEEPING: AtomicUsize = AtomicUsize::new(0);
 
 /// The files of one stream's segments. Streams share no [`OpenFiles`], because one would then wait for the sync of another.
 pub(super) struct Descriptors {
@@ -33,8 +31,9 @@ impl Descriptors {
         if !self.are_kept() {
             let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
             let most = limit / DESCRIPTORS_FOR_EACH_OPEN_STREAM;
-            let add = |count| ((count as u64) < most).then_some(count + 1);
-            let counted = KEEPING.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+            let add = |count| (count < most).then_some(count + 1);
+            let counted =
+                STREAMS_WITH_OPEN_FILES.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
             self.are_kept.store(counted.is_ok(), Ordering::Relaxed);
         }
         self.are_kept()
@@ -43,7 +42,7 @@ impl Descriptors {
     /// For the writer.
     pub(super) fn give_up(&self) {
         if self.are_kept.swap(false, Ordering::Relaxed) {
-            KEEPING.fetch_sub(1, Ordering::Relaxed);
+            STREAMS_WITH_OPEN_FILES.fetch_sub(1, Ordering::Relaxed);
         }
     }
 

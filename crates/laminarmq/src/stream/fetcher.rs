@@ -37,6 +37,8 @@ pub(super) struct Fetcher {
     acks: Option<Arc<Acks>>,
     /// The index of the next record that the caller gets. The reader shows it without a lock.
     position: Arc<AtomicU64>,
+    /// The highest position so far.
+    reached: u64,
     /// The place after `records`.
     cursor: Cursor,
     end: u64,
@@ -66,8 +68,12 @@ impl Fetcher {
         Self {
             reads: Arc::clone(reads),
             tail: reads.tail(),
+            position: (acks.as_ref()).map_or_else(
+                || Arc::new(position.into()),
+                |acks| Arc::clone(&acks.reader_position),
+            ),
             acks,
-            position: Arc::new(position.into()),
+            reached: position,
             cursor: Cursor::at(position),
             end,
             has_ended: false,
@@ -99,14 +105,14 @@ impl Fetcher {
 
     /// Moves the position without returning records.
     #[inline]
-    fn jump_to(&self, index: u64) {
-        let from = self.position.load(Ordering::Relaxed);
-        if from != index {
-            self.position.store(index, Ordering::Relaxed);
+    fn jump_to(&mut self, index: u64) {
+        if index > self.reached {
             if let Some(acks) = &self.acks {
-                acks.reader_has_jumped(from, index);
+                acks.skip(self.reached..index);
             }
+            self.reached = index;
         }
+        self.position.store(index, Ordering::Relaxed);
     }
 
     #[inline]
@@ -114,6 +120,11 @@ impl Fetcher {
         let record = self.records.pop_front()?;
         self.value_bytes -= record.value.len() as u64;
         self.jump_to(record.index);
+        if record.index == self.reached {
+            self.reached += 1;
+        } else if let Some(acks) = &self.acks {
+            acks.repeat(record.index);
+        }
         self.position.store(record.index + 1, Ordering::Relaxed);
         Some(record)
     }

@@ -14,7 +14,7 @@ use super::group::BATCH_CONTINUES;
 use super::positions::Positions;
 use super::reserve;
 use super::state_file::{END_FILE, POSITIONS_FILE, StateFile};
-use crate::env::{LogEnv, OpenFiles, Part, file_name, poll_ready};
+use crate::env::{LogEnv, LogFile, OpenFiles, Part, file_name, poll_ready};
 use crate::error::{Damage, Poisoned};
 use crate::format::StartFile;
 use crate::format::stream_state::{Bounds, is_blank};
@@ -50,7 +50,9 @@ pub(super) struct Files<E: LogEnv> {
     pub(super) dir: PathBuf,
     end_file: Box<dyn StateFile>,
     pub(super) descriptors: Arc<Descriptors>,
+    /// Whether the files were closed, and not checked since; and the same for the reopening of the write segment.
     are_closed: bool,
+    is_segment_closed: bool,
     uptime: Uptime,
     /// The size of each reserve file at the last attempt to fill it.
     reserve_bytes: u64,
@@ -120,6 +122,7 @@ impl<E: LogEnv> Files<E> {
             published,
             descriptors: Arc::new(Descriptors::new(open_files)),
             are_closed: false,
+            is_segment_closed: false,
             uptime,
             reserve_bytes: 0,
             written_store: None,
@@ -228,7 +231,8 @@ impl<E: LogEnv> Files<E> {
         self.end_file.close();
         self.positions.close_file();
         // Some file systems give a closed file a new inode.
-        (self.are_closed, self.written_store) = (true, None);
+        self.written_store = None;
+        (self.are_closed, self.is_segment_closed) = (true, true);
         self.descriptors
             .files
             .close_all()
@@ -243,6 +247,19 @@ impl<E: LogEnv> Files<E> {
         if std::mem::take(&mut self.are_closed) {
             self.check_names()?;
             self.check_last_store()?;
+        }
+        Ok(())
+    }
+
+    /// Precedes a change of the log. If that itself lacked a descriptor, it could not be undone either, and the log would stop.
+    pub(super) fn open_write_segment(&mut self) -> Result<(), Error> {
+        if self.is_segment_closed && !self.log.is_reset_due() {
+            let write = self.log.all_segments().back().expect("a log has a segment");
+            for file in [&write.files.store, &write.files.index] {
+                poll_ready(file.read_at(0, usize::from(file.len() > 0)))
+                    .map_err(Error::cannot("open the last segment"))?;
+            }
+            self.is_segment_closed = false;
         }
         Ok(())
     }

@@ -44,7 +44,7 @@ use crate::record::Record;
 /// - the next `append` or `ready` of any handle, and that of each handle whose own append has failed;
 /// - the next `flush` or `close` of each handle that has not returned it yet.
 ///
-/// So no record is stored after a lost one until its producer knows. Each handle returns a failure once: give each producer a clone.
+/// So no record is stored after a lost one until its producer knows. These calls return a failure once for each handle: give each producer a clone.
 pub struct Stream {
     producer: Arc<Producer>,
     witness: Arc<Witness>,
@@ -268,7 +268,7 @@ impl Stream {
         self.owner().reads.bounds().end
     }
 
-    /// The size of the durable records. Each counts its value and 104 bytes. The files are larger until retention or a trim frees a segment.
+    /// The size of the durable records. Each counts its value and 104 bytes, and a long value a little more. The files are larger until retention or a trim frees a segment.
     #[must_use]
     pub fn size_bytes(&self) -> u64 {
         self.owner().queue.usage().size_bytes

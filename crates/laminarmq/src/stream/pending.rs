@@ -42,7 +42,7 @@ impl<T> Pending<T> {
         }
     }
 
-    /// Blocks this thread until the operation has ended.
+    /// Blocks this thread until the operation has ended. The thread may do the writing itself, with that of other queued calls and retention.
     ///
     /// # Errors
     ///

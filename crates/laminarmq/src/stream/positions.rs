@@ -88,13 +88,10 @@ impl Positions {
         result
     }
 
-    /// Returns false if the file has this position already.
+    /// Returns false if there is no consumer to remove.
     fn write(&mut self, name: &str, next_index: Option<u64>) -> Result<bool, Error> {
         let find = |name: &str| self.pairs.iter().position(|pair| pair.name == name);
         let number = match (find(name), next_index) {
-            (Some(number), Some(index)) if self.pairs[number].next_index == index => {
-                return Ok(false);
-            }
             (Some(number), _) => number,
             (None, Some(_)) => find("").unwrap_or(self.pairs.len()),
             (None, None) => return Ok(false),

@@ -13,6 +13,9 @@ use super::error::Error;
 
 static FORKS: AtomicU64 = AtomicU64::new(0);
 
+/// The number of streams of this process that keep their files open.
+pub(super) static STREAMS_WITH_OPEN_FILES: AtomicU64 = AtomicU64::new(0);
+
 type Handler = Option<extern "C" fn()>;
 
 unsafe extern "C" {
@@ -21,6 +24,7 @@ unsafe extern "C" {
 
 extern "C" fn count_fork() {
     FORKS.fetch_add(1, Ordering::Relaxed);
+    STREAMS_WITH_OPEN_FILES.store(0, Ordering::Relaxed);
 }
 
 /// The process in which something was created, as the number of forks that led to it.
@@ -31,7 +35,7 @@ impl Process {
     pub(super) fn current() -> Self {
         static REGISTERED: Once = Once::new();
         REGISTERED.call_once(|| {
-            // SAFETY: the handler only changes an atomic, which is allowed between a fork and an exec.
+            // SAFETY: the handler only changes atomics, which is allowed between a fork and an exec.
             let failure = unsafe { pthread_atfork(None, None, Some(count_fork)) };
             assert_eq!(failure, 0, "registering a handler needs only memory");
         });

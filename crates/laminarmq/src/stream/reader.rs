@@ -5,7 +5,7 @@ use std::future::poll_fn;
 use std::ops::{Bound, RangeBounds};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::acks::Acks;
 use super::error::Error;
 use super::fetcher::{BatchLimits, Fetcher};
 use super::pending::block_on;
-use super::process::lock;
+use super::process::{Process, lock};
 use super::reads::Reads;
 use crate::record::Record;
 
@@ -42,6 +42,7 @@ pub struct Reader {
     /// The lock is for blocking iteration, which must leave a consumer free to commit.
     fetcher: Mutex<Fetcher>,
     position: Arc<AtomicU64>,
+    process: Process,
 }
 
 impl Reader {
@@ -64,6 +65,7 @@ impl Reader {
         Self {
             position: fetcher.position(),
             fetcher: Mutex::new(fetcher),
+            process: Process::current(),
         }
     }
 
@@ -79,7 +81,7 @@ impl Reader {
     }
 
     /// Returns the next records: as soon as it has `max_records`, or values of `max_bytes`, and otherwise what it has after `max_wait`.
-    /// Records that are durable already need no wait. `None` is the end, as for [`Reader::next`].
+    /// Records that are durable already need no wait, once a follower has noticed them. `None` is the end, as for [`Reader::next`].
     ///
     /// A batch is empty if no record has arrived in time. Its first record can exceed the limits. An error comes after the batch of the
     /// records before it. Dropping the future loses no record, and the next call continues its wait.
@@ -115,7 +117,18 @@ impl Reader {
 
     /// Continues at this index, which can be before or after the current position. It waits for an iteration in another thread.
     pub fn seek(&self, index: u64) {
-        lock(&self.fetcher).seek(index);
+        if let Ok(mut fetcher) = self.lock() {
+            fetcher.seek(index);
+        }
+    }
+
+    /// A forked child must not wait for an iteration in a thread of its parent.
+    #[inline]
+    fn lock(&self) -> Result<MutexGuard<'_, Fetcher>, Error> {
+        match self.process.check() {
+            Ok(()) => Ok(lock(&self.fetcher)),
+            Err(forked) => self.fetcher.try_lock().map_err(|_| forked),
+        }
     }
 
     #[inline]
@@ -150,7 +163,10 @@ impl Iterator for Records<'_> {
 
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
-        let mut fetcher = lock(&self.0.fetcher);
+        let mut fetcher = match self.0.lock() {
+            Ok(fetcher) => fetcher,
+            Err(error) => return Some(Err(error)),
+        };
         fetcher
             .take_record()
             .map(Ok)
@@ -176,7 +192,10 @@ impl Iterator for Batches<'_> {
     type Item = Result<Vec<Record>, Error>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let mut fetcher = lock(&self.0.fetcher);
+        let mut fetcher = match self.0.lock() {
+            Ok(fetcher) => fetcher,
+            Err(error) => return Some(Err(error)),
+        };
         block_on(poll_fn(|context| fetcher.poll_batch(context, self.1)))
     }
 }

@@ -20,6 +20,8 @@ pub(super) struct Registry {
 struct Entry {
     /// The position of the latest commit, which may not be durable yet.
     position: u64,
+    /// The result of that commit, unless it was before the stream was opened.
+    committed: Option<Receiver<()>>,
     is_open: bool,
 }
 
@@ -30,6 +32,7 @@ impl Registry {
                 stored.name.clone(),
                 Entry {
                     position: stored.next_index,
+                    committed: None,
                     is_open: false,
                 },
             )
@@ -58,25 +61,30 @@ impl Registry {
         if consumers.len() >= CONSUMERS_MAX {
             return Err(Error::TooManyConsumers);
         }
-        self.queue.commit(name, Some(start))?;
+        let committed = Some(self.queue.commit(name, Some(start))?);
         consumers.insert(
             name.to_owned(),
             Entry {
                 position: start,
+                committed,
                 is_open: true,
             },
         );
         Ok(start)
     }
 
-    pub(super) fn commit(&self, name: &str, position: u64) -> Result<Receiver<()>, Error> {
+    /// Returns `None` if this position is durable already, so that a consumer without records leaves its stream idle.
+    pub(super) fn commit(&self, name: &str, position: u64) -> Result<Option<Receiver<()>>, Error> {
         let mut consumers = self.consumers.lock()?;
-        let committed = self.queue.commit(name, Some(position))?;
-        consumers
-            .get_mut(name)
-            .expect("an open consumer is not removed")
-            .position = position;
-        Ok(committed)
+        let entry = (consumers.get_mut(name)).expect("an open consumer is not removed");
+        if entry.position == position
+            && entry.committed.as_ref().is_none_or(Receiver::has_succeeded)
+        {
+            return Ok(None);
+        }
+        entry.committed = Some(self.queue.commit(name, Some(position))?);
+        entry.position = position;
+        Ok(entry.committed.clone())
     }
 
     pub(super) fn release(&self, name: &str) {

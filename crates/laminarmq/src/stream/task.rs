@@ -37,15 +37,19 @@ struct State {
     running_on: Option<ThreadId>,
     next_runner: Runner,
     is_due: bool,
-    /// Whether the workers have the task in their queue.
-    is_queued: bool,
+    /// Is set while the workers have the task in their queue.
+    queued_as: Option<Urgency>,
     alarm: Option<Alarm>,
 }
 
 impl State {
     /// Returns whether the caller must give the task to the workers.
-    fn enter_queue(&mut self) -> bool {
-        self.is_due && self.step.is_some() && !std::mem::replace(&mut self.is_queued, true)
+    fn enter_queue(&mut self, urgency: Urgency) -> bool {
+        let enters = self.is_due && self.step.is_some() && self.queued_as < Some(urgency);
+        if enters {
+            self.queued_as = Some(urgency);
+        }
+        enters
     }
 }
 
@@ -74,7 +78,7 @@ impl Task {
             return;
         };
         state.is_due = true;
-        if state.enter_queue() {
+        if state.enter_queue(urgency) {
             drop(state);
             self.workers.submit(Arc::clone(self), urgency);
         }
@@ -95,7 +99,7 @@ impl Task {
     /// For a worker. Returns whether the task must return to the queue.
     pub(super) fn run_queued(self: &Arc<Self>) -> bool {
         self.run_step(|state| {
-            state.is_queued = false;
+            state.queued_as = None;
             true
         })
     }
@@ -133,7 +137,7 @@ impl Task {
             }
         }
         state.step = Some(step);
-        state.enter_queue()
+        state.enter_queue(Urgency::Urgent)
     }
 }
 

@@ -3,6 +3,7 @@
 //! ```text
 //! a task starts a worker if none is idle, up to the limit of its urgency
 //! beyond that, the clock starts one whenever no task has been taken for STALL_WAIT, so blocked tasks do not stop the others
+//! the task for which a worker is started or woken goes first; after a stall, that is the latest urgent one
 //! the worker that became idle last is woken first, so the others end after WORKER_IDLE_TIME
 //! ```
 
@@ -26,16 +27,16 @@ pub(super) fn now() -> Instant {
     Instant::now()
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Urgency {
+    Background,
     /// A caller waits.
     Urgent,
-    Background,
 }
 
 #[derive(Default)]
 struct State {
-    ready: VecDeque<Arc<Task>>,
+    ready: VecDeque<(Arc<Task>, Urgency)>,
     idle: Vec<Thread>,
     workers: usize,
     /// Is set while the limit of workers keeps a task waiting, and no worker has taken one since.
@@ -78,17 +79,19 @@ impl Workers {
     pub(super) fn submit(&self, task: Arc<Task>, urgency: Urgency) {
         let pool = self.0;
         let mut state = lock(&pool.state);
-        state.ready.push_back(task);
-        if let Some(worker) = state.idle.pop() {
-            drop(state);
-            return worker.unpark();
-        }
         let limit = match urgency {
             Urgency::Urgent => URGENT_WORKERS,
             Urgency::Background => BACKGROUND_WORKERS,
         };
-        let has_started = state.workers < limit && pool.start_worker(&mut state);
-        if !has_started && state.stalled_since.is_none() {
+        let idle = state.idle.pop();
+        if idle.is_some() || (state.workers < limit && pool.start_worker(&mut state)) {
+            state.ready.push_front((task, urgency));
+            drop(state);
+            idle.inspect(Thread::unpark);
+            return;
+        }
+        state.ready.push_back((task, urgency));
+        if state.stalled_since.is_none() {
             state.stalled_since = Some(now());
             pool.changed.notify_one();
         }
@@ -181,9 +184,11 @@ impl Pool {
     /// A task that is due `again` goes behind the others. `None` ends the worker.
     fn take_task(&self, again: Option<Arc<Task>>) -> Option<Arc<Task>> {
         let mut state = lock(&self.state);
-        state.ready.extend(again);
+        state
+            .ready
+            .extend(again.map(|task| (task, Urgency::Urgent)));
         loop {
-            if let Some(task) = state.ready.pop_front() {
+            if let Some((task, _)) = state.ready.pop_front() {
                 let has_more = !state.ready.is_empty();
                 state.stalled_since = state.stalled_since.filter(|_| has_more).map(|_| now());
                 return Some(task);
@@ -218,6 +223,16 @@ impl Pool {
         }
     }
 
+    /// The tasks that have waited longest are the likeliest to be blocked by the same disk as the workers are.
+    fn end_stall(&'static self, state: &mut State) {
+        let latest = (state.ready.iter()).rposition(|(_, urgency)| *urgency == Urgency::Urgent);
+        if let Some(task) = latest.and_then(|place| state.ready.remove(place)) {
+            state.ready.push_front(task);
+        }
+        self.start_worker(state);
+        state.stalled_since = Some(now());
+    }
+
     fn keep_time(&'static self) {
         let mut state = lock(&self.state);
         while state.users > 0 {
@@ -230,8 +245,7 @@ impl Pool {
                 continue;
             }
             if (state.stalled_since).is_some_and(|since| since + STALL_WAIT <= now) {
-                self.start_worker(&mut state);
-                state.stalled_since = Some(now);
+                self.end_stall(&mut state);
             }
             let next_alarm = state.alarms.keys().next().map(|(time, _)| *time);
             let next_start = state.stalled_since.map(|since| since + STALL_WAIT);

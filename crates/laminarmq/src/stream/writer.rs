@@ -186,6 +186,7 @@ impl<E: LogEnv> Writer<E> {
 
     /// Returns what [`Request::done`] receives.
     fn perform(&mut self, work: &Work) -> Result<u64, Error> {
+        self.files.open_write_segment()?;
         poll_ready(self.files.log.finish_clear())?;
         match work {
             Work::Append(group) => {

@@ -471,7 +471,7 @@ fn appends_that_are_queued_behind_a_failed_one_fail_too() {
 
 #[test]
 fn blocked_streams_do_not_stop_another_one() {
-    let machines = Vec::from_iter((0..=URGENT_WORKERS).map(|_| Machine::default()));
+    let machines = Vec::from_iter((0..URGENT_WORKERS + 3).map(|_| Machine::default()));
     let logs = Vec::from_iter(machines.iter().map(|it| it.open(&settings()).unwrap()));
     let stalls = Vec::from_iter(machines[1..].iter().map(|it| it.end.0.lock().unwrap()));
     for log in &logs[1..] {

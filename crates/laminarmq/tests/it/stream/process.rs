@@ -31,6 +31,17 @@ fn count(what: &str) -> usize {
         .count()
 }
 
+/// All but the calling one.
+fn await_sleeping_threads() {
+    let is_awake = |thread: &std::fs::DirEntry| {
+        std::fs::read_to_string(thread.path().join("stat")).is_ok_and(|it| !it.contains(") S "))
+    };
+    let threads = || std::fs::read_dir("/proc/self/task").unwrap().flatten();
+    while threads().filter(is_awake).count() > 1 {
+        std::thread::yield_now();
+    }
+}
+
 fn limit_descriptors(most: u64) {
     let limit = Rlimit {
         current: Some(most),
@@ -65,8 +76,14 @@ fn hundreds_of_streams_need_few_descriptors_and_threads() {
                 for log in &logs {
                     assert_eq!(log.read(3).wait().unwrap().value, [7; 100][..]);
                 }
+                await_sleeping_threads();
                 assert!(count("fd") < 500 + 32 * 6 + 20, "{}", count("fd"));
-                assert!(count("task") <= threads + 16, "{}", count("task"));
+                // Workers that wait for a lock on their way to their end look asleep too.
+                let is_idle = |_| {
+                    await_sleeping_threads();
+                    count("task") <= threads + 16
+                };
+                assert!((0..100_000).any(is_idle), "{}", count("task"));
                 assert!((0..500).all(|number| matches!(open(number), Err(Error::InUse { .. }))));
             }
             assert_eq!(
@@ -116,6 +133,8 @@ fn forked_child_gets_errors_and_leaves_the_stream_to_its_parent() {
             let consumer = log.consumer("a").unwrap();
             let follower = Follower::open(dir.join("parent")).unwrap();
             let appended = log.append("a").unwrap();
+            // A thread that is starting holds a lock of the standard library, which the child would need.
+            await_sleeping_threads();
             // SAFETY: glibc lets the child allocate, and the child ends with `_exit`.
             let child = unsafe { libc::fork() };
             if child == 0 {
@@ -146,6 +165,21 @@ fn forked_child_gets_errors_and_leaves_the_stream_to_its_parent() {
                 Err(Error::InUse { .. })
             ));
             assert_eq!(log.append("b").unwrap().wait().unwrap(), 1);
+        },
+    );
+}
+
+#[test]
+fn stream_continues_after_the_process_has_run_out_of_descriptors() {
+    run_alone(
+        "stream_continues_after_the_process_has_run_out_of_descriptors",
+        |dir| {
+            let log = Stream::open(dir).unwrap();
+            limit_descriptors(1);
+            let failed = log.append("a").unwrap().wait();
+            limit_descriptors(1024);
+            assert!(matches!(failed, Err(Error::Io(_))), "{failed:?}");
+            assert_eq!(log.append("b").unwrap().wait().unwrap(), 0);
         },
     );
 }

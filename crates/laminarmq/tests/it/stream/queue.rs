@@ -128,7 +128,9 @@ fn skipped_records_need_no_acknowledgement_and_repeated_ones_another() {
     assert_eq!(consumer.iter().take(2).count(), 2);
     assert_eq!([7, 3, 2].map(position_after), [2, 2, 6]);
     consumer.seek(5);
-    assert_eq!([6, 5].map(position_after), [6, 7]);
+    assert_eq!(consumer.iter().next().unwrap().unwrap().index, 5);
+    consumer.seek(8);
+    assert_eq!([5, 6].map(position_after), [6, 8]);
     assert!(matches!(
         committer.ack(9).wait(),
         Err(Error::PastEnd { .. })
@@ -139,7 +141,7 @@ fn skipped_records_need_no_acknowledgement_and_repeated_ones_another() {
         Err(Error::ConsumerInUse { .. })
     ));
     drop(committer);
-    assert_eq!(log.consumer("a").unwrap().position(), 7);
+    assert_eq!(log.consumer("a").unwrap().position(), 8);
 }
 
 #[test]
