@@ -35,6 +35,7 @@ from tiered_topics import (
     evict,
     evictable_bytes,
     fetch_error,
+    is_run,
     now_ms,
     objects_with,
     offset,
@@ -193,8 +194,7 @@ def test_a_trim_inside_the_tier_survives_restarts(own_node):
 
 
 def runs_of(node):
-    """Pages are smaller."""
-    return {path for path in node.backup.directory.glob("*/tier/*") if path.stat().st_size > MIB // 4}
+    return set(filter(is_run, node.backup.directory.glob("*/tier/*")))
 
 
 @pytest.mark.parametrize("damage", [lambda path: path.unlink(), alter], ids=["missing", "altered"])

@@ -107,6 +107,11 @@ def read_values(node, topic):
     return [value for *_, value in read(node, topic)]
 
 
+def is_run(path):
+    """The sixth part of a name in a tier is the level, which is higher for pages."""
+    return str(path).rpartition("/")[2].split("-")[5:6] == ["0"]
+
+
 def alter(path):
     content = bytearray(path.read_bytes())
     content[min(1000, len(content) // 2)] ^= 1
