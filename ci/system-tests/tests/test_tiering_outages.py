@@ -10,7 +10,7 @@ from backups import Backup, use_s3
 from brokers import cluster, eventually, healthy, kafka_settings
 from confluent_kafka import Producer
 from faulty_s3 import error, faulty_s3
-from tiered_topics import TIERED, partly_evicted, read, read_values, write
+from tiered_topics import TIERED, is_run, partly_evicted, read, read_values, write
 
 TOPIC = "events"
 
@@ -167,6 +167,31 @@ def test_deletion_waits_for_the_slow_upload_of_a_tier(tmp_path, monkeypatch):
             assert "may lack" not in node.run("topic", "delete", "orders", "--yes").stderr
             node.run("topic", "restore", "orders")
             assert read_values(node, "orders") == written
+
+
+@pytest.mark.slow
+def test_point_waits_for_only_one_run_of_large_batches_on_a_slow_link(tmp_path, monkeypatch):
+    runs, has_point = set(), threading.Event()
+
+    def delay_runs_before_point(method, key):
+        if method != "PUT" or has_point.is_set():
+            return
+        if "/points/" in key and runs:
+            has_point.set()
+        elif "/tier/" in key and is_run(key):
+            runs.add(key)
+            # Longer than a slice.
+            time.sleep(5)
+
+    with faulty_s3() as store:
+        store.fault = delay_runs_before_point
+        use_s3(monkeypatch, store.server_port)
+        with cluster(tmp_path, flags=Backup(tmp_path, url="s3://bucket/prefix").flags("1s")) as [node]:
+            node.create(TOPIC)
+            write(node, TOPIC, 8, size=900_000)
+            node.run("topic", "alter-config", TOPIC, "-c", "remote.storage.enable=true")
+            assert has_point.wait(60)
+            assert len(runs) == 1
 
 
 def test_deletion_without_a_point_warns_and_one_command_replaces_the_store(node):

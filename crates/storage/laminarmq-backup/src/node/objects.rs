@@ -204,6 +204,26 @@ impl<'a> Objects<'a> {
         self.pace.tier_run_bytes()
     }
 
+    /// Waits until the link has room for a run of this size. Returns whether an earlier write had to end for that.
+    pub(crate) async fn await_room_for_tier_run(&mut self, bytes: usize) -> bool {
+        let mut has_waited = false;
+        while !self.has_room_for_tier_run(bytes)
+            && let Some(ended) = self.writes.next().await
+        {
+            self.record(ended);
+            has_waited = true;
+        }
+        has_waited
+    }
+
+    fn has_room_for_tier_run(&self, bytes: usize) -> bool {
+        let writes_max = self.pace.tier_writes();
+        let has_place = self.writes.len() < writes_max
+            && self.bytes_in_flight + bytes <= writes_max * self.tier_run_bytes();
+        has_place || self.has_place_for_small(bytes)
+    }
+
+    /// Call it after [`Self::await_room_for_tier_run`].
     pub(crate) async fn add_tier_run(&mut self, id: ObjectId, path: String, sealed: Vec<u8>) {
         self.write(id, path, sealed, Pace::tier_writes).await;
     }

@@ -4,6 +4,7 @@
 //! A proxy may reject large objects, so after a failure they stay smaller for a while.
 //!
 //! A slice of the tiers ends only with its writes, so their runs have the size that one write moves in about two seconds.
+//! A run has at least one batch. If that is larger, it takes the place of several runs.
 
 use super::host::Config;
 use std::time::Duration;
@@ -62,10 +63,16 @@ impl Pace {
         }
     }
 
+    /// The number of those writes whose place an object of this size takes.
+    fn tier_places(&self, bytes: usize) -> usize {
+        ((bytes + self.tier_run_bytes() / 2) / self.tier_run_bytes()).clamp(1, self.writes_max)
+    }
+
     pub(super) fn succeeded(&mut self, bytes: usize, time: Duration) {
         // A run has whole blocks, so it may be well below its size.
         if bytes >= self.tier_run_bytes() / 4 {
-            let fitting = bytes as u128 * TIER_WRITE.as_millis() / time.as_millis().max(1);
+            let share = bytes / self.tier_places(bytes);
+            let fitting = share as u128 * TIER_WRITE.as_millis() / time.as_millis().max(1);
             self.tier_run_bytes = usize::try_from(fitting)
                 .unwrap_or(usize::MAX)
                 .min(2 * self.tier_run_bytes())
@@ -105,6 +112,16 @@ impl Pace {
 mod tests {
     use super::*;
 
+    fn at_start() -> Pace {
+        Pace {
+            bytes_in_flight: BYTES_AT_START,
+            block_bytes_max: 15 << 20,
+            writes_max: 4,
+            tier_run_bytes: BYTES_MIN,
+            after_failure: None,
+        }
+    }
+
     /// Returns the size and the number of writes after many on a link with this speed.
     fn settle(pace: &mut Pace, kilobits_per_second: u64) -> (usize, usize) {
         for _ in 0..20 {
@@ -119,13 +136,7 @@ mod tests {
 
     #[test]
     fn writes_follow_the_speed_of_the_link() {
-        let mut pace = Pace {
-            bytes_in_flight: BYTES_AT_START,
-            block_bytes_max: 15 << 20,
-            writes_max: 4,
-            tier_run_bytes: BYTES_MIN,
-            after_failure: None,
-        };
+        let mut pace = at_start();
         assert_eq!(settle(&mut pace, 3_000), (8 << 20, 1));
         assert_eq!(settle(&mut pace, 1_000_000), (15 << 20, 4));
         pace.failed(15 << 20, Duration::ZERO);
@@ -146,13 +157,7 @@ mod tests {
 
     #[test]
     fn runs_of_tiers_take_two_seconds() {
-        let mut pace = Pace {
-            bytes_in_flight: BYTES_AT_START,
-            block_bytes_max: 15 << 20,
-            writes_max: 4,
-            tier_run_bytes: BYTES_MIN,
-            after_failure: None,
-        };
+        let mut pace = at_start();
         let kilobytes = [8, 1000, 1].map(|megabytes_per_second: u64| {
             for _ in 0..20 {
                 let bytes = (pace.tier_run_bytes() * pace.tier_writes()) as u64;
@@ -164,5 +169,38 @@ mod tests {
             pace.tier_run_bytes() / 100_000 * 100
         });
         assert_eq!(kilobytes, [4000, 15_700, 500]);
+    }
+
+    #[test]
+    fn large_batches_are_written_one_at_a_time_only_on_a_slow_link() {
+        let places = [3000, 50].map(|milliseconds| {
+            let mut pace = at_start();
+            assert_eq!(pace.tier_places(1_000_000), pace.tier_writes());
+            (0..20).for_each(|_| pace.succeeded(1_000_000, Duration::from_millis(milliseconds)));
+            pace.tier_places(1_000_000)
+        });
+        assert_eq!(places, [4, 1]);
+    }
+
+    #[test]
+    fn small_runs_add_requests_on_a_fast_link_only_after_the_start() {
+        for round_bytes in [1000, 300_000, 1 << 20, 5 << 20, 15 << 20] {
+            let mut pace = at_start();
+            let runs = [(); 20].map(|()| {
+                let (mut left, mut runs) = (round_bytes, 0);
+                while left > 0 {
+                    let bytes = pace.tier_run_bytes().min(left);
+                    // A latency of 100 ms, and 20 MB/s.
+                    pace.succeeded(bytes, Duration::from_micros(100_000 + bytes as u64 / 20));
+                    left -= bytes;
+                    runs += 1;
+                }
+                runs
+            });
+            assert!(
+                runs[0] <= 6 && runs[2..] == [1; 18],
+                "{round_bytes}: {runs:?}"
+            );
+        }
     }
 }

@@ -392,8 +392,8 @@ impl TierUpload<'_> {
             tracing::debug!(%group, %error, "cannot read the records for a tier, retrying in the next round");
             return true;
         }
-        let has_ended =
-            writer.end() >= end || (writer.end() == from && !writer.is_full(&self.agent.config));
+        let was_stopped = writer.is_full(&self.agent.config) || self.agent.is_slice_over();
+        let has_ended = writer.end() >= end || (writer.end() == from && !was_stopped);
         has_ended && !self.objects.has_failed()
     }
 

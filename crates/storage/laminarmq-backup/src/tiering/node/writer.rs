@@ -113,7 +113,7 @@ impl TierWriter {
         self.runs.truncate(self.stored_runs);
     }
 
-    /// Uploads records up to about `end`, until it is full, a write fails, or this monotonic time has come. Returns their size.
+    /// Uploads records up to about `end`, until it is full, a write fails, the slice is over, or this monotonic time has come. Returns their size.
     pub(crate) async fn copy(
         &mut self,
         agent: &Agent,
@@ -136,9 +136,14 @@ impl TierWriter {
             let filled = self
                 .fill(agent, records, &mut run, objects.tier_run_bytes(), end)
                 .await;
-            bytes += run.content.len() as u64;
             let is_empty = run.blocks.is_empty();
             if !is_empty {
+                // The point would wait for a whole further write.
+                if objects.await_room_for_tier_run(run.content.len()).await && agent.is_slice_over()
+                {
+                    break;
+                }
+                bytes += run.content.len() as u64;
                 self.store(run, objects).await;
             }
             is_exhausted = is_empty || agent.host.now().mono >= deadline || agent.is_slice_over();
