@@ -54,6 +54,10 @@ def test_lost_partition_gets_back_the_records_that_only_the_point_has(node):
     shutil.rmtree(node.directory / f"data/topics/{TOPIC}-0")
     node.restart()
     check_continues_with(node, written)
+    for history in node.backup.directory.iterdir():
+        shutil.rmtree(history)
+    node.run("backup", "now", status=None)
+    assert "an unknown number of records" in node.run("backup", "restart", "--store-lost", "--yes").stdout
 
 
 @pytest.mark.slow

@@ -89,7 +89,7 @@ def test_command_says_what_the_end_of_tiering_deletes_and_asks(backed_up):
     backed_up.append("topics/ending/records", [{"value": "local"}])
     words = ["topic", "alter-config", "ending", "-c", f"{ENABLE}=false"]
     declined = backed_up.run(*words, status=1)
-    assert f"with {RECORDS} records that the disks no longer have" in declined.stdout and "--yes" in declined.stderr
+    assert f"with up to {RECORDS} records that the disks no longer have" in declined.stdout and "--yes" in declined.stderr
     backed_up.run("topic", "alter-config", "ending", "--unset", ENABLE, status=1)
     assert "would alter" in backed_up.run(*words, "--dry-run").stdout
     assert offsets(backed_up, "ending") == list(range(RECORDS + 1))

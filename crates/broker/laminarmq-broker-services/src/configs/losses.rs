@@ -202,7 +202,7 @@ impl<'a> Affected<'a> {
                     share(records, bytes.saturating_sub(limit), bytes)
                 }
                 LossCause::Compaction => records,
-                LossCause::EndOfTier => records_before(status.local_start_offset.get()),
+                LossCause::EndOfTier => records_before(status.first_local_read.get()),
             };
             counts.push((cause, count.min(deletable)));
         }

@@ -178,7 +178,7 @@ fn of_partitions<'a>(
 /// The usage of a partition, without its rate.
 pub(crate) fn sizes_of(status: &PartitionStatus) -> LogUsage {
     let start = status.start_offset.get();
-    let evicted_records = status.local_start_offset.get().saturating_sub(start);
+    let evicted_records = status.first_local_read.get().saturating_sub(start);
     let remote_records = status.tier_end.get().saturating_sub(start);
     LogUsage {
         partitions: 1,

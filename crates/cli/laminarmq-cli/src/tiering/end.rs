@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use laminarmq_client::{Client, ClientError, DiskUsage, Missing, Setting, SettingChange, clock};
+use laminarmq_control::usage::LogUsage;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::{self, Out, human};
@@ -148,8 +149,17 @@ pub(crate) async fn losses(client: &Client, topic: &str) -> Result<String, Failu
         Some(sum) => format!(
             "{} of remote data, with {} that the disks no longer have",
             human::bytes(sum.remote_bytes),
-            human::plural(sum.evicted_records, "record")
+            evicted_records(&sum)
         ),
         None => String::from("all records that the disks no longer have; their number is unknown"),
     })
+}
+
+/// Brokers count offsets. A loss or a restore skips so many that their number says nothing.
+fn evicted_records(sum: &LogUsage) -> String {
+    match sum.evicted_records {
+        0 => String::from("no records"),
+        offsets if offsets > sum.remote_bytes => String::from("an unknown number of records"),
+        offsets => format!("up to {}", human::plural(offsets, "record")),
+    }
 }
