@@ -22,6 +22,15 @@ pub struct Damage {
     pub what: &'static str,
 }
 
+/// Whether the process (`EMFILE`) or the system (`ENFILE`) has too many files open.
+pub(crate) fn is_out_of_descriptors(error: &io::Error) -> bool {
+    use rustix::io::Errno;
+    matches!(
+        Errno::from_io_error(error),
+        Some(Errno::MFILE | Errno::NFILE)
+    )
+}
+
 /// Whether an I/O error means that there is no space: the disk is full, a quota is exceeded, or the file has
 /// reached its maximum size. The same operation can succeed later.
 ///

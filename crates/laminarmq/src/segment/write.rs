@@ -5,6 +5,7 @@ use std::io::{self, IoSlice};
 use super::scratch::{Scratch, Stretch};
 use super::{Segment, Summary};
 use crate::env::{LogFile, WriteBehind};
+use crate::error::is_out_of_descriptors;
 use crate::format::{CHUNK_HEADER_LENGTH, ChunkHeader, IndexEntry, chunk};
 use crate::limits::COPY_BYTES_MAX;
 use crate::record::Append;
@@ -232,8 +233,11 @@ impl<F: LogFile> Segment<F> {
     /// Removes the bytes that a failed write left after the last record.
     pub(crate) async fn undo(&mut self, error: io::Error) -> Run {
         self.undone_writes += 1;
+        let is_unchanged = self.files.store.len() == self.store_length;
         match self.files.store.truncate(self.store_length).await {
             Ok(()) => Run::Undone(error),
+            // The write could not open the file either.
+            Err(cause) if is_unchanged && is_out_of_descriptors(&cause) => Run::Undone(error),
             Err(_) => Run::Stuck(error),
         }
     }

@@ -61,7 +61,7 @@ impl StreamBuilder {
 
     /// Lets `max_age` and `max_bytes` delete only records that all consumers have committed, and none while there is no consumer. With
     /// `max_bytes(0)`, the stream is a queue. [Remove](Stream::remove_consumer) a consumer that will not return, or the disk fills up.
-    /// Leave 16 MiB of space for consumed records.
+    /// Leave 32 MiB of space for consumed records.
     pub fn keep_unconsumed(mut self) -> Self {
         self.retention.keeps_unconsumed = true;
         self
@@ -71,7 +71,7 @@ impl StreamBuilder {
     /// on, [`Stream::ready`] waits, and appends fail with [`Error::Full`]. So one append can exceed it. A record counts its value and 104 bytes.
     ///
     /// It includes [`keep_unconsumed`](Self::keep_unconsumed). With `max_bytes(0)`, the stream is a bounded queue. Its files take up to a half
-    /// more than this size, and 4 MiB.
+    /// more than this size, and 6 MiB. A batch that needs more than this size to be full waits for its whole `max_wait`.
     ///
     /// ```
     /// # let dir = tempfile::tempdir()?;
@@ -129,7 +129,7 @@ impl StreamBuilder {
             self.dir.display()
         )))?;
         let lock = DirLock::take(&dir)?;
-        let open_files = OpenFiles::within(SEGMENT_FILES_OPEN_MAX);
+        let open_files = OpenFiles::within_share(SEGMENT_FILES_OPEN_MAX);
         let opened = now();
         self.open_on(Disk {
             env: FileEnv::sharing(&dir, &open_files).map_err(lock_failed(&dir))?,

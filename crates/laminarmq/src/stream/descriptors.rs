@@ -1,11 +1,12 @@
 //! Decides which streams keep their files open between two rounds, so that a process needs little more than one descriptor for each.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit};
 
 use super::limits::DESCRIPTORS_FOR_EACH_OPEN_STREAM;
-use super::process::STREAMS_WITH_OPEN_FILES;
+use super::process::{STREAMS_WITH_OPEN_FILES, STREAMS_WITHOUT_DESCRIPTORS};
 use crate::env::OpenFiles;
 
 /// The files of one stream's segments. Streams share no [`OpenFiles`], because one would then wait for the sync of another.
@@ -26,8 +27,11 @@ impl Descriptors {
         self.are_kept.load(Ordering::Relaxed)
     }
 
-    /// For the writer. Returns whether the stream may keep its files open.
+    /// For the writer. Returns whether the stream may keep its files open, which none may while another one waits for descriptors.
     pub(super) fn keep(&self) -> bool {
+        if STREAMS_WITHOUT_DESCRIPTORS.load(Ordering::Relaxed) > 0 {
+            return false;
+        }
         if !self.are_kept() {
             let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
             let most = limit / DESCRIPTORS_FOR_EACH_OPEN_STREAM;
@@ -59,5 +63,24 @@ impl Descriptors {
 impl Drop for Descriptors {
     fn drop(&mut self) {
         self.give_up();
+    }
+}
+
+/// Exists while a stream waits for descriptors.
+pub(super) struct Shortage {
+    /// The uptime at its start.
+    pub(super) since: Duration,
+}
+
+impl Shortage {
+    pub(super) fn begin(since: Duration) -> Self {
+        STREAMS_WITHOUT_DESCRIPTORS.fetch_add(1, Ordering::Relaxed);
+        Self { since }
+    }
+}
+
+impl Drop for Shortage {
+    fn drop(&mut self) {
+        STREAMS_WITHOUT_DESCRIPTORS.fetch_sub(1, Ordering::Relaxed);
     }
 }

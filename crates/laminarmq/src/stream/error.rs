@@ -75,7 +75,7 @@ pub enum Error {
         /// The limit in bytes.
         max: u64,
     },
-    /// A stored value is too long to be read as a whole. A reader stays before it.
+    /// A stored value is too long to be read as a whole. A reader stays before it. A consumer that has handled it seeks past it, and commits.
     #[error(
         "record {index} has {bytes} bytes, and the limit is {max}; read it with `value_reader`, and `seek` past it"
     )]

@@ -1,7 +1,9 @@
 //! Opens the files of a stream, and removes a batch that a crash has left incomplete.
 
+use std::collections::BTreeMap;
+use std::fs::File;
 use std::hash::{BuildHasher, RandomState};
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,11 +13,12 @@ use super::descriptors::Descriptors;
 use super::dir_lock::DirLock;
 use super::error::Error;
 use super::group::BATCH_CONTINUES;
+use super::limits::SPARE_DESCRIPTORS;
 use super::positions::Positions;
 use super::reserve;
 use super::state_file::{END_FILE, POSITIONS_FILE, StateFile};
 use crate::env::{LogEnv, LogFile, OpenFiles, Part, file_name, poll_ready};
-use crate::error::{Damage, Poisoned};
+use crate::error::{Damage, Poisoned, is_out_of_descriptors};
 use crate::format::StartFile;
 use crate::format::stream_state::{Bounds, is_blank};
 use crate::log::segment_probe::OnDamage;
@@ -50,9 +53,8 @@ pub(super) struct Files<E: LogEnv> {
     pub(super) dir: PathBuf,
     end_file: Box<dyn StateFile>,
     pub(super) descriptors: Arc<Descriptors>,
-    /// Whether the files were closed, and not checked since; and the same for the reopening of the write segment.
+    /// Whether the files were closed, and not checked since.
     are_closed: bool,
-    is_segment_closed: bool,
     uptime: Uptime,
     /// The size of each reserve file at the last attempt to fill it.
     reserve_bytes: u64,
@@ -122,7 +124,6 @@ impl<E: LogEnv> Files<E> {
             published,
             descriptors: Arc::new(Descriptors::new(open_files)),
             are_closed: false,
-            is_segment_closed: false,
             uptime,
             reserve_bytes: 0,
             written_store: None,
@@ -227,19 +228,43 @@ impl<E: LogEnv> Files<E> {
     pub(super) fn close_files(&mut self) -> Result<(), Poisoned> {
         // This remembers both ends of the write segment, for the next check.
         self.check_last_store()?;
+        // Some file systems give a closed file a new inode.
+        (self.are_closed, self.written_store) = (true, None);
+        self.release_descriptors()
+    }
+
+    fn release_descriptors(&mut self) -> Result<(), Poisoned> {
         self.descriptors.give_up();
         self.end_file.close();
-        self.positions.close_file();
-        // Some file systems give a closed file a new inode.
-        self.written_store = None;
-        (self.are_closed, self.is_segment_closed) = (true, true);
-        self.descriptors
-            .files
-            .close_all()
-            .map_err(|error| Poisoned {
-                during: "syncing",
-                kind: error.kind(),
-            })
+        self.positions.file().close();
+        (self.descriptors.files.close_all()).map_err(|error| Poisoned {
+            during: "syncing",
+            kind: error.kind(),
+        })
+    }
+
+    /// Opens the files for a round. If the process lacks descriptors, it keeps none and returns false. The round reports other errors.
+    pub(super) fn reopen(&mut self) -> Result<bool, Poisoned> {
+        let is_short =
+            self.are_closed && self.open_all().is_err_and(|it| is_out_of_descriptors(&it));
+        if is_short {
+            self.release_descriptors()?;
+        }
+        Ok(!is_short)
+    }
+
+    fn open_all(&mut self) -> io::Result<()> {
+        // Two are for the store and the index, which would otherwise make room by closing each other.
+        let spare = std::iter::repeat_with(|| File::open(&self.dir)).take(2 + SPARE_DESCRIPTORS);
+        let mut spare = spare.collect::<io::Result<Vec<_>>>()?;
+        self.end_file.reopen()?;
+        self.positions.file().reopen()?;
+        spare.truncate(SPARE_DESCRIPTORS);
+        let write = self.log.all_segments().back().expect("a log has a segment");
+        for file in [&write.files.store, &write.files.index] {
+            poll_ready(file.read_at(0, usize::from(file.len() > 0)))?;
+        }
+        Ok(())
     }
 
     /// Precedes the use of closed files, whose names may now be those of another stream, or of an older copy.
@@ -247,19 +272,6 @@ impl<E: LogEnv> Files<E> {
         if std::mem::take(&mut self.are_closed) {
             self.check_names()?;
             self.check_last_store()?;
-        }
-        Ok(())
-    }
-
-    /// Precedes a change of the log. If that itself lacked a descriptor, it could not be undone either, and the log would stop.
-    pub(super) fn open_write_segment(&mut self) -> Result<(), Error> {
-        if self.is_segment_closed && !self.log.is_reset_due() {
-            let write = self.log.all_segments().back().expect("a log has a segment");
-            for file in [&write.files.store, &write.files.index] {
-                poll_ready(file.read_at(0, usize::from(file.len() > 0)))
-                    .map_err(Error::cannot("open the last segment"))?;
-            }
-            self.is_segment_closed = false;
         }
         Ok(())
     }
@@ -275,7 +287,9 @@ impl<E: LogEnv> Files<E> {
         self.end_file
             .sync()
             .map_err(Error::cannot(format!("sync {END_FILE}")))?;
-        Ok(poll_ready(self.log.close())?)
+        let stored = self.positions.store(BTreeMap::new());
+        poll_ready(self.log.close())?;
+        stored
     }
 }
 

@@ -53,6 +53,13 @@ pub(super) const SEGMENT_FILES_OPEN_MAX: usize = 4;
 /// One stream keeps its files open for each this many descriptors that the process may have: 32 streams under the usual limit of 1024.
 pub(super) const DESCRIPTORS_FOR_EACH_OPEN_STREAM: u64 = 32;
 
+/// The descriptors that a roll needs in addition: the directory, a store and an index.
+pub(super) const SPARE_DESCRIPTORS: usize = 3;
+
+/// While the process lacks the descriptors for a round, the stream tries again after the first time, for up to the second one.
+pub(super) const REOPEN_WAIT: Duration = Duration::from_millis(20);
+pub(super) const REOPEN_TIME_MAX: Duration = Duration::from_secs(10);
+
 /// The number of workers up to which a call starts a further one at once, and the same for maintenance and for the polls of followers.
 pub(super) const URGENT_WORKERS: usize = 32;
 pub(super) const BACKGROUND_WORKERS: usize = 2;

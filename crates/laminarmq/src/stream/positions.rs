@@ -14,6 +14,8 @@ pub(super) struct Positions {
     file: Box<dyn StateFile>,
     /// The current copy of each pair. A pair without a name is free.
     pairs: Vec<Position>,
+    /// The changes whose write has failed. Nobody may await them, and a bounded stream would stay full without them.
+    unstored: BTreeMap<String, Option<u64>>,
 }
 
 impl Positions {
@@ -49,7 +51,11 @@ impl Positions {
         }
         // Retention relies on the positions, which a killed process may not have synced.
         file.sync().map_err(failed())?;
-        Ok(Self { file, pairs })
+        Ok(Self {
+            file,
+            pairs,
+            unstored: BTreeMap::new(),
+        })
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Position> {
@@ -60,20 +66,30 @@ impl Positions {
         self.file.is_lost()
     }
 
-    pub(super) fn close_file(&mut self) {
-        self.file.close();
+    pub(super) fn file(&mut self) -> &mut dyn StateFile {
+        &mut *self.file
     }
 
-    /// Stores the changes with one sync; `None` removes a consumer. After [`Error::Stopped`], nothing more may be stored.
-    pub(super) fn store(&mut self, changes: &BTreeMap<String, Option<u64>>) -> Result<(), Error> {
+    pub(super) fn has_unstored(&self) -> bool {
+        !self.unstored.is_empty()
+    }
+
+    /// Stores the changes, and those that have failed earlier, with one sync; `None` removes a consumer. After [`Error::Stopped`], nothing more may be stored.
+    pub(super) fn store(&mut self, changes: BTreeMap<String, Option<u64>>) -> Result<(), Error> {
+        let mut all = std::mem::take(&mut self.unstored);
+        all.extend(changes);
         // Removals are first, so that the file never has more pairs than there can be consumers.
-        let (removals, moves): (Vec<_>, Vec<_>) =
-            changes.iter().partition(|(_, position)| position.is_none());
+        let (removals, moves): (Vec<_>, Vec<_>) = all
+            .into_iter()
+            .partition(|(_, position)| position.is_none());
         let mut result = Ok(());
         for step in [removals, moves] {
             let mut has_written = false;
             for (name, position) in step {
-                let written = self.write(name, *position);
+                let written = self.write(&name, position);
+                if written.is_err() {
+                    self.unstored.insert(name, position);
+                }
                 has_written |= matches!(written, Ok(true));
                 result = result.and(written.map(drop));
             }

@@ -13,8 +13,9 @@ use super::error::Error;
 
 static FORKS: AtomicU64 = AtomicU64::new(0);
 
-/// The number of streams of this process that keep their files open.
+/// The number of streams of this process that keep their files open, and of those that wait for descriptors.
 pub(super) static STREAMS_WITH_OPEN_FILES: AtomicU64 = AtomicU64::new(0);
+pub(super) static STREAMS_WITHOUT_DESCRIPTORS: AtomicU64 = AtomicU64::new(0);
 
 type Handler = Option<extern "C" fn()>;
 
@@ -25,6 +26,7 @@ unsafe extern "C" {
 extern "C" fn count_fork() {
     FORKS.fetch_add(1, Ordering::Relaxed);
     STREAMS_WITH_OPEN_FILES.store(0, Ordering::Relaxed);
+    STREAMS_WITHOUT_DESCRIPTORS.store(0, Ordering::Relaxed);
 }
 
 /// The process in which something was created, as the number of forks that led to it.

@@ -299,14 +299,15 @@ impl Queue {
 
 /// For the writer.
 impl Queue {
-    /// Returns `None` if no call was made since the last round.
-    pub(super) fn take_round(&self) -> Option<Round> {
+    pub(super) fn has_work(&self) -> bool {
+        self.state.lock_in_task().has_work
+    }
+
+    pub(super) fn take_round(&self) -> Round {
         let mut state = self.state.lock_in_task();
-        std::mem::take(&mut state.has_work).then(|| {
-            let round = std::mem::take(&mut state.next);
-            state.next.phase = round.phase;
-            round
-        })
+        let round = std::mem::take(&mut state.next);
+        (state.next.phase, state.has_work) = (round.phase, false);
+        round
     }
 
     /// Publishes the usage after these requests, and sends their results. If an append has failed, so do all that are queued.

@@ -22,6 +22,7 @@ pub(super) trait StateFile: Send {
     fn is_lost(&self) -> bool;
     /// Frees the descriptor until the next write. Only a sync before this call proves that the earlier writes are durable.
     fn close(&mut self);
+    fn reopen(&mut self) -> io::Result<()>;
 }
 
 struct LocalStateFile {
@@ -88,5 +89,9 @@ impl StateFile for LocalStateFile {
 
     fn close(&mut self) {
         self.file = None;
+    }
+
+    fn reopen(&mut self) -> io::Result<()> {
+        self.file().map(drop)
     }
 }

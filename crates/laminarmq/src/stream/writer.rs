@@ -5,12 +5,16 @@
 //! 3. It stores the positions of consumers, so a position is never durable before an earlier append has its result.
 //! 4. It applies retention, after a roll and once a second.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::descriptors::Shortage;
 use super::error::Error;
 use super::files::Files;
-use super::limits::{IDLE_MAINTENANCE_INTERVAL, MAINTENANCE_INTERVAL};
+use super::limits::{
+    IDLE_MAINTENANCE_INTERVAL, MAINTENANCE_INTERVAL, REOPEN_TIME_MAX, REOPEN_WAIT,
+};
 use super::process::lock;
 use super::queue::Queue;
 use super::reads::Reads;
@@ -33,6 +37,7 @@ pub(super) struct Writer<E: LogEnv> {
     maintained_at: Option<Duration>,
     /// The uptime at the last round for a caller.
     called_at: Option<Duration>,
+    shortage: Option<Shortage>,
     all: Suffix,
     unconsumed: Suffix,
 }
@@ -53,6 +58,7 @@ impl<E: LogEnv> Writer<E> {
             reads: Arc::clone(reads),
             maintained_at: None,
             called_at: None,
+            shortage: None,
             all: Suffix::default(),
             unconsumed: Suffix::default(),
         }
@@ -60,8 +66,11 @@ impl<E: LogEnv> Writer<E> {
 
     /// Runs the next round, or only the maintenance. After an error, `round` has the work that was not completed.
     pub(super) fn step(&mut self, round: &mut Round) -> Result<Next, Error> {
-        if let Some(next) = self.queue.take_round() {
-            *round = next;
+        if self.queue.has_work() {
+            if self.must_wait_for_descriptors()? {
+                return Ok(Next::Within(REOPEN_WAIT, Runner::Worker));
+            }
+            *round = self.queue.take_round();
             self.called_at = Some(self.files.uptime());
         }
         let callers: usize = round.requests.iter().map(|request| request.appends).sum();
@@ -83,6 +92,19 @@ impl<E: LogEnv> Writer<E> {
         self.rest(callers)
     }
 
+    /// After the longest wait, the round runs without them, and its requests fail.
+    fn must_wait_for_descriptors(&mut self) -> Result<bool, Error> {
+        if !self.files.reopen()? {
+            let uptime = self.files.uptime();
+            let shortage = self.shortage.get_or_insert_with(|| Shortage::begin(uptime));
+            if uptime.saturating_sub(shortage.since) < REOPEN_TIME_MAX {
+                return Ok(true);
+            }
+        }
+        self.shortage = None;
+        Ok(false)
+    }
+
     /// Closes the files unless the stream is busy, and may keep them.
     fn rest(&mut self, callers: usize) -> Result<Next, Error> {
         let is_busy = self.is_recent(self.called_at);
@@ -96,7 +118,8 @@ impl<E: LogEnv> Writer<E> {
         } else {
             Runner::Worker
         };
-        let has_duties = is_busy || self.retainer.needs_time(&self.files);
+        let has_duties =
+            is_busy || self.files.positions.has_unstored() || self.retainer.needs_time(&self.files);
         let interval = if has_duties {
             MAINTENANCE_INTERVAL
         } else {
@@ -186,7 +209,6 @@ impl<E: LogEnv> Writer<E> {
 
     /// Returns what [`Request::done`] receives.
     fn perform(&mut self, work: &Work) -> Result<u64, Error> {
-        self.files.open_write_segment()?;
         poll_ready(self.files.log.finish_clear())?;
         match work {
             Work::Append(group) => {
@@ -240,7 +262,10 @@ impl<E: LogEnv> Writer<E> {
         let Some(committed) = round.committed.take() else {
             return Ok(());
         };
-        let stored = self.files.positions.store(&round.commits);
+        let stored = self
+            .files
+            .positions
+            .store(std::mem::take(&mut round.commits));
         if matches!(stored, Err(Error::Stopped(_))) {
             round.committed = Some(committed);
             return stored;
@@ -256,26 +281,12 @@ impl<E: LogEnv> Writer<E> {
         }
         self.maintained_at = Some(self.files.uptime());
         self.files.check_names()?;
-        self.store_new_consumers()?;
+        if let Err(error @ Error::Stopped(_)) = self.files.positions.store(BTreeMap::new()) {
+            return Err(error);
+        }
         self.retainer.apply(&mut self.files, &self.registry);
         self.sync()?;
         self.publish_usage();
         Ok(())
-    }
-
-    /// Stores the consumers whose creation has found no space.
-    fn store_new_consumers(&mut self) -> Result<(), Error> {
-        let mut missing = self.registry.positions();
-        for stored in self.files.positions.iter() {
-            missing.remove(&stored.name);
-        }
-        let start = self.files.log.start_index();
-        let changes = missing
-            .into_iter()
-            .map(|(name, position)| (name, Some(position.min(start))));
-        match self.files.positions.store(&changes.collect()) {
-            Err(error @ Error::Stopped(_)) => Err(error),
-            Ok(()) | Err(_) => Ok(()),
-        }
     }
 }

@@ -23,6 +23,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, Weak};
 use super::last_stores::{LastStores, StoreLoss};
 use super::lost_file::LostFile;
 use super::slot::{Kind, Pin, Slot};
+use crate::error::is_out_of_descriptors;
 use crate::limits::{
     DESCRIPTOR_WAIT, DESCRIPTOR_WAITS_MAX, FILES_SEARCHED_MAX, FILES_SHED, HELD_FILES_PART,
     OPEN_FILES_DEFAULT,
@@ -51,6 +52,8 @@ struct Shared {
     limit: usize,
     /// Created by [`OpenFiles::within`].
     counts_all: bool,
+    /// How often an open waits for a free descriptor.
+    waits_max: u32,
     /// Files that are open or were closed; the clock hand is at the front.
     listed: Mutex<VecDeque<Weak<Slot>>>,
     /// Number of open files.
@@ -79,7 +82,7 @@ impl OpenFiles {
     /// write segments stay open and do not count; with a limit of 0, every read opens its file.
     #[must_use]
     pub fn at_most(limit: usize) -> Self {
-        Self::new(limit, false)
+        Self::new(limit, false, 0)
     }
 
     /// Limits all open files and directories of many logs, whatever their state. For a process whose file
@@ -93,14 +96,20 @@ impl OpenFiles {
     ///   that. Within the process, each directory still has one owner.
     #[must_use]
     pub fn within(limit: usize) -> Self {
-        Self::new(limit, true)
+        Self::new(limit, true, DESCRIPTOR_WAITS_MAX)
     }
 
-    fn new(limit: usize, counts_all: bool) -> Self {
+    /// As [`OpenFiles::within`], for one of several limits in a process. It waits for no descriptor, which another one may hold for the same reason.
+    pub(crate) fn within_share(limit: usize) -> Self {
+        Self::new(limit, true, 0)
+    }
+
+    fn new(limit: usize, counts_all: bool, waits_max: u32) -> Self {
         Self {
             shared: Arc::new(Shared {
                 limit,
                 counts_all,
+                waits_max,
                 listed: Mutex::default(),
                 open: AtomicUsize::new(0),
                 held: AtomicUsize::new(0),
@@ -302,11 +311,7 @@ impl OpenFiles {
     ///
     /// With [`OpenFiles::within`] it also waits for reads in progress, which soon release theirs.
     pub(super) fn with_room<T>(&self, mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-        let mut waits = if self.shared.counts_all {
-            DESCRIPTOR_WAITS_MAX
-        } else {
-            0
-        };
+        let mut waits = self.shared.waits_max;
         loop {
             match open() {
                 Err(error) if is_out_of_descriptors(&error) => {
@@ -396,15 +401,6 @@ impl Drop for Held {
         self.files.shared.held.fetch_sub(1, Ordering::Relaxed);
         self.files.shared.released.notify_all();
     }
-}
-
-/// Whether the process (`EMFILE`) or the system (`ENFILE`) has too many files open.
-fn is_out_of_descriptors(error: &io::Error) -> bool {
-    use rustix::io::Errno;
-    matches!(
-        Errno::from_io_error(error),
-        Some(Errno::MFILE | Errno::NFILE)
-    )
 }
 
 /// A directory that is reserved by an owner in this process.

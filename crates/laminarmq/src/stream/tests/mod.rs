@@ -20,6 +20,7 @@ struct Content {
     synced: Vec<u8>,
     syncs: u64,
     failing_sync: Option<u64>,
+    is_full: bool,
 }
 
 #[derive(Clone, Default)]
@@ -50,7 +51,12 @@ impl StateFile for MemStateFile {
     }
 
     fn write(&mut self, position: usize, bytes: &[u8]) -> io::Result<()> {
-        let cached = &mut self.0.lock().unwrap().cached;
+        let Content {
+            cached, is_full, ..
+        } = &mut *self.0.lock().unwrap();
+        if *is_full {
+            return Err(ErrorKind::StorageFull.into());
+        }
         cached.resize(cached.len().max(position + bytes.len()), 0);
         cached[position..][..bytes.len()].copy_from_slice(bytes);
         Ok(())
@@ -71,6 +77,10 @@ impl StateFile for MemStateFile {
     }
 
     fn close(&mut self) {}
+
+    fn reopen(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 #[derive(Default)]
@@ -526,4 +536,27 @@ fn replay_begins_at_the_first_record_at_or_after_a_time() {
     // Without the index of the writer, it searches the files, as a follower does.
     log.close().wait().unwrap();
     check(1);
+}
+
+#[test]
+fn failed_commit_is_repeated_and_fails_the_close() {
+    let machine = Machine::default();
+    let log = machine.open(&settings().max_unconsumed_bytes(1)).unwrap();
+    let consumer = log.consumer("a").unwrap();
+    let fail_commit = |index| {
+        log.append("a").unwrap().wait().unwrap();
+        machine.positions.0.lock().unwrap().is_full = true;
+        consumer.commit_at(index).wait().unwrap_err();
+    };
+    consumer.commit().wait().unwrap();
+    fail_commit(1);
+    machine.positions.0.lock().unwrap().is_full = false;
+    machine.wait_until(1000);
+    log.flush().wait().unwrap();
+    assert_eq!(log.unconsumed_bytes(), 0);
+    fail_commit(2);
+    assert_eq!(
+        log.close().wait().unwrap_err().kind(),
+        ErrorKind::StorageFull
+    );
 }

@@ -183,3 +183,17 @@ fn stream_continues_after_the_process_has_run_out_of_descriptors() {
         },
     );
 }
+
+#[test]
+fn streams_take_turns_with_the_last_descriptors() {
+    run_alone("streams_take_turns_with_the_last_descriptors", |dir| {
+        let open = |number: u32| Stream::open(dir.join(number.to_string())).unwrap();
+        let logs = Vec::from_iter((0..100).map(open));
+        limit_descriptors(count("fd") as u64 + 12);
+        let appends = Vec::from_iter(logs.iter().map(|log| log.append("a").unwrap()));
+        for append in appends {
+            append.wait().unwrap();
+        }
+        limit_descriptors(1024);
+    });
+}
