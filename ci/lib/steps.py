@@ -208,6 +208,7 @@ _LONG = [
     waits("exactly-once", "ci/ecosystem/run exactly-once", "tools", "ecosystem", weight=2),
     waits("exactly-once-single", "ci/ecosystem/run exactly-once --nodes 1 --kills 2", "tools", "exactly-once", weight=2),
     waits("promotions", "ci/ecosystem/run promotions", "tools", "exactly-once-single", weight=2),
+    waits("whole-system", "ci/chaos/whole-system --minutes 3", "tools", weight=2),
     waits("restore", "ci/drills/run restore", "tools", weight=2),
     waits("backup", "ci/drills/run backup", "tools", weight=2),
     waits("tiering", "ci/drills/run tiering", "tools", weight=2),

@@ -12,7 +12,8 @@ use crate::registry::RegistryError;
 
 pub(super) const UNLISTED: &str = "the source does not list the topic";
 const HELD_UP: &str = " is held up: ";
-const COPY_AGAIN: &str = "delete the topic in the target to copy it again, or keep it with `laminarmq mirror promote --force --topics TOPIC`";
+const COPY_AGAIN: &str = "run `laminarmq topic delete TOPIC` in the target to copy it again, or keep it with \
+                          `laminarmq mirror promote --force --topics TOPIC`";
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Hold {
@@ -43,7 +44,7 @@ pub(super) enum Hold {
     Expired(i64),
     #[error(
         "the mirror was behind for longer than delete.retention.ms, so compaction may have removed tombstones that it lacks; \
-         delete the topic in the target to copy it again, or add --accept-gaps TOPIC"
+         run `laminarmq topic delete TOPIC` in the target to copy it again, or add --accept-gaps TOPIC"
     )]
     MissedTombstones,
     #[error("the target has offsets that are not from this source; {COPY_AGAIN}")]

@@ -1,0 +1,110 @@
+"""The second and the third check: green health means progress, and health turns green after a mishap."""
+
+import contextlib
+import re
+import shlex
+import threading
+import time
+
+from whole_system.ledger import Finding, require
+from whole_system.system import Refused
+
+# The seconds after which the operator runs the command that health prints, and after which it is a finding.
+REMEDY_AFTER, RECOVERY_LIMIT = 25, 120
+ONLY_SHOWS = re.compile(r"\w+ (status|health|info|list|describe|connections|verify|check)\b")
+DISCARDS = re.compile(r"discard-|--store-lost|--accept-gaps|--force|topic (trim|empty)|cluster (recover|remove)")
+
+
+class Health:
+    """Asks a cluster for its health each second."""
+
+    def __init__(self, cluster):
+        self.cluster, self.green_since, self.problems = cluster, None, []
+        threading.Thread(target=self.watch, daemon=True).start()
+
+    def watch(self):
+        while True:
+            try:
+                report = self.cluster.call("GET", "cluster")
+            except Refused as failure:
+                report = {"healthy": False, "problems": [{"summary": str(failure), "next_step": ""}]}
+            self.problems = report["problems"]
+            self.green_since = (self.green_since or time.monotonic()) if report["healthy"] else None
+            time.sleep(1)
+
+    def green_seconds(self):
+        since = self.green_since
+        return time.monotonic() - since if since else 0
+
+    def remedies(self):
+        """TOPIC stands for the topic that the problem names first."""
+        commands = []
+        for text in [f"{problem['summary']} {problem['next_step']}" for problem in self.problems]:
+            topic = re.search(r"`([\w.-]+)`|$", text)[1] or "TOPIC"
+            commands += [command.replace("TOPIC", topic) for command in re.findall("`laminarmq ([^`]*)`", text)]
+        return [command for command in commands if not ONLY_SHOWS.match(command)]
+
+    def describe(self):
+        return " ".join(f"{problem['summary']} {problem['next_step']}" for problem in self.problems)
+
+
+class Watch:
+    def __init__(self, system):
+        self.system, self.applications = system, []
+        self.health = {cluster: Health(cluster) for cluster in system.clusters}
+
+    def green_seconds(self, application):
+        """A mirror also depends on its source."""
+        return min(self.health[cluster].green_seconds() for cluster in [application.cluster, self.system.main])
+
+    def check(self):
+        """Raises what the applications have found, and a stall during which health was green."""
+        self.system.supervise_mirror()
+        for node in [node for cluster in self.system.clusters for node in cluster.nodes]:
+            require("panicked" not in (node.directory / "log").read_text(errors="replace"), f"{node.name} has panicked")
+        for application in self.applications:
+            if application.finding:
+                raise application.finding
+            stalled = min(time.monotonic() - application.progressed_at, self.green_seconds(application))
+            what = f"{application.name} has made no progress for {stalled:.0f} s of green health: {application.last_failure}"
+            require(stalled < application.patience, what)
+
+    def laggards(self, since):
+        return [application for application in self.applications if application.progressed_at < since]
+
+    def await_verdict(self, since):
+        """Until each application has made progress after this time, or health has failed for it."""
+        while any(self.green_seconds(application) for application in self.laggards(since)):
+            self.check()
+            time.sleep(0.5)
+
+    def await_recovery(self, has_one_mishap):
+        """Until health is green and each application has made progress. Returns false if that needs more than the test can do."""
+        began, has_run = time.monotonic(), False
+        while self.laggards(began) or any(self.health[it].green_seconds() < 2 for it in self.system.clusters):
+            self.check()
+            waited = time.monotonic() - began
+            for health in [self.health[it] for it in self.system.clusters if not self.health[it].green_seconds()]:
+                if waited > REMEDY_AFTER and not has_run and health.remedies():
+                    has_run = self.run_remedy(health, has_one_mishap)
+                if waited > RECOVERY_LIMIT:
+                    require(not has_one_mishap, f"{health.cluster.name} does not recover: {health.describe()}")
+                    return False
+            time.sleep(0.5)
+        return True
+
+    def run_remedy(self, health, has_one_mishap):
+        command = health.remedies()[0]
+        if DISCARDS.search(command):
+            # Each mishap leaves a copy of every record. The advice may be for a problem that is about to end.
+            if has_one_mishap and "discard-" in command:
+                raise Finding(f"health advises to discard records: {health.describe()}")
+            return False
+        print(f"   running `{command}` in {health.cluster.name}", flush=True)
+        with contextlib.suppress(Refused):
+            try:
+                health.cluster.run(*shlex.split(command))
+            except Refused as refusal:
+                if "--yes" in str(refusal):
+                    health.cluster.run(*shlex.split(command), "--yes")
+        return True

@@ -1,0 +1,82 @@
+"""Each mishap lasts as long as its context. It gets the node that it hits."""
+
+import contextlib
+import os
+import signal
+import struct
+
+import neighbours
+import wire
+
+from whole_system.system import FAST_LINK, SHOP
+
+SASL_HANDSHAKE, SASL_AUTHENTICATE = 17, 36
+
+
+@contextlib.contextmanager
+def kill(node, _):
+    node.kill()
+    yield
+    if node.process.poll() is not None:
+        node.start()
+
+
+@contextlib.contextmanager
+def freeze(node, _):
+    process = node.process
+    process.send_signal(signal.SIGSTOP)
+    yield
+    process.send_signal(signal.SIGCONT)
+
+
+@contextlib.contextmanager
+def slow_link(node, _):
+    node.link.rate = 100_000
+    yield
+    node.link.rate = FAST_LINK
+
+
+@contextlib.contextmanager
+def slow_clients(node, choices):
+    """Consumers that read nothing, or producers that send a large request slowly."""
+    password = wire.sized(f"\0{SHOP[0]}\0{SHOP[1]}".encode())
+    login = neighbours.frame(SASL_HANDSHAKE, 1, wire.string("PLAIN")) + neighbours.frame(SASL_AUTHENTICATE, 0, password)
+    # The request lacks its last byte, so nothing is stored.
+    unfinished = struct.pack(">i", 1_000_000) + neighbours.produce("events", bytes(900_000))[4:]
+    request = choices.choice([neighbours.fetch("archive") * 4, unfinished])
+    with contextlib.ExitStack() as stack:
+        with contextlib.suppress(ConnectionError):
+            stack.enter_context(neighbours.Crowd(node.kafka, [login + request] * 150, sends=neighbours.SLOW))
+        yield
+
+
+@contextlib.contextmanager
+def wrong_clock(node, choices):
+    node.set_clock(choices.choice(["+2h", "-2h"]))
+    yield
+    node.set_clock("+0")
+
+
+@contextlib.contextmanager
+def full_disk(node, _):
+    with open(node.disk / "filler", "wb", buffering=0) as filler, contextlib.suppress(OSError):
+        while True:
+            filler.write(bytes(1 << 20))
+    yield
+    os.remove(node.disk / "filler")
+
+
+@contextlib.contextmanager
+def without_store(system, nodes):
+    names = {node.name for node in nodes}
+    system.without_store |= names
+    yield
+    system.without_store -= names
+
+
+def store_away(node, _):
+    return without_store(node.cluster.system, node.cluster.nodes)
+
+
+def store_away_for_one(node, _):
+    return without_store(node.cluster.system, [node])

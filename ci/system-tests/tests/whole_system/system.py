@@ -1,0 +1,200 @@
+"""The processes: two clusters with logins and small disks, the mirror between them, and the store of their backups."""
+
+import contextlib
+import glob
+import http.client
+import os
+import re
+import secrets
+import subprocess
+
+from brokers import ADMIN, BINARY, Node, eventually, kafka_settings
+from faulty_s3 import error, faulty_s3
+from neighbours import SlowLink
+
+SHOP = ("shop", "the password of shop")
+FLAGS = ["--memory", "128MiB", "--group-initial-rebalance-delay", "0s", "--backup-interval", "10s"]
+DISK = "size=256m"
+FAST_LINK = 1 << 40
+MIRRORED = "events|payments|state|archive|clicks|scratch|jobs|dlq.jobs"
+[FAKETIME] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+
+
+class Refused(Exception):
+    """A request or a command has failed. It may have taken effect."""
+
+
+class Member(Node):
+    """Its log and its clock are in `directory`, and its data is on `disk`."""
+
+    def __init__(self, cluster, number):
+        super().__init__(cluster.directory / str(number))
+        self.cluster, self.number, self.login = cluster, number, ADMIN
+        self.name = f"{cluster.name}-{number}"
+        self.disk = self.directory / "disk"
+        self.disk.mkdir()
+        # It ends with the mount namespace of this process.
+        subprocess.run(["mount", "-t", "tmpfs", "-o", DISK, "tmpfs", self.disk], check=True)
+        self.link = SlowLink(self.peer, FAST_LINK)
+        self.set_clock("+0")
+        cluster.system.stack.callback(self.kill)
+
+    def set_clock(self, offset):
+        (self.directory / "clock.new").write_text(offset)
+        (self.directory / "clock.new").rename(self.directory / "clock")
+
+    def start(self):
+        variables = self.cluster.system.variables(self.name) | {
+            "LD_PRELOAD": FAKETIME,
+            "FAKETIME_TIMESTAMP_FILE": str(self.directory / "clock"),
+            "FAKETIME_CACHE_DURATION": "1",
+            "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+        }
+        places = ["--data-dir", self.disk / "data", "--listen", self.kafka]
+        return self.start_with([*places, *self.cluster.flags, *self.flags], variables)
+
+    def connect(self, login=...):
+        """A frozen node must not hold its caller for long."""
+        connection, headers = super().connect(login)
+        connection.timeout = 10
+        return connection, headers
+
+
+class Cluster:
+    def __init__(self, system, name, size):
+        self.system, self.name, self.directory = system, name, system.directory / name
+        self.url = f"s3://bucket/{name}"
+        self.flags = [*FLAGS, "--backup", self.url, "--security", "sasl_plaintext", "--admin-password-file", system.password]
+        self.flags += ["--backup-key-file", system.backup_key]
+        self.nodes = [Member(self, number) for number in range(1, size + 1)]
+        self.turn = 0
+        if size > 1:
+            self.flags += ["--cluster-secret-file", system.secret]
+            members = ",".join(f"{node.number}@{node.link.address}" for node in self.nodes)
+            for node in self.nodes:
+                node.flags += ["--cluster", members, "--node-id", str(node.number), "--cluster-listen", node.peer]
+
+    @property
+    def brokers(self):
+        return ",".join(node.kafka for node in self.nodes)
+
+    def start(self):
+        for node in self.nodes:
+            node.start()
+        for node in self.nodes:
+            node.ready()
+
+    def client_settings(self):
+        return kafka_settings(self.nodes[0], SHOP) | {"bootstrap.servers": self.brokers, "log_level": 0}
+
+    def send(self, method, path, body=None, headers=(), login=..., **query):
+        """Goes to the next node after a failure, as behind a load balancer. Returns all responses below 500."""
+        turn = self.turn
+        try:
+            response = self.nodes[turn % len(self.nodes)].send(method, path, body, headers, login, **query)
+            if response.status >= 500:
+                raise http.client.HTTPException(response.body)
+            return response
+        except (OSError, http.client.HTTPException) as failure:
+            self.turn = turn + 1
+            raise Refused(f"{method} {path}: {failure!r}") from failure
+
+    def call(self, method, path, body=None, headers=(), login=..., **query):
+        response = self.send(method, f"/v1/{path}", body, headers, login, **query)
+        if response.status >= 300:
+            raise Refused(f"{method} {path}: {response.body}")
+        return response.data
+
+    def partitions(self, topic):
+        return self.call("GET", f"topics/{topic}")["partition_states"]
+
+    def run(self, *words):
+        return self.system.run(*words, brokers=self.brokers)
+
+
+class System:
+    def __init__(self, directory, size, stack):
+        self.directory, self.stack = directory, stack
+        self.password, self.secret = directory / "password", directory / "secret"
+        self.password.write_text(ADMIN[1])
+        self.secret.write_text("the nodes of this test share this secret")
+        self.backup_key = directory / "backup.key"
+        self.backup_key.write_text(secrets.token_hex(32))
+        self.store, self.without_store = stack.enter_context(faulty_s3()), set()
+        self.store.check_headers = self.check_access
+        self.main, self.standby = Cluster(self, "first", size), Cluster(self, "second", 1)
+        self.mirror = None
+        stack.callback(self.stop_mirror)
+
+    @property
+    def clusters(self):
+        return [self.main, *([self.standby] if self.standby else [])]
+
+    def check_access(self, _, headers):
+        """The key of a node is its name."""
+        key = re.search("Credential=([^/]*)", headers["Authorization"])[1]
+        return error(503, "ServiceUnavailable") if key in self.without_store else None
+
+    def variables(self, key):
+        return {
+            "PATH": os.environ["PATH"],
+            "AWS_ENDPOINT_URL": f"http://127.0.0.1:{self.store.server_port}",
+            "AWS_ACCESS_KEY_ID": key,
+            "AWS_SECRET_ACCESS_KEY": "the secret of the store",
+        }
+
+    def operator_variables(self, brokers):
+        return self.variables("operator") | {
+            "XDG_CONFIG_HOME": str(self.directory),
+            "LAMINARMQ_BROKERS": brokers,
+            "LAMINARMQ_BACKUP_KEY_FILE": str(self.backup_key),
+            "LAMINARMQ_USER": ADMIN[0],
+            "LAMINARMQ_PASSWORD": ADMIN[1],
+            "LAMINARMQ_CLIENT_SECURITY": "sasl_plaintext",
+            "LAMINARMQ_SASL_MECHANISM": "PLAIN",
+        }
+
+    def run(self, *words, brokers):
+        """Returns the output of a command. The operator gives up after a minute."""
+        command = [BINARY, *map(str, words)]
+        options = {"stdin": subprocess.DEVNULL, "capture_output": True, "text": True, "timeout": 60}
+        try:
+            result = subprocess.run(command, env=self.operator_variables(brokers), **options)
+        except subprocess.TimeoutExpired as timeout:
+            raise Refused(f"{words[:2]} has not ended") from timeout
+        if result.returncode:
+            raise Refused(f"{words[:2]}: {result.stderr.strip()}")
+        return result.stdout
+
+    def mirror_words(self, verb):
+        login = ["--to-security=sasl_plaintext"]
+        for prefix in ["--to-", "--registry-", "--to-registry-"]:
+            login += [f"{prefix}user={ADMIN[0]}", f"{prefix}password-file={self.password}"]
+        return ["mirror", verb, "--to-brokers", self.standby.brokers, *login, "--acls", "--topics", MIRRORED]
+
+    def start_mirror(self, *flags):
+        self.mirror_flags = flags
+        command = [BINARY, *self.mirror_words("run"), "--max-lag", "30s", *flags]
+        with open(self.directory / "mirror.log", "ab") as log:
+            self.mirror = subprocess.Popen(command, env=self.operator_variables(self.main.brokers), stdout=log, stderr=log)
+
+    def supervise_mirror(self):
+        """As its service unit does."""
+        if self.mirror and self.mirror.poll() is not None:
+            self.start_mirror(*self.mirror_flags)
+
+    def stop_mirror(self):
+        if self.mirror:
+            self.mirror.kill()
+            self.mirror.wait()
+            self.mirror = None
+
+
+def persistently(what, attempt, seconds=60):
+    """Repeats an attempt that is refused, and returns its result."""
+
+    def succeeds():
+        with contextlib.suppress(Refused):
+            return [attempt()]
+
+    return eventually(what, succeeds, seconds)[0]
