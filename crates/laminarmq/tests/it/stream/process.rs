@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use laminarmq::{Error, Follower, Stream};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -107,7 +108,8 @@ fn stream_with_closed_files_does_not_write_into_other_ones() {
             put(&log, "a").unwrap();
             let older = std::fs::read(&store).unwrap();
             put(&log, "b").unwrap();
-            log.flush().wait().unwrap();
+            // The files are closed after the acknowledgement.
+            await_sleeping_threads();
             std::fs::write(&store, &older).unwrap();
             assert!(matches!(put(&log, "c"), Err(Error::Stopped(_))));
             assert_eq!(std::fs::read(&store).unwrap(), older);
@@ -189,8 +191,13 @@ fn streams_take_turns_with_the_last_descriptors() {
     run_alone("streams_take_turns_with_the_last_descriptors", |dir| {
         let open = |number: u32| Stream::open(dir.join(number.to_string())).unwrap();
         let logs = Vec::from_iter((0..100).map(open));
-        limit_descriptors(count("fd") as u64 + 12);
+        let used = count("fd") as u64;
+        limit_descriptors(1);
         let appends = Vec::from_iter(logs.iter().map(|log| log.append("a").unwrap()));
+        let reader = logs[0].reader(..);
+        let stored = reader.batches(1, 1, Duration::from_millis(100)).next();
+        assert!(stored.unwrap().unwrap().is_empty());
+        limit_descriptors(used + 12);
         for append in appends {
             append.wait().unwrap();
         }
