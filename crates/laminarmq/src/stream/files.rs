@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustix::io::Errno;
+
 use super::descriptors::Descriptors;
 use super::dir_lock::DirLock;
 use super::error::Error;
@@ -254,17 +256,18 @@ impl<E: LogEnv> Files<E> {
     }
 
     fn open_all(&mut self) -> io::Result<()> {
-        // Two are for the store and the index, which would otherwise make room by closing each other.
-        let spare = std::iter::repeat_with(|| File::open(&self.dir)).take(2 + SPARE_DESCRIPTORS);
-        let mut spare = spare.collect::<io::Result<Vec<_>>>()?;
         self.end_file.reopen()?;
         self.positions.file().reopen()?;
-        spare.truncate(SPARE_DESCRIPTORS);
         let write = self.log.all_segments().back().expect("a log has a segment");
-        for file in [&write.files.store, &write.files.index] {
-            poll_ready(file.read_at(0, usize::from(file.len() > 0)))?;
+        let open = |file: &E::File| poll_ready(file.read_at(0, usize::from(file.len() > 0)));
+        open(&write.files.store)?;
+        open(&write.files.index)?;
+        // The index has taken the descriptor of the store if there was no other.
+        if self.descriptors.files.open_now() == 1 && write.files.index.len() > 0 {
+            return Err(Errno::MFILE.into());
         }
-        Ok(())
+        let spare = std::iter::repeat_with(|| File::open(&self.dir)).take(SPARE_DESCRIPTORS);
+        spare.collect::<io::Result<Vec<_>>>().map(drop)
     }
 
     /// Precedes the use of closed files, whose names may now be those of another stream, or of an older copy.
