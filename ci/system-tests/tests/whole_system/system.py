@@ -155,7 +155,7 @@ class System:
         }
 
     def run(self, *words, brokers):
-        """Returns the output of a command. The operator gives up after a minute."""
+        """Returns the output of a command. It times out after a minute."""
         command = [BINARY, *map(str, words)]
         options = {"stdin": subprocess.DEVNULL, "capture_output": True, "text": True, "timeout": 60}
         try:

@@ -79,7 +79,7 @@ fn hundreds_of_streams_need_few_descriptors_and_threads() {
                 }
                 await_sleeping_threads();
                 assert!(count("fd") < 500 + 32 * 6 + 20, "{}", count("fd"));
-                // Workers that wait for a lock on their way to their end look asleep too.
+                // A worker that is about to end can be asleep while it waits for a lock.
                 let is_idle = |_| {
                     await_sleeping_threads();
                     count("task") <= threads + 16
