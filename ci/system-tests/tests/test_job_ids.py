@@ -115,7 +115,7 @@ def test_a_trim_purges_the_unfinished_jobs(node, delay, count):
 
 
 def test_an_id_that_a_finished_job_keeps_is_reported(node):
-    queue = Queue.create([node], "kept", partitions=1, id_window=1)
+    queue = Queue.create([node], "waited", partitions=1, id_window=1)
     for id in "ab":
         queue.send("old", id=id, delay=3600)
     for id in "ab":
