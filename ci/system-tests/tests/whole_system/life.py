@@ -117,7 +117,8 @@ def live(schedule, directory):
             began = time.monotonic()
             print(f"round {number} at {time.strftime('%T', time.gmtime())}: {round}", flush=True)
             if not life.play(round):
-                print(f"   no recovery from two mishaps: {life.watch.health[life.system.main].describe()}", flush=True)
+                problems = " ".join(life.watch.health[cluster].describe() for cluster in life.system.clusters)
+                print(f"   no recovery from two mishaps: {problems}", flush=True)
                 break
             print(f"   recovered after {time.monotonic() - began:.0f} s", flush=True)
         else:

@@ -122,6 +122,8 @@ class System:
         self.backup_key.write_text(secrets.token_hex(32))
         self.store, self.without_store = stack.enter_context(faulty_s3()), set()
         self.store.check_headers = self.check_access
+        # A node that is killed resets its connections.
+        self.store.handle_error = lambda *_: None
         self.main, self.standby = Cluster(self, "first", size), Cluster(self, "second", 1)
         self.mirror = None
         stack.callback(self.stop_mirror)
