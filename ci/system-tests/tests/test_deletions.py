@@ -213,9 +213,9 @@ COMMANDS = [
     (f"topic empty {NAME}", queue, f"include {JOBS} unfinished jobs", REFUSES),
 ]
 SLOW_COMMANDS = [
-    (f"{ALTER} -c {ENABLE}=false", tier(), f"with {EVICTED} records", REFUSES),
+    (f"{ALTER} -c {ENABLE}=false", tier(), f"with up to {EVICTED} records", REFUSES),
     (f"{ALTER} -c retention=1ms", tier(), f"up to {EVICTED} records", PROCEEDS),
-    ("backup restart --store-lost", lost_store, f"with {EVICTED} records", REFUSES),
+    ("backup restart --store-lost", lost_store, f"with up to {EVICTED} records", REFUSES),
     ("topic discard-corrupt t", corrupt_batch, "has lost offset 0", REFUSES),
     # These two count partitions: no file says how many records were lost, and a node holds back whole segments.
     ("cluster discard-lost", lost_directory, f"partition 0 of `{NAME}`.*all records are lost", REFUSES),
