@@ -63,7 +63,7 @@ impl ConfirmArgs {
     /// without `--yes`.
     pub(super) fn warn_and_ask(self, losses: &[String], question: &str) -> Decision {
         losses.iter().for_each(output::warn);
-        // A question that nobody sees would stop a script for ever.
+        // A script would wait for ever at a question that is not displayed.
         let is_interactive = can_ask() && io::stderr().is_terminal();
         if self.dry_run {
             Decision::DryRun

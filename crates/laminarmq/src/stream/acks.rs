@@ -50,7 +50,7 @@ impl Acks {
         )
     }
 
-    /// Nobody will acknowledge records that the consumer has never returned.
+    /// Records that the consumer has never returned get no acknowledgement.
     pub(super) fn skip(&self, indexes: Range<u64>) {
         if let Ok(mut handled) = self.handled.lock() {
             handled.add(indexes);

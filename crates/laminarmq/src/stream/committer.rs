@@ -50,7 +50,8 @@ impl Committer {
     }
 
     /// Records that one record is handled, and commits the position of the first one that is not. Acknowledgements can have any order.
-    /// A record needs one each time that the consumer returns it. Those that it has skipped, by `seek` or because they were deleted, need none, but only the next one commits them.
+    /// A record needs one each time that the consumer returns it. Records that it has skipped, by `seek` or because they were deleted,
+    /// need none. The next acknowledgement commits them.
     ///
     /// Only the position is stored. So while an earlier record lacks its acknowledgement, the future is ready at once, and a restart
     /// would repeat this record too. It fails with [`Error::PastEnd`] if the record does not exist yet.

@@ -240,7 +240,8 @@ impl Fetcher {
     }
 
     fn start_fetch(&mut self) {
-        let (cursor, end) = (self.cursor, self.end);
+        let cursor = self.cursor;
+        let end = self.end;
         if self.fetch.is_none() && !self.has_ended && cursor.next < end {
             let tail = Arc::clone(&self.tail);
             let read = move |view: &View| fetch(view, &tail, cursor, end);

@@ -32,7 +32,7 @@ const LOST: Poisoned = Poisoned {
     kind: ErrorKind::NotFound,
 };
 
-/// Returns the time since some start, by a clock that nobody sets.
+/// Returns the time since some start, by a monotonic clock.
 pub(super) type Uptime = Box<dyn Fn() -> Duration + Send>;
 
 /// Where a stream is stored.

@@ -189,7 +189,8 @@ impl Stream {
     /// # Ok::<(), std::io::Error>(())
     /// ```
     pub fn ready(&self) -> Pending<()> {
-        let (queue, witness) = (Arc::clone(&self.owner().queue), Arc::clone(&self.witness));
+        let queue = Arc::clone(&self.owner().queue);
+        let witness = Arc::clone(&self.witness);
         Pending::new(async move {
             while let Some(room) = queue.obstacle(&witness)? {
                 room.await?;
@@ -268,7 +269,8 @@ impl Stream {
         self.owner().reads.bounds().end
     }
 
-    /// The size of the durable records. Each counts its value and 104 bytes, and a long value a little more. The files are larger until retention or a trim frees a segment.
+    /// The size of the durable records. Each counts its value and 104 bytes, and a long value a little more.
+    /// The files are larger until retention or a trim frees a segment.
     #[must_use]
     pub fn size_bytes(&self) -> u64 {
         self.owner().queue.usage().size_bytes
@@ -295,7 +297,8 @@ impl Stream {
     }
 
     fn report_after(&self, done: Result<Receiver<()>, Error>) -> Pending<()> {
-        let (queue, witness) = (Arc::clone(&self.owner().queue), Arc::clone(&self.witness));
+        let queue = Arc::clone(&self.owner().queue);
+        let witness = Arc::clone(&self.witness);
         self.pending(async move {
             done?.await?;
             queue.with_failures(|failures| failures.report(&witness))?

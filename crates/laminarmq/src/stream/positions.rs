@@ -14,7 +14,7 @@ pub(super) struct Positions {
     file: Box<dyn StateFile>,
     /// The current copy of each pair. A pair without a name is free.
     pairs: Vec<Position>,
-    /// The changes whose write has failed. Nobody may await them, and a bounded stream would stay full without them.
+    /// The changes whose write has failed. Their futures may have been dropped, and a bounded stream would stay full without them.
     unstored: BTreeMap<String, Option<u64>>,
 }
 

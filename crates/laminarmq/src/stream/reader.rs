@@ -80,7 +80,7 @@ impl Reader {
         Records(self)
     }
 
-    /// Returns the next records: as soon as it has `max_records`, or values of `max_bytes`, and otherwise what it has after `max_wait`.
+    /// Returns the next records: as soon as there are `max_records`, or values of `max_bytes`, or `max_wait` has passed.
     /// Records that are durable already need no wait, once a follower has noticed them. `None` is the end, as for [`Reader::next`].
     ///
     /// A batch is empty if no record has arrived in time. Its first record can exceed the limits. An error comes after the batch of the

@@ -155,7 +155,7 @@ pub(crate) async fn losses(client: &Client, topic: &str) -> Result<String, Failu
     })
 }
 
-/// Brokers count offsets. A loss or a restore skips so many that their number says nothing.
+/// Brokers count offsets. A loss or a restore skips so many that their number is no estimate of the records.
 fn evicted_records(sum: &LogUsage) -> String {
     match sum.evicted_records {
         0 => String::from("no records"),
