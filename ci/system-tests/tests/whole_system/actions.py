@@ -2,12 +2,13 @@
 
 import json
 import shutil
+import time
 
 from whole_system import ledger as checks
 from whole_system.applications import QUEUE
 from whole_system.ledger import Topic
 from whole_system.reading import read_topic
-from whole_system.system import SHOP, Member, Refused, persistently
+from whole_system.system import MAX_LAG, MIRRORED, SHOP, Member, Refused, persistently
 
 CLERK = ("clerk", "the password of clerk")
 SEGMENT = "segment.bytes=1MiB"
@@ -15,7 +16,7 @@ TIER = ["remote.storage.enable=true", "local.retention=2MiB"]
 TOPICS = {
     "events": (3, ["retention=forever"]),
     "payments": (2, ["retention=forever"]),
-    "clicks": (2, ["retention=forever"]),
+    "clicks": (2, []),
     "scratch": (1, ["retention=forever"]),
     "state": (1, ["cleanup.policy=compact", SEGMENT, "segment.ms=10000"]),
     "archive": (1, ["retention=forever", *TIER, SEGMENT]),
@@ -23,7 +24,7 @@ TOPICS = {
 }
 RIGHTS = 5
 # Applications stop before these, and start again after them.
-WITHOUT_APPLICATIONS = ["promote", "restore_cluster"]
+WITHOUT_APPLICATIONS = ["promote", "fail_over", "restore_cluster"]
 
 
 def rule(user, operation, kind, name):
@@ -57,7 +58,7 @@ class Operator:
     def __init__(self, system, ledger, choices):
         self.system, self.cluster, self.ledger, self.choices = system, system.main, ledger, choices
         self.node = choices.choice(self.cluster.nodes)
-        self.has_begun = False
+        self.has_begun, self.created_at = False, time.monotonic()
 
     def begins(self):
         """Whether this is the first attempt."""
@@ -132,9 +133,28 @@ class Operator:
         self.node.start()
 
     def promote(self):
-        system = self.system
-        self.cluster.run(*system.mirror_words("promote"), "--yes", "--quiet-time", "1s")
+        self.cluster.run(*self.system.mirror_words("promote"), "--yes", "--quiet-time", "1s")
+        self.system.stop_mirror()
+        self.change_roles()
+
+    def fail_over(self):
+        """The applications have stopped for longer than the lag that `mirror status` tolerates, so nothing may be lost."""
+        system, standby = self.system, self.system.standby
+        if self.begins():
+            raise Refused("the cluster is not lost during another mishap")
+        time.sleep(max(0, self.created_at + MAX_LAG + 5 - time.monotonic()))
+        standby.run("mirror", "status")
+        for node in self.cluster.nodes:
+            node.kill()
+        persistently("the promotion", lambda: standby.run(*system.mirror_words("promote"), "--force", "--yes"))
         system.stop_mirror()
+        self.cluster.start()
+        for topic in MIRRORED:
+            persistently(topic, lambda topic=topic: self.cluster.run("topic", "delete", topic, "--yes", "--if-exists"))
+        self.change_roles()
+
+    def change_roles(self):
+        system = self.system
         system.main, system.standby = system.standby, system.main
         # The mirror leaves out this topic, and the configs of tiers.
         persistently(

@@ -287,6 +287,10 @@ def offsets(topic, field):
     return lambda cluster: [state[field] for state in cluster.partitions(topic)]
 
 
+def committed_offsets(cluster):
+    return [sum(partition["committed"] or 0 for partition in cluster.call("GET", f"groups/{GROUP}")["partitions"])]
+
+
 def last_point(cluster):
     return [json.dumps((cluster.call("GET", "backup")["backup"] or {}).get("last_point"))]
 
@@ -305,6 +309,7 @@ def start_applications(system, ledger):
     if system.standby:
         for topic in ["events", "scratch", "payments"]:
             applications.append(Growth(*shared, f"the mirror of {topic}", offsets(topic, "end_offset"), system.standby))
+        applications.append(Growth(*shared, "the mirror of the group", committed_offsets, system.standby))
     for application in applications:
         application.thread.start()
     return applications

@@ -39,7 +39,7 @@ def run_life(seed, directory):
 def print_pairs(pairs):
     mishaps = schedule.MISHAPS + schedule.CLUSTER_MISHAPS
     print(" " * 16, *mishaps)
-    for action in [*schedule.ACTIONS, *schedule.CLUSTER_ACTIONS, schedule.LAST_ACTION]:
+    for action in [*schedule.ACTIONS, *schedule.PROMOTIONS, *schedule.CLUSTER_ACTIONS, schedule.LAST_ACTION]:
         print(f"{action:16}", *(f"{pairs[action, mishap] or '.':>{len(mishap)}}" for mishap in mishaps))
 
 

@@ -52,7 +52,7 @@ def slow_clients(node, choices):
 
 @contextlib.contextmanager
 def wrong_clock(node, choices):
-    node.set_clock(choices.choice(["+2h", "-2h"]))
+    node.set_clock(choices.choice(["+2h", "-2h", "+30d"]))
     yield
     node.set_clock("+0")
 

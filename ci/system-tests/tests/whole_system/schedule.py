@@ -4,7 +4,8 @@ import random
 from dataclasses import dataclass
 
 ROUNDS = 5
-ACTIONS = ["trim", "purge", "cancel", "add_partitions", "recreate_topic", "revoke_right", "restore_topic", "promote"]
+ACTIONS = ["trim", "purge", "cancel", "add_partitions", "recreate_topic", "revoke_right", "restore_topic"]
+PROMOTIONS = ["promote", "fail_over"]
 CLUSTER_ACTIONS = ["move", "add_node", "replace_disk"]
 # A restored cluster has no standby, so this is only in the last round.
 LAST_ACTION = "restore_cluster"
@@ -41,10 +42,10 @@ class Schedule:
         size = in_use = choices.choice([1, 3, 3])
         rounds = []
         for number in range(1, ROUNDS + 1):
-            actions = ACTIONS + CLUSTER_ACTIONS * (in_use > 1) + [LAST_ACTION] * 4 * (number == ROUNDS)
+            actions = ACTIONS + PROMOTIONS + CLUSTER_ACTIONS * (in_use > 1) + [LAST_ACTION] * 4 * (number == ROUNDS)
             mishaps = choices.sample(MISHAPS + CLUSTER_MISHAPS * (in_use > 1), 2 if choices.random() < 0.1 else 1)
             rounds.append(Round(choices.choice(actions), tuple(mishaps), choices.randrange(3, 15), choices.getrandbits(32)))
-            if rounds[-1].action == "promote":
+            if rounds[-1].action in PROMOTIONS:
                 # The standby has one node.
                 in_use = 1 if in_use > 1 else size
         return cls(size, tuple(rounds))

@@ -16,7 +16,9 @@ SHOP = ("shop", "the password of shop")
 FLAGS = ["--memory", "128MiB", "--group-initial-rebalance-delay", "0s", "--backup-interval", "10s"]
 DISK = "size=256m"
 FAST_LINK = 1 << 40
-MIRRORED = "events|payments|state|archive|clicks|scratch|jobs|dlq.jobs"
+MIRRORED = ["events", "payments", "state", "archive", "clicks", "scratch", "jobs", "dlq.jobs"]
+# In seconds.
+MAX_LAG = 30
 [FAKETIME] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
 
 
@@ -172,11 +174,11 @@ class System:
         login = ["--to-security=sasl_plaintext"]
         for prefix in ["--to-", "--registry-", "--to-registry-"]:
             login += [f"{prefix}user={ADMIN[0]}", f"{prefix}password-file={self.password}"]
-        return ["mirror", verb, "--to-brokers", self.standby.brokers, *login, "--acls", "--topics", MIRRORED]
+        return ["mirror", verb, "--to-brokers", self.standby.brokers, *login, "--acls", "--topics", "|".join(MIRRORED)]
 
     def start_mirror(self, *flags):
         self.mirror_flags = flags
-        command = [BINARY, *self.mirror_words("run"), "--max-lag", "30s", *flags]
+        command = [BINARY, *self.mirror_words("run"), "--max-lag", f"{MAX_LAG}s", *flags]
         with open(self.directory / "mirror.log", "ab") as log:
             self.mirror = subprocess.Popen(command, env=self.operator_variables(self.main.brokers), stdout=log, stderr=log)
 
