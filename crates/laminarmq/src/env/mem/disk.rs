@@ -9,6 +9,7 @@
 //! ```
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::io::{self, IoSlice};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -136,6 +137,16 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
         .expect("no code panics while it holds this lock")
 }
 
+/// Returns the capacity in bytes for all files together.
+#[derive(Clone)]
+pub(super) struct Capacity(pub(super) Arc<dyn Fn() -> u64 + Send + Sync>);
+
+impl fmt::Debug for Capacity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Capacity").finish_non_exhaustive()
+    }
+}
+
 /// All files, and the injected faults.
 #[derive(Debug, Default)]
 pub(super) struct Disk {
@@ -152,8 +163,7 @@ pub(super) struct Disk {
     pub(super) calls: u64,
     pub(super) fail_call: Option<u64>,
     pub(super) fail_sync: Option<u64>,
-    /// Capacity in bytes for all files together.
-    pub(super) capacity: Option<u64>,
+    pub(super) capacity: Option<Capacity>,
     /// Incremented by every crash; older handles then fail.
     pub(super) generation: u64,
 }
@@ -172,13 +182,17 @@ impl Disk {
 
     /// Free space in bytes.
     pub(super) fn free(&self) -> u64 {
-        let Some(capacity) = self.capacity else {
-            return u64::MAX;
-        };
+        (self.capacity.as_ref()).map_or(u64::MAX, |capacity| {
+            capacity.0().saturating_sub(self.used())
+        })
+    }
+
+    /// The space that all files take, in bytes.
+    pub(super) fn used(&self) -> u64 {
         let nodes = self.names.values().chain(self.new.values());
         let files = nodes.map(|node| lock(node).size() as u64);
         let start = self.start.as_ref().map_or(0, |start| start.len() as u64);
-        capacity.saturating_sub(files.sum::<u64>() + start)
+        files.sum::<u64>() + start
     }
 
     /// Writes at the end of a file, unless a fault was injected. Returns the number of written bytes, and the result.
@@ -373,7 +387,7 @@ impl Disk {
             start_media: start.clone(),
             start,
             now_ms: self.now_ms,
-            capacity: self.capacity,
+            capacity: self.capacity.clone(),
             generation: self.generation + 1,
             ..Self::default()
         }
@@ -425,7 +439,7 @@ impl Disk {
             start: self.start.clone(),
             start_media: self.start_media.clone(),
             now_ms: self.now_ms,
-            capacity: self.capacity,
+            capacity: self.capacity.clone(),
             generation: self.generation,
             ..Self::default()
         }

@@ -18,7 +18,7 @@ use super::{
     InstallError, LogEnv, NewFile, Part, Remover, SegmentEnv, SegmentFiles, SyncNow, file_name,
     poll_ready,
 };
-use disk::{Disk, Node, lock};
+use disk::{Capacity, Disk, Node, lock};
 use new_file::NewMemFile;
 
 pub use disk::CrashPoint;
@@ -123,7 +123,19 @@ impl MemEnv {
     /// writes as much as fits, and fails with `StorageFull`. The limit is kept after a crash and in copies of
     /// the disk.
     pub fn set_capacity(&self, bytes: Option<u64>) {
-        lock(&self.disk).capacity = bytes;
+        lock(&self.disk).capacity = bytes.map(|bytes| Capacity(Arc::new(move || bytes)));
+    }
+
+    /// As [`Self::set_capacity`], with a limit that is computed at each write, so that several disks can share their space. `bytes`
+    /// must not use this disk, and the others must not be written at the same time.
+    pub fn set_capacity_with(&self, bytes: impl Fn() -> u64 + Send + Sync + 'static) {
+        lock(&self.disk).capacity = Some(Capacity(Arc::new(bytes)));
+    }
+
+    /// The total size of all files in bytes.
+    #[must_use]
+    pub fn used_bytes(&self) -> u64 {
+        lock(&self.disk).used()
     }
 
     /// Returns the bytes of a file, or `None` if it does not exist.
