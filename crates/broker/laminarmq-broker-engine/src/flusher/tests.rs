@@ -99,7 +99,7 @@ impl Bench {
         .unwrap();
         let (sender, mailbox) = mpsc::channel(64);
         let router = Arc::new(Router::new(vec![sender]));
-        let space = Space::open(root.path()).unwrap();
+        let space = laminarmq_broker_node::disk::space::open(root.path()).unwrap();
         let limits = journal::limits(1 << 30, 8 << 20, 1 << 20);
         let journal = NodeJournal::new(
             JournalDir::new(root.path(), Arc::clone(&space)),

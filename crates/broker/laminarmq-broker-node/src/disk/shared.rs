@@ -8,6 +8,7 @@ use crate::limits::backup::{
     SMALL_OBJECT_BYTES,
 };
 use laminarmq_bucket::SharedDisk;
+use laminarmq_shard::space::Volume;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -61,7 +62,7 @@ impl SharedDisk for DataDisk {
             .space
             .get()
             .filter(|_| self.is_on(device))
-            .and_then(|space| space.measure_now())
+            .and_then(|space| space.volume().measure().ok())
         else {
             return Ok(());
         };

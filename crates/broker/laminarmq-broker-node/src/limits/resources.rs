@@ -3,6 +3,11 @@
 use super::BATCH_INFLATION_MIN_BYTES;
 use std::time::Duration;
 
+pub use laminarmq_shard::space::limits::{
+    COPY_INODES, FREE_INODES_MIN, PARTITION_BYTES, RESERVE_BYTES_MAX, RESERVE_BYTES_MIN,
+    RESERVE_PART, SPACE_WARNING_PART,
+};
+
 /// Default of [`Limits::memory`](super::Limits::memory). The other defaults do not exceed their share of it.
 pub const MEMORY_DEFAULT: u64 = 16 << 30;
 
@@ -86,48 +91,8 @@ pub const CONNECTION_DESCRIPTORS_PERCENT: usize = 75;
 /// Interval at which unused partition files are closed.
 pub const FILES_TEND_EVERY: Duration = Duration::from_secs(1);
 
-/// Size of the reserve for deletions, as a fraction (1/n) of the disk. The same amount is kept free in
-/// addition.
-pub const RESERVE_PART: u64 = 64;
-
-/// Minimum size of the reserve in bytes. A disk of 16 MB must be sufficient.
-pub const RESERVE_BYTES_MIN: u64 = 256 << 10;
-
-/// Maximum size of the reserve in bytes.
-pub const RESERVE_BYTES_MAX: u64 = 8 << 20;
-
-/// Maximum disk usage of an empty partition, in bytes.
-pub const PARTITION_BYTES: u64 = 16 << 10;
-
-/// The space in bytes that a tiered partition needs before its eviction frees any: for two checkpoints, a trim, a roll and a start file.
-pub(crate) const EVICTION_BYTES: u64 = 32 << 10;
-
-/// At most this fraction (1/n) of the space that is free or in tiered logs is kept for evictions.
-pub(crate) const EVICTION_ROOM_PART_MAX: u64 = 4;
-
-/// The space in bytes for the entries of a trim, apart from the state of producers. They may begin a new block of the segment.
-pub(crate) const TRIM_BYTES: u64 = 4 << 10;
-
-/// The checkpoints that a partition writes before an eviction frees space: for the upload, the trim and the roll.
-pub(crate) const CHECKPOINTS_PER_DELETION: u64 = 3;
-
-/// At most this fraction (1/n) of the space that is free or in logs is kept for these checkpoints.
-pub(crate) const CHECKPOINT_ROOM_PART_MAX: u64 = 2;
-
-/// With fewer free inodes, an internal topic cannot be created: each of its 8 partitions needs a directory and four files.
-pub const FREE_INODES_MIN: u64 = 40;
-
-/// The inodes for a roll and for the copy of a segment.
-pub const COPY_INODES: u64 = 4;
-
 /// After the partitions of an internal topic could not be opened, its creation waits this long.
 pub const INTERNAL_TOPIC_RETRY_WAIT: Duration = Duration::from_secs(5);
-
-/// A warning is logged when less than this fraction (1/n) of the disk is free.
-pub const SPACE_WARNING_PART: u64 = 10;
-
-/// With less free space than that fraction and than this many bytes, segments return the blocks that they have allocated ahead.
-pub(crate) const NEARLY_FULL_BYTES: u64 = 4 << 30;
 
 /// Maximum interval between checks of the free disk space.
 pub const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(500);

@@ -3,7 +3,6 @@
 use super::{Compactor, Due, Local, Pace, policy};
 use laminarmq::{RewriteError, RewrittenSegment, sync_directory};
 use laminarmq_broker_node::disk::data_dir::{PartitionName, segment_paths};
-use laminarmq_broker_node::disk::space::CopyRoom;
 use laminarmq_broker_node::limits::{
     BATCH_BYTES_MAX, LARGE_FILE_BYTES, LOOKUP_INFLATION_BYTES_MAX, MERGED_SEGMENT_BYTES_MAX,
 };
@@ -14,6 +13,7 @@ use laminarmq_replica::compaction::{
 };
 use laminarmq_replica::{FetchError, LogIndex};
 use laminarmq_shard::Input;
+use laminarmq_shard::space::CopyRoom;
 use laminarmq_types::ShardError;
 use laminarmq_types::features::{Feature, FeatureLevel};
 use laminarmq_types::time::millis;

@@ -27,7 +27,7 @@ pub async fn run(space: Arc<Space>, router: Arc<Router>, cluster: Cluster) {
             SPACE_CHECK_INTERVAL
         };
         tokio::select! {
-            _ = timeout(wait, space.wake.notified()) => {}
+            _ = timeout(wait, space.volume().wake.notified()) => {}
             () = cluster.rooms.reported.notified() => {}
         }
         space.set_full_nodes(nodes_without_space(&cluster));

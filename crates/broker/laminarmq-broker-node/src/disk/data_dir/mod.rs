@@ -69,7 +69,7 @@ pub use unfinished::UnfinishedDir;
 use crate::base::env::Env;
 use crate::disk::budget::DiskBudget;
 use crate::disk::removals::Removals;
-use crate::disk::space::{Space, was_out_of_room};
+use crate::disk::space::{self, Space, was_out_of_room};
 use crate::disk::timekeeping::Timekeeper;
 use laminarmq_types::ids::NodeId;
 use lock::DirLock;
@@ -125,7 +125,7 @@ impl DataDir {
             page_cache::drop_unsynced(root).inspect_err(|_| shutdown_state::forget(root))?;
         }
         // Before anything is written, because the disk may be full.
-        let space = Space::open(root).map_err(|error| DataDirError::io("look at", root, error))?;
+        let space = space::open(root).map_err(|error| DataDirError::io("look at", root, error))?;
         predecessor::move_old_files(root, owner)?;
         let topics = root.join(TOPICS);
         files::create_dir_all(&topics)?;

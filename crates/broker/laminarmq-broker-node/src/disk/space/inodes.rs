@@ -36,11 +36,11 @@ impl Inodes {
 
 /// Whether the file system of a path has too few inodes for an internal topic.
 pub(crate) fn lacks_inodes(path: &Path) -> bool {
-    has_fewer_inodes(path, FREE_INODES_MIN)
+    free_inodes(path) < FREE_INODES_MIN
 }
 
-pub(super) fn has_fewer_inodes(path: &Path, needed: u64) -> bool {
-    Inodes::of(path).is_some_and(|inodes| inodes.free < needed)
+pub(super) fn free_inodes(path: &Path) -> u64 {
+    Inodes::of(path).map_or(u64::MAX, |inodes| inodes.free)
 }
 
 /// Its files are numbered from 0 on. A later check repeats what has failed.

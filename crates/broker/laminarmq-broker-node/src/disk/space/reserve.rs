@@ -1,7 +1,4 @@
 //! The file `reserve`: preallocated blocks that are released when the disk is full.
-//!
-//! The file may have an *extension* for the checkpoints of many producers. That is sized and released separately, and does not count
-//! as a part of the reserve's own size.
 
 use laminarmq::is_out_of_room;
 use std::fs::{File, OpenOptions};
@@ -22,8 +19,6 @@ pub(super) struct Reserve {
     /// `None` while the disk is too full to create the file.
     file: Option<File>,
     file_bytes: u64,
-    /// At most `file_bytes`.
-    extension_bytes: u64,
     /// The file system does not support preallocation.
     is_impossible: bool,
 }
@@ -33,30 +28,21 @@ impl Reserve {
     pub(super) fn open(root: &Path) -> io::Result<Self> {
         let mut reserve = Self {
             path: root.join(FILE),
-            ..Self::none()
+            file: None,
+            file_bytes: 0,
+            is_impossible: false,
         };
         match reserve.open_file() {
             Err(error) if !is_out_of_room(&error) => Err(error),
             _ => {
-                reserve.verify();
+                reserve.fill_holes();
                 Ok(reserve)
             }
         }
     }
 
     /// Allocates the file again if it lacks blocks, as a copy of it does: copies have holes in place of unwritten blocks.
-    pub(super) fn verify(&mut self) {
-        let own_bytes = self.bytes();
-        self.fill_holes();
-        self.extend_beyond(own_bytes);
-    }
-
-    /// Counts all of the file after its first `own_bytes` as the extension.
-    pub(super) fn extend_beyond(&mut self, own_bytes: u64) {
-        self.extension_bytes = self.file_bytes.saturating_sub(own_bytes);
-    }
-
-    fn fill_holes(&mut self) {
+    pub(super) fn fill_holes(&mut self) {
         let Some(file) = &self.file else {
             return;
         };
@@ -92,49 +78,14 @@ impl Reserve {
         Ok(())
     }
 
-    pub(super) fn none() -> Self {
-        Self {
-            path: PathBuf::new(),
-            file: None,
-            file_bytes: 0,
-            extension_bytes: 0,
-            is_impossible: false,
-        }
+    /// `None`: the file system does not support preallocation.
+    pub(super) fn bytes(&self) -> Option<u64> {
+        (!self.is_impossible).then_some(self.file_bytes)
     }
 
-    pub(super) fn bytes(&self) -> u64 {
-        self.file_bytes - self.extension_bytes
-    }
-
-    pub(super) fn extension_bytes(&self) -> u64 {
-        self.extension_bytes
-    }
-
-    /// Allocates this number of additional bytes for the extension, or none.
-    pub(super) fn extend(&mut self, bytes: u64) {
-        let own_bytes = self.bytes();
-        self.grow(bytes);
-        self.extend_beyond(own_bytes);
-    }
-
-    /// Releases up to this number of bytes of the extension. Returns how many that were.
-    pub(super) fn release_extension(&mut self, bytes: u64) -> u64 {
-        let own_bytes = self.bytes();
-        let before = self.extension_bytes;
-        self.truncate(self.file_bytes - bytes.min(before));
-        self.extend_beyond(own_bytes);
-        before - self.extension_bytes
-    }
-
-    /// Whether the reserve has at least this size. Always true if the file system does not support
-    /// preallocation.
-    pub(super) fn is_full(&self, bytes: u64) -> bool {
-        self.is_impossible || self.bytes() >= bytes
-    }
-
-    /// Releases all blocks except `bytes` bytes and the extension.
-    pub(super) fn shrink_to(&mut self, bytes: u64) {
-        self.truncate(bytes + self.extension_bytes);
+    pub(super) fn resize(&mut self, bytes: u64) {
+        self.truncate(bytes);
+        self.grow(bytes.saturating_sub(self.file_bytes));
     }
 
     fn truncate(&mut self, bytes: u64) {
@@ -148,7 +99,7 @@ impl Reserve {
     }
 
     /// Allocates this number of additional bytes, or none.
-    pub(super) fn grow(&mut self, bytes: u64) {
+    fn grow(&mut self, bytes: u64) {
         if self.is_impossible || bytes == 0 {
             return;
         }
@@ -167,6 +118,8 @@ impl Reserve {
                 } else {
                     tracing::warn!(%error, "cannot reserve disk space for deletions; keep some space free for them");
                     self.is_impossible = true;
+                    // The keeper could not release the rest any more.
+                    self.file_bytes = 0;
                 }
                 // Releases the blocks of a partial allocation.
                 if let Err(error) = file.set_len(self.file_bytes) {
@@ -174,15 +127,6 @@ impl Reserve {
                 }
             }
         }
-    }
-
-    /// Whether this number of additional bytes could be allocated.
-    pub(super) fn can_grow(&mut self, bytes: u64) -> bool {
-        let before = self.bytes();
-        self.grow(bytes);
-        let grew = self.is_impossible || self.bytes() > before;
-        self.shrink_to(before);
-        grew
     }
 }
 

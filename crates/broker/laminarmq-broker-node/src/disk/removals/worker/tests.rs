@@ -1,15 +1,12 @@
 use super::*;
 use crate::base::env::Env;
 use crate::disk::budget::DiskBudget;
-use crate::disk::space::Space;
+use crate::disk::space::tests::half_empty;
 use laminarmq::{Append, FileEnv, Log, LogOptions, poll_ready};
 use laminarmq_shard::space::Level;
 
 fn removals(root: &Path) -> Removals {
-    Removals::new(
-        Space::half_empty(root),
-        Arc::new(DiskBudget::new(Env::system())),
-    )
+    Removals::new(half_empty(root), Arc::new(DiskBudget::new(Env::system())))
 }
 
 fn directory(root: &Path, file_bytes: u64) -> [PathBuf; 1] {

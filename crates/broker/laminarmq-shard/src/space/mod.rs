@@ -1,4 +1,15 @@
-//! Free disk space, as shards see it.
+//! Free disk space: what shards see of it, and the [`Keeper`] that decides who gets it.
+
+mod keeper;
+pub mod limits;
+mod rooms;
+mod volume;
+
+#[cfg(test)]
+mod tests;
+
+pub use keeper::{CopyRoom, Keeper, SpaceNumbers};
+pub use volume::{Measure, Volume};
 
 use laminarmq_types::ids::NodeId;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
