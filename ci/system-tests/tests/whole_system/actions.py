@@ -104,7 +104,11 @@ class Operator:
 
     def revoke_right(self):
         topic = f"report-{len(self.ledger.revoked)}"
-        self.cluster.call("DELETE", "acls", **rule(CLERK, "describe", "topic", topic))
+        # An attempt without a response may have deleted it.
+        expected = [200, 204] if self.begins() else [200, 204, 404]
+        response = self.cluster.send("DELETE", "/v1/acls", **rule(CLERK, "describe", "topic", topic))
+        if response.status not in expected:
+            raise Refused(response.body)
         self.ledger.revoked.add(topic)
 
     def restore_topic(self):

@@ -61,10 +61,12 @@ class Writer(Application):
     def __init__(self, system, ledger, topic, size=100):
         super().__init__(system, ledger)
         self.topic, self.size, self.name = topic, size, f"the producer of {topic}"
-        self.producer, self.partitions, self.has_failed = None, [], False
+        self.producer, self.incarnation, self.partitions, self.has_failed = None, None, [], False
 
     def step(self):
-        if self.producer is None:
+        # After a topic is recreated, librdkafka ignores new leaders until their epoch has reached that of the old topic.
+        if self.producer is None or self.incarnation is not self.ledger.topics[self.topic]:
+            self.incarnation = self.ledger.topics[self.topic]
             settings = {"enable.idempotence": True, "message.timeout.ms": 30_000, "topic.metadata.refresh.interval.ms": 2000}
             self.producer = Producer(self.cluster.client_settings() | settings)
         try:
