@@ -142,6 +142,7 @@ def simulator(first_seed: int, seeds: int, nodes: int) -> str:
 {run} --scenario groups --seed {first_seed} --seeds {seeds // 4} --require-all
 {run} --scenario queues --seed {first_seed} --seeds {seeds} --require-all
 {run} --scenario withdrawals --seed {first_seed} --seeds {seeds // 2} --require-all
+{run} --scenario full-disks --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scenario mirrors --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scenario backups --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scenario tiers --seed {first_seed} --seeds {seeds // 2} --require-all

@@ -3,6 +3,7 @@
 //! All syncs are counted, and each can be the one at which the power fails. Then it returns an error, like all
 //! later syncs, until [`Disk::crash`] determines the remaining data.
 
+mod capacity;
 mod damage;
 mod journal;
 mod state;
@@ -18,6 +19,7 @@ use laminarmq::{
 
 use crate::random::Random;
 
+pub(crate) use capacity::{Capacity, FiniteDisk};
 pub(crate) use damage::Harm;
 use state::StateFiles;
 
@@ -85,6 +87,7 @@ pub(crate) struct Disk {
     segments: MemEnv,
     state: Arc<Mutex<StateFiles>>,
     power: Arc<Mutex<Power>>,
+    finite: Option<FiniteDisk>,
 }
 
 impl Disk {
@@ -97,6 +100,7 @@ impl Disk {
             segments: MemEnv::new(),
             state: Arc::default(),
             power: Arc::new(Mutex::new(power)),
+            finite: None,
         }
     }
 
@@ -116,6 +120,7 @@ impl Disk {
     pub(crate) fn another_log(&self, like: Option<&Self>) -> Self {
         let segments = like.map_or_else(MemEnv::new, |it| it.copy().segments);
         Self {
+            finite: (self.finite()).map(|it| FiniteDisk::with_log(&it.capacity, &segments)),
             segments,
             state: Arc::default(),
             power: Arc::clone(&self.power),
@@ -168,7 +173,9 @@ impl Disk {
 
     /// Cancels all scheduled faults.
     pub(crate) fn cancel_faults(&self) {
-        self.fill(None);
+        if self.finite.is_none() {
+            self.fill(None);
+        }
         let mut power = lock(&self.power);
         power.cut_at = None;
         power.fail_next = false;
@@ -187,7 +194,7 @@ impl Disk {
     fn allocate_state(&self, bytes: usize) -> usize {
         let mut power = lock(&self.power);
         let Some(space) = &mut power.state_space else {
-            return bytes;
+            return self.fitting(bytes);
         };
         let fits = bytes.min(*space);
         *space -= fits;

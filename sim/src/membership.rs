@@ -196,7 +196,6 @@ impl Cluster {
             let is_early = early.is_some_and(|trim| replica.trim_early(trim));
             replica.announce_start(|_| true);
             replica.align_starts();
-            replica.save_commit();
             let early_start = is_early.then(|| replica.start_offset().get());
             self.workload.history.early_starts.extend(early_start);
             self.counts.early_trims += u64::from(is_early);

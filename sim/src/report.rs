@@ -310,6 +310,10 @@ counts! {
     full_disks: "full disks",
     /// Ticks at which a replica waited for free space on its disk.
     ticks_on_full_disk: "ticks of replicas that wait for free space",
+    /// Ticks at which a node had only the space for deletions left.
+    exhausted_ticks: "ticks of exhausted disks",
+    /// Segments whose rest was copied to free their deleted records.
+    reclaimed_segments: "segments copied after a trim",
     /// Disks that were replaced by empty ones.
     wipes: "wiped disks",
     /// Disks of replaced nodes that returned with their old content.
@@ -432,6 +436,13 @@ impl Counts {
             ]),
             Scenario::Trio => self.missing(),
             Scenario::Withdrawals => absent(&[(self.withdrawals, "withdrawals")]),
+            Scenario::FullDisks => absent(&[
+                (self.ticks_on_full_disk, "writes that wait for space"),
+                (self.exhausted_ticks, "exhausted disks"),
+                (self.reclaimed_segments, "copied segments"),
+                (self.early_trims, "early trims"),
+                (self.withdrawals, "withdrawals"),
+            ]),
             Scenario::Nodes => self.missing_with_nodes(),
             Scenario::Membership => self.missing_with_membership(),
             Scenario::Corruption | Scenario::Disks => self.missing_with_damage(scenario),

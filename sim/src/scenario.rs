@@ -35,6 +35,8 @@ pub enum Scenario {
     Corruption,
     /// As [`Self::Nodes`], with corrupt files and disks that hang.
     Disks,
+    /// One to three whole nodes with disks of a few megabytes, which producers and another program fill.
+    FullDisks,
     /// As [`Self::Membership`], with more partitions, small and large batches, and a check of each log after each crash.
     Journal,
     /// Whole nodes with transactional producers. A quarter of the seeds each has the faults of [`Self::Nodes`] and of
@@ -77,6 +79,7 @@ const SCENARIOS: &[(Scenario, &str)] = &[
     (Scenario::Membership, "membership"),
     (Scenario::Corruption, "corruption"),
     (Scenario::Disks, "disks"),
+    (Scenario::FullDisks, "full-disks"),
     (Scenario::Journal, "journal"),
     (Scenario::JournalSyncs, "journal-syncs"),
     (Scenario::Transactions, "transactions"),
@@ -412,7 +415,7 @@ fn run_scenario(options: &Options) -> Ended {
         // Short, because suspensions that add up to a day confirm the new time.
         Scenario::ClockJumps | Scenario::WrongClocks => nodes(with_faults_for(15_000)),
         Scenario::Single => single(&plan),
-        Scenario::Restores => nodes(with_faults_for(40_000)),
+        Scenario::Restores | Scenario::FullDisks => nodes(with_faults_for(40_000)),
         Scenario::Tiers if has_long_outage(options.seed) => nodes(with_faults_for(45_000)),
         Scenario::Backups | Scenario::Tiers => nodes(with_faults_for(22_000)),
         Scenario::Transactions | Scenario::Queues | Scenario::Mirrors => {

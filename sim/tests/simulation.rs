@@ -184,6 +184,11 @@ fn withdrawals_lose_no_committed_entry() {
 }
 
 #[test]
+fn remedies_free_full_disks_and_lose_nothing() {
+    assert_passes(plain(Scenario::FullDisks), 40);
+}
+
+#[test]
 fn each_point_of_a_backup_is_consistent_until_it_expires() {
     assert_passes(plain(Scenario::Backups), 24);
 }

@@ -29,6 +29,11 @@ fn membership() {
 }
 
 #[test]
+fn full_disks() {
+    assert_passes(Scenario::FullDisks);
+}
+
+#[test]
 fn journal() {
     assert_passes(Scenario::Journal);
 }

@@ -100,6 +100,7 @@ impl JournalFs for Disk {
     }
 
     fn has_room(&self, _bytes: u64) -> bool {
-        !self.is_full()
+        // A broker has no journal on disks as small as the finite ones.
+        !self.is_full() && self.finite().is_none()
     }
 }

@@ -60,6 +60,11 @@ impl StateFiles {
         Ok(&mut self.files[at])
     }
 
+    pub(super) fn bytes(&self) -> u64 {
+        let files = self.names.values().map(|at| &self.files[*at]);
+        files.map(|file| file.live.len() as u64).sum()
+    }
+
     /// Flips a bit of a file. Returns false if it is missing or empty.
     pub(super) fn flip(&mut self, name: &str, random: &mut Random) -> bool {
         let Some(file) = self.file(name).ok().filter(|it| !it.live.is_empty()) else {
@@ -115,6 +120,9 @@ impl StateFs for Disk {
     }
 
     fn write(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        if self.fitting(bytes.len()) < bytes.len() {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
         let mut state = lock(&self.state);
         if !state.names.contains_key(name) {
             let at = state.files.len();

@@ -318,6 +318,9 @@ impl World {
         if self.has_suspects() {
             return Some("a log is corrupt".to_owned());
         }
+        if let Some(reason) = self.full_disk() {
+            return Some(reason);
+        }
         if !self.are_clients_done() {
             return Some("a client has no acknowledgement".to_owned());
         }

@@ -16,6 +16,7 @@ use laminarmq_metadata::{
 };
 use laminarmq_replica::{GroupId, GroupState, RaftStateFile, Replica, ReplicaConfig, ReplicaId};
 use laminarmq_shard::queues::QueueBudget;
+use laminarmq_shard::space::Keeper;
 use laminarmq_shard::{AssignedPartition, CacheLimits, Input, Readiness, Shard};
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use laminarmq_types::limits::TRANSACTIONAL_ID_RETENTION;
@@ -25,6 +26,7 @@ use super::directory::PartitionDirectory;
 use super::engine::{Engine, Requester, Simulated};
 use super::producer_ids::ProducerIds;
 use super::promises::Promises;
+use super::topics::TOPIC;
 use super::world::{START_MS, World};
 use crate::corruption::Marks;
 use crate::disk::Disk;
@@ -76,6 +78,8 @@ impl World {
     }
 
     pub(super) fn open_metadata(&mut self, id: NodeId) -> Result<(), String> {
+        let disk = self.nodes[&id].directory.root.finite().cloned();
+        let keeper = disk.map(|disk| Keeper::open(disk).expect("it can be measured"));
         let mut states = RaftStateFile::open(self.nodes[&id].directory.root.clone())
             .map_err(|error| error.to_string())?;
         let journal = self
@@ -94,8 +98,9 @@ impl World {
             config,
             states.get(METADATA_GROUP).cloned(),
         )?;
+        let shard = (keeper.clone()).map_or_else(Shard::new, |keeper| Shard::on(keeper));
         let engine = Engine {
-            shard: Shard::new()
+            shard: shard
                 .with_cache_limits(CACHES)
                 .with_queue_limits(self.queues.limits)
                 .with_queue_budget(QueueBudget::new(self.queues.memory_max)),
@@ -107,7 +112,9 @@ impl World {
             inputs: vec![assign(replica)],
             states,
             journal,
-            write_behind: self.write_behind(),
+            write_behind: (keeper.as_ref())
+                .map_or_else(|| self.write_behind(), |it| it.write_behind(1 << 20)),
+            keeper,
             coordinators: BTreeMap::new(),
             transactions: None,
             producer_ids: ProducerIds::new(id, self.random.next()),
@@ -354,6 +361,9 @@ impl World {
     fn open_topic(&mut self, id: NodeId, topic: &Topic) -> Result<(), String> {
         let (replicas, settings) = (self.replicas(id), settings_of(topic));
         let Reassignment { delete, open } = self.running(id).opened.reassignment(topic, id);
+        if let Some(keeper) = self.keeper(id).filter(|_| !open.is_empty()) {
+            keeper.make_room(open.len());
+        }
         for placed in open
             .iter()
             .filter(|it| !delete.contains(it))
@@ -409,12 +419,15 @@ impl World {
             .wall_clock
             .possible_times(steady_ms)
             .latest_ms;
+        let lowered = self.lowered_retention();
         let engine = self.running(id);
         for topic in engine.metadata.state().topics() {
             let settings = settings_of(topic);
+            let mut retention = settings.retention_in_effect();
+            retention.bytes = lowered.filter(|_| topic.name == TOPIC).or(retention.bytes);
             let inputs = topic.partitions.iter().map(|it| Input::Retain {
                 group: it.group,
-                retention: settings.retention_in_effect(),
+                retention,
                 queue: settings
                     .queue
                     .is_declared

@@ -1,6 +1,7 @@
 //! A running node: steps its shard, and performs the outputs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use laminarmq_coordinator::groups::{self, Coordinator};
@@ -11,6 +12,7 @@ use laminarmq_metadata::{Command, MetadataMachine, OpenReplicas};
 use laminarmq_replica::journal::Journal;
 use laminarmq_replica::{FetchPlan, GroupId, LogIndex, PersistJob, RaftStateFile, TrimTo};
 use laminarmq_shard::envelope::Envelope;
+use laminarmq_shard::space::Keeper;
 use laminarmq_shard::{Input, Output, QueueInput, Shard, ShardTypeConfig};
 use laminarmq_types::ShardError;
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
@@ -29,7 +31,7 @@ use super::topics::Call;
 use super::transactions::Caller;
 use super::world::{Event, Local, World, number};
 use crate::checkers::Broken;
-use crate::disk::Disk;
+use crate::disk::{Disk, FiniteDisk};
 use crate::network::describe;
 use crate::scenario::Canary;
 use laminarmq_coordinator::transactions;
@@ -102,6 +104,8 @@ pub(super) enum Requester {
 
 pub(super) struct Engine {
     pub(super) shard: Shard<Simulated>,
+    /// Set if its disk is finite.
+    pub(super) keeper: Option<Arc<Keeper<FiniteDisk>>>,
     pub(super) inputs: Vec<Input<Simulated>>,
     pub(super) states: RaftStateFile<Disk>,
     pub(super) journal: Journal<Disk, Disk>,
@@ -249,6 +253,9 @@ impl World {
                 self.send(id, to, || Event::Heartbeat { from: id, to });
             }
         }
+        self.check_free_space(id, ticks);
+        self.check_waiting_writes(id)?;
+        self.count_blocked_trims(id);
         if self.has_bad_disks {
             self.watch_disk(id, ticks);
         }
@@ -260,10 +267,14 @@ impl World {
         if ticks % SECOND_TICKS == 1 {
             self.register(id);
             if !self.suspends_expiry {
+                self.keep_rooms(id);
                 self.check_retention(id);
             }
+            self.reclaim(id)?;
         }
-        self.report_epoch(id)?;
+        if self.engine(id).is_some() {
+            self.report_epoch(id)?;
+        }
         if self.engine(id).is_none() {
             return Ok(());
         }

@@ -21,6 +21,9 @@ impl World {
         if self.clock_faults == ClockFaults::OnlyJumps {
             return self.jump_all_clocks();
         }
+        if self.inject_full_disks() {
+            return;
+        }
         let (id, other) = (self.random.pick(&self.ids), self.random.pick(&self.ids));
         if self.has_bad_disks && self.random.per_mille(500) {
             return self.inject_disk_fault(id);
@@ -54,13 +57,7 @@ impl World {
                 .root
                 .cut_at(Some(directory.root.syncs() + self.random.below(30))),
             24..26 => directory.root.fail_next_sync(),
-            26..32 => {
-                self.counts.full_disks += 1;
-                directory
-                    .disks()
-                    .for_each(|disk| disk.fill(Some(self.random.below(500))));
-                self.note(format_args!("{id}'s disk is full"));
-            }
+            26..32 => self.fill_disk(id),
             32..42 => {
                 for other in self.others(id) {
                     self.block(id, other);
@@ -73,10 +70,7 @@ impl World {
             62..66 => self.reset_connections(id),
             _ => {
                 self.network.heal();
-                self.nodes
-                    .values()
-                    .flat_map(|it| it.directory.disks())
-                    .for_each(|disk| disk.fill(None));
+                self.unfill_disks();
                 self.note("partitions heal, and disks have space");
                 self.correct_clocks();
             }
@@ -208,11 +202,16 @@ impl World {
         older.facts.origin.is_copied || self.others(id).into_iter().all(knows)
     }
 
-    pub(super) fn end_faults(&mut self) {
+    pub(super) fn repair_network(&mut self) {
         self.network.heal();
-        self.correct_clocks();
         let faults = &mut self.network.network_faults;
         (faults.loss, faults.repeat, faults.late) = (0, 0, 0);
+    }
+
+    pub(super) fn end_faults(&mut self) {
+        self.repair_network();
+        self.correct_clocks();
+        self.unfill_disks();
         for id in self.ids.clone() {
             self.nodes[&id]
                 .directory

@@ -64,6 +64,9 @@ impl World {
             self.counts.unsynced_lost += lost;
             self.counts.unsynced_kept += kept;
         }
+        if let Some(disk) = self.nodes[&id].directory.root.finite() {
+            disk.capacity.fit_after_crash();
+        }
     }
 
     /// A node has failed. Without a fault of its disk as the cause, this is a violation.

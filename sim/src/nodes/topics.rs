@@ -32,6 +32,8 @@ pub(super) struct TopicClients {
     pub(super) producers: Vec<Producer>,
     /// The numbers of records of a batch, of which one is chosen.
     batch_sizes: &'static [i32],
+    /// Shorter values are padded.
+    value_bytes: usize,
 }
 
 impl TopicClients {
@@ -40,6 +42,14 @@ impl TopicClients {
             partitions: (0..partitions).map(|_| Observed::default()).collect(),
             producers: (0..2 * partitions).map(|_| Producer::default()).collect(),
             batch_sizes,
+            value_bytes: 0,
+        }
+    }
+
+    pub(super) fn with_value_bytes(self, value_bytes: usize) -> Self {
+        Self {
+            value_bytes,
+            ..self
         }
     }
 }
@@ -144,6 +154,8 @@ impl World {
         } else {
             -1
         };
+        let of_full_disks = self.full_disks.as_ref().filter(|_| topic == TOPIC);
+        let segment_bytes = of_full_disks.map_or(segment_bytes, |it| it.segment_bytes);
         let mut configs = BTreeMap::from([
             ("segment.bytes".to_owned(), segment_bytes.to_string()),
             ("retention.ms".to_owned(), retention.to_string()),
@@ -246,6 +258,11 @@ impl World {
         }
         let pause = self.random.pick(&[10, 200, 1_500]);
         self.within(pause, Event::Produce(client));
+        self.send_batch(client, self.topics.batch_sizes);
+    }
+
+    /// Repeats the pending batch, or sends a new one with one of these numbers of records.
+    pub(super) fn send_batch(&mut self, client: usize, sizes: &[i32]) {
         let partition = client % self.topics.partitions.len();
         let Some((id, group, to)) = self.connect(TOPIC, partition) else {
             return;
@@ -261,9 +278,12 @@ impl World {
                 epoch: 0,
                 sequence: producer.sequence,
             };
-            let count = self.random.pick(self.topics.batch_sizes);
+            let count = self.random.pick(sizes);
             let values = (0..count)
                 .map(|place| format!("{request}.{place}"))
+                .map(|value| {
+                    value.clone() + &" ".repeat(self.topics.value_bytes.saturating_sub(value.len()))
+                })
                 .collect();
             producer.sequence += count;
             self.counts.invoked += 1;
@@ -335,48 +355,54 @@ impl World {
     pub(super) fn consume(&mut self) {
         self.within(200, Event::Consume);
         let partition = self.random.pick(&[0, self.topics.partitions.len() - 1]);
+        let back = if self.tiers.is_some() { 120 } else { 12 };
+        let end = self.topics.partitions[partition].records.len() as u64;
+        let about = end.saturating_sub(self.random.below(back));
+        if !self.is_calm() && self.full_disks.is_none() && self.random.per_mille(30) {
+            return self.trim(partition, about);
+        }
         let Some((id, group, to)) = self.connect(TOPIC, partition) else {
             return;
         };
-        let trims = !self.is_calm() && self.random.per_mille(30);
-        let back = if self.tiers.is_some() { 120 } else { 12 };
-        let observed = &mut self.topics.partitions[partition];
-        let about = (observed.records.len() as u64).saturating_sub(self.random.below(back));
-        let (offset, reply) = (
-            Offset(about),
-            Call {
+        let query = FetchQuery {
+            offset: Offset(about),
+            max_bytes: 500,
+            at_least_one: true,
+            isolation: Isolation::ReadCommitted,
+        };
+        self.running(id).inputs.push(Input::Read {
+            reads: vec![Read {
+                group,
+                query,
+                epoch: None,
+                from: ReadFrom::Leader,
+                tail_cache: TailCacheUse::Allowed,
+            }],
+            reply: ReadCall::Consumer(Call {
                 partition,
                 to,
                 about,
-            },
-        );
-        let input = if trims {
-            observed.history.to_delete = about.max(observed.history.to_delete);
-            self.allow_trim(group, about);
-            Input::Trim {
-                group,
-                to: TrimTo::Offset(offset),
-                reply: Some(reply),
-            }
-        } else {
-            let query = FetchQuery {
-                offset,
-                max_bytes: 500,
-                at_least_one: true,
-                isolation: Isolation::ReadCommitted,
-            };
-            Input::Read {
-                reads: vec![Read {
-                    group,
-                    query,
-                    epoch: None,
-                    from: ReadFrom::Leader,
-                    tail_cache: TailCacheUse::Allowed,
-                }],
-                reply: ReadCall::Consumer(reply),
-            }
+            }),
+        });
+    }
+
+    /// Deletes the records before the offset `about`.
+    pub(super) fn trim(&mut self, partition: usize, about: u64) {
+        let Some((id, group, to)) = self.connect(TOPIC, partition) else {
+            return;
         };
-        self.running(id).inputs.push(input);
+        let history = &mut self.topics.partitions[partition].history;
+        history.to_delete = about.max(history.to_delete);
+        self.allow_trim(group, about);
+        self.running(id).inputs.push(Input::Trim {
+            group,
+            to: TrimTo::Offset(Offset(about)),
+            reply: Some(Call {
+                partition,
+                to,
+                about,
+            }),
+        });
     }
 
     pub(super) fn fetched(
@@ -389,9 +415,11 @@ impl World {
             self.fill_from_tier(&mut plan)?;
         }
         // A leader whose batches wait for disk space applies trims before their commit.
-        let may_be_early = self
-            .replica(id, plan.group)
-            .is_some_and(|replica| replica.has_unwritten_data());
+        // With finite disks, so does one whose followers are full.
+        let may_be_early = self.replica(id, plan.group).is_some_and(|replica| {
+            replica.has_unwritten_data()
+                || (self.full_disks.is_some() && replica.has_trimmed_early())
+        });
         let history = &mut self.topics.partitions[call.partition].history;
         history
             .early_starts

@@ -20,6 +20,7 @@ use super::directory::Directory;
 use super::disks::{Hang, LastHang};
 use super::engine::Engine;
 use super::forwarding::Forwarded;
+use super::full_disks::FullDisks;
 use super::groups::GroupClients;
 use super::mirrors::{MirrorEvent, Mirrors};
 use super::queues::{QueueClients, QueueEvent};
@@ -73,6 +74,7 @@ pub(super) enum Event {
     Mirror(MirrorEvent),
     Backup(Box<BackupEvent>),
     Restore,
+    FreeDisks,
     Fault,
     CheckSettled,
 }
@@ -152,6 +154,8 @@ pub(super) struct World {
     pub(super) transactions: TransactionClients,
     pub(super) queues: QueueClients,
     pub(super) mirrors: Mirrors,
+    /// Set in the scenario of full disks.
+    pub(super) full_disks: Option<FullDisks>,
     /// Set in the scenario of restores.
     pub(super) restores: Option<Restores>,
     /// Set in the original cluster of the scenario of backups.
@@ -214,6 +218,7 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
             (Changes::Redundant, 4),
         ]),
         Scenario::Journal | Scenario::JournalSyncs => (Changes::Any, 3),
+        Scenario::FullDisks => (Changes::Any, random.pick(&[1, 2, 3, 3, 3])),
         Scenario::Queues | Scenario::Mirrors if plan.seed % 8 == 1 => (Changes::Any, 1),
         Scenario::Transactions | Scenario::Groups | Scenario::Queues | Scenario::Mirrors
             if plan.seed % 4 == 1 =>
@@ -247,6 +252,7 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
         Scenario::ClockJumps => world.clock_faults = ClockFaults::OnlyJumps,
         Scenario::WrongClocks => world.set_wrong_clocks(),
         Scenario::Restores => world.prepare_restores(),
+        Scenario::FullDisks => world.prepare_full_disks(plan),
         Scenario::Queues => world.prepare_queues(),
         Scenario::Backups => world.prepare_backups(plan),
         Scenario::Tiers => world.prepare_tiers(plan),
@@ -303,6 +309,7 @@ impl World {
             transactions: TransactionClients::default(),
             queues: QueueClients::default(),
             mirrors: Mirrors::default(),
+            full_disks: None,
             restores: None,
             backups: None,
             agents: None,
@@ -341,7 +348,9 @@ impl World {
             // Their checks know one history.
             Event::Operate | Event::Consume | Event::Member(_) if self.restores.is_some() => {}
             Event::Operate if self.backups.as_ref().is_some_and(|it| !it.has_operator) => {}
+            Event::Operate if self.full_disks.is_some() => {}
             Event::Operate => self.operate(),
+            Event::FreeDisks => self.free_disks(),
             Event::Produce(producer) => self.produce(producer),
             Event::Consume => self.consume(),
             Event::Member(member) => self.send_as_member(member)?,

@@ -25,7 +25,7 @@ use super::in_sync::InSync;
 use super::log_size::LogSize;
 use super::reclaim::{self, Scarcity};
 use super::retention::{Observed, RetentionTime, Since};
-use super::watched_trims::{TrimCause, WatchedTrims};
+use super::watched_trims::{Stall, TrimCause, WatchedTrims};
 use super::{
     Ack, Append, AssignedPartition, Lookup, NextScrub, OnRecovered, Output, PartitionStatus, Read,
     ReadFrom, Readiness, ShardTypeConfig, retention,
@@ -111,11 +111,12 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     pub(crate) doubtful_tier_end: Offset,
     pub(crate) store: StoreState,
     watched_trims: Option<Box<WatchedTrims>>,
+    stall: Stall,
     /// Ticks since full followers were sent the start of the log.
     announcement_ticks: u32,
     /// The in-sync replicas have changed since the last tick, so some may have an earlier start.
     must_align_starts: bool,
-    /// The replica has stepped down for a blocked trim, and no leader is known since.
+    /// The replica has stepped down for batches that full disks cannot store, and no leader is known since.
     stands_aside: bool,
     /// The term and the base offset of the last batch that was acknowledged before its commit.
     acknowledged_early: Option<(Term, Offset)>,
@@ -196,6 +197,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             doubtful_tier_end: Offset(0),
             store: StoreState::default(),
             watched_trims: None,
+            stall: Stall::default(),
             announcement_ticks: 0,
             must_align_starts: false,
             stands_aside: false,
@@ -328,10 +330,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         {
             plan.trim = reclaim::trim_inside(self.replica.log(), end, time, &rules);
         }
-        if self.replica.is_leader()
-            && reclaim::needs_roll(self.replica.log(), scarcity)
-            && self.has_room_for_roll()
-        {
+        if self.needs_roll(scarcity) && self.has_room_for_roll() {
             self.replica.roll_now();
         }
         if rules.is_suspended {

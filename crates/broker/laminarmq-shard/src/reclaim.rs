@@ -5,11 +5,14 @@
 
 use super::retention::RetentionTime;
 use crate::space::DiskSpace;
-use laminarmq::{EntryInfo, Log, LogEnv, SegmentInfo, poll_ready};
-use laminarmq_replica::{LogIndex, TrimTo};
+use laminarmq::{EntryInfo, Log, LogEnv, ReadError, SegmentInfo, SegmentRewrite, poll_ready};
+use laminarmq_replica::{FLAG_ROLL, LogIndex, TrimTo};
 use laminarmq_types::limits::{FULL_ROLL_BYTES_MIN, SHORT_DELETED_BYTES_MIN};
 use laminarmq_types::retention::Retention;
 use std::ops::Range;
+
+/// An upper bound of the size of an entry in an index file, in bytes.
+const INDEX_ENTRY_BYTES: u64 = 64;
 
 /// How much the space of deleted records is worth.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,6 +47,20 @@ impl Scarcity {
             Self::Plenty => deleted >= (1 << 20) && deleted / 3 >= kept,
             Self::Short => deleted >= SHORT_DELETED_BYTES_MIN && deleted >= kept / 8,
         }
+    }
+
+    /// The space in bytes for a copy of a segment from the entry `start` on. `None`: it would not free enough.
+    pub fn room_for_copy<E: LogEnv>(
+        self,
+        segment: &SegmentRewrite<E>,
+        start: u64,
+    ) -> Result<Option<u64>, ReadError> {
+        let info = segment.info();
+        let deleted = segment.bytes_before(start)?;
+        let kept = info.store_bytes - deleted;
+        let index_bytes = (info.end_index.saturating_sub(start)).saturating_mul(INDEX_ENTRY_BYTES);
+        let is_due = self.is_worth_a_copy(deleted, info);
+        Ok(is_due.then_some(kept + index_bytes.min(kept)))
     }
 }
 
@@ -121,6 +138,16 @@ pub(super) fn needs_roll<E: LogEnv>(log: &Log<E>, scarcity: Scarcity) -> bool {
         first.is_write
             && start > first.base_index
             && scarcity.is_worth_a_copy(bytes_before(log, start, &first), &first)
+    })
+}
+
+/// Whether the log is one segment that a snapshot has begun. The other replicas have not rolled there, so their write segments may have
+/// deleted records that this one never had.
+pub(super) fn begins_without_roll<E: LogEnv>(log: &Log<E>) -> bool {
+    log.segments().next().is_some_and(|first| {
+        first.is_write
+            && first.base_index > 1
+            && entry(log, first.base_index).is_some_and(|entry| entry.flags & FLAG_ROLL == 0)
     })
 }
 
@@ -240,6 +267,20 @@ mod tests {
         poll_ready(log.append(Append::default())).unwrap();
         let all = sealed + log.write_segment_bytes();
         assert_eq!(freed_bytes(&log, all, None), sealed);
+    }
+
+    #[test]
+    fn only_a_segment_of_a_snapshot_begins_without_a_roll() {
+        let mut log = log(&[0; 4]);
+        for (base, flags, is_own) in [(10, 0, true), (20, FLAG_ROLL, false)] {
+            poll_ready(log.reset(base)).unwrap();
+            let record = Append {
+                flags,
+                ..Append::default()
+            };
+            poll_ready(log.append(record)).unwrap();
+            assert_eq!(begins_without_roll(&log), is_own);
+        }
     }
 
     #[test]

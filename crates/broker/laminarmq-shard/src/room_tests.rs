@@ -143,23 +143,25 @@ fn blocked_trim_is_applied_early_only_if_a_majority_is_full() {
 }
 
 #[test]
-fn waiting_batches_are_discarded_if_an_early_trim_cannot_free_a_full_majority() {
+fn waiting_batches_are_discarded_and_acknowledged_ones_only_for_a_trim() {
     let trim = |offset| Input::Trim {
         group: ONE,
         to: TrimTo::Offset(Offset(offset)),
         reply: 100,
     };
-    for (full, to, start, end) in [
-        (&[2][..], 5, 0, 9),
-        (&[2, 3], 0, 0, 9),
-        (&[2, 3], 50, 0, 9),
-        (&[2, 3], 5, 5, 8),
+    for (full, ack, to, start, end) in [
+        (&[2][..], QUORUM, 5, 0, 9),
+        (&[2, 3], QUORUM, 0, 0, 8),
+        (&[2, 3], QUORUM, 5, 5, 8),
+        (&[2, 3], Ack::Leader, 0, 0, 9),
+        (&[2, 3], Ack::Leader, 50, 0, 9),
+        (&[2, 3], Ack::Leader, 5, 5, 8),
     ] {
         let mut cluster = TestCluster::new();
         (0..8).for_each(|number| cluster.append(1, number, QUORUM, 1));
         cluster.space(2).set_level(Level::Exhausted);
         cluster.space(3).set_level(Level::Exhausted);
-        cluster.append(1, 8, QUORUM, 2);
+        cluster.append(1, 8, ack, 2);
         cluster.space(1).set_full_nodes(nodes(full));
         cluster.input(1, trim(to));
         cluster.ticks(2 * STALLED_TRIM_TICKS);

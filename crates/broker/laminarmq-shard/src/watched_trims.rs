@@ -1,7 +1,7 @@
 //! The trims that a leader applies early if full disks keep them from being committed.
 
 use laminarmq_replica::{EarlyTrim, Offset, Term};
-use laminarmq_types::limits::{BLOCKED_TRIM_TICKS, STALLED_TRIM_TICKS};
+use laminarmq_types::limits::BLOCKED_TRIM_TICKS;
 
 /// Who has asked for a trim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,47 +16,33 @@ pub(super) struct WatchedTrims {
     pub(super) term: Term,
     pub(super) requested: Countdown,
     pub(super) expired: Countdown,
-    pub(super) stall: Option<Stall>,
 }
 
 impl WatchedTrims {
     pub(super) fn is_idle(&self) -> bool {
-        self.requested.is_idle() && self.expired.is_idle() && self.stall.is_none()
+        self.requested.is_idle() && self.expired.is_idle()
     }
 }
 
-/// Measures how long a trim has waited behind batches of which none was committed.
-#[derive(Debug)]
+/// The wait of a leader's batches for their commit.
+#[derive(Debug, Default)]
 pub(super) struct Stall {
-    /// A request takes precedence.
-    pub(super) cause: TrimCause,
-    /// The end of the batches before the trim.
-    end: Offset,
+    /// A client has asked for a trim that waits behind them.
+    pub(super) has_request: bool,
     high_watermark: Offset,
     ticks: u32,
 }
 
 impl Stall {
-    pub(super) fn new(cause: TrimCause, end: Offset) -> Self {
-        Self {
-            cause,
-            end,
-            high_watermark: Offset(0),
-            ticks: 0,
+    /// Returns the number of ticks since a batch was last committed.
+    pub(super) fn tick(&mut self, high_watermark: Offset) -> u32 {
+        if high_watermark != self.high_watermark {
+            self.has_request &= self.ticks == 0;
+            self.high_watermark = high_watermark;
+            self.ticks = 0;
         }
-    }
-
-    /// Returns whether the wait is over: the batches are committed, or none was for [`STALLED_TRIM_TICKS`].
-    pub(super) fn tick(&mut self, high_watermark: Offset) -> bool {
-        if high_watermark > self.high_watermark {
-            (self.high_watermark, self.ticks) = (high_watermark, 0);
-        }
-        self.ticks += 1;
-        !self.is_blocked() || self.ticks >= STALLED_TRIM_TICKS
-    }
-
-    pub(super) fn is_blocked(&self) -> bool {
-        self.high_watermark < self.end
+        self.ticks = self.ticks.saturating_add(1);
+        self.ticks
     }
 }
 

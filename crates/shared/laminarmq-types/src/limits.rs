@@ -292,7 +292,7 @@ pub const ELECTION_TICKS: u32 = laminarmq_replica::ELECTION_TICKS;
 /// when it got the request has stepped down by then.
 pub const BLOCKED_TRIM_TICKS: u32 = 4 * ELECTION_TICKS;
 
-/// Ticks after which that leader steps down, if the early trim has not freed enough space for the batches that wait.
+/// Ticks after which a leader steps down to discard batches that full disks keep from being committed.
 pub const STALLED_TRIM_TICKS: u32 = 3 * BLOCKED_TRIM_TICKS;
 
 /// Ticks after which a leader repeats the start of its log to followers that are full and behind.

@@ -9,15 +9,13 @@ use laminarmq_kafka::Uuid;
 use laminarmq_kafka::batch::Compression;
 use laminarmq_replica::GroupId;
 use laminarmq_shard::{Ack, Append, Input};
-use laminarmq_types::ShardError;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::topic_names::GROUPS_TOPIC;
-use tokio::sync::oneshot;
 
 use super::BackupEvent;
 use crate::checkers::Broken;
 use crate::compaction::Compacting;
-use crate::nodes::engine::{AppendCall, GroupReply, Simulated};
+use crate::nodes::engine::{AppendCall, GroupReply};
 use crate::nodes::world::World;
 use crate::producer::{Cleanup, build};
 
@@ -32,8 +30,6 @@ pub(in crate::nodes) struct Compaction {
     /// It is installed in the next step.
     written: RewrittenSegment,
 }
-
-type Reply<T> = Box<dyn FnOnce(Result<T, ShardError>) + Send>;
 
 /// Some values are larger than a small block.
 pub(super) fn value_at(number: u64) -> String {
@@ -143,17 +139,8 @@ impl World {
         self.running(id)
             .inputs
             .push(Input::ReportCompaction { group });
-        let Some(mut offered) = self.ask_shard(id, |reply| Input::Compactable { group, reply })?
-        else {
-            return Ok(None);
-        };
-        if let Some(ticket) = offered.unsynced.take() {
-            self.running(id).inputs.push(Input::SealedSynced {
-                group,
-                done: ticket.run(),
-            });
-        }
-        Ok(Compacting::of(offered).ok())
+        let offered = self.compactable(id, group)?;
+        Ok(offered.and_then(|offered| Compacting::of(offered).ok()))
     }
 
     fn install_segment(
@@ -176,23 +163,5 @@ impl World {
         ));
         self.counts.compacted += u64::from(is_used);
         Ok(is_used.then_some(pass))
-    }
-
-    /// `None`: the shard has refused, or the node has stopped.
-    fn ask_shard<T: Send + 'static>(
-        &mut self,
-        id: NodeId,
-        input: impl FnOnce(Reply<T>) -> Input<Simulated>,
-    ) -> Result<Option<T>, Broken> {
-        let (reply, mut response) = oneshot::channel();
-        self.running(id)
-            .inputs
-            .push(input(Box::new(|it| drop(reply.send(it.ok())))));
-        self.step(id)?;
-        Ok(response
-            .try_recv()
-            .ok()
-            .flatten()
-            .filter(|_| self.engine(id).is_some()))
     }
 }

@@ -10,9 +10,6 @@ use laminarmq_shard::Scarcity;
 use laminarmq_types::features::Feature;
 use laminarmq_types::topic_names::is_internal;
 
-/// An upper bound of the size of an entry in an index file, in bytes.
-const INDEX_ENTRY_BYTES: u64 = 64;
-
 impl Compactor {
     /// Keeps room for a copy, and makes those that are due.
     pub(super) async fn reclaim(&mut self, check: Check, pace: &mut Pace) {
@@ -84,19 +81,17 @@ impl Compactor {
             return Ok(false);
         };
         let info = *segment.info();
-        let deleted = segment.bytes_before(start).map_err(PassError::Read)?;
         let image = self.context.image();
         let rules = image
             .topic(&local.topic)
             .map(|topic| topic.settings.retention_in_effect());
         let scarcity = scarcity.for_segment(&info, &rules.unwrap_or_default());
-        if !scarcity.is_worth_a_copy(deleted, &info) {
+        let Some(bytes) = (scarcity.room_for_copy(&segment, start)).map_err(PassError::Read)?
+        else {
             return Ok(is_final);
-        }
-        let kept = info.store_bytes - deleted;
-        let index_bytes = (info.end_index - start).saturating_mul(INDEX_ENTRY_BYTES);
-        let room = (self.dir.space()).take_room_for_copy(kept + index_bytes.min(kept));
-        let _room = room.ok_or(CompactError::NoRoom(kept))?;
+        };
+        let room = self.dir.space().take_room_for_copy(bytes);
+        let _room = room.ok_or(CompactError::NoRoom(bytes))?;
         let _old_store = segment.hold_old_store();
         let copied = segment.run_from(start, EntryKind::Filler.as_u8(), |bytes| pace.step(bytes));
         let copied = copied.map_err(PassError::Rewrite)?;

@@ -1,62 +1,35 @@
-//! Frees full disks although the entry of a trim waits behind batches that they cannot store (`docs/adr/0016-full-disks.md`).
+//! Frees full disks although the entries that would do it wait behind batches that they cannot store (`docs/adr/0016-full-disks.md`).
 
 use super::Partition;
 use super::room::has_room;
 use crate::ShardTypeConfig;
 use crate::space::Level;
-use crate::watched_trims::{Stall, TrimCause, WatchedTrims};
-use laminarmq_replica::{EarlyTrim, TrimError, TrimTo};
-use laminarmq_types::limits::START_ANNOUNCEMENT_TICKS;
+use crate::watched_trims::{Stall, TrimCause};
+use laminarmq_replica::{EarlyTrim, TrimTo};
+use laminarmq_types::limits::{STALLED_TRIM_TICKS, START_ANNOUNCEMENT_TICKS};
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// Remembers a trim, in case it cannot be committed.
     pub(crate) fn watch_trim(&mut self, to: TrimTo, cause: TrimCause) {
-        let early = self.replica.plan_early_trim(to);
-        let Some(watched) = self.watched_trims_of_term() else {
+        if !self.leads_batches_of_others() {
             return;
-        };
-        let countdown = match cause {
-            TrimCause::Request => &mut watched.requested,
-            TrimCause::Retention => &mut watched.expired,
-        };
-        countdown.next = countdown.next.max(early);
-        // A new leader cannot resolve the trim yet. One that is invalid, or deletes nothing, is no reason for an election.
-        let deletes_records = match self.replica.start_after(to) {
-            Ok((_, start)) => start > self.replica.local_start_offset(),
-            Err(error) => {
-                matches!(error, TrimError::NotAvailable)
-                    && !matches!(to, TrimTo::Offset(offset) if offset <= self.replica.local_start_offset() || offset > self.replica.end_offset())
-            }
-        };
-        if deletes_records {
-            self.watch_stall(cause);
-        }
-    }
-
-    /// Discards the uncommitted batches later, if full disks then still keep them in front of an entry that would free space.
-    pub(crate) fn watch_stall(&mut self, cause: TrimCause) {
-        let end = self.replica.end_offset();
-        let Some(watched) = self.watched_trims_of_term() else {
-            return;
-        };
-        let stall = watched.stall.get_or_insert(Stall::new(cause, end));
-        if cause == TrimCause::Request {
-            stall.cause = cause;
-        }
-    }
-
-    /// `None` unless this replica leads others, and its log may be trimmed early.
-    fn watched_trims_of_term(&mut self) -> Option<&mut WatchedTrims> {
-        if !self.replica.is_leader()
-            || self.replica.is_only_member()
-            || self.replica.has_state_machine()
-        {
-            return None;
         }
         self.forget_outdated_trims();
         let watched = self.watched_trims.get_or_insert_default();
         watched.term = self.replica.leader_epoch();
-        Some(watched)
+        let countdown = match cause {
+            TrimCause::Request => &mut watched.requested,
+            TrimCause::Retention => &mut watched.expired,
+        };
+        countdown.next = countdown.next.max(self.replica.plan_early_trim(to));
+        let is_in_vain = matches!(to, TrimTo::Offset(offset) if offset <= self.replica.local_start_offset() || offset > self.replica.end_offset());
+        self.stall.has_request |= cause == TrimCause::Request && !is_in_vain;
+    }
+
+    fn leads_batches_of_others(&self) -> bool {
+        self.replica.is_leader()
+            && !self.replica.is_only_member()
+            && !self.replica.has_state_machine()
     }
 
     fn forget_outdated_trims(&mut self) {
@@ -70,24 +43,24 @@ impl<O: ShardTypeConfig> Partition<O> {
     /// Runs at each tick. Returns whether the partition has work to do.
     pub(crate) fn unblock_trims(&mut self) -> bool {
         let aligns = std::mem::take(&mut self.must_align_starts) && self.replica.align_starts();
-        let is_degraded =
-            self.replica.is_leader() && self.in_sync.len() < self.replica.members().voters.len();
-        let prepares = is_degraded && self.replica.prepare_early_trim();
-        aligns | prepares | self.apply_blocked_trim() | self.end_stall() | self.tend_full_nodes()
+        aligns | self.apply_blocked_trim() | self.end_stall() | self.tend_full_nodes()
     }
 
-    /// Discards the uncommitted batches if a trim is still blocked after its early part. If this leader cannot withdraw them, it
+    /// Discards the batches that full disks have kept from being committed for long. If this leader cannot withdraw them, it
     /// leaves the election to the others. The log of the winner ends with a batch that it could store.
     fn end_stall(&mut self) -> bool {
         if self.stands_aside && self.replica.leader().is_some() {
             self.set_standing_aside(false);
         }
         let high_watermark = self.replica.high_watermark();
-        let stall = (self.watched_trims.as_mut())
-            .and_then(|watched| watched.stall.take_if(|stall| stall.tick(high_watermark)));
-        if !stall.is_some_and(|stall| stall.is_blocked() && self.may_discard_batches(stall.cause)) {
+        if !self.leads_batches_of_others() || !self.replica.has_uncommitted_data() {
+            self.stall = Stall::default();
             return false;
         }
+        if self.stall.tick(high_watermark) < STALLED_TRIM_TICKS || !self.may_discard_batches() {
+            return false;
+        }
+        self.stall = Stall::default();
         if !self.replica.withdraw_uncommitted() {
             if !self.has_quorum_of_others() {
                 return false;
@@ -99,7 +72,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             group = self.group.get(),
             high_watermark = high_watermark.get(),
             end_offset = self.replica.end_offset().get(),
-            "stepping down, because a trim waits behind batches that full disks cannot store; the next leader discards them"
+            "stepping down, because batches that full disks cannot store hold up deletions; the next leader discards them"
         );
         true
     }
@@ -111,12 +84,12 @@ impl<O: ShardTypeConfig> Partition<O> {
         self.replica.members().has_quorum(can_vote)
     }
 
-    fn may_discard_batches(&self, cause: TrimCause) -> bool {
-        // With `acks=1`, producers do not send such batches again. Retention alone must not cause their loss.
+    fn may_discard_batches(&self) -> bool {
+        // With `acks=1`, producers do not send such batches again. Only a request for a trim may cause their loss.
         let has_acknowledged = self.acknowledged_early.is_some_and(|(term, offset)| {
             term == self.replica.leader_epoch() && offset >= self.replica.high_watermark()
         });
-        self.lacks_room_to_commit() && (cause == TrimCause::Request || !has_acknowledged)
+        self.lacks_room_to_commit() && (self.stall.has_request || !has_acknowledged)
     }
 
     fn set_standing_aside(&mut self, stands_aside: bool) {
@@ -133,11 +106,10 @@ impl<O: ShardTypeConfig> Partition<O> {
             return false;
         }
         let full = self.space.full_nodes();
-        let saves = self.lacks_room_to_commit() && self.replica.save_commit();
-        self.replica.announce_start(|peer| !has_room(peer, &full)) || saves
+        self.replica.announce_start(|peer| !has_room(peer, &full))
     }
 
-    fn lacks_room_to_commit(&self) -> bool {
+    pub(super) fn lacks_room_to_commit(&self) -> bool {
         !self.quorum_has_room() || self.replica.has_unwritten_data()
     }
 

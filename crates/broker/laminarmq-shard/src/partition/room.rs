@@ -8,6 +8,7 @@
 
 use super::Partition;
 use crate::ShardTypeConfig;
+use crate::reclaim::{self, Scarcity};
 use crate::space::{Level, Need};
 use laminarmq_kafka::batch::CheckedBatch;
 use laminarmq_replica::{FLAG_MARKER, Fatal, PeerBody, PeerMessage, ReplicaId};
@@ -85,10 +86,19 @@ impl<O: ShardTypeConfig> Partition<O> {
         self.space.full_nodes().contains(&node)
     }
 
+    /// Whether this leader should seal its write segment, so that a copy can free the deleted records in it, here or on a full node.
+    pub(super) fn needs_roll(&self, scarcity: Scarcity) -> bool {
+        let log = self.replica.log();
+        self.replica.is_leader()
+            && (reclaim::needs_roll(log, scarcity)
+                || (self.space.has_full_nodes() && reclaim::begins_without_roll(log)))
+    }
+
     /// Takes the room for a roll that lets deleted records free their space. The copy waits for open transactions, so until they end,
-    /// the roll would only take more of a full disk.
+    /// the roll would only take more of a full disk. Batches that wait for space could not be withdrawn from a sealed segment.
     pub(super) fn has_room_for_roll(&self) -> bool {
-        (self.first_unstable().is_none() || self.all_replicas_have_room())
+        !(self.replica.has_uncommitted_data() && self.lacks_room_to_commit())
+            && (self.first_unstable().is_none() || self.all_replicas_have_room())
             && self.space.admits_roll()
     }
 

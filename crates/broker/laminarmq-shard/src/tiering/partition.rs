@@ -200,7 +200,6 @@ impl<O: ShardTypeConfig> Partition<O> {
     /// The caller learns the outcome from the next reports.
     pub(crate) fn change_tier(&mut self, change: &TierChange, token: &mut Token) {
         // The checkpoint is the way to free a full disk, so it must not wait behind batches.
-        self.watch_stall(TrimCause::Retention);
         if let Err(error) = self.replica.change_tier(change, next(token)) {
             self.replica.abandon_unwritten_data();
             tracing::debug!(group = %self.group, %error, "cannot change the tier of a partition, retrying in the next round");

@@ -11,8 +11,6 @@ const CHECKPOINT_SEGMENTS: u64 = 2;
 /// The least size of the batches between two such checkpoints: in bytes, and as a multiple of the previous checkpoint.
 const CHECKPOINT_BYTES_MIN: u64 = 2 << 20;
 const BYTES_PER_CHECKPOINT_BYTE: u64 = 16;
-/// The least size in bytes of the batches between two checkpoints while a replica is out of sync.
-const DEGRADED_BYTES_MIN: u64 = 16 << 10;
 /// Entries between two checkpoints; after a crash, at most this many index entries are read again.
 const CHECKPOINT_ENTRIES: u64 = 1 << 16;
 /// Minimum number of entries since the last checkpoint for a checkpoint when the log is closed.
@@ -47,10 +45,6 @@ impl SinceCheckpoint {
             .max(self.last_bytes * BYTES_PER_CHECKPOINT_BYTE)
             .clamp(CHECKPOINT_BYTES_MIN, CHECKPOINT_BYTES);
         self.bytes >= interval || self.entries >= CHECKPOINT_ENTRIES
-    }
-
-    pub(crate) fn is_due_while_degraded(&self) -> bool {
-        self.bytes >= DEGRADED_BYTES_MIN.max(self.last_bytes * BYTES_PER_CHECKPOINT_BYTE)
     }
 
     /// Whether a checkpoint would make the next start faster.

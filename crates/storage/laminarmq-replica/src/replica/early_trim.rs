@@ -36,33 +36,9 @@ impl<E: LogEnv> Replica<E> {
         (early.first > self.start.index).then_some(EarlyTrim(early))
     }
 
-    /// As leader, while a replica is out of sync: keeps a checkpoint near the end of the log. If that replica returns with a full
-    /// disk, an early trim can then delete its missing entries. Returns whether [`Replica::advance`] must be called.
-    pub fn prepare_early_trim(&mut self) -> bool {
-        !self.config.state_machine
-            && self.derived.checkpoint.is_due_while_degraded()
-            && self.may_propose(0).is_ok()
-            && self.propose_checkpoint()
-    }
-
     /// The offset before which a share group has finished all records, whatever becomes of the uncommitted entries. `None`: unknown.
     pub fn committed_ledger_start(&self, group: &str) -> Option<Offset> {
         self.derived.outcomes.start_at(group, self.visible)
-    }
-
-    /// Saves the commit index if batches wait behind it. After a crash, a leader that cannot commit knows no later one, and can trim
-    /// only up to there. Returns whether [`Replica::advance`] must be called.
-    pub fn save_commit(&mut self) -> bool {
-        let is_due = self.takes_part()
-            && !self.is_only_member()
-            && !self.config.state_machine
-            && self.end_offset > self.high_watermark
-            && self.applied > self.persisting.requested_commit;
-        if is_due {
-            self.persisting.requested_commit = self.applied;
-            self.persisting.save_state_now();
-        }
-        is_due
     }
 
     /// Deletes the planned entries on this replica, as far as possible. Returns whether its start has moved; call
@@ -112,10 +88,15 @@ impl<E: LogEnv> Replica<E> {
         self.announce_start_to(|peer, progress| progress.matched < last && is_full(peer))
     }
 
-    /// The same for the followers that have that start. Theirs is earlier if they have missed an early trim that was never committed.
+    /// Whether the log starts after the last committed trim that this replica has applied since it was opened.
+    pub fn has_trimmed_early(&self) -> bool {
+        self.start.offset > self.committed_start
+    }
+
+    /// As [`Self::announce_start`], for the followers that have that start. Theirs is earlier if they have missed an early trim that was never committed.
     pub fn align_starts(&mut self) -> bool {
         let start = self.start;
-        start.offset > self.committed_start
+        self.has_trimmed_early()
             && self.announce_start_to(|_, progress| progress.matched >= start.index)
     }
 

@@ -9,9 +9,7 @@ use crate::persist_job::{JournalUse, PersistId};
 use crate::replica::Replica;
 use crate::replica::reopen::Halt;
 use crate::state::LogStart;
-use crate::{
-    Effects, Fatal, GroupState, LogIndex, PeerMessage, PersistDone, PersistJob, ReplicaId,
-};
+use crate::{Effects, Fatal, GroupState, PeerMessage, PersistDone, PersistJob, ReplicaId};
 
 /// Tracks what is being persisted, and the messages that wait for it.
 ///
@@ -38,8 +36,6 @@ pub(crate) struct Persisting {
     pub(super) state: bool,
     /// Whether that save does not wait for the next `Ready`.
     is_state_urgent: bool,
-    /// The last commit index of [`Replica::save_commit`].
-    pub(super) requested_commit: LogIndex,
     /// The log start in the state that is being saved, if the log does not start there yet.
     out_start: Option<LogStart>,
     /// The same for a state that is saved.

@@ -54,7 +54,8 @@ impl<E: LogEnv> Replica<E> {
         trim: Trim,
         token: Token,
     ) -> Result<(), ProposeError> {
-        let everything = trim.first > self.visible;
+        // Uncommitted batches stay in the write segment, from which they can be withdrawn without space for a copy.
+        let everything = trim.first > self.visible && !self.has_uncommitted_data();
         if everything && self.log().write_segment_bytes() >= ROLL_BYTES {
             self.roll_next();
         }

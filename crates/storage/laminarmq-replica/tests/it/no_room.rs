@@ -284,18 +284,6 @@ fn early_trim_keeps_the_last_committed_checkpoint() {
 }
 
 #[test]
-fn commit_before_blocked_batches_survives_a_crash() {
-    let (mut group, [leader, ..]) = group_with_checkpoint();
-    let node = group.node(leader);
-    node.propose(20, 1);
-    node.settle();
-    assert!(node.replica.save_commit() && !node.replica.save_commit());
-    node.settle();
-    node.restart(true);
-    assert_eq!(node.replica.high_watermark(), Offset(1000));
-}
-
-#[test]
 fn full_follower_makes_room_for_the_reset_of_its_log() {
     let (mut group, [leader, full, _]) = group_with_checkpoint();
     leave_room(group.node(full), 0);
