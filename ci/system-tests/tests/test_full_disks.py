@@ -281,7 +281,7 @@ def test_trim_frees_a_full_follower_while_the_third_node_is_down(tmp_path):
 
 @pytest.mark.long
 @pytest.mark.parametrize("has_election", [False, True])
-def test_trim_of_a_small_partition_frees_a_follower_that_is_full_and_behind(tmp_path, has_election):
+def test_full_follower_that_is_behind_and_a_stopped_node_lose_nothing_and_fail_health(tmp_path, has_election):
     def write_some():
         for _ in range(15):
             eventually("a write", lambda: write(leader, 0))
@@ -302,6 +302,10 @@ def test_trim_of_a_small_partition_frees_a_follower_that_is_full_and_behind(tmp_
         if has_election:
             leader.stop()
             leader.start()
+        leader.run("cluster", "health", status=1)
+        other.start()
+        eventually("a leader", lambda: leader.send("GET", f"/v1/{RECORDS}").status == 200)
+        assert leader.read(RECORDS, offset="44")
         eventually("the trim", lambda: leader.run("topic", "trim", "t", "--to", "end", status=None).returncode == 0, seconds=120)
         assert leader.read(RECORDS, offset="start") == []
 

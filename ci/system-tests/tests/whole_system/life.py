@@ -49,9 +49,9 @@ class Life:
     def play(self, round):
         """Returns whether the system has recovered."""
         choices = random.Random(round.seed)
-        action = getattr(actions.Operator(self.system, self.ledger, choices), round.action)
         if round.action in actions.WITHOUT_APPLICATIONS:
             self.stop_applications()
+        action = getattr(actions.Operator(self.system, self.ledger, choices), round.action)
         with contextlib.ExitStack() as stack:
             for name in round.mishaps:
                 stack.enter_context(getattr(mishaps, name)(choices.choice(self.system.main.nodes), choices))

@@ -338,7 +338,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         } else if let Some(capacity) = &self.queue_capacity {
             plan.trim = capacity.limit(plan.trim, &segments, &self.replica, &*self.space);
         }
-        if plan.roll {
+        if plan.roll && !self.batches_wait_for_room() {
             self.replica.roll_next();
         }
         match plan.trim.and_then(|to| self.limit_retention(to, &segments)) {

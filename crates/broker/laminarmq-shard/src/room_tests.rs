@@ -154,6 +154,7 @@ fn waiting_batches_are_discarded_and_acknowledged_ones_only_for_a_trim() {
         (&[2, 3], QUORUM, 0, 0, 8),
         (&[2, 3], QUORUM, 5, 5, 8),
         (&[2, 3], Ack::Leader, 0, 0, 9),
+        (&[2, 3], Ack::Leader, 9, 0, 9),
         (&[2, 3], Ack::Leader, 50, 0, 9),
         (&[2, 3], Ack::Leader, 5, 5, 8),
     ] {

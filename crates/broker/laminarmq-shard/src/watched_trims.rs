@@ -27,8 +27,8 @@ impl WatchedTrims {
 /// The wait of a leader's batches for their commit.
 #[derive(Debug, Default)]
 pub(super) struct Stall {
-    /// A client has asked for a trim that waits behind them.
-    pub(super) has_request: bool,
+    /// The end of the batches when a client last asked for a trim.
+    pub(super) requested_end: Offset,
     high_watermark: Offset,
     ticks: u32,
 }
@@ -37,12 +37,15 @@ impl Stall {
     /// Returns the number of ticks since a batch was last committed.
     pub(super) fn tick(&mut self, high_watermark: Offset) -> u32 {
         if high_watermark != self.high_watermark {
-            self.has_request &= self.ticks == 0;
             self.high_watermark = high_watermark;
             self.ticks = 0;
         }
         self.ticks = self.ticks.saturating_add(1);
         self.ticks
+    }
+
+    pub(super) fn holds_up_request(&self) -> bool {
+        self.high_watermark < self.requested_end
     }
 }
 

@@ -5,7 +5,7 @@ use super::room::has_room;
 use crate::ShardTypeConfig;
 use crate::space::Level;
 use crate::watched_trims::{Stall, TrimCause};
-use laminarmq_replica::{EarlyTrim, TrimTo};
+use laminarmq_replica::{EarlyTrim, TrimError, TrimTo};
 use laminarmq_types::limits::{STALLED_TRIM_TICKS, START_ANNOUNCEMENT_TICKS};
 
 impl<O: ShardTypeConfig> Partition<O> {
@@ -22,8 +22,22 @@ impl<O: ShardTypeConfig> Partition<O> {
             TrimCause::Retention => &mut watched.expired,
         };
         countdown.next = countdown.next.max(self.replica.plan_early_trim(to));
-        let is_in_vain = matches!(to, TrimTo::Offset(offset) if offset <= self.replica.local_start_offset() || offset > self.replica.end_offset());
-        self.stall.has_request |= cause == TrimCause::Request && !is_in_vain;
+        if cause == TrimCause::Request && self.would_delete_records(to) {
+            self.stall.requested_end = self.replica.end_offset();
+        }
+    }
+
+    /// A trim that is invalid, or deletes nothing, is no reason to discard batches.
+    fn would_delete_records(&self, to: TrimTo) -> bool {
+        let start = self.replica.local_start_offset();
+        match (self.replica.start_after(to), to) {
+            (Ok((_, new_start)), _) => new_start > start,
+            // A new leader cannot resolve the trim yet.
+            (Err(TrimError::NotAvailable), TrimTo::Offset(offset)) => {
+                offset > start && offset <= self.replica.end_offset()
+            }
+            (Err(error), _) => matches!(error, TrimError::NotAvailable),
+        }
     }
 
     fn leads_batches_of_others(&self) -> bool {
@@ -89,7 +103,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         let has_acknowledged = self.acknowledged_early.is_some_and(|(term, offset)| {
             term == self.replica.leader_epoch() && offset >= self.replica.high_watermark()
         });
-        self.lacks_room_to_commit() && (self.stall.has_request || !has_acknowledged)
+        self.lacks_room_to_commit() && (self.stall.holds_up_request() || !has_acknowledged)
     }
 
     fn set_standing_aside(&mut self, stands_aside: bool) {
@@ -109,7 +123,11 @@ impl<O: ShardTypeConfig> Partition<O> {
         self.replica.announce_start(|peer| !has_room(peer, &full))
     }
 
-    pub(super) fn lacks_room_to_commit(&self) -> bool {
+    pub(super) fn batches_wait_for_room(&self) -> bool {
+        self.replica.has_uncommitted_data() && self.lacks_room_to_commit()
+    }
+
+    fn lacks_room_to_commit(&self) -> bool {
         !self.quorum_has_room() || self.replica.has_unwritten_data()
     }
 

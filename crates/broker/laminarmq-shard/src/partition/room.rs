@@ -97,7 +97,7 @@ impl<O: ShardTypeConfig> Partition<O> {
     /// Takes the room for a roll that lets deleted records free their space. The copy waits for open transactions, so until they end,
     /// the roll would only take more of a full disk. Batches that wait for space could not be withdrawn from a sealed segment.
     pub(super) fn has_room_for_roll(&self) -> bool {
-        !(self.replica.has_uncommitted_data() && self.lacks_room_to_commit())
+        !self.batches_wait_for_room()
             && (self.first_unstable().is_none() || self.all_replicas_have_room())
             && self.space.admits_roll()
     }

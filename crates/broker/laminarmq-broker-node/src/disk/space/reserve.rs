@@ -113,13 +113,12 @@ impl Reserve {
         match allocate(file, self.file_bytes, end) {
             Ok(()) => self.file_bytes = end,
             Err(error) => {
-                if is_out_of_room(&error) {
+                // A file that has blocks shows that the file system supports preallocation.
+                if is_out_of_room(&error) || self.file_bytes > 0 {
                     tracing::debug!(%error, bytes, "cannot reserve disk space yet");
                 } else {
                     tracing::warn!(%error, "cannot reserve disk space for deletions; keep some space free for them");
                     self.is_impossible = true;
-                    // The keeper could not release the rest any more.
-                    self.file_bytes = 0;
                 }
                 // Releases the blocks of a partial allocation.
                 if let Err(error) = file.set_len(self.file_bytes) {
@@ -133,7 +132,8 @@ impl Reserve {
 /// Extends the file to `end` bytes and allocates blocks from `start` on.
 fn allocate(file: &File, start: u64, end: u64) -> io::Result<()> {
     let flags = rustix::fs::FallocateFlags::empty();
-    let allocated = rustix::fs::fallocate(file, flags, start, end - start);
+    let allocated =
+        rustix::io::retry_on_intr(|| rustix::fs::fallocate(file, flags, start, end - start));
     match allocated {
         Ok(()) if has_blocks(file, end)? => return Ok(()),
         // Some file systems report success without allocating blocks.
