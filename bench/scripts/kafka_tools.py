@@ -9,12 +9,14 @@ from processes import Failed, run
 # A round lasts about a second for this many records.
 RECORDS_PER_SECOND = 100_000
 ROUND_TRIPS_PER_SECOND = 200
+# The part of its records with which the producer warms up its JVM.
+WARM_UP_PART = 0.4
 
 
 @dataclass(frozen=True)
 class Result:
     records: int
-    # The time that the program has measured, without its start.
+    # The time for all records at the rate that the program has measured, without its start.
     seconds: float
     # Microseconds by percentile. The programs report whole milliseconds.
     latency_us: dict[str, float] | None = None
@@ -32,10 +34,13 @@ class Tools:
         return str(run(*command, "--bootstrap-server", self.address, "--topic", self.topic, *arguments))
 
     def producer(self, records: int, size: int) -> Result:
-        """`kafka-producer-perf-test.sh`, without a limit of the rate."""
-        text = self.output("ProducerPerformance", "--num-records", records, "--record-size", size, "--throughput", -1)
-        sent, rate, *latencies = numbers(r"(\d+) records sent, ([\d.]+) .* (\d+) ms 50th.* (\d+) ms 99th, (\d+) ms 99.9th", text)
-        return checked(records, Result(int(sent), sent / rate, percentiles(latencies)))
+        """`kafka-producer-perf-test.sh`, without a limit of the rate. Rate and latency are those after its warm-up."""
+        warm_up = int(records * WARM_UP_PART)
+        counts = ["--num-records", records, "--warmup-records", warm_up]
+        text = self.output("ProducerPerformance", *counts, "--record-size", size, "--throughput", -1)
+        row = r"(\d+) steady state records sent, ([\d.]+) .* (\d+) ms 50th.* (\d+) ms 99th, (\d+) ms 99.9th"
+        sent, rate, *latencies = numbers(row, text)
+        return checked(records, Result(warm_up + int(sent), records / rate, percentiles(latencies)))
 
     def consumer(self, records: int) -> Result:
         """`kafka-consumer-perf-test.sh`, without the time in which it joins its group: Kafka delays that by three seconds."""

@@ -20,6 +20,8 @@ class Load:
     sync: bool = False
     # Each system has its default settings: laminarmq syncs, Kafka does not.
     defaults: bool = False
+    # Kafka syncs each batch too, and has the other defaults.
+    all_sync: bool = False
     # Kafka's Java clients generate the load, and choose the batches.
     java: bool = False
     # Milliseconds for which a transaction takes records; 0: it has one record.
@@ -36,7 +38,7 @@ class Load:
     @property
     def servers(self) -> tuple[int, bool, bool]:
         """What the settings of the servers depend on. Loads that agree in it share the processes."""
-        return self.replicas, self.defaults, self.sync
+        return self.replicas, self.defaults, self.sync or self.defaults
 
     @property
     def is_large(self):
@@ -78,3 +80,5 @@ MANY = [
 ]
 LOADS += [replace(load, name=f"defaults-{load.name}-r{replicas}", replicas=replicas, sync=True, defaults=True)
           for replicas in (1, 3) for load in MANY]
+SMALL = replace(MANY[0], defaults=True)
+LOADS += [replace(SMALL, name="defaults-100-small-os-r1"), replace(SMALL, name="defaults-100-small-sync-r1", sync=True, all_sync=True)]

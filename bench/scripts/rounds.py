@@ -1,4 +1,4 @@
-"""The length of a round of bench/peers, and of the warm-up before it."""
+"""The rounds of bench/peers: their length, their figures, and the warm-up before them."""
 
 import statistics
 import sys
@@ -27,6 +27,11 @@ def is_improving(steps: list[Figures]) -> bool:
     earlier, latest = steps[-2 * WINDOW_STEPS : -WINDOW_STEPS], steps[-WINDOW_STEPS:]
     is_faster = mean(latest, "rate") > GAIN_MIN * mean(earlier, "rate")
     return is_faster or mean(earlier, "cpu") > GAIN_MIN * mean(latest, "cpu")
+
+
+def number(value: float) -> str:
+    """Three significant digits."""
+    return f"{float(f'{value:.3g}'):,.0f}".replace(",", " ") if value >= 99.95 else f"{value:.3g}"
 
 
 def mean(rounds: list[Figures], name: str) -> float:

@@ -277,7 +277,7 @@ class Kafka(KafkaProtocol):
     more_settings = {}
 
     def syncs(self) -> bool:
-        return self.load.sync and not self.load.defaults
+        return self.load.all_sync or self.load.sync and not self.load.defaults
 
     @staticmethod
     def install():

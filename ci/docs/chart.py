@@ -22,7 +22,6 @@ MANY_PARTITIONS = {
     "100-medium": "100 partitions, batches of 16 × 1 KiB",
     "kafka-producer": "12 partitions, Kafka's producer test",
     "kafka-consumer": "12 partitions, Kafka's consumer test",
-    "java-txn-100ms": "100 partitions, transactions of 100 ms",
 }
 # By heading: the first cell of each row in the page, and the label of its bar. Only loads with a warm Kafka belong here.
 GROUPS = {
@@ -30,7 +29,11 @@ GROUPS = {
         f"{load}-r1": label for load, label in MANY_PARTITIONS.items()
     },
     "The same with three replicas": {
-        f"{load}-r3": MANY_PARTITIONS[load] for load in ("100-small", "kafka-producer", "kafka-consumer")
+        f"{load}-r3": MANY_PARTITIONS[load] for load in ("100-small", "kafka-consumer")
+    },
+    "The same guarantee, one replica, 100 partitions, small batches": {
+        "100-small-sync-r1": "both sync (flush.messages=1)",
+        "100-small-os-r1": "neither syncs (flush=os)",
     },
 }
 

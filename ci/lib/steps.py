@@ -232,12 +232,11 @@ _LONG = [
     waits(
         "bench-scripts",
         "ci/deps wrk mkfs.ext4;"
-        " bench/peers --trial --systems laminarmq --rounds 1 --seconds 0.1 1000-connections-os tail-sync replicated-small-sync"
-        " defaults-java-consume-r1 'defaults-kafka-*-r1';"
+        " bench/run --trial; bench/peers --trial --systems laminarmq --rounds 1 --seconds 0.1 1000-connections-os tail-sync replicated-small-sync"
+        " defaults-java-consume-r1 defaults-kafka-latency-r1;"
         " bench/mirror --rounds 1 --warm-up 0 --mib 16 --seconds 1;"
         " bench/http --rounds 1 --seconds 1 --readers 50; bench/schemas --rounds 1 --schemas 100;"
-        " bench/start --rounds 1; bench/disk --seconds 1; $(ci/clients/run --python) bench/soak --minutes 1;"
-        " bench/queues --trial --systems laminarmq --rounds 1 --seconds 0.5 '16-*';"
+        " bench/disk --seconds 1; $(ci/clients/run --python) bench/soak --minutes 1;"
         " bench/backup load --rounds 1 --seconds 1; bench/backup restore --rounds 1 --mib 20;"
         " bench/tiering --mib 160 --disk-mib 80 --read-mib 16 --samples 1 --readers 10 --rounds 1 --seconds 2 --outage-seconds 5;"
         " $(ci/clients/run --python) bench/delays --jobs 20000 --seconds 2",
