@@ -137,8 +137,14 @@ pub(crate) const WRITE_AHEAD_STEP_MAX: u64 = 1 << 20;
 /// keep it in one piece of memory. A sync may write this much for a single append.
 pub(crate) const WRITE_AHEAD_PIECE: usize = 64 << 10;
 
-/// Unit of the memory of a write buffer, in bytes. Allocators reuse blocks of this size without a system call.
-pub(crate) const BUFFER_BLOCK_BYTES: usize = 4 << 10;
+/// Smallest unit of the memory of a write buffer, in bytes. Allocators reuse blocks of this size without a system call.
+pub(crate) const BUFFER_BLOCK_BYTES_MIN: usize = 4 << 10;
+
+/// The unit for a busy store. Fewer blocks take less time to allocate, to copy and to free.
+pub(crate) const BUFFER_BLOCK_BYTES_MAX: usize = 32 << 10;
+
+/// Between the two, a block has about this fraction (1/n) of the store's previous piece. That bounds the unused end of the last block.
+pub(crate) const BUFFER_BLOCK_PART: usize = 8;
 
 /// Maximum size in bytes of an append that goes to a write buffer. A longer one is worth a write of its own.
 pub(crate) const BUFFERED_APPEND_BYTES_MAX: u64 = 256 << 10;

@@ -17,7 +17,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use bytes::Bytes;
 
 use crate::error::is_out_of_room;
-use crate::limits::{BUFFER_BLOCK_BYTES, BUFFER_PIECE_BYTES_MAX};
+use crate::limits::{
+    BUFFER_BLOCK_BYTES_MAX, BUFFER_BLOCK_BYTES_MIN, BUFFER_BLOCK_PART, BUFFER_PIECE_BYTES_MAX,
+};
 
 /// The memory and the disk space that [`Log::append_behind`](crate::Log::append_behind) may use. Clones share the same limits.
 #[derive(Clone)]
@@ -123,6 +125,7 @@ struct Piece {
     length: usize,
     /// All but the last one are full.
     blocks: Vec<Vec<u8>>,
+    block_bytes: usize,
     limits: WriteBehind,
 }
 
@@ -134,9 +137,9 @@ impl Piece {
     /// Returns false, without a change, if the piece would be too long or there is no memory for it.
     fn extend(&mut self, slices: &[IoSlice<'_>]) -> bool {
         let length = self.length + slices.iter().map(|slice| slice.len()).sum::<usize>();
-        let missing = length.div_ceil(BUFFER_BLOCK_BYTES) - self.blocks.len();
+        let missing = length.div_ceil(self.block_bytes) - self.blocks.len();
         if length > BUFFER_PIECE_BYTES_MAX
-            || missing > 0 && !self.limits.take_memory(missing * BUFFER_BLOCK_BYTES)
+            || missing > 0 && !self.limits.take_memory(missing * self.block_bytes)
         {
             return false;
         }
@@ -146,12 +149,12 @@ impl Piece {
 
     fn copy(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
-            let number = self.length / BUFFER_BLOCK_BYTES;
-            let filled = self.length % BUFFER_BLOCK_BYTES;
+            let number = self.length / self.block_bytes;
+            let filled = self.length % self.block_bytes;
             if filled == 0 {
-                self.blocks.push(Vec::with_capacity(BUFFER_BLOCK_BYTES));
+                self.blocks.push(Vec::with_capacity(self.block_bytes));
             }
-            let (fitting, rest) = bytes.split_at(bytes.len().min(BUFFER_BLOCK_BYTES - filled));
+            let (fitting, rest) = bytes.split_at(bytes.len().min(self.block_bytes - filled));
             self.blocks[number].extend_from_slice(fitting);
             self.length += fitting.len();
             bytes = rest;
@@ -180,7 +183,7 @@ impl Piece {
         let mut offset = offset_of(range.start);
         let end = offset_of(range.end);
         while offset < end {
-            let rest = &self.blocks[offset / BUFFER_BLOCK_BYTES][offset % BUFFER_BLOCK_BYTES..];
+            let rest = &self.blocks[offset / self.block_bytes][offset % self.block_bytes..];
             let wanted = &rest[..rest.len().min(end - offset)];
             out.extend_from_slice(wanted);
             offset += wanted.len();
@@ -190,7 +193,7 @@ impl Piece {
 
 impl Drop for Piece {
     fn drop(&mut self) {
-        let bytes = self.blocks.len() * BUFFER_BLOCK_BYTES;
+        let bytes = self.blocks.len() * self.block_bytes;
         self.limits.0.bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
 }
@@ -200,6 +203,8 @@ struct Pieces {
     /// Readers use it until its write has succeeded.
     in_writing: Option<Arc<Piece>>,
     open: Option<Piece>,
+    /// The length of the piece that was written last.
+    previous_length: usize,
     /// Why the write of `in_writing` has failed. It is not repeated, because its records have been acknowledged.
     failure: Option<Box<str>>,
 }
@@ -261,6 +266,9 @@ impl WriteBuffer {
             position,
             length: 0,
             blocks: Vec::new(),
+            block_bytes: (pieces.previous_length / BUFFER_BLOCK_PART)
+                .next_power_of_two()
+                .clamp(BUFFER_BLOCK_BYTES_MIN, BUFFER_BLOCK_BYTES_MAX),
             limits: limits.clone(),
         };
         let is_taken = open.extend(slices);
@@ -304,8 +312,12 @@ impl WriteBuffer {
         if let Some(failure) = &pieces.failure {
             return Err(io::Error::other(&**failure));
         }
-        pieces.in_writing = pieces.open.take_if(|it| it.position < end).map(Arc::new);
-        Ok(pieces.in_writing.clone())
+        let piece = pieces.open.take_if(|it| it.position < end).map(Arc::new);
+        if let Some(piece) = &piece {
+            pieces.previous_length = piece.length;
+        }
+        pieces.in_writing.clone_from(&piece);
+        Ok(piece)
     }
 
     /// Returns exactly `length` bytes from `position`. `read_file` reads a number of bytes from there.

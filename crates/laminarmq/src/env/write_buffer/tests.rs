@@ -2,7 +2,7 @@ use std::cell::RefCell;
 
 use super::*;
 
-const BLOCK: usize = BUFFER_BLOCK_BYTES;
+const BLOCK: usize = BUFFER_BLOCK_BYTES_MIN;
 
 /// A file, its buffer, and all that was appended.
 struct Store {
@@ -105,6 +105,24 @@ fn memory_is_limited_and_returns_with_the_write() {
 
     let store = Store::within(usize::MAX / 2);
     assert!(store.push(BUFFER_PIECE_BYTES_MAX) && !store.push(1));
+}
+
+#[test]
+fn blocks_are_large_only_after_a_long_piece() {
+    let store = Store::within(1 << 20);
+    let long = BUFFER_BLOCK_PART * BUFFER_BLOCK_BYTES_MAX;
+    assert!(store.push(long));
+    store.write(WriteBuffer::ALL, || ()).unwrap();
+    assert!(store.push(BLOCK + 1));
+    assert_eq!(store.limits.bytes(), BUFFER_BLOCK_BYTES_MAX);
+    assert!(store.push(BUFFER_BLOCK_BYTES_MAX));
+    let content = store.content.borrow().clone();
+    assert!(store.read(long, content.len()).unwrap() == content[long..]);
+    store.write(WriteBuffer::ALL, || ()).unwrap();
+    assert!(store.push(1));
+    store.write(WriteBuffer::ALL, || ()).unwrap();
+    assert!(store.push(1));
+    assert_eq!(store.limits.bytes(), BLOCK);
 }
 
 #[test]
