@@ -180,7 +180,7 @@ def kill_after_first_records(brokers: str, arguments: list[str], target: Node, t
 
 
 def transfer(source: Source, copies: Node, imports: Node, directory: str) -> int:
-    """Copies and exports all topics, as in docs/guides/copying-topics.md: first while a transaction is open,
+    """Copies and exports all topics, as in docs/guides/moving-from-kafka.md: first while a transaction is open,
     then after its commit. Returns the number of commands that were killed."""
     files = {topic: f"{directory}/{topic}.json" for topic in source.topics.values()}
     copy = {topic: ["topic", "copy", topic, topic, "--to-brokers", copies.address] for topic in files}

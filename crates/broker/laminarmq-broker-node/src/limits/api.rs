@@ -1,4 +1,4 @@
-//! Limits of the HTTP API. `docs/reference/http-errors-and-limits.md` states those that clients notice.
+//! Limits of the HTTP API. `docs/reference/limits.md` states those that clients notice.
 
 use super::{PEER_CALL_BYTES_MAX, PEER_FORWARDS_MAX};
 use std::time::Duration;
