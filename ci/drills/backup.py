@@ -1,5 +1,5 @@
-"""Runs the commands of the sections "Backup" and "Restore" of docs/operations/data-directory-backup.md, for one broker and for a cluster of
-three. In between the disk is lost. All records and group offsets of the backup must be there again."""
+"""Runs the commands of the sections "Copying the data directory" and "Restoring a copy" of docs/operations/backup.md, for one broker and
+for a cluster of three. In between the disk is lost. All records and group offsets of the backup must be there again."""
 # mypy: ignore-errors
 import os
 import shutil
@@ -51,13 +51,13 @@ def stopped(nodes, directory):
     common.start_all(nodes)
     fill(brokers, len(nodes))
     before = records(brokers, ["orders", "events"]), common.offsets(brokers, "billing")
-    run_page("Backup", nodes, directory, part=0)
+    run_page("Copying the data directory", nodes, directory, part=0)
     common.write(brokers, "events", [(0, 0, None, b"after the backup", [])])
     for node in nodes:
         node.stop(common.signal.SIGKILL)
         shutil.rmtree(node.data)
         os.mkdir(node.data)
-    run_page("Restore", nodes, directory)
+    run_page("Restoring a copy", nodes, directory)
     after = records(brokers, ["orders", "events"]), common.offsets(brokers, "billing")
     if after != before:
         raise Failed(f"other data after the restore: {after[1]} instead of {before[1]}")
@@ -94,7 +94,7 @@ def running(node, directory):
             # Records are deleted between two of the commands, or not at all.
             copied = f"{directory}/attempt-{attempt}"
             os.mkdir(copied)
-            for command in common.page_commands("Backup")[1]:
+            for command in common.page_commands("Copying the data directory")[1]:
                 command = command.replace(DATA, node.data).replace(BACKUP, copied)
                 done = common.copy_running(command)
                 if attempt % 2:

@@ -219,7 +219,7 @@ def copy_running(command: str) -> subprocess.CompletedProcess[str]:
     return found
 
 
-def page_commands(title, path="docs/operations/data-directory-backup.md"):
+def page_commands(title, path="docs/operations/backup.md"):
     """The commands of a section of a page: one list for each indented block."""
     with open(f"{ROOT}/{path}", encoding="utf-8") as page:
         sections = re.split(r"^#+ ", page.read(), flags=re.M)

@@ -1,4 +1,4 @@
-"""Backs up a broker whose journal is in use, as in docs/operations/data-directory-backup.md, and kills one.
+"""Backs up a broker whose journal is in use, as in docs/operations/backup.md, and kills one.
 Everything acknowledged must be there.
 
 With OLD_BIN, a binary of an earlier version, that must refuse the directories of a killed broker and of a killed cluster."""
@@ -72,7 +72,7 @@ def check(nodes: list[Node], acknowledged: list[int]) -> None:
 
 
 def back_up(node: Node, directory: str) -> str:
-    for command in common.page_commands("Backup")[1]:
+    for command in common.page_commands("Copying the data directory")[1]:
         done = common.copy_running(command.replace(DATA, node.data).replace(BACKUP, directory))
         if done.returncode:
             raise Failed(done.stderr)

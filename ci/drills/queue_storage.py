@@ -92,12 +92,12 @@ def half_done(directory: str, nodes: list[Node]) -> Queue:
 
 
 def restore_cold_backup(directory: str, nodes: list[Node]) -> None:
-    backup.run_page("Backup", nodes, directory, part=0)
+    backup.run_page("Copying the data directory", nodes, directory, part=0)
     for node in nodes:
         node.stop(signal.SIGKILL)
         shutil.rmtree(node.data)
         os.mkdir(node.data)
-    backup.run_page("Restore", nodes, directory)
+    backup.run_page("Restoring a copy", nodes, directory)
 
 
 def recover_from_one_node(directory: str, nodes: list[Node]) -> None:

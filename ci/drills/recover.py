@@ -92,7 +92,7 @@ def backups(directory):
         acknowledged = sorted(load.acknowledged)
         copies.append(f"{node.data}-backup")
         os.mkdir(copies[-1])
-        for command in common.page_commands("Backup")[1]:
+        for command in common.page_commands("Copying the data directory")[1]:
             command = command.replace("/var/lib/laminarmq", node.data).replace("/backup", copies[-1])
             if (done := common.copy_running(command)).returncode:
                 raise Failed(f"{command}: {done.stderr}")

@@ -1,5 +1,5 @@
-"""Takes backups at random moments with each method of docs/operations/data-directory-backup.md, and restores
-each while the old clients run.
+"""Takes backups at random moments with each method of "Copying the data directory" in docs/operations/backup.md, and
+restores each while the old clients run.
 
 Everything that was acknowledged before a backup began or after its restore must be stored, nothing aborted may be read, no
 schema id may be used twice, and nothing may hang. restore_checker.py has the rules.
