@@ -1,4 +1,4 @@
-//! `docs/reference/schema-registry-api.md` states the limits that clients notice.
+//! `docs/reference/limits.md` states the limits that clients notice.
 
 /// Maximum size of the text of a schema, in bytes.
 pub const SCHEMA_BYTES_MAX: usize = 512 << 10;
