@@ -1,7 +1,7 @@
 """Runs programs that need a Kafka broker at Apache Kafka and at this broker, and compares the outcomes.
 
 A scenario is a module in scenarios/ with a function `observe(bed)`, which yields names and outcomes, and IS_SHORT if it
-belongs to the short form. Each name is a row of the table under "Programs that use Kafka" in docs/reference/kafka-compatibility.md. If the
+belongs to the short form. Each name is a row of the table under "Programs that use Kafka" in ci/ecosystem/README.md. If the
 outcomes differ, the row has the reason. A scenario that fails at this broker has one row, with its name and the reason.
 """
 import argparse
@@ -19,7 +19,7 @@ from testbed import ROOT, Processes, Testbed, kafka, laminarmq
 import common
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-PAGE = "docs/reference/kafka-compatibility.md"
+PAGE = "ci/ecosystem/README.md"
 HEADING = "## Programs that use Kafka"
 BROKERS = ("Kafka", "laminarmq")
 # The scenario failed before this outcome.

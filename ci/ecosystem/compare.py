@@ -1,7 +1,7 @@
 """Every call of the Java client, with valid and invalid arguments.
 
 An outcome is the content of the result or the class of the exception. Each difference must match a line of the table under
-"Calls of the Java client" in docs/reference/kafka-compatibility.md, which gives the reason, and each line of the table must match a difference.
+"Calls of the Java client" in ci/ecosystem/README.md, which gives the reason, and each line of the table must match a difference.
 """
 import fnmatch
 import os
@@ -12,9 +12,9 @@ import tempfile
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 DIRECTORY = os.environ["ECOSYSTEM_DIR"]
-PAGE = "docs/reference/kafka-compatibility.md"
+PAGE = "ci/ecosystem/README.md"
 IS_SHORT = False
-HEADING = "### Calls of the Java client"
+HEADING = "## Calls of the Java client"
 # Seconds for all calls at one broker.
 CALLS_SECONDS = 600
 

@@ -24,7 +24,7 @@ VARYING = re.compile(
 )
 # The scenario `calls` compares all configs.
 CONFIGS = {"retention.ms", "log.retention.ms"}
-# The calls that have a row of their own in docs/reference/kafka-compatibility.md.
+# The calls that have a row of their own in ci/ecosystem/README.md.
 ROWS = {"kadm, configs of a broker": "DescribeBrokerConfigs"}
 
 Call = tuple[str, tuple[object, ...]]

@@ -14,8 +14,8 @@ fn page_lists_the_supported_apis() {
         .collect();
     let row = |range: &laminarmq_kafka::api::ApiRange| {
         let (number, api) = (range.api.number(), range.api);
-        let (listed, served, max) = (range.min_advertised, range.min_served, range.max);
-        format!("| {number} | {api:?} | {listed} | {served} | {max} |")
+        let (served, max) = (range.min_served, range.max);
+        format!("| {number} | {api:?} | {served}-{max} |")
     };
     let want: Vec<_> = supported_apis().iter().map(row).collect();
     assert_eq!(listed, want);

@@ -108,22 +108,21 @@ mod tests {
     use crate::config::file::SettingsFile;
     use crate::config::kafka::table::{Row, TABLE};
     use crate::config::{Resolved, ServeFlags, ServeSettings};
-    use laminarmq_cli::values::quantity;
 
     const UPDATE: &str = "UPDATE_DOCS";
-    const TABLE_HEAD: &str = "| setting | value | default | meaning |\n|---|---|---|---|\n";
+    const TABLE_HEAD: &str = "| setting | default | meaning |\n|---|---|---|\n";
 
     fn table() -> String {
         let row = |setting: &Setting| {
-            let value = match setting.kind {
-                Kind::Count { min, max, .. } => format!("{min} to {max}"),
-                Kind::Bytes { min, max, .. } => [min, max].map(quantity::exact_bytes).join(" to "),
-                _ => format!("`{}`", setting.value_name().replace('|', "`, `")),
-            };
-            let default = setting.fixed_default();
-            let default = default.map_or_else(|| String::from("unset"), |text| format!("`{text}`"));
             let Setting { name, help, .. } = setting;
-            format!("| `{name}` | {value} | {default} | {help}. |\n")
+            let default = match (setting.fixed_default(), help.split_once("; unset: ")) {
+                (Some(text), _) => format!("`{text}`"),
+                (None, Some((_, text))) => String::from(text),
+                (None, None) => String::from("unset"),
+            };
+            // The details after the first semicolon are left to `--help`.
+            let meaning = help.split("; ").next().unwrap_or_default();
+            format!("| `{name}` | {default} | {meaning}. |\n")
         };
         SETTINGS.iter().map(row).collect()
     }

@@ -271,11 +271,17 @@ fn the_documentation_lists_every_config() {
         let text = setting.documentation.replace('"', "`");
         format!("| `{}` | {default} | {text} | {dynamic} |\n", setting.name)
     };
-    let table: String = TOPIC_CONFIGS.iter().zip(described).map(row).collect();
+    let table: String = TOPIC_CONFIGS
+        .iter()
+        .zip(described)
+        .filter(|(setting, _)| !setting.documentation.contains("Has no effect"))
+        .map(row)
+        .collect();
     assert!(
         page.contains(&table),
         "docs/reference/topic-and-broker-configs.md needs these rows:\n{table}"
     );
+    assert!(TOPIC_CONFIGS.iter().all(|it| page.contains(it.name)));
     assert!(THREAD_CONFIGS.iter().all(|it| page.contains(it.name)));
 }
 
