@@ -1,4 +1,4 @@
-"""Upgrades a cluster of three nodes one by one under load, as in docs/operations/upgrades.md, and with OLD_BIN a
+"""Upgrades a cluster of three nodes one by one under load, as in docs/operations/clusters.md, and with OLD_BIN a
 single node too. Everything that was there before, and everything that is acknowledged meanwhile, must be there afterwards,
 once and in order.
 
