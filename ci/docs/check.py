@@ -25,10 +25,8 @@ import time
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BINARY = os.path.abspath(os.environ.get("LAMINARMQ_BIN", f"{ROOT}/target/debug/laminarmq"))
 # The commands of these pages need the topic `orders`.
-OPERATIONS_PAGES = [f"docs/{name}.md" for name in ["operations/installation", "operations/monitoring", "guides/durability",
-                                                  "guides/retention-and-compaction", "operations/upgrades", "operations/failures",
-                                                  "guides/copying-topics", "guides/consumer-groups", "operations/sizing",
-                                                  "reference/metrics"]]
+OPERATIONS_PAGES = [f"docs/{name}.md" for name in ["operations/installation", "operations/monitoring", "guides/topics-and-groups",
+                                                  "operations/failures", "guides/moving-from-kafka", "reference/metrics"]]
 PAGES = ["README.md", "docs/guides/kafka-clients.md", "docs/guides/command-line.md", "docs/guides/schemas.md", "docs/guides/queues.md", *OPERATIONS_PAGES]
 # The commands of this page run against five nodes with the topic `orders`.
 CLUSTER_PAGE = "docs/operations/clusters.md"

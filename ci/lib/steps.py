@@ -30,6 +30,7 @@ cargo fmt --manifest-path fuzz/Cargo.toml --check
 cargo fmt --manifest-path bench/rivals/Cargo.toml --check
 ci/words --self-test
 ci/words
+ci/docs/length.py
 ci/check-deps-direction --self-test
 ci/check-deps-direction
 ci/check-features
