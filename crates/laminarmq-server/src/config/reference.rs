@@ -117,7 +117,7 @@ mod tests {
             let Setting { name, help, .. } = setting;
             let default = match (setting.fixed_default(), help.split_once("; unset: ")) {
                 (Some(text), _) => format!("`{text}`"),
-                (None, Some((_, text))) => String::from(text),
+                (None, Some((_, text))) => format!("unset: {text}"),
                 (None, None) => String::from("unset"),
             };
             // The details after the first semicolon are left to `--help`.
