@@ -78,8 +78,8 @@ def jobs(queues: Results) -> str:
 
 def start(rounds: list[Figures]) -> str:
     return (
-        f"`serve --temp` is ready {median(rounds, 'ready')} ms after its launch, and has synced and acknowledged its first record "
-        f"after {median(rounds, 'first_record')} ms. These are medians of {len(rounds)} starts."
+        f"`serve --temp` is ready {median(rounds, 'ready')} ms after its launch, and has synced and acknowledged its first "
+        f"record after {median(rounds, 'first_record')} ms. These are medians of {len(rounds)} starts."
     )
 
 
@@ -94,8 +94,8 @@ def headlines(logs: Results, queues: Results) -> str:
         f"- With batches of 16 KiB, it reaches {times('100-medium-r1')} times Kafka's rate. In Kafka's own producer test it is "
         f"{times('kafka-producer-r1')} times, and in the consumer test {times('kafka-consumer-r1')} times.\n"
         f"- Under a light load, the 99th percentile of its latency is {times('500-steady-r1', 'p99')} times Kafka's.\n"
-        f"- As a work queue, it reaches {min(singles):.1f} to {max(singles):.1f} times the rate of NATS if each worker holds one job, "
-        f"and {ratio(queues['16-batches'], 'nats'):.1f} times if it holds 100."
+        f"- As a work queue, it reaches {min(singles):.1f} to {max(singles):.1f} times the rate of NATS if each worker holds "
+        f"one job, and {ratio(queues['16-batches'], 'nats'):.1f} times if it holds 100."
     )
 
 

@@ -71,7 +71,7 @@ class System(Servers):
         if not self.is_peer and not load.java:
             return [self.round(rounds.ROUND_SECONDS_MIN)]
         # Writes do not warm the code of reads, nor does a fixed rate that of a full load. A Java client is new for each load.
-        path = (load.mode, load.is_large, bool(load.rate))
+        path = ("cached" if load.tool == "consumer" else load.mode, load.is_large, bool(load.rate))
         is_warm = path in self.warm_paths and not load.java
         self.warm_paths.add(path)
         return rounds.warm_up(title, self.round, 0 if is_warm else rounds.WARM_UP_SECONDS_MIN)

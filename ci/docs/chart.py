@@ -28,9 +28,7 @@ GROUPS = {
     "Default settings, one replica: laminarmq syncs, Kafka does not": {
         f"{load}-r1": label for load, label in MANY_PARTITIONS.items()
     },
-    "The same with three replicas": {
-        f"{load}-r3": MANY_PARTITIONS[load] for load in ("100-small", "kafka-consumer")
-    },
+    "The same with three replicas": {f"{load}-r3": MANY_PARTITIONS[load] for load in ("100-small", "kafka-consumer")},
     "The same guarantee, one replica, 100 partitions, small batches": {
         "100-small-sync-r1": "both sync (flush.messages=1)",
         "100-small-os-r1": "neither syncs (flush=os)",

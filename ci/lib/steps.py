@@ -233,7 +233,8 @@ _LONG = [
     waits(
         "bench-scripts",
         "ci/deps wrk mkfs.ext4;"
-        " bench/run --trial; bench/peers --trial --systems laminarmq --rounds 1 --seconds 0.1 1000-connections-os tail-sync replicated-small-sync"
+        " bench/run --trial;"
+        " bench/peers --trial --systems laminarmq --rounds 1 --seconds 0.1 1000-connections-os tail-sync replicated-small-sync"
         " defaults-java-consume-r1 defaults-kafka-latency-r1;"
         " bench/mirror --rounds 1 --warm-up 0 --mib 16 --seconds 1;"
         " bench/http --rounds 1 --seconds 1 --readers 50; bench/schemas --rounds 1 --schemas 100;"
