@@ -209,21 +209,14 @@ fn leader_stands_aside_for_waiting_batches_of_an_earlier_term() {
     cluster.space(2).set_level(Level::Exhausted);
     cluster.space(3).set_level(Level::Exhausted);
     cluster.append(1, 8, QUORUM, 2);
-    cluster.space(1).set_full_nodes(nodes(&[2, 3]));
     let term = cluster.replica(1).leader_epoch();
     for cut in [&[2, 3][..], &[3], &[]] {
         cluster.cut = cut.iter().copied().collect();
         cluster.ticks(LONG);
     }
     assert!(cluster.replica(1).is_leader() && cluster.replica(1).leader_epoch() > term);
-    cluster.input(
-        1,
-        Input::Trim {
-            group: ONE,
-            to: TrimTo::Offset(Offset(5)),
-            reply: 100,
-        },
-    );
+    assert_eq!(cluster.replica(1).end_offset(), Offset(9));
+    cluster.space(1).set_full_nodes(nodes(&[2, 3]));
     cluster.ticks(2 * STALLED_TRIM_TICKS);
     assert_eq!(cluster.replica(1).end_offset(), Offset(8));
 }
