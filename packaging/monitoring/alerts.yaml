@@ -27,7 +27,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} partitions of {{ $labels.instance }} are offline: the node was started without their data directory"
-          action: "Mount the disk, and restart the node with it."
+          action: "Mount the disk, and restart the node with it. If it is lost, `laminarmq cluster health` names the next step."
       - alert: LaminarmqTooFewReplicas
         expr: max by (topic, partition) (laminarmq_partition_under_min_in_sync) > 0
         for: 1m
