@@ -6,6 +6,7 @@ from .scheduler import Lane, Step
 from .test_programs import (
     EXHAUSTIVE_LOG_TESTS,
     IO_URING_TESTS,
+    LIMIT_SECONDS,
     OTHER_PACKAGES,
     OTHER_TESTS,
     PRODUCT_TESTS,
@@ -159,6 +160,11 @@ def waits(name: str, script: str, *needs: str, weight: int = 1) -> Step:
     return Step(name, script, Lane.WAITS, weight, ("binary", *needs))
 
 
+def for_hours(step: Step) -> Step:
+    """A step that may take more than the usual hour on two cores."""
+    return replace(step, limit_seconds=LIMIT_SECONDS)
+
+
 def with_release(step: Step) -> Step:
     """A step that needs the binary gets that of the release profile."""
     if "binary" not in step.needs:
@@ -228,7 +234,7 @@ _LONG = [
     computes("cargo-install", "ci/systems/run cargo-install", "binary"),
     computes("macos", "ci/systems/run macos"),
     computes("arm64", "ci/systems/run arm64", "tools", "binary", "macos"),
-    waits("system-long", "ci/system-tests/run --long", "tools", "console", weight=2),
+    for_hours(waits("system-long", "ci/system-tests/run --long", "tools", "console", weight=2)),
     # The benchmark scripts still run, and read back what they wrote. Their figures are not checked.
     waits(
         "bench-scripts",
@@ -255,13 +261,13 @@ _LONG = [
     waits("upgrade-86932e4d", FROM_86932E4D, "tools", "console", "release-86932e4d"),
     waits("upgrade-b6999339", FROM_B6999339, "tools", "console", "release-b6999339"),
     # Their tests have deadlines, and must run with the binaries of the mutants.
-    Step("mutants", "env -u LAMINARMQ_BIN ci/mutants/run", Lane.WAITS, weight=2, needs=("tools", "test-programs")),
+    for_hours(Step("mutants", "env -u LAMINARMQ_BIN ci/mutants/run", Lane.WAITS, weight=2, needs=("tools", "test-programs"))),
     computes("fuzz", FUZZ),
     computes("clippy-rivals", f"{LINT_TARGET}; cargo clippy --manifest-path bench/rivals/Cargo.toml --locked -- -D warnings"),
     computes("log-models", f"{EXHAUSTIVE_LOG_TESTS} model::", "log-crashes"),
     computes("backup-year", "LAMINARMQ_LONG=1 cargo test --locked --profile sim --package laminarmq-backup --test year"),
     computes("simulator-syncs", f"{SIMULATOR} --scenario journal-syncs --seed 2000 --seeds 3", "simulator-program"),
-    computes("simulator-long", simulator(first_seed=2000, seeds=200, nodes=100), "simulator-program"),
+    for_hours(computes("simulator-long", simulator(first_seed=2000, seeds=200, nodes=100), "simulator-program")),
 ]
 
 # With the binary of `cargo run`, in which replicas and coordinators assert their invariants.
