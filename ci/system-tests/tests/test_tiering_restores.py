@@ -334,7 +334,7 @@ def test_a_lost_store_is_replaced_at_another_location_after_tiering_is_turned_of
         write(node, "topics/orders/records", "last")
         node.stop()
         node.flags = flags(other)
-        assert "turn off tiering" in node.start().ready().run("backup", "now", status=1).stderr
+        assert "backup restart --store-lost" in node.start().ready().run("backup", "now", status=1).stderr
         # The command must also wait if it deletes no record.
         [state] = node.get("topics/orders")["partition_states"]
         node.run("topic", "trim", "orders", "--to", str(state["local_start_offset"]))
