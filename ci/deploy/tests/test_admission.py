@@ -45,7 +45,7 @@ def test_namespace_enforces_the_restricted_standard(namespace):
 def test_any_release_name_gets_pods(control_plane, monitoring_kinds, release):
     namespace = Namespace(control_plane, release.replace(".", ""))
     namespace.deploy(EVERYTHING, release)
-    wait_until("three pods", lambda: len(namespace.get("pods")["items"]) == 3)
+    wait_until("the pods of three brokers and the mirror", lambda: len(namespace.get("pods")["items"]) == 4)
 
 
 @pytest.mark.parametrize("program", ["helm", os.environ["HELM_3"]], ids=["helm-4", "helm-3"])
