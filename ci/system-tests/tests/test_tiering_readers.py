@@ -187,6 +187,7 @@ def test_copies_and_mirrors_are_complete(cold, tmp_path):
         with both.running():
             eventually("the topic", lambda: target.send("GET", f"/v1/{RECORDS}").status == 200)
             eventually("the records", lambda: values(target.read(RECORDS)) == TEXTS)
+            eventually("the offset of the group", lambda: both.run("verify", status=None).returncode == 0)
         cold.restart()
         both.run("verify")
 
