@@ -106,7 +106,8 @@ impl Sender {
 
     async fn time(self, budget: &Arc<Budget>) -> Duration {
         let start = Instant::now();
-        assert!(timeout(HOUR, self.start(budget)).await.unwrap().unwrap());
+        let has_finished = timeout(WAIT_HEALTHY_MAX, self.start(budget)).await;
+        assert!(has_finished.expect("the request gets its memory").unwrap());
         start.elapsed()
     }
 }
