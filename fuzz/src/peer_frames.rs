@@ -218,6 +218,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         PeerBody::LogStatusRequest {
             nonce: 5,
             last: point,
+            has_lost_files: false,
         },
         PeerBody::LogStatusReply {
             nonce: 5,
