@@ -1,10 +1,12 @@
 """Crowds of clients that are slow, paused or waiting. One thread drives all sockets of a crowd."""
 
 import contextlib
+import fcntl
 import itertools
 import resource
 import socket
 import struct
+import termios
 import threading
 import time
 
@@ -68,7 +70,7 @@ class Crowd:
     def serve(self, client):
         try:
             with contextlib.suppress(BlockingIOError):
-                if unsent := self.unsent[client]:
+                if (unsent := self.unsent[client]) and self.may_send(client):
                     self.unsent[client] = unsent[client.send(unsent[: self.sends]) :]
             with contextlib.suppress(BlockingIOError):
                 if self.reads and not client.recv(self.reads):
@@ -76,6 +78,9 @@ class Crowd:
         except ConnectionError:
             del self.unsent[client]
             client.close()
+
+    def may_send(self, client):
+        return True
 
     def run(self):
         while not self.has_ended.wait(ROUND_SECONDS):
@@ -91,6 +96,20 @@ class Crowd:
         self.thread.join()
         for client in self.unsent:
             client.close()
+
+
+class PromptCrowd(Crowd):
+    """Sends only whole requests, so that the node never waits for a client, however long a round takes."""
+
+    BUFFER_BYTES = 128 << 10
+
+    def __init__(self, address, request, requests, count):
+        assert len(request) <= self.BUFFER_BYTES
+        super().__init__(address, [request * requests] * count, self.BUFFER_BYTES // len(request) * len(request), FAST)
+
+    def may_send(self, client):
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, self.BUFFER_BYTES)
+        return fcntl.ioctl(client, termios.TIOCOUTQ, bytes(4)) == bytes(4)
 
 
 class SlowLink:

@@ -12,7 +12,7 @@ import pytest
 import wire
 from brokers import cluster, eventually, known_to_all
 from confluent_kafka.admin import AdminClient, NewTopic
-from neighbours import FAST, SLOW, Crowd, SlowLink
+from neighbours import FAST, SLOW, Crowd, PromptCrowd, SlowLink
 
 # Small records exceed the allowance of a connection, and are never sent from their files.
 SIZES = {"small": 30_000, "large": 2_900_000}
@@ -46,6 +46,12 @@ def producers(node, size, count, sends=FAST, topic="theirs", missing=0):
     return Crowd(node.kafka, [requests] * count, sends, reads=FAST)
 
 
+def waiting_producers(node, size, count, topic):
+    if size > PromptCrowd.BUFFER_BYTES:
+        return producers(node, size, count, topic=topic)
+    return PromptCrowd(node.kafka, neighbours.produce(topic, batch(size)), (8 << 20) // size, count)
+
+
 def consumers(node, size, count, reads):
     store(node, "theirs", size, 12 << 20)
     return Crowd(node.kafka, [neighbours.fetch("theirs") * 20] * count, reads=reads)
@@ -75,8 +81,8 @@ CROWDS = {
     "slow-producers": functools.partial(producers, sends=SLOW),
     "paused-producers": functools.partial(producers, missing=1),
     "throttled-producers": throttled,
-    "waiting-for-all-replicas": functools.partial(producers, topic="all-replicas"),
-    "waiting-for-a-majority": functools.partial(producers, topic="slow-majority"),
+    "waiting-for-all-replicas": functools.partial(waiting_producers, topic="all-replicas"),
+    "waiting-for-a-majority": functools.partial(waiting_producers, topic="slow-majority"),
     "slow-consumers": functools.partial(consumers, reads=SLOW),
     "paused-consumers": functools.partial(consumers, reads=0),
     "paused-workers": workers,
