@@ -246,7 +246,8 @@ _LONG = [
         " bench/http --rounds 1 --seconds 1 --readers 50; bench/schemas --rounds 1 --schemas 100;"
         " bench/disk --seconds 1; $(ci/clients/run --python) bench/soak --minutes 1;"
         " bench/backup load --rounds 1 --seconds 1; bench/backup restore --rounds 1 --mib 20;"
-        " bench/tiering --mib 160 --disk-mib 80 --read-mib 16 --samples 1 --readers 10 --rounds 1 --seconds 2 --outage-seconds 5;"
+        " bench/tiering --mib 160 --disk-mib 80 --read-mib 16 --samples 1 --readers 10 --rounds 1 --seconds 2 --outage-seconds 5"
+        " --price-seconds 30;"
         " $(ci/clients/run --python) bench/delays --jobs 20000 --seconds 2",
         "tools",
     ),
