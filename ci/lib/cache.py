@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO
 
-# Cargo never deletes what it no longer needs, so a larger cache starts again empty. One run of all steps takes most of this.
+# Cargo never deletes what it no longer needs, so a larger cache starts again empty. It does after a run of all steps.
 KIB_MAX = 30 << 20
 # The name under which cargo keeps an example. The one without the hash is a link to it.
 HASHED_NAME = re.compile(r"-[0-9a-f]{16}$")
