@@ -104,6 +104,8 @@ pub enum Feature {
     TierSlices,
     /// The removals of jobs in their ids, the duplicates in the response to a batch, and the search for an id.
     FreeIds,
+    /// Marks on topics whose replication factor or retention came from a default, and the commands that make them follow it.
+    FollowedDefaults,
 }
 
 impl Feature {
@@ -146,6 +148,7 @@ impl Feature {
             Self::CursorEpochs | Self::Standby | Self::TierSlices | Self::FreeIds => {
                 FeatureLevel(25)
             }
+            Self::FollowedDefaults => FeatureLevel(26),
         }
     }
 }
@@ -154,7 +157,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(25);
+    pub const SUPPORTED: Self = Self(26);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {
