@@ -7,7 +7,7 @@ import time
 
 import pytest
 from backups import Backup, use_s3
-from brokers import cluster, eventually, healthy, kafka_settings
+from brokers import cluster, eventually, healthy, kafka_settings, known_to_all
 from confluent_kafka import Producer
 from faulty_s3 import error, faulty_s3
 from tiered_topics import TIERED, is_run, partly_evicted, read, read_values, write
@@ -58,6 +58,9 @@ def test_lost_partition_gets_back_the_records_that_only_the_point_has(node):
         shutil.rmtree(history)
     node.run("backup", "now", status=None)
     assert "an unknown number of records" in node.run("backup", "restart", "--store-lost", "--yes").stdout
+    # The earlier read has left the lost records in the cache.
+    await_health(node)
+    assert read_values(node, TOPIC) == written[-1:]
 
 
 @pytest.mark.slow
@@ -214,6 +217,39 @@ def test_deletion_without_a_point_warns_and_one_command_replaces_the_store(node)
     await_health(node)
     assert read_values(node, TOPIC) == written[local_start:]
     assert list(node.backup.directory.glob("*/tier/*"))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("replicas", [1, 3])
+def test_store_is_replaced_only_after_each_partition_has_deleted_its_tier(tmp_path, replicas):
+    backup = Backup(tmp_path)
+    # On a disk with less than a third free, the nodes would evict the last records too.
+    with cluster(tmp_path, 3, backup.flags(), disks=["size=1g"] * 3) as nodes:
+        nodes[0].create(TOPIC, replication_factor=replicas, configs=TIERED | {"local.retention.bytes": "1"})
+        known_to_all(nodes, TOPIC)
+        write(nodes[0], TOPIC, 128)
+
+        def partition():
+            return nodes[0].get(f"topics/{TOPIC}")["partition_states"][0]
+
+        eventually("the eviction", lambda: nodes[0].run("backup", "now") and partition()["local_start_offset"])
+        nodes[0].run("topic", "alter-config", TOPIC, "-c", "local.retention.bytes=-2")
+        written = write(nodes[0], TOPIC, 3, size=10)
+        for history in backup.directory.iterdir():
+            shutil.rmtree(history)
+        nodes[0].run("backup", "now", status=1)
+        leader = nodes[partition()["leader"] - 1]
+        other = next(node for node in nodes if node is not leader)
+        leader.kill()
+
+        def replace_store():
+            return other.run("backup", "restart", "--store-lost", "--yes", status=None)
+
+        if replicas == 1:
+            eventually("the error", lambda: "no new history was begun" in replace_store().stderr)
+            leader.start().ready()
+        eventually("a new history", lambda: replace_store().returncode == 0)
+        assert read_values(other, TOPIC)[-3:] == written
 
 
 def test_status_shows_the_old_history(node):

@@ -55,8 +55,15 @@ pub(super) async fn handle(
         BackupRequest::AwaitPoint(ticket) => {
             json!(await_point(context, context.permit(op::Describe, Cluster)?, ticket).await?)
         }
-        BackupRequest::Restart { previous } => {
-            json!(restart(context.node, context.permit(op::Alter, Cluster)?, previous).await?)
+        BackupRequest::Restart {
+            previous,
+            without_tiers,
+        } => {
+            let permit = context.permit(op::Alter, Cluster)?;
+            if without_tiers {
+                check_no_topic_is_tiered(context.node)?;
+            }
+            json!(restart(context.node, permit, previous).await?)
         }
         BackupRequest::End => json!(end(context.node, context.permit(op::Alter, Cluster)?).await?),
         BackupRequest::SuspendedTopics => json!(visible_topics(context, is_suspended, usize::MAX)),
@@ -172,6 +179,16 @@ async fn restart(
     // Otherwise the history would stay empty for an interval. A new leader begins with a point anyway.
     agent.demand_point().await;
     Ok(current)
+}
+
+/// The caller repeats the request for a while, because this node may not know yet that tiering was turned off.
+fn check_no_topic_is_tiered(node: &NodeContext) -> Result<(), ControlError> {
+    match tiered_topics(node) {
+        0 => Ok(()),
+        count => Err(ControlError::unavailable(format_args!(
+            "some topics would keep their lost tiers ({count} in the cluster); repeat the command as a user who may describe and alter the configs of all topics"
+        ))),
+    }
 }
 
 fn has_leaderless_tier(node: &NodeContext) -> bool {

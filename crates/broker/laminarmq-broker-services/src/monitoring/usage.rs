@@ -156,8 +156,9 @@ pub(crate) fn led_partitions<'a>(
         .zip(&topic.topic.partitions)
         .filter_map(|(number, partition)| {
             let status = node.router.route(partition.group)?.watch.status();
-            // The size of a tier that is still to come is unknown, and must not count as 0.
-            (status.leads && !status.awaits_tier).then_some((number, status))
+            // The size of a tier that is still to come is unknown, and must not count as 0. None comes once tiering is off.
+            let awaits_tier = status.awaits_tier && topic.settings.tiering.is_enabled;
+            (status.leads && !awaits_tier).then_some((number, status))
         })
 }
 

@@ -190,6 +190,7 @@ impl Cache {
         now: Duration,
     ) -> Found {
         self.readers.touch(position, now);
+        self.drop_earlier_generations(position, source);
         let ready = self.ready_from(position, source, max_bytes, now);
         if !ready.is_empty() {
             return Found::Ready(ready);
@@ -200,6 +201,15 @@ impl Cache {
             self.demand(position, source, now);
         }
         reason.map_or(Found::Waiting, Found::Failed)
+    }
+
+    /// A tier that was deleted and has begun again may lack records that the earlier one had at the same offsets.
+    fn drop_earlier_generations(&mut self, position: Position, source: &Source) {
+        let partition = position.at(Offset(0))..=position.at(Offset(u64::MAX));
+        let is_stale = |_: &Position, entry: &mut Entry| {
+            entry.source.tier.generation < source.tier.generation && !entry.has_request()
+        };
+        self.entries.extract_if(partition, is_stale).for_each(drop);
     }
 
     fn ready_from(

@@ -66,6 +66,7 @@ pub(super) async fn run(args: &RestartArgs) -> Result<(), Failure> {
     if decision.applies() {
         let request = Request::Backup(BackupRequest::Restart {
             previous: report.history.clone(),
+            without_tiers: args.store_lost,
         });
         let restart = async { Control::open(&client).await?.call(request).await };
         history = Some(store_lost::without_tiers(&client, &lost_tiers, restart).await?);

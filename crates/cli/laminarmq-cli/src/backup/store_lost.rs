@@ -51,7 +51,7 @@ pub(super) async fn without_tiers<T>(
         for topic in topics {
             if !end::is_deleted_in_time(client, topic).await {
                 return Err(Failure::failed(format_args!(
-                    "`{topic}` has not deleted its tier yet"
+                    "not all partitions of `{topic}` have deleted their tiers, so no new history was begun"
                 ))
                 .hint("see `laminarmq cluster health`, and repeat the command"));
             }

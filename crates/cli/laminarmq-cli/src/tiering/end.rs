@@ -1,5 +1,6 @@
 //! Asks before `topic alter-config` turns tiered storage off, because that deletes the records that are not on the disks.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use laminarmq_client::{Client, ClientError, DiskUsage, Missing, Setting, SettingChange, clock};
@@ -107,7 +108,9 @@ fn set(name: &str, value: bool) -> SettingChange {
 
 /// Waits until the remote records are deleted. Tiering that is turned on again before that would keep them, and so would a point.
 pub(crate) async fn await_deletion(client: &Client, topic: &str) {
-    if !is_deleted_in_time(client, topic).await {
+    // Kafka has no levels, and reports no tiers.
+    let is_kafka = matches!(client.feature_levels().await, Ok(None));
+    if !is_kafka && !is_deleted_in_time(client, topic).await {
         output::warn(format_args!(
             "the remote records of `{topic}` are not deleted yet; see `laminarmq cluster health`, and leave tiering off until they are"
         ));
@@ -116,15 +119,25 @@ pub(crate) async fn await_deletion(client: &Client, topic: &str) {
 
 pub(crate) async fn is_deleted_in_time(client: &Client, topic: &str) -> bool {
     let deletion = async {
-        loop {
-            let sum = sizes::of_topics(client, &[topic]).await.remove(topic);
-            if sum.is_none_or(|sum| sum.evicted_records == 0 && sum.remote_bytes == 0) {
-                return;
-            }
+        while !is_deleted(client, topic).await {
             clock::pause(POLL_INTERVAL).await;
         }
     };
     timeout(DELETION_WAIT_MAX, deletion).await.is_ok()
+}
+
+async fn is_deleted(client: &Client, topic: &str) -> bool {
+    let partitions = match client.topic(topic, Missing::Refuse).await {
+        Ok(topic) => topic.partitions.len(),
+        Err(error) => return matches!(error, ClientError::NoSuchTopic(_)),
+    };
+    are_all_local(partitions, &sizes::of_partitions(client, topic).await)
+}
+
+/// Whether the leader of each partition reports that it has no tier. A partition without a report may still have one.
+fn are_all_local(partitions: usize, reports: &BTreeMap<i32, LogUsage>) -> bool {
+    let is_local = |usage: &LogUsage| usage.evicted_records == 0 && usage.remote_bytes == 0;
+    reports.len() == partitions && reports.values().all(is_local)
 }
 
 /// Says how to download the evicted records first, if there are any, and if all nodes have room for a copy of the topic.
@@ -161,5 +174,18 @@ fn evicted_records(sum: &LogUsage) -> String {
         0 => String::from("no records"),
         offsets if offsets > sum.remote_bytes => String::from("an unknown number of records"),
         offsets => format!("up to {}", human::plural(offsets, "record")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn partition_without_a_report_may_have_a_tier() {
+        let reports = BTreeMap::from([(0, LogUsage::default())]);
+        assert!(are_all_local(1, &reports));
+        assert!(!are_all_local(2, &reports));
+        assert!(!are_all_local(1, &BTreeMap::new()));
     }
 }

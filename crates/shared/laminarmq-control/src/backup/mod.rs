@@ -18,7 +18,12 @@ pub enum BackupRequest {
     /// Returns the [`PointProgress`], within seconds.
     AwaitPoint(PointTicket),
     /// Begins a new history, unless the current one is another than `previous`. Returns the id of the current one.
-    Restart { previous: Option<String> },
+    Restart {
+        previous: Option<String>,
+        /// The store is lost, so the request fails while any topic is tiered.
+        #[serde(default)]
+        without_tiers: bool,
+    },
     /// Confirms that the cluster is meant to have no backup. Returns the location of the one that it had, if any.
     End,
     /// Returns the names of the topics whose expiry can be resumed, as far as the caller may describe them. It needs no backup.

@@ -123,6 +123,24 @@ fn readers_of_one_block_share_its_download() {
 }
 
 #[test]
+fn blocks_of_a_deleted_tier_are_not_served() {
+    let mut bench = Bench::with_blocks(8);
+    assert!(!bench.has(at(1, 0)));
+    bench.download();
+    assert!(bench.has(at(1, 0)) && !bench.has(at(1, 50)));
+    let running = bench.begin();
+    bench.source.tier = Arc::new(Tier {
+        generation: 1,
+        ..Tier::default()
+    });
+    assert!(!bench.has(at(1, 0)));
+    running.iter().for_each(|position| bench.finish(*position));
+    assert!(!bench.has(at(1, 50)));
+    bench.download();
+    assert!(bench.has(at(1, 0)) && bench.has(at(1, 50)));
+}
+
+#[test]
 fn demands_wait_in_order_for_pinned_blocks() {
     let mut bench = Bench::with_blocks(1);
     for group in [3, 1, 2] {

@@ -250,7 +250,10 @@ fn backup_and_mirror_requests() -> Vec<Request> {
         Request::Backup(BackupRequest::SuspendedTopics),
         Request::Backup(BackupRequest::MissedPoints { within_ms: 0 }),
         Request::Backup(BackupRequest::AwaitPoint(ticket)),
-        Request::Backup(BackupRequest::Restart { previous: None }),
+        Request::Backup(BackupRequest::Restart {
+            previous: None,
+            without_tiers: false,
+        }),
         Request::Restore(RestoreRequest::Progress([1; 16])),
     ]
 }
