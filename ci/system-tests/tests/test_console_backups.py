@@ -6,8 +6,9 @@ from zoneinfo import ZoneInfo
 
 import pytest
 from backups import Backup
-from brokers import cluster, eventually, known_to_all, values
+from brokers import cluster, eventually, kafka_settings, known_to_all, values
 from browser import console_of, log_in
+from confluent_kafka import Consumer
 from playwright.sync_api import expect
 from test_backup_routes import user_with, write_point
 
@@ -76,7 +77,6 @@ def restore_a_deleted_topic(console, node):
     node.call("DELETE", "topics/orders")
     write_point(node)
     console.press("Restore orders")
-    console.page.get_by_label("Also restore the offsets").check()
     show_plan(console)
     console.submit("Restore")
     expect(restore_of(console, "orders")).to_contain_text("restored")
@@ -204,22 +204,28 @@ def test_without_a_backup_the_page_says_how_to_turn_it_on(node):
         console.check("backups-off")
 
 
-def test_the_dead_letters_of_a_queue_are_restored_as_its_plan_says(tmp_path):
+def test_a_queue_is_restored_with_its_dead_letters_and_a_skipped_group_is_moved(tmp_path):
     with cluster(tmp_path, flags=Backup(tmp_path).flags()) as [node], console_of(node.url, "default") as console:
         node.call("POST", "queues", {"name": "mails"})
         node.append("topics/dlq.mails/records", [{"value": "letter"}])
+        settings = {"group.protocol": "consumer", "enable.auto.commit": False, "auto.offset.reset": "earliest"}
+        member = Consumer(kafka_settings(node) | settings | {"group.id": "alarm"})
+        member.subscribe(["dlq.mails"])
+        member.commit(member.poll(60), asynchronous=False)
         write_point(node)
         node.call("DELETE", "queues/mails")
         write_point(node)
         console.go("backups")
         console.press("Restore mails")
         show_plan(console)
-        expect(console.page.get_by_text("starts empty")).to_contain_text("dlq.mails starts empty")
-        console.sees("first restore dlq.mails from point")
-        console.submit("Cancel")
+        console.sees("Dead letters")
+        console.submit("Restore")
         for topic in "dlq.mails", "mails":
-            console.press(f"Restore {topic}")
-            show_plan(console)
-            expect(console.page.get_by_text("starts empty")).to_have_count(0)
-            console.submit("Restore")
             expect(restore_of(console, topic)).to_contain_text("restored")
+        assert values(node.read("topics/dlq.mails/records", offset="start")) == ["letter"]
+        console.sees("The group alarm did not get its offsets: it has members")
+        member.close()
+        console.press("Move alarm")
+        console.submit("Move group")
+        expect(restore_of(console, "dlq.mails")).not_to_contain_text("alarm")
+        assert [row["offset"] for row in node.get("groups/alarm/offsets")["offsets"]] == [1]

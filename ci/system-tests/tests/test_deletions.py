@@ -4,20 +4,18 @@ A row names a scene, which is something to delete, in a topic or queue of the na
 """
 
 import contextlib
-import os
-import pty
 import re
 import shutil
-import subprocess
 from collections.abc import Callable
 from dataclasses import dataclass
 
 import pytest
 from backups import Backup, restored
-from brokers import BINARY, Node, cluster, eventually, known_to_all
+from brokers import Node, cluster, eventually, known_to_all
 from browser import console_of
 from playwright.sync_api import expect
 from queues import Queue
+from terminal import QUESTION, on_terminal
 from test_health import corrupt_records
 from test_time_and_power import HOUR_MS, weekend_passes
 from tiered_topics import ENABLE, create_evicted_topic, now_ms
@@ -25,7 +23,6 @@ from tiered_topics import RECORDS as EVICTED
 
 NAME = "ledger"
 TOPIC, QUEUE, CONFIGS = f"topics/{NAME}", f"queues/{NAME}", f"topics/{NAME}/configs"
-QUESTION = "Type yes to continue"
 DAY_MS = 24 * HOUR_MS
 OLD, YOUNG, JOBS = 30, 20, 7
 ALL = OLD + YOUNG
@@ -225,7 +222,7 @@ SLOW_COMMANDS = [
 OTHER_COMMANDS = {
     *["acl delete", "cluster ca", "schema delete", "user delete"],
     # They move or delete the positions of consumers.
-    *["group copy", "group delete", "group seek"],
+    *["group copy", "group delete", "group seek", "topic restore"],
     # They delete restore points, and keep what a tier needs.
     *["backup delete", "backup prune"],
     # They end a mirror, write new directories, and end a transaction whose records were never committed.
@@ -244,22 +241,6 @@ def cases_by_command(*behaviours):
         if row[-1] in behaviours and first.setdefault(tuple(row[0].split()[:2]), row) is not row:
             further.append(row)
     return cases(first.values()) + cases(further, pytest.mark.slow)
-
-
-def on_terminal(node, words, answer):
-    """Returns the exit status, and all that the terminal has shown. The answer is typed ahead."""
-    keyboard, terminal = pty.openpty()
-    os.write(keyboard, f"{answer}\n".encode())
-    variables = {**os.environ, "LAMINARMQ_BROKERS": node.kafka, "XDG_CONFIG_HOME": str(node.directory), "NO_COLOR": "1"}
-    with subprocess.Popen([BINARY, *words], stdin=terminal, stdout=terminal, stderr=terminal, env=variables) as process:
-        os.close(terminal)
-        shown = b""
-        # Linux reports the end of the output as an error.
-        with contextlib.suppress(OSError):
-            while part := os.read(keyboard, 4096):
-                shown += part
-    os.close(keyboard)
-    return process.returncode, shown.decode()
 
 
 @contextlib.contextmanager

@@ -8,6 +8,7 @@ from brokers import ADMIN, Node, cluster, eventually, healthy, kafka_settings, k
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from queues import Queue
 from registry import Registry, record, reference
+from terminal import QUESTION, on_terminal
 
 RESTORING = "the topic is being restored"
 
@@ -29,6 +30,10 @@ def refusal(node, *words):
 
 def point(node):
     return json.loads(node.run("backup", "now", "--json").stdout)
+
+
+def offsets_of(node, group):
+    return {row["topic"]: row["offset"] for row in node.get(f"groups/{group}/offsets")["offsets"]}
 
 
 def contents(node, topic, partitions=1, isolation="read_uncommitted"):
@@ -142,17 +147,36 @@ def test_a_queue_keeps_its_outcomes_under_a_new_name(node):
     queue.reaches(ready=1, held=1, delayed=5001, dead=0)
 
 
-def test_a_deleted_queue_returns_with_its_configs(node):
+def test_a_deleted_queue_returns_with_its_configs_and_dead_letters(node):
     queue = Queue.create([node], "deleted", lease=700)
     queue.send("bad")
     queue.finish(*queue.take(1), "reject")
     queue.reaches(dead=1)
+    node.run("group", "seek", "alarm", "--topic", "dlq.deleted", "--to", "end")
     node.run("queue", "delete", "deleted", "--yes")
 
-    plan = restore(node, "deleted", "--as", "returned")
-    assert Queue(node, "returned").post("receive") == {"jobs": [], "lease": 700}
-    [warning] = plan["warnings"]
-    assert "dlq.returned starts empty" in warning
+    for name in "returned", "deleted":
+        plan = restore(node, "deleted", "--as", name)
+        assert (plan["dead_letters"], plan["warnings"]) == ([f"dlq.{name}"], [])
+        queue = Queue(node, name)
+        assert queue.post("receive") == {"jobs": [], "lease": 700}
+        queue.reaches(dead=1)
+        queue.redrive()
+        assert values(queue.take(1)) == ["bad"]
+    assert offsets_of(node, "alarm") == {"dlq.deleted": 1}
+
+
+def test_existing_dead_letters_are_not_replaced(node):
+    queue = Queue.create([node], "kept")
+    queue.dead_letters.send("old")
+    node.run("topic", "delete", "kept", "--yes")
+    plan = restore(node, "kept", "--dry-run")
+    assert plan["dead_letters"] == [] and not any("dlq.kept" in warning for warning in plan["warnings"])
+
+    node.run("queue", "delete", "dlq.kept", "--yes")
+    Queue.create([node], "dlq.kept").send("new")
+    assert any("topic restore dlq.kept --point" in warning for warning in restore(node, "kept")["warnings"])
+    assert values(queue.dead_letters.take(1)) == ["new"]
 
 
 def test_missing_schemas_return_with_their_ids(node):
@@ -189,11 +213,60 @@ def test_only_groups_without_members_get_their_offsets(node):
     point(node)
 
     restore(node, "events", "--as", "without")
-    assert restore(node, "events", "--as", "with", "--groups")["skipped_groups"] == {"busy": "it has members"}
+    result = node.run("topic", "restore", "events", "--as", "with", "--groups", "--json", status=1)
+    assert json.loads(result.stdout)["skipped_groups"] == {"busy": "it has members"}
+    assert "`laminarmq topic restore --yes --as with events`" in result.stderr
     asked = [(idle, "with"), (busy, "with"), (idle, "without")]
     assert [group.committed([TopicPartition(name, 0)], 60)[0].offset for group, name in asked] == [3, -1001, -1001]
     for group in groups:
         group.close()
+
+
+def test_a_group_with_members_is_moved_only_after_a_question(node):
+    node.append(node.create("asked"), [{"value": "v"}] * 5)
+    for group in "typed-group", "posted-group":
+        node.run("group", "seek", group, "--topic", "asked", "--to", "3")
+    node.run("topic", "delete", "asked", "--yes")
+    node.append(node.create("elsewhere"), [{"value": "v"}])
+    settings = kafka_settings(node) | {"enable.auto.commit": False, "group.protocol": "consumer", "auto.offset.reset": "earliest"}
+    members = [Consumer(settings | {"group.id": group}) for group in ("typed-group", "posted-group")]
+    for member in members:
+        member.subscribe(["elsewhere"])
+        assert member.poll(60).offset() == 0
+
+    assert '"typed-group" (it has members)' in refusal(node, "asked")
+    assert '"typed-group" (it has members)' in refusal(node, "asked", "--yes")
+    assert node.failure("POST", "restores/asked/groups", {"group": "posted-group"}) == (422, "invalid_request")
+    for member in members:
+        member.close()
+    assert node.failure("POST", "restores/asked/groups", {"group": "unknown"}) == (422, "invalid_request")
+    moved = node.call("POST", "restores/asked/groups", {"group": "posted-group"})
+    assert list(moved["progress"]["skipped_groups"]) == ["typed-group"]
+    assert offsets_of(node, "posted-group") == {"asked": 3}
+    for answer, expected in ("no", (1, {})), ("yes", (0, {"asked": 3})):
+        status, shown = on_terminal(node, ["topic", "restore", "asked"], answer)
+        assert QUESTION in shown and (status, offsets_of(node, "typed-group")) == expected, shown
+
+
+@pytest.mark.slow
+def test_any_node_moves_a_skipped_group(tmp_path):
+    with cluster(tmp_path, 3, Backup(tmp_path).flags()) as nodes:
+        nodes[0].append(nodes[0].create("orders"), [{"value": "v"}] * 5)
+        known_to_all(nodes, "orders")
+        settings = kafka_settings(nodes[0]) | {"enable.auto.commit": False, "group.protocol": "consumer"}
+        members = [Consumer(settings | {"group.id": f"group-{number}"}) for number in range(3)]
+        for member in members:
+            member.commit(offsets=[TopicPartition("orders", 0, 3)], asynchronous=False)
+            member.subscribe(["orders"])
+            assert member.poll(60).offset() == 3
+        point(nodes[0])
+        assert "3 groups" in refusal(nodes[0], "orders", "--as", "copy", "--groups")
+        for member in members:
+            member.close()
+        for number, node in enumerate(nodes):
+            node.call("POST", "restores/copy/groups", {"group": f"group-{number}"})
+            assert offsets_of(node, f"group-{number}") == {"orders": 3, "copy": 3}
+        assert [node.get("restores/copy")["progress"]["skipped_groups"] for node in nodes] == [{}] * 3
 
 
 def assert_fenced(node, name):

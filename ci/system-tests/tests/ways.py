@@ -237,6 +237,7 @@ ADMINISTRATION = {
     "listRestores": ("GET", "/v1/restores"),
     "restoreTopic": ("POST", "/v1/restores", {"source": "other"}),
     "getRestore": ("GET", "/v1/restores/other"),
+    "moveSkippedGroup": ("POST", "/v1/restores/other/groups", {"group": "other"}),
     "listMirrors": ("GET", "/v1/mirrors"),
     "getMirror": ("GET", "/v1/mirrors/{out}"),
     "listUsers": ("GET", "/v1/users"),

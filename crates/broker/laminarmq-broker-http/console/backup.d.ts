@@ -60,6 +60,7 @@ interface RestorePlan {
   bytes: number;
   tier_bytes: number;
   schemas: number;
+  dead_letters: string[];
   warnings: string[];
 }
 interface Restore {

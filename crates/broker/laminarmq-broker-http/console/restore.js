@@ -29,19 +29,24 @@ const KINDS = [
   ["point", "a point with this number"],
 ];
 
+const GROUPS = [
+  ["", "restore them if the topic keeps its name"],
+  ["true", "restore them"],
+  ["false", "leave them out"],
+];
+
 /**
  * The broker advises the flags of `laminarmq topic restore`. These are their fields in the dialog.
  * @type {[RegExp, string][]}
  */
 const ADVICE = [
   [
-    /delete that topic, and run `laminarmq topic restore (\S+) --point (\d+) --as (\S+)`/,
-    "first restore $1 from point $2, with $3 in “New name”",
+    /run `laminarmq topic restore (\S+) --point (\d+) --as NEW`/,
+    "restore $1 from point $2 under a new name",
   ],
   [/\(--as\)/, "in “New name”"],
   [/\(--at\)/, "in “From”"],
   [/\(--(allow-partial|history)\)/g, "under “More options”"],
-  [/ \(--groups\)/, ""],
 ];
 
 /** @param {string} text */
@@ -64,7 +69,7 @@ const restoreFields = (values) => [
     time: timeField("Time", "time", values.time, true),
     point: field("Point", "point", { type: "number", min: 1, required: true, value: values.point }),
   }),
-  checkbox("Also restore the offsets of consumer groups", "groups", values.groups === "true"),
+  choice("Offsets of consumer groups", "groups", GROUPS, values.groups),
   h(
     "details",
     { open: values.partial === "true" || Boolean(values.history) },
@@ -92,7 +97,7 @@ export function restoreTopic(values, onStart) {
       // The field has whole seconds, and a point within that second counts.
       at_ms: entered.time ? parseTime(entered.time) + 999 : undefined,
       allow_partial: entered.partial === "true",
-      groups: entered.groups === "true",
+      groups: entered.groups ? entered.groups === "true" : undefined,
     };
     const plan = await requestRestore({ ...wanted, dry_run: true });
     if (closed.aborted) return;
@@ -110,7 +115,7 @@ export function restoreTopic(values, onStart) {
 
 /**
  * @param {RestorePlan} plan
- * @param {{groups: boolean}} wanted
+ * @param {{groups?: boolean}} wanted
  * @param {() => unknown} goBack
  */
 function planView(plan, { groups }, goBack) {
@@ -133,6 +138,7 @@ function planView(plan, { groups }, goBack) {
       Partitions: count(plan.partitions),
       Replicas: plan.replicas,
       ...(plan.schemas > 0 && { "Schemas to restore": count(plan.schemas) }),
+      ...(plan.dead_letters.length > 0 && { "Dead letters": plan.dead_letters.join(", ") }),
     }),
     plan.incomplete_partitions > 0 &&
       problem(`The point is partial, and lacks the latest records of ${incomplete}.`),
@@ -140,8 +146,8 @@ function planView(plan, { groups }, goBack) {
     plan.tier_bytes > 0 &&
       hint(`Another ${bytes(plan.tier_bytes)} of tiered records stay in the store.`),
     hint(
-      groups
-        ? "Consumer groups get their offsets unless they have members, so stop those first. "
+      (groups ?? plan.topic === plan.source)
+        ? "Consumer groups get their offsets unless they are in use, so stop them first. "
         : "Consumer groups get no offsets. ",
       "Restart the clients of a deleted topic afterwards.",
     ),
@@ -205,9 +211,32 @@ function restoreView(restore, reload) {
     bar(title, restored ? resumeButton(topic, reload) : unfinishedButtons(restore, reload)),
     !restored && copying(restore),
     skipped.map(([group, reason]) =>
-      problem(`The group ${group} did not get its offsets: ${reason}.`),
+      stack(
+        problem(`The group ${group} did not get its offsets: ${reason}.`),
+        restored && h("div", {}, moveButton(topic, group, reload)),
+      ),
     ),
   );
+}
+
+/**
+ * @param {string} topic
+ * @param {string} group
+ * @param {() => unknown} reload
+ */
+function moveButton(topic, group, reload) {
+  const text = [
+    `This moves ${group} to the offsets that it had in ${topic} at the restore point. `,
+    "It loses those that it has committed since. Stop its consumers first.",
+  ];
+  const labels = { title: "Move group", action: "Move group" };
+  const move = () =>
+    ask({ ...labels, kind: "danger" }, h("p", {}, text), async () => {
+      await send("POST", path`restores/${topic}/groups`, { group });
+      notify(`Moved the group ${group}.`);
+      reload();
+    });
+  return needing(button(`Move ${group}`, move, "small"), ["Alter", "cluster"]);
 }
 
 /** @param {Restore} restore */

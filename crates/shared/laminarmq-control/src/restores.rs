@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum RestoreRequest {
-    /// Creates the topic, unless it is being restored from that point already. Returns the [`RestorePlan`].
+    /// Creates the topic, unless its restore from that point is running, or has skipped groups. Returns the [`RestorePlan`].
     Start(NewRestore),
     /// Returns the [`RestoreProgress`] of the topic with this id, on all nodes that respond.
     Progress([u8; 16]),
@@ -13,6 +13,32 @@ pub enum RestoreRequest {
     NodeProgress([u8; 16]),
     /// As `NodeProgress`, after the node has ended its pause after a failure.
     NodeRetry([u8; 16]),
+    /// Gives a skipped group its offsets, in place of those that it has committed since. Returns the [`RestoreProgress`], which still
+    /// names the group if that has failed. From level 26.
+    MoveGroup(GroupMove),
+    /// As `NodeProgress`, after the node has removed the group from the skipped ones. From level 26.
+    NodeMoved(GroupMove),
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct GroupMove {
+    pub topic_id: [u8; 16],
+    pub group: String,
+}
+
+/// A topic in a restore point.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedTopic {
+    pub history: u64,
+    pub point: u64,
+    pub name: String,
+}
+
+/// A topic of dead letters that is restored with its queue.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct RestoredLetters {
+    pub topic: String,
+    pub topic_id: [u8; 16],
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -34,6 +60,9 @@ pub struct RestorePlan {
     pub topic_id: [u8; 16],
     /// Whether an earlier request has created the topic.
     pub continues: bool,
+    /// Whether that restore has ended, and only skipped groups are left.
+    #[serde(default)]
+    pub is_complete: bool,
     pub history: String,
     pub point: u64,
     pub time_ms: i64,
@@ -48,6 +77,9 @@ pub struct RestorePlan {
     pub tier_bytes: u64,
     /// The number of versions that the schema registry gets.
     pub schemas: usize,
+    /// They are complete when the queue is. The other fields do not count them.
+    #[serde(default)]
+    pub dead_letters: Vec<RestoredLetters>,
     /// What cannot be restored, and why.
     pub warnings: Vec<String>,
 }
@@ -64,4 +96,7 @@ pub struct RestoreProgress {
     pub failure: Option<String>,
     /// Some or all of the groups that did not get their offsets, with the reasons.
     pub skipped_groups: BTreeMap<String, String>,
+    /// Where the offsets of the skipped groups are.
+    #[serde(default)]
+    pub groups_source: Option<SavedTopic>,
 }

@@ -114,6 +114,7 @@ fn of_cluster() -> Vec<Operation> {
         GET "/v1/restores" listRestores "List the topics that are being restored, or whose expiry is suspended" => backup::restores::list;
         POST "/v1/restores" restoreTopic "Plan or start the restore of a topic" => backup::restores::start;
         GET "/v1/restores/{topic}" getRestore "Show the progress of a restore" => backup::restores::describe;
+        POST "/v1/restores/{topic}/groups" moveSkippedGroup "Give a group that a restore has skipped its offsets" => backup::restores::move_group;
         GET "/v1/mirrors" listMirrors "List the mirrors with their lag and problems" => mirrors::list;
         GET "/v1/mirrors/{topic}" getMirror "Describe a mirror" => mirrors::describe;
     }

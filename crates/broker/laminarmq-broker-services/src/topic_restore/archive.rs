@@ -6,6 +6,7 @@ use bytes::Bytes;
 use laminarmq_backup::{
     Agent, BackupError, Download, Entry, History, HistoryId, Log, Partial, Point, Replay, Selection,
 };
+use laminarmq_control::restores::SavedTopic;
 use laminarmq_coordinator::groups::{SavedOffsets, TopicOffsets};
 use laminarmq_coordinator::transactions::Decisions;
 use laminarmq_kafka::batch::{BatchLimits, records};
@@ -43,6 +44,14 @@ impl ArchiveDownload<'_> {
     pub(crate) async fn next(&mut self) -> Result<Option<(GroupId, Vec<Entry>)>, BackupError> {
         let result = self.download.next().await;
         self.archive.report_damage(result).await
+    }
+}
+
+pub(super) fn saved_topic(source: &RestoreSource) -> SavedTopic {
+    SavedTopic {
+        history: source.history,
+        point: source.point,
+        name: source.topic.clone(),
     }
 }
 
@@ -114,9 +123,24 @@ impl Archive {
         node: &NodeContext,
         source: &RestoreSource,
     ) -> Result<Self, RestoreError> {
+        Self::open_topic(node, &saved_topic(source)).await
+    }
+
+    pub(super) async fn open_topic(
+        node: &NodeContext,
+        source: &SavedTopic,
+    ) -> Result<Self, RestoreError> {
         let history = history(node, source.history)?;
         let point = report_damage(node, &history, history.load(source.point).await).await?;
-        Self::new(node, history, point, &source.topic)
+        Self::new(node, history, point, &source.name)
+    }
+
+    pub(super) fn source(&self) -> SavedTopic {
+        SavedTopic {
+            history: self.history.id.0,
+            point: self.point.summary.number,
+            name: self.topic.clone(),
+        }
     }
 
     fn new(
@@ -145,6 +169,10 @@ impl Archive {
 
     fn partitions_of(&self, topic: &str) -> &[GroupId] {
         self.point.catalog.groups_of(topic)
+    }
+
+    pub(super) fn has_topic(&self, topic: &str) -> bool {
+        !self.partitions_of(topic).is_empty()
     }
 
     pub(super) fn has_records_of(&self, topic: &str) -> bool {

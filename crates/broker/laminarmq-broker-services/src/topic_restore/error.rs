@@ -41,6 +41,10 @@ pub(crate) enum RestoreError {
         "the coordinator of the group {0:?} does not take its offsets; see `laminarmq cluster health`"
     )]
     Coordinator(String),
+    #[error(
+        "no complete restore of the topic has skipped the group {0:?}, or its node has restarted since; use `laminarmq group seek`"
+    )]
+    NotSkipped(String),
     #[error("cannot create the topic: {0}")]
     Create(#[from] CreateError),
     #[error("cannot prepare the queue: {0}")]

@@ -5,8 +5,10 @@
 
 mod archive;
 mod borrowing;
+mod dead_letters;
 mod error;
 mod limits;
+mod offsets;
 mod progress;
 mod schemas;
 mod start;
@@ -49,5 +51,11 @@ pub(super) async fn handle(
         RestoreRequest::Progress(id) => json!(progress::of_cluster(node, Uuid(id)).await?),
         RestoreRequest::NodeProgress(id) => json!(progress::of_node(node, Uuid(id))?),
         RestoreRequest::NodeRetry(id) => json!(progress::retry_on_node(node, Uuid(id))?),
+        RestoreRequest::MoveGroup(wanted) => {
+            let detail = format!("topic_id={} group={}", Uuid(wanted.topic_id), wanted.group);
+            let permit = context.permit_for(op::Alter, Cluster, &detail)?;
+            json!(offsets::move_group(node, permit, wanted).await?)
+        }
+        RestoreRequest::NodeMoved(moved) => json!(progress::note_move_on_node(node, &moved)?),
     })
 }

@@ -1,11 +1,13 @@
 //! Collects the progress of a restore from the nodes.
 
+use super::dead_letters;
 use super::error::RestoreError;
+use super::limits::WARNINGS_MAX;
 use crate::{Caller, NodeContext, RequestContext};
 use futures_util::future::join_all;
 use laminarmq_broker_node::limits::api::NODE_WAIT_MAX;
 use laminarmq_control::messages::{ControlError, Request};
-use laminarmq_control::restores::{RestoreProgress, RestoreRequest};
+use laminarmq_control::restores::{GroupMove, RestoreProgress, RestoreRequest};
 use laminarmq_kafka::Uuid;
 use tokio::time::timeout;
 
@@ -18,6 +20,14 @@ pub(super) fn of_node(node: &NodeContext, id: Uuid) -> Result<RestoreProgress, R
         .partitions
         .iter()
         .filter_map(|it| node.router.route(it.group));
+    let own_failure = local.failure.map(|failure| failure.reason);
+    let failure = own_failure.or_else(|| {
+        dead_letters::unfinished(&image, topic).find_map(|letters| {
+            let restores = &node.topic_restores;
+            let failure = restores.with(letters.topic.id, |state| state.failure.clone())?;
+            Some(format!("{}: {}", letters.topic.name, failure.reason))
+        })
+    });
     Ok(RestoreProgress {
         is_complete: topic.settings.restore.is_none(),
         copied: local.copied,
@@ -26,10 +36,13 @@ pub(super) fn of_node(node: &NodeContext, id: Uuid) -> Result<RestoreProgress, R
             .filter(|it| it.leads)
             .map(|it| it.log_bytes)
             .sum(),
-        failure: local
-            .failure
-            .map(|it| format!("node {}: {}", node.node_id, it.reason)),
-        skipped_groups: local.skipped_groups,
+        failure: failure.map(|reason| format!("node {}: {reason}", node.node_id)),
+        skipped_groups: local
+            .skipped_groups
+            .into_iter()
+            .take(WARNINGS_MAX)
+            .collect(),
+        groups_source: local.groups_source,
     })
 }
 
@@ -37,22 +50,54 @@ pub(crate) async fn of_cluster(
     node: &NodeContext,
     id: Uuid,
 ) -> Result<RestoreProgress, RestoreError> {
-    let mut all = of_node(node, id)?;
-    for other in ask_others(node, RestoreRequest::NodeProgress(id.0)).await {
+    let own = of_node(node, id)?;
+    Ok(with_others(node, own, RestoreRequest::NodeProgress(id.0)).await)
+}
+
+async fn with_others(
+    node: &NodeContext,
+    mut all: RestoreProgress,
+    request: RestoreRequest,
+) -> RestoreProgress {
+    for other in ask_others(node, request).await {
         all.is_complete &= other.is_complete;
         all.copied.extend(other.copied);
         all.bytes = all.bytes.saturating_add(other.bytes);
         all.failure = all.failure.or(other.failure);
         all.skipped_groups.extend(other.skipped_groups);
+        all.groups_source = all.groups_source.or(other.groups_source);
     }
-    Ok(all)
+    all
+}
+
+pub(super) fn note_move_on_node(
+    node: &NodeContext,
+    moved: &GroupMove,
+) -> Result<RestoreProgress, RestoreError> {
+    let id = Uuid(moved.topic_id);
+    node.image().topic_by_id(id).ok_or(RestoreError::Deleted)?;
+    node.topic_restores
+        .with(id, |state| state.skipped_groups.remove(&moved.group));
+    of_node(node, id)
+}
+
+/// Removes the group from the skipped ones on all nodes.
+pub(super) async fn note_move(
+    node: &NodeContext,
+    moved: &GroupMove,
+) -> Result<RestoreProgress, RestoreError> {
+    let own = note_move_on_node(node, moved)?;
+    Ok(with_others(node, own, RestoreRequest::NodeMoved(moved.clone())).await)
 }
 
 pub(super) fn retry_on_node(node: &NodeContext, id: Uuid) -> Result<RestoreProgress, RestoreError> {
-    let mut progress = of_node(node, id)?;
-    progress.failure = None;
-    node.topic_restores.with(id, |it| it.failure = None);
-    Ok(progress)
+    let image = node.image();
+    let topic = image.topic_by_id(id).ok_or(RestoreError::Deleted)?;
+    for paused in dead_letters::unfinished(&image, topic).chain([topic]) {
+        node.topic_restores
+            .with(paused.topic.id, |state| state.failure = None);
+    }
+    of_node(node, id)
 }
 
 /// Ends the pauses of all nodes.

@@ -1,18 +1,18 @@
 //! Plans a restore, and creates its topic. That comes after its schemas and the parts of a queue, so a failed start can be repeated.
 
-use super::archive::Archive;
+use super::archive::{Archive, saved_topic};
 use super::error::RestoreError;
-use super::{borrowing, progress, schemas};
+use super::{borrowing, dead_letters, progress, schemas};
 use crate::queues::declared::{self, Pass};
 use crate::security::access::{Cluster, Permit, op};
 use crate::{NodeContext, RequestContext};
 use laminarmq_backup::{Partial, Selection};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
-use laminarmq_control::restores::{NewRestore, RestorePlan};
+use laminarmq_control::restores::{NewRestore, RestorePlan, RestoredLetters, SavedTopic};
 use laminarmq_metadata::queues::share_settings::DEAD_LETTER_TOPIC;
+use laminarmq_metadata::topics::Resource;
 use laminarmq_metadata::topics::settings::{RestoreSource, keep_tier};
-use laminarmq_metadata::topics::{Resource, default_dead_letter_topic};
-use laminarmq_metadata::{CreateError, Image, NewTopic, Topic, TopicImage, spread};
+use laminarmq_metadata::{CreateError, MetadataState, NewTopic, Topic, TopicImage, spread};
 use laminarmq_replica::Tier;
 use laminarmq_shard::space::DiskSpace;
 use laminarmq_types::ShardError;
@@ -44,64 +44,160 @@ pub(super) async fn start(
     }
     let history = new.history.unwrap_or(image.backup().history);
     let (archive, newer) = Archive::select(node, history, &new.source, selection(new)).await?;
-    if archive.tiers().next().is_some() && !image.level().has(Feature::Tiering) {
-        return Err(RestoreError::Level);
+    let metadata = archive.metadata().await?;
+    let mut main = Planned::new(node, archive, metadata.state(), new.clone()).await?;
+    main.warn_of_point(newer);
+    let letters = main.plan_dead_letters(node, metadata.state()).await?;
+    drop(metadata);
+    let all = letters.iter().chain([&main]);
+    let warning = lack_of_space(node, &Vec::from_iter(all.map(|planned| &planned.plan)));
+    main.plan.warnings.extend(warning);
+    for planned in letters {
+        let topic = planned.new.target.clone();
+        let plan = planned.apply(context).await?;
+        add_dead_letters(&mut main.plan, topic, plan);
     }
-    let (mut topic, group_configs) = read_metadata(&archive, new).await?;
-    let planned = match create(node, &topic, Pass::Validate).await {
-        Err(CreateError::ReplicationFactor { nodes, .. }) => {
-            topic.replication_factor = nodes.try_into().ok();
-            create(node, &topic, Pass::Validate).await
+    main.apply(context).await
+}
+
+/// A restore that has passed its checks, and has changed nothing yet.
+struct Planned {
+    new: NewRestore,
+    archive: Archive,
+    topic: NewTopic,
+    /// What the controller would make of `topic`.
+    image: Arc<TopicImage>,
+    /// Those of the group with the name of the topic.
+    group_configs: BTreeMap<String, String>,
+    plan: RestorePlan,
+}
+
+impl Planned {
+    async fn new(
+        node: &NodeContext,
+        archive: Archive,
+        metadata: &MetadataState,
+        new: NewRestore,
+    ) -> Result<Self, RestoreError> {
+        if archive.tiers().next().is_some() && !node.image().level().has(Feature::Tiering) {
+            return Err(RestoreError::Level);
         }
-        other => other,
-    }?;
-    let mut plan = describe(&archive, &planned.topic);
-    if !archive.has_records_of(&new.source) {
-        plan.warnings.push(
-            "the topic has no records at this point; choose an earlier time (--at)".to_owned(),
-        );
-    }
-    plan.warnings
-        .extend(newer.map(|number| format!("the newer point {number} is partial, and is used only if you allow that (--allow-partial)")));
-    plan.warnings.extend(lack_of_space(node, &plan));
-    if planned.settings.queue.is_declared {
-        plan.warnings
-            .extend(omitted_dead_letters(&archive, &image, new));
-        let pass = if new.dry_run {
-            Pass::Validate
-        } else {
-            Pass::Apply
-        };
-        declared::prepare_restore(
-            node,
-            &planned,
-            topic.replication_factor,
+        let (mut topic, group_configs) = read_metadata(&archive, metadata, &new)?;
+        let image = match create(node, &topic, Pass::Validate).await {
+            Err(CreateError::ReplicationFactor { nodes, .. }) => {
+                topic.replication_factor = nodes.try_into().ok();
+                create(node, &topic, Pass::Validate).await
+            }
+            other => other,
+        }?;
+        let planned = Self {
+            plan: describe(&archive, &image.topic),
+            new,
+            archive,
+            topic,
+            image,
             group_configs,
-            pass,
-        )
-        .await?;
+        };
+        planned.prepare_queue(node, Pass::Validate).await?;
+        Ok(planned)
     }
-    schemas::restore(context, &archive, new, &mut plan).await?;
-    if !new.dry_run {
-        borrowing::mark(node, &archive).await?;
-        avoid_unreachable_nodes(node, &mut topic, &planned.topic);
-        plan.topic_id = create(node, &topic, Pass::Apply).await?.topic.id.0;
-        tracing::info!(
-            topic = new.target,
-            source = new.source,
-            history = plan.history,
-            point = plan.point,
-            "restoring a topic"
-        );
+
+    /// `newer` is a partial point that was skipped.
+    fn warn_of_point(&mut self, newer: Option<u64>) {
+        let warnings = &mut self.plan.warnings;
+        if !self.archive.has_records_of(&self.new.source) {
+            warnings.push(
+                "the topic has no records at this point; choose an earlier time (--at)".to_owned(),
+            );
+        }
+        warnings.extend(newer.map(|number| format!("the newer point {number} is partial, and is used only if you allow that (--allow-partial)")));
     }
-    Ok(plan)
+
+    /// Plans the missing topics of dead letters, and warns of those that were created again.
+    async fn plan_dead_letters(
+        &mut self,
+        node: &NodeContext,
+        metadata: &MetadataState,
+    ) -> Result<Vec<Self>, RestoreError> {
+        let mut missing = Vec::new();
+        if !dead_letters::has_dead_letters(&self.image) {
+            return Ok(missing);
+        }
+        let image = node.image();
+        for new in dead_letters::in_point(&self.archive, metadata, &self.new) {
+            let source = SavedTopic {
+                name: new.source.clone(),
+                ..self.archive.source()
+            };
+            if let Some(present) = image.topic(&new.target) {
+                let old_id = metadata.topic(&new.source).map(|old| old.id);
+                if old_id != Some(present.topic.id) && self.archive.has_records_of(&new.source) {
+                    self.plan.warnings.extend(kept_letters(present, &source));
+                }
+                continue;
+            }
+            let archive = Archive::open_topic(node, &source).await?;
+            let planned = Self::new(node, archive, metadata, new).await?;
+            if declared::holds_dead_letters(&planned.image) {
+                missing.push(planned);
+            }
+        }
+        Ok(missing)
+    }
+
+    async fn prepare_queue(&self, node: &NodeContext, pass: Pass) -> Result<(), RestoreError> {
+        if self.image.settings.queue.is_declared {
+            let replicas = self.topic.replication_factor;
+            let configs = self.group_configs.clone();
+            declared::prepare_restore(node, &self.image, replicas, configs, pass).await?;
+        }
+        Ok(())
+    }
+
+    /// A dry run only completes the plan.
+    async fn apply(mut self, context: RequestContext<'_>) -> Result<RestorePlan, RestoreError> {
+        let node = context.node;
+        if !self.new.dry_run {
+            self.prepare_queue(node, Pass::Apply).await?;
+        }
+        schemas::restore(context, &self.archive, &self.new, &mut self.plan).await?;
+        if !self.new.dry_run {
+            borrowing::mark(node, &self.archive).await?;
+            avoid_unreachable_nodes(node, &mut self.topic, &self.image.topic);
+            self.plan.topic_id = create(node, &self.topic, Pass::Apply).await?.topic.id.0;
+            tracing::info!(
+                topic = self.new.target,
+                source = self.new.source,
+                history = self.plan.history,
+                point = self.plan.point,
+                "restoring a topic"
+            );
+        }
+        Ok(self.plan)
+    }
+}
+
+fn add_dead_letters(plan: &mut RestorePlan, topic: String, letters: RestorePlan) {
+    if letters.incomplete_partitions > 0 {
+        plan.warnings.push(format!(
+            "the point is partial for {topic}, which may lack its latest dead letters"
+        ));
+    }
+    plan.warnings.extend(letters.warnings);
+    plan.dead_letters.push(RestoredLetters {
+        topic,
+        topic_id: letters.topic_id,
+    });
 }
 
 /// It assumes that the partitions are spread evenly, and that the other nodes have as much space as this one.
-fn lack_of_space(node: &NodeContext, plan: &RestorePlan) -> Option<String> {
+fn lack_of_space(node: &NodeContext, plans: &[&RestorePlan]) -> Option<String> {
     let active = node.image().registry().in_state(NodeState::Active).count();
-    let nodes = active.min(plan.partitions * plan.replicas).max(1);
-    let needed = plan.bytes.saturating_mul(plan.replicas as u64) / nodes as u64;
+    let per_node = |plan: &&RestorePlan| {
+        let nodes = active.min(plan.partitions * plan.replicas).max(1);
+        plan.bytes.saturating_mul(plan.replicas as u64) / nodes as u64
+    };
+    let needed = plans.iter().map(per_node).fold(0, u64::saturating_add);
     let free = node.disk.space.spare_bytes();
     (needed > free).then(|| {
         format!(
@@ -152,17 +248,32 @@ fn avoid_unreachable_nodes(node: &NodeContext, topic: &mut NewTopic, planned: &T
     topic.replication_factor = None;
 }
 
-fn omitted_dead_letters(archive: &Archive, image: &Image, new: &NewRestore) -> Option<String> {
-    let old = default_dead_letter_topic(&new.source);
-    let empty = default_dead_letter_topic(&new.target);
-    if !archive.has_records_of(&old) || image.topic(&empty).is_some() {
-        return None;
+/// The warning for a topic of dead letters that is not the one in the point. `None`: it is being restored from there.
+fn kept_letters(present: &TopicImage, source: &SavedTopic) -> Option<String> {
+    let running = present.settings.restore.as_ref().map(saved_topic);
+    (running.as_ref() != Some(source)).then(|| {
+        format!(
+            "{} exists, and is not changed; if it lacks the dead letters of the point, run \
+             `laminarmq topic restore {} --point {} --as NEW`",
+            present.topic.name, source.name, source.point
+        )
+    })
+}
+
+/// Where an existing topic is from, if its restore is running, or has skipped groups and its expiry is still suspended.
+async fn open_source(
+    node: &NodeContext,
+    topic: &TopicImage,
+) -> Result<Option<SavedTopic>, RestoreError> {
+    if let Some(source) = &topic.settings.restore {
+        return Ok(Some(saved_topic(source)));
     }
-    let point = archive.point.summary.number;
-    Some(format!(
-        "{empty} starts empty; to get the dead letters of the point, delete that topic, and run \
-         `laminarmq topic restore {old} --point {point} --as {empty}`"
-    ))
+    if !topic.settings.is_expiry_suspended {
+        return Ok(None);
+    }
+    let progress = progress::of_cluster(node, topic.topic.id).await?;
+    let has_skipped = !progress.skipped_groups.is_empty();
+    Ok(progress.groups_source.filter(|_| has_skipped))
 }
 
 async fn resume(
@@ -170,38 +281,45 @@ async fn resume(
     topic: &TopicImage,
     new: &NewRestore,
 ) -> Result<RestorePlan, RestoreError> {
-    let Some(source) = &topic.settings.restore else {
-        return Err(RestoreError::Exists(new.target.clone()));
-    };
-    let mut plan = describe(&Archive::open(node, source).await?, &topic.topic);
+    let exists = || RestoreError::Exists(new.target.clone());
+    let source = open_source(node, topic).await?.ok_or_else(exists)?;
+    let running = topic.settings.restore.as_ref();
+    let mut plan = describe(&Archive::open_topic(node, &source).await?, &topic.topic);
     // A relative time is later when the command is repeated.
-    let is_same = new.source == source.topic
+    let is_same = new.source == source.name
         && new.history.is_none_or(|it| it == source.history)
         && new.point.is_none_or(|it| it == source.point)
         && new.at_ms.is_none_or(|it| it >= plan.time_ms);
     if !is_same {
-        return Err(RestoreError::OtherSource(new.target.clone()));
+        return Err(running.map_or_else(exists, |_| RestoreError::OtherSource(new.target.clone())));
     }
-    if new.with_groups && !source.with_groups {
+    if new.with_groups && running.is_some_and(|source| !source.with_groups) {
         plan.warnings.push(
-            "the restore was started without the offsets of groups (--groups), so no group gets them".to_owned(),
+            "the restore was started without the offsets of groups, so no group gets them"
+                .to_owned(),
         );
     }
     if !new.dry_run {
         progress::retry(node, topic.topic.id).await?;
     }
     plan.continues = true;
+    plan.is_complete = running.is_none();
+    let image = node.image();
+    let letters = dead_letters::of_queue(&image, topic).map(|letters| RestoredLetters {
+        topic: letters.topic.name.clone(),
+        topic_id: letters.topic.id.0,
+    });
+    plan.dead_letters.extend(letters);
     Ok(plan)
 }
 
 /// Returns the topic to create, and the configs of the group with its name.
-async fn read_metadata(
+fn read_metadata(
     archive: &Archive,
+    metadata: &MetadataState,
     new: &NewRestore,
 ) -> Result<(NewTopic, BTreeMap<String, String>), RestoreError> {
-    let metadata = archive.metadata().await?;
     let old = metadata
-        .state()
         .topic(&new.source)
         .ok_or_else(|| archive.inconsistent("its metadata lacks the topic"))?;
     let mut settings = old.settings.clone();
@@ -231,7 +349,7 @@ async fn read_metadata(
         ..NewTopic::default()
     };
     let group = Resource::Group(new.source.clone());
-    let mut group_configs = Arc::unwrap_or_clone(metadata.state().configs_of(&group));
+    let mut group_configs = Arc::unwrap_or_clone(metadata.configs_of(&group));
     if new.target != new.source {
         // A trial must not add to the dead letters of the real queue.
         group_configs.remove(DEAD_LETTER_TOPIC);

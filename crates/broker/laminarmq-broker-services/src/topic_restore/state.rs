@@ -1,5 +1,6 @@
 //! What this node has done for the restores of topics. A restart loses no progress, because that is in the partitions.
 
+use laminarmq_control::restores::SavedTopic;
 use laminarmq_kafka::Uuid;
 use laminarmq_metadata::Image;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +23,7 @@ pub struct LocalRestore {
     pub(crate) size_class: usize,
     /// With the reasons.
     pub(crate) skipped_groups: BTreeMap<String, String>,
+    pub(crate) groups_source: Option<SavedTopic>,
 }
 
 #[derive(Debug, Clone)]

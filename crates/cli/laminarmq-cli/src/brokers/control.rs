@@ -33,7 +33,9 @@ pub(crate) async fn call_with<T: DeserializeOwned>(
     request: &Request,
 ) -> Result<T, ControlError> {
     let wait = match request {
-        Request::Restore(RestoreRequest::Start(_)) => RESTORE_START_WAIT_MAX,
+        Request::Restore(RestoreRequest::Start(_) | RestoreRequest::MoveGroup(_)) => {
+            RESTORE_START_WAIT_MAX
+        }
         _ => CONTROL_WAIT_MAX,
     };
     let exchanging = async {

@@ -15,6 +15,7 @@ mod list;
 mod reassign;
 mod restore;
 mod sizes;
+mod skipped_groups;
 mod trim;
 pub(crate) mod two_replicas;
 pub(super) mod typed_setting;

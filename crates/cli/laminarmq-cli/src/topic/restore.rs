@@ -8,15 +8,19 @@ use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, human};
 use serde_json::json;
 
+use super::skipped_groups::SkippedGroups;
 use crate::backup::{PointArgs, time_text};
 use crate::moves::{self, Control, Meter, POLL_INTERVAL};
 use crate::{BrokerArgs, JsonArgs, names};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
-  laminarmq topic restore orders --groups      a deleted topic, with the offsets of its groups
+  laminarmq topic restore orders               a deleted topic with its groups, or a queue with its dead letters
   laminarmq topic restore orders --at @-2h --as orders-before
   laminarmq topic restore orders --dry-run
+
+A group that has members, or has committed in the meantime, is moved only after a question. If one is left
+without its offsets, the command names it and exits with 1.
 
 The brokers read their backup themselves, and go on after Ctrl-C. Repeat the command to follow them again,
 or delete the new topic to cancel. For a file of `topic export`, use `topic import`.";
@@ -31,9 +35,15 @@ pub(crate) struct RestoreArgs {
     target: Option<String>,
     #[command(flatten)]
     point: PointArgs,
-    /// Also restore the offsets of the consumer groups that have no members
+    /// Restore the offsets of consumer groups under a new name too
     #[arg(long)]
     groups: bool,
+    /// Do not restore the offsets of consumer groups
+    #[arg(long, conflicts_with = "groups")]
+    no_groups: bool,
+    /// Do not ask before a group loses offsets that it has committed in the new topic
+    #[arg(short, long)]
+    yes: bool,
     /// Only show what would be restored
     #[arg(long)]
     dry_run: bool,
@@ -59,7 +69,7 @@ impl RestoreArgs {
             point: self.point.point,
             at_ms: self.point.at,
             allows_partial: self.point.allow_partial,
-            with_groups: self.groups,
+            with_groups: self.groups || (self.target() == self.name && !self.no_groups),
             dry_run: self.dry_run,
         }))
     }
@@ -80,24 +90,30 @@ pub(super) async fn run(args: &RestoreArgs) -> Result<(), Failure> {
     let plan: RestorePlan = control.call(args.request()).await?;
     plan.warnings.iter().for_each(output::warn);
     let mut text = describe(args, &plan);
-    let mut progress = RestoreProgress::default();
-    if !args.dry_run && !args.no_wait {
+    let mut skipped = SkippedGroups::new(args.yes);
+    let waits = !args.dry_run && !args.no_wait;
+    if waits {
         output::note(text);
-        progress = follow(&mut control, &plan).await?;
+        let progress = follow(&mut control, &plan).await?;
+        skipped
+            .settle(&mut control, args.target(), plan.topic_id, progress)
+            .await?;
+        for letters in &plan.dead_letters {
+            let request = Request::Restore(RestoreRequest::Progress(letters.topic_id));
+            let progress = control.call(request).await?;
+            skipped
+                .settle(&mut control, &letters.topic, letters.topic_id, progress)
+                .await?;
+        }
         text = format!(
             "restored topic `{}`; nothing in it expires until `laminarmq backup resume-expiry`",
             args.target()
         );
     }
-    for (group, reason) in &progress.skipped_groups {
-        output::warn(format_args!(
-            "the group {group:?} did not get its offsets: {reason}"
-        ));
-    }
     let value = json!({
         "topic": args.target(),
         "source": args.name,
-        "restored": progress.is_complete,
+        "restored": waits || plan.is_complete,
         "history": plan.history,
         "point": plan.point,
         "time_ms": plan.time_ms,
@@ -107,14 +123,22 @@ pub(super) async fn run(args: &RestoreArgs) -> Result<(), Failure> {
         "bytes": plan.bytes,
         "tier_bytes": plan.tier_bytes,
         "schemas": plan.schemas,
-        "skipped_groups": progress.skipped_groups,
+        "dead_letters": dead_letters(&plan),
+        "skipped_groups": skipped.reasons(),
         "warnings": plan.warnings,
     });
-    moves::print(args.json.json, &value, text)
+    let printed = moves::print(args.json.json, &value, text);
+    skipped.finish().and(printed)
+}
+
+fn dead_letters(plan: &RestorePlan) -> Vec<&str> {
+    let topics = plan.dead_letters.iter();
+    topics.map(|letters| letters.topic.as_str()).collect()
 }
 
 fn describe(args: &RestoreArgs, plan: &RestorePlan) -> String {
     let verb = match (plan.continues, args.dry_run) {
+        (true, _) if plan.is_complete => "only skipped groups are left of",
         (true, _) => "still restoring",
         (false, true) => "would restore",
         (false, false) => "restoring",
@@ -133,8 +157,12 @@ fn describe(args: &RestoreArgs, plan: &RestorePlan) -> String {
         0 => String::new(),
         bytes => format!("; {} in its tier stay in the backup", human::bytes(bytes)),
     };
+    let letters = match dead_letters(plan).join("` and `") {
+        names if names.is_empty() => names,
+        names => format!("; with the dead letters in `{names}`"),
+    };
     format!(
-        "{verb} topic `{}` from point {} of {}: {}, {}{tiered}",
+        "{verb} topic `{}` from point {} of {}: {}, {}{tiered}{letters}",
         args.target(),
         plan.point,
         time_text(plan.time_ms),

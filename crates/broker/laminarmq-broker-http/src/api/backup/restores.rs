@@ -11,13 +11,16 @@ use laminarmq_broker_services::backup::{HistoryId, is_being_restored, is_suspend
 use laminarmq_broker_services::security::access::{Cluster, Topic, op};
 use laminarmq_broker_services::topic_restore::permit_to_read;
 use laminarmq_control::messages::Request;
-use laminarmq_control::restores::{NewRestore, RestorePlan, RestoreProgress, RestoreRequest};
+use laminarmq_control::restores::{
+    GroupMove, NewRestore, RestorePlan, RestoreProgress, RestoreRequest,
+};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_metadata::TopicImage;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// Maximum number of restores in their list.
 const RESTORES_MAX: usize = 100;
@@ -41,9 +44,9 @@ pub(in crate::api) struct WantedRestore {
     /// Also uses a point in which partitions are older or missing.
     #[serde(default)]
     allow_partial: bool,
-    /// Also restores the offsets of the consumer groups that have no members.
-    #[serde(default)]
-    groups: bool,
+    /// Whether consumer groups get their offsets. By default they do if the topic keeps its name. Those that have members, or have
+    /// committed in the new topic, are skipped, and the progress names them.
+    groups: Option<bool>,
     /// Only returns the plan.
     #[serde(default)]
     dry_run: bool,
@@ -68,6 +71,8 @@ pub(in crate::api) struct PlannedRestore {
     tier_bytes: u64,
     /// The number of versions that the schema registry gets.
     schemas: usize,
+    /// The topics of dead letters that are restored with a queue. Each has its own progress, and is complete when the queue is.
+    dead_letters: Vec<String>,
     warnings: Vec<String>,
 }
 
@@ -87,7 +92,7 @@ pub(in crate::api) async fn start(
         point: wanted.point,
         at_ms: wanted.at_ms,
         allows_partial: wanted.allow_partial,
-        with_groups: wanted.groups,
+        with_groups: wanted.groups.unwrap_or(topic == wanted.source),
         dry_run: wanted.dry_run,
     }));
     let planning = call.control::<RestorePlan>(call.node().node_id, &request);
@@ -105,6 +110,11 @@ pub(in crate::api) async fn start(
         bytes: plan.bytes,
         tier_bytes: plan.tier_bytes,
         schemas: plan.schemas,
+        dead_letters: plan
+            .dead_letters
+            .into_iter()
+            .map(|letters| letters.topic)
+            .collect(),
         warnings: plan.warnings,
     }))
 }
@@ -231,23 +241,52 @@ pub(in crate::api) async fn list(
     }))
 }
 
+fn find(call: &Call, topic: &str) -> Result<Arc<TopicImage>, Problem> {
+    permit_to_read(call.checked_context()?)?;
+    let image = call.node().image();
+    let found = image.topic(topic).filter(|topic| is_listed(topic));
+    found.cloned().ok_or_else(|| {
+        Problem::new(
+            StatusCode::NOT_FOUND,
+            "unknown_restore",
+            "no topic of this name is being restored, or has a suspended expiry",
+        )
+    })
+}
+
 pub(in crate::api) async fn describe(
     call: Call,
     OfTopic { topic }: OfTopic,
     (): (),
 ) -> Result<Json<Restore>, Problem> {
-    permit_to_read(call.checked_context()?)?;
-    let image = call.node().image();
-    let topic = image
-        .topic(&topic)
-        .filter(|topic| is_listed(topic))
-        .ok_or_else(|| {
-            Problem::new(
-                StatusCode::NOT_FOUND,
-                "unknown_restore",
-                "no topic of this name is being restored, or has a suspended expiry",
-            )
-        })?;
-    let progress = progress_of(&call, topic).await?;
-    Ok(Json(Restore::new(topic, Some(progress))))
+    let topic = find(&call, &topic)?;
+    let progress = progress_of(&call, &topic).await?;
+    Ok(Json(Restore::new(&topic, Some(progress))))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(in crate::api) struct SkippedGroup {
+    /// It must have no members. It loses the offsets that it has committed in the new topic.
+    group: String,
+}
+
+pub(in crate::api) async fn move_group(
+    call: Call,
+    OfTopic { topic }: OfTopic,
+    Json(SkippedGroup { group }): Json<SkippedGroup>,
+) -> Result<Json<Restore>, Problem> {
+    let topic = find(&call, &topic)?;
+    let request = Request::Restore(RestoreRequest::MoveGroup(GroupMove {
+        topic_id: topic.topic.id.0,
+        group: group.clone(),
+    }));
+    let moving = call.control::<RestoreProgress>(call.node().node_id, &request);
+    let progress = call.wait_for(moving).await??;
+    if let Some(reason) = progress.skipped_groups.get(&group) {
+        return Err(Problem::invalid(format!(
+            "the group {group:?} did not get its offsets: {reason}; stop its consumers, and try again"
+        )));
+    }
+    Ok(Json(Restore::new(&topic, Some(progress))))
 }

@@ -313,7 +313,7 @@ fn plan_dead_letters(
     }
 }
 
-fn holds_dead_letters(topic: &TopicImage) -> bool {
+pub(crate) fn holds_dead_letters(topic: &TopicImage) -> bool {
     topic.settings.queue.is_declared && topic.settings.queue.takes_dead_letters
 }
 

@@ -18,7 +18,7 @@ mod watch;
 pub use acknowledge::acknowledge;
 pub(crate) use control::{handle, name};
 pub use describe::{describe, list, peek};
-pub(crate) use lifecycle::{Pass, prepare_restore};
+pub(crate) use lifecycle::{Pass, holds_dead_letters, prepare_restore};
 pub use lifecycle::{alter, create, delete, purge};
 pub use queue::{Queue, find};
 pub use receive::receive;

@@ -2,10 +2,10 @@
 //!
 //! - The leader of each partition downloads it, and [imports](laminarmq_replica::import) it. The next leader continues from the log.
 //! - The leader of the first partition opens the topic to clients, once all partitions have committed the end of their import.
+//!   A queue also waits for its dead letters.
 
 mod copy;
 mod ledgers;
-mod offsets;
 mod target;
 
 use crate::NodeContext;
@@ -15,7 +15,7 @@ use crate::topic_restore::limits::{
     SIZE_CLASS_LIMITS,
 };
 use crate::topic_restore::state::Failure;
-use crate::topic_restore::{Archive, RestoreError, borrowing, progress};
+use crate::topic_restore::{Archive, RestoreError, borrowing, dead_letters, offsets, progress};
 use futures_util::future::join_all;
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::base::supervisor::Work;
@@ -133,7 +133,10 @@ async fn advance(
             copy::partitions(node, topic, &archive, some).await?;
         }
     }
-    if leads(0) && progress(node, id).await?.copied.len() == partitions.len() {
+    let awaits_letters = dead_letters::unfinished(&node.image(), topic)
+        .next()
+        .is_some();
+    if leads(0) && !awaits_letters && progress(node, id).await?.copied.len() == partitions.len() {
         finish(node, topic, source).await?;
     }
     Ok(())

@@ -1,0 +1,26 @@
+"""Runs a command on a terminal, where it asks its questions."""
+
+import contextlib
+import os
+import pty
+import subprocess
+
+from brokers import BINARY, Node
+
+QUESTION = "Type yes to continue"
+
+
+def on_terminal(node: Node, words: list[str], answer: str) -> tuple[int, str]:
+    """Returns the exit status, and all that the terminal has shown. The answer is typed ahead."""
+    keyboard, terminal = pty.openpty()
+    os.write(keyboard, f"{answer}\n".encode())
+    variables = {**os.environ, "LAMINARMQ_BROKERS": node.kafka, "XDG_CONFIG_HOME": str(node.directory), "NO_COLOR": "1"}
+    with subprocess.Popen([BINARY, *words], stdin=terminal, stdout=terminal, stderr=terminal, env=variables) as process:
+        os.close(terminal)
+        shown = b""
+        # Linux reports the end of the output as an error.
+        with contextlib.suppress(OSError):
+            while part := os.read(keyboard, 4096):
+                shown += part
+    os.close(keyboard)
+    return process.returncode, shown.decode()
