@@ -192,16 +192,15 @@ def test_changed_defaults_delete_nothing_silently(tmp_path):
         node.ready()
     with serving(node, f"{listener} | LOG_RETENTION_MS=-1"):
         eventually("the ready line", lambda: "ready kafka=" in (node.directory / "log").read_text())
-        assert 'count=1 topics="events"' in (node.directory / "log").read_text()
+        assert "expire sooner" not in (node.directory / "log").read_text()
+        assert [topic["retention"]["ms"] for topic in node.get("topics")["topics"]] == [None, None]
 
 
 def test_topics_that_delete_what_the_settings_would_keep_are_named(tmp_path):
     node = Node(tmp_path / "node")
     listener, log = f"LISTENERS=PLAINTEXT://{node.kafka}", node.directory / "log"
     with serving(node, f"{listener} | CREATE_TOPICS=events"):
-        unlimited = ["--entity-type", "brokers", "--entity-default", "--add-config", "log.retention.ms=-1"]
-        assert "only to new topics" in node.ready().run("kafka-configs", "--alter", *unlimited).stderr
-        eventually("the warning", lambda: 'count=1 topics="events"' in log.read_text())
+        node.ready()
     with serving(node, f"{listener} | CREATE_TOPICS=events:1:1:compact"):
         eventually("the warning", lambda: 'topic="events" wanted="compact"' in log.read_text())
 

@@ -7,8 +7,9 @@ use super::guard_error::GuardError;
 use super::state::{MetadataState, Topic};
 use crate::tiering::capacity::TierCapacityError;
 use crate::tiering::plan;
-use crate::topics::settings::RESTORE_SOURCE;
 use crate::topics::settings::replace::{is_own, replace_pairs};
+use crate::topics::settings::retention_origin::RetentionOrigin;
+use crate::topics::settings::{RESTORE_SOURCE, RETENTION_MS};
 use crate::topics::{Edit, Operation, SettingError, TopicSettings, edit_pairs, fit_to_level};
 use laminarmq_types::ShardError;
 use laminarmq_types::limits::{COMMAND_BYTES_MAX, REPLICAS_MAX, TOPIC_PARTITIONS_MAX};
@@ -153,14 +154,18 @@ pub fn plan_alter(
     if topic.settings.contains_key(RESTORE_SOURCE) {
         return Err(ShardError::RestoreInProgress.into());
     }
+    let sets_retention = matches!(&requested.change, SettingsChange::Edit(edits)
+        if edits.iter().any(|edit| edit.name == RETENTION_MS));
     let mut pairs = match requested.change {
         SettingsChange::Replace(pairs) => replace_pairs(&topic.settings, pairs)?,
         SettingsChange::Edit(edits) => edit_pairs(&topic.settings, edits)?,
     };
+    let origin = RetentionOrigin::after_change(&topic.settings, &pairs, sets_retention);
     let dynamic = policy.inherited_configs(state);
     dynamic
         .over(policy.defaults)
         .fix_again(&topic.settings, &mut pairs);
+    RetentionOrigin::store(origin, &mut pairs, state.level());
     let settings = dynamic.resolve(&pairs, policy.defaults)?;
     settings.check_queue_name(&topic.name)?;
     // The end of an inherited compaction starts the deletion of old records, so it must be requested.

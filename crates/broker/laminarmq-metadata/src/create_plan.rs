@@ -8,6 +8,7 @@ use crate::queues::former_names::note_rename;
 use crate::spread;
 use crate::tiering::capacity::TierCapacityError;
 use crate::tiering::plan;
+use crate::topics::settings::retention_origin::RetentionOrigin;
 use crate::topics::settings::{RESTORE_SOURCE, RestoreSource};
 use crate::topics::{
     DynamicConfigs, SettingError, TopicDefaults, TopicSettings, collect_pairs, fit_to_level,
@@ -144,7 +145,7 @@ pub struct CreatePlan {
 pub fn plan_create(
     state: &MetadataState,
     policy: &CreatePolicy,
-    requested: NewTopic,
+    mut requested: NewTopic,
     reserved: usize,
     topic_id: Uuid,
 ) -> Result<CreatePlan, CreateError> {
@@ -176,6 +177,8 @@ pub fn plan_create(
             max: policy.partitions_max,
         });
     }
+    let is_restored = requested.restore.is_some();
+    let origin = RetentionOrigin::of_new_topic(&mut requested.settings, is_restored);
     let mut pairs = collect_pairs(requested.settings.into_iter())?;
     if let Some(source) = &requested.restore
         && state.level().has(Feature::JobControl)
@@ -190,6 +193,7 @@ pub fn plan_create(
     let dynamic = policy.inherited_configs(state).for_topic(&requested.name);
     if !requested.internal {
         dynamic.over(policy.defaults).fix(&mut pairs);
+        RetentionOrigin::store(origin, &mut pairs, state.level());
     }
     let settings = dynamic.resolve(&pairs, policy.defaults)?;
     dynamic.fix_cleanup(&settings, &mut pairs);

@@ -16,6 +16,7 @@ pub mod cluster;
 mod codec;
 mod command;
 mod create_plan;
+mod default_retention;
 mod guard_error;
 pub mod host;
 mod image;
@@ -49,6 +50,7 @@ pub use create_plan::{
     CreateError, CreatePlan, CreatePolicy, DeleteError, NewTopic, TopicRef, plan_create,
     plan_delete,
 };
+pub use default_retention::RetentionDefaults;
 pub use guard_error::{GuardError, NodeError};
 pub use image::{Image, TopicImage};
 pub use local_changes::{

@@ -121,7 +121,7 @@ impl Running {
         self.log_levels.clone()
     }
 
-    /// Logs the topics whose records expire before this age. `None`: all whose records expire.
+    /// Logs the topics with a retention of unknown origin whose records expire before this age. `None`: all whose records expire.
     #[doc(hidden)]
     pub fn warn_of_earlier_expiry(&self, age: Option<Duration>) {
         let image = Arc::clone(&self.image.borrow());

@@ -412,12 +412,15 @@ async fn invalid_config_change_is_rejected_as_a_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn topic_keeps_default_retention_of_its_creation() {
+async fn topic_follows_only_a_longer_default_retention() {
     let day = std::time::Duration::from_secs(86_400);
     let mut fixture = fixture_with(|config| config.default_retention = Some(day)).await;
     let client = &mut fixture.client;
     client.create("t", 1, &[]).await;
     client.create("forever", 1, &[("retention.ms", "-1")]).await;
+    client
+        .create("chosen", 1, &[("retention.ms", "86400000")])
+        .await;
     let retention = async |client: &mut Client, topic: &str| {
         let result = describe(client, TOPIC, topic).await;
         let (value, source) = value(&result, "retention.ms");
@@ -432,12 +435,21 @@ async fn topic_keeps_default_retention_of_its_creation() {
     let broker = in_time("the start", Broker::start(config)).await.unwrap();
     let client = &mut Client::connect(broker.kafka_addr()).await;
     client.create("u", 1, &[]).await;
-    assert_eq!(retention(client, "t").await, ms("86400000", OF_TOPIC));
+    assert_eq!(retention(client, "t").await, ms("604800000", DEFAULT));
+    assert_eq!(retention(client, "chosen").await, ms("86400000", OF_TOPIC));
     assert_eq!(retention(client, "u").await, ms("604800000", DEFAULT));
     assert_eq!(retention(client, "forever").await, ms("-1", OF_TOPIC));
     let change = edits(&[("forever", &[("retention.ms", DELETE, None)])]);
     let response = client.ask(1, &change).await;
     assert_eq!(response.responses[0].error_code, ErrorCode::NONE);
     assert_eq!(retention(client, "forever").await, ms("604800000", DEFAULT));
+    for default in ["999000000", "1000"] {
+        let code = client
+            .set_broker_config("", "log.retention.ms", Some(default))
+            .await;
+        assert_eq!(code, ErrorCode::NONE);
+    }
+    assert_eq!(retention(client, "t").await, ms("999000000", OF_TOPIC));
+    assert_eq!(retention(client, "chosen").await, ms("86400000", OF_TOPIC));
     stop(broker).await;
 }

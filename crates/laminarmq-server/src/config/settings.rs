@@ -472,8 +472,8 @@ pub(crate) static SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "default-retention",
-        help: "Default retention.ms of new topics: how long records are kept, or `none`; applied when the \
-               topic is created",
+        help: "Default retention.ms of topics: how long records are kept, or `none`; a shorter one \
+               applies only to new topics",
         kind: Kind::PeriodOrNone(|s, period| s.broker.default_retention = period),
         get: |s| Some(period_or_none(s.broker.default_retention)),
     },

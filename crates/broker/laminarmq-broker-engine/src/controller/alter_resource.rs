@@ -19,7 +19,10 @@ impl Controller {
         let outcome = self.propose(vec![command]).await.pop();
         self.publish_changes().await;
         match outcome.expect("one per command")? {
-            Applied::ResourceAltered => Ok(()),
+            Applied::ResourceAltered => {
+                self.follow_default_retention().await;
+                Ok(())
+            }
             // The other node returned a wrong log index.
             _ => Err(ShardError::Unconfirmed.into()),
         }

@@ -12,6 +12,7 @@
 mod alter_resource;
 mod alter_topics;
 mod create_topics;
+mod default_retention;
 mod error;
 mod events;
 mod level_request;

@@ -24,6 +24,7 @@ impl Controller {
             self.replace_lost().await;
             return failed;
         }
+        self.retention.is_due |= !self.unpublished.is_empty();
         for step in local_changes(std::mem::take(&mut self.unpublished)) {
             match step {
                 LocalChange::Open(topics) => self.open_new_topics(topics, &mut failed).await,

@@ -1,5 +1,6 @@
 //! The controller service: processes one request at a time, on its own thread.
 
+use super::default_retention::FollowedRetention;
 use super::error::ControllerError;
 use super::events::Events;
 use super::level_request::LevelRequest;
@@ -60,6 +61,7 @@ pub struct Controller {
     pub(super) unpublished: Vec<Applied>,
     /// Topics whose local replicas may differ from their assignments.
     pub(super) to_reassign: BTreeSet<Uuid>,
+    pub(super) retention: FollowedRetention,
     /// Whether all commands that were in the log at the start have been applied.
     is_up_to_date: bool,
     producer_ids: ProducerIdAllocator,
@@ -83,6 +85,7 @@ impl Controller {
             outbox: Vec::new(),
             unpublished: Vec::new(),
             to_reassign: BTreeSet::new(),
+            retention: FollowedRetention::default(),
             is_up_to_date: false,
         };
         let local = &controller.wiring.local;
@@ -187,10 +190,18 @@ impl Controller {
                         None | Some(Request::Stop) => break,
                         Some(request) => self.serve(request).await,
                     },
-                    _ = retry.tick(), if !self.to_reassign.is_empty() => drop(self.publish_changes().await),
+                    _ = retry.tick(), if !self.to_reassign.is_empty() || self.retention.is_due => self.do_pending().await,
                 }
             }
         })
+    }
+
+    /// Does the work that no request waits for, and repeats what has failed.
+    async fn do_pending(&mut self) {
+        self.publish_changes().await;
+        if self.retention.is_due {
+            self.follow_default_retention().await;
+        }
     }
 
     /// Applies a command that was proposed by another node, and those that are queued after it.
@@ -338,6 +349,7 @@ impl Controller {
         if self.is_replaced() {
             return Err(ControllerError::Replaced);
         }
+        self.load_retention_defaults();
         let topics = self
             .metadata
             .state()
@@ -387,7 +399,7 @@ impl Controller {
     pub(super) fn resolve(&self, topic: &Arc<Topic>) -> Result<Arc<TopicImage>, ControllerError> {
         let policy = &self.wiring.policy;
         let dynamic = policy.inherited_configs(self.metadata.state());
-        let settings = dynamic
+        let mut settings = dynamic
             .for_topic(&topic.name)
             .resolve(&topic.settings, policy.defaults)
             // An unknown config was written by a newer version.
@@ -395,6 +407,10 @@ impl Controller {
                 index: self.metadata.applied_index().0,
                 reason: format!("topic {}: {error}", topic.name),
             })?;
+        let default = dynamic.over(policy.defaults).retention_ms;
+        self.retention
+            .defaults
+            .lengthen(topic, &mut settings, default);
         Ok(Arc::new(TopicImage {
             topic: Arc::clone(topic),
             settings,

@@ -147,17 +147,12 @@ async fn alter_resource(
     alteration: ResourceAlteration,
     validate_only: bool,
 ) -> Altered {
-    let old_retention = retention::of_new_topics(context.node);
     let altering = context
         .node
         .controller
         .alter_resource(alteration, validate_only);
-    let altered = within(CHANGE_WAIT_MAX, ONGOING, altering).await;
-    let new_retention = retention::of_new_topics(context.node);
-    if new_retention != old_retention {
-        retention::warn_of_earlier_expiry(&context.node.image(), new_retention);
-    }
-    altered
+    within(CHANGE_WAIT_MAX, ONGOING, altering)
+        .await
         .map_err(ConfigChangeError::Change)?
         .map_err(ConfigChangeError::Alter)
 }

@@ -105,7 +105,7 @@ pub(crate) static TABLE: &[Row] = &[
         "log.retention.ms log.retention.minutes log.retention.hours",
         "default-retention",
         Time,
-        "unlike in Kafka, a change applies only to new topics",
+        "unlike in Kafka, a shorter time applies only to new topics",
     ),
     translated("num.partitions", "default-partitions", Same, ""),
     translated(

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use laminarmq_replica::journal::JOURNAL_FILES;
 
 /// Files of the broker. Each may also exist as `<name>.new`: it is written under that name and then renamed.
-pub(super) const OWN: [&str; 21] = [
+pub(super) const OWN: [&str; 22] = [
     "LOCK",
     BACKUP,
     "boot.json",
@@ -25,6 +25,7 @@ pub(super) const OWN: [&str; 21] = [
     crate::disk::space::inodes::DIRECTORY,
     RESTORE,
     RESTORED,
+    RETENTION,
     "scrub.json",
     TOPICS,
 ];
@@ -44,6 +45,7 @@ pub(super) const RAFT_STATE_ASIDE: &str = "raft-state.corrupt";
 pub(super) const RESTORE: &str = "restore.json";
 /// An operator creates it in a directory that was put back from a backup.
 pub(super) const RESTORED: &str = "restored";
+pub(super) const RETENTION: &str = "retention.json";
 /// Keys and passwords. It may exist before `meta.json`, and stays when the files of a recovered cluster are moved.
 pub(super) const SECURITY: &str = "security";
 pub(super) const TOPICS: &str = "topics";

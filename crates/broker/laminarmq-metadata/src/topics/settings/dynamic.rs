@@ -1,7 +1,7 @@
 //! Dynamic broker configs: defaults for topics that clients change while the broker runs.
 //!
 //! In order of precedence, a value comes from the topic, this node's dynamic configs, those of all nodes, or the start of the node.
-//! `log.retention.ms` applies to new topics only, like every [default of the retention](TopicDefaults::retention_ms).
+//! `log.retention.ms` is stored in the topics, like every [default of the retention](TopicDefaults::retention_ms).
 
 use super::describe::{Source, Synonym};
 use super::setting::{Rule, Setting, stored};

@@ -13,6 +13,7 @@ pub(crate) mod offset_reset;
 pub(crate) mod replace;
 mod resources;
 mod restore;
+pub(crate) mod retention_origin;
 mod setting;
 mod table;
 #[cfg(test)]
@@ -38,14 +39,16 @@ pub use offset_reset::OffsetReset;
 pub use resources::{Resource, describe_group, describe_loggers};
 pub use restore::{RESTORE_SOURCE, RestoreSource};
 pub use setting::ValueType;
+pub(crate) use table::RETENTION_MS;
 pub use types::{
     BACKUP_ENABLE, SchemaValidation, SettingError, TimestampType, TopicDefaults, TopicSettings,
 };
 
 use describe::{Source, Synonym};
 use dynamic::{THREAD_CONFIGS, THROTTLE_CONFIGS};
+use retention_origin::{RETENTION_ORIGIN, RetentionOrigin};
 use setting::Setting;
-use table::{FLUSH_LIMITS, RETENTION_MS, TOPIC_CONFIGS, find};
+use table::{FLUSH_LIMITS, TOPIC_CONFIGS, find};
 
 use laminarmq_replica::Flush;
 use laminarmq_types::limits;
@@ -56,7 +59,7 @@ use laminarmq_types::time::millis;
 use std::collections::BTreeMap;
 
 /// The configs that only the broker sets.
-const HIDDEN: [&str; 2] = [RESTORE_SOURCE, MIRROR_SOURCE];
+const HIDDEN: [&str; 3] = [RESTORE_SOURCE, MIRROR_SOURCE, RETENTION_ORIGIN];
 
 impl TopicDefaults {
     /// Adds the configs whose defaults are fixed when a topic is created.
@@ -269,9 +272,10 @@ impl TopicSettings {
         let describe = |(setting, of_node): (&'static Setting, Described)| {
             let value = setting.value(self, given.get(setting.name).or(dynamic.get(setting)));
             let is_given = given.contains_key(setting.name);
-            // A default that was fixed when the topic was created is not marked: the same value is reported as the
-            // default.
-            if value == of_node.value && (!is_given || setting.name == RETENTION_MS) {
+            // A retention that nobody chose is stored too. It is reported as the default while it has that value.
+            let is_stored_default = setting.name == RETENTION_MS
+                && RetentionOrigin::of(given) != Some(RetentionOrigin::Client);
+            if value == of_node.value && (!is_given || is_stored_default) {
                 return Described {
                     name: setting.name,
                     ..of_node

@@ -1,8 +1,10 @@
 //! The replacement of all configs of a resource (AlterConfigs).
 //!
 //! A tool for Kafka names only the configs that it knows. So our own ones stay, because their reset would end a queue or a backup.
+//! A retention from a default stays too, because its reset would apply a default that was lowered since.
 
-use super::table::SCHEMA_VALIDATION;
+use super::retention_origin::RetentionOrigin;
+use super::table::{RETENTION_MS, SCHEMA_VALIDATION};
 use super::types::BACKUP_ENABLE;
 use super::{SettingError, collect_pairs};
 use laminarmq_types::retention::EXPIRY_SUSPENDED;
@@ -22,7 +24,8 @@ pub(crate) fn replace_pairs(
     requested: Vec<(String, Option<String>)>,
 ) -> Result<BTreeMap<String, String>, SettingError> {
     let mut pairs = before.clone();
-    pairs.retain(|name, _| is_own(name));
+    let is_default = RetentionOrigin::of(before) == Some(RetentionOrigin::Default);
+    pairs.retain(|name, _| is_own(name) || (is_default && name == RETENTION_MS));
     pairs.extend(collect_pairs(requested.into_iter())?);
     Ok(pairs)
 }

@@ -25,7 +25,7 @@ pub(super) fn find(name: &str) -> Option<&'static Setting> {
 
 /// The only config whose default is fixed when a topic is created; see
 /// [`TopicDefaults`](super::TopicDefaults).
-pub(super) const RETENTION_MS: &str = "retention.ms";
+pub(crate) const RETENTION_MS: &str = "retention.ms";
 
 pub(super) const SCHEMA_VALIDATION: &str = "schema.validation";
 

@@ -57,8 +57,8 @@ pub struct TopicDefaults {
     /// At least 1.
     pub min_insync_replicas: u32,
     /// `retention.ms` of new topics; `None`: unlimited. Unlike the other defaults, it is stored with the topic when the
-    /// topic is created. A topic without it keeps all records, like every topic that was created before this default
-    /// existed.
+    /// topic is created, and only a longer default changes it there. A topic without it keeps all records, like every topic
+    /// that was created before this default existed.
     pub retention_ms: Option<u64>,
 }
 

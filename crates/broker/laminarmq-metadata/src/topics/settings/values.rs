@@ -17,7 +17,7 @@ pub(super) fn bound(value: &str) -> Result<Option<u64>, String> {
     }
 }
 
-pub(super) fn bound_text(bound: Option<u64>) -> String {
+pub(crate) fn bound_text(bound: Option<u64>) -> String {
     bound.map_or("-1".to_owned(), |bound| bound.to_string())
 }
 

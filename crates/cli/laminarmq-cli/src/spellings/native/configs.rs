@@ -10,7 +10,7 @@ use laminarmq_kafka::messages::incremental_alter_configs::{AlterConfigsResource,
 use laminarmq_kafka::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 use laminarmq_kafka::{ErrorCode, Request};
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, Out};
+use laminarmq_text::output::Out;
 
 use super::nodes;
 use crate::confirm::ConfirmArgs;
@@ -174,15 +174,6 @@ pub(super) async fn run(args: &ConfigsArgs) -> Result<(), Failure> {
         } else {
             describe(&client, &entity, args.all, &mut out).await?;
         }
-    }
-    if args
-        .config
-        .iter()
-        .any(|(name, _)| name == "log.retention.ms")
-    {
-        output::warn(
-            "log.retention.ms applies only to new topics; set retention.ms on the existing ones",
-        );
     }
     out.flush()
 }

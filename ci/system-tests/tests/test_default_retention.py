@@ -1,0 +1,46 @@
+"""A longer default retention reaches the topics that took theirs from the default, and no shorter one does."""
+
+import pytest
+from brokers import BINARY, OLD_BINARY, Node, cluster, eventually, known_to_all, wait_for_log
+
+DAY_MS = 86_400_000
+UNFINALIZED = ["--finalize-upgrade-delay", "none"]
+
+
+def days(node: Node, topic: str) -> float:
+    [found] = [summary for summary in node.get("topics")["topics"] if summary["name"] == topic]
+    return found["retention"]["ms"] / DAY_MS
+
+
+def restart(node: Node, retention: str, *flags: str) -> None:
+    node.stop()
+    node.binary = BINARY
+    node.start("--default-retention", retention, *flags).ready()
+
+
+@pytest.mark.parametrize("flags", [[], UNFINALIZED], ids=["finalized", "unfinalized"])
+def test_longer_default_of_a_restart_is_stored(tmp_path, flags):
+    with cluster(tmp_path, flags=flags) as [node]:
+        restart(node, "2d")
+        node.create("follows")
+        node.create("chosen", configs={"retention.ms": str(DAY_MS)})
+        restart(node, "30d")
+        assert (days(node, "follows"), days(node, "chosen")) == (30, 1)
+        wait_for_log(node, 'topic configs changed topic="follows"')
+        restart(node, "1h")
+        assert (days(node, "follows"), days(node, "chosen")) == (30, 1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("binary", [BINARY, OLD_BINARY], ids=["finalized", "upgrade"])
+def test_one_node_with_a_longer_default_lengthens_topics_on_all(tmp_path, binary):
+    with cluster(tmp_path, 3, binary=binary) as nodes:
+        nodes[0].create("before")
+        known_to_all(nodes, "before")
+        restart(nodes[0], "30d")
+        eventually("the longer retention", lambda: all(days(node, "before") == 30 for node in nodes))
+        nodes[1].create("meanwhile")
+        known_to_all(nodes, "meanwhile")
+        for node in nodes[1:]:
+            restart(node, "30d")
+        eventually("the longer retention", lambda: all(days(node, "meanwhile") == 30 for node in nodes))
