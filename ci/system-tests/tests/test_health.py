@@ -64,6 +64,21 @@ def full_disk(directory):
 
 
 @contextlib.contextmanager
+def compaction_without_space(directory):
+    with small_disk(directory, "size=64m") as disk, cluster(disk) as [node]:
+        path = node.create("state", configs={"segment.bytes": str(16 << 20)})
+        for number in range(34):
+            node.append(path, [{"key": str(number % 2), "value": "v" * 500_000}])
+        with open(disk / "filler", "wb") as filler:
+            os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(disk).free - (8 << 20))
+        node.run("topic", "alter-config", "state", "-c", "cleanup.policy=compact")
+        # A start checks at once.
+        yield node.restart()
+        (disk / "filler").unlink()
+        healthy([node])
+
+
+@contextlib.contextmanager
 def blocked_dead_letter(directory):
     with cluster(directory) as [node]:
         node.create("dlq.mails")
@@ -451,6 +466,7 @@ def command_health(node, tmp_path):
     "state, expected",
     [
         (full_disk, {"full_disk": "node 1"}),
+        slow(compaction_without_space, {"compaction": "no space to compact them: state/0"}),
         long(full_queue, {"queue": "unfinished job at offset 0"}),
         slow(long_backlog, {"queue": "reject new jobs"}),
         (blocked_dead_letter, {"queue": "Queue mails/0 cannot store its dead letters"}),

@@ -170,6 +170,8 @@ fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<()
         if matches!(
             problem.kind,
             Kind::BrokenLink
+                | Kind::SecondCluster
+                | Kind::Compaction
                 | Kind::ConnectionLimit
                 | Kind::WaitingRequests
                 | Kind::Clock
@@ -215,12 +217,12 @@ fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<()
     Ok(())
 }
 
-/// A failing backup or tier and a limit that is too low are no reason against a restart, and often need one.
+/// A failing backup, tier or compaction and a limit that is too low are no reason against a restart, and often need one.
 fn allows_restarts(found: &Findings) -> bool {
     found.problems().iter().all(|problem| {
         matches!(
             problem.kind,
-            Kind::Backup | Kind::TieredStorage | Kind::ConnectionLimit
+            Kind::Backup | Kind::TieredStorage | Kind::Compaction | Kind::ConnectionLimit
         )
     })
 }

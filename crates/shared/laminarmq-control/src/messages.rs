@@ -6,7 +6,7 @@
 //! response  u32 length, JSON: {"Ok": ...} or {"Err": ...}
 //! ```
 
-use crate::health::{QueueTrouble, TierTrouble};
+use crate::health::{FailedCompaction, QueueTrouble, SecondCluster, TierTrouble};
 use crate::limits::CONTROL_REQUEST_BYTES_MAX;
 use crate::queues::{self, shares};
 use crate::{authorities, backup, explain, mirrors, restores, tokens, usage};
@@ -170,6 +170,10 @@ pub struct DiskReport {
     pub connection_limit: Option<ConnectionLimit>,
     #[serde(default)]
     pub long_waits: Vec<LongWait>,
+    #[serde(default)]
+    pub second_cluster: Option<SecondCluster>,
+    #[serde(default)]
+    pub compactions: Vec<FailedCompaction>,
     #[serde(default)]
     pub clock: Option<ClockReport>,
     #[serde(default)]

@@ -68,7 +68,7 @@ pub use liveness::run as send_ticks;
 pub use nodes::Contacts;
 use nodes::KnownNodes;
 pub use quorum::{Quorum, QuorumMember};
-pub use rejection::{check_membership, run as watch_rejections};
+pub use rejection::{check_membership, foreign_nodes, run as watch_rejections};
 pub use relay::RelayError;
 pub use reports::client_addresses::report as report_client_addresses;
 pub use reports::full_disk::report as report_full_disk;

@@ -17,7 +17,7 @@ pub use search::Contacts;
 pub(crate) use search::run as search;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use tokio::sync::watch;
 
 #[derive(Debug)]
@@ -29,6 +29,8 @@ pub struct KnownNodes {
     pub own_address: String,
     me: NodeId,
     trust: Arc<Trust>,
+    /// Set if this node is alone, and a node of a larger cluster with the same id has called it.
+    contradicted_by: OnceLock<NodeId>,
 }
 
 /// Request and response of `Rpc::Nodes`.
@@ -58,6 +60,7 @@ impl KnownNodes {
             own_address: own_address.map(HostPort::to_string).unwrap_or_default(),
             me,
             trust,
+            contradicted_by: OnceLock::new(),
         }
     }
 
@@ -91,6 +94,10 @@ impl KnownNodes {
         self.with(|it| it.removed.contains(&node))
     }
 
+    pub(super) fn contradicted_by(&self) -> Option<NodeId> {
+        self.contradicted_by.get().copied()
+    }
+
     fn lock_location(&self) -> MutexGuard<'_, Location> {
         self.location.lock().expect("no holder panics")
     }
@@ -122,6 +129,12 @@ impl KnownNodes {
             && registry.is_valid()
             && is_node_text(&address)
         {
+            if self.with(|own| are_of_different_clusters(own, &registry)) {
+                if self.with(|own| own.nodes.len() == 1) && registry.nodes.len() > 1 {
+                    self.contradicted_by.get_or_init(|| from);
+                }
+                return;
+            }
             if let Some(keys) =
                 keys.filter(|_| self.trust.with(|trust| trust.secures(self.me, from)))
             {
@@ -135,4 +148,18 @@ impl KnownNodes {
             self.with(|registry| heard.retain(|node, _| registry.nodes.contains_key(node)));
         }
     }
+}
+
+/// With `--cluster-id`, a second cluster has the id of the first. But the registry keeps the directories of the founders for ever.
+fn are_of_different_clusters(one: &Registry, other: &Registry) -> bool {
+    one.founders.iter().any(|founder| {
+        let directories = first_directory(one, *founder).zip(first_directory(other, *founder));
+        directories.is_some_and(|(ours, theirs)| ours != theirs)
+    })
+}
+
+/// `None`: the registry does not know it.
+fn first_directory(registry: &Registry, node: NodeId) -> Option<&str> {
+    let directory = registry.nodes.get(&node)?.directory.as_str();
+    (!directory.is_empty()).then_some(directory)
 }

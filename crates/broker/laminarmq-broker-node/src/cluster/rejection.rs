@@ -11,7 +11,12 @@ use crate::base::node_id::NodeId;
 use crate::cluster::peer::Rejection;
 use crate::cluster::trust::Standing;
 use crate::limits::{REJECTED_CHECK_EVERY, REJECTED_WAIT_MAX};
+use laminarmq_control::health::ForeignNode;
 use tokio::time::interval;
+
+/// The handshake cannot keep two clusters with one id apart, so the second one must not run at the address.
+const SAME_ID: &str = "this data directory has begun a second cluster with the same id; start the node with its previous directory \
+    (is the disk mounted?), or with an empty one and --join; to save the records in this one, start it with another --cluster-listen";
 
 /// Returns whether a node rejects this starting process. This is an error after [`REJECTED_WAIT_MAX`]: until
 /// then, the node may not have noticed that the previous process of this node has ended.
@@ -27,8 +32,8 @@ pub(super) fn is_rejected(cluster: &Cluster) -> Result<bool, BootstrapError> {
 /// Keeps a node from beginning a cluster by itself at the address of a member of another one. It would acknowledge records of that
 /// cluster's clients, which are gone when its data directory returns.
 pub(super) fn check_not_expected(cluster: &Cluster) -> Result<(), BootstrapError> {
-    match cluster.peers.other_cluster() {
-        Some((by, host)) if cluster.others().len() == 0 => Err(BootstrapError::Expected {
+    match cluster.peers.strangers().first() {
+        Some(&(by, host)) if cluster.others().len() == 0 => Err(BootstrapError::Expected {
             by: NodeId(by),
             host,
         }),
@@ -36,11 +41,31 @@ pub(super) fn check_not_expected(cluster: &Cluster) -> Result<(), BootstrapError
     }
 }
 
-/// Fails if this node was removed, or cannot register its key.
+/// The nodes of other clusters that expect one of their own at the address of this node. It may have begun a cluster while they were down.
+pub fn foreign_nodes(cluster: &Cluster) -> Vec<ForeignNode> {
+    // The key of a member may not have arrived yet, and a removed node stops by itself.
+    let is_own = |node| {
+        node != cluster.me && (cluster.nodes.contains(node) || cluster.nodes.was_removed(node))
+    };
+    let strangers = cluster.peers.strangers().into_iter();
+    strangers
+        .filter(|(node, _)| !is_own(*node))
+        .map(|(node, host)| ForeignNode { node, host })
+        .collect()
+}
+
+/// Fails if this node was removed, has begun a second cluster with the id of the first, or cannot register its key.
 pub fn check_membership(cluster: &Cluster) -> Result<(), BootstrapError> {
     if cluster.nodes.was_removed(cluster.me) || cluster.trust.standing() == Standing::Removed {
         return Err(BootstrapError::Removed {
             node: NodeId(cluster.me),
+        });
+    }
+    if let Some(by) = cluster.nodes.contradicted_by() {
+        return Err(BootstrapError::Rejected {
+            node: NodeId(cluster.me),
+            by: NodeId(by),
+            reason: SAME_ID.to_owned(),
         });
     }
     match cluster.trust.failure() {

@@ -105,6 +105,18 @@ pub const PEER_BACKOFF_MIN: Duration = Duration::from_millis(50);
 /// Maximum of that delay. Half of each delay is random.
 pub const PEER_BACKOFF_MAX: Duration = Duration::from_secs(1);
 
+/// Time without an attempt to connect after which a node of another cluster is forgotten.
+pub(crate) const STRANGER_SILENCE_MAX: Duration = Duration::from_secs(10);
+
+const _: () = assert!(
+    PEER_HELLO_WAIT_MAX.as_millis() + 2 * PEER_BACKOFF_MAX.as_millis()
+        < STRANGER_SILENCE_MAX.as_millis(),
+    "one attempt may time out"
+);
+
+/// Maximum number of such nodes that are remembered, and that health names.
+pub(crate) const STRANGERS_MAX: usize = 8;
+
 /// Maximum number of pending RPCs per node on the live lane, in each direction.
 pub const PEER_CALLS_MAX: usize = 32;
 

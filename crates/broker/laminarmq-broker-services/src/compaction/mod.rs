@@ -10,12 +10,15 @@
 //!
 //! What is retained, and why a crash loses nothing: [`laminarmq_replica::compaction`].
 
+mod health;
 mod pace;
 mod partition;
 mod reclaim;
 
 use crate::NodeContext;
 use crate::retention::{Check, Checks};
+pub(crate) use health::failures;
+use health::lock_failures;
 use laminarmq::FileEnv;
 use laminarmq_broker_node::base::supervisor::Work;
 use laminarmq_broker_node::disk::data_dir::DataDir;
@@ -40,8 +43,6 @@ struct Compactor {
     resume: BTreeMap<GroupId, ResumePoint>,
     /// The oldest tombstones that the last pass has left. A partition without an entry is read once to find them.
     tombstones: BTreeMap<GroupId, Option<Tombstones>>,
-    /// Partitions whose last compaction failed. The same warning is not repeated.
-    failing: BTreeSet<GroupId>,
     /// Partitions whose first segment is not worth a copy, while their start offset and the scarcity of space stay the same.
     reclaimed: BTreeMap<GroupId, (Offset, Scarcity)>,
     /// The partitions whose trim waits for room for a copy, and has been reported.
@@ -72,7 +73,6 @@ pub fn run(context: Arc<NodeContext>, dir: Arc<DataDir>) -> Work {
             dir,
             resume: BTreeMap::new(),
             tombstones: BTreeMap::new(),
-            failing: BTreeSet::new(),
             reclaimed: BTreeMap::new(),
             waiting_for_room: BTreeSet::new(),
         };
@@ -156,7 +156,7 @@ impl Compactor {
         });
         let groups: BTreeSet<_> = due.iter().map(|due| due.local.group).collect();
         self.resume.retain(|group, _| groups.contains(group));
-        self.failing.retain(|group| groups.contains(group));
+        lock_failures(&self.context).retain(|group, _| groups.contains(group));
         due
     }
 
@@ -196,7 +196,7 @@ impl Compactor {
             let resume = self.resume.remove(&due.local.group);
             match self.pass(due, resume, pace).await {
                 Ok(None) => {
-                    self.failing.remove(&due.local.group);
+                    lock_failures(&self.context).remove(&due.local.group);
                     return;
                 }
                 Ok(Some(resume)) => {

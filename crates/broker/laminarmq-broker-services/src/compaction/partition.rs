@@ -1,5 +1,6 @@
 //! One pass over a partition: reads the keys, then rewrites the segments one by one.
 
+use super::health::lock_failures;
 use super::{Compactor, Due, Local, Pace, policy};
 use laminarmq::{RewriteError, RewrittenSegment, sync_directory};
 use laminarmq_broker_node::disk::data_dir::{PartitionName, segment_paths};
@@ -198,7 +199,7 @@ impl Compactor {
     }
 
     /// Reports an error. After a failed sync, the broker stops.
-    pub(super) fn report(&mut self, local: &Local, error: &CompactError) {
+    pub(super) fn report(&self, local: &Local, error: &CompactError) {
         let topic = &local.topic;
         let partition = local.partition;
         let is_gone = self.context.router.route(local.group).is_none();
@@ -225,7 +226,12 @@ impl Compactor {
             }
             _ => {
                 self.context.metrics.compaction.failed();
-                if self.failing.insert(local.group) {
+                let copy_bytes = match error {
+                    CompactError::NoRoom(bytes) => Some(*bytes),
+                    _ => None,
+                };
+                let before = lock_failures(&self.context).insert(local.group, copy_bytes);
+                if before.is_none() {
                     tracing::warn!(topic, partition, %error, "cannot compact the partition, retrying at each check; until then its log grows");
                 }
             }

@@ -1,5 +1,6 @@
 //! Lists the partitions that have lost records on this node, which no other replica can restore, and lets an operator discard those.
 
+use crate::monitoring::health::name_for;
 use crate::security::access::{Cluster, Permit, op};
 use crate::{NodeContext, RequestContext, backup, reconciliation};
 use laminarmq_broker_engine::controller::DiscardLostError;
@@ -36,7 +37,7 @@ pub(super) fn report(context: RequestContext<'_>, image: &Image) -> Vec<LostPart
         topic: if may_discard {
             topic
         } else {
-            super::name_for(context, image, topic)
+            name_for(context, image, topic)
         }
         .to_owned(),
         partitions,

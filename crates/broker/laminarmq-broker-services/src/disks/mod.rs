@@ -19,7 +19,6 @@ use super::{NodeContext, RequestContext, backup, configs, mirrors};
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_broker_node::cluster::control::{ControlError, CorruptReplica, DiskReport, SlowDisk};
 use laminarmq_broker_node::limits::DISK_REPORT_WAIT_MAX;
-use laminarmq_metadata::Image;
 use laminarmq_metadata::cluster::DiskState;
 use laminarmq_replica::{Damage, DiscardError, GroupId};
 use laminarmq_shard::Input;
@@ -46,7 +45,7 @@ pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster
             continue;
         };
         let mut replica = CorruptReplica {
-            topic: name_for(context, &image, topic).to_owned(),
+            topic: health::name_for(context, &image, topic).to_owned(),
             partition: partition.cast_signed(),
             is_internal: is_internal(topic),
             segments: status.corrupt_segments,
@@ -87,6 +86,8 @@ pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster
         unreachable: Some(health::unreachable_peers(node)),
         connection_limit: health::reached_connection_limit(node),
         long_waits: crate::monitoring::waits::report(node),
+        second_cluster: health::second_cluster(node),
+        compactions: crate::compaction::failures(context, &image).await,
         clock: crate::clock_checks::report(node),
         growth: growth::forecast(context),
         full_shares,
@@ -99,13 +100,6 @@ pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster
         tiers: crate::tiering::health::troubles(context, &image),
         settings: configs::shared_settings(node),
     }
-}
-
-/// The name of a topic, unless the caller may not describe it.
-fn name_for<'a>(context: RequestContext<'_>, image: &Image, topic: &'a str) -> &'a str {
-    let is_visible =
-        is_internal(topic) || context.may_in(image, op::Describe, Topic(topic)).is_some();
-    if is_visible { topic } else { "<hidden>" }
 }
 
 fn slow_disk(node: &NodeContext) -> Option<SlowDisk> {

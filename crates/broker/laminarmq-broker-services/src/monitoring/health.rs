@@ -5,11 +5,14 @@ use crate::metadata::{NoLeader, describe_partitions, unreachable_nodes};
 use crate::security::access::{Topic, TransactionalId, op};
 use crate::transactions;
 use laminarmq_broker_engine::coordinators::ServiceRequest;
+use laminarmq_broker_node::cluster::foreign_nodes;
+use laminarmq_broker_node::disk::data_dir::is_recovered;
 use laminarmq_broker_node::limits::LEADERLESS_REPORTED_MAX;
-use laminarmq_control::health::{PartitionView, is_overdue};
+use laminarmq_control::health::{PartitionView, SecondCluster, is_overdue};
 use laminarmq_control::messages::{ConnectionLimit, Hidden, Share};
 use laminarmq_coordinator::transactions::{Description, StateName};
-use laminarmq_metadata::TopicImage;
+use laminarmq_metadata::{Image, TopicImage};
+use laminarmq_types::topic_names::is_internal;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -101,6 +104,29 @@ pub(crate) fn leaderless_replicas(caller: RequestContext<'_>) -> BTreeSet<String
 pub(crate) fn unreachable_peers(node: &NodeContext) -> BTreeSet<i32> {
     let nodes = node.cluster.liveness.unreachable_nodes();
     nodes.iter().map(|other| other.get()).collect()
+}
+
+/// The name of a topic, unless the caller may not describe it.
+pub(crate) fn name_for<'a>(context: RequestContext<'_>, image: &Image, topic: &'a str) -> &'a str {
+    let is_visible =
+        is_internal(topic) || context.may_in(image, op::Describe, Topic(topic)).is_some();
+    if is_visible { topic } else { "<hidden>" }
+}
+
+/// A cluster that has begun by accident has only its first node, and perhaps another one that has lost its directory too.
+const ACCIDENTAL_NODES_MAX: usize = 2;
+
+pub(crate) fn second_cluster(node: &NodeContext) -> Option<SecondCluster> {
+    let callers = foreign_nodes(&node.cluster);
+    let is_small = node.cluster.nodes.with(|registry| {
+        registry.founders.len() == 1 && registry.nodes.len() <= ACCIDENTAL_NODES_MAX
+    });
+    // The lost nodes of a recovered cluster may return, and call its addresses.
+    let may_be_accident = is_small && !is_recovered(&node.cluster_id);
+    (!callers.is_empty()).then_some(SecondCluster {
+        callers,
+        may_be_accident,
+    })
 }
 
 pub(crate) fn reached_connection_limit(node: &NodeContext) -> Option<ConnectionLimit> {

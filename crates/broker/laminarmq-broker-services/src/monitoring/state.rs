@@ -19,6 +19,8 @@ pub struct Monitoring {
     pub(crate) topic_sizes: Mutex<VecDeque<TopicSizes>>,
     /// Whether active idempotent producers fill their share of the memory.
     pub(crate) rejects_producers: AtomicBool,
+    /// The due partitions whose last compaction has failed, with the size of the copy if there was no space for that.
+    pub(crate) failed_compactions: Mutex<BTreeMap<GroupId, Option<u64>>>,
 }
 
 /// The size of each topic on this node, at a time of the steady clock.

@@ -1,7 +1,7 @@
 //! Finds out to which cluster a starting node belongs, under which id and address, and opens its data directory accordingly.
 //!
-//! A directory that was used knows all of that, and only checks that its contacts are of the same cluster. With a new one, the node asks its contacts. If none of the nodes in `--cluster`
-//! has a cluster yet, they found one together.
+//! A directory that was used knows all of that; if it knows no other node, its contacts must be of its cluster. With a new one, the node
+//! asks its contacts. If none of the nodes in `--cluster` has a cluster yet, they found one together.
 
 mod address;
 mod contacts;
@@ -80,6 +80,15 @@ impl Settings {
     }
 }
 
+/// Whether the cluster of a used data directory has further nodes.
+fn knows_others(stored: &StoredCluster) -> bool {
+    match (&stored.book, &stored.meta) {
+        (Some(book), _) => book.registry.nodes.len() > 1,
+        (None, Some(meta)) => !meta.directories.is_empty(),
+        (None, None) => false,
+    }
+}
+
 /// Reads the keys and the passes of this node.
 async fn load_trust(
     config: &BrokerConfig,
@@ -140,7 +149,9 @@ impl Discovery {
         let member = is_member.then_some(&stored);
         let trust = load_trust(config, env, member, !contacts.is_empty()).await?;
         let joined = config.join.as_ref().map(|_| Contacts(contacts.clone()));
-        if let Some((joined, meta)) = joined.as_ref().zip(meta).filter(|_| is_member) {
+        // A node that knows others goes on with them: its contact may have lost its directory, and begun a cluster of its own.
+        let is_alone = member.is_some_and(|stored| !knows_others(stored));
+        if let Some((joined, meta)) = joined.as_ref().zip(meta).filter(|_| is_alone) {
             joined.check_cluster(&meta.cluster_id, &trust).await?;
         }
         // A token is of a cluster that exists.

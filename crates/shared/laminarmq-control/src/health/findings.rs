@@ -4,6 +4,7 @@ use super::addresses::{SharedAddress, find_shared};
 use super::clocks;
 use super::links;
 use super::observation::{Observation, is_overdue, lacks_majority};
+use super::{FailedCompaction, SecondCluster};
 use crate::backup::RestoredTopics;
 use crate::backup::health::BackupReports;
 use crate::messages::{
@@ -28,6 +29,10 @@ pub struct Findings {
     /// Nodes at which clients wait for a connection.
     pub connection_limits: Vec<(i32, ConnectionLimit)>,
     pub long_waits: Vec<(i32, LongWait)>,
+    /// Nodes at whose address another cluster expects one of its own.
+    pub second_clusters: Vec<(i32, SecondCluster)>,
+    /// By node. Those that fail for another reason than space get only a reminder.
+    pub compactions: BTreeMap<i32, Vec<FailedCompaction>>,
     /// An unconfirmed time gets only a reminder while it holds back no records.
     pub clocks: Vec<(i32, ClockReport)>,
     /// Disks that fill within a day. They get only a reminder.
@@ -158,6 +163,8 @@ impl Findings {
             unreachable: _,
             connection_limit,
             long_waits,
+            second_cluster,
+            compactions,
             clock,
             growth,
             full_shares,
@@ -183,6 +190,9 @@ impl Findings {
             .extend(connection_limit.map(|limit| (*node, limit)));
         self.long_waits
             .extend(long_waits.iter().map(|wait| (*node, wait.clone())));
+        self.second_clusters
+            .extend(second_cluster.clone().map(|second| (*node, second)));
+        self.compactions.insert(*node, compactions.clone());
         self.clocks.extend(clock.map(|clock| (*node, clock)));
         self.growth
             .extend(growth.clone().map(|growth| (*node, growth)));
@@ -212,13 +222,25 @@ impl Findings {
         };
     }
 
+    fn lacks_space_to_compact(&self) -> bool {
+        let mut failed = self.compactions.values().flatten();
+        failed.any(FailedCompaction::lacks_space)
+    }
+
+    fn may_be_second_cluster(&self) -> bool {
+        let mut reports = self.second_clusters.iter();
+        reports.any(|(_, second)| second.may_be_accident)
+    }
+
     fn has_faulty_disks(&self) -> bool {
         !(self.slow_disks.is_empty() && self.corrupt.is_empty() && self.unknown_disks.is_empty())
     }
 
     /// The next step for the worst problem. Deleting a topic is never one: other nodes may have a complete copy.
     pub fn hint(&self) -> &'static str {
-        if !self.directories.is_empty() {
+        if self.may_be_second_cluster() {
+            "keep clients away from the node that another cluster expects, and follow the step that is listed with it"
+        } else if !self.directories.is_empty() {
             "restart the node with the missing data directory (is its disk mounted?); if that is lost, `laminarmq cluster recover` \
              restores the cluster from the copies on the other nodes"
         } else if self
@@ -251,6 +273,7 @@ impl Findings {
         } else if self.nodes.is_empty()
             && !(self.full_disks.is_empty()
                 && self.without_inodes.is_empty()
+                && !self.lacks_space_to_compact()
                 && self.full_shares.is_empty()
                 && self.connection_limits.is_empty()
                 && self.long_waits.is_empty())

@@ -5,19 +5,23 @@
 
 mod addresses;
 mod clocks;
+mod compaction;
 mod findings;
 mod links;
 mod observation;
 mod problems;
+mod second_cluster;
 mod waits;
 
 pub use crate::backup::health::BackupReports;
 pub use crate::queues::health::{QueueCause, QueueTrouble};
 pub use crate::tiering::TierTrouble;
 pub use addresses::SharedAddress;
+pub use compaction::FailedCompaction;
 pub use findings::Findings;
 pub use observation::{LONG_TRANSACTION, Observation, PartitionView, TransactionView, is_overdue};
 pub use problems::{Kind, Problem, corrupt_step, slow_step};
+pub use second_cluster::{ForeignNode, SecondCluster};
 
 /// The warning for the choice of two replicas.
 pub const TWO_REPLICAS: &str = "a partition with two replicas needs both of its nodes, unlike in Kafka, because a majority of two is two; \

@@ -1,7 +1,7 @@
 //! Describes each finding in a sentence, with its next step.
 
 use super::findings::Findings;
-use super::{clocks, waits};
+use super::{clocks, compaction, waits};
 use crate::backup::RestoredTopics;
 use crate::messages::{ClockReport, CorruptReplica, Growth, Hidden, Loss, Share, SlowDisk};
 use serde::Serialize;
@@ -14,6 +14,8 @@ const NAMED_MAX: usize = 5;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
+    /// Only a reminder in a cluster that cannot have begun by accident.
+    SecondCluster,
     NodeDown,
     BrokenLink,
     FullDisk,
@@ -31,6 +33,8 @@ pub enum Kind {
     SlowDisk,
     UnknownDisk,
     UnderReplicated,
+    /// Only a reminder unless it lacks space.
+    Compaction,
     Queue,
     Mirror,
     TieredStorage,
@@ -100,7 +104,9 @@ impl Findings {
     pub fn problems(&self) -> Vec<Problem> {
         let mut all = Problems::default();
         self.describe_nodes(&mut all);
+        self.describe_second_clusters(&mut all, true);
         self.describe_resources(&mut all);
+        self.describe_compactions_without_space(&mut all);
         for (node, wait) in &self.long_waits {
             let (summary, step) = waits::texts(*node, wait);
             all.add(Kind::WaitingRequests, summary, step);
@@ -146,6 +152,8 @@ impl Findings {
             all.add(Kind::FillingDisk, growth_text(*node, growth), step);
         }
         self.describe_clocks(&mut all, |report| !clocks::is_problem(report));
+        self.describe_second_clusters(&mut all, false);
+        self.describe_failed_compactions(&mut all);
         if let Some((_, report)) = self.backups.best()
             && let Some(damage) = &report.superseded_damage
         {
@@ -187,6 +195,36 @@ impl Findings {
         for (node, report) in self.clocks.iter().filter(|(_, report)| is_wanted(report)) {
             let (summary, step) = clocks::texts(*node, report);
             all.add(Kind::Clock, summary, step);
+        }
+    }
+
+    fn describe_second_clusters(&self, all: &mut Problems, may_be_accident: bool) {
+        for (node, second) in &self.second_clusters {
+            if second.may_be_accident == may_be_accident {
+                let (summary, step) = second.texts(*node);
+                all.add(Kind::SecondCluster, summary, &step);
+            }
+        }
+    }
+
+    fn describe_compactions_without_space(&self, all: &mut Problems) {
+        for (node, failures) in &self.compactions {
+            let Some(largest) = failures.iter().filter_map(|failed| failed.copy_bytes).max() else {
+                continue;
+            };
+            let waiting = failures.iter().filter(|failed| failed.lacks_space());
+            let names = Vec::from_iter(waiting.map(|failed| failed.partition.clone()));
+            let (title, step) = compaction::space_texts(*node, largest);
+            all.add_list(Kind::Compaction, &title, &names, &step);
+        }
+    }
+
+    fn describe_failed_compactions(&self, all: &mut Problems) {
+        for (node, failures) in &self.compactions {
+            let others = failures.iter().filter(|failed| !failed.lacks_space());
+            let names = Vec::from_iter(others.map(|failed| failed.partition.clone()));
+            let title = format!("partitions whose last compaction on node {node} has failed");
+            all.add_list(Kind::Compaction, &title, &names, compaction::OTHER_STEP);
         }
     }
 

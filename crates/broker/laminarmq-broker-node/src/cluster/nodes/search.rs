@@ -31,7 +31,13 @@ impl Contacts {
     /// no mistake: the address of a former node may have been reused.
     pub async fn check_cluster(&self, own: &str, trust: &Arc<Trust>) -> Result<(), BootstrapError> {
         let responses = ask_all(trust, self.0.clone(), JOIN_RETRY_WAIT).await;
-        other_cluster(&responses, own).map_or(Ok(()), |reason| Err(BootstrapError::Join { reason }))
+        let Some(mistake) = other_cluster(&responses, own) else {
+            return Ok(());
+        };
+        let reason = format!(
+            "{mistake}; correct --join, or start with an empty data directory to add this machine to that cluster"
+        );
+        Err(BootstrapError::Join { reason })
     }
 }
 
@@ -42,8 +48,7 @@ fn other_cluster(responses: &Responses, own: &str) -> Option<String> {
     }
     let (address, location) = responses.first()?;
     Some(format!(
-        "{address} belongs to cluster {}, but this data directory to cluster {own}; correct --join, or start with an empty data \
-         directory to add this machine to that cluster",
+        "{address} belongs to cluster {}, but this data directory to cluster {own}",
         location.cluster_id.escape_debug()
     ))
 }
@@ -140,7 +145,11 @@ pub(crate) async fn run(cluster: Cluster, contacts: Contacts) {
             ask_all(&cluster.trust, contacts.0.clone(), PEER_CONNECT_WAIT_MAX).await;
         let mistake = other_cluster(&responses, &own);
         if let Some(reason) = mistake.as_ref().filter(|_| mistake != logged) {
-            tracing::error!(reason, "--join names a node of another cluster");
+            tracing::error!(
+                reason,
+                "--join names a node of another cluster, continuing without it; keep this data directory, and run `laminarmq \
+                 cluster health` at that node, which may have lost its own; otherwise correct --join"
+            );
         }
         logged = mistake;
         if let Some(informant) = cluster.informant(round) {

@@ -170,7 +170,8 @@ async fn open(stream: TcpStream, address: SocketAddr, shared: &Shared) -> io::Re
             Admitted::Request(stream, visitor) => Ok(Opened::Request(stream, Some(visitor))),
             Admitted::No(claimed) => {
                 if let Some(node) = claimed {
-                    let _ = shared.other_cluster.set((node, address.ip()));
+                    let now = shared.env.monotonic();
+                    shared.strangers.record(node, address.ip(), now);
                 }
                 Err(io::Error::other(
                     "it has neither a registered key nor a valid token",
@@ -204,6 +205,10 @@ fn authenticate(
 ) -> Result<(), HandshakeError> {
     match credential {
         _ if us.trust.admits(us.node, hello.node, credential) => Ok(()),
+        // A node stops if the response says that its own cluster needs keys.
+        Credential::None if hello.cluster_id != us.cluster_id => {
+            Err(HandshakeError::secured_other_cluster())
+        }
         Credential::None => Err(HandshakeError::secured()),
         Credential::Key(_) | Credential::Founder(_) => Err(HandshakeError::wrong_node(format!(
             "the key is not the registered one of node {}",
@@ -257,7 +262,8 @@ async fn handshake(
             if let Some(hello) =
                 hello.filter(|_| matches!(error.reason, Reason::Cluster | Reason::Secured))
             {
-                let _ = shared.other_cluster.set((hello.node, address.ip()));
+                let now = shared.env.monotonic();
+                shared.strangers.record(hello.node, address.ip(), now);
             }
             if sessions.is_new_complaint(&error) {
                 tracing::warn!(%address, %error, "rejected a connection from another node");

@@ -232,6 +232,16 @@ impl HandshakeError {
         }
     }
 
+    /// Names neither the cluster nor this node, because the other end is not authenticated.
+    pub(super) fn secured_other_cluster() -> Self {
+        Self {
+            reason: Reason::Cluster,
+            text: format!(
+                "this node belongs to another cluster; to join that one: {ONLY_WITH_KEY}"
+            ),
+        }
+    }
+
     pub(super) fn wrong_node(text: String) -> Self {
         Self {
             reason: Reason::Node,

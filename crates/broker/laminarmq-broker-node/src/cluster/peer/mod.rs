@@ -42,6 +42,7 @@ mod queue;
 pub mod reencode;
 mod sessions;
 mod shared;
+mod strangers;
 mod throttle;
 
 #[cfg(test)]

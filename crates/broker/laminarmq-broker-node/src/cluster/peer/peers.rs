@@ -5,6 +5,7 @@ use super::counters::Counters;
 use super::handshake::{Identity, Process};
 use super::queue::{Item, LaneQueue, Reach};
 use super::shared::{LaneState, Node, PeerConfig, Plan, Rejection, Shared};
+use super::strangers::Strangers;
 use super::{CallError, Inbox, NodeId, PeerCounts, RequestKind, accept, dial};
 use crate::base::env::Env;
 use crate::config::HostPort;
@@ -15,7 +16,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, RwLock};
+use std::sync::{Arc, Mutex, RwLock};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
@@ -56,7 +57,7 @@ impl Peers {
             inbox,
             limits: config.limits,
             new_records: Arc::default(),
-            other_cluster: OnceLock::new(),
+            strangers: Strangers::default(),
             nodes: RwLock::default(),
             counters: Mutex::default(),
             has_forward_lane: watch::Sender::new(false),
@@ -262,9 +263,9 @@ impl Peers {
         nodes.values().filter_map(|node| node.rejection()).collect()
     }
 
-    /// Returns the first node of another cluster that has tried to connect to this one.
-    pub(crate) fn other_cluster(&self) -> Option<(NodeId, IpAddr)> {
-        self.0.other_cluster.get().copied()
+    /// Returns the nodes that keep trying to connect to this one, and have another cluster id or no key of this cluster.
+    pub(crate) fn strangers(&self) -> Vec<(NodeId, IpAddr)> {
+        self.0.strangers.recent(self.0.env.monotonic())
     }
 
     /// Disconnects nodes that do not support this feature level, and rejects them from now on.

@@ -4,6 +4,7 @@ use super::calls::Calls;
 use super::counters::Counters;
 use super::handshake::Identity;
 use super::queue::{LaneQueue, Reach};
+use super::strangers::Strangers;
 use super::throttle::Meter;
 use super::{Inbox, NodeId};
 use crate::base::env::Env;
@@ -15,9 +16,8 @@ use crate::limits;
 use crate::net::Sockets;
 use laminarmq_shard::envelope::Lane;
 use std::collections::{BTreeMap, HashMap};
-use std::net::IpAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, RwLock};
+use std::sync::{Arc, Mutex, RwLock};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
@@ -214,8 +214,7 @@ pub(super) struct Shared {
     pub(super) limits: PeerLimits,
     /// Counts new records to and from all nodes.
     pub(super) new_records: Arc<Meter>,
-    /// The first node of another cluster that has tried to connect.
-    pub(super) other_cluster: OnceLock<(NodeId, IpAddr)>,
+    pub(super) strangers: Strangers,
     pub(super) nodes: RwLock<HashMap<NodeId, Arc<Node>>>,
     /// Counters of all nodes ever seen, at most [`COUNTED_NODES_MAX`].
     pub(super) counters: Mutex<BTreeMap<NodeId, Arc<Counters>>>,
