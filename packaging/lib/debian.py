@@ -17,7 +17,7 @@ Section: net
 Priority: optional
 Description: message queue that speaks the Kafka protocol
  laminarmq is a broker on a replicated log. It needs neither a JVM nor a
- separate metadata service. A record that was acknowledged with acks=all
+ separate metadata service. A record that was acknowledged
  is on disk on a majority of its replicas.
  .
  This package contains the broker, its command line, and a service that

@@ -113,7 +113,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "One in 100 syncs to the disk of {{ $labels.instance }} takes longer than {{ $value | humanizeDuration }}"
-          action: "Check the disk; produce requests with acks=all wait for it."
+          action: "Check the disk; produce requests wait for it."
       - alert: LaminarmqFewFileDescriptors
         expr: process_open_fds{job="laminarmq"} / process_max_fds{job="laminarmq"} > 0.8
         for: 10m

@@ -7,7 +7,7 @@
 //!
 //! - Only its shard accesses a partition. The shard plans reads, and other threads execute them.
 //! - Every queue, cache and buffer has a limit, see [`limits`]. Senders wait while it is reached.
-//! - A produce request with `acks=all` is acknowledged after a sync of the partition's data, unless the topic has
+//! - A produce request with `acks=1` or `acks=all` is acknowledged after a sync of the partition's data, unless the topic has
 //!   `flush=os`. A failed sync stops the broker.
 //! - No request, valid or not, affects other connections.
 

@@ -127,7 +127,7 @@ impl World {
                 self.running(id).inputs.push(Input::Append(Append {
                     group,
                     batch,
-                    ack: Ack::Leader,
+                    ack: Ack::None,
                     roll_before_ms: None,
                     ids: None,
                     reply: None,

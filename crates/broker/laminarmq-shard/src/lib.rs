@@ -440,9 +440,10 @@ pub struct Append<O: ShardTypeConfig> {
 /// When an append is acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ack {
-    /// Once it is in the leader's log, written to the page cache.
-    Leader,
-    /// Once it is committed: persisted on a quorum.
+    /// Never (`acks=0`). The reply only reports errors, and comes once the batch is in the leader's log, so that the connection
+    /// reads on while the batch waits for its commit.
+    None,
+    /// Once it is committed: persisted on a quorum. `acks=1` and `acks=all` differ only in `min_in_sync`.
     Quorum {
         /// Minimum number of replicas that must have persisted it. As many must be in sync when the batch
         /// arrives. Values up to the size of a quorum, such as 1, add no further condition.

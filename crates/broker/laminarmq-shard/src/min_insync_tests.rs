@@ -29,7 +29,7 @@ fn append_is_acknowledged_after_min_insync_replicas_persisted_it() {
     // fewer replicas are not delayed.
     cluster.append(1, 1, ALL_THREE, 3);
     cluster.append(1, 2, QUORUM, 4);
-    cluster.append(1, 3, Ack::Leader, 5);
+    cluster.append(1, 3, Ack::None, 5);
     assert_eq!(cluster.appended(), [(4, Ok(2)), (5, Ok(3))]);
     assert_eq!(cluster.status(1).high_watermark, Some(Offset(4)));
     cluster.ticks(3);
@@ -82,7 +82,7 @@ fn delayed_appends_are_limited() {
         cluster.append(1, delayed, ack, 2);
         assert_eq!(cluster.appended(), [(2, Err(ShardError::TooManyDelayed))]);
     }
-    cluster.append(1, delayed, Ack::Leader, 3);
+    cluster.append(1, delayed, Ack::None, 3);
     assert_eq!(cluster.appended().len(), 1);
     cluster.stuck.clear();
     cluster.ticks(1);
@@ -100,17 +100,17 @@ fn backlog_is_written_in_order_once_others_need_its_memory() {
         ..config(ONE)
     });
     cluster.no_appends = true;
-    cluster.append(1, 0, Ack::Leader, 0);
-    cluster.append(1, 1, Ack::Leader, 1);
+    cluster.append(1, 0, Ack::None, 0);
+    cluster.append(1, 1, Ack::None, 1);
     cluster.ticks(6);
     assert_eq!(cluster.appended(), [(0, Ok(0))]);
 
-    cluster.append(1, 2, Ack::Leader, MEMORY_IS_NEEDED);
+    cluster.append(1, 2, Ack::None, MEMORY_IS_NEEDED);
     cluster.ticks(1);
     assert_eq!(cluster.appended(), [(1, Ok(1)), (MEMORY_IS_NEEDED, Ok(2))]);
 
     cluster.ticks(1);
-    cluster.append(1, 3, Ack::Leader, 3);
+    cluster.append(1, 3, Ack::None, 3);
     assert_eq!(cluster.appended(), [], "the limit holds again");
     assert_eq!(cluster.replica(1).may_propose_outcomes(), Ok(()));
     cluster.no_appends = false;

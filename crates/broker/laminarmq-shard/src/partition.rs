@@ -118,8 +118,6 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     must_align_starts: bool,
     /// The replica has stepped down for batches that full disks cannot store, and no leader is known since.
     stands_aside: bool,
-    /// The term and the base offset of the last batch that was acknowledged before its commit.
-    acknowledged_early: Option<(Term, Offset)>,
     target: Option<Box<Target>>,
     /// Ticks until a report about its move may be repeated.
     report_in: u32,
@@ -137,7 +135,7 @@ pub(crate) enum Waiting<O: ShardTypeConfig> {
         reply: O::AppendReply,
         duplicates: laminarmq_replica::queues::DuplicateIds,
     },
-    /// An append that was answered before its commit.
+    /// A proposal for whose commit no client waits.
     Answered,
     Command {
         reply: O::CommandReply,
@@ -201,7 +199,6 @@ impl<O: ShardTypeConfig> Partition<O> {
             announcement_ticks: 0,
             must_align_starts: false,
             stands_aside: false,
-            acknowledged_early: None,
             target: None,
             report_in: 0,
             must_reopen: false,

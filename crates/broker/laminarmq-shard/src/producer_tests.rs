@@ -18,16 +18,13 @@ fn duplicate_is_acknowledged_with_original() {
     let mut bench = Bench::with(config(ONE), &disk);
     let first = bench.step([produce(7, 0, 0, QUORUM, 1)]);
     assert_eq!(answers(first), []);
-    let again = bench.step([
-        produce(7, 0, 0, QUORUM, 2),
-        produce(7, 0, 0, Ack::Leader, 3),
-    ]);
+    let again = bench.step([produce(7, 0, 0, QUORUM, 2), produce(7, 0, 0, Ack::None, 3)]);
     assert_eq!(answers(again), [Seen::Appended(3, Ok(0))]);
     let saved = answers(bench.persist());
     assert_eq!(saved, [Seen::Appended(1, Ok(0)), Seen::Appended(2, Ok(0))]);
     let late = bench.step([produce(7, 0, 0, QUORUM, 4)]);
     assert_eq!(answers(late), [Seen::Appended(4, Ok(0))]);
-    let next = bench.step([produce(7, 0, 1, Ack::Leader, 5)]);
+    let next = bench.step([produce(7, 0, 1, Ack::None, 5)]);
     assert_eq!(
         answers(next),
         [Seen::Appended(5, Ok(1))],
@@ -40,11 +37,11 @@ fn duplicate_in_same_step_is_recognised() {
     let disk = MemEnv::new();
     let mut bench = Bench::with(config(ONE), &disk);
     let seen = bench.step([
-        produce(7, 0, 0, Ack::Leader, 1),
-        produce(7, 0, 1, Ack::Leader, 2),
-        produce(7, 0, 0, Ack::Leader, 3),
-        produce(7, 0, 2, Ack::Leader, 4),
-        produce(7, 0, 5, Ack::Leader, 5),
+        produce(7, 0, 0, Ack::None, 1),
+        produce(7, 0, 1, Ack::None, 2),
+        produce(7, 0, 0, Ack::None, 3),
+        produce(7, 0, 2, Ack::None, 4),
+        produce(7, 0, 5, Ack::None, 5),
     ]);
     let gap = ShardError::SequenceGap {
         expected: 3,
@@ -165,7 +162,7 @@ fn batch_after_rejected_one_is_not_appended_before_retry() {
         let disk = MemEnv::new();
         let mut bench = Bench::with(config(ONE), &disk);
         let (first, offset) = if known {
-            bench.step([produce(7, 0, 0, Ack::Leader, 1)]);
+            bench.step([produce(7, 0, 0, Ack::None, 1)]);
             (1, 1)
         } else {
             (0, 0)
@@ -176,16 +173,16 @@ fn batch_after_rejected_one_is_not_appended_before_retry() {
         };
         let seen = bench.step([produce(7, 0, first, not_yet, 2)]);
         assert_eq!(answers(seen), [Seen::Appended(2, Err(refused))]);
-        let seen = bench.step([produce(7, 0, first + 1, Ack::Leader, 3)]);
+        let seen = bench.step([produce(7, 0, first + 1, Ack::None, 3)]);
         assert_eq!(
             answers(seen),
             [Seen::Appended(3, Err(ShardError::NotLeader))]
         );
         // Other producers are not affected.
-        let seen = bench.step([produce(8, 0, 5, Ack::Leader, 4)]);
+        let seen = bench.step([produce(8, 0, 5, Ack::None, 4)]);
         assert_eq!(answers(seen), [Seen::Appended(4, Ok(offset))]);
         for (number, reply) in [(first, 5), (first + 1, 6)] {
-            let seen = bench.step([produce(7, 0, number, Ack::Leader, reply)]);
+            let seen = bench.step([produce(7, 0, number, Ack::None, reply)]);
             assert!(
                 matches!(answers(seen)[..], [Seen::Appended(_, Ok(_))]),
                 "{number}"
@@ -196,7 +193,7 @@ fn batch_after_rejected_one_is_not_appended_before_retry() {
             expected: first + 2,
             given: first + 3,
         };
-        let seen = bench.step([produce(7, 0, first + 3, Ack::Leader, 7)]);
+        let seen = bench.step([produce(7, 0, first + 3, Ack::None, 7)]);
         assert_eq!(answers(seen), [Seen::Appended(7, Err(gap))]);
     }
 }

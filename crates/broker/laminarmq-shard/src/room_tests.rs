@@ -143,7 +143,7 @@ fn blocked_trim_is_applied_early_only_if_a_majority_is_full() {
 }
 
 #[test]
-fn waiting_batches_are_discarded_and_acknowledged_ones_only_for_a_trim() {
+fn waiting_batches_are_discarded_if_a_majority_is_full() {
     let trim = |offset| Input::Trim {
         group: ONE,
         to: TrimTo::Offset(Offset(offset)),
@@ -153,10 +153,7 @@ fn waiting_batches_are_discarded_and_acknowledged_ones_only_for_a_trim() {
         (&[2][..], QUORUM, 5, 0, 9),
         (&[2, 3], QUORUM, 0, 0, 8),
         (&[2, 3], QUORUM, 5, 5, 8),
-        (&[2, 3], Ack::Leader, 0, 0, 9),
-        (&[2, 3], Ack::Leader, 9, 0, 9),
-        (&[2, 3], Ack::Leader, 50, 0, 9),
-        (&[2, 3], Ack::Leader, 5, 5, 8),
+        (&[2, 3], Ack::None, 0, 0, 8),
     ] {
         let mut cluster = TestCluster::new();
         (0..8).for_each(|number| cluster.append(1, number, QUORUM, 1));

@@ -44,7 +44,7 @@ fn slow_leader_stays_if_the_others_are_no_majority_with_working_disks() {
 fn slow_leader_steps_down_if_its_successor_does_not_get_its_entries() {
     let mut cluster = TestCluster::new();
     cluster.no_appends = true;
-    cluster.append(1, 0, Ack::Leader, 7);
+    cluster.append(1, 0, Ack::None, 7);
     cluster.ticks(LONG);
     report(&mut cluster, &[1]);
     assert!(!cluster.status(1).leads);

@@ -271,13 +271,13 @@ pub(super) fn read(group: GroupId, offset: u64, epoch: Option<i32>, reply: u32) 
 }
 
 #[test]
-fn acks_1_is_immediate_and_acks_all_waits_for_sync() {
+fn acknowledgements_wait_for_sync_and_acks_0_does_not() {
     let disk = MemEnv::new();
     let mut bench = Bench::with(config(ONE), &disk);
     let syncs = disk.syncs();
     let seen = bench.step([
         append(ONE, &["a", "b"], QUORUM, 1),
-        append(ONE, &["c"], Ack::Leader, 2),
+        append(ONE, &["c"], Ack::None, 2),
         append(ONE, &["d"], QUORUM, 3),
     ]);
     // A single job syncs all of them: this is group commit.
@@ -421,7 +421,7 @@ fn offset_lookup_sees_earlier_appends() {
         epoch: None,
     };
     let seen = bench.step([
-        append(ONE, &["a", "b"], Ack::Leader, 1),
+        append(ONE, &["a", "b"], Ack::None, 1),
         Input::Lookup { lookup, reply: 2 },
     ]);
     assert!(seen.contains(&Seen::Lookup(2, Ok(Some(2)))), "{seen:?}");
@@ -508,7 +508,7 @@ fn failed_sync_stops_shard_permanently() {
     ];
     assert_eq!(seen[..3], want);
     disk.fail_sync(None);
-    let seen = bench.step([append(TWO, &["b"], Ack::Leader, 3), read(TWO, 0, None, 4)]);
+    let seen = bench.step([append(TWO, &["b"], Ack::None, 3), read(TWO, 0, None, 4)]);
     let want = [
         Seen::Appended(3, Err(ShardError::Failed)),
         Seen::Read(4, vec![Err(ShardError::Failed)]),
@@ -523,9 +523,9 @@ fn failed_sync_stops_shard_permanently() {
 fn close_waits_for_running_job_and_syncs_everything() {
     let disk = MemEnv::new();
     let mut bench = Bench::with(config(ONE), &disk);
-    bench.step([append(ONE, &["a"], Ack::Leader, 1)]);
+    bench.step([append(ONE, &["a"], Ack::None, 1)]);
     assert_eq!(bench.step([Input::Close { reply: 2 }]), []);
-    let late = bench.step([append(ONE, &["b"], Ack::Leader, 3)]);
+    let late = bench.step([append(ONE, &["b"], Ack::None, 3)]);
     assert_eq!(late, [Seen::Appended(3, Err(ShardError::Closing))]);
     let seen = bench.persist();
     assert_eq!(seen.last(), Some(&Seen::Changed(2, Ok(()))));

@@ -27,8 +27,6 @@ impl WatchedTrims {
 /// The wait of a leader's batches for their commit.
 #[derive(Debug, Default)]
 pub(super) struct Stall {
-    /// The end of the batches when a client last asked for a trim.
-    pub(super) requested_end: Offset,
     high_watermark: Offset,
     ticks: u32,
 }
@@ -42,10 +40,6 @@ impl Stall {
         }
         self.ticks = self.ticks.saturating_add(1);
         self.ticks
-    }
-
-    pub(super) fn holds_up_request(&self) -> bool {
-        self.high_watermark < self.requested_end
     }
 }
 

@@ -44,30 +44,6 @@ fn tune(flush: Flush) -> Input<Test> {
 }
 
 #[test]
-fn batch_with_acks_1_is_written_before_its_response() {
-    // A new batch, and a duplicate of the one that waits.
-    for number in [2, 1] {
-        let disk = MemEnv::new();
-        // It must outlive the check, because a log writes its buffer when it is dropped.
-        let mut bench = with_buffered_batch(&disk);
-        let seen = bench.step([produce(7, 0, number, Ack::Leader, 3)]);
-        let offset = u64::try_from(number).unwrap();
-        assert_eq!(seen, [Seen::Appended(3, Ok(offset))]);
-        assert_eq!(written_batches(&disk), offset + 1);
-    }
-}
-
-#[test]
-fn batch_with_acks_1_fails_if_it_cannot_be_written() {
-    let disk = MemEnv::new();
-    let mut bench = with_buffered_batch(&disk);
-    disk.fail_call(Some(0));
-    let seen = bench.step([produce(7, 0, 2, Ack::Leader, 3)]);
-    let failed = |reply| Seen::Appended(reply, Err(ShardError::Failed));
-    assert_eq!(seen, [failed(3), Seen::Failed, failed(2)]);
-}
-
-#[test]
 fn change_to_flush_os_writes_the_batches_that_get_no_sync() {
     let disk = MemEnv::new();
     let mut bench = with_buffered_batch(&disk);
@@ -75,6 +51,20 @@ fn change_to_flush_os_writes_the_batches_that_get_no_sync() {
     bench.step([tune(Flush::Os)]);
     assert!(bench.journal().contains(&Seen::Appended(3, Ok(2))));
     assert_eq!(written_batches(&disk), 3);
+}
+
+#[test]
+fn batch_with_flush_os_fails_if_it_cannot_be_written() {
+    let disk = MemEnv::new();
+    let mut bench = with_buffered_batch(&disk);
+    bench.step([produce(7, 0, 2, QUORUM, 3)]);
+    bench.step([tune(Flush::Os)]);
+    disk.fail_call(Some(0));
+    let seen = bench.journal();
+    assert!(
+        seen.contains(&Seen::Appended(3, Err(ShardError::Failed))),
+        "{seen:?}"
+    );
 }
 
 #[test]

@@ -18,7 +18,7 @@ pub const EXAMPLES: &str = "\
 Examples:
   laminarmq bench                                     a million records of 1 KiB at full speed
   laminarmq bench --duration 30s --rate 50000         latency at a fixed rate, open loop
-  laminarmq bench --flush os --acks 1 --producers 4 --partitions 8
+  laminarmq bench --flush os --producers 4 --partitions 8
   laminarmq bench --mode consume                      fills a topic, then reads it at full speed
   laminarmq bench --mode both --rate 10000 --batch-size 10
 
@@ -52,7 +52,7 @@ pub struct BenchArgs {
         hide_possible_values = true
     )]
     flush: Flush,
-    /// Acknowledgements to wait for: 0 none, 1 the leader, `all` a quorum
+    /// Acknowledgements to wait for: 0 none, 1 a quorum, `all` also min.insync.replicas
     #[arg(long, value_name = "0|1|all", default_value = "all", value_parser = parse_acks)]
     acks: Acks,
     /// Number of concurrent producers, each with its own connection

@@ -300,7 +300,7 @@ impl<'a> Session<'a> {
     }
 
     /// Returns the end offsets once `records` more records than at `before` are readable. With
-    /// `acks=1` they are acknowledged earlier, and with `acks=0` not at all. Records that are not
+    /// `acks=0`, no acknowledgement tells when that is. Records that are not
     /// readable at the deadline count as missing.
     fn ends_after(
         &self,
@@ -329,10 +329,9 @@ impl<'a> Session<'a> {
         };
         let meaning = match (self.plan.acks, self.created, self.plan.flush) {
             (Acks::None, ..) => return String::from("acks=0: no acknowledgements"),
-            (Acks::Leader, ..) => "the leader has the batch, maybe not on disk yet",
-            (Acks::All, true, "sync") => "a quorum has the batch on disk",
-            (Acks::All, true, _) => "a quorum has the batch in memory; lost on power failure",
-            (Acks::All, false, _) => "a quorum has the batch, on disk with flush=sync",
+            (_, true, "sync") => "a quorum has the batch on disk",
+            (_, true, _) => "a quorum has the batch in memory; lost on power failure",
+            (_, false, _) => "a quorum has the batch, on disk with flush=sync",
         };
         let acks = match self.plan.acks {
             Acks::Leader => "1",

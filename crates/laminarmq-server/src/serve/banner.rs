@@ -96,8 +96,8 @@ impl Facts<'_> {
     fn text(&self, styled: bool) -> String {
         let bold = |text: &str| output::bold(text, styled);
         let ack = match self.flush {
-            FlushMode::Sync => "synced to disk",
-            FlushMode::Os => "in the page cache, lost on power failure",
+            FlushMode::Sync => "acknowledged when synced to disk",
+            FlushMode::Os => "acknowledged in the page cache, lost on power failure",
         };
         let security = self.security.as_ref();
         let scheme = security.map_or("http", Secured::scheme);
@@ -144,7 +144,7 @@ impl Facts<'_> {
              data       {data}\n  \
              {backup}\
              cluster    {cluster}, node {node}\n  \
-             acks=all   {ack}\n\
+             records    {ack}\n\
              {files}\
              \n  \
              write      {produce}\n  \

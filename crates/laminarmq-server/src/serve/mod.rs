@@ -180,7 +180,7 @@ async fn shut_down(broker: Running, name: &str, signals: &mut Signals) -> Result
         done = broker.shutdown() => done.map_err(|failure| errors::explain_failure(&failure)),
         name = signals.next() => {
             Err(Failure::failed(format_args!("received {name} again: exited without a clean shutdown"))
-                .hint("records acknowledged with acks=all are kept"))
+                .hint("acknowledged records are kept"))
         }
     }?;
     info!("shutdown complete, all data is synced to disk");

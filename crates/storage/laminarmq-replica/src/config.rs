@@ -30,7 +30,7 @@ pub(crate) const RECORD_OVERHEAD_BYTES: u64 = 64;
 /// When a write counts as persisted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Flush {
-    /// Once it is synced to disk: it survives a power loss. This is what acks=all guarantees.
+    /// Once it is synced to disk: it survives a power loss.
     #[default]
     Sync,
     /// Once it is in the page cache: it survives a killed process, but not a host crash. Votes and the markers of
@@ -85,7 +85,7 @@ pub struct ReplicaConfig {
     pub flush: Flush,
     /// The name of the log's directory, if its appends may go to the [journal](crate::journal).
     pub journal_name: Option<Arc<str>>,
-    /// Lets the appends that go to the journal wait in memory, with [`Flush::Sync`]. See [`Replica::write_buffer`](crate::Replica::write_buffer).
+    /// Lets the appends that go to the journal wait in memory, with [`Flush::Sync`].
     pub write_behind: Option<laminarmq::WriteBehind>,
     /// Whether the group has a state machine. If so, every committed command is returned again
     /// after opening, from the start of the log.

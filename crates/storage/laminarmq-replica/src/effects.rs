@@ -14,10 +14,9 @@ use crate::{DiskJob, LogIndex, Offset, PeerMessage, PersistJob, ReplicaId, Role,
 pub struct Effects<E: LogEnv> {
     /// Messages to send, in this order per peer. Losing some is allowed.
     pub messages: Vec<(ReplicaId, PeerMessage)>,
-    /// Proposals that this replica has appended to its log, in log order. `acks=1` waits for this, and for
-    /// [`Replica::write_buffer`](crate::Replica::write_buffer).
+    /// Proposals that this replica has appended to its log, in log order. They may still be dropped.
     pub appended: Vec<Appended>,
-    /// Proposals that are persisted on a quorum (`acks=all` waits for this), in log order. Trims, membership changes
+    /// Proposals that are persisted on a quorum (acknowledgements wait for this), in log order. Trims, membership changes
     /// and commands are listed once this replica has applied them, so later reads from it reflect them.
     pub committed: Vec<Committed>,
     /// The log was replaced by an empty one that starts here, since the leader no longer has the entries that followed.

@@ -7,8 +7,8 @@
 //! ```text
 //! propose_batch, propose_command, propose_trim, tick, step(from, message)   input
 //! advance() -> Effects                                    actions for the caller
-//!     messages   send them                     appended    respond to acks=1
-//!     persist    run it on another thread      committed   respond to acks=all
+//!     messages   send them                     appended    release their memory
+//!     persist    run it on another thread      committed   acknowledge them
 //! on_persisted(done), then advance() again                the job has finished
 //!     jobs       run them on other threads, then on_job_done(done)
 //! fetch, offset_for -> plans                              read them on another thread

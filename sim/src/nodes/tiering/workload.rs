@@ -170,7 +170,7 @@ impl World {
         self.running(id).inputs.push(Input::Append(Append {
             group,
             batch: validate(builder.build(), &BatchLimits::default()).expect("a valid batch"),
-            ack: Ack::Leader,
+            ack: Ack::None,
             roll_before_ms: None,
             ids: None,
             reply: None,

@@ -4,8 +4,8 @@
 //! | acks | acknowledged when |
 //! |---|---|
 //! | 0 | never; an error closes the connection, because there is no other way to report it to the client |
-//! | 1 | the batch is in the leader's log, in the page cache |
-//! | -1 | the batch is committed: synced to disk on a quorum (with `flush=os`: in the page cache), and persisted on at least `min.insync.replicas` replicas |
+//! | 1 | the batch is committed: synced to disk on a quorum (with `flush=os`: in the page cache) |
+//! | -1 | the batch is committed, and persisted on at least `min.insync.replicas` replicas |
 //!
 //! Each partition of a request has its own result.
 
@@ -164,10 +164,10 @@ fn transactional<'a>(
 
 /// Maximum time to wait for the batches of a request.
 pub(super) fn wait_max(acks: i16, timeout_ms: i32) -> Duration {
-    // Only `acks=all` waits for other replicas, so the client's timeout applies only to it.
+    // With `acks=0`, a timeout would close the connection of a client that waits for nothing.
     match acks {
-        -1 => change_wait_of(timeout_ms, PRODUCE_WAIT_MAX),
-        _ => PRODUCE_WAIT_MAX,
+        0 => PRODUCE_WAIT_MAX,
+        _ => change_wait_of(timeout_ms, PRODUCE_WAIT_MAX),
     }
 }
 

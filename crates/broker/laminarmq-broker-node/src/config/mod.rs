@@ -38,7 +38,7 @@ const DESCRIPTORS_MAX: u64 = 1 << 31;
 /// When an acknowledged batch is synced to disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Hash)]
 pub enum FlushMode {
-    /// Before it is acknowledged to a producer with `acks=all`.
+    /// Before it is acknowledged to its producer.
     #[default]
     Sync,
     /// Later, when the operating system writes back the page cache. A power failure may lose acknowledged

@@ -30,17 +30,22 @@ use tokio::sync::oneshot;
 /// The acknowledgement that the client requested.
 #[derive(Debug, Clone, Copy)]
 pub enum Wait<'a> {
-    Leader,
-    Quorum,
-    /// As `Quorum`, in a request with a transactional id. Its batches need not be transactional.
+    /// `acks=0`.
+    None,
+    /// `acks=1`: the commit. Several clients ask for it by default, so it is as durable as `acks=all`.
+    Commit,
+    /// `acks=all`: the commit, and `min.insync.replicas`.
+    InSync,
+    /// As `InSync`, in a request with a transactional id. Its batches need not be transactional.
     Transaction(&'a Transactional<'a>),
 }
 
 impl Wait<'_> {
     pub fn of(acks: i16) -> Result<Self, ProduceError> {
         match acks {
-            0 | 1 => Ok(Self::Leader),
-            -1 => Ok(Self::Quorum),
+            0 => Ok(Self::None),
+            1 => Ok(Self::Commit),
+            -1 => Ok(Self::InSync),
             other => Err(ProduceError::RequiredAcks(other)),
         }
     }
@@ -48,8 +53,9 @@ impl Wait<'_> {
     #[inline]
     fn ack(self, settings: &TopicSettings, replicas: usize) -> Ack {
         match self {
-            Self::Leader => Ack::Leader,
-            Self::Quorum | Self::Transaction(_) => Ack::Quorum {
+            Self::None => Ack::None,
+            Self::Commit => Ack::Quorum { min_in_sync: 1 },
+            Self::InSync | Self::Transaction(_) => Ack::Quorum {
                 min_in_sync: settings.min_in_sync(replicas),
             },
         }

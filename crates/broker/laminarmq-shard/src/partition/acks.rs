@@ -1,5 +1,6 @@
 //! Acknowledgement of appends, and the replicas that count for it.
 //!
+//! - No append is acknowledged before its commit, whatever `acks` its producer has asked for.
 //! - Appends with `acks=all` are rejected while fewer replicas are in sync than `min.insync.replicas`.
 //! - An append is acknowledged once it is committed and that many replicas have persisted it. Only the
 //!   leader of the term in which it was written can tell: in a later term its log index may hold another
@@ -9,8 +10,8 @@
 
 use super::{Outputs, Partition, Waiting};
 use crate::delayed_appends::DelayedAppend;
-use crate::{Ack, Appended, Output, ShardTypeConfig, replica_replacement};
-use laminarmq_replica::{Fatal, ReplicaId};
+use crate::{Ack, Output, ShardTypeConfig, replica_replacement};
+use laminarmq_replica::ReplicaId;
 use laminarmq_types::ShardError;
 use laminarmq_types::limits::DELAYED_APPENDS_MAX;
 
@@ -48,22 +49,6 @@ impl<O: ShardTypeConfig> Partition<O> {
         } else {
             self.delayed.push(delayed);
         }
-    }
-
-    /// Acknowledges an append with [`Ack::Leader`]. It is not in the journal yet, and must survive the end of the process.
-    pub(super) fn answer_as_written(
-        &mut self,
-        appended: Appended,
-        reply: O::AppendReply,
-        out: &mut Outputs<O>,
-    ) -> Result<(), Fatal> {
-        let written = self.replica.write_buffer();
-        let result = written.as_ref().map(|()| appended);
-        out.push(Output::Appended {
-            reply,
-            result: result.map_err(|_| ShardError::Failed),
-        });
-        written
     }
 
     pub(super) fn answer(&self, delayed: DelayedAppend<O>, out: &mut Outputs<O>) {

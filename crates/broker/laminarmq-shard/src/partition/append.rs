@@ -118,9 +118,12 @@ impl<O: ShardTypeConfig> Partition<O> {
                 duplicates,
             )) => {
                 let min_in_sync = match append.ack {
-                    Ack::Leader => {
+                    Ack::None => {
                         let appended = self.placed(base_offset, Some(timestamp), &duplicates);
-                        self.answer_as_written(appended, append.reply, out)?;
+                        out.push(Output::Appended {
+                            reply: append.reply,
+                            result: Ok(appended),
+                        });
                         return Ok(None);
                     }
                     Ack::Quorum { min_in_sync } => min_in_sync,

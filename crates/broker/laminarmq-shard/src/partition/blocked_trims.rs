@@ -5,7 +5,7 @@ use super::room::has_room;
 use crate::ShardTypeConfig;
 use crate::space::Level;
 use crate::watched_trims::{Stall, TrimCause};
-use laminarmq_replica::{EarlyTrim, TrimError, TrimTo};
+use laminarmq_replica::{EarlyTrim, TrimTo};
 use laminarmq_types::limits::{STALLED_TRIM_TICKS, START_ANNOUNCEMENT_TICKS};
 
 impl<O: ShardTypeConfig> Partition<O> {
@@ -22,22 +22,6 @@ impl<O: ShardTypeConfig> Partition<O> {
             TrimCause::Retention => &mut watched.expired,
         };
         countdown.next = countdown.next.max(self.replica.plan_early_trim(to));
-        if cause == TrimCause::Request && self.would_delete_records(to) {
-            self.stall.requested_end = self.replica.end_offset();
-        }
-    }
-
-    /// A trim that is invalid, or deletes nothing, is no reason to discard batches.
-    fn would_delete_records(&self, to: TrimTo) -> bool {
-        let start = self.replica.local_start_offset();
-        match (self.replica.start_after(to), to) {
-            (Ok((_, new_start)), _) => new_start > start,
-            // A new leader cannot resolve the trim yet.
-            (Err(TrimError::NotAvailable), TrimTo::Offset(offset)) => {
-                offset > start && offset <= self.replica.end_offset()
-            }
-            (Err(error), _) => matches!(error, TrimError::NotAvailable),
-        }
     }
 
     fn leads_batches_of_others(&self) -> bool {
@@ -60,8 +44,8 @@ impl<O: ShardTypeConfig> Partition<O> {
         aligns | self.apply_blocked_trim() | self.end_stall() | self.tend_full_nodes()
     }
 
-    /// Discards the batches that full disks have kept from being committed for long. If this leader cannot withdraw them, it
-    /// leaves the election to the others. The log of the winner ends with a batch that it could store.
+    /// Discards the batches that full disks have kept from being committed for long. None of them is acknowledged. If this leader cannot
+    /// withdraw them, it leaves the election to the others. The log of the winner ends with a batch that it could store.
     fn end_stall(&mut self) -> bool {
         if self.stands_aside && self.replica.leader().is_some() {
             self.set_standing_aside(false);
@@ -71,7 +55,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             self.stall = Stall::default();
             return false;
         }
-        if self.stall.tick(high_watermark) < STALLED_TRIM_TICKS || !self.may_discard_batches() {
+        if self.stall.tick(high_watermark) < STALLED_TRIM_TICKS || !self.lacks_room_to_commit() {
             return false;
         }
         self.stall = Stall::default();
@@ -96,14 +80,6 @@ impl<O: ShardTypeConfig> Partition<O> {
             id != self.replica.id() && self.replica.progress(id).is_some_and(|peer| peer.responds)
         };
         self.replica.members().has_quorum(can_vote)
-    }
-
-    fn may_discard_batches(&self) -> bool {
-        // With `acks=1`, producers do not send such batches again. Only a request for a trim may cause their loss.
-        let has_acknowledged = self.acknowledged_early.is_some_and(|(term, offset)| {
-            term == self.replica.leader_epoch() && offset >= self.replica.high_watermark()
-        });
-        self.lacks_room_to_commit() && (self.stall.holds_up_request() || !has_acknowledged)
     }
 
     fn set_standing_aside(&mut self, stands_aside: bool) {

@@ -31,7 +31,7 @@ impl<O: ShardTypeConfig> Partition<O> {
                 || !effects.committed.is_empty()
                 || !effects.dropped.is_empty()
                 || effects.leadership.is_some();
-            self.act_on(effects, out)?;
+            self.act_on(effects, out);
             self.answer_delayed(out);
             if got_on && self.retry_backlog(token, out)? {
                 continue;
@@ -70,7 +70,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         Ok(self.backlog.len() < before)
     }
 
-    fn act_on(&mut self, effects: Effects<O::Env>, out: &mut Outputs<O>) -> Result<(), Fatal> {
+    fn act_on(&mut self, effects: Effects<O::Env>, out: &mut Outputs<O>) {
         let group = self.group;
         let from = self.replica.id();
         let sent = effects.messages.into_iter();
@@ -117,7 +117,7 @@ impl<O: ShardTypeConfig> Partition<O> {
                 }),
         );
         for appended in effects.appended {
-            self.appended(appended.token, appended.base_offset, out)?;
+            self.appended(appended.token, appended.base_offset, out);
         }
         for committed in effects.committed {
             self.committed(committed.token, committed.index, committed.base_offset, out);
@@ -131,35 +131,23 @@ impl<O: ShardTypeConfig> Partition<O> {
                 waiting.refuse(error, out);
             }
         }
-        Ok(())
     }
 
-    fn appended(
-        &mut self,
-        token: Token,
-        base_offset: Offset,
-        out: &mut Outputs<O>,
-    ) -> Result<(), Fatal> {
+    fn appended(&mut self, token: Token, base_offset: Offset, out: &mut Outputs<O>) {
         let Some(waiting) = self.waiting.get_mut(&token) else {
-            return Ok(());
+            return;
         };
         if let Waiting::Append { reply, .. } = waiting {
             O::release_memory(reply);
         }
-        if matches!(
-            waiting,
-            Waiting::Append {
-                ack: Ack::Leader,
-                ..
-            }
-        ) && let Waiting::Append {
-            reply, duplicates, ..
-        } = std::mem::replace(waiting, Waiting::Answered)
+        if matches!(waiting, Waiting::Append { ack: Ack::None, .. })
+            && let Waiting::Append {
+                reply, duplicates, ..
+            } = std::mem::replace(waiting, Waiting::Answered)
         {
-            self.acknowledged_early = Some((self.replica.leader_epoch(), base_offset));
-            self.answer_as_written(self.placed(base_offset, None, &duplicates), reply, out)?;
+            let result = Ok(self.placed(base_offset, None, &duplicates));
+            out.push(Output::Appended { reply, result });
         }
-        Ok(())
     }
 
     fn committed(
@@ -179,7 +167,7 @@ impl<O: ShardTypeConfig> Partition<O> {
                     index,
                     term: self.replica.leader_epoch(),
                     min_in_sync: match ack {
-                        Ack::Leader => 1,
+                        Ack::None => 1,
                         Ack::Quorum { min_in_sync } => min_in_sync,
                     },
                     base_offset,

@@ -48,7 +48,7 @@ Examples:
   echo hello | laminarmq produce greetings
   laminarmq produce orders -k customer-7 -H source:web --value '{\"total\":20}'
   laminarmq produce images -k logo --input whole logo.png    the whole file is one record
-  laminarmq produce events -z zstd --acks 1 < events.ndjson
+  laminarmq produce events -z zstd < events.ndjson
   printf 'k1=v1\\nk2=v2\\n' | laminarmq produce pairs -K =
   find . -print0 | laminarmq produce files -D '\\0' -p 0
   laminarmq produce orders -k .customer.id orders.ndjson     the key is a field of each line
@@ -69,8 +69,7 @@ A JSON, CSV or compressed file is checked first: if it has an invalid line, noth
 A record that the broker rejects stops the import: the error names its line, and the line to
 continue with (--from-line). With --on-error skip all others are written. Exit code 0: all records
 are written.
-With `--acks all` a record is acknowledged when a quorum has synced it to disk, unless the topic
-was created with flush=os.";
+A record is acknowledged when a quorum has synced it to disk, unless the topic has flush=os.";
 
 /// Largest `--batch-bytes`: the highest limit that a broker can be configured to.
 const BATCH_BYTES_MAX: u64 = 64 << 20;
@@ -115,7 +114,7 @@ pub(super) struct ProduceArgs {
     /// Partition of every record [default: by key; without a key, in turn]
     #[arg(short, long, value_name = "N")]
     partition: Option<u32>,
-    /// Acknowledgements to wait for: 0 none, 1 the leader, `all` a quorum
+    /// Acknowledgements to wait for: 0 none, 1 a quorum, `all` also min.insync.replicas
     #[arg(long, value_name = "0|1|all", default_value = "all", value_parser = parse_acks)]
     pub(super) acks: Acks,
     /// Compression of batches

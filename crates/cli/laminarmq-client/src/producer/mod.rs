@@ -38,7 +38,7 @@ const STICKY_BYTES: usize = 2 * 1024;
 pub enum Acks {
     /// None: there is no response.
     None,
-    /// The leader.
+    /// `acks=1`. laminarmq waits for a quorum, as for [`Self::All`], and Kafka only for the leader.
     Leader,
     /// All in-sync replicas; synced to disk unless the topic has `flush=os`.
     All,

@@ -1,7 +1,7 @@
-//! In-sync replicas (ISR): what each node reports, and the effect on `acks=all`.
+//! In-sync replicas (ISR): what each node reports, and the replicas for which `acks=1` and `acks=all` wait.
 
 use super::{NODES, Trio, pause};
-use crate::common::{self, batch, in_time, produce_request};
+use crate::common::{self, batch, create_request, in_time, produce_request};
 use laminarmq_kafka::ErrorCode;
 
 impl Trio {
@@ -69,6 +69,34 @@ async fn all_nodes_report_isr_and_acks_all_requires_it() {
 
     trio.start_nodes(&[3]).await;
     trio.until_in_sync(&NODES, "all", &NODES, &[]).await;
-    assert!(trio.produce(3, "all", 0, &["c"]).await >= 1);
+    assert!(trio.produce(3, "all", 0, &["c"]).await >= 2);
+    trio.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn acks_1_is_not_acknowledged_while_only_the_leader_has_the_batch() {
+    let mut trio = Trio::start().await;
+    let mut create = create_request("t", 1, &[]);
+    create.topics[0].replication_factor = 2;
+    let created = trio.client(1).await.ask(7, &create).await;
+    assert_eq!(created.topics[0].error_code, ErrorCode::NONE);
+    trio.produce(1, "t", 0, &["a"]).await;
+
+    let partition = trio.led(1, "t").await.remove(0);
+    let leader = partition.leader_id;
+    let mut replicas = partition.replica_nodes.into_iter();
+    let follower = replicas.find(|node| *node != leader).unwrap();
+    trio.stop(follower).await;
+    let mut request = produce_request("t", &[(0, batch(&["b"]))], 1);
+    request.timeout_ms = 0;
+    let response = trio.client(leader).await.ask(9, &request).await;
+    let code = response.responses[0].partition_responses[0].error_code;
+    assert!(
+        matches!(
+            code,
+            ErrorCode::REQUEST_TIMED_OUT | ErrorCode::NOT_LEADER_OR_FOLLOWER
+        ),
+        "{code}"
+    );
     trio.stop_all().await;
 }

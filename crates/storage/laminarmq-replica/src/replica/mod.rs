@@ -316,7 +316,7 @@ impl<E: LogEnv> Replica<E> {
     }
 
     /// Ensures that the appended entries survive the end of the process, also those that are not persisted.
-    pub fn write_buffer(&mut self) -> Result<(), Fatal> {
+    pub(crate) fn write_buffer(&mut self) -> Result<(), Fatal> {
         let written = self.consensus.store_mut().log_mut().write_buffer();
         self.ended |= written.is_err();
         Ok(written?)

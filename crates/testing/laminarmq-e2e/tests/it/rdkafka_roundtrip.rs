@@ -130,19 +130,17 @@ fn zstd() {
 
 #[test]
 fn acks_1() {
-    roundtrip_with_acks("1");
+    let (_dir, broker, _client) = start("acks-1");
+    let sent = records();
+    produce(broker.addr(), TOPIC, &[("acks", "1")], &sent);
+    assert_same(&sent, &consume(broker.addr(), TOPIC, PARTITIONS));
 }
 
 #[test]
 fn acks_0() {
-    roundtrip_with_acks("0");
-}
-
-/// For acks values whose responses do not mean that the records can be read.
-fn roundtrip_with_acks(acks: &str) {
-    let (_dir, broker, mut client) = start(&format!("acks-{acks}"));
+    let (_dir, broker, mut client) = start("acks-0");
     let sent = records();
-    produce(broker.addr(), TOPIC, &[("acks", acks)], &sent);
+    produce(broker.addr(), TOPIC, &[("acks", "0")], &sent);
     let end = i64::try_from(RECORDS).expect("small");
     for partition in 0..PARTITIONS {
         eventually("the records can be read", Deadline::seconds(60), || {

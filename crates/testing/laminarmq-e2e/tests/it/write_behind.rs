@@ -26,10 +26,10 @@ fn is_in_segments(node: &BrokerProcess, key: &str) -> bool {
 }
 
 /// Writes until the node is frozen while a segment lacks an acknowledged record. Returns the key of that record.
-fn freeze_with_pieces(node: &BrokerProcess, written: &mut Records) -> String {
+fn freeze_with_pieces(node: &BrokerProcess, acks: i16, written: &mut Records) -> String {
     eventually("a piece that waits", Deadline::seconds(120), || {
         let key = format!("<{}>", written.len());
-        written.extend(write(node, &key, ALL));
+        written.extend(write(node, &key, acks));
         node.sigstop();
         if is_in_segments(node, &key) {
             node.sigcont();
@@ -46,8 +46,8 @@ fn sigkill_loses_nothing_with_any_acknowledgement() {
     create(&node, TOPIC);
     for (flush, acks) in [("sync", ALL), ("sync", 1), ("os", ALL), ("os", 1)] {
         ask(&node, &format!("topic alter-config {TOPIC} -c flush=sync"));
-        freeze_with_pieces(&node, &mut written);
-        if (flush, acks) != ("sync", ALL) {
+        freeze_with_pieces(&node, acks, &mut written);
+        if flush == "os" {
             node.sigcont();
             ask(
                 &node,
@@ -70,7 +70,7 @@ fn disk_that_fills_while_pieces_wait_stops_neither_their_write_nor_their_replay(
     let (filler, mut written) = (Disk::new(disk.path()), Records::new());
     let mut node = BrokerProcess::start(&disk.path().join("data"));
     create(&node, TOPIC);
-    freeze_with_pieces(&node, &mut written);
+    freeze_with_pieces(&node, ALL, &mut written);
     node.kill9();
     filler.fill();
     node.restart();
@@ -79,7 +79,7 @@ fn disk_that_fills_while_pieces_wait_stops_neither_their_write_nor_their_replay(
     node.kill9();
     filler.free();
     node.restart();
-    let key = freeze_with_pieces(&node, &mut written);
+    let key = freeze_with_pieces(&node, ALL, &mut written);
     filler.fill();
     node.sigcont();
     eventually("the write", Deadline::seconds(120), || {
@@ -105,7 +105,7 @@ fn journal_that_is_missing_after_a_crash_takes_single_replicas_offline() {
     assert!(!node.output().contains(LOST_JOURNAL), "{}", node.output());
 
     let mut written = Records::new();
-    freeze_with_pieces(&node, &mut written);
+    freeze_with_pieces(&node, ALL, &mut written);
     node.kill9();
     fs::remove_file(data.join("journal-0")).unwrap();
     let (old, new) = (data.display(), dir.join("recovered"));
@@ -136,7 +136,7 @@ fn assert_loss_is_noticed(damage: impl Fn(&Path)) {
     let dir = TestDir::new("write-behind-damaged");
     let (mut node, mut written) = (BrokerProcess::start(&dir.join("data")), Records::new());
     create(&node, TOPIC);
-    freeze_with_pieces(&node, &mut written);
+    freeze_with_pieces(&node, ALL, &mut written);
     node.kill9();
     damage(node.data_dir());
     node.restart();

@@ -9,7 +9,7 @@ use super::content::Stream;
 /// The content of a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Operation {
-    /// Batch `number` of a stream, with acks=all.
+    /// Batch `number` of a stream. Its acknowledgement promises the same with `acks=1` and `acks=all`.
     Produce { stream: Stream, number: u32 },
     CreateTopic {
         topic: String,

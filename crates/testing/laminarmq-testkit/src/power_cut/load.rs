@@ -1,7 +1,8 @@
 //! The load during the recording of a broker.
 //!
 //! Each partition has one producer, which sends the batches of one stream in order, with several requests in
-//! flight. At the same time one client creates topics, appends to them and deletes them, and another client
+//! flight. Those of odd partitions use `acks=1`, and the others `acks=all`.
+//! At the same time one client creates topics, appends to them and deletes them, and another client
 //! reads the end offsets of the partitions.
 
 use std::io;
@@ -267,6 +268,7 @@ impl Journaling<'_> {
             incarnation,
             partition,
         };
+        let acks = if partition % 2 == 0 { -1 } else { 1 };
         let mut in_flight = std::collections::VecDeque::new();
         let mut number = 0;
         while number < count || !in_flight.is_empty() {
@@ -277,7 +279,7 @@ impl Journaling<'_> {
                 };
                 let place = self.record(operation);
                 let batch = content::batch(&stream, number);
-                let sent = self.client.send_batch(topic, partition, -1, batch)?;
+                let sent = self.client.send_batch(topic, partition, acks, batch)?;
                 in_flight.push_back((place, sent));
                 number += 1;
             }
