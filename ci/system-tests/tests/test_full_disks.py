@@ -233,6 +233,32 @@ def test_trim_frees_a_full_disk_although_its_entries_need_a_block_in_each_partit
         eventually("free space", lambda: node.get("cluster")["healthy"] and shutil.disk_usage(disk).free > 5 << 20, seconds=120)
 
 
+@pytest.mark.slow
+def test_burst_of_new_producers_leaves_the_space_for_a_trim(tmp_path):
+    def send_all():
+        with contextlib.suppress(OSError):
+            for batch in batches:
+                connection.send_to_all("t", partitions, batch)
+
+    def receive_all():
+        with contextlib.suppress(OSError):
+            for _ in batches:
+                connection.receive()
+
+    # These are about as many producers as the disk allows. The other batches then exceed its size.
+    batches = [wire.batch_of(producer_id, sequence) for sequence in range(3) for producer_id in range(1, 550)]
+    batches += [wire.batch_of(value=bytes(10_000))] * 60 + [wire.batch_of(value=bytes(1000))] * 50
+    partitions = 24
+    with small_disk(tmp_path) as disk, cluster(disk) as [node]:
+        node.create("t", partitions=partitions)
+        connection = wire.Connection(node, None)
+        # Accepted batches may wait for space, and then the burst ends only after a trim.
+        for half in [send_all, receive_all]:
+            threading.Thread(target=half).start()
+        eventually("a full disk", lambda: "full_disk" in str(node.get("cluster")["problems"]))
+        eventually("a write after a trim", lambda: node.run(*TRIM) and write(node, 0))
+
+
 def test_trim_and_start_work_after_a_roll_has_found_no_inode(tmp_path):
     with small_disk(tmp_path, "size=32m,nr_inodes=500") as disk, cluster(disk) as [node]:
         node.create("t", configs={"segment.bytes": str(1 << 20)})

@@ -639,8 +639,6 @@ def test_partitions_with_many_idempotent_producers_free_a_full_disk(tmp_path, fr
         for sequence in range(5):
             for producer_id in range(1, 550):
                 eventually("a write", functools.partial(is_accepted, wire.batch_of(producer_id, sequence)))
-            # The room for checkpoints follows the producers after two checks.
-            time.sleep(2.5)
         backup.directory.rename(away)
         plain = wire.batch_of(value=bytes(10_000))
         # Preallocated blocks can fill the disk for a moment, so these writes go on until they have exceeded its size.

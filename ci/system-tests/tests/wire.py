@@ -99,10 +99,14 @@ class Connection:
 
     def produce_to_all(self, topic, partitions, batch):
         """Returns the error code of each partition."""
+        self.send_to_all(topic, partitions, batch)
+        results = self.receive()[len(first_partition(topic)) - 4 : -4]
+        return [error for _, error, _, _ in struct.iter_unpack(">ihqq", results)]
+
+    def send_to_all(self, topic, partitions, batch):
         prefix = struct.pack(">i", 1) + string(topic) + struct.pack(">i", partitions)
         batches = b"".join(struct.pack(">i", partition) + sized(batch) for partition in range(partitions))
         self.send(PRODUCE, 3, struct.pack(">hhi", -1, -1, 30_000) + prefix + batches)
-        return [error for _, error, _, _ in struct.iter_unpack(">ihqq", self.receive()[len(prefix) : -4])]
 
     def send_fetch(self, topic, offset, epoch=NO_SESSION, wait_ms=30_000):
         """Without an offset, it names no partition, and so continues its session."""

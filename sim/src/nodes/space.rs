@@ -56,7 +56,7 @@ impl World {
             .map(log_bytes);
         let sizes = Vec::from_iter(sizes);
         keeper.keep_room_for_copy(sizes.iter().copied().max().unwrap_or(0));
-        keeper.keep_room_for_checkpoints(sizes.len() as u64, 0, || sizes.iter().sum());
+        keeper.keep_room_for_checkpoints(sizes.len() as u64, || sizes.iter().sum());
         let full = keeper.full_nodes();
         let disks = full.iter().filter_map(|other| self.keeper(*other));
         keeper.allow_rolls(disks.map(|it| it.numbers().measure.total).min());

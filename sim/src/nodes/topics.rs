@@ -304,19 +304,17 @@ impl World {
             request.stamp,
             Cleanup::Delete,
         );
-        let (ack, reply) = (
-            Ack::Quorum {
-                min_in_sync: 1 + u32::from(matches!(
-                    self.changes,
-                    Changes::None | Changes::Redundant
-                )),
-            },
-            Call {
-                partition,
-                to,
-                about,
-            },
-        );
+        // Every second request has `acks=1`, and the checkers expect the same of its acknowledgement.
+        let needs_two =
+            about.is_multiple_of(2) && matches!(self.changes, Changes::None | Changes::Redundant);
+        let ack = Ack::Quorum {
+            min_in_sync: 1 + u32::from(needs_two),
+        };
+        let reply = Call {
+            partition,
+            to,
+            about,
+        };
         self.running(id).inputs.push(Input::Append(Append {
             group,
             batch,

@@ -13,7 +13,6 @@ pub struct ProducerShare {
     part: AtomicU64,
     producers: AtomicU64,
     pooled: AtomicU64,
-    checkpoint_bytes: AtomicU64,
     evictions: AtomicU64,
     rejections: AtomicU64,
 }
@@ -23,8 +22,6 @@ pub struct ProducerShare {
 pub struct ProducerUsage {
     /// Number of producers in all replicas of the node.
     pub producers: u64,
-    /// About their size in one checkpoint of each replica.
-    pub checkpoint_bytes: u64,
     /// Number of producers that were evicted since the last call.
     pub evictions: u64,
     /// Number of batches that were rejected since the last call.
@@ -36,7 +33,6 @@ pub struct ProducerUsage {
 pub(super) struct Charge {
     pub(super) producers: u64,
     pub(super) pooled: u64,
-    pub(super) checkpoint_bytes: u64,
 }
 
 impl ProducerShare {
@@ -59,7 +55,6 @@ impl ProducerShare {
     pub fn take_usage(&self) -> ProducerUsage {
         ProducerUsage {
             producers: self.producers.load(Relaxed),
-            checkpoint_bytes: self.checkpoint_bytes.load(Relaxed),
             evictions: self.evictions.swap(0, Relaxed),
             rejections: self.rejections.swap(0, Relaxed),
         }
@@ -87,8 +82,6 @@ impl ProducerShare {
             self.producers.fetch_add(producers, Relaxed);
             let pooled = after.pooled.wrapping_sub(before.pooled);
             self.pooled.fetch_add(pooled, Relaxed);
-            let bytes = after.checkpoint_bytes.wrapping_sub(before.checkpoint_bytes);
-            self.checkpoint_bytes.fetch_add(bytes, Relaxed);
         }
     }
 

@@ -316,8 +316,6 @@ fn new_producers_wait_until_others_are_idle() {
     bench.persist();
     let usage = ProducerUsage {
         producers: 5,
-        // Each has two batches.
-        checkpoint_bytes: 5 * 75,
         evictions: 3,
         rejections: 1,
     };

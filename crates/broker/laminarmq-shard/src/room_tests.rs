@@ -15,7 +15,7 @@ const NO_ROOM: Result<u64, ShardError> = Err(ShardError::NoRoom);
 fn full_disk_rejects_appends_and_allows_reads_and_trims() {
     let space = FixedSpace::unlimited();
     let disk = MemEnv::new();
-    let mut bench = Bench::on(Arc::clone(&space), config(ONE), &disk);
+    let mut bench = Bench::on(space.clone(), config(ONE), &disk);
     bench.step([produce(7, 0, 0, QUORUM, 1)]);
     bench.persist();
     space.set_level(Level::Stopped);

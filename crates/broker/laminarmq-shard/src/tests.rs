@@ -1,5 +1,5 @@
 use super::*;
-use crate::space::FixedSpace;
+use crate::space::{DiskSpace, FixedSpace};
 use laminarmq::{Log, LogOptions, MemEnv, SyncTicket, poll_ready};
 use laminarmq_kafka::batch::{
     BatchBuilder, BatchLimits, Compression, NewRecord, ProducerStamp, validate,
@@ -119,7 +119,7 @@ impl Bench {
     }
 
     /// The same, with a configurable amount of disk space.
-    pub(super) fn on(space: Arc<FixedSpace>, config: ReplicaConfig, disk: &MemEnv) -> Self {
+    pub(super) fn on(space: Arc<dyn DiskSpace>, config: ReplicaConfig, disk: &MemEnv) -> Self {
         let mut bench = Self {
             shard: Shard::on(space),
             jobs: Vec::new(),

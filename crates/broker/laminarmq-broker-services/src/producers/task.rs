@@ -37,7 +37,7 @@ pub async fn run(context: Arc<NodeContext>) {
         context
             .disk
             .space
-            .keep_room_for_checkpoints(partitions, usage.checkpoint_bytes, || log_bytes(&context));
+            .keep_room_for_checkpoints(partitions, || log_bytes(&context));
         let bytes = usage.producers * PRODUCER_MEMORY_BYTES;
         metrics.record(bytes, usage.evictions, usage.rejections);
         if let Some(producers) = evictions.add(usage.evictions, now) {

@@ -84,11 +84,7 @@ impl ProducerAccount {
             self.exempt = replica.producers_idle_after(self.exempt_up_to) as u64;
         }
         let pooled = producers.saturating_sub(self.exempt + self.share.part());
-        let charge = Charge {
-            producers,
-            pooled,
-            checkpoint_bytes: replica.producer_checkpoint_bytes(),
-        };
+        let charge = Charge { producers, pooled };
         self.share.update(self.charge, charge);
         self.charge = charge;
     }
@@ -129,8 +125,10 @@ impl<O: ShardTypeConfig> Partition<O> {
         evicted > 0
     }
 
-    /// Charges the share for the producers that the last entries have added or removed.
+    /// Charges the share and the disk for the producers that the last entries have added or removed.
     pub(super) fn charge_producers(&mut self) {
+        let bytes = self.replica.producer_checkpoint_bytes();
+        self.checkpoint_charge.set(bytes);
         if let Some(account) = &mut self.producer_account
             && account.charge.producers != self.replica.producer_count() as u64
         {

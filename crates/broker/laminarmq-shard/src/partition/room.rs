@@ -1,6 +1,7 @@
 //! Behaviour of a partition when disks are full.
 //!
 //! - A leader rejects batches if its own disk, or the disks that a quorum needs, have no space.
+//! - A batch of an idempotent producer also takes the space that it adds to the checkpoints of a trim.
 //! - It transfers the leadership to a replica on a node that has space.
 //! - A follower accepts entries from the leader until only the space reserved for deletions is left.
 //! - Accepted entries that cannot be written wait. See
@@ -9,6 +10,7 @@
 use super::Partition;
 use crate::ShardTypeConfig;
 use crate::reclaim::{self, Scarcity};
+use crate::space::limits::ENTRY_OVERHEAD_BYTES;
 use crate::space::{Level, Need};
 use laminarmq_kafka::batch::CheckedBatch;
 use laminarmq_replica::{FLAG_MARKER, Fatal, PeerBody, PeerMessage, ReplicaId};
@@ -32,7 +34,12 @@ impl<O: ShardTypeConfig> Partition<O> {
         if let Some(capacity) = &mut self.queue_capacity {
             capacity.admit(batch, &self.replica, &*self.space)?;
         }
-        self.take_bytes(batch.size())
+        self.take_bytes(batch.size() + ENTRY_OVERHEAD_BYTES)?;
+        if let Some(stamp) = batch.producer() {
+            let growth = self.replica.producer_checkpoint_growth(stamp.id);
+            self.checkpoint_charge.add(growth);
+        }
+        Ok(())
     }
 
     pub(crate) fn take_bytes(&self, bytes: usize) -> Result<(), ShardError> {

@@ -7,12 +7,14 @@
 //! ```
 //!
 //! - The margin is for batches that were accepted and are not written yet.
+//! - The room for checkpoints grows with each batch that adds to the state of a producer, and moves into the reserve at the next check.
 //! - When a write finds no space, the keeper shrinks the reserve, and the replicas retry their writes.
 //! - When space is available again, the reserve is refilled first. Then produce requests are accepted.
 
 use super::limits::{
     CHECKPOINT_ROOM_PART_MAX, CHECKPOINTS_PER_DELETION, COPY_INODES, EVICTION_BYTES,
-    FREE_INODES_MIN, NEARLY_FULL_BYTES, PARTITION_BYTES, RESERVE_BYTES_MAX, SPACE_WARNING_PART,
+    FREE_INODES_MIN, NEARLY_FULL_BYTES, PARTITION_BYTES, RESERVE_BYTES_MAX, RESERVE_BYTES_MIN,
+    SPACE_WARNING_PART,
 };
 use super::rooms::Rooms;
 use super::{DiskSpace, Level, Measure, Need, Volume};
@@ -26,6 +28,9 @@ const LOG_TARGET: &str = "laminarmq_broker_node::disk::space";
 
 /// XFS copies a shared block together with its neighbours, 128 KiB by default.
 const RESERVE_STEP_BYTES: u64 = 128 << 10;
+
+/// A check is requested whenever the room for checkpoints has grown by this many bytes. The smallest reserve covers as much.
+const CHECKPOINT_STEP_BYTES: u64 = RESERVE_BYTES_MIN / 2;
 
 /// The space for one roll, and for a tiny copy after it.
 const ROLL_ROOM_BYTES_MIN: u64 = 3 * PARTITION_BYTES;
@@ -45,6 +50,8 @@ pub struct Keeper<V> {
     level: AtomicU8,
     /// Remaining bytes of batches that may be accepted before the next check.
     budget: AtomicI64,
+    /// The size of the producers in one checkpoint of each replica.
+    producer_bytes: AtomicU64,
     is_nearly_full: AtomicBool,
     /// The size of the copy that is being written.
     copying: AtomicU64,
@@ -116,6 +123,23 @@ impl<V: Volume> DiskSpace for Keeper<V> {
         false
     }
 
+    fn charge_producers(&self, before: u64, after: u64) {
+        let Some(growth) = after.checked_sub(before) else {
+            self.producer_bytes
+                .fetch_sub(before - after, Ordering::Relaxed);
+            return;
+        };
+        let room =
+            self.producer_bytes.fetch_add(growth, Ordering::Relaxed) * CHECKPOINTS_PER_DELETION;
+        let added_room = growth * CHECKPOINTS_PER_DELETION;
+        self.budget
+            .fetch_sub(added_room.cast_signed(), Ordering::Relaxed);
+        // The budget does not limit the appends of followers, so the next check must soon move this room into the reserve.
+        if room % CHECKPOINT_STEP_BYTES + added_room >= CHECKPOINT_STEP_BYTES {
+            self.volume.request_check();
+        }
+    }
+
     fn admits_roll(&self) -> bool {
         let take_one = |rolls: usize| rolls.checked_sub(1);
         self.rolls
@@ -156,18 +180,18 @@ impl<V: Volume> DiskSpace for Keeper<V> {
 impl<V: Volume> Keeper<V> {
     /// Checks the disk, and releases enough of the reserve for a start.
     pub fn open(volume: V) -> std::io::Result<Arc<Self>> {
-        let mut state = State {
-            measure: volume.measure()?,
+        let measure = volume.measure()?;
+        let reserved = volume.reserved_bytes().unwrap_or(0);
+        let state = State {
+            measure,
+            rooms: Rooms::at_start(reserved.saturating_sub(measure.margin())),
             ..State::default()
         };
-        // The reserve keeps its size until the partitions have reported their producers.
-        let reserved = volume.reserved_bytes().unwrap_or(0);
-        state.rooms.reserved = reserved.saturating_sub(state.measure.margin());
-        state.rooms.checkpoints = state.rooms.reserved;
         let keeper = Self {
             volume,
             level: AtomicU8::new(Level::Open as u8),
             budget: AtomicI64::new(0),
+            producer_bytes: AtomicU64::new(0),
             is_nearly_full: AtomicBool::new(false),
             copying: AtomicU64::new(0),
             rolls: AtomicUsize::new(0),
@@ -247,21 +271,17 @@ impl<V: Volume> Keeper<V> {
         }
     }
 
-    /// Keeps batches from using the space for the entries that all partitions write before a deletion frees any. `producer_bytes` is
-    /// the size of the producers in one checkpoint of each. `log_bytes` measures the logs if that matters.
-    pub fn keep_room_for_checkpoints(
-        &self,
-        partitions: u64,
-        producer_bytes: u64,
-        log_bytes: impl FnOnce() -> u64,
-    ) {
+    /// Keeps batches from using the space for the entries that all partitions write before a deletion frees any.
+    /// `log_bytes` measures the logs if that matters.
+    pub fn keep_room_for_checkpoints(&self, partitions: u64, log_bytes: impl FnOnce() -> u64) {
         let state = &mut *lock(&self.state);
+        let producer_bytes = self.producer_bytes.load(Ordering::Relaxed);
         let mut disk = state.measure;
         disk.free = disk.free.saturating_add(self.reserved_room(state));
         (state.rooms).fit_checkpoints(disk, partitions, producer_bytes, log_bytes);
     }
 
-    /// The largest `producer_bytes` for which that room can be kept. `None`: the file system reports no size.
+    /// The largest size of the producers in one checkpoint of each replica for which that room can be kept. `None`: the file system reports no size.
     pub fn producer_bytes_max(&self) -> Option<u64> {
         let total = lock(&self.state).measure.total;
         (total > 0).then_some(total / CHECKPOINT_ROOM_PART_MAX / CHECKPOINTS_PER_DELETION)
@@ -434,6 +454,8 @@ impl<V: Volume> Keeper<V> {
                 return false;
             }
         }
+        let producer_bytes = self.producer_bytes.load(Ordering::Relaxed);
+        state.rooms.follow_producers(state.measure, producer_bytes);
         let Measure { free, total } = state.measure;
         let free = free.saturating_sub(self.free_room(state));
         let is_nearly_full = free < NEARLY_FULL_BYTES.min(total / SPACE_WARNING_PART);
@@ -471,13 +493,16 @@ impl<V: Volume> Keeper<V> {
         }
         let kept = self.kept_bytes(state);
         if state.measure.free < kept + self.rejected.load(Ordering::Relaxed) {
-            return self.stop(state);
+            self.stop(state);
+        } else {
+            warn_early(state);
+            self.open_for(state.measure.free - kept);
         }
-        warn_early(state);
-        self.open_for(state.measure.free - kept);
-        // In several checks, because some file systems need all bytes written.
+        // Also if the disk has just become full: until it opens again, the reserve gives this room only to deletions.
         let missing_room = (state.rooms.reserved).saturating_sub(self.reserved_room(state));
-        self.grow_reserve(state, missing_room.min(RESERVE_BYTES_MAX));
+        let spare = state.measure.free.saturating_sub(margin);
+        // In several checks, because some file systems need all bytes written.
+        self.grow_reserve(state, missing_room.min(spare).min(RESERVE_BYTES_MAX));
     }
 
     fn open_for(&self, bytes: u64) {

@@ -13,6 +13,9 @@ pub const RESERVE_BYTES_MAX: u64 = 8 << 20;
 /// Maximum disk usage of an empty partition, in bytes.
 pub const PARTITION_BYTES: u64 = 16 << 10;
 
+/// The space in bytes that a batch takes beyond its size, rounded up: the headers of its entry, and its place in the index.
+pub(crate) const ENTRY_OVERHEAD_BYTES: usize = 128;
+
 /// The space in bytes that a tiered partition needs before its eviction frees any: for two checkpoints, a trim, a roll and a start file.
 pub(super) const EVICTION_BYTES: u64 = 32 << 10;
 

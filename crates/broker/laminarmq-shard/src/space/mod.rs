@@ -1,5 +1,6 @@
 //! Free disk space: what shards see of it, and the [`Keeper`] that decides who gets it.
 
+mod charge;
 mod keeper;
 pub mod limits;
 mod rooms;
@@ -8,6 +9,7 @@ mod volume;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use charge::CheckpointCharge;
 pub use keeper::{CopyRoom, Keeper, SpaceNumbers};
 pub use volume::{Measure, Volume};
 
@@ -38,6 +40,10 @@ pub trait DiskSpace: Send + Sync {
 
     /// Returns whether there is space for a client's batch, and subtracts it from the budget.
     fn admits(&self, bytes: usize) -> bool;
+
+    /// Reports that the producers of a replica take `after` instead of `before` bytes in a checkpoint. Growth is subtracted from the
+    /// budget at once.
+    fn charge_producers(&self, before: u64, after: u64);
 
     /// Returns whether there is space to roll a segment for the copy that frees its deleted records, and counts that roll.
     fn admits_roll(&self) -> bool;
@@ -98,6 +104,8 @@ impl DiskSpace for FixedSpace {
     fn admits(&self, _bytes: usize) -> bool {
         self.level() == Level::Open
     }
+
+    fn charge_producers(&self, _before: u64, _after: u64) {}
 
     fn admits_roll(&self) -> bool {
         true

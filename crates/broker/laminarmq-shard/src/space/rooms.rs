@@ -21,9 +21,22 @@ pub(super) struct Rooms {
     pub(super) checkpoints: u64,
     /// The part of that by which the reserve grows, so that other programs cannot take it.
     pub(super) reserved: u64,
+    /// The size of the producers in one checkpoint of each partition, for which `checkpoints` has room.
+    producer_bytes: u64,
 }
 
 impl Rooms {
+    /// The rooms at a start, at which the reserve exceeds the margin by `reserved`. It keeps that size until the partitions have
+    /// reported their producers.
+    pub(super) fn at_start(reserved: u64) -> Self {
+        Self {
+            checkpoints: reserved,
+            reserved,
+            producer_bytes: reserved / CHECKPOINTS_PER_DELETION,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn fit_copy(&mut self, disk: Measure, largest_log_bytes: u64) {
         let segment = largest_log_bytes.min(segment_bytes_of_disk(disk.total));
         // The margin is free too, once the writes in progress have ended.
@@ -50,8 +63,23 @@ impl Rooms {
             room = room.min(disk.free.saturating_add(log_bytes()) / CHECKPOINT_ROOM_PART_MAX);
         }
         self.checkpoints = room;
+        self.producer_bytes = producer_bytes;
+        self.fit_reserved(disk);
+    }
+
+    /// Adds the room for the growth of the producers since [`Self::fit_checkpoints`], which alone limits and lowers that room.
+    pub(super) fn follow_producers(&mut self, disk: Measure, producer_bytes: u64) {
+        if producer_bytes > self.producer_bytes {
+            self.checkpoints += (producer_bytes - self.producer_bytes) * CHECKPOINTS_PER_DELETION;
+            self.producer_bytes = producer_bytes;
+            self.fit_reserved(disk);
+        }
+    }
+
+    fn fit_reserved(&mut self, disk: Measure) {
+        let producer_room = self.producer_bytes.saturating_mul(CHECKPOINTS_PER_DELETION);
         // The usual size of the reserve has enough for the rest of a step.
         let step = disk.margin() / 2;
-        self.reserved = producer_room.min(room) / step * step;
+        self.reserved = producer_room.min(self.checkpoints) / step * step;
     }
 }

@@ -1,7 +1,14 @@
-use super::limits::{CHECKPOINTS_PER_DELETION, EVICTION_BYTES, PARTITION_BYTES, RESERVE_BYTES_MIN};
+use super::limits::{
+    CHECKPOINTS_PER_DELETION, ENTRY_OVERHEAD_BYTES, EVICTION_BYTES, PARTITION_BYTES,
+    RESERVE_BYTES_MIN,
+};
 use super::*;
+use crate::Input;
+use crate::tests::{self, ONE, QUORUM, Seen, config, produce};
+use laminarmq::MemEnv;
+use laminarmq_types::ShardError;
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 const MB: u64 = 1 << 20;
 const RESERVE: u64 = RESERVE_BYTES_MIN;
@@ -10,6 +17,7 @@ const RESERVE: u64 = RESERVE_BYTES_MIN;
 struct Disk {
     free: AtomicU64,
     reserved: AtomicU64,
+    wants_check: AtomicBool,
 }
 
 impl Volume for Disk {
@@ -42,7 +50,9 @@ impl Volume for Disk {
 
     fn release_inodes(&self) {}
 
-    fn request_check(&self) {}
+    fn request_check(&self) {
+        self.wants_check.store(true, Ordering::Relaxed);
+    }
 }
 
 struct Bench {
@@ -58,6 +68,7 @@ impl Bench {
         let disk = Disk {
             free: free.into(),
             reserved: reserved.into(),
+            wants_check: false.into(),
         };
         Self {
             space: Keeper::open(disk).unwrap(),
@@ -140,13 +151,15 @@ fn disk_opens_without_the_further_margin_once_its_tiers_are_evicted() {
 #[test]
 fn batches_leave_room_for_the_checkpoints_of_a_deletion() {
     let bench = Bench::new(10 * MB);
-    bench.space.keep_room_for_checkpoints(0, MB, || 0);
+    bench.space.charge_producers(0, MB);
+    bench.space.keep_room_for_checkpoints(0, || 0);
     assert_eq!(bench.check_free_space(3 * MB), Level::Stopped);
     assert_eq!(bench.check_free_space(4 * MB), Level::Open);
-    bench.space.keep_room_for_checkpoints(2000, 0, || 8 * MB);
+    bench.space.charge_producers(MB, 0);
+    bench.space.keep_room_for_checkpoints(2000, || 8 * MB);
     assert_eq!(bench.check_free_space(3 * MB), Level::Stopped);
     // Other files have the rest of the disk, and the logs have nothing left to delete.
-    bench.space.keep_room_for_checkpoints(2000, 0, || 0);
+    bench.space.keep_room_for_checkpoints(2000, || 0);
     assert_eq!(bench.check_free_space(3 * MB), Level::Open);
 }
 
@@ -155,9 +168,7 @@ impl Bench {
     fn full_with_producers(room: u64) -> Self {
         let bench = Self::new(10 * MB);
         let producer_bytes = room / CHECKPOINTS_PER_DELETION;
-        bench
-            .space
-            .keep_room_for_checkpoints(0, producer_bytes, || 0);
+        bench.space.charge_producers(0, producer_bytes);
         assert_eq!(bench.check_free_space(10 * MB), Level::Open);
         assert_eq!(bench.check_free_space(0), Level::Stopped);
         assert_eq!(bench.reserve(), RESERVE + room);
@@ -194,9 +205,60 @@ fn start_and_copy_leave_the_rest_of_the_room_for_checkpoints() {
 #[test]
 fn room_for_checkpoints_is_released_when_the_producers_are_gone() {
     let bench = Bench::full_with_producers(3 * MB);
-    bench.space.keep_room_for_checkpoints(0, 1000, || 0);
+    bench.space.charge_producers(MB, 1000);
+    bench.space.keep_room_for_checkpoints(0, || 0);
     bench.check_free_space(0);
     assert_eq!(bench.reserve(), RESERVE);
+}
+
+#[test]
+fn burst_of_producers_is_charged_for_its_checkpoints_before_the_next_check() {
+    const BUDGET: u64 = 64 << 10;
+    let bench = Bench::new(10 * MB);
+    bench.check_free_space(RESERVE + BUDGET);
+    let mut shard = tests::Bench::on(bench.space.clone(), config(ONE), &MemEnv::new());
+    // In one step, so that none of the batches is in the log when the last one is admitted.
+    let burst = Vec::from_iter((0..1000).map(|producer| produce(producer, 0, 0, QUORUM, 1)));
+    let Input::Append(first) = &burst[0] else {
+        panic!("the burst has only appends");
+    };
+    let batch_bytes = (first.batch.size() + ENTRY_OVERHEAD_BYTES) as u64;
+    let seen = shard.step(burst);
+    assert!(seen.contains(&Seen::Appended(1, Err(ShardError::NoRoom))));
+    let replica = shard.shard.replica(ONE).unwrap();
+    let producers = replica.producer_count() as u64;
+    let room = replica.producer_checkpoint_bytes() * CHECKPOINTS_PER_DELETION;
+    // The last batch is admitted before its producer is charged.
+    let taken = producers * batch_bytes + room - room / producers;
+    assert!((BUDGET * 9 / 10..=BUDGET).contains(&taken), "{taken}");
+
+    bench.check_free_space(RESERVE + BUDGET - producers * batch_bytes);
+    assert_eq!(bench.space.level(), Level::Stopped);
+    assert_eq!(bench.space.room_for_deletions(), room);
+
+    drop(shard);
+    bench.space.keep_room_for_checkpoints(0, || 0);
+    assert_eq!(bench.space.room_for_deletions(), 0);
+}
+
+#[test]
+fn room_for_the_producers_of_a_follower_is_reserved_although_the_disk_has_just_become_full() {
+    let bench = Bench::new(10 * MB);
+    let wants_check = &bench.space.volume().wants_check;
+    bench.space.charge_producers(0, 1000);
+    assert!(!wants_check.load(Ordering::Relaxed));
+    bench.space.charge_producers(1000, MB);
+    assert!(wants_check.load(Ordering::Relaxed));
+    assert_eq!(bench.check_free_space(3 * MB), Level::Stopped);
+    assert_eq!(bench.reserve(), 3 * MB, "all but the margin");
+}
+
+#[test]
+fn producers_from_before_a_start_get_their_room_only_once() {
+    let bench = Bench::on(Bench::full_with_producers(3 * MB).reserve(), MB);
+    bench.space.charge_producers(0, MB);
+    assert_eq!(bench.check_free_space(MB), Level::Open);
+    assert_eq!(bench.reserve(), RESERVE + 3 * MB);
 }
 
 #[test]

@@ -38,8 +38,6 @@ const BATCH_BYTES: usize = 8 + 8 + 4 + 4 + 8;
 const PRODUCER_HEADER_BYTES: usize = 8 + 2 + 1;
 /// The largest size in bytes of one producer in a checkpoint.
 pub const PRODUCER_BYTES_MAX: usize = PRODUCER_HEADER_BYTES + BATCHES_KEPT * BATCH_BYTES;
-/// The size of a table is estimated from this many of its oldest and of its newest producers.
-const SAMPLED_PRODUCERS: usize = 16;
 
 /// Why a checkpoint cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -125,14 +123,19 @@ impl Checkpoint {
 }
 
 impl Table {
-    /// Estimates the size of the encoded producers in bytes, in constant time.
-    pub(crate) fn estimate_bytes(&self) -> u64 {
-        let size = |id: &i64| PRODUCER_HEADER_BYTES + self.known[id].batches.len() * BATCH_BYTES;
-        let ids = self.by_age.values();
-        let count = SAMPLED_PRODUCERS.min(self.len());
-        let oldest: usize = ids.clone().take(count).map(size).sum();
-        let newest: usize = ids.rev().take(count).map(size).sum();
-        (oldest.max(newest) * self.len() / count.max(1)) as u64
+    /// The size of the encoded producers in bytes.
+    pub(crate) fn encoded_bytes(&self) -> u64 {
+        (self.len() * PRODUCER_HEADER_BYTES + self.batches * BATCH_BYTES) as u64
+    }
+
+    /// The most bytes that the next batch of this producer adds to [`Self::encoded_bytes`].
+    pub(crate) fn growth_bytes(&self, id: i64) -> u64 {
+        let bytes = match self.known.get(&id) {
+            None => PRODUCER_HEADER_BYTES + BATCH_BYTES,
+            Some(producer) if producer.batches.len() < BATCHES_KEPT => BATCH_BYTES,
+            Some(_) => 0,
+        };
+        bytes as u64
     }
 
     #[cfg(test)]
@@ -190,6 +193,7 @@ impl Table {
                 batches: batches(cursor)?,
             };
             let age = producer.newest().index;
+            table.batches += producer.batches.len();
             let known = table.known.insert(id, producer).is_some();
             if known || id < 0 || epoch < 0 || age <= newest {
                 return Err(CheckpointError::Contents);

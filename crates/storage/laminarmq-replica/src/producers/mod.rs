@@ -121,6 +121,8 @@ pub(crate) struct Table {
     known: HashMap<i64, Producer>,
     /// The producers by the index of their newest batch, which is unique.
     by_age: BTreeMap<LogIndex, i64>,
+    /// The number of batches of all producers.
+    batches: usize,
 }
 
 /// The producers that a checkpoint leaves out, least recently used first.
@@ -197,7 +199,7 @@ impl Producers {
 
     /// `last` is the last entry of the log. Of the producers, only the one that wrote last is checked.
     pub(crate) fn assert_invariants(&self, last: LogIndex) {
-        let Table { known, by_age } = &self.table;
+        let Table { known, by_age, .. } = &self.table;
         assert!(known.len() == by_age.len() && known.len() <= PRODUCERS_MAX);
         if let Some((index, id)) = by_age.last_key_value() {
             let producer = &known[id];
@@ -303,12 +305,16 @@ impl Table {
         let of = match self.known.entry(id) {
             Entry::Vacant(nobody) => {
                 nobody.insert(Producer::new(epoch, batch));
+                self.batches += 1;
                 Of::Nobody
             }
             Entry::Occupied(mut producer) => {
                 let producer = producer.get_mut();
                 self.by_age.remove(&producer.newest().index);
-                producer.append(epoch, batch)
+                self.batches -= producer.batches.len();
+                let of = producer.append(epoch, batch);
+                self.batches += producer.batches.len();
+                of
             }
         };
         self.by_age.insert(index, id);
@@ -317,12 +323,14 @@ impl Table {
 
     fn insert(&mut self, id: i64, producer: Producer) {
         self.by_age.insert(producer.newest().index, id);
+        self.batches += producer.batches.len();
         self.known.insert(id, producer);
     }
 
     fn remove(&mut self, id: i64) -> Option<Producer> {
         let producer = self.known.remove(&id)?;
         self.by_age.remove(&producer.newest().index);
+        self.batches -= producer.batches.len();
         Some(producer)
     }
 
@@ -332,6 +340,6 @@ impl Table {
             return None;
         }
         let (_, id) = self.by_age.pop_first().expect("as many as producers");
-        Some((id, self.known.remove(&id).expect("it was there by age")))
+        Some((id, self.remove(id).expect("it was there by age")))
     }
 }

@@ -64,6 +64,16 @@ fn the_last_five_batches_are_known_again() {
 }
 
 #[test]
+fn growth_of_a_checkpoint_is_known_before_the_batch() {
+    for count in 0..8 {
+        let before = of_batches(count).table;
+        let after = of_batches(count + 1).table;
+        let growth = after.encode().len() - before.encode().len();
+        assert_eq!(before.growth_bytes(7), growth as u64, "{count}");
+    }
+}
+
+#[test]
 fn an_unknown_producer_may_begin_anywhere() {
     assert_eq!(of_batches(1).check(stamp(8, 0, 44), 0), Ok(Verdict::Next));
 }
@@ -136,6 +146,8 @@ fn the_producer_that_was_silent_longest_is_forgotten_first() {
     assert_eq!(producers.table.by_age.len(), PRODUCERS_MAX);
     let bytes = producers.table.encode();
     assert!(bytes.len() as u64 <= PRODUCERS_BYTES_MAX);
+    let encoded_bytes = (bytes.len() - checkpoint::HEADER_BYTES) as u64;
+    assert_eq!(producers.table.encoded_bytes(), encoded_bytes);
 }
 
 #[test]
@@ -215,8 +227,9 @@ fn rebuilt(log: &[Step]) -> Producers {
             }
             Step::Checkpoint { id } => {
                 let mut table = producers.table.clone();
-                table.known.retain(|other, _| *other == id);
-                table.by_age.retain(|_, other| *other == id);
+                for other in producers.table.known.keys().filter(|other| **other != id) {
+                    table.remove(*other);
+                }
                 producers.load_checkpoint(LogIndex(index), table);
             }
             Step::Cut(_) | Step::Settle(_) => unreachable!("not in a log"),
@@ -273,7 +286,7 @@ fn a_checkpoint_comes_back_as_it_was() {
     assert_eq!(back, producers.table);
     assert_eq!(back.encode(), bytes);
     assert_eq!(
-        back.estimate_bytes(),
+        back.encoded_bytes(),
         (bytes.len() - checkpoint::HEADER_BYTES) as u64
     );
     // All batches in a checkpoint must be before it.

@@ -107,9 +107,14 @@ impl<E: LogEnv> Replica<E> {
         self.derived.producers.table().len()
     }
 
-    /// About the size in bytes that they have in each checkpoint.
+    /// The size in bytes that they have in each checkpoint.
     pub fn producer_checkpoint_bytes(&self) -> u64 {
-        self.derived.producers.table().estimate_bytes()
+        self.derived.producers.table().encoded_bytes()
+    }
+
+    /// The most bytes that a further batch of this producer adds to each checkpoint.
+    pub fn producer_checkpoint_growth(&self, id: i64) -> u64 {
+        self.derived.producers.table().growth_bytes(id)
     }
 
     /// Number of idempotent producers without a batch after this entry. Takes time in proportion to the result.
