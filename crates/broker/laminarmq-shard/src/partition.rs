@@ -34,7 +34,7 @@ use crate::backup::hold::BackupHold;
 use crate::envelope::Envelope;
 use crate::queues::capacity::QueueCapacity;
 use crate::queues::share_groups::{Outbox, QueueResources, ShareGroups};
-use crate::space::{CheckpointCharge, DiskSpace};
+use crate::space::{DiskSpace, SpaceCharge};
 use crate::tiering::state::Tiering;
 use crate::transactions::participation::Participation;
 use bytes::Bytes;
@@ -91,7 +91,7 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     sequence_gaps: SequenceGaps,
     pub(crate) participation: Participation<O>,
     producer_account: Option<Box<ProducerAccount>>,
-    checkpoint_charge: CheckpointCharge,
+    space_charge: SpaceCharge,
     /// Set once a share group has used the partition.
     pub(crate) share_groups: Option<Box<ShareGroups<O>>>,
     /// Set for a declared queue, by the check of its retention.
@@ -183,7 +183,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             sequence_gaps: SequenceGaps::default(),
             participation: Participation::default(),
             producer_account: None,
-            checkpoint_charge: CheckpointCharge::new(Arc::clone(&space)),
+            space_charge: SpaceCharge::new(Arc::clone(&space)),
             share_groups: None,
             queue_capacity: None,
             queue_resources,

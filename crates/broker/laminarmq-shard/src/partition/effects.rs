@@ -50,6 +50,8 @@ impl<O: ShardTypeConfig> Partition<O> {
                 .map(|job| Output::RemoveSegments { group, job }),
         );
         self.charge_producers();
+        let producer_bytes = self.replica.producer_checkpoint_bytes();
+        self.space_charge.settle(producer_bytes);
         self.report_full_disk();
         self.publish_status(out);
         Ok(())

@@ -125,10 +125,8 @@ impl<O: ShardTypeConfig> Partition<O> {
         evicted > 0
     }
 
-    /// Charges the share and the disk for the producers that the last entries have added or removed.
+    /// Charges the share for the producers that the last entries have added or removed.
     pub(super) fn charge_producers(&mut self) {
-        let bytes = self.replica.producer_checkpoint_bytes();
-        self.checkpoint_charge.set(bytes);
         if let Some(account) = &mut self.producer_account
             && account.charge.producers != self.replica.producer_count() as u64
         {

@@ -34,11 +34,12 @@ impl<O: ShardTypeConfig> Partition<O> {
         if let Some(capacity) = &mut self.queue_capacity {
             capacity.admit(batch, &self.replica, &*self.space)?;
         }
-        self.take_bytes(batch.size() + ENTRY_OVERHEAD_BYTES)?;
-        if let Some(stamp) = batch.producer() {
-            let growth = self.replica.producer_checkpoint_growth(stamp.id);
-            self.checkpoint_charge.add(growth);
-        }
+        let bytes = batch.size() + ENTRY_OVERHEAD_BYTES;
+        self.take_bytes(bytes)?;
+        let producer_growth = batch
+            .producer()
+            .map_or(0, |stamp| self.replica.producer_checkpoint_growth(stamp.id));
+        self.space_charge.add_batch(bytes as u64, producer_growth);
         Ok(())
     }
 

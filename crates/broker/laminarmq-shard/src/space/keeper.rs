@@ -50,6 +50,10 @@ pub struct Keeper<V> {
     level: AtomicU8,
     /// Remaining bytes of batches that may be accepted before the next check.
     budget: AtomicI64,
+    /// The bytes of all admitted batches since the start.
+    begun: AtomicU64,
+    /// The part of `begun` whose writes have ended.
+    ended: AtomicU64,
     /// The size of the producers in one checkpoint of each replica.
     producer_bytes: AtomicU64,
     is_nearly_full: AtomicBool,
@@ -82,6 +86,8 @@ impl Drop for CopyRoom<'_> {
 #[derive(Debug, Default)]
 struct State {
     measure: Measure,
+    /// The value of `Keeper::ended` before the last check measured the disk. Later writes may be missing in that measurement.
+    measured_writes: u64,
     rooms: Rooms,
     /// The early warning was logged.
     warned: bool,
@@ -121,6 +127,14 @@ impl<V: Volume> DiskSpace for Keeper<V> {
         self.rejected.fetch_max(bytes as u64, Ordering::Relaxed);
         self.volume.request_check();
         false
+    }
+
+    fn begin_write(&self, bytes: u64) {
+        self.begun.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    fn end_write(&self, bytes: u64) {
+        self.ended.fetch_add(bytes, Ordering::Relaxed);
     }
 
     fn charge_producers(&self, before: u64, after: u64) {
@@ -191,6 +205,8 @@ impl<V: Volume> Keeper<V> {
             volume,
             level: AtomicU8::new(Level::Open as u8),
             budget: AtomicI64::new(0),
+            begun: AtomicU64::new(0),
+            ended: AtomicU64::new(0),
             producer_bytes: AtomicU64::new(0),
             is_nearly_full: AtomicBool::new(false),
             copying: AtomicU64::new(0),
@@ -446,6 +462,7 @@ impl<V: Volume> Keeper<V> {
         let state = &mut *lock(&self.state);
         self.volume.verify_reserve();
         self.shrink_reserve(state.wanted_reserve());
+        state.measured_writes = self.ended.load(Ordering::Relaxed);
         match self.volume.measure() {
             Ok(measure) => state.measure = measure,
             Err(error) => {
@@ -496,7 +513,7 @@ impl<V: Volume> Keeper<V> {
             self.stop(state);
         } else {
             warn_early(state);
-            self.open_for(state.measure.free - kept);
+            self.open_for(state, state.measure.free - kept);
         }
         // Also if the disk has just become full: until it opens again, the reserve gives this room only to deletions.
         let missing_room = (state.rooms.reserved).saturating_sub(self.reserved_room(state));
@@ -505,8 +522,10 @@ impl<V: Volume> Keeper<V> {
         self.grow_reserve(state, missing_room.min(spare).min(RESERVE_BYTES_MAX));
     }
 
-    fn open_for(&self, bytes: u64) {
-        let budget = i64::try_from(bytes).unwrap_or(i64::MAX / 2);
+    fn open_for(&self, state: &State, bytes: u64) {
+        let begun = self.begun.load(Ordering::Relaxed);
+        let unmeasured = begun.saturating_sub(state.measured_writes);
+        let budget = i64::try_from(bytes.saturating_sub(unmeasured)).unwrap_or(i64::MAX / 2);
         self.budget.store(budget, Ordering::Relaxed);
         self.rejected.store(0, Ordering::Relaxed);
         self.set_level(Level::Open);
@@ -571,7 +590,7 @@ impl<V: Volume> Keeper<V> {
         }
         state.was_refused = false;
         state.warned = false;
-        self.open_for(free - kept);
+        self.open_for(state, free - kept);
         tracing::info!(
             target: LOG_TARGET,
             free_bytes = free,

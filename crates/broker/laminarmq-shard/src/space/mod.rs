@@ -9,7 +9,7 @@ mod volume;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use charge::CheckpointCharge;
+pub(crate) use charge::SpaceCharge;
 pub use keeper::{CopyRoom, Keeper, SpaceNumbers};
 pub use volume::{Measure, Volume};
 
@@ -40,6 +40,11 @@ pub trait DiskSpace: Send + Sync {
 
     /// Returns whether there is space for a client's batch, and subtracts it from the budget.
     fn admits(&self, bytes: usize) -> bool;
+
+    /// Reports an admitted batch that is not written yet. No check gives its space to another batch before [`Self::end_write`].
+    fn begin_write(&self, bytes: u64);
+
+    fn end_write(&self, bytes: u64);
 
     /// Reports that the producers of a replica take `after` instead of `before` bytes in a checkpoint. Growth is subtracted from the
     /// budget at once.
@@ -104,6 +109,10 @@ impl DiskSpace for FixedSpace {
     fn admits(&self, _bytes: usize) -> bool {
         self.level() == Level::Open
     }
+
+    fn begin_write(&self, _bytes: u64) {}
+
+    fn end_write(&self, _bytes: u64) {}
 
     fn charge_producers(&self, _before: u64, _after: u64) {}
 

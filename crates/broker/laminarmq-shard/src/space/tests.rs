@@ -242,6 +242,18 @@ fn burst_of_producers_is_charged_for_its_checkpoints_before_the_next_check() {
 }
 
 #[test]
+fn check_does_not_give_away_the_space_of_batches_that_are_not_written_yet() {
+    let bench = Bench::new(10 * MB);
+    let mut charge = SpaceCharge::new(bench.space.clone());
+    charge.add_batch(MB, 0);
+    bench.check_free_space(RESERVE + 3 * MB);
+    assert_eq!(bench.space.spare_bytes(), 2 * MB);
+    charge.settle(0);
+    bench.check_free_space(RESERVE + 2 * MB);
+    assert_eq!(bench.space.spare_bytes(), 2 * MB);
+}
+
+#[test]
 fn room_for_the_producers_of_a_follower_is_reserved_although_the_disk_has_just_become_full() {
     let bench = Bench::new(10 * MB);
     let wants_check = &bench.space.volume().wants_check;
