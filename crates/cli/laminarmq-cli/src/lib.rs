@@ -8,6 +8,7 @@
 )]
 
 mod acl;
+mod age_limit;
 mod authority;
 pub mod backup;
 pub mod bench;

@@ -4,7 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use laminarmq_client::{Client, ClientError, NewTopic, SettingSource, Topic};
+use laminarmq_client::{Client, ClientError, NewTopic, Setting, SettingSource, Topic};
+use laminarmq_control::backup::EXPIRY_SUSPENDED;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
@@ -12,6 +13,8 @@ use serde::{Deserialize, Serialize};
 
 /// The highest `max.message.bytes` that laminarmq accepts.
 pub(super) const BATCH_BYTES_MAX: usize = 64 << 20;
+
+pub(super) const RETENTION_MS: &str = "retention.ms";
 
 /// The configs that decide which records a topic retains. They are copied even if they are defaults, because the other
 /// cluster may have other defaults. A topic is not created without them.
@@ -61,6 +64,9 @@ pub(super) struct TopicConfig {
     pub(super) partitions: i32,
     #[serde(default)]
     pub(super) configs: Configs,
+    /// Whether the topic has its `retention.ms` from the default of its broker.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_default_retention: bool,
     /// In an export: the offset at which it began, for each partition in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) start_offsets: Vec<i64>,
@@ -110,10 +116,58 @@ pub(super) fn limit(configs: &Configs, name: &str) -> i64 {
     value.filter(|value| *value >= 0).unwrap_or(i64::MAX)
 }
 
+pub(super) fn is_on(configs: &Configs, name: &str) -> bool {
+    configs.get(name).is_some_and(|value| value == "true")
+}
+
+/// The age at which a topic with these configs deletes a new record, in milliseconds. `None`: never. A queue keeps unfinished jobs.
+pub(super) fn expiry_age_ms(configs: &Configs) -> Option<i64> {
+    let is_kept = is_on(configs, EXPIRY_SUSPENDED) || is_on(configs, "queue.enable");
+    Some(Cleanup::of(configs).retention_ms).filter(|ms| *ms != i64::MAX && !is_kept)
+}
+
+/// The configs of a topic; none if the broker does not return them to this client.
+pub(super) async fn visible_settings(
+    client: &Client,
+    topic: &str,
+) -> Result<Vec<Setting>, ClientError> {
+    match client.topic_settings(topic).await {
+        Err(error) if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => Ok(Vec::new()),
+        settings => Ok(settings?.unwrap_or_default()),
+    }
+}
+
+/// The values of [`visible_settings`].
+pub(super) async fn visible_configs(client: &Client, topic: &str) -> Result<Configs, ClientError> {
+    let settings = visible_settings(client, topic).await?.into_iter();
+    let values = settings.filter_map(|setting| Some((setting.name, setting.value?)));
+    Ok(values.collect())
+}
+
+/// The `retention.ms` that a new topic `name` would get. `None`: the broker does not say, or would not create the topic.
+pub(super) async fn default_retention(client: &Client, name: &str) -> Option<String> {
+    let topic = NewTopic {
+        name: name.to_owned(),
+        ..NewTopic::default()
+    };
+    let mut validated = client.create_topic(&topic, true).await.ok()?;
+    validated.configs.remove(RETENTION_MS)
+}
+
 impl TopicConfig {
     pub(super) async fn of(client: &Client, topic: &Topic) -> Result<Self, ClientError> {
-        let settings = client.topic_settings(&topic.name).await?;
-        let copied = settings.into_iter().flatten().filter(|setting| {
+        let settings = client
+            .topic_settings(&topic.name)
+            .await?
+            .unwrap_or_default();
+        let has_default_retention = settings.iter().any(|setting| {
+            setting.name == RETENTION_MS
+                && matches!(
+                    setting.source,
+                    SettingSource::Broker | SettingSource::Default
+                )
+        });
+        let copied = settings.into_iter().filter(|setting| {
             let name = setting.name.as_str();
             setting.source == SettingSource::Topic
                 || RETAINING.contains(&name)
@@ -124,6 +178,7 @@ impl TopicConfig {
             id: topic.id.to_string(),
             partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
             configs: configs.collect(),
+            has_default_retention,
             start_offsets: Vec::new(),
         })
     }
@@ -176,12 +231,7 @@ impl TopicConfig {
     pub(super) async fn create(&self, client: &Client, name: &str) -> Result<Topic, Failure> {
         let topic = self.create_like(client, name).await?;
         // Kafka has no queues, so the topic was created without that config.
-        if self
-            .configs
-            .get("queue.enable")
-            .is_some_and(|value| value == "true")
-            && client.feature_levels().await?.is_some()
-        {
+        if is_on(&self.configs, "queue.enable") && client.feature_levels().await?.is_some() {
             output::warn(format_args!(
                 "`{name}` is a queue in which all copied records are new jobs, also the finished ones; the configs of its group and its queue of dead letters are not copied"
             ));
@@ -189,9 +239,25 @@ impl TopicConfig {
         Ok(topic)
     }
 
+    /// Whether a new topic `name` can take the retention from the default, and so follow a longer one later. In Kafka, it would
+    /// also follow a shorter one.
+    async fn shares_default_retention(
+        &self,
+        client: &Client,
+        name: &str,
+    ) -> Result<bool, ClientError> {
+        Ok(self.has_default_retention
+            && client.feature_levels().await?.is_some()
+            && default_retention(client, name).await.as_ref() == self.configs.get(RETENTION_MS))
+    }
+
     /// Creates the topic `name` with these partitions and configs.
     pub(super) async fn create_like(&self, client: &Client, name: &str) -> Result<Topic, Failure> {
-        let configs = self.configs.clone().into_iter();
+        let mut configs = self.configs.clone();
+        if self.shares_default_retention(client, name).await? {
+            configs.remove(RETENTION_MS);
+        }
+        let configs = configs.into_iter();
         let (omitted, configs): (Vec<_>, _) = configs.partition(|(name, _)| is_of_cluster(name));
         let mut topic = NewTopic {
             name: name.to_owned(),

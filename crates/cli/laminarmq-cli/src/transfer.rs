@@ -2,8 +2,8 @@
 //! losing a record: `topic import` and `topic copy`.
 //!
 //! - Each partition gets the records of its source in order, and nothing after a record that was not written.
-//! - A config that would reject, change or delete a record is overridden before that record is sent, and restored at
-//!   the end.
+//! - A config that would reject or change a record is overridden before that record is sent, and restored at the end.
+//! - No record is written that the target would delete at once for its age. A new target has its expiry suspended instead.
 
 mod authors;
 pub(super) mod codec_field;
@@ -11,6 +11,7 @@ mod losses;
 mod obstacles;
 mod overrides;
 mod positions;
+mod suspension;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -20,6 +21,7 @@ use laminarmq_client::clock;
 use laminarmq_client::{
     Acks, Client, Landmark, Producer, ProducerOptions, Stopped, Summary, Topic,
 };
+use laminarmq_control::backup::EXPIRY_SUSPENDED;
 use laminarmq_kafka::batch::{Compression, NewRecord};
 use laminarmq_query::quoting::shell_word;
 use laminarmq_text::failure::Failure;
@@ -30,7 +32,9 @@ use self::obstacles::{Obstacle, Obstacles};
 use self::overrides::Overrides;
 use self::positions::{Bounds, Positions};
 pub(super) use self::positions::{Reading, Source, copied_ends, copy_group};
-use crate::topic_config::{Configs, TopicConfig, limit};
+pub(super) use self::suspension::{Suspension, find_or_create};
+use crate::age_limit::AgeLimit;
+use crate::topic_config::{Configs, TopicConfig, is_on, limit};
 
 /// Batch size in bytes.
 const BATCH_BYTES: usize = 1 << 20;
@@ -51,6 +55,8 @@ pub(super) struct Route<'a> {
     /// It must read uncommitted, to find the written batches even after an open transaction.
     pub(super) client: &'a Client,
     pub(super) topic: &'a Topic,
+    /// Set if this run has created the topic, and suspended its expiry.
+    pub(super) suspension: Option<Suspension>,
     /// If it has another number of partitions, keys select the partitions, and the transfer cannot be continued.
     pub(super) source: Source,
     pub(super) origin: Origin<'a>,
@@ -90,7 +96,7 @@ impl Now {
 #[derive(Debug)]
 pub(super) struct Outcome {
     pub(super) summary: Summary,
-    /// Set if configs could not be overridden or restored.
+    /// Set if a record is too old, or configs could not be overridden or restored.
     pub(super) failure: Option<Failure>,
 }
 
@@ -112,6 +118,10 @@ pub(super) struct Transfer {
     positions: Option<Positions>,
     obstacles: Obstacles,
     overrides: Overrides,
+    age_limit: AgeLimit,
+    suspension: Option<Suspension>,
+    /// Whether the target had `expiry.suspended` when this run opened it.
+    is_suspended: bool,
     failure: Option<Failure>,
 }
 
@@ -145,6 +155,9 @@ impl Transfer {
             positions,
             obstacles,
             overrides,
+            age_limit: AgeLimit::of(&route.topic.name, &configs),
+            suspension: route.suspension,
+            is_suspended: is_on(&configs, EXPIRY_SUSPENDED),
             failure: None,
         })
     }
@@ -225,6 +238,20 @@ impl Transfer {
         }
     }
 
+    /// The oldest timestamp that the target retains. `None`: it retains all.
+    pub(super) fn oldest_ms(&self, now: Now) -> Option<i64> {
+        self.age_limit.oldest_ms(now.wall_ms)
+    }
+
+    /// Stops the transfer if the target would delete a record with this timestamp at once. [`Self::finish`] returns the reason.
+    pub(super) fn check_age(&mut self, timestamp: i64, now: Now) -> Result<(), Stopped> {
+        if self.age_limit.is_expired(timestamp, now.wall_ms) {
+            self.failure = Some(self.age_limit.failure());
+            return Err(Stopped);
+        }
+        Ok(())
+    }
+
     /// Writes the next record of a partition, unless it is already there. After an error, [`Self::finish`] returns the
     /// reason.
     pub(super) async fn push(&mut self, item: &Item<'_>, now: Now) -> Result<(), Stopped> {
@@ -235,6 +262,10 @@ impl Transfer {
             part.written -= 1;
             part.position = item.next;
             return Ok(());
+        }
+        self.check_age(item.record.timestamp, now)?;
+        if let Some(suspension) = &mut self.suspension {
+            suspension.observe(item.record.timestamp, now.wall_ms);
         }
         while let Some(obstacle) = self.obstacles.take(&item.record, now.wall_ms) {
             self.remove(obstacle).await?;
@@ -258,10 +289,6 @@ impl Transfer {
         let purpose = obstacle.purpose();
         let applied = self.overrides.apply(obstacle.overrides()).await;
         match (applied, obstacle) {
-            (_, Obstacle::Retention) => output::warn(format_args!(
-                "some records are older than the retention of `{topic}`, which may delete them after this command: \
-                 `laminarmq topic alter-config {topic} -c retention.ms=-1` keeps all records"
-            )),
             (Ok(names), _) if names.is_empty() => {}
             (Ok(names), _) => output::note(format_args!(
                 "changing {} of `{topic}` until this command ends, {purpose}",
@@ -303,6 +330,13 @@ impl Transfer {
         {
             // If this fails, the earlier positions are still correct.
             let _ = positions.close(is_complete).await;
+        }
+        if is_complete && outcome.is_clean() {
+            match self.suspension {
+                Some(suspension) => suspension.finish().await,
+                None if self.is_suspended => suspension::note_suspended(&self.topic),
+                None => {}
+            }
         }
         outcome
     }
@@ -354,10 +388,7 @@ async fn start(
             Some(positions),
         )
     };
-    if configs
-        .get("queue.enable")
-        .is_some_and(|value| value == "true")
-    {
+    if is_on(configs, "queue.enable") {
         producer.set_client_id(laminarmq_control::queues::COPY_CLIENT_ID);
     }
     Ok((producer, positions))

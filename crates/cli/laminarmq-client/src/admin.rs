@@ -1,5 +1,7 @@
 //! Creates topics, adds partitions and deletes topics.
 
+use std::collections::BTreeMap;
+
 use std::time::Duration;
 
 use laminarmq_kafka::messages::create_partitions::CreatePartitionsTopic;
@@ -32,6 +34,8 @@ pub struct Created {
     pub partitions: Option<i32>,
     /// `None`: an old broker does not return it.
     pub replicas: Option<i16>,
+    /// The values of its configs, by name. Empty if the broker does not return them to this client.
+    pub configs: BTreeMap<String, String>,
 }
 
 impl Client {
@@ -67,7 +71,10 @@ impl Client {
             let error = ClientError::refused(what(), result.error_code, result.error_message);
             return Err(error.needing(Right::OnTopic("create", &topic.name), self.options()));
         }
+        let configs = result.configs.into_iter().flatten();
+        let configs = configs.filter_map(|config| Some((config.name, config.value?)));
         Ok(Created {
+            configs: configs.collect(),
             id: result.topic_id,
             partitions: Some(result.num_partitions).filter(|count| *count >= 0),
             replicas: Some(result.replication_factor).filter(|count| *count >= 0),

@@ -84,7 +84,7 @@ fn other_tools_spell_the_same_tasks() {
 #[test]
 fn the_newest_records_are_those_of_the_topic() {
     let (_dir, broker) = broker();
-    broker.ok(&words("topic create t -p 3"));
+    broker.ok(&words("topic create t -p 3 -c retention=none"));
     let lines: String = (0..30)
         .map(|n| {
             format!(
@@ -110,7 +110,7 @@ fn the_newest_records_are_those_of_the_topic() {
 #[test]
 fn exported_records_can_be_imported_and_copied() {
     let (dir, broker) = broker();
-    broker.ok(&words("topic create a -p 3 -c retention=7d"));
+    broker.ok(&words("topic create a -p 3 -c retention=none"));
     let lines = "\
 {\"partition\":2,\"timestamp\":5,\"key\":\"k\",\"value\":\"v\",\"headers\":[{\"key\":\"h\",\"value\":\"1\"},{\"key\":\"n\",\"value\":null}]}
 {\"partition\":0,\"timestamp\":6,\"key_base64\":\"//79\",\"value_base64\":\"AP8=\"}
@@ -128,16 +128,15 @@ fn exported_records_can_be_imported_and_copied() {
     let exported = broker.ok(&words("consume a -o start -e --json"));
     assert_eq!(exported.lines().count(), 3);
     std::fs::write(dir.path().join("a.json"), exported).expect("written");
-    broker.ok(&words("topic create b -p 3"));
+    broker.ok(&words("topic create b -p 3 -c retention=none"));
     let file = dir.path().join("a.json");
     let file = file.to_str().expect("text");
     // `--json` is the only option needed for the output of `consume --json`.
     broker.ok(&["produce", "b", "--json", file]);
     assert_eq!(all("a"), all("b"));
 
-    let copied = said(&mut broker.command(&words("topic copy a c")));
-    assert!(copied.stderr.contains("older than the retention"));
-    assert_eq!(copied.stdout, "copied 3 records of `a` to `c`\n");
+    let copied = broker.ok(&words("topic copy a c"));
+    assert_eq!(copied, "copied 3 records of `a` to `c`\n");
     assert_eq!(all("a"), all("c"));
     let described = broker.ok(&words("topic describe c --json"));
     let described: Value = serde_json::from_str(&described).expect("JSON");
@@ -145,7 +144,7 @@ fn exported_records_can_be_imported_and_copied() {
     let retention = settings
         .iter()
         .find(|setting| setting["name"] == "retention.ms");
-    assert_eq!(retention.expect("a setting")["value"], "604800000");
+    assert_eq!(retention.expect("a setting")["value"], "-1");
     let again = broker.ok(&words("topic copy a c"));
     assert_eq!(again, "copied 0 records of `a` to `c`\n");
     assert_eq!(all("a"), all("c"));

@@ -136,16 +136,81 @@ fn records_that_the_present_configs_reject_arrive_unchanged() {
     );
 
     run(&target, "topic create existing -c retention.ms=86400000");
+    run(
+        &target,
+        "topic alter-config existing -c expiry.suspended=true",
+    );
     let warned = run(&target, &format!("topic import existing {}", text(&file))).stderr;
     assert!(
         warned.contains("-c cleanup.policy=compact -c retention.ms=-1"),
         "{warned}"
     );
-    assert!(
-        warned.contains("older than the retention of `existing`"),
-        "{warned}"
-    );
     assert_eq!(configs(&target, "existing")["retention.ms"], "86400000");
+}
+
+/// Exports the topic `t`, whose retention is the default. Partition 0 has a new record, and partition 1 one of the year 2001.
+fn export_with_old_record(broker: &Broker, file: &Path) {
+    run(broker, "topic create t -p 2 -c expiry.suspended=true");
+    let new = json!({ "partition": 0, "value": "new" });
+    let old = json!({ "partition": 1, "timestamp": 1_000_000_000_000_i64, "value": "old" });
+    write(broker, "t", "none", &[new, old]);
+    run(broker, &format!("topic export t {}", text(file)));
+    let exported = fs::read_to_string(file).expect("exported");
+    let unsuspended = exported.replace(r#""expiry.suspended":"true","#, "");
+    fs::write(file, unsuspended).expect("written");
+}
+
+#[test]
+fn new_target_suspends_its_expiry_only_for_old_records() {
+    let (dir, broker) = broker();
+    let file = dir.path().join("t.json");
+    export_with_old_record(&broker, &file);
+    let plain = dir.path().join("plain.json");
+    fs::write(&plain, "{\"timestamp\":1,\"value\":\"old\"}\n").expect("written");
+    for (topic, file) in [("exported", &file), ("plain", &plain)] {
+        let noted = run(&broker, &format!("topic import {topic} {}", text(file))).stderr;
+        assert!(noted.contains("resume-expiry"), "{noted}");
+        assert_eq!(configs(&broker, topic)["expiry.suspended"], "true");
+    }
+    broker.produce(&["young", "-q"], b"new\n");
+    run(&broker, "topic copy young copy");
+    assert_eq!(configs(&broker, "copy"), configs(&broker, "young"));
+
+    // Nobody has chosen the retention of these topics.
+    let of_all = "kafka-configs --alter --entity-type brokers --entity-default";
+    run(
+        &broker,
+        &format!("{of_all} --add-config log.retention.ms=-1"),
+    );
+    for topic in ["exported", "plain", "copy"] {
+        assert_eq!(configs(&broker, topic)["retention.ms"], "-1", "{topic}");
+    }
+}
+
+#[test]
+fn existing_topic_rejects_expired_records_before_the_first_write() {
+    let (dir, broker) = broker();
+    let file = dir.path().join("t.json");
+    export_with_old_record(&broker, &file);
+    run(&broker, "topic create u -p 2");
+    let import = ["topic", "import", "u", text(&file)];
+    let produce = ["produce", "u", "--json", text(&file)];
+    for command in [import, produce, ["topic", "copy", "t", "u"]] {
+        let rejected = broker.fails(&command);
+        assert!(rejected.contains("older than the retention"), "{rejected}");
+        assert_eq!(broker.all("u", "%s "), "", "{command:?}");
+    }
+    // These do not read ahead.
+    fs::write(&file, "{\"timestamp\":1,\"value\":\"old\"}\n").expect("written");
+    for line in ["topic import u", "produce u --input json --on-error skip"] {
+        let mut command = broker.command(&Vec::from_iter(line.split(' ')));
+        let rejected = said(command.stdin(fs::File::open(&file).expect("there"))).stderr;
+        assert!(rejected.contains("older than the retention"), "{rejected}");
+        assert_eq!(broker.all("u", "%s "), "", "{line}");
+    }
+    run(&broker, "topic alter-config -c retention=none u");
+    run(&broker, "topic copy t u");
+    assert_eq!(broker.all("u", "%s ").len(), "new old ".len());
 }
 
 #[test]

@@ -26,8 +26,9 @@ Examples:
   laminarmq backup resume-expiry                 list all restored topics, and ask
   laminarmq backup resume-expiry orders --yes
 
-A restore sets the topic config expiry.suspended, and this command removes it. Records that are
-older than the retention of their topic are then deleted at once; raise that first to keep them.";
+A restore or an import sets the topic config expiry.suspended, and this command removes it. Records
+that are older than the retention of their topic are then deleted at once; raise that first to keep
+them.";
 
 /// The configs of each topic.
 type Topics = BTreeMap<String, Vec<Setting>>;

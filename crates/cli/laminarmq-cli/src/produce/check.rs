@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use laminarmq_client::{ClientError, Refused, Summary};
+use laminarmq_client::{ClientError, Refused, Summary, clock};
 use laminarmq_input::chunk::Chunk;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::input::Input;
@@ -12,6 +12,7 @@ use tokio::time::timeout;
 
 use super::outcome::{End, Outcome};
 use super::reading::Reading;
+use super::writer::Writer;
 use super::{IdSource, OnError, ProduceArgs};
 use crate::interrupt::Interrupt;
 
@@ -28,6 +29,8 @@ pub(super) struct Check<'a> {
     records: u64,
     /// The highest partition that a record names, and its line.
     highest_partition: Option<(usize, u64)>,
+    /// The oldest timestamp that a record has, and its line.
+    oldest: Option<(i64, u64)>,
 }
 
 impl<'a> Check<'a> {
@@ -37,6 +40,7 @@ impl<'a> Check<'a> {
             refused: Vec::new(),
             records: 0,
             highest_partition: None,
+            oldest: None,
         }
     }
 
@@ -144,6 +148,8 @@ impl<'a> Check<'a> {
                     self.records += 1;
                     let named = parsed.partition.map(|partition| (partition, tag));
                     self.highest_partition = self.highest_partition.max(named);
+                    let dated = parsed.timestamp.filter(|ms| *ms >= 0).map(|ms| (ms, tag));
+                    self.oldest = self.oldest.into_iter().chain(dated).min();
                     let value = parsed.value.as_deref().unwrap_or_default();
                     self.args
                         .job_id
@@ -177,6 +183,18 @@ impl<'a> Check<'a> {
         };
         self.refused.push(Refused { tag, error });
         Err(End::Invalid { is_complete: false })
+    }
+
+    /// The retention is known only once the topic exists.
+    pub(super) async fn compare_ages(&mut self, writer: &mut Writer<'_>) -> Result<(), End> {
+        if let Some((timestamp, tag)) = self.oldest
+            && self.args.on_error == OnError::Stop
+            && let Some(error) = writer.check_age(timestamp, clock::wall_ms()).await
+        {
+            self.refused.push(Refused { tag, error });
+            return Err(End::Invalid { is_complete: false });
+        }
+        Ok(())
     }
 
     /// The outcome of an import that the check has ended.

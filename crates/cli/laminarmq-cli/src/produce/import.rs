@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use laminarmq_client::{Client, ClientError, Missing, Stopped, Summary, Topic, partition_of_key};
+use laminarmq_client::{Client, Stopped, Summary, partition_of_key};
 use laminarmq_input::chunk::Chunk;
 use laminarmq_input::record::{Parsed, Parser};
 use laminarmq_input::splitter::Line;
@@ -18,9 +18,12 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::reading::JsonInputArgs;
+use crate::age_limit::AgeLimit;
 use crate::interrupt::Interrupt;
-use crate::topic_config::TopicConfig;
-use crate::transfer::{Item, Now, Origin, Reading, Route, Source, Transfer, codec_field};
+use crate::topic_config::{TopicConfig, visible_configs};
+use crate::transfer::{
+    Item, Now, Origin, Reading, Route, Source, Transfer, codec_field, find_or_create,
+};
 use crate::{BrokerArgs, JsonArgs};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -32,7 +35,8 @@ Examples:
 Reads the records that `topic export` and `consume --json` write: one JSON object per line. Keys,
 values, headers and timestamps are kept, and partitions where the topic has them. A missing topic is
 created like the exported one. Configs of the topic that would reject or change an exported record
-are suspended until the end.
+are suspended until the end. Old records do not expire in a new topic until
+`laminarmq backup resume-expiry`; an existing one rejects records that are older than its retention.
 
 After Ctrl-C or any failure, run the same command again to continue: each record is written exactly
 once. The positions are stored in the cluster, as the offsets of a group, until the import is
@@ -82,7 +86,7 @@ pub(crate) async fn run(args: &ImportArgs) -> Result<(), Failure> {
     let sample = line.map_or(Ok(None), |line| parser.parse(line));
     sample.map_err(|why| unreadable(&name, 1, &why))?;
 
-    let (mut transfer, partitions) = open(args, file, line).await?;
+    let (mut transfer, partitions) = open(args, file, &input, line, &mut interrupt).await?;
     let earlier = transfer.rewind();
     if earlier > 0 {
         let earlier = human::plural(earlier, "record");
@@ -137,14 +141,24 @@ fn refuse_incomplete(file: Option<&Path>) -> Result<(), Failure> {
 async fn open(
     args: &ImportArgs,
     file: Option<&Path>,
+    input: &Input,
     first: Option<&[u8]>,
+    interrupt: &mut Interrupt,
 ) -> Result<(Transfer, usize), Failure> {
     let client = args.brokers.connect().await?;
     let config = first.and_then(TopicConfig::from_line);
-    let topic = target(&client, &args.topic, config.as_ref()).await?;
+    let (topic, suspension) = find_or_create(&client, &args.topic, config.as_ref()).await?;
+    // A pipe can be read only once, so its import stops at the first record that is too old.
+    if let Some(file) = file.filter(|_| input.length().is_some()) {
+        tokio::select! {
+            () = interrupt.wait() => return Err(Failure::failed("interrupted")),
+            checked = check_ages(args, &client, file) => checked?,
+        }
+    }
     let route = Route {
         client: &client,
         topic: &topic,
+        suspension,
         source: Source {
             group: format!("laminarmq-import-{}-{}", topic.name, group_part(file)),
             id: args.reading.checksum(first.unwrap_or_default()),
@@ -278,17 +292,30 @@ fn group_part(file: Option<&Path>) -> Cow<'_, str> {
     name.map_or(Cow::Borrowed("stdin"), |name| name.to_string_lossy())
 }
 
-/// Returns the topic. A missing one is created like the exported one.
-async fn target(
-    client: &Client,
-    name: &str,
-    exported: Option<&TopicConfig>,
-) -> Result<Topic, Failure> {
-    match (client.topic(name, Missing::Refuse).await, exported) {
-        (Err(ClientError::NoSuchTopic(_)), Some(config)) => config.create(client, name).await,
-        (Err(ClientError::NoSuchTopic(_)), None) => Ok(client.topic(name, Missing::Create).await?),
-        (reported, _) => Ok(reported?),
+/// Reads a file to its end or its first invalid line, and fails if the topic would delete one of its records at once.
+async fn check_ages(args: &ImportArgs, client: &Client, file: &Path) -> Result<(), Failure> {
+    let limit = AgeLimit::of(&args.topic, &visible_configs(client, &args.topic).await?);
+    let now_ms = Now::read().wall_ms;
+    if limit.oldest_ms(now_ms).is_none() {
+        return Ok(());
     }
+    let mut input = Input::open(Some(file), args.reading.options())?;
+    let mut parser = args.reading.parser();
+    while let Ok(Some(chunk)) = input.next().await {
+        for line in &chunk.lines {
+            let Line::Record(line) = line else {
+                return Ok(());
+            };
+            let Ok(parsed) = parser.parse(line) else {
+                return Ok(());
+            };
+            let timestamp = parsed.and_then(|record| record.timestamp);
+            if timestamp.is_some_and(|timestamp| limit.is_expired(timestamp, now_ms)) {
+                return Err(limit.failure());
+            }
+        }
+    }
+    Ok(())
 }
 
 fn report(args: &ImportArgs, summary: &Summary, is_complete: bool) -> Result<(), Failure> {

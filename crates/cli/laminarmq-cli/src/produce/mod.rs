@@ -326,6 +326,9 @@ pub(super) async fn write(args: &mut ProduceArgs) -> Result<(Outcome, bool), Fai
     if let Err(end) = check.compare_partitions(writer.partitions) {
         return Ok((check.into_outcome(end), true));
     }
+    if let Err(end) = check.compare_ages(&mut writer).await {
+        return Ok((check.into_outcome(end), true));
+    }
     let progress = match input.length() {
         Some(length) => Progress::new("writing", Unit::Bytes, length),
         None => Progress::hidden(),
@@ -374,6 +377,8 @@ async fn open_writer<'a>(
         next_line: 1,
         pushed: 0,
         conventions,
+        client: client.clone(),
+        age_limit: None,
     })
 }
 

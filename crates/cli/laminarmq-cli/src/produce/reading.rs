@@ -99,6 +99,7 @@ impl Reading {
     /// Whether the content of a line can be invalid.
     pub(super) fn can_reject(&self) -> bool {
         self.options.is_structured()
+            || (self.form.is_none() && self.form_of_exports == Some(Form::Json))
             || self.encoders.is_some()
             || self.conventions.require_key
             || matches!(self.key, Key::Field(_))

@@ -4,7 +4,7 @@ use super::conventions::Conventions;
 use std::time::Instant;
 
 use laminarmq_client::clock;
-use laminarmq_client::{ClientError, Producer, Stopped};
+use laminarmq_client::{Client, ClientError, Producer, Stopped};
 use laminarmq_control::queues::{DUE_HEADER, ID_HEADER};
 use laminarmq_input::chunk::Chunk;
 use laminarmq_input::record::Parsed;
@@ -16,6 +16,8 @@ use tokio::time::timeout;
 use super::outcome::End;
 use super::reading::Reading;
 use super::{OnError, ProduceArgs};
+use crate::age_limit::AgeLimit;
+use crate::topic_config::{RETENTION_MS, visible_configs};
 
 /// State of an import, from the input lines to the producer.
 pub(super) struct Writer<'a> {
@@ -31,6 +33,9 @@ pub(super) struct Writer<'a> {
     /// The number of records that the producer has got.
     pub(super) pushed: u64,
     pub(super) conventions: Conventions,
+    pub(super) client: Client,
+    /// Read at the first record that has its own timestamp.
+    pub(super) age_limit: Option<AgeLimit>,
 }
 
 impl Writer<'_> {
@@ -71,7 +76,15 @@ impl Writer<'_> {
                 return Err(End::Refused);
             }
             match self.reading.parse(chunk, number, line) {
-                Ok(Some(parsed)) => self.push(parsed, number, now, timestamp).await?,
+                Ok(Some(parsed)) => {
+                    if let Some(own) = parsed.timestamp
+                        && let Some(error) = self.check_age(own, timestamp).await
+                    {
+                        self.producer.refuse(number, error);
+                    } else {
+                        self.push(parsed, number, now, timestamp).await?;
+                    }
+                }
                 Ok(None) => {}
                 Err(error) => self.producer.refuse(number, error),
             }
@@ -96,6 +109,26 @@ impl Writer<'_> {
             );
         }
         Ok(())
+    }
+
+    /// The reason to reject a record with this timestamp, if the topic would delete it at once.
+    pub(super) async fn check_age(&mut self, timestamp: i64, now_ms: i64) -> Option<ClientError> {
+        if self.age_limit.is_none() {
+            let topic = &self.args.topic;
+            let mut configs = match visible_configs(&self.client, topic).await {
+                Ok(configs) => configs,
+                Err(error) => return Some(error),
+            };
+            let timestamp_type = configs.get("message.timestamp.type");
+            if timestamp_type.is_some_and(|name| name == "LogAppendTime") {
+                configs.remove(RETENTION_MS);
+            }
+            self.age_limit = Some(AgeLimit::of(topic, &configs));
+        }
+        let limit = self.age_limit.as_ref()?;
+        limit
+            .is_expired(timestamp, now_ms)
+            .then(|| limit.rejection())
     }
 
     async fn push(

@@ -1,5 +1,7 @@
 //! `laminarmq topic copy`.
 
+use std::collections::BTreeMap;
+
 use clap::Args;
 use laminarmq_client::{
     Assignment, CheckedConsumer, Client, ClientError, Delivery, Isolation, Missing, Stopped, Topic,
@@ -17,6 +19,7 @@ use crate::isolation::{IsolationArgs, warn_of_open_transactions};
 use crate::topic_config::TopicConfig;
 use crate::transfer::{
     Item, Losses, Now, Origin, Outcome, Reading, Route, Source, Transfer, copy_group,
+    find_or_create,
 };
 use crate::{BrokerArgs, JsonArgs};
 
@@ -30,7 +33,8 @@ Keys, values, headers, timestamps and compression are kept. If both topics have 
 partitions, each record keeps its partition; otherwise its key selects one. A missing target is
 created like the source. Committed records that exist at the start of the command are copied; they
 get new offsets. Configs of the target that would reject or change a record are suspended until the
-end.
+end. Old records do not expire in a new target until `laminarmq backup resume-expiry`; an existing
+one rejects records that are older than its retention.
 
 Run the same command again to continue after an interruption, or to copy the records that are new
 since then: none is lost or repeated. This needs the same number of partitions. From a compacted
@@ -92,15 +96,13 @@ pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
     };
     let from = source.topic(&args.from, Missing::Refuse).await?;
     let config = TopicConfig::of(&source, &from).await?;
-    let to = match target.topic(&args.to, Missing::Refuse).await {
-        Err(ClientError::NoSuchTopic(_)) => config.create(&target, &args.to).await?,
-        reported => reported?,
-    };
+    let (to, suspension) = find_or_create(&target, &args.to, Some(&config)).await?;
     let open_transactions = warn_of_open_transactions(&source, &from).await?;
     let bounds = source.bounds(&from.name, &from.numbers()).await?;
     let route = Route {
         client: &target,
         topic: &to,
+        suspension,
         source: Source {
             group: copy_group(&from.name),
             id: crc_fast::crc32_iscsi(&from.id.0),
@@ -189,6 +191,13 @@ impl Copier {
         interrupt: &mut Interrupt,
         progress: &Progress,
     ) -> End {
+        let checked = tokio::select! {
+            () = interrupt.wait() => Err(End::Interrupted),
+            checked = self.check_ages(source, assignments) => checked,
+        };
+        if let Err(end) = checked {
+            return end;
+        }
         let landmarks = self.transfer.landmarks();
         let opened = tokio::select! {
             () = interrupt.wait() => return End::Interrupted,
@@ -221,6 +230,39 @@ impl Copier {
             self.transfer.set_landmark(delivery.partition, landmark);
             progress.set(self.records);
         }
+    }
+
+    /// Stops the copy before its first write if a partition begins with a record that is too old for the target. An old record after a
+    /// newer one is found when its turn comes.
+    async fn check_ages(&mut self, source: &Client, assignments: &[Assignment]) -> Result<(), End> {
+        let now = Now::read();
+        // The next records of a killed run are in the target already.
+        let oldest_ms = self.transfer.oldest_ms(now);
+        let Some(oldest_ms) = oldest_ms.filter(|_| !self.transfer.is_behind()) else {
+            return Ok(());
+        };
+        let partitions = Vec::from_iter(assignments.iter().map(|assignment| assignment.partition));
+        let retained = source.offsets_at(&self.topic, &partitions, oldest_ms).await;
+        let retained = retained.map_err(End::Unread)?;
+        // These ranges may have only markers, aborted records and gaps.
+        let older = Vec::from_iter(assignments.iter().filter_map(|assignment| {
+            let first_retained = retained.get(&assignment.partition).copied().flatten();
+            let to = first_retained.into_iter().chain(assignment.to).min();
+            (to > Some(assignment.from)).then_some(Assignment { to, ..*assignment })
+        }));
+        if older.is_empty() {
+            return Ok(());
+        }
+        let opened = CheckedConsumer::open(source, &self.topic, &older, &BTreeMap::new()).await;
+        let mut consumer = opened.map_err(End::Unread)?;
+        while let Some(delivery) = consumer.next().await {
+            for record in delivery.map_err(End::Unread)?.records_with_codec() {
+                let (record, _) = record.map_err(End::Unread)?;
+                let checked = self.transfer.check_age(record.timestamp, now);
+                checked.map_err(|Stopped| End::Unwritten)?;
+            }
+        }
+        Ok(())
     }
 
     /// The source must have had all records that a killed run has written.

@@ -1,4 +1,4 @@
-//! Finds the configs with which a topic would reject, change or delete a record that is transferred to it.
+//! Finds the configs with which a topic would reject or change a record that is transferred to it.
 
 use laminarmq_kafka::batch::{HEAD_BYTES, NewRecord};
 
@@ -18,8 +18,6 @@ const _: () = assert!(BATCH_BYTES_MAX == 67_108_864);
 pub(super) enum Obstacle {
     /// The broker would replace its timestamp.
     AppendTime,
-    /// It is older than the retention.
-    Retention,
     /// Its timestamp is too far from the present.
     Timestamp,
     /// It has no key, and the topic is compacted.
@@ -32,7 +30,6 @@ impl Obstacle {
     pub(super) const fn overrides(self) -> &'static [(&'static str, &'static str)] {
         match self {
             Self::AppendTime => &[("message.timestamp.type", "CreateTime")],
-            Self::Retention => &[("retention.ms", UNLIMITED)],
             Self::Timestamp => &[
                 ("message.timestamp.after.max.ms", UNLIMITED),
                 ("message.timestamp.before.max.ms", UNLIMITED),
@@ -52,7 +49,6 @@ impl Obstacle {
     pub(super) const fn purpose(self) -> &'static str {
         match self {
             Self::AppendTime => "to keep the timestamps",
-            Self::Retention => "to retain old records",
             Self::Timestamp => "to accept all timestamps",
             Self::NoKey => "to accept records without a key",
             Self::Size => "to accept large records",
@@ -64,7 +60,6 @@ impl Obstacle {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Obstacles {
     has_append_time: bool,
-    retention_ms: i64,
     before_ms: i64,
     after_ms: i64,
     needs_key: bool,
@@ -79,7 +74,6 @@ impl Obstacles {
         let batch_bytes = usize::try_from(limit(configs, "max.message.bytes")).ok();
         Self {
             has_append_time: timestamp_type.is_some_and(|name| name == "LogAppendTime"),
-            retention_ms: cleanup.retention_ms,
             before_ms: limit(configs, "message.timestamp.before.max.ms").min(difference),
             after_ms: limit(configs, "message.timestamp.after.max.ms").min(difference),
             needs_key: cleanup.compacts,
@@ -96,8 +90,6 @@ impl Obstacles {
         let exceeds = |ms: i64, limit| ms.saturating_add(CLOCK_MARGIN_MS) > limit;
         let obstacle = if self.has_append_time {
             Obstacle::AppendTime
-        } else if age_ms.is_some_and(|ms| ms > self.retention_ms) {
-            Obstacle::Retention
         } else if age_ms
             .is_some_and(|ms| exceeds(ms, self.before_ms) || exceeds(-ms, self.after_ms))
         {
@@ -116,7 +108,6 @@ impl Obstacles {
     pub(super) fn forget(&mut self, obstacle: Obstacle) {
         match obstacle {
             Obstacle::AppendTime => self.has_append_time = false,
-            Obstacle::Retention => self.retention_ms = i64::MAX,
             Obstacle::Timestamp => (self.before_ms, self.after_ms) = (i64::MAX, i64::MAX),
             Obstacle::NoKey => self.needs_key = false,
             Obstacle::Size => self.batch_bytes = usize::MAX,
@@ -163,7 +154,7 @@ mod tests {
             (at(-1), vec![]),
             (at(NOW_MS - DAY_MS / 2), vec![Obstacle::Timestamp]),
             (at(i64::MAX), vec![Obstacle::Timestamp]),
-            (at(0), vec![Obstacle::Retention, Obstacle::Timestamp]),
+            (at(0), vec![Obstacle::Timestamp]),
             (NewRecord { key: None, ..usual }, vec![Obstacle::NoKey]),
             (
                 NewRecord {

@@ -10,10 +10,9 @@ use laminarmq_client::{
     AnnotatedOffsets, Client, ClientError, Committer, Coordinator, Setting, SettingChange,
     SettingSource, Topic,
 };
-use laminarmq_kafka::ErrorCode;
 use serde::{Deserialize, Serialize};
 
-use crate::topic_config::Configs;
+use crate::topic_config::{Configs, visible_settings};
 
 /// A config that has another value during the transfer.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -55,7 +54,7 @@ impl Overrides {
         let id = topic.id.to_string();
         let mut saved = saved.filter(|saved| saved.topic == id).unwrap_or_default();
         saved.topic = id;
-        let settings = settings(client, &topic.name).await?;
+        let settings = visible_settings(client, &topic.name).await?;
         saved
             .configs
             .retain(|name, it| has(&settings, name, &it.value));
@@ -141,7 +140,7 @@ impl Overrides {
         if !self.is_stored {
             return Ok(());
         }
-        let now = settings(&self.client, &self.topic).await?;
+        let now = visible_settings(&self.client, &self.topic).await?;
         self.saved
             .configs
             .retain(|name, it| has(&now, name, &it.value));
@@ -172,14 +171,6 @@ impl Overrides {
         // If the group remains, the next transfer finds that no config has the value of its override.
         let _ = self.coordinator.delete().await;
         Ok(())
-    }
-}
-
-/// The configs of a topic; none if the broker does not return them to this client.
-async fn settings(client: &Client, topic: &str) -> Result<Vec<Setting>, ClientError> {
-    match client.topic_settings(topic).await {
-        Err(error) if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => Ok(Vec::new()),
-        settings => Ok(settings?.unwrap_or_default()),
     }
 }
 

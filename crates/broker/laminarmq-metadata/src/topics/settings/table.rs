@@ -127,7 +127,7 @@ pub(super) static TOPIC_CONFIGS: &[Setting] = &[
         name: EXPIRY_SUSPENDED,
         node_name: "",
         value_type: ValueType::Boolean,
-        documentation: "Whether retention, compaction and the expiry of committed offsets pause. A restore sets it.",
+        documentation: "Whether retention, compaction and the expiry of committed offsets pause. A restore or an import sets it.",
         rule: Rule::Field {
             get: |s| s.is_expiry_suspended.to_string(),
             set: |s, value| boolean_value(value).map(|is_on| s.is_expiry_suspended = is_on),

@@ -1,0 +1,85 @@
+//! Finds the records that a topic would delete at once for their age, so that a command can reject them instead of writing them.
+
+use laminarmq_client::ClientError;
+use laminarmq_query::quoting::shell_operand;
+use laminarmq_text::failure::Failure;
+
+use crate::topic_config::{Configs, expiry_age_ms};
+
+/// The age at which the records of a topic expire.
+#[derive(Debug, Clone)]
+pub(crate) struct AgeLimit {
+    topic: String,
+    /// `None`: no record expires for its age.
+    age_ms: Option<i64>,
+}
+
+impl AgeLimit {
+    /// The limit for records that keep their timestamps.
+    pub(crate) fn of(topic: &str, configs: &Configs) -> Self {
+        Self {
+            topic: topic.to_owned(),
+            age_ms: expiry_age_ms(configs),
+        }
+    }
+
+    /// The oldest timestamp that the topic retains. `None`: it retains all.
+    pub(crate) fn oldest_ms(&self, now_ms: i64) -> Option<i64> {
+        self.age_ms.map(|age_ms| now_ms - age_ms)
+    }
+
+    pub(crate) fn is_expired(&self, timestamp: i64, now_ms: i64) -> bool {
+        // A negative timestamp stands for none.
+        self.oldest_ms(now_ms)
+            .is_some_and(|oldest_ms| (0..oldest_ms).contains(&timestamp))
+    }
+
+    /// The reason why an import or a copy stops.
+    pub(crate) fn failure(&self) -> Failure {
+        let what = format_args!(
+            "some records are older than the retention of `{}`, which would delete them at once",
+            self.topic
+        );
+        Failure::failed(what).hint(format_args!(
+            "use a new topic, or keep all records with `{}` and run the same command again",
+            self.lifting_command()
+        ))
+    }
+
+    /// The reason why one record is rejected.
+    pub(crate) fn rejection(&self) -> ClientError {
+        ClientError::NoRecord(format!(
+            "its timestamp is older than the retention of `{}`, which would delete it at once; `{}` keeps all records",
+            self.topic,
+            self.lifting_command()
+        ))
+    }
+
+    fn lifting_command(&self) -> String {
+        let topic = shell_operand(&self.topic);
+        format!("laminarmq topic alter-config -c retention=none {topic}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::topic_config::configs;
+
+    #[test]
+    fn record_is_expired_only_where_its_age_deletes_it() {
+        for (text, timestamp, is_expired) in [
+            ("retention.ms=100", 899, true),
+            ("retention.ms=100", 900, false),
+            ("retention.ms=100", -1, false),
+            ("retention.ms=-1", 0, false),
+            ("retention.ms=100 cleanup.policy=compact", 0, false),
+            ("retention.ms=100 cleanup.policy=compact,delete", 0, true),
+            ("retention.ms=100 expiry.suspended=true", 0, false),
+            ("retention.ms=100 queue.enable=true", 0, false),
+        ] {
+            let limit = AgeLimit::of("t", &configs(text));
+            assert_eq!(limit.is_expired(timestamp, 1000), is_expired, "{text}");
+        }
+    }
+}
