@@ -36,8 +36,6 @@ class History:
     def __init__(self):
         self.changes = defaultdict(lambda: [Change(None, -math.inf)])
         self.deaths, self.unanswered = set(), set()
-        # Jobs that may have arrived without their ids. A request for the id finds such a job too, until it is finished.
-        self.ids_in_doubt = set()
 
     def begin(self, key, value):
         self.changes[key] = [Change(value, -math.inf)]
@@ -122,7 +120,7 @@ def read_state(node, history):
     state["jobs"] = {place: shown_job(node, QUEUE, place) for place in values_by_place(state[QUEUE])}
     state[LETTERS] = records(node, LETTERS)
     state["letters"] = {place: shown_job(node, LETTERS, place) for place in values_by_place(state[LETTERS])}
-    state["ids"] = {name: place_of_id(node, name) for name in history.names("job") if name not in history.ids_in_doubt}
+    state["ids"] = {name: place_of_id(node, name) for name in history.names("job")}
     state["offsets"] = {key: value for group in GROUPS for key, value in committed_offsets(node, group).items()}
     described = node.get(f"queues/{QUEUE}")
     state["settings"] = {name: described[name] for name in SETTINGS}
@@ -191,9 +189,9 @@ def check_ids(node, history):
     for name in history.names("job"):
         known, is_lost = history.latest(("id", name)), history.latest(("job", name)) is None
         assert not (known and is_lost), f"the id {name} has arrived without its job"
-        if known or is_lost:
-            sent = node.call("POST", f"queues/{QUEUE}/jobs", name.encode(), id=name)
-            assert sent["duplicate"] != is_lost and known in (None, place_of(sent)), (name, known, sent)
+        assert known or is_lost, f"the job {name} has arrived without its id"
+        sent = node.call("POST", f"queues/{QUEUE}/jobs", name.encode(), id=name)
+        assert sent["duplicate"] != is_lost and known in (None, place_of(sent)), (name, known, sent)
         if is_lost:
             note_job(history, name, place_of(sent), "waiting")
 
@@ -235,8 +233,4 @@ def check_forced(old, new, history, horizon):
         ends = {partition: offset for partition, offset in sorted(state[topic])}
         assert state[topic] == {place: it for place, it in records(old, topic).items() if place[1] <= ends[place[0]]}, topic
     required = history.changed_before(horizon)
-    for name in history.names("job"):
-        if ("job", name) in facts and None in history.since(("id", name), horizon):
-            history.ids_in_doubt.add(name)
-            del state["ids"][name]
     return finish_check(new, history, state) | {"changes older than the lag": required}

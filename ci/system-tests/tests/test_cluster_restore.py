@@ -72,7 +72,9 @@ def lost(tmp_path_factory):
         commit(node, "before-marker", "paid", 1)
         commit(node, "cached", "cache", 1)
         node.run("queue", "create", "jobs")
-        node.run("queue", "send", "jobs", input="job\n" * 1000)
+        node.run("queue", "send", "jobs", input="job\n" * 999)
+        node.call("PATCH", "queues/jobs", {"id_window": 86_400})
+        node.call("POST", "queues/jobs/jobs", b"job", id="saved")
         point = ask(node, "backup", "now")
         write(node, ORDERS, "lost")
         assert node.send("PUT", "/mode/Imported", {"mode": "IMPORT"}).status == 200
@@ -98,6 +100,7 @@ def test_a_point_continues_after_a_gap(tmp_path, lost, size):
         assert node.read("topics/cache/records", offset="start") == []
         assert "backup.enable" in topics["cache"]["notes"][0]
         assert ask(node, "queue", "describe", "jobs")["unfinished"] == 1000
+        assert node.call("POST", "queues/jobs/jobs", b"job", id="saved")["duplicate"]
         assert register(node, "New") > IMPORTED_ID
     assert files_in(lost.backup.directory) == before
 

@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from backups import Backup
 from brokers import cluster, eventually, values
 from queues import Queue
 
@@ -112,6 +113,37 @@ def test_a_trim_purges_the_unfinished_jobs(node, delay, count):
     assert "the id is free" in command(queue, "cancel", "--id", "1", "--free-id").stdout
     assert queue.post("purge", free_ids="true")["freed_ids"] == count - 2
     assert command(queue, "send", "--id", ".order", input=orders(range(count))).stdout.endswith("left out 1 duplicate\n")
+
+
+def test_a_trim_tells_delayed_jobs_from_the_finished_ones_and_duplicates_between_them(node):
+    queue = Queue.create([node], "mixed", partitions=1)
+    command(queue, "send", "--id", ".order", "--delay", "1h", input=orders(sorted(2 * [*range(2000)])))
+    queue.send("finished", id="finished")
+    command(queue, "send", "--id", ".order", "--delay", "1h", input=orders(range(2000, 6000)))
+    queue.send("ready")
+    queue.finish_all(queue.take(2), "accept")
+    node.run("topic", "empty", queue.name, "--yes")
+    assert queue.post("purge", free_ids="true")["freed_ids"] == 6000
+    assert "wrote 6 000 jobs" in command(queue, "send", "--id", ".order", input=orders(range(6000))).stdout
+    assert queue.post("jobs", b"again", id="finished")["duplicate"]
+
+
+def test_a_restored_queue_has_the_ids_of_its_point(tmp_path):
+    with cluster(tmp_path, flags=Backup(tmp_path).flags()) as [node]:
+        queue = Queue.create([node], "saved", partitions=2, id_window=3600)
+        queue.send("job", id="trimmed")
+        queue.finish_all(queue.take(1), "accept")
+        node.run("topic", "empty", queue.name, "--yes")
+        for id in ["waiting", "cancelled", "freed"]:
+            queue.send("job", id=id)
+        cancel(queue, "id:cancelled")
+        cancel(queue, "id:freed", free_id="true")
+        point = json.loads(node.run("backup", "now", "--json").stdout)["point"]
+        queue.send("job", id="later")
+        node.run("topic", "restore", queue.name, "--as", "restored", "--point", str(point))
+        restored = Queue(node, "restored")
+        places = [restored.post("jobs", b"job", id=id) for id in ["trimmed", "waiting", "cancelled", "freed", "later"]]
+        assert [place.get("original") or place["duplicate"] for place in places] == [True, True, "cancelled", False, False]
 
 
 def test_an_id_that_a_finished_job_keeps_is_reported(node):

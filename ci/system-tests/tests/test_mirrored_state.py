@@ -67,6 +67,32 @@ def test_ids_that_are_freed_later_follow(both):
     assert [(place["duplicate"], place.get("original")) for place in places] == [(False, None), (True, "cancelled")]
 
 
+def test_a_job_arrives_with_its_id(both):
+    queue = Queue.create([both.source], "jobs")
+    with both.running():
+        both.await_ends("jobs")
+        both.run("verify")
+        place = queue.post("jobs", b"job", id="last")
+        both.await_ends("jobs")
+    both.source.kill()
+    both.promote("--force")
+    assert queue.at(both.target).post("jobs", b"job", id="last") == place | {"duplicate": True}
+
+
+@pytest.mark.slow
+def test_an_id_that_has_expired_in_the_source_is_free_in_the_target(both):
+    queue = Queue.create([both.source], "jobs", id_window=1)
+    for id in ["expired", "taken"]:
+        queue.send("job", id=id)
+    eventually("the end of the window", lambda: not queue.post("jobs", b"job", id="taken")["duplicate"])
+    both.source.call("PATCH", queue.path, {"id_window": 3600})
+    queue.send("job", id="recent")
+    with both.running():
+        both.await_ends("jobs")
+    both.promote()
+    assert [queue.at(both.target).post("jobs", b"job", id=id)["duplicate"] for id in ["expired", "recent"]] == [False, True]
+
+
 def test_forced_promotion_delivers_only_the_unfinished_jobs(both):
     queue = busy_queue(both.source)
     with both.running():

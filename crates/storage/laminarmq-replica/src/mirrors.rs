@@ -10,6 +10,7 @@ use laminarmq_kafka::batch::{self, Batch, BatchError, BatchLimits};
 
 use crate::Offset;
 use crate::import::{ImportPosition, ImportedBatch};
+use crate::queues::ArrivedIds;
 
 /// Maximum length of [`MirrorMark::bookmark`].
 pub const BOOKMARK_BYTES_MAX: usize = 255;
@@ -48,6 +49,7 @@ pub struct MirrorStep {
     pub(crate) from: Offset,
     pub(crate) mark: MirrorMark,
     pub(crate) batches: Vec<ImportedBatch>,
+    pub(crate) ids: ArrivedIds,
 }
 
 /// Why a step is rejected.
@@ -89,6 +91,7 @@ impl MirrorStep {
             from,
             mark,
             batches: Vec::new(),
+            ids: ArrivedIds::default(),
         };
         let mut unread = data.len();
         for batch in batch::batches(data.clone()) {
@@ -103,6 +106,12 @@ impl MirrorStep {
         }
         step.skip_to(step.mark.until)?;
         Ok(step)
+    }
+
+    /// Makes the step claim these ids for the jobs in its batches.
+    #[must_use]
+    pub fn with_ids(self, ids: ArrivedIds) -> Self {
+        Self { ids, ..self }
     }
 
     /// Whether it finishes the mirror.

@@ -1,10 +1,11 @@
 //! The states that a share group of the source has had. They are made up, and concern only records that the source has.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use laminarmq_replica::Offset;
 use laminarmq_replica::queues::{
-    Deadline, DueJob, Failure, Holder, IdList, Job, Ledger, Note, Stage, Timetable,
+    Deadline, DueJob, Failure, Holder, IdHash, IdList, Job, Ledger, Note, Stage, Timetable,
 };
 
 use crate::random::Random;
@@ -13,18 +14,33 @@ pub(super) const GROUP: &str = "workers";
 const JOBS_MAX: usize = 12;
 const TIMETABLES_MAX: usize = 3;
 
+/// The id in the header of the record at this offset. There are few, so that ids return with other jobs.
+pub(super) fn header_at(offset: Offset) -> Option<IdHash> {
+    let number = match offset.get() {
+        number if is_copy(offset) => u64::MAX - number,
+        number if number % 3 == 0 => return None,
+        number => number % 16,
+    };
+    Some(IdHash::of(&number.to_le_bytes()))
+}
+
+/// Whether the source has stored the job without taking its id, as `topic copy` does.
+fn is_copy(offset: Offset) -> bool {
+    offset.get().is_multiple_of(11)
+}
+
 /// Oldest first, and never empty.
 pub(super) struct History {
     pub(super) versions: Vec<Version>,
-    /// No job gets an id after a later one has got one.
-    ids_end: Offset,
 }
 
 #[derive(Clone, Default)]
 pub(super) struct Version {
     pub(super) ledger: Option<SourceLedger>,
     /// By their hashes: the job, and when it was stored.
-    ids: BTreeMap<u128, (Offset, i64)>,
+    pub(super) ids: BTreeMap<IdHash, (Offset, i64)>,
+    /// The end of the records.
+    pub(super) source_end: Offset,
 }
 
 #[derive(Clone, Default)]
@@ -40,7 +56,6 @@ impl Default for History {
     fn default() -> Self {
         Self {
             versions: vec![Version::default()],
-            ids_end: Offset(0),
         }
     }
 }
@@ -50,12 +65,27 @@ impl History {
         self.versions.last().expect("it is never empty")
     }
 
+    fn now_ms(&self) -> i64 {
+        1_000 * i64::try_from(self.versions.len()).expect("a short history")
+    }
+
+    /// The source has stored a batch with these offsets, and now has this end.
+    pub(super) fn store(&mut self, batch: Range<u64>, source_end: Offset) {
+        let mut next = self.last().clone();
+        for offset in batch.map(Offset).filter(|offset| !is_copy(*offset)) {
+            let stored = (offset, self.now_ms());
+            next.ids.extend(header_at(offset).map(|id| (id, stored)));
+        }
+        next.source_end = source_end;
+        self.versions.push(next);
+    }
+
     /// `records` are all offsets of the source that have one, ascending.
     pub(super) fn advance(&mut self, records: &[Offset], random: &mut Random) {
-        let Some(&newest) = records.last() else {
+        if records.is_empty() {
             return;
-        };
-        let now_ms = 1_000 * i64::try_from(self.versions.len()).expect("a short history");
+        }
+        let now_ms = self.now_ms();
         let mut next = self.last().clone();
         match random.below(40) {
             0 => next.ledger = None,
@@ -75,11 +105,6 @@ impl History {
                 .get_or_insert_default()
                 .work(records, now_ms, random),
         }
-        if newest >= self.ids_end && random.per_mille(500) {
-            // Few hashes, so that ids return with other jobs.
-            next.ids.insert(random.below(16).into(), (newest, now_ms));
-            self.ids_end = newest.next();
-        }
         self.versions.push(next);
     }
 }
@@ -96,7 +121,7 @@ impl Version {
         ends.max().unwrap_or_default()
     }
 
-    /// What the source sends to a mirror whose ids end at `from`, in the format of `docs/formats/log-entries.md`.
+    /// What the source sends to a mirror whose ids are compared up to `from`, in the format of `docs/formats/log-entries.md`.
     pub(super) fn ids_from(&self, from: Offset) -> IdList {
         let times = self.ids.values().map(|(_, stored_ms)| *stored_ms);
         let added = Vec::from_iter(self.ids.iter().filter(|(_, (offset, _))| *offset >= from));
@@ -105,7 +130,7 @@ impl Version {
         bytes.extend(times.min().unwrap_or(i64::MAX).to_le_bytes());
         bytes.extend(u32::try_from(added.len()).expect("a few").to_le_bytes());
         for (hash, (offset, stored_ms)) in added {
-            bytes.extend(hash.to_be_bytes());
+            bytes.extend(hash.to_bytes());
             bytes.extend(offset.get().to_le_bytes());
             bytes.extend(stored_ms.to_le_bytes());
         }

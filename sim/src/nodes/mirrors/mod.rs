@@ -8,10 +8,12 @@ mod history;
 mod share_checker;
 mod shares;
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use laminarmq_kafka::batch::{BatchLimits, Compression};
 use laminarmq_replica::import::{Import, ImportPosition, ImportStep, MirrorMark, MirrorStep};
-use laminarmq_replica::queues::ShareStep;
+use laminarmq_replica::queues::{ArrivedIds, ShareStep};
 use laminarmq_replica::{GroupId, Offset, TrimTo};
 use laminarmq_shard::queues::MirrorRequest;
 use laminarmq_shard::{Ack, Append, Appended, Input};
@@ -108,6 +110,14 @@ impl Partition {
         self.stage != Stage::Finished && self.forced_at.map_or(is_in_sync, |at| now >= at)
     }
 
+    /// The ids in the headers of the records at these offsets.
+    fn ids_in(&self, offsets: Range<u64>, now_ms: i64) -> ArrivedIds {
+        let batches = self.expected.batches.range(offsets);
+        let records = batches.flat_map(|(first, values)| (*first..).take(values.len()).map(Offset));
+        let ids = records.filter_map(|offset| Some((offset, history::header_at(offset)?)));
+        ArrivedIds::new(now_ms, ids.collect())
+    }
+
     /// Returns batches of the source, and the offset of the next one.
     fn fetch(&self, from: u64, batches_max: usize) -> (Bytes, u64) {
         let encode = |first: u64, values: &[String]| {
@@ -175,10 +185,15 @@ impl World {
     }
 
     fn grow_source(&mut self, partition: usize) {
-        let source = &mut self.mirrors.partitions[partition].expected;
+        let Partition {
+            expected: source,
+            shares,
+            ..
+        } = &mut self.mirrors.partitions[partition];
         if self.clock.now() < self.mirrors.quiet_at {
             let offsets = source.source_end..source.source_end + self.random.between(1, 4);
             source.source_end = offsets.end + self.random.pick(&[0, 0, 0, 1, 1, 7, 1 << 32]);
+            (shares.history).store(offsets.clone(), Offset(source.source_end));
             source.batches.insert(
                 offsets.start,
                 offsets
@@ -230,7 +245,8 @@ impl World {
             bookmark: until.to_string().into(),
         };
         let step = MirrorStep::new(at.end, mark, &data, &BatchLimits::default())
-            .map_err(|error| error.to_string())?;
+            .map_err(|error| error.to_string())?
+            .with_ids(partition.ids_in(at.end.get()..until, self.mirrors.now));
         let call = StepCall {
             partition: number,
             runner,
@@ -375,8 +391,8 @@ impl World {
                     &read_all(number(id), replica)?,
                 )?;
                 let is_planned = partition.forced_at.is_none();
-                let last = is_planned.then(|| partition.shares.history.last());
-                partition.checker.check_final(replica, last)?;
+                let history = is_planned.then_some(&partition.shares.history);
+                partition.checker.check_final(replica, history)?;
                 if replica.is_mirror() {
                     return Err(format!(
                         "node {id} does not know that the mirror is finished"

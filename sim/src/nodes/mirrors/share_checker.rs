@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 
 use laminarmq_replica::import::MirrorState;
-use laminarmq_replica::queues::{DueJob, IdList, Ledger, Timetable};
+use laminarmq_replica::queues::{DueJob, IdHash, IdList, JobIds, Ledger, Timetable};
 use laminarmq_replica::{GroupId, LogIndex, Offset, Replica, Term};
 use laminarmq_types::ids::NodeId;
 
 use super::MIRRORED;
-use super::history::{GROUP, History, SourceLedger, Version};
+use super::history::{GROUP, History, SourceLedger, Version, header_at};
 use crate::checkers::Broken;
 use crate::disk::Disk;
 use crate::nodes::queues::identify_log;
@@ -76,14 +76,10 @@ impl ShareChecker {
         let version = &history.versions[*lowest + later];
         // A late step that expects no ledger also takes effect after a removal.
         *lowest = state.ledger.as_ref().map_or(0, |_| *lowest + later);
-        let mut newest_first = history.versions.iter().rev();
-        let Some(with_ids) = newest_first.find(|it| it.ids_from(Offset(0)) == state.ids) else {
-            return Err("the source has never had the ids".to_owned());
-        };
         let cursor = state.ledger.iter().map(|ledger| ledger.cursor);
         let noted = state.ledger.iter().flat_map(|ledger| ledger.notes.keys());
         let ends = cursor.chain(noted.map(|offset| offset.next()));
-        if ends.fold(with_ids.ids_end(), Offset::max) > committed_end {
+        if ends.max().is_some_and(|end| end > committed_end) {
             return Err(format!(
                 "an outcome is ahead of the jobs, which end at {committed_end}"
             ));
@@ -109,11 +105,11 @@ impl ShareChecker {
         Ok(())
     }
 
-    /// `last` is set after a planned promotion.
+    /// `history` is set after a planned promotion.
     pub(super) fn check_final(
         &self,
         replica: &Replica<Disk>,
-        last: Option<&Version>,
+        history: Option<&History>,
     ) -> Result<(), Broken> {
         let state = State::of(replica);
         let promoted = self.promoted_in.map(|term| &self.finished[&term]);
@@ -122,12 +118,13 @@ impl ShareChecker {
                 "a replica has {state:?}, but the mirror was finished with {promoted:?}"
             ));
         }
-        // An empty state equals the first one, so a late step may have replaced it.
-        let is_reached = |last: &Version| {
+        // An empty ledger equals the first one, so a late step may have replaced it.
+        let is_reached = |history: &History| {
+            let last = history.last();
             (last.ledger.is_none() || last.has_ledger(state.ledger.as_ref()))
-                && (last.ids_end() == Offset(0) || last.ids_from(Offset(0)) == state.ids)
+                && has_last_ids(replica.job_ids(), history)
         };
-        if !last.is_none_or(is_reached) {
+        if !history.is_none_or(is_reached) {
             return Err(format!(
                 "the mirror ends with {state:?}, which is not the last state of its source"
             ));
@@ -163,6 +160,14 @@ impl World {
             return Ok(());
         }
         let (state, committed_end) = (State::of(replica), replica.high_watermark());
+        if let Some(mark) = leader.as_ref().and_then(|leader| leader.mark.as_ref()) {
+            let source = self.mirrors.partitions[number].shares.history.last();
+            check_ids(
+                replica.job_ids(),
+                replica.end_offset().min(mark.until),
+                source,
+            )?;
+        }
         let partition = &mut self.mirrors.partitions[number];
         let checker = &mut partition.checker;
         checker.checked.insert(id, seen);
@@ -233,6 +238,42 @@ impl World {
         }
         Ok(())
     }
+}
+
+/// No job before `end` may lack the id that it still has in the source, and each id must be in the header of its job.
+fn check_ids(ids: &JobIds, end: Offset, source: &Version) -> Result<(), Broken> {
+    for (id, (offset, _)) in &source.ids {
+        let found = ids.find(*id, i64::MIN);
+        if *offset < end && found.is_none_or(|found| found.offset != *offset) {
+            return Err(format!("job {offset} lacks its id"));
+        }
+    }
+    for id in ids.expired(i64::MAX) {
+        let offset = ids.find(id, i64::MIN).expect("it is listed").offset;
+        if offset >= end || header_at(offset) != Some(id) {
+            return Err(format!(
+                "no job at offset {offset} has the id that names it"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Whether the ids are the last ones of the source, with their times. A late list may have added some that have expired there.
+fn has_last_ids(ids: &JobIds, history: &History) -> bool {
+    let is_copy_of = |id: &IdHash, (offset, stored_ms): &(Offset, i64)| {
+        let is_same = ids.find(*id, *stored_ms).map(|found| found.offset) == Some(*offset);
+        is_same && ids.find(*id, stored_ms + 1).is_none()
+    };
+    let was_in_source = |id: IdHash| {
+        let mut known = history
+            .versions
+            .iter()
+            .filter_map(|version| version.ids.get(&id));
+        known.any(|stored| is_copy_of(&id, stored))
+    };
+    let mut last = history.last().ids.iter();
+    last.all(|(id, stored)| is_copy_of(id, stored)) && ids.expired(i64::MAX).all(was_in_source)
 }
 
 fn read_list(replica: &Replica<Disk>, index: LogIndex) -> Result<Vec<DueJob>, Broken> {

@@ -32,6 +32,8 @@ struct Runner {
     term: Term,
     /// The committed entries of the target that have the [lists](SourceLedger::lists) of the source.
     entries: BTreeMap<i64, LogIndex>,
+    /// The source has confirmed the ids of the jobs before this offset.
+    ids_compared: Offset,
     round: Option<Round>,
 }
 
@@ -59,7 +61,8 @@ enum Subject {
     /// With the key of the list in the source.
     List(i64),
     Ledger,
-    Ids,
+    /// With the end of the compared offsets.
+    Ids(Offset),
 }
 
 impl Runner {
@@ -90,8 +93,9 @@ impl Runner {
             changes.push((Subject::Ledger, end.unwrap_or_default(), change));
         }
         if found.ids != wanted.ids_from(Offset(0)) {
-            let change = ShareChange::Ids(found.ids_end, wanted.ids_from(found.ids_end));
-            changes.push((Subject::Ids, wanted.ids_end(), change));
+            let (from, end) = (self.ids_compared, found.end.min(wanted.source_end));
+            let change = ShareChange::Ids(from..end, wanted.ids_from(from));
+            changes.push((Subject::Ids(end), wanted.ids_end(), change));
         }
         changes
     }
@@ -214,7 +218,10 @@ impl World {
                 self.continue_round(call.partition, call.runner);
             }
             (Subject::Ledger, MirrorAnswer::Written(_)) => self.counts.mirrored_ledgers += 1,
-            (Subject::Ids, MirrorAnswer::Written(_)) => self.counts.mirrored_ids += 1,
+            (Subject::Ids(end), MirrorAnswer::Written(_)) => {
+                runner.ids_compared = end;
+                self.counts.mirrored_ids += 1;
+            }
             _ => return Err("a mirror has got the answer to another request".to_owned()),
         }
         Ok(())
@@ -229,6 +236,7 @@ impl World {
         let wanted = shares.history.last().clone();
         shares.is_complete |= self.clock.now() >= self.mirrors.quiet_at
             && wanted.has_ledger(found.ledgers.get(GROUP))
+            && found.end == wanted.source_end
             && found.ids == wanted.ids_from(Offset(0));
         runner.term = found.term;
         runner.round = Some(Round {

@@ -10,14 +10,16 @@ use laminarmq_broker_node::base::routing::AppendReply;
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_control::messages::ControlError;
 use laminarmq_control::mirrors::{AWAITS_TIER, ITEMS_MAX, Mark, PartitionId, PartitionState, Step};
-use laminarmq_metadata::Topic;
+use laminarmq_metadata::{Image, Topic};
 use laminarmq_replica::import::{
     Import, ImportPosition, ImportStep, InvalidStep, MirrorMark, MirrorStep,
 };
+use laminarmq_replica::queues::ArrivedIds;
 use laminarmq_replica::{Offset, Term, TrimTo};
 use laminarmq_shard::{Ack, Input};
 use laminarmq_types::ShardError;
 use laminarmq_types::limits::BATCH_BYTES_MAX;
+use laminarmq_types::queues::ids;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -85,12 +87,15 @@ pub(super) async fn append(
         ));
     }
     let mut data = Bytes::copy_from_slice(attachment);
+    let image = context.node.image();
+    let now_ms = context.node.time.for_queues().wall_ms;
     let validating = blocking(move || {
-        Vec::from_iter(
-            steps
-                .into_iter()
-                .map(|step| (validate(&step, &data.split_to(step.bytes)), step)),
-        )
+        let mut validated = Vec::new();
+        for step in steps {
+            let ids_ms = takes_ids(&image, &step).then_some(now_ms);
+            validated.push((validate(&step, &data.split_to(step.bytes), ids_ms), step));
+        }
+        validated
     });
     let validated = validating
         .await
@@ -103,8 +108,16 @@ pub(super) async fn append(
     Ok(join_all(Vec::from_iter(appends)).await)
 }
 
+/// Whether the ids in the headers of the records count. Dead letters keep those headers, but take no ids.
+fn takes_ids(image: &Image, step: &Step) -> bool {
+    let topic = find(image, step.partition.topic_id);
+    step.follows_ids && topic.is_ok_and(|topic| topic.settings.queue.sends_dead_letters())
+}
+
 /// The configs of the topic do not apply: the source has accepted these batches, possibly under earlier ones.
-fn validate(step: &Step, data: &Bytes) -> Result<Import, InvalidStep> {
+///
+/// `ids_ms` is the time at which the ids of the records count as stored, or `None` if they do not count.
+fn validate(step: &Step, data: &Bytes, ids_ms: Option<i64>) -> Result<Import, InvalidStep> {
     let offset = |number: i64| {
         u64::try_from(number)
             .map(Offset)
@@ -123,7 +136,11 @@ fn validate(step: &Step, data: &Bytes) -> Result<Import, InvalidStep> {
     if offset(step.start)? > mark.until {
         return Err(InvalidStep::Offsets);
     }
-    let step = MirrorStep::new(at.end, mark, data, &limits_of_size(BATCH_BYTES_MAX))?;
+    let limits = limits_of_size(BATCH_BYTES_MAX);
+    let mut step = MirrorStep::new(at.end, mark, data, &limits)?;
+    if let Some(now_ms) = ids_ms {
+        step = step.with_ids(ArrivedIds::new(now_ms, ids::in_batches(data, &limits)?));
+    }
     Ok(Import {
         at,
         step: ImportStep::Mirror(step),

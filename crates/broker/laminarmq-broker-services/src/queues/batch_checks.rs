@@ -14,7 +14,7 @@ use laminarmq_metadata::topics::settings::QueueSettings;
 use laminarmq_replica::queues::{BatchIds, IDS_MAX, IdHash};
 use laminarmq_types::features::Feature;
 use laminarmq_types::queues::ids::{self, ID_BATCH_BYTES_MAX, InvalidId};
-use laminarmq_types::queues::{Order, dead_letter, delay};
+use laminarmq_types::queues::{Order, delay};
 
 /// A queue without delays rejects a delayed job, which it would deliver early. Other topics ignore the headers.
 #[inline]
@@ -156,8 +156,7 @@ impl Scan {
             .chain(&record.value)
             .map(|field| field.len() + 1)
             .sum::<usize>();
-        // A dead letter that a client sends back has the id of its failed job, and is no duplicate.
-        let id = ids::id_of(record)?.filter(|_| dead_letter::origin(record, "offset").is_none());
+        let id = ids::claimed_by(record)?;
         // librdkafka gives an empty key no partition of its own.
         let key = record.key.as_deref().filter(|key| !key.is_empty());
         if let Some(id) = id {

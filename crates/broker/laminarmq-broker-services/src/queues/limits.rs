@@ -71,6 +71,9 @@ pub(crate) const CHECKS_AT_ONCE: usize = 64;
 /// Maximum wait for a partition during a check.
 pub(crate) const CHECK_WAIT_MAX: Duration = Duration::from_secs(5);
 
+/// Maximum time for which a trim waits until queues have purged its jobs.
+pub(crate) const TRIM_PREPARATION_MAX: Duration = Duration::from_secs(5);
+
 /// Maximum number of partitions whose dead letters are moved at once.
 pub(crate) const DEAD_LETTER_MOVES_MAX: usize = 4;
 

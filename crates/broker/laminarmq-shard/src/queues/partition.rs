@@ -183,7 +183,10 @@ impl<O: ShardTypeConfig> Partition<O> {
                 self.check_not_mirror()?;
             }
             // The next step of the mirror would undo these.
-            Request::Purge(..) | Request::Job(..) | Request::Archive(_) => {
+            Request::Purge(..)
+            | Request::PrepareTrim(_)
+            | Request::Job(..)
+            | Request::Archive(_) => {
                 self.check_not_mirror()?;
             }
             _ => {}
@@ -220,7 +223,7 @@ fn answer_without_ledger<E: LogEnv>(request: &Request) -> Answer<E> {
         Request::Job(..) => Answer::Job(Err(JobRefusal::Unknown)),
         Request::FindId(_) => Answer::Found(None),
         Request::Candidates(_) => Answer::Candidates(None),
-        Request::Purge(..) => Answer::Purged(0),
+        Request::Purge(..) | Request::PrepareTrim(_) => Answer::Purged(0),
         Request::List(..) | Request::Acquire(_) => Answer::Jobs(Jobs {
             runs: Vec::new(),
             reads: Vec::new(),

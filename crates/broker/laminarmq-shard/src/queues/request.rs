@@ -2,7 +2,7 @@
 
 use laminarmq::{LogEnv, ReadPlan};
 use laminarmq_replica::queues::{Holder, IdHash, ShareSnapshot, ShareStep};
-use laminarmq_replica::{FetchPlan, LogIndex, Offset, Term};
+use laminarmq_replica::{FetchPlan, LogIndex, Offset, Term, TrimTo};
 use laminarmq_types::queues::{JobAction, JobRefusal, Outcome, Policy, Position, RemovedIds, Run};
 use std::ops::Range;
 use std::sync::Arc;
@@ -52,6 +52,9 @@ pub enum Request {
     Close(Holder),
     /// Removes the jobs before this offset, and leaves all others as they are. The answer is [`Answer::Purged`].
     Purge(Offset, RemovedIds),
+    /// Purges the jobs that this trim is about to delete, if jobs have ids. The trim also deletes the lists that say which jobs are
+    /// unfinished. The answer is [`Answer::Purged`].
+    PrepareTrim(TrimTo),
     /// The answer is [`Answer::Job`], or [`Answer::Cancelled`].
     Job(Offset, JobAction),
     /// Finds the job to which a sender has given this id within the window. The answer is [`Answer::Found`].

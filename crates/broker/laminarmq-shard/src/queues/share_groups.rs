@@ -211,7 +211,10 @@ impl<O: ShardTypeConfig> ShareGroups<O> {
         if let Err(error) = group.take_up(room, replica, out).map_err(ShardError::from) {
             self.groups.remove(at).end(&error, out);
             out.reply(reply, Err(error));
-        } else if matches!(request.request, Request::Purge(..) | Request::Job(..)) {
+        } else if matches!(
+            request.request,
+            Request::Purge(..) | Request::PrepareTrim(_) | Request::Job(..)
+        ) {
             if group.lookups.len() < DEFERRED_MAX {
                 group.lookups.push_back((request.request, reply));
             } else {

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use laminarmq_client::{Connection, Evidence, clock};
-use laminarmq_control::mirrors::{AWAITS_TIER, Direction, ITEMS_MAX, PartitionId, PartitionState};
+use laminarmq_control::mirrors::{
+    AWAITS_TIER, Direction, ITEMS_MAX, PartitionId, PartitionState, Step,
+};
 use laminarmq_text::output;
 
 use super::bookmark::{Bookmark, History};
@@ -233,10 +235,13 @@ impl Lane {
             schemas.catch_up().await?;
         }
         for some in steps.chunks(ITEMS_MAX) {
-            let requested = some.iter().map(|step| {
-                step.wanted
-                    .partition
-                    .step(&step.wanted.position, &step.next, &step.fetched.batches)
+            let requested = some.iter().map(|step| Step {
+                follows_ids: mirror.levels.get().copies_jobs(),
+                ..(step.wanted.partition).step(
+                    &step.wanted.position,
+                    &step.next,
+                    &step.fetched.batches,
+                )
             });
             let batches =
                 Vec::from_iter(some.iter().flat_map(|step| &step.fetched.batches).cloned());

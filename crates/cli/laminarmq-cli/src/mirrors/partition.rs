@@ -122,6 +122,7 @@ impl Position {
             },
             start: next.start,
             bytes,
+            follows_ids: false,
         }
     }
 

@@ -124,6 +124,10 @@ pub struct Step {
     pub start: i64,
     /// The size of its batches in the attachment.
     pub bytes: usize,
+    /// Whether the sender copies the ids of jobs too. Only then does a queue take ids from these records, since nothing else
+    /// corrects them.
+    #[serde(default)]
+    pub follows_ids: bool,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -4,6 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// Bytes in a format of the log. Equal contents have equal bytes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -23,6 +24,8 @@ impl Encoded {
 pub struct ShareState {
     /// That of the leader. The indexes of entries hold only in this term.
     pub term: u32,
+    /// The offset after the last record. `None`: the broker is of a version whose mirrors take no ids from their records.
+    pub end: Option<u64>,
     /// By share group.
     pub ledgers: BTreeMap<String, LedgerState>,
     /// The number of ids that the partition remembers.
@@ -62,7 +65,7 @@ pub struct TimetableSummary {
     pub last_due_ms: i64,
 }
 
-/// A change has no effect unless the partition has the `expected` state.
+/// The change of a ledger has no effect unless the partition has the `expected` state.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum ShareChange {
     /// Stores the list of a timetable.
@@ -77,8 +80,10 @@ pub enum ShareChange {
         timetables: Vec<(u64, TimetableSummary)>,
     },
     Ids {
-        /// [`ShareState::ids_end`].
+        /// [`ShareState::ids_end`]. It counts only without `compared`.
         expected: u64,
         ids: Encoded,
+        /// The offsets of which `ids` has all ids. The target drops the others that it has taken from those records.
+        compared: Option<Range<u64>>,
     },
 }

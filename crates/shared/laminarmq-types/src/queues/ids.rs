@@ -1,7 +1,10 @@
 //! The header with which a sender gives a job an id, so that the queue stores it once.
 
+use super::dead_letter;
 use crate::time::millis;
-use laminarmq_kafka::batch::Record;
+use bytes::Bytes;
+use laminarmq_kafka::batch::{self, BatchError, BatchLimits, Record};
+use laminarmq_replica::Offset;
 use laminarmq_replica::queues::{BatchIds, Claim, IdHash};
 use std::time::Duration;
 
@@ -39,6 +42,26 @@ pub enum InvalidId {
 
 pub fn id_of(record: &Record) -> Result<Option<IdHash>, InvalidId> {
     text_of(record).map(checked).transpose()
+}
+
+/// The id that a new job takes. A dead letter that a client sends back has the id of its failed job, and takes none.
+pub fn claimed_by(record: &Record) -> Result<Option<IdHash>, InvalidId> {
+    Ok(id_of(record)?.filter(|_| dead_letter::origin(record, "offset").is_none()))
+}
+
+/// The ids that the records of stored batches take, with their offsets. An invalid id counts as none, as in a copied job.
+pub fn in_batches(data: &Bytes, limits: &BatchLimits) -> Result<Vec<(Offset, IdHash)>, BatchError> {
+    let mut ids = Vec::new();
+    for batch in batch::batches(data.clone()) {
+        let batch = batch?;
+        for record in batch::records(batch.bytes(), limits)? {
+            let record = record?;
+            if let Ok(Some(id)) = claimed_by(&record) {
+                ids.push((Offset(record.offset.unsigned_abs()), id));
+            }
+        }
+    }
+    Ok(ids)
 }
 
 /// The id of a job, as its sender has written it. If the header is repeated, the last one counts.

@@ -127,10 +127,19 @@ impl<E: LogEnv> Replica<E> {
             return self.propose_update(&update, token);
         }
         self.enqueue_outcomes(&update)?;
+        if let Some(horizon_ms) = self.job_ids().horizon_for(&step.ids) {
+            let forgetting = Claim {
+                horizon_ms,
+                ..Claim::default()
+            };
+            self.propose_claim(forgetting, 0)?;
+        }
         for batch in step.batches {
-            if batch.header.record_count <= batch.header.last_offset_delta {
-                // By the claim, a backup knows that compaction has not made the gaps of the batch.
-                self.propose_claim(Claim::default(), batch.header.crc)?;
+            let claim = step.ids.claim(&batch.offsets());
+            // By the claim, a backup knows that compaction has not made the gaps of the batch.
+            let has_gaps = batch.header.record_count <= batch.header.last_offset_delta;
+            if has_gaps || !claim.ids.is_empty() {
+                self.propose_claim(claim, batch.header.crc)?;
             }
             let token = (batch.offsets().end == until).then_some(token);
             self.enqueue_imported(batch, token)?;

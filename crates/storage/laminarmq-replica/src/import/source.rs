@@ -13,7 +13,7 @@ use super::aborts::{Aborts, Search};
 use super::batch::ImportedBatch;
 use crate::derived_state::{DerivedState, Entry};
 use crate::producers::Checkpoint;
-use crate::queues::{Ledger, Outcomes};
+use crate::queues::{JobIds, Ledger, Outcomes};
 use crate::transactions::{AbortedTransaction, MarkerNote, Transaction, Transactions};
 use crate::{EntryKind, FLAG_ABORT, LogIndex, Offset, Payload};
 
@@ -27,8 +27,8 @@ pub struct InvalidSource(pub LogIndex);
 pub enum Pass {
     /// Read it again, from the bookmark on.
     Again,
-    /// All batches are copied. These are the ledgers of its share groups.
-    Last(BTreeMap<Arc<str>, Ledger>),
+    /// All batches are copied. These are the ledgers of its share groups, and the ids of its jobs.
+    Last(BTreeMap<Arc<str>, Ledger>, JobIds),
 }
 
 /// Takes the entries of a log from its bookmark on, and returns the batches to import.
@@ -75,7 +75,7 @@ impl SourceLog {
             .has_offsets()
             .then(|| checked_header(record).ok_or(invalid))
             .transpose()?;
-        let has_state = self.has_open_transactions() || !self.outcomes.table.ledgers.is_empty();
+        let has_state = self.has_open_transactions() || self.outcomes.has_jobs();
         if self.search.is_none() && (kind == EntryKind::Producers || !has_state) {
             self.bookmark = index;
         }
@@ -104,7 +104,7 @@ impl SourceLog {
         let transactions = std::mem::take(&mut self.transactions);
         let outcomes = std::mem::take(&mut self.outcomes);
         let Some(mut search) = self.search.take() else {
-            return Ok(Pass::Last(outcomes.table.ledgers));
+            return Ok(Pass::Last(outcomes.table.ledgers, outcomes.table.ids));
         };
         for open in transactions
             .open()

@@ -73,7 +73,7 @@ impl Entries {
                     bookmarks.push(source.bookmark());
                 }
             }
-            if let Pass::Last(_) = source.end_pass(|it| it.producer_id == DECIDED).unwrap() {
+            if let Pass::Last(..) = source.end_pass(|it| it.producer_id == DECIDED).unwrap() {
                 return (offsets, bookmarks);
             }
         }

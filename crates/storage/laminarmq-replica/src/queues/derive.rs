@@ -61,6 +61,12 @@ impl Table {
 }
 
 impl Outcomes {
+    /// Whether the entries so far have left a ledger, an id, or a claim of ids for the next batch.
+    pub(crate) fn has_jobs(&self) -> bool {
+        let claims_ids = (self.open_claim.as_ref()).is_some_and(|open| !open.claim.ids.is_empty());
+        !self.table.ledgers.is_empty() || self.table.ids.count() > 0 || claims_ids
+    }
+
     /// `None`: the update has no effect, because one before it is missing.
     fn apply_update(
         &mut self,

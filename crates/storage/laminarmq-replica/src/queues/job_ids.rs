@@ -21,6 +21,12 @@ impl IdHash {
     pub fn of(id: &[u8]) -> Self {
         Self(SipHasher24::new().hash(id).as_bytes())
     }
+
+    /// The hash as logs store it.
+    #[must_use]
+    pub fn to_bytes(self) -> [u8; 16] {
+        self.0
+    }
 }
 
 /// The ids of the records of one batch. Times are milliseconds since the Unix epoch.
@@ -34,7 +40,7 @@ pub struct Claim {
     pub ids: Vec<(u32, IdHash)>,
 }
 
-/// The change by which the ids of a mirror follow those of its source.
+/// The change by which the ids of a mirror or a restored partition follow those of its source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct IdList {
     /// Ids that were stored before this time are forgotten. Milliseconds since the Unix epoch.
@@ -95,7 +101,7 @@ pub(super) type FormerIds = Vec<(IdHash, Option<StoredId>)>;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JobIds {
     pub(super) all: BTreeMap<IdHash, StoredId>,
-    by_age: BTreeSet<(i64, IdHash)>,
+    pub(super) by_age: BTreeSet<(i64, IdHash)>,
 }
 
 impl JobIds {
@@ -131,13 +137,6 @@ impl JobIds {
             .sum()
     }
 
-    /// The offsets of the cancelled jobs.
-    pub fn cancelled(&self) -> impl Iterator<Item = Offset> {
-        self.all.values().filter_map(|stored| {
-            (stored.removal?.cause == RemovalCause::Cancelled).then_some(stored.offset)
-        })
-    }
-
     /// The ids that were stored before `horizon_ms`, oldest first.
     pub fn expired(&self, horizon_ms: i64) -> impl Iterator<Item = IdHash> {
         self.by_age
@@ -163,6 +162,15 @@ impl JobIds {
                 .first()
                 .map_or(i64::MAX, |(oldest_ms, _)| *oldest_ms),
             added: added.map(|(id, stored)| (*id, *stored)).collect(),
+        }
+    }
+
+    /// The change that replaces any ids with these.
+    #[must_use]
+    pub fn replacement(&self) -> IdList {
+        IdList {
+            horizon_ms: i64::MAX,
+            ..self.after(Offset(0))
         }
     }
 

@@ -137,7 +137,7 @@ pub enum Change {
     Claim(Claim, u32),
     /// Leaves it as it is, and replaces the mark of the mirror.
     Mirror(MirrorMark),
-    /// Leaves it as it is, and changes the ids of a mirror.
+    /// Leaves it as it is, and changes the ids of a mirror or a restored partition.
     Ids(IdList),
     /// Leaves it as it is, and notes that the jobs of these ids are removed.
     Removals(Vec<(IdHash, StoredId)>),

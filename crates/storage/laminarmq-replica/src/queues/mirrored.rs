@@ -4,10 +4,11 @@
 //!   moment finds a state that the source has had.
 //! - The lists of new timetables come first, in entries that have no effect until a ledger names them.
 //! - A step names the state that it replaces, so a late or repeated one has no effect. Only an empty state can return, and the next
-//!   step corrects what a late one has written then.
+//!   step corrects what a late one has written then. Ids have [their own rules](super::mirrored_ids).
 //! - No step may concern a record that the mirror lacks: after a forced promotion, another job gets that offset.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use laminarmq::LogEnv;
@@ -26,6 +27,8 @@ pub struct ShareSnapshot {
     pub term: Term,
     /// The state is committed with this entry, which may still wait for disk space.
     pub last: LogIndex,
+    /// The offset after the last record. The snapshot has the ids of all jobs before it.
+    pub end: Offset,
     /// By share group.
     pub ledgers: BTreeMap<Arc<str>, Ledger>,
     /// The groups that have workers. Only the shard knows them.
@@ -65,8 +68,8 @@ pub enum ShareChange {
         /// Its timetables are in entries of the mirror.
         ledger: Option<Ledger>,
     },
-    /// Changes the ids, if they have this [end](super::JobIds::end).
-    Ids(Offset, IdList),
+    /// Corrects the ids by a list of the source, which has all ids of the jobs at these offsets.
+    Ids(Range<Offset>, IdList),
 }
 
 /// Why a [`ShareStep`] has no effect.
@@ -100,6 +103,7 @@ impl<E: LogEnv> Replica<E> {
         ShareSnapshot {
             term: self.leader_epoch(),
             last: self.last_index(),
+            end: self.end_offset(),
             ledgers,
             with_workers: Vec::new(),
             id_count: ids.count(),
@@ -148,7 +152,13 @@ impl<E: LogEnv> Replica<E> {
                     None => self.propose_checked(group, Change::Delete),
                 }
             }
-            ShareChange::Ids(expected_end, list) => self.propose_ids(expected_end, list),
+            ShareChange::Ids(compared, list) => {
+                require(list.added.len() <= IDS_MAX, ShareStepError::Invalid)?;
+                match self.job_ids().change_for(&list, &compared) {
+                    Some(change) => self.propose_checked(Arc::default(), Change::Ids(change)),
+                    None => Ok(self.last_index()),
+                }
+            }
         }
     }
 
@@ -180,29 +190,6 @@ impl<E: LogEnv> Replica<E> {
             Ledger::starting_at(start, index).amendment_to(wanted)
         };
         self.propose_checked(Arc::clone(group), Change::Amend(amendment))
-    }
-
-    fn propose_ids(
-        &mut self,
-        expected_end: Offset,
-        mut list: IdList,
-    ) -> Result<LogIndex, ShareStepError> {
-        let ids = self.job_ids();
-        require(ids.end() == expected_end, ShareStepError::Stale)?;
-        // A late step must not take an id again that is free.
-        list.added.retain(|(id, new)| {
-            let present = ids.find(*id, list.horizon_ms);
-            present
-                .is_none_or(|present| present.offset != new.offset || present.removal < new.removal)
-        });
-        let expired = ids.expired(list.horizon_ms).count();
-        let is_new = |(id, _): &&_| ids.find(*id, list.horizon_ms).is_none();
-        let count = ids.count() - expired + list.added.iter().filter(is_new).count();
-        require(count <= IDS_MAX, ShareStepError::Invalid)?;
-        if expired == 0 && list.added.is_empty() {
-            return Ok(self.last_index());
-        }
-        self.propose_checked(Arc::default(), Change::Ids(list))
     }
 
     /// An entry that cannot be decoded would stop every replica.

@@ -10,6 +10,7 @@ mod id_proposals;
 mod job_ids;
 mod ledger;
 mod mirrored;
+mod mirrored_ids;
 mod overhead;
 mod replica;
 #[cfg(test)]
@@ -23,6 +24,7 @@ pub use ledger::{
     Timetable, Update, key_hash,
 };
 pub use mirrored::{ShareChange, ShareSnapshot, ShareStep, ShareStepError};
+pub use mirrored_ids::ArrivedIds;
 
 /// Maximum number of share groups of a partition.
 pub const GROUPS_MAX: usize = 64;

@@ -31,7 +31,7 @@ pub(crate) async fn handle(
     let checked = request.topics.iter();
     let checked = Vec::from_iter(checked.map(|topic| check(context, service, topic)));
     let allowed = Vec::from_iter(checked.iter().flatten().flatten());
-    service.back_up(&allowed).await;
+    service.prepare_trims(&allowed).await;
 
     let until = Instant::now() + change_wait_of(request.timeout_ms, CHANGE_WAIT_MAX);
     let mut topics = Vec::with_capacity(request.topics.len());

@@ -73,7 +73,7 @@ pub(super) async fn partitions(
                 .await?;
         }
         for (group, mut copy) in std::mem::take(&mut copies) {
-            let Pass::Last(old) = copy.end_pass().await? else {
+            let Pass::Last(old, ids) = copy.end_pass().await? else {
                 copies.insert(group, copy);
                 continue;
             };
@@ -82,6 +82,7 @@ pub(super) async fn partitions(
                 .await?;
             copy.target.flush(copy.source.bookmark()).await?;
             ledgers::restore(archive, group, old, topic, &copy.target).await?;
+            ledgers::restore_ids(&ids, &copy.target).await?;
             if let Some(tier) = archive.tier(copy.number) {
                 let step = ImportStep::Tier(Arc::clone(tier));
                 copy.target.commit(step).await?;

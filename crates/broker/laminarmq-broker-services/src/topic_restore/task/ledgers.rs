@@ -1,11 +1,11 @@
-//! Gives the share groups of a restored partition their unfinished jobs. It replaces what an earlier attempt has written.
+//! Gives the share groups of a restored partition their unfinished jobs, and its jobs their ids. It replaces what an earlier attempt has written.
 
 use super::target::Target;
 use crate::topic_restore::{Archive, RestoreError};
 use laminarmq_backup::Entry;
 use laminarmq_metadata::TopicImage;
 use laminarmq_replica::import::ImportStep;
-use laminarmq_replica::queues::{Amendment, Change, DueJob, Ledger, Update};
+use laminarmq_replica::queues::{Amendment, Change, DueJob, JobIds, Ledger, Update};
 use laminarmq_replica::{EntryKind, GroupId, LogIndex};
 use laminarmq_types::ShardError;
 use laminarmq_types::features::Feature;
@@ -52,6 +52,14 @@ pub(super) async fn restore(
         update(target, group, Change::Amend(amendment)).await?;
     }
     copy_timetables(archive, old_log, &ledgers, target).await
+}
+
+/// Before the feature level of [`Feature::Standby`], no entry can list ids.
+pub(super) async fn restore_ids(ids: &JobIds, target: &Target<'_>) -> Result<(), ShardError> {
+    if ids.count() == 0 || !target.node.image().level().has(Feature::Standby) {
+        return Ok(());
+    }
+    update(target, &Arc::default(), Change::Ids(ids.replacement())).await
 }
 
 fn needs_job_control(ledger: &Ledger) -> bool {

@@ -31,7 +31,7 @@ impl<E: LogEnv> From<FetchError> for Step<E> {
 }
 
 impl Dispatcher {
-    /// Continues a [`Request::Purge`] or a [`Request::Job`]. Pass the same request until it is served or has failed.
+    /// Continues a [`Request::Purge`], a [`Request::PrepareTrim`] or a [`Request::Job`]. Pass the same request until it is served or has failed.
     pub(crate) fn step<E: LogEnv>(
         &mut self,
         request: &Request,
@@ -43,6 +43,7 @@ impl Dispatcher {
             (Some(error), _) => Err(Step::Unreadable(error.to_string())),
             _ if self.lookup.is_reading => Err(Step::Wait),
             (None, Request::Purge(end, ids)) => self.purge(*end, *ids, replica),
+            (None, Request::PrepareTrim(to)) => self.prepare_trim(*to, replica),
             (None, Request::Job(offset, action)) => {
                 self.act_on_job(*offset, *action, room, replica)
             }

@@ -225,7 +225,9 @@ impl Dispatcher {
                 Now(Answer::Found(stored.map(|stored| stored.offset)))
             }
             Request::Candidates(from) => Now(Answer::Candidates(self.plan_search(from, replica)?)),
-            Request::Purge(..) | Request::Job(..) => unreachable!("these are served in steps"),
+            Request::Purge(..) | Request::PrepareTrim(_) | Request::Job(..) => {
+                unreachable!("these are served in steps")
+            }
             Request::Describe => {
                 self.tidy();
                 self.sweep_ids(replica);

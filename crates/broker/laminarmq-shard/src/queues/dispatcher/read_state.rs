@@ -88,6 +88,8 @@ pub(super) struct Lookup {
     pub(super) searched: BTreeSet<LogIndex>,
     /// The number of ids that a purge has kept or freed so far.
     pub(super) id_count: u64,
+    /// The number of jobs that a purge has removed, and that are not in the totals.
+    pub(super) job_count: u64,
 }
 
 impl Lookup {

@@ -1,12 +1,12 @@
-//! Removes all jobs before an offset: for a purge, and after a trim of the log.
+//! Removes all jobs before an offset: for a purge, and before and after a trim of the log.
 //!
 //! The ids of removed jobs change before the ledger does. So a request that is repeated after a change of leader still finds its jobs.
 
 use super::{Dispatcher, Served, Step};
 use crate::queues::request::Answer;
 use laminarmq::LogEnv;
-use laminarmq_replica::queues::{JobIds, Removal, RemovalCause, StoredId};
-use laminarmq_replica::{LogIndex, Offset, ProposeError, Replica};
+use laminarmq_replica::queues::{Removal, RemovalCause, StoredId};
+use laminarmq_replica::{LogIndex, Offset, ProposeError, Replica, TrimTo};
 use laminarmq_types::queues::RemovedIds;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -42,11 +42,13 @@ impl Dispatcher {
             .job_ids()
             .start()
             .filter(|_| self.policy.notes_removals);
-        self.remove_before(end, first_id.map_or(end, |first| first.min(end)));
+        self.lookup.job_count +=
+            self.remove_before(end, first_id.map_or(end, |first| first.min(end)));
         while let Some(index) = self.timetable_with_jobs_before(end) {
             let mut jobs = self.look_up_timetable(index, replica)?;
             let removed = jobs.extract_if(.., |job| job.offset < end);
             let removed = BTreeSet::from_iter(removed.map(|job| job.offset));
+            self.lookup.job_count += removed.len() as u64;
             let is_removed = |stored: &StoredId| removed.contains(&stored.offset);
             self.lookup.id_count += self
                 .note_removal(removal, replica, is_removed)
@@ -57,6 +59,21 @@ impl Dispatcher {
         // The answer must follow the commit of the ids too, also of expired ones.
         self.needs_update |= first_id.is_some();
         Ok(Served::AfterCommit(Answer::Purged(self.lookup.id_count)))
+    }
+
+    /// Does nothing for a trim that is invalid.
+    pub(super) fn prepare_trim<E: LogEnv>(
+        &mut self,
+        to: TrimTo,
+        replica: &mut Replica<E>,
+    ) -> Result<Served<E>, Step<E>> {
+        let has_ids = self.policy.notes_removals && replica.job_ids().count() > 0;
+        let Some((_, end)) = replica.start_after(to).ok().filter(|_| has_ids) else {
+            return Ok(Served::Now(Answer::Purged(0)));
+        };
+        let result = self.purge(end, RemovedIds::Keep, replica);
+        self.totals.dropped += std::mem::take(&mut self.lookup.job_count);
+        result
     }
 
     /// Returns the number of the selected ids that have not expired.
@@ -92,6 +109,9 @@ impl Dispatcher {
     }
 
     /// The unfinished jobs before the start count as purged. The ids of a mirror follow its source.
+    ///
+    /// If the trim was not [prepared](Self::prepare_trim), it may have deleted the lists of timetables. All jobs in their ranges
+    /// then count as unfinished, so that an operator can free the id of every job that has not run.
     fn note_trimmed<E: LogEnv>(
         &self,
         start: Offset,
@@ -103,7 +123,7 @@ impl Dispatcher {
         if !removes_jobs || replica.is_mirror() {
             return Ok(());
         }
-        let listed = self.listed_without_finished(replica.job_ids());
+        let listed = self.listed_offsets();
         let is_unfinished = |offset: Offset| {
             let next = listed.partition_point(|offsets| offsets.end <= offset);
             offset >= self.cursor
@@ -117,29 +137,20 @@ impl Dispatcher {
         self.note_removal(removal, replica, is_removed).map(drop)
     }
 
-    /// The ranges of timetables in which no worker has finished a job, in ascending order.
-    ///
-    /// A trim may have deleted the lists, so the jobs are counted: each offset must have an unfinished or a cancelled one.
-    fn listed_without_finished(&self, ids: &JobIds) -> Vec<Range<Offset>> {
+    /// The ranges of the timetables, joined where they overlap, in ascending order.
+    fn listed_offsets(&self) -> Vec<Range<Offset>> {
         let mut timetables = Vec::from_iter(self.timetables.all().values());
         timetables.sort_by_key(|timetable| timetable.offsets.start);
-        let mut joined: Vec<(Range<Offset>, u64)> = Vec::new();
+        let mut joined: Vec<Range<Offset>> = Vec::new();
         for timetable in timetables {
             match joined.last_mut() {
-                Some((offsets, count)) if timetable.offsets.start < offsets.end => {
+                Some(offsets) if timetable.offsets.start < offsets.end => {
                     offsets.end = offsets.end.max(timetable.offsets.end);
-                    *count += u64::from(timetable.remaining);
                 }
-                _ => joined.push((timetable.offsets.clone(), timetable.remaining.into())),
+                _ => joined.push(timetable.offsets.clone()),
             }
         }
-        let cancelled = BTreeSet::from_iter(ids.cancelled());
-        joined.retain(|(offsets, listed)| {
-            let loaded = self.jobs.offsets(offsets.clone()).count();
-            let others = loaded + cancelled.range(offsets.clone()).count();
-            listed + others as u64 == offsets.end.get() - offsets.start.get()
-        });
-        joined.into_iter().map(|(offsets, _)| offsets).collect()
+        joined
     }
 
     /// Returns the number of removed jobs, in which each unread offset counts. Timetables with jobs from `listed_end` on stay.

@@ -160,6 +160,39 @@ fn purge_frees_the_ids_of_its_jobs_wherever_they_wait() {
 }
 
 #[test]
+fn trim_leaves_no_id_of_an_unfinished_job_taken() {
+    for is_prepared in [true, false] {
+        let mut queue = Queue::with(Policy::QUEUE, 0);
+        // Finished jobs and duplicates are within the range of a timetable.
+        for (ids, due_ms) in [
+            (0..2000, Some(60_000)),
+            (2000..2010, None),
+            (1990..5000, Some(60_000)),
+        ] {
+            queue.send_due_ids(ids, due_ms).unwrap();
+        }
+        assert_eq!(queue.work_off(Outcome::Accept).len(), 10);
+        let ledger = &queue.cluster.replica(1).ledgers()["mails"];
+        assert!(!ledger.timetables.is_empty());
+        queue.ask(Request::PrepareTrim(TrimTo::Offset(Offset(9000))));
+        assert_eq!(queue.progress().delayed, 4990, "that trim is invalid");
+        let to = TrimTo::HighWatermark;
+        if is_prepared {
+            queue.ask(Request::PrepareTrim(to));
+        }
+        let (group, reply) = (ONE, 0);
+        queue.cluster.input(1, Input::Trim { group, to, reply });
+        assert_eq!(queue.progress().totals.dropped, 4990);
+        queue.ask(Request::Purge(Offset(u64::MAX), RemovedIds::Free));
+        let first = queue.send_ids(0..5000).unwrap();
+        let mut stored = queue.work_off(Outcome::Accept);
+        stored.retain(|offset| is_prepared || !(2000..2010).contains(&(offset - first)));
+        let unfinished = (0..2000).chain(2010..5000).map(|id| first + id);
+        assert!(stored.into_iter().eq(unfinished), "{is_prepared}");
+    }
+}
+
+#[test]
 fn search_skips_the_finished_jobs_between_unfinished_ones() {
     let mut queue = Queue::with(Policy::QUEUE, 0);
     for (count, due_ms) in [(1, Some(60_000)), (3000, None), (1, Some(60_000))] {

@@ -119,7 +119,7 @@ impl Queue {
         }
         for change in [
             replacement(None, ledger),
-            ShareChange::Ids(Offset(0), snapshot.ids),
+            ShareChange::Ids(Offset(0)..snapshot.end, snapshot.ids),
         ] {
             mirror.write(change).unwrap().unwrap();
         }

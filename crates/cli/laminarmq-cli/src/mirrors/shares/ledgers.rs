@@ -33,6 +33,10 @@ struct Before {
     terms: [u32; 2],
     /// For the index of a timetable in the source, that of its copy.
     lists: BTreeMap<u64, u64>,
+    /// The ids of the jobs before this offset are those of the source. The target has taken later ones from their records.
+    ids_compared: u64,
+    /// Those of the source and of the target, if they differed before the last copy of ids.
+    unequal_ids: Option<[IdsVersion; 2]>,
 }
 
 /// It changes with the state.
@@ -160,13 +164,14 @@ impl<'a> Reading<'a> {
         {
             return Ok(None);
         }
-        let source = describe(
-            &mirror.source,
-            name,
-            source_id(&partition),
-            Some(target.ids_end),
-        )
-        .await?;
+        if target.end.is_none() {
+            before.ids_compared = target.ids_end;
+        } else if target.term != before.terms[1] {
+            // The target may have been restored.
+            before.ids_compared = 0;
+        }
+        let ids_from = Some(before.ids_compared);
+        let source = describe(&mirror.source, name, source_id(&partition), ids_from).await?;
         let terms = [source.term, target.term];
         let indexes = BTreeSet::from_iter(
             source
@@ -191,14 +196,11 @@ impl<'a> Reading<'a> {
     /// A change that fails does not hold back the others.
     async fn write(&mut self, scope: &Scope<'_>, starts: &Starts) -> Result<(), Hold> {
         let versions = [Version::of(&self.source), Version::of(&self.target)];
-        let mut is_equal = versions[0].ids == versions[1].ids;
+        let ids = versions.clone().map(|version| version.ids);
+        let mut is_equal = ids[0] == ids[1] && self.before.ids_compared >= self.target.ids_end;
         let mut result = Ok(());
         if !is_equal {
-            let (expected, ids) = (self.target.ids_end, self.source.ids.clone());
-            result = self
-                .send(&ShareChange::Ids { expected, ids })
-                .await
-                .map(drop);
+            result = self.write_ids(ids).await;
         }
         let groups = self.source.ledgers.keys().chain(self.target.ledgers.keys());
         let groups = BTreeSet::from_iter(
@@ -229,6 +231,25 @@ impl<'a> Reading<'a> {
         is_equal &= selected.all(|group| scope.follows(starts, group, &topic.name, *number));
         self.before.equal = (is_equal && result.is_ok()).then_some(versions);
         result
+    }
+
+    /// `versions` are those of the source and of the target.
+    async fn write_ids(&mut self, versions: [IdsVersion; 2]) -> Result<(), Hold> {
+        // A leader of the source that was replaced may lack records that the target has.
+        let source_end = self.source.end.unwrap_or(u64::MAX);
+        let end = self.target.end.map(|end| end.min(source_end));
+        let change = ShareChange::Ids {
+            expected: self.target.ids_end,
+            ids: self.source.ids.clone(),
+            compared: end.map(|end| self.before.ids_compared..end),
+        };
+        self.send(&change).await?;
+        // A copied job can displace the id of a job that was compared before. The next pass then compares all.
+        let unequal = (versions[0] != versions[1]).then_some(versions);
+        let is_stuck = unequal.is_some() && unequal == self.before.unequal_ids;
+        self.before.ids_compared = end.filter(|_| !is_stuck).unwrap_or(0);
+        self.before.unequal_ids = unequal;
+        Ok(())
     }
 
     /// Returns the index of the last change of the ledger.

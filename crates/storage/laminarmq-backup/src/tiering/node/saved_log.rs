@@ -91,7 +91,7 @@ impl SavedLog {
                 let mut of_points = self.decisions.iter().flatten();
                 of_points.any(|decisions| decisions.is_committed(open.into()))
             };
-            if let Pass::Last(_) = source.end_pass(is_committed).map_err(invalid)? {
+            if let Pass::Last(..) = source.end_pass(is_committed).map_err(invalid)? {
                 return Ok(());
             }
         }

@@ -74,6 +74,24 @@ impl Mirror {
 
     /// A batch without records takes the offsets up to `until`.
     fn propose_mark(&mut self, until: u64, is_finished: bool) {
+        self.propose_with_ids(until, is_finished, ArrivedIds::default());
+    }
+
+    /// Appends a job for each number, which is its id.
+    fn arrive(&mut self, now_ms: i64, ids: impl IntoIterator<Item = usize>) {
+        let end = self.replica.end_offset().get();
+        let ids = Vec::from_iter((end..).map(Offset).zip(ids.into_iter().map(id)));
+        self.propose_with_ids(end + ids.len() as u64, false, ArrivedIds::new(now_ms, ids));
+        self.settle();
+    }
+
+    /// The offset and the time of an id.
+    fn find(&self, number: usize) -> Option<(u64, i64)> {
+        let stored = self.replica.job_ids().find(id(number), i64::MIN)?;
+        Some((stored.offset.get(), stored.stored_ms))
+    }
+
+    fn propose_with_ids(&mut self, until: u64, is_finished: bool, ids: ArrivedIds) {
         let at = self.replica.mirror_state().unwrap().at;
         let mark = MirrorMark {
             generation: 1,
@@ -82,7 +100,7 @@ impl Mirror {
             bookmark: "".into(),
         };
         let step = MirrorStep::new(at.end, mark, &Bytes::new(), &BatchLimits::default());
-        let step = ImportStep::Mirror(step.unwrap());
+        let step = ImportStep::Mirror(step.unwrap().with_ids(ids));
         self.replica
             .propose_import(Import { at, step }, Token(until))
             .unwrap();
@@ -144,6 +162,10 @@ fn with_timetable(mut ledger: Ledger, index: LogIndex, offsets: &[u64]) -> Ledge
     ledger
 }
 
+fn id(number: usize) -> IdHash {
+    IdHash::of(&number.to_le_bytes())
+}
+
 fn first_id(offset: u64) -> ShareChange {
     let stored = StoredId {
         removal: None,
@@ -152,7 +174,7 @@ fn first_id(offset: u64) -> ShareChange {
     };
     let added = vec![(IdHash::of(b"order-7"), stored)];
     ShareChange::Ids(
-        Offset(0),
+        Offset(0)..Offset(offset + 1),
         IdList {
             horizon_ms: 0,
             added,
@@ -193,10 +215,8 @@ fn step_is_rejected_until_its_jobs_are_committed() {
 #[test]
 fn repeated_step_and_that_of_another_leader_or_mirror_are_stale() {
     let mut mirror = Mirror::ending_at(10);
-    let repeated = [mirror.replacement(ledger(5, &[2])), first_id(3)].map(|change| {
-        mirror.write(change.clone());
-        mirror.step(change)
-    });
+    let repeated = mirror.step(mirror.replacement(ledger(5, &[2])));
+    mirror.write(repeated.change.clone());
     let next = mirror.step(mirror.replacement(ledger(6, &[])));
     let foreign = [
         ShareStep {
@@ -208,7 +228,7 @@ fn repeated_step_and_that_of_another_leader_or_mirror_are_stale() {
             ..next.clone()
         },
     ];
-    for step in repeated.into_iter().chain(foreign) {
+    for step in foreign.into_iter().chain([repeated]) {
         assert!(matches!(mirror.rejection(step), ShareStepError::Stale));
     }
     mirror.propose_mark(10, true);
@@ -308,4 +328,48 @@ fn snapshot_is_not_committed_while_its_ledger_waits_for_disk_space() {
     mirror.replica.retry();
     mirror.settle();
     assert!(mirror.replica.is_visible(snapshot.last));
+}
+
+#[test]
+fn list_of_the_source_corrects_only_the_ids_that_it_has_seen() {
+    let mut mirror = Mirror::ending_at(0);
+    mirror.arrive(900, [0, 1, 2]);
+    mirror.arrive(20, [2, 3]);
+    // The source has seen the first three jobs, and the id of the first one has expired.
+    let listed = [1, 2].map(|number| {
+        let stored = StoredId {
+            offset: Offset(number as u64),
+            stored_ms: 50,
+            removal: None,
+        };
+        (id(number), stored)
+    });
+    let list = IdList {
+        horizon_ms: 50,
+        added: listed.into(),
+    };
+    let change = ShareChange::Ids(Offset(0)..Offset(3), list);
+    let index = mirror.write(change.clone());
+    assert_eq!(
+        mirror.write(change),
+        index,
+        "a repeated list writes nothing"
+    );
+    mirror = mirror.reopen();
+    assert_eq!(
+        [0, 1, 2, 3].map(|number| mirror.find(number)),
+        [None, Some((1, 50)), Some((3, 20)), Some((4, 20))]
+    );
+}
+
+#[test]
+fn mirror_with_too_many_ids_forgets_the_oldest() {
+    let mut mirror = Mirror::ending_at(0);
+    mirror.arrive(1, [0]);
+    mirror.arrive(2, [1]);
+    mirror.arrive(3, 2..IDS_MAX);
+    mirror.arrive(4, [0, IDS_MAX]);
+    assert_eq!(mirror.replica.job_ids().count(), IDS_MAX);
+    let known = [0, 1, 2, IDS_MAX].map(|number| mirror.find(number).is_some());
+    assert_eq!(known, [true, false, true, true]);
 }
