@@ -14,8 +14,10 @@ use laminarmq_metadata::{
     OpenReplicas, Outcome, Reassignment, StoredReplica, Topic, TopicPartition, lacks_end,
     local_changes, tuning,
 };
-use laminarmq_replica::{GroupId, GroupState, RaftStateFile, Replica, ReplicaConfig, ReplicaId};
-use laminarmq_shard::queues::QueueBudget;
+use laminarmq_replica::{
+    GroupId, GroupState, Offset, RaftStateFile, Replica, ReplicaConfig, ReplicaId,
+};
+use laminarmq_shard::queues::{QueueBudget, QueueRetention};
 use laminarmq_shard::space::Keeper;
 use laminarmq_shard::{AssignedPartition, CacheLimits, Input, Readiness, Shard};
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
@@ -428,10 +430,11 @@ impl World {
             let inputs = topic.partitions.iter().map(|it| Input::Retain {
                 group: it.group,
                 retention,
-                queue: settings
-                    .queue
-                    .is_declared
-                    .then(|| topic.name.as_str().into()),
+                // No consumer group reads a queue.
+                queue: settings.queue.is_declared.then(|| QueueRetention {
+                    name: topic.name.as_str().into(),
+                    unread_from: Offset(u64::MAX),
+                }),
                 now_ms: now.expiry_ms,
                 latest_ms,
                 steady: now.mono,

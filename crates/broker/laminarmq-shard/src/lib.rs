@@ -293,8 +293,8 @@ pub enum Input<O: ShardTypeConfig> {
         group: GroupId,
         /// The retention limits.
         retention: Retention,
-        /// For a declared queue: its share group, whose unfinished jobs stay. The limit of size then rejects producers.
-        queue: Option<Arc<str>>,
+        /// Set for a declared queue, whose unfinished jobs stay. The limit of size then rejects producers.
+        queue: Option<queues::QueueRetention>,
         /// The current time for retention, in milliseconds since the Unix epoch.
         now_ms: i64,
         /// Upper bound of the current time. Later timestamps are invalid and are ignored for retention.

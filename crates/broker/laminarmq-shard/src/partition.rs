@@ -32,7 +32,7 @@ use super::{
 };
 use crate::backup::hold::BackupHold;
 use crate::envelope::Envelope;
-use crate::queues::capacity::QueueCapacity;
+use crate::queues::capacity::{QueueCapacity, QueueRetention};
 use crate::queues::share_groups::{Outbox, QueueResources, ShareGroups};
 use crate::space::{DiskSpace, SpaceCharge};
 use crate::tiering::state::Tiering;
@@ -291,15 +291,16 @@ impl<O: ShardTypeConfig> Partition<O> {
     pub(super) fn retain(
         &mut self,
         rules: &Retention,
-        queue: Option<Arc<str>>,
+        queue: Option<QueueRetention>,
         time: &RetentionTime,
         reply: O::TrimReply,
         token: &mut Token,
         out: &mut Outputs<O>,
     ) {
         let budget = &self.queue_resources.budget;
+        let unread_from = queue.as_ref().map_or(Offset(0), |queue| queue.unread_from);
         self.queue_capacity = queue
-            .map(|name| Box::new(QueueCapacity::new(name, rules.bytes, budget, &self.replica)));
+            .map(|queue| QueueCapacity::new(queue.name, rules.bytes, budget, &self.replica).into());
         self.set_local_retention(rules.local);
         self.evict_if_damaged(token);
         if self.replica.is_damaged() && !self.replica.is_only_member() {
@@ -335,7 +336,8 @@ impl<O: ShardTypeConfig> Partition<O> {
         if rules.is_suspended {
             plan.trim = None;
         } else if let Some(capacity) = &self.queue_capacity {
-            plan.trim = capacity.limit(plan.trim, &segments, &self.replica, &*self.space);
+            let space = &*self.space;
+            plan.trim = capacity.limit(plan.trim, unread_from, &segments, &self.replica, space);
         }
         if plan.roll && !self.batches_wait_for_room() {
             self.replica.roll_next();

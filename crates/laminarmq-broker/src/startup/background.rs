@@ -108,6 +108,7 @@ pub(super) fn start_periodic(
     tasks.spawn("retention", retention::run(it()));
     tasks.spawn("queue timers", queues::tasks::send_clocks(it()));
     tasks.spawn("queue checks", queues::tasks::check(it()));
+    tasks.spawn("queue readers", queues::tasks::follow_readers(it()));
     tasks.spawn("queue tier reads", queues::tasks::read_tiers(it()));
     tasks.spawn("dead letters", queues::tasks::move_dead_letters(it()));
     tasks.spawn("growth", growth::run(it()));

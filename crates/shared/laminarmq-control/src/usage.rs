@@ -55,6 +55,17 @@ pub enum UsageRequest {
     LostBy(ConfigChange),
     /// Returns the [`OffsetGaps`](crate::losses::OffsetGaps) of the partitions of a topic, by their numbers. From level 25.
     Gaps(String),
+    /// Returns the [`ReadPositions`] of the consumer groups that the node coordinates. From level 26.
+    ReadPositions,
+}
+
+/// How far some consumer groups have read the queues. Partitions are named by the ids of their Raft groups.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct ReadPositions {
+    /// The partitions of `__consumer_offsets` whose groups count.
+    pub coordinated: Vec<u64>,
+    /// For each partition of a queue, the first offset that one of those groups has not read; `u64::MAX` if none reads the queue.
+    pub unread_from: BTreeMap<u64, u64>,
 }
 
 /// What a command is about to delete.

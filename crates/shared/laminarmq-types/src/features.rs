@@ -106,6 +106,8 @@ pub enum Feature {
     FreeIds,
     /// Marks on topics whose replication factor or retention came from a default, and the commands that make them follow it.
     FollowedDefaults,
+    /// The request between nodes for how far consumer groups have read the queues.
+    ReadPositions,
 }
 
 impl Feature {
@@ -148,7 +150,7 @@ impl Feature {
             Self::CursorEpochs | Self::Standby | Self::TierSlices | Self::FreeIds => {
                 FeatureLevel(25)
             }
-            Self::FollowedDefaults => FeatureLevel(26),
+            Self::FollowedDefaults | Self::ReadPositions => FeatureLevel(26),
         }
     }
 }

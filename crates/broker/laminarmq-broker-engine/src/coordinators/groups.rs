@@ -1,5 +1,6 @@
 //! The group coordinators of a node.
 
+use super::handle::ServedGroups;
 use super::interface::{CoordinatorWiring, Coordinators, Outbox, perform};
 use crate::errands::{Errand, Errands};
 use laminarmq_broker_node::base::env::Env;
@@ -122,6 +123,14 @@ impl GroupCoordinators {
             all.extend(list(*group, coordinator).ok_or(GroupError::Loading)?);
         }
         Ok(all)
+    }
+
+    pub(super) fn served(&self) -> Result<Vec<ServedGroups>, GroupError> {
+        self.of_all(|partition, coordinator| {
+            let groups = coordinator.overview()?;
+            let served = ServedGroups { partition, groups };
+            Some(Vec::from_iter(coordinator.is_active().then_some(served)))
+        })
     }
 
     /// Fails the pending requests, so that their clients look up another coordinator.

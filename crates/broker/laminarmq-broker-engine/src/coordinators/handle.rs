@@ -10,6 +10,13 @@ use laminarmq_types::transactions::{Ending, Ticket, TransactionError, Verdict};
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 
+/// All groups of a partition of `__consumer_offsets`.
+#[derive(Debug)]
+pub struct ServedGroups {
+    pub partition: GroupId,
+    pub groups: Vec<GroupOverview>,
+}
+
 /// A request to the service.
 #[derive(Debug)]
 pub enum ServiceRequest {
@@ -24,6 +31,8 @@ pub enum ServiceRequest {
     Overview {
         reply: oneshot::Sender<Result<Vec<GroupOverview>, GroupError>>,
     },
+    /// As [`Self::Overview`], for each partition of `__consumer_offsets` whose groups this node serves.
+    ServedGroups(oneshot::Sender<Result<Vec<ServedGroups>, GroupError>>),
     /// Ends a transaction in a partition of `__consumer_offsets`. The response is that of a commit.
     Mark(GroupId, Ending, oneshot::Sender<Answer>),
     /// The result of an [`Errand::OfGroups`](crate::errands::Errand::OfGroups).
@@ -66,6 +75,11 @@ impl GroupsHandle {
     pub async fn overview(&self) -> Result<Vec<GroupOverview>, GroupError> {
         self.ask_all(|reply| ServiceRequest::Overview { reply })
             .await
+    }
+
+    /// As [`Self::overview`], for a caller that must know which groups are missing.
+    pub async fn served_groups(&self) -> Result<Vec<ServedGroups>, GroupError> {
+        self.ask_all(ServiceRequest::ServedGroups).await
     }
 
     /// Sends a request with a reply handle. `None`: the handle was dropped, or the service has stopped.

@@ -6,7 +6,7 @@ mod interface;
 mod service;
 mod transactions;
 
-pub use handle::{GroupsHandle, ServiceRequest};
+pub use handle::{GroupsHandle, ServedGroups, ServiceRequest};
 pub use interface::CoordinatorWiring;
 pub use service::CoordinatorService;
 pub use transactions::TransactionRequest;

@@ -233,6 +233,7 @@ impl CoordinatorService {
             ServiceRequest::Overview { reply } => {
                 let _ = reply.send(groups.of_all(|_, coordinator| coordinator.overview()));
             }
+            ServiceRequest::ServedGroups(reply) => drop(reply.send(groups.served())),
             ServiceRequest::Mark(group, ending, reply) => {
                 groups.coordinate(group, outbox, |it, out| it.mark(&ending, reply, out));
             }

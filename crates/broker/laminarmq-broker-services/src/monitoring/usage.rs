@@ -5,6 +5,7 @@ use super::search::matches;
 use crate::configs::losses;
 use crate::disks::freed_space;
 use crate::partitions::PartitionService;
+use crate::queues::tasks::readers;
 use crate::security::access::{Cluster, Denied, Group, Permit, Topic, op};
 use crate::{NodeContext, RequestContext, groups};
 use laminarmq_broker_node::cluster::LogBound;
@@ -83,6 +84,11 @@ pub(crate) async fn handle(
         UsageRequest::FreedBy(deletions) => json!(freed_space::preview(context, deletions).await?),
         UsageRequest::LostBy(change) => json!(Box::pin(losses::preview(context, change)).await?),
         UsageRequest::Gaps(topic) => json!(Box::pin(gaps(context, &topic)).await?),
+        UsageRequest::ReadPositions => {
+            may_describe_node()?;
+            let positions = readers::of_node(node).await;
+            json!(positions.map_err(ControlError::unavailable)?)
+        }
         UsageRequest::GroupHistory(group) => {
             context.permit(op::Describe, Group(&group))?;
             json!(history.lag_of(&group, now_ms))

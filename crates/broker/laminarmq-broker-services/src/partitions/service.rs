@@ -8,6 +8,7 @@ use laminarmq_broker_node::net::ClientInfo;
 use laminarmq_metadata::Image;
 use laminarmq_replica::{GroupId, Offset};
 use laminarmq_shard::Input;
+use laminarmq_shard::queues::QueueRetention;
 use laminarmq_types::ShardError;
 use laminarmq_types::retention::Retention;
 use laminarmq_types::topic_names::is_internal;
@@ -125,7 +126,10 @@ impl<'a> PartitionService<'a> {
         let before = route.watch.status().start_offset;
         let now = self.context.time.now();
         // By the latest metadata, since the topic may have become a queue during a long check.
-        let queue = self.context.image().queue(topic).map(|_| topic.into());
+        let queue = self.context.image().queue(topic).map(|_| QueueRetention {
+            name: topic.into(),
+            unread_from: self.context.queues.read_positions.unread_from(group),
+        });
         let input = |group, reply| Input::Retain {
             group,
             retention,

@@ -6,7 +6,7 @@
 //! | [`groups`] | The members and the offsets of share groups, through their coordinators. |
 //! | [`leaders`] | Takes a request about jobs to the leaders of partitions, on any node. |
 //! | `partitions` | Takes such a request to the shards of this node, and reads the jobs. |
-//! | [`tasks`] | Timers, periodic checks and dead letters. |
+//! | [`tasks`] | Timers, periodic checks, dead letters, and the positions of consumer groups. |
 //! | `batch_checks`, `key_placement` | Check the jobs of a batch before it is appended. |
 
 pub(crate) mod batch_checks;
@@ -18,6 +18,7 @@ pub mod leaders;
 pub mod limits;
 pub mod metrics;
 mod partitions;
+pub(crate) mod read_positions;
 pub(crate) mod reports;
 pub(crate) mod seen_keys;
 pub(crate) mod signals;

@@ -1,5 +1,6 @@
 //! The state that the services, the tasks and the shards of a node share for queues.
 
+use super::read_positions::KnownPositions;
 use super::reports::QueueReports;
 use super::seen_keys::SeenKeys;
 use super::signals::QueueSignals;
@@ -12,6 +13,7 @@ pub struct Queues {
     pub budget: Arc<QueueBudget>,
     pub signals: Arc<QueueSignals>,
     pub reports: QueueReports,
+    pub(crate) read_positions: KnownPositions,
     pub(crate) seen_keys: SeenKeys,
     pub(super) watchers: JobWatchers,
 }
@@ -22,6 +24,7 @@ impl Queues {
             budget,
             signals: Arc::default(),
             reports: QueueReports::default(),
+            read_positions: KnownPositions::default(),
             seen_keys: SeenKeys::default(),
             watchers: JobWatchers::new(),
         }

@@ -7,6 +7,7 @@ use crate::queues::{Charge, QueueBudget, backlog};
 use crate::space::{DiskSpace, Level};
 use laminarmq::{LogEnv, SegmentInfo};
 use laminarmq_kafka::batch::CheckedBatch;
+use laminarmq_replica::queues::Ledger;
 use laminarmq_replica::{LogIndex, Offset, Replica, TrimTo};
 use laminarmq_types::ShardError;
 use laminarmq_types::queues::dead_letter::TOPIC_PREFIX;
@@ -17,6 +18,25 @@ const OUTCOME_BYTES_PER_JOB: u64 = 256;
 
 /// So many bytes of jobs may become dead letters before the first segment can be deleted: two segments of `queue create`.
 const DEAD_LETTER_BYTES_MAX: u64 = 32 << 20;
+
+/// What the retention of a declared queue must know besides its limits.
+#[derive(Debug, Clone)]
+pub struct QueueRetention {
+    /// The share group of the queue.
+    pub name: Arc<str>,
+    /// Every consumer group has read the records before this offset. It is 0 if their offsets are unknown.
+    pub unread_from: Offset,
+}
+
+impl QueueBudget {
+    /// Whether queues delete finished jobs before their retention ends, to keep space for finishing the others.
+    pub fn is_short_of(&self, space: &dyn DiskSpace) -> bool {
+        space.level() != Level::Open
+            || space.has_full_nodes()
+            || space.spare_bytes() < 2 * DEAD_LETTER_BYTES_MAX
+            || self.needs_all_of(space.spare_bytes() / 2)
+    }
+}
 
 /// The unfinished jobs.
 #[derive(Debug, Clone, Copy, Default)]
@@ -129,25 +149,22 @@ impl QueueCapacity {
         }
     }
 
-    /// Limits the trim that retention has planned to finished jobs. If disk space is short, all of these go.
+    /// Limits the trim that retention has planned to finished jobs. If disk space is short, those that all groups have passed go
+    /// too. Consumer groups have read the records before `unread_from`.
     pub(crate) fn limit<E: LogEnv>(
         &self,
         planned: Option<TrimTo>,
+        unread_from: Offset,
         segments: &[SegmentInfo],
         replica: &Replica<E>,
         space: &dyn DiskSpace,
     ) -> Option<TrimTo> {
-        let is_short = space.level() != Level::Open
-            || space.has_full_nodes()
-            || space.spare_bytes() < 2 * DEAD_LETTER_BYTES_MAX
-            || self.charge.budget().needs_all_of(space.spare_bytes() / 2);
-        let (_, expired) = replica
-            .start_after(if is_short {
-                TrimTo::HighWatermark
-            } else {
-                planned?
-            })
-            .ok()?;
+        let start_after = |to| replica.start_after(to).ok().map(|(_, offset)| offset);
+        let passed = self.charge.budget().is_short_of(space).then(|| {
+            let share_groups = replica.ledgers().values().map(Ledger::start_offset);
+            share_groups.fold(unread_from, Offset::min)
+        });
+        let expired = planned.and_then(start_after).max(passed)?;
         let trim = TrimTo::Offset(expired.min(self.oldest_job(replica)));
         let (first, offset) = replica.start_after(trim).ok()?;
         // Queues are checked often, and each trim writes a checkpoint.

@@ -32,6 +32,7 @@ mod waiters;
 
 pub use budget::QueueBudget;
 pub(crate) use budget::{Charge, Room, Usage};
+pub use capacity::QueueRetention;
 pub(crate) use dispatcher::{Dispatcher, Served, Step};
 pub use laminarmq_replica::queues::{Failure, Holder};
 pub use limits::QueueLimits;

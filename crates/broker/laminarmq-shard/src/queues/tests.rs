@@ -7,7 +7,7 @@ use crate::queues::limits::HANDOVER_TICKS;
 use crate::queues::records::each_job;
 use crate::queues::{
     Acknowledgement, Acquire, AcquireMode, Amount, Answer, Atomicity, Hold, Holder, Listing,
-    Progress, QueueLimits, Request, Stale, Stall, Waiter,
+    Progress, QueueLimits, QueueRetention, Request, Stale, Stall, Waiter,
 };
 use crate::test_cluster::{LONG, TestCluster};
 use crate::tests::{ONE, QUORUM};
@@ -188,7 +188,15 @@ impl Queue {
 
     /// Returns the start of the log.
     fn retain(&mut self, retention: Retention) -> u64 {
-        let queue = (self.policy == Policy::QUEUE).then(|| Arc::clone(&self.group));
+        self.retain_unread(retention, 0)
+    }
+
+    /// As [`Self::retain`], if consumer groups have read the records before this offset.
+    fn retain_unread(&mut self, retention: Retention, unread_from: u64) -> u64 {
+        let queue = (self.policy == Policy::QUEUE).then(|| QueueRetention {
+            name: Arc::clone(&self.group),
+            unread_from: Offset(unread_from),
+        });
         let (now_ms, latest_ms) = (1 << 50, 1 << 50);
         self.cluster.input(
             self.node,
@@ -417,6 +425,24 @@ fn limit_of_size_rejects_the_producers_of_a_queue_until_jobs_are_finished() {
     ));
     queue.work_off(Outcome::Accept);
     assert_eq!(queue.send([(None, None)]), Ok(1000));
+}
+
+#[test]
+fn short_disk_deletes_only_jobs_that_all_groups_have_passed() {
+    let mut queue = Queue::with(Policy::QUEUE, 0);
+    for _ in 0..5 {
+        queue.send([(None, None)]).unwrap();
+    }
+    queue.work_off(Outcome::Accept);
+    let own = std::mem::replace(&mut queue.group, "audit".into());
+    queue.ask(Request::Reset(Position::At(3)));
+    queue.group = own;
+    let forever = Retention::default();
+    assert_eq!(queue.retain_unread(forever, u64::MAX), 0, "it has space");
+    let full = [NodeId::new(3).unwrap()];
+    queue.cluster.space(1).set_full_nodes(full.into());
+    let starts = [0, 2, u64::MAX].map(|unread_from| queue.retain_unread(forever, unread_from));
+    assert_eq!(starts, [0, 2, 3]);
 }
 
 #[test]

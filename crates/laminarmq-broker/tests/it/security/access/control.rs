@@ -103,6 +103,7 @@ fn needs_for_usage(request: &UsageRequest) -> Needs {
         UsageRequest::Node
         | UsageRequest::History
         | UsageRequest::Resources
+        | UsageRequest::ReadPositions
         | UsageRequest::Replicas(_)
         | UsageRequest::Recording(HistorySubject::Node, _) => Needs::Right((Describe, Cluster)),
         UsageRequest::Partitions(_)
@@ -121,7 +122,7 @@ fn needs_for_usage(request: &UsageRequest) -> Needs {
     }
 }
 
-fn usage_requests() -> [Request; 10] {
+fn usage_requests() -> [Request; 11] {
     let recording = |subject| UsageRequest::Recording(subject, HistoryRange::Day);
     let replicas = ReplicaQuery {
         after: None,
@@ -139,6 +140,7 @@ fn usage_requests() -> [Request; 10] {
         }),
         UsageRequest::Stalls(SECRET.to_owned()),
         UsageRequest::Resources,
+        UsageRequest::ReadPositions,
         UsageRequest::Replicas(replicas),
         UsageRequest::Gaps(SECRET.to_owned()),
         UsageRequest::LostBy(ConfigChange {
