@@ -157,6 +157,8 @@ impl Inbox for PeerInbox {
                 Box::pin(async { answer })
             }
             _ if self.nodes.was_removed(from) => Box::pin(async { Bytes::new() }),
+            // Until this node has stopped, the first cluster must not take it for the leader of its own groups.
+            _ if self.nodes.contradicted_by().is_some() => Box::pin(async { Bytes::new() }),
             Some(Rpc::Sizes) => {
                 let answer = self.router.get().map(|it| sizes::answer(it));
                 Box::pin(async { answer.unwrap_or_default() })

@@ -1,6 +1,7 @@
 //! Nodes that join, leave and change their addresses, and partitions that move.
 
 mod addresses;
+mod second_cluster;
 mod two_nodes;
 
 use super::*;

@@ -382,6 +382,28 @@ mod tests {
     }
 
     #[test]
+    fn compaction_fails_health_only_if_it_lacks_space() {
+        let found = |copy_bytes| {
+            let partition = "state/0".to_owned();
+            let failed = FailedCompaction {
+                partition,
+                copy_bytes,
+            };
+            Findings {
+                compactions: [(1, vec![failed])].into(),
+                ..Findings::default()
+            }
+        };
+        let without_space = found(Some(32 << 20));
+        assert!(!without_space.is_healthy());
+        let problem = without_space.problems().remove(0);
+        assert!(problem.summary.contains("state/0") && problem.next_step.contains("32 MiB"));
+        assert_eq!(without_space.reminders(), []);
+        assert!(found(None).is_healthy());
+        assert!(found(None).reminders()[0].summary.contains("state/0"));
+    }
+
+    #[test]
     fn blocked_removal_is_not_healthy() {
         let blocked = vec![BlockedNode {
             node: NodeId::ALONE,
