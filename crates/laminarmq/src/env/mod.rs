@@ -38,7 +38,7 @@ pub use file::{
     OpenFiles, StoreLoss, create_dir_durably, sync_directory,
 };
 pub(crate) use file::{
-    FileLock, forget_pages, is_in_use, is_partition, system_about_now_ms, system_now_ms,
+    FileLock, Lock, forget_pages, is_in_use, is_partition, system_about_now_ms, system_now_ms,
 };
 #[cfg(all(feature = "io_uring", target_os = "linux"))]
 pub use file::{Uring, UringEnv};

@@ -3,6 +3,7 @@
 mod anywhere;
 mod contract;
 mod kinds;
+mod lock;
 mod minimal;
 mod model;
 mod rules;

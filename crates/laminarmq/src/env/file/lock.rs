@@ -13,7 +13,7 @@ use super::open_files::{OpenFiles, Owned};
 use crate::limits::{LOCK_ATTEMPTS_MAX, LOCK_RETRY_WAIT};
 
 #[derive(Debug)]
-pub(super) enum Lock {
+pub(crate) enum Lock {
     /// These handles are used for nothing else, so that a sync in progress does not extend the lock.
     Directory {
         _own: FileLock,
@@ -30,6 +30,11 @@ impl Lock {
             let _owned = files.own(dir)?;
             return Ok(Self::Path { _owned });
         }
+        Self::directory(dir)
+    }
+
+    /// Fails with [`ErrorKind::WouldBlock`] if the directory has an owner.
+    pub(crate) fn directory(dir: &Path) -> io::Result<Self> {
         Ok(Self::Directory {
             _broker: exclude_broker(dir)?,
             _own: FileLock::exclusive(dir)?,

@@ -45,8 +45,7 @@ pub use calls::{Calls, Direct};
 pub use directory::sync_directory;
 pub use last_stores::StoreLoss;
 pub use local::{LocalFile, LocalReader, LocalSync};
-use lock::Lock;
-pub(crate) use lock::{FileLock, is_in_use, is_partition};
+pub(crate) use lock::{FileLock, Lock, is_in_use, is_partition};
 pub use lost_file::LostFile;
 #[cfg(target_os = "linux")]
 pub(crate) use mapped::Mapped;

@@ -405,7 +405,7 @@ impl Drop for Held {
 
 /// A directory that is reserved by an owner in this process.
 #[derive(Debug)]
-pub(super) struct Owned {
+pub(crate) struct Owned {
     dir: PathBuf,
     files: OpenFiles,
 }

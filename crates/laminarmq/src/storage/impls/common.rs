@@ -14,9 +14,9 @@ use std::str::FromStr;
 
 use num_traits::{FromPrimitive, ToPrimitive};
 
-use crate::env::{Part, names, sync_directory};
+use crate::env::{Lock, Part, names, sync_directory};
 use crate::storage::commit_log::segmented_log::segment::{
-    Replaced, SegmentStorage, SegmentStorageProvider,
+    Replaced, SegmentStorage, SegmentStorageProvider, StorageLock,
 };
 use crate::storage::{Storage, Synced};
 
@@ -39,8 +39,8 @@ where
 
 /// Provides segments in one directory. Clones use the same directory.
 ///
-/// There is no lock: two logs that use the same directory at the same time destroy each other's data.
-/// [`Log::open`](crate::Log::open) prevents that.
+/// A log locks the directory while it is open, as a [`Log`](crate::Log) does. Opening a second one, in any process, fails with
+/// [`io::ErrorKind::WouldBlock`]. The provider itself holds no lock.
 ///
 /// ```
 /// use laminarmq::storage::commit_log::segmented_log::segment::SegmentStorageProvider;
@@ -137,6 +137,21 @@ where
     P: PathAddressedStorageProvider<S>,
     Idx: Clone + Ord + FromStr + Display,
 {
+    async fn lock(&mut self) -> Result<StorageLock, S::Error> {
+        let lock = Lock::directory(&self.dir).map_err(|error| match error.kind() {
+            io::ErrorKind::WouldBlock => {
+                let dir = self.dir.display();
+                let what =
+                    format!("another log has {dir} open; close it, or use another directory");
+                io::Error::new(error.kind(), what)
+            }
+            _ => error,
+        })?;
+        Ok(StorageLock {
+            _directory: Some(lock),
+        })
+    }
+
     async fn obtain_base_indices_of_stored_segments(&mut self) -> Result<Vec<Idx>, S::Error> {
         let mut bases = Vec::new();
         names::remove_new_files(&self.dir)?;

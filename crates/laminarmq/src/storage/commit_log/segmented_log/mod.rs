@@ -157,6 +157,8 @@ where
     /// Number of segments that were removed from the front. The number of a segment is its place plus this count,
     /// so that it never changes.
     removed: usize,
+    /// The last field, so that the files are closed before another log can open them.
+    _lock: segment::StorageLock,
 }
 
 impl<S, M, H, Idx, Size, SERP, SSP, C> fmt::Debug for SegmentedLog<S, M, H, Idx, Size, SERP, SSP, C>

@@ -36,10 +36,10 @@ where
     /// [`SegmentedLogError::BaseIndexLesserThanInitialIndex`] and [`SegmentedLogError::IndexGapEncountered`] as
     /// documented there; [`SegmentedLogError::Unreadable`] if durable records are corrupt, or if the format or the
     /// checksum of values does not match; [`SegmentedLogError::CacheError`] if the capacity of the cache is smaller
-    /// than the configuration requires.
+    /// than the configuration requires; [`SegmentedLogError::StorageError`] if another log has the directory open.
     pub async fn new(
         config: Config<Idx, S::Size>,
-        segment_storage_provider: SSP,
+        mut segment_storage_provider: SSP,
     ) -> Result<Self, LogError<S, SERP, C>> {
         let cache = match config.num_index_cached_read_segments {
             None => None,
@@ -64,6 +64,8 @@ where
         let per_record = counted_beside::<M, Idx, SERP>();
         let per_record = per_record.map_err(SegmentError::SerializationError)?;
         let limits = Limits::new(&config.segment_config, per_record);
+        let lock = segment_storage_provider.lock().await;
+        let lock = lock.map_err(SegmentedLogError::StorageError)?;
         let env = ProviderEnv::new(segment_storage_provider, limits);
         let aside = env.aside().clone();
         let log = Log::open_with(env, options).await;
@@ -72,6 +74,7 @@ where
             log,
             cache,
             removed: 0,
+            _lock: lock,
         };
         opened.begin_caching().await?;
         Ok(opened)

@@ -15,7 +15,7 @@ pub(crate) use append::{collect, next, next_index};
 pub use config::Config;
 pub(crate) use config::Limits;
 pub use error::{SegmentError, SegmentOpError};
-pub use provider::{Replaced, SegmentStorage, SegmentStorageProvider};
+pub use provider::{Replaced, SegmentStorage, SegmentStorageProvider, StorageLock};
 pub(crate) use read::{Ahead, Chunks, record};
 
 use super::files::StorageFile;

@@ -1,5 +1,6 @@
 //! Provides the storages of segments.
 
+use crate::env::Lock;
 use crate::storage::{Storage, Synced};
 
 /// The two storages of a segment.
@@ -11,12 +12,28 @@ pub struct SegmentStorage<S> {
     pub index: S,
 }
 
+/// Keeps other logs from a provider's storage until it is dropped. The default excludes none.
+#[derive(Debug, Default)]
+pub struct StorageLock {
+    pub(crate) _directory: Option<Lock>,
+}
+
 /// Provides the storages of segments. Clones use the same storage.
 #[expect(async_fn_in_trait, reason = "Send follows from the concrete type")]
 pub trait SegmentStorageProvider<S, Idx>
 where
     S: Storage,
 {
+    /// Makes the caller the only user of the storage. A log calls this first, and keeps the result while it is open. A provider
+    /// that wraps another one should pass the call on.
+    ///
+    /// # Errors
+    ///
+    /// If another log has the storage open, or the storage fails.
+    async fn lock(&mut self) -> Result<StorageLock, S::Error> {
+        Ok(StorageLock::default())
+    }
+
     /// Returns the base indices of the stored segments, ascending.
     ///
     /// # Errors
@@ -104,6 +121,10 @@ where
     S: Storage,
     P: SegmentStorageProvider<S, Idx>,
 {
+    async fn lock(&mut self) -> Result<StorageLock, S::Error> {
+        (**self).lock().await
+    }
+
     async fn obtain_base_indices_of_stored_segments(&mut self) -> Result<Vec<Idx>, S::Error> {
         (**self).obtain_base_indices_of_stored_segments().await
     }
