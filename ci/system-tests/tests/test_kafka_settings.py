@@ -51,7 +51,6 @@ def serving(node, text):
         ("NUM_PARTITIONS=2 | CFG_NUM_PARTITIONS=3 | BROKER_RACK=a", {"default-partitions": 2}),
         ("NUM_PARTITIONS=2 | CFG_NUM_PARTITIONS=3 | CFG_BROKER_RACK=a | HEAP_OPTS=b | ENABLE_KRAFT=c", {"default-partitions": 3}),
         (f"{LISTENERS} | {AUTHORIZER} | SUPER_USERS=User:a; User:ANONYMOUS", {"security": None}),
-        (f"{ZOOKEEPER} | OFFSETS_TOPIC_REPLICATION_FACTOR=1 | ADVERTISED_LISTENERS=PLAINTEXT://localhost:1", {"cluster": None}),
         ("MESSAGE_MAX_BYTES=200000000 | LOG_ROLL_HOURS=1", {"topic-defaults": "log.roll.ms=3600000,message.max.bytes=67108864"}),
         ("LOG_CLEANUP_POLICY=compact, delete", {"topic-defaults": "log.cleanup.policy=compact,delete"}),
         ("LOG_CLEANUP_POLICY=", {"topic-defaults": "log.cleanup.policy="}),
@@ -77,7 +76,6 @@ def serving(node, text):
         (f"{LISTENERS} | CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=0x7f000001:9093", {"cluster": None}),
         (f"{LISTENERS} | CONTROLLER_QUORUM_VOTERS=1@0x7f000001:9093", {"cluster": None}),
         (f"{ZOOKEEPER} | BROKER_ID=1", {"cluster": None}),
-        (f"{ZOOKEEPER} | ADVERTISED_LISTENERS=PLAINTEXT://kafka:29092", {"cluster": None}),
         ("DELETE_TOPIC_ENABLE=true | ZEBRA=hunter2", {"KAFKA_DELETE_TOPIC_ENABLE": "needless", "KAFKA_ZEBRA": "unsupported"}),
     ],
 )
@@ -110,8 +108,9 @@ def test_translations(given, expected):
         f"CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=0x7f000001:9093,0x7f000002:9093 | {LISTENERS}",
         f"{ZOOKEEPER} | BROKER_ID=2",
         f"{ZOOKEEPER} | BROKER_ID=1 | OFFSETS_TOPIC_REPLICATION_FACTOR=3",
-        f"{ZOOKEEPER} | ADVERTISED_LISTENERS=PLAINTEXT://kafka1:9092",
-        f"{ZOOKEEPER} | ADVERTISED_LISTENERS=PLAINTEXT://:9092",
+        f"{ZOOKEEPER} | BROKER_ID=-1",
+        f"{ZOOKEEPER} | ADVERTISED_LISTENERS=PLAINTEXT://kafka:29092",
+        f"{ZOOKEEPER} | OFFSETS_TOPIC_REPLICATION_FACTOR=1 | ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092",
         ZOOKEEPER,
     ],
 )

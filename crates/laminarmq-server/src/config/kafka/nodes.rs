@@ -101,12 +101,7 @@ fn translate_quorum(
     if let Some(servers) = given.get("controller.quorum.bootstrap.servers") {
         check_is_only_server(servers, listeners)?;
     } else if let Some(zookeeper) = given.get("zookeeper.connect") {
-        if let Some(sign) = sign_of_other_brokers(given, listeners)? {
-            return Err(zookeeper.problem(format_args!(
-                "brokers cannot find each other by ZooKeeper, and {sign}; for a single broker, remove this setting; \
-                 for a cluster, give all brokers LAMINARMQ_CLUSTER=1@HOST:9394,2@HOST:9394,... with their ids"
-            )));
-        }
+        check_is_only_broker(zookeeper, given)?;
         out.warnings.push(zookeeper.problem("ZooKeeper is not used, and this broker runs alone; several brokers need LAMINARMQ_CLUSTER"));
     }
     Ok(Size::SingleNode)
@@ -225,12 +220,18 @@ fn resolves_to_this_machine(host: &str) -> bool {
             .all(|address| UdpSocket::bind(address).is_ok())
 }
 
-/// With ZooKeeper, the settings of brokers do not name each other.
-fn sign_of_other_brokers(
-    given: &Given,
-    listeners: &Listeners<'_>,
-) -> Result<Option<String>, String> {
-    let suggests = |what: &str| Ok(Some(format!("{what} suggests that there are several")));
+/// With ZooKeeper, the settings of brokers do not name each other. Only their ids tell them apart.
+fn check_is_only_broker(zookeeper: &Value, given: &Given) -> Result<(), String> {
+    let refuse = |sign: &str, remedy: &str| {
+        Err(zookeeper.problem(format_args!(
+            "brokers cannot find each other by ZooKeeper, and {sign}; for a single broker, {remedy}; \
+             for a cluster, give all brokers LAMINARMQ_CLUSTER=1@HOST:9394,2@HOST:9394,... with their ids"
+        )))
+    };
+    let refuse_for = |value: &Value| {
+        let sign = format!("{} suggests that there are several", value.origin);
+        refuse(&sign, "remove this setting")
+    };
     let counts = [
         OFFSETS_REPLICATION,
         DEFAULT_REPLICATION,
@@ -239,53 +240,18 @@ fn sign_of_other_brokers(
     ];
     for value in counts.iter().filter_map(|name| given.get(name)) {
         if value.number()? > 1 {
-            return suggests(&value.origin);
+            return refuse_for(value);
         }
     }
     // With -1, Kafka generates an id.
-    if let Some(id) = given.first_of(&IDS).filter(|it| it.number() != Ok(-1)) {
-        return if FIRST_IDS.contains(&id.number()?) {
-            Ok(None)
-        } else {
-            suggests(&id.origin)
-        };
+    match given.first_of(&IDS).filter(|id| id.number() != Ok(-1)) {
+        Some(id) if FIRST_IDS.contains(&id.number()?) => Ok(()),
+        Some(id) => refuse_for(id),
+        None => refuse(
+            "without an id, each of several would start as a cluster of its own",
+            "add KAFKA_BROKER_ID=1, or broker.id=1 in a file",
+        ),
     }
-    // Only one broker can have that address.
-    if listeners
-        .addresses_for_others()
-        .any(|it| it.is_loopback() && it.port == address::KAFKA_PORT)
-    {
-        return Ok(None);
-    }
-    // Brokers in containers could not reach each other at such addresses, and only a single broker needs to lower this factor.
-    // It counts only as a variable, because Kafka's sample file has it for all brokers.
-    if given
-        .get(OFFSETS_REPLICATION)
-        .is_some_and(|factor| factor.origin.starts_with("KAFKA_"))
-        && !listeners.for_clients.is_empty()
-        && listeners
-            .addresses_for_others()
-            .all(|address| address.is_loopback())
-    {
-        return Ok(None);
-    }
-    // Several brokers have numbered hosts, or other ports than 9092, 19092 and so on.
-    let is_only_one = |server: HostPort| {
-        !server.host.contains(|c: char| c.is_ascii_digit())
-            && !server.is_loopback()
-            && server.port % 10_000 == address::KAFKA_PORT
-    };
-    let is_written = |address: &HostPort| {
-        given
-            .first_of(&["advertised.listeners", "advertised.host.name"])
-            .is_some_and(|value| value.text.contains(&address.host))
-    };
-    let is_alone = listeners
-        .addresses_for_others()
-        .filter(is_written)
-        .any(is_only_one);
-    Ok((!is_alone)
-        .then(|| String::from("neither broker.id nor its address shows that this is the only one")))
 }
 
 /// The port for nodes has keys only if one for clients is secured.

@@ -259,7 +259,7 @@ pub(crate) static TABLE: &[Row] = &[
     ),
     needless(
         "zookeeper.* enable.kraft",
-        "there is no ZooKeeper; signs of further brokers stop the start",
+        "there is no ZooKeeper; a missing id, or signs of further brokers, stop the start",
     ),
     needless(
         "inter.broker.* security.inter.broker.protocol sasl.mechanism.inter.broker.protocol \
