@@ -9,11 +9,8 @@
 //! | `15:04`, `15:04:05` | the most recent time of day, UTC unless a zone follows |
 //! | `-15m` | 15 minutes ago (`ms`, `s`, `m`, `h`, `d`, `w`) |
 
-use std::sync::Once;
-
 use jiff::civil::{self, DateTime, Time};
 use jiff::fmt::temporal::Pieces;
-use laminarmq_text::output;
 
 use crate::values::quantity;
 
@@ -28,9 +25,6 @@ pub(super) fn parse(text: &str, now: i64) -> Result<i64, String> {
         || format!("`@{text}` is not a time (want e.g. @2026-11-26T15:00:00Z, @1700000000, @-15m)");
     if let Some(typed) = text.strip_prefix('-') {
         let ago = quantity::parse_duration(typed).map_err(|_| wrong())?;
-        if !ago.is_zero() && !typed.contains(char::is_alphabetic) {
-            warn_of_missing_unit(typed);
-        }
         let ago = i64::try_from(ago.as_millis()).map_err(|_| wrong())?;
         return Ok(now.saturating_sub(ago).max(0));
     }
@@ -46,17 +40,6 @@ pub(super) fn parse(text: &str, now: i64) -> Result<i64, String> {
 /// The same for a time that is to come: `15:04` is today, or tomorrow if that time has passed.
 pub(super) fn parse_upcoming(text: &str, now: i64) -> Option<i64> {
     last_time_of_day(text, now + DAY_MS).or_else(|| parse(text, now).ok())
-}
-
-/// Once, because a range is parsed in several ways.
-fn warn_of_missing_unit(number: &str) {
-    static WARNING: Once = Once::new();
-    WARNING.call_once(|| {
-        output::warn(format_args!(
-            "`@-{number}` has no unit, and is read as seconds; write @-{number}s for that, or @-{number}m, \
-             @-{number}h or @-{number}d"
-        ));
-    });
 }
 
 /// `15:04` or `9:30`: today, or yesterday if that time is in the future.

@@ -57,9 +57,7 @@ impl WatchArgs {
 }
 
 fn parse_interval(text: &str) -> Result<Duration, String> {
-    // `0.5` is in seconds, as for watch(1).
-    let in_seconds = |error| quantity::parse_duration(&format!("{text}s")).map_err(|_| error);
-    let interval = quantity::parse_duration(text).or_else(in_seconds)?;
+    let interval = quantity::parse_duration(text)?;
     if !(INTERVAL_MIN..=INTERVAL_MAX).contains(&interval) {
         let [min, max] = [INTERVAL_MIN, INTERVAL_MAX].map(quantity::exact_duration);
         return Err(format!("the interval must be between {min} and {max}"));
@@ -258,12 +256,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn intervals_are_bounded_and_in_seconds_by_default() {
-        for (text, millis) in [("5", 5000), ("0.5", 500), ("100ms", 100), ("1m", 60_000)] {
+    fn intervals_are_bounded_and_have_a_unit() {
+        for (text, millis) in [("5s", 5000), ("0.5s", 500), ("100ms", 100), ("1m", 60_000)] {
             assert_eq!(parse_interval(text), Ok(Duration::from_millis(millis)));
         }
         for (text, says) in [
             ("0", "between 100ms and 1d"),
+            ("5", "has no unit"),
             ("2d", "between 100ms and 1d"),
             ("fast", "`fast` is not a duration"),
         ] {

@@ -41,6 +41,7 @@ impl Resolved {
         let config = flags.config.as_deref().map(home::expand).transpose();
         let config = config.map_err(|why| Failure::usage(format_args!("--config: {why}")))?;
         let variables = &Variables::of_process();
+        let unknown_variables = variables.check_unknown()?;
         let without_file = Sources {
             flags,
             variables,
@@ -54,7 +55,7 @@ impl Resolved {
         let mut resolved = Self::from_layers(flags, variables, file.as_ref())?;
         let warnings = &mut resolved.warnings;
         warnings.extend(config.and_then(|it| Some(format!("--config: {}", it.warning?))));
-        warnings.extend(variables.warnings_of_unknown());
+        warnings.extend(unknown_variables);
         if !resolved.settings.reads_kafka_variables {
             warnings.extend(kafka::warning_of_unread(variables));
         }
@@ -302,25 +303,45 @@ mod tests {
     }
 
     #[test]
-    fn bare_numbers_keep_their_meaning_with_a_warning_in_every_layer() {
-        let flags = ServeFlags::from([("idle-timeout", "600000")]);
+    fn a_duration_without_a_unit_is_an_error_in_every_layer() {
+        let is_duration = |setting: &&Setting| {
+            matches!(
+                setting.kind,
+                Kind::Period(_) | Kind::Delay(_) | Kind::PeriodOrNone(_)
+            )
+        };
+        for setting in SETTINGS.iter().filter(is_duration) {
+            let flags = ServeFlags::from([(setting.name, "7")]);
+            let variables = Variables::from_iter([(setting.environment(), "7")]);
+            let file = file(&format!("{} = 7", setting.name));
+            for resolved in [
+                Resolved::from_layers(&flags, &Variables::default(), None),
+                Resolved::from_layers(&ServeFlags::default(), &variables, None),
+                Resolved::from_layers(&ServeFlags::default(), &Variables::default(), Some(&file)),
+            ] {
+                let error = resolved
+                    .expect_err(setting.name)
+                    .render(false)
+                    .expect("a text");
+                assert!(error.contains("`7` has no unit; write 7ms, 7s"), "{error}");
+            }
+        }
+    }
+
+    #[test]
+    fn doubtful_sizes_and_counts_get_a_warning() {
+        let flags = ServeFlags::default();
         let environment = Variables::from_iter([("LAMINARMQ_TAIL_CACHE", "512")]);
         let file = file(
-            "default-retention = 7\nmax-connections = 10.000\ngroup-initial-rebalance-delay = 0\n\
+            "max-connections = 10.000\ngroup-initial-rebalance-delay = 0\n\
              node-timeout = -1\noffsets-retention = '7d'\nmemory = 1073741824\nshards = 2\n",
         );
         let resolved = Resolved::from_layers(&flags, &environment, Some(&file)).expect("resolves");
-        let retention = resolved.settings.broker.default_retention;
-        assert_eq!(retention.map(|time| time.as_secs()), Some(7));
         assert_eq!(resolved.settings.broker.limits.tail_cache_bytes, 512);
         assert_eq!(
             resolved.warnings,
             [
-                "`default-retention` from file x.toml: `7` has no unit, and is read as seconds; write 7s for that, or \
-                 7ms, 7m, 7h or 7d",
                 "`max-connections` from file x.toml: `10.000` is read as 10; write 10 for that, or 10000",
-                "`idle-timeout` from flag --idle-timeout: `600000` has no unit, and is read as seconds; write 600000s \
-                 for that, or 600000ms, 600000m, 600000h or 600000d",
                 "`tail-cache` from environment LAMINARMQ_TAIL_CACHE: `512` has no unit, and is read as bytes; write \
                  512B for that, or 512KiB, 512MiB or 512GiB",
             ]

@@ -192,10 +192,6 @@ impl Setting {
         let text = typed::clean(text);
         let number = typed::whole(text).filter(|number| *number > 0)?;
         match self.kind {
-            Kind::Period(_) | Kind::Delay(_) | Kind::PeriodOrNone(_) => Some(format!(
-                "`{text}` has no unit, and is read as seconds; write {number}s for that, or {number}ms, {number}m, \
-                     {number}h or {number}d"
-            )),
             Kind::Bytes { .. } if number < BARE_BYTES_MIN => Some(format!(
                 "`{text}` has no unit, and is read as bytes; write {number}B for that, or {number}KiB, {number}MiB or \
                  {number}GiB"

@@ -2,13 +2,22 @@
 
 use std::collections::BTreeMap;
 
+use laminarmq_cli::values::suggest;
+use laminarmq_text::failure::Failure;
+
 use super::file::meant_setting;
-use super::settings::SETTINGS;
+use super::setting::Setting;
+use super::settings::{SETTINGS, named};
 
 const PREFIX: &str = "LAMINARMQ_";
+const LIST_HINT: &str = "`laminarmq config show` lists the settings";
+/// An unknown name within this number of edits of a known one counts as its misspelling.
+const EDITS_MAX: usize = 2;
+/// Ignoring a variable with one of these words could lose records.
+const CRITICAL_WORDS: [&str; 1] = ["RETENTION"];
 
 /// The variables that are no settings: those of other commands, of the workers of queues, and of builds and tests.
-const OTHERS: &str = "CONFIG BROKERS PROFILE USER PASSWORD PASSWORD_FILE TOKEN_FILE SASL_MECHANISM TLS_CA CLIENT_TLS \
+const OTHERS: &str = "BROKERS PROFILE USER PASSWORD PASSWORD_FILE TOKEN_FILE SASL_MECHANISM TLS_CA CLIENT_TLS \
     CLIENT_TLS_CERT CLIENT_TLS_KEY CLIENT_SECURITY COMMAND_CONFIG REGISTRY URL \
     QUEUE JOB_ID JOB_DELIVERIES \
     BIN BUILD_COMMIT CHAOS_BIN COMMIT LONG MODEL_CASES SEED TEST_DIR TEST_MAPPED_DIR";
@@ -50,25 +59,64 @@ impl Variables {
         settings.filter_map(move |(name, value)| Some((name.strip_prefix(prefix)?, value.as_str())))
     }
 
-    /// They are no errors, because other programs may own such names.
-    pub(super) fn warnings_of_unknown(&self) -> Vec<String> {
+    /// Returns a warning for each unknown variable that resembles no setting, because other programs may own such names.
+    ///
+    /// # Errors
+    ///
+    /// If one was probably meant for the broker, which would run with a default that the user has tried to change.
+    pub(super) fn check_unknown(&self) -> Result<Vec<String>, Failure> {
         let mut warnings = Vec::new();
         for (name, value) in self.with_prefix(PREFIX) {
             let variable = format!("{PREFIX}{}", name.escape_debug());
-            let is_known = SETTINGS.iter().any(|it| it.environment() == variable)
-                || OTHERS.split(' ').any(|it| it == name);
+            let is_known = known_names().any(|known| known == variable)
+                || OTHERS.split(' ').any(|other| other == name);
             if is_known || value.is_empty() {
                 continue;
             }
-            let meant = meant_setting(&name.to_ascii_lowercase().replace('_', "-"));
-            let advice = match SETTINGS.iter().find(|it| Some(it.name) == meant) {
-                Some(setting) => format!("did you mean {}?", setting.environment()),
-                None => String::from("`laminarmq config show` lists the settings"),
-            };
-            warnings.push(format!("unknown environment variable {variable}; {advice}"));
+            let problem = format!("unknown environment variable {variable}");
+            let meant = meant_variables(name);
+            if !meant.is_empty() {
+                let meant = meant.join(" or ");
+                let hint = format_args!("did you mean {meant}? Correct the name, or unset it");
+                return Err(Failure::usage(problem).hint(hint));
+            }
+            if has_critical_word(name) {
+                let hint = format_args!("correct the name, or unset it; {LIST_HINT}");
+                return Err(Failure::usage(problem).hint(hint));
+            }
+            warnings.push(format!("{problem}; {LIST_HINT}"));
         }
-        warnings
+        Ok(warnings)
     }
+}
+
+/// The variables that `serve` reads.
+fn known_names() -> impl Iterator<Item = String> {
+    let settings = SETTINGS.iter().map(Setting::environment);
+    settings.chain([format!("{PREFIX}CONFIG")])
+}
+
+/// The known variables that an unknown one may stand for. `name` lacks the prefix.
+fn meant_variables(name: &str) -> Vec<String> {
+    if let Some(setting) = meant_setting(&name.to_ascii_lowercase().replace('_', "-")) {
+        return vec![named(setting).environment()];
+    }
+    let name = name.to_ascii_uppercase();
+    let last_words = format!("_{name}");
+    let is_meant = |known: &String| {
+        known.ends_with(&last_words)
+            || suggest::edits(&name, &known[PREFIX.len()..], EDITS_MAX).is_some()
+    };
+    known_names().filter(is_meant).collect()
+}
+
+fn has_critical_word(name: &str) -> bool {
+    let mut words = name.split('_');
+    words.any(|word| {
+        CRITICAL_WORDS
+            .iter()
+            .any(|critical| critical.eq_ignore_ascii_case(word))
+    })
 }
 
 /// Kubernetes sets such variables for each service of a namespace, and Docker for each link.
@@ -84,27 +132,57 @@ fn is_of_service(name: &str, value: &str) -> bool {
 mod tests {
     use super::*;
 
+    fn check(name: &str) -> Result<Vec<String>, String> {
+        let variables = Variables::from_iter([(format!("{PREFIX}{name}"), "tcp://secret")]);
+        let checked = variables.check_unknown();
+        checked.map_err(|failure| failure.render(false).expect("a text"))
+    }
+
     #[test]
-    fn unknown_variables_are_named_and_those_of_services_are_not() {
-        let names = [
-            "LISTN",
-            "RETENTION",
-            "ZEBRA",
-            "LISTEN",
-            "BROKERS",
+    fn a_variable_that_resembles_a_setting_is_an_error() {
+        for (name, advice) in [
+            ("LISTN", "LAMINARMQ_LISTEN?"),
+            ("listen", "LAMINARMQ_LISTEN?"),
+            ("BAKUPS", "LAMINARMQ_BACKUP?"),
+            ("CONFIGS", "LAMINARMQ_CONFIG?"),
+            ("RETENTION", "LAMINARMQ_DEFAULT_RETENTION?"),
+            ("LOG_RETENTION_HOURS", "LAMINARMQ_DEFAULT_RETENTION?"),
+            ("INSYNC_REPLICAS", "LAMINARMQ_DEFAULT_MIN_INSYNC_REPLICAS?"),
+            ("DIR", "LAMINARMQ_DATA_DIR?"),
+            ("KEY", "LAMINARMQ_TLS_KEY or LAMINARMQ_OAUTH_KEY?"),
+            ("RETENTION_DAYS", "lists the settings"),
+        ] {
+            let error = check(name).expect_err(name);
+            assert!(error.contains(&format!("{PREFIX}{name}")), "{error}");
+            assert!(
+                error.contains(advice) && !error.contains("secret"),
+                "{error}"
+            );
+        }
+    }
+
+    #[test]
+    fn variables_of_services_commands_and_workers_pass() {
+        let of_services = [
             "SERVICE_HOST",
             "PORT",
+            "CLUSTER_PORT",
             "NODES_PORT_9094_TCP_ADDR",
         ];
-        let variables =
-            Variables::from_iter(names.map(|it| (format!("{PREFIX}{it}"), "tcp://secret")));
-        assert_eq!(
-            variables.warnings_of_unknown(),
-            [
-                "unknown environment variable LAMINARMQ_LISTN; did you mean LAMINARMQ_LISTEN?",
-                "unknown environment variable LAMINARMQ_RETENTION; did you mean LAMINARMQ_DEFAULT_RETENTION?",
-                "unknown environment variable LAMINARMQ_ZEBRA; `laminarmq config show` lists the settings",
-            ]
-        );
+        for name in OTHERS
+            .split(' ')
+            .chain(of_services)
+            .chain(["LISTEN", "CONFIG"])
+        {
+            assert_eq!(check(name), Ok(Vec::new()), "{name}");
+        }
+    }
+
+    #[test]
+    fn another_variable_gets_a_warning() {
+        for name in ["ZEBRA", "VERSION", "IMAGE"] {
+            let warning = format!("unknown environment variable {PREFIX}{name}; {LIST_HINT}");
+            assert_eq!(check(name), Ok(vec![warning]));
+        }
     }
 }

@@ -7,7 +7,7 @@ use laminarmq_testkit::commands::{laminarmq, run, said};
 
 /// Starts and stops a broker with `data-dir = "~/queue"`. Returns its log.
 fn serve(working: &Path, home: &Path) -> String {
-    let settings = "data-dir = '~/queue'\ndefault-retention = 7\nlisten = '127.0.0.1:0'\n";
+    let settings = "data-dir = '~/queue'\ntail-cache = 512\nlisten = '127.0.0.1:0'\n";
     std::fs::write(working.join("laminarmq.toml"), settings).expect("written");
     let mut process = Running::start(laminarmq(working).arg("serve").env("HOME", home));
     while !process.line().expect("it starts").starts_with("ready") {}
@@ -21,7 +21,7 @@ fn serve_warns_about_bare_numbers_and_keeps_a_directory_below_a_literal_tilde() 
     let (working, home) = (working.path(), home.path());
     let log = serve(working, home);
     assert!(
-        log.contains("`7` has no unit, and is read as seconds"),
+        log.contains("`512` has no unit, and is read as bytes"),
         "{log}"
     );
     assert!(home.join("queue").is_dir() && !working.join("~").exists());
@@ -68,8 +68,8 @@ fn a_name_cannot_add_a_line_to_a_note() {
 }
 
 #[test]
-fn a_time_before_now_without_a_unit_gets_a_warning() {
+fn a_time_before_now_without_a_unit_is_an_error() {
     let stderr = |position| run(Path::new("/"), &["consume", "t", "-n0", "-o", position]).stderr;
-    assert!(stderr("@-7").contains("`@-7` has no unit, and is read as seconds"));
+    assert!(stderr("@-7").contains("`@-7` is not a time"));
     assert_eq!(stderr("@-7d"), "");
 }

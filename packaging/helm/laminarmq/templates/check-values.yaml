@@ -31,7 +31,7 @@
 
 {{- range $setting, $value := merge (dict "backup-retention" $backup.retention) .Values.settings }}
   {{- if and (hasSuffix "-retention" $setting) (regexMatch "^[0-9][0-9.e+]*$" (toString $value)) }}
-    {{- fail (printf "%s has no unit, and would be read as seconds; write it as 168h or 7d" $setting) }}
+    {{- fail (printf "%s has no unit; write it as 168h or 7d" $setting) }}
   {{- end }}
 {{- end }}
 

@@ -49,7 +49,7 @@ pub(crate) struct PruneArgs {
     pub(super) json: JsonArgs,
 }
 
-/// Elsewhere a number alone has seconds. An operator who means days would lose nearly all points.
+/// Even 0 needs a unit here, because it deletes nearly all points.
 pub(super) fn parse_age(text: &str) -> Result<Duration, String> {
     if !text.contains(char::is_alphabetic) {
         return Err("it needs a unit, as in 30d".to_owned());

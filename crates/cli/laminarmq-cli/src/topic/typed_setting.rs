@@ -100,7 +100,7 @@ pub(super) fn name_of(typed: &str) -> String {
 
 /// `retention` or `local.retention` alone limits the age or the size: the unit decides.
 fn retention(name: &str, value: &str) -> Result<String, String> {
-    let is_number = typed::whole(value).is_some_and(|number| number > 0);
+    let is_number = typed::whole(value).is_some();
     if !is_number && (is_unlimited(value) || quantity::parse_duration(value).is_ok()) {
         return Ok(format!("{name}.ms"));
     }
@@ -130,8 +130,10 @@ fn in_units(name: &str, value: &str) -> Result<String, String> {
     if value.starts_with('-') {
         return Ok(value.to_owned());
     }
-    let number = if is_time {
-        quantity::parse_duration_in(value, 1).map(|time| time.as_millis().to_string())
+    let number = if let Some(number) = typed::whole(value) {
+        Ok(number.to_string())
+    } else if is_time {
+        quantity::parse_duration(value).map(|time| time.as_millis().to_string())
     } else {
         quantity::parse_bytes(value).map(|bytes| bytes.to_string())
     };
@@ -203,6 +205,7 @@ mod tests {
             "flush",
             "=os",
             "retention=7",
+            "retention=0",
             "retention=soon",
             "retention.ms=7 parsecs",
             "segment.bytes=7d",

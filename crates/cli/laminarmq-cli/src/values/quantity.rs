@@ -34,24 +34,24 @@ pub fn parse_bytes(text: &str) -> Result<u64, String> {
     times(whole, fraction, 1 << shift).ok_or_else(|| format!("`{text}` is too large"))
 }
 
-/// Parses a duration: numbers with units from `ms` to `y`, one or several (`1h30m`). A number without a unit is in
-/// seconds.
+/// Parses a duration: numbers with units from `ms` to `y`, one or several (`1h30m`). Only 0 needs no unit, because `7` may mean
+/// days as well as seconds.
 ///
 /// # Errors
 ///
 /// Describes the invalid part.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    parse_duration_in(text, SECOND)
-}
-
-/// The same, but a number without a unit is in units of `bare_millis`.
-pub(crate) fn parse_duration_in(text: &str, bare_millis: u64) -> Result<Duration, String> {
     let text = typed::clean(text);
     let wrong = || format!("`{text}` is not a duration (want e.g. 250ms, 10s, 1h30m, 7d)");
     let long = || format!("`{text}` is too long");
-    if let Some(number) = typed::whole(text) {
-        let millis = number.checked_mul(bare_millis).ok_or_else(long)?;
-        return Ok(Duration::from_millis(millis));
+    match typed::whole(text) {
+        Some(0) => return Ok(Duration::ZERO),
+        Some(number) => {
+            return Err(format!(
+                "`{text}` has no unit; write {number}ms, {number}s, {number}m, {number}h or {number}d"
+            ));
+        }
+        None => {}
     }
     let mut millis = 0_u64;
     let mut rest = text;
@@ -190,9 +190,9 @@ mod tests {
     }
 
     #[test]
-    fn durations_without_a_unit_are_seconds() {
+    fn durations_need_a_unit_unless_they_are_zero() {
         for (text, millis) in [
-            ("10", 10_000),
+            ("0", 0),
             ("250ms", 250),
             ("2m", 2 * MINUTE),
             ("1.5s", 1500),
@@ -212,6 +212,8 @@ mod tests {
         for text in [
             "",
             "soon",
+            "10",
+            "1e+03",
             "1.5",
             "1M",
             "5m soon",
@@ -222,7 +224,5 @@ mod tests {
         ] {
             assert!(parse_duration(text).is_err(), "{text:?} was accepted");
         }
-        let bare = parse_duration_in("86400000", 1);
-        assert_eq!(bare, Ok(Duration::from_millis(DAY)));
     }
 }

@@ -19,12 +19,17 @@ pub fn nearest<'a>(typed: &str, candidates: impl IntoIterator<Item = &'a str>) -
             NAME_MIN..LONG_NAME => 1,
             _ => 2,
         };
-        // The comparison takes quadratic time, and the typed text may be long.
-        let is_comparable = typed.len().abs_diff(known.len()) <= edits_max;
-        let edits = is_comparable.then(|| strsim::osa_distance(&typed, &known))?;
-        (edits <= edits_max).then_some((edits, candidate))
+        Some((edits(&typed, &known, edits_max)?, candidate))
     });
     misspelt.min().map(|(_, candidate)| candidate)
+}
+
+/// The number of edits between two names, unless it is above `edits_max`.
+pub fn edits(typed: &str, known: &str, edits_max: usize) -> Option<usize> {
+    // The comparison takes quadratic time, and the typed text may be long.
+    let is_comparable = typed.len().abs_diff(known.len()) <= edits_max;
+    let edits = is_comparable.then(|| strsim::osa_distance(typed, known))?;
+    (edits <= edits_max).then_some(edits)
 }
 
 fn letters(name: &str) -> String {
