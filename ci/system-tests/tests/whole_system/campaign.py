@@ -1,8 +1,9 @@
-"""Runs one system after the other, each with the next seed, and prints which pairs of action and mishap have occurred."""
+"""Runs one system after the other, of each kind in turn, and prints which pairs of action and mishap have occurred."""
 
 import argparse
 import collections
 import contextlib
+import itertools
 import os
 import random
 import shutil
@@ -13,15 +14,17 @@ import tempfile
 import time
 from pathlib import Path
 
-from whole_system import schedule
-from whole_system.schedule import Schedule
+from whole_system.expert import schedule as expert
+from whole_system.newcomer import schedule as newcomer
+
+KINDS = {"expert": expert.Schedule, "newcomer": newcomer.Schedule}
 
 
-def run_life(seed, directory):
+def run_life(kind, seed, directory):
     """Returns whether it has passed, and the number of rounds that it has begun."""
     directory.mkdir()
     namespace = ["unshare", *(["--map-root-user"] if os.getuid() else []), "--mount"]
-    command = [*namespace, sys.executable, "-B", "-m", "whole_system.life", str(seed), directory]
+    command = [*namespace, sys.executable, "-B", "-m", f"whole_system.{kind}.life", str(seed), directory]
     options = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True, "start_new_session": True}
     rounds = 0
     with subprocess.Popen(command, **options) as life, open(directory / "rounds.log", "w") as log:
@@ -36,38 +39,42 @@ def run_life(seed, directory):
                 os.killpg(life.pid, signal.SIGKILL)
 
 
-def print_pairs(pairs):
-    mishaps = schedule.MISHAPS + schedule.CLUSTER_MISHAPS
-    print(" " * 16, *mishaps)
-    for action in [*schedule.ACTIONS, *schedule.PROMOTIONS, *schedule.CLUSTER_ACTIONS, schedule.LAST_ACTION]:
-        print(f"{action:16}", *(f"{pairs[action, mishap] or '.':>{len(mishap)}}" for mishap in mishaps))
+def print_pairs(kind, pairs):
+    mishaps = KINDS[kind].all_mishaps
+    print(f"{kind.upper():16}", *mishaps)
+    for action in KINDS[kind].all_actions:
+        print(f"{action:16}", *(f"{pairs[kind, action, mishap] or '.':>{len(mishap)}}" for mishap in mishaps))
 
 
 def main():
     parser = argparse.ArgumentParser(prog="ci/chaos/whole-system", description=__doc__)
-    parser.add_argument("--minutes", type=float, default=0, help="no system starts after this time; default: only one runs")
+    parser.add_argument("--kind", choices=KINDS, help="default: both")
+    parser.add_argument("--minutes", type=float, default=0, help="after this time, only the first system of a kind starts")
     parser.add_argument(
         "--seed", type=int, default=os.environ.get("LAMINARMQ_SEED", random.getrandbits(32)), help="the first one"
     )
     options = parser.parse_args()
+    kinds = [options.kind] if options.kind else list(KINDS)
     deadline, logs = time.monotonic() + 60 * options.minutes, Path(tempfile.mkdtemp(prefix="laminarmq-whole-system-"))
-    pairs, rounds, failed, seed = collections.Counter(), 0, [], options.seed
-    while seed == options.seed or time.monotonic() < deadline:
-        plan = Schedule.of(seed)
-        print(f"seed {seed}, {plan.size} nodes", flush=True)
-        has_passed, begun = run_life(seed, logs / str(seed))
+    pairs, rounds, systems, failed = collections.Counter(), 0, 0, []
+    for kind, seed in ((kind, seed) for seed in itertools.count(options.seed) for kind in kinds):
+        if seed > options.seed and time.monotonic() >= deadline:
+            break
+        plan, directory = KINDS[kind].of(seed), logs / f"{kind}-{seed}"
+        print(f"{kind}, seed {seed}, {plan.size} nodes", flush=True)
+        has_passed, begun = run_life(kind, seed, directory)
         rounds += begun
-        pairs.update((round.action, mishap) for round in plan.rounds[:begun] for mishap in round.mishaps)
+        systems += 1
+        pairs.update((kind, round.action, mishap) for round in plan.rounds[:begun] for mishap in round.mishaps)
         if has_passed:
-            shutil.rmtree(logs / str(seed))
+            shutil.rmtree(directory)
         else:
-            failed.append(seed)
-            print(
-                f"{plan}\nthe logs are in {logs / str(seed)}; repeat the schedule with: {parser.prog} --seed {seed}", flush=True
-            )
-        seed += 1
-    print_pairs(pairs)
-    print(f"{rounds} rounds in {seed - options.seed} systems; the seeds that failed: {failed or 'none'}")
+            failed.append(directory.name)
+            command = f"{parser.prog} --kind {kind} --seed {seed}"
+            print(f"{plan}\nthe logs are in {directory}; repeat the schedule with: {command}", flush=True)
+    for kind in kinds:
+        print_pairs(kind, pairs)
+    print(f"{rounds} rounds in {systems} systems; the seeds that failed: {', '.join(failed) or 'none'}")
     if not failed:
         logs.rmdir()
     return 1 if failed else 0

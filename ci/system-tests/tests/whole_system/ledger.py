@@ -29,6 +29,14 @@ class Topic:
         return {name: place for name, place in list(self.places.items()) if place[1] >= self.trimmed[place[0]]}
 
 
+@dataclass
+class Group:
+    # The acknowledged commit of each partition.
+    commits: dict = field(default_factory=dict)
+    # The names of the records that it has read.
+    consumed: set = field(default_factory=set)
+
+
 class Ledger:
     def __init__(self):
         self.numbers = itertools.count()
@@ -37,11 +45,11 @@ class Ledger:
         self.transactions = {}
         # The number of the latest acknowledged value of each key of the compacted topic.
         self.latest = {}
-        # Of the group: its acknowledged commit of each partition, and the names that it has read.
-        self.commits, self.consumed = {}, set()
+        self.groups = collections.defaultdict(Group)
         # The place of each stored job; the jobs that must not run again; and those that a command may have removed.
         self.jobs, self.finished, self.excused = {}, set(), set()
-        self.rejected = set()
+        # The jobs that a worker has got, and those that it has rejected.
+        self.started, self.rejected = set(), set()
         self.jobs_lock = threading.Lock()
         self.schemas = {}
         self.revoked = set()
@@ -58,9 +66,20 @@ def check_records(topic, expected, stored):
     """`stored` has the name and the place of each record. Those without an acknowledgement may be there, but only once."""
     repeated = [name for name, count in collections.Counter(name for name, _ in stored).items() if count > 1]
     require(not repeated, f"{topic} has {len(repeated)} records twice, such as {repeated[:3]}")
-    places = dict(stored)
-    lost = [(name, place, places.get(name)) for name, place in expected.items() if places.get(name) != place]
+    check_acknowledged(topic, expected, stored)
+
+
+def check_acknowledged(topic, expected, stored):
+    """The check for a producer that is not idempotent, whose retry may store a record again."""
+    places, records = dict(stored), set(stored)
+    lost = [(name, place, places.get(name)) for name, place in expected.items() if (name, place) not in records]
     require(not lost, f"{topic} has lost or moved {len(lost)} acknowledged records, such as {lost[:3]}")
+
+
+def check_delivery(group, commits, partition, offset):
+    """`commits` are those from before the member has got its partitions."""
+    committed = commits.get(partition, 0)
+    require(offset >= committed, f"the group {group} gets {partition}-{offset} again, after its commit of {committed}")
 
 
 def check_transactions(transactions, names):

@@ -1,20 +1,17 @@
-"""One system from its start to its last check: `python -m whole_system.life SEED DIRECTORY`. It exits with 1 after a finding."""
+"""One system from its start to its last check. Each kind has `play`, `drain` and `check_ledger`."""
 
 import contextlib
 import os
-import random
 import sys
 import time
 import traceback
 from pathlib import Path
 
-from whole_system import actions, mishaps
-from whole_system.applications import QUEUE, name_of, start_applications
+from whole_system.application import QUEUE
 from whole_system.health import Watch
-from whole_system.ledger import Finding, Ledger, check_compacted, check_records, check_transactions, require
-from whole_system.reading import read_messages, read_topic
-from whole_system.schedule import Schedule
-from whole_system.system import Refused, System, persistently
+from whole_system.ledger import Finding, Ledger, require
+from whole_system.reading import read_topic
+from whole_system.system import Refused
 
 
 class Life:
@@ -22,13 +19,12 @@ class Life:
         self.system, self.ledger = system, Ledger()
         for cluster in system.clusters:
             cluster.start()
-        actions.set_up(system)
         self.watch = Watch(system)
-        self.start_applications()
-        self.watch.await_recovery(has_one_mishap=True)
 
-    def start_applications(self):
-        self.watch.applications = start_applications(self.system, self.ledger)
+    def start_applications(self, applications):
+        for application in applications:
+            application.thread.start()
+        self.watch.applications = self.watch.applications + applications
 
     def stop_applications(self, keeps=lambda _: False):
         stopping = [application for application in self.watch.applications if not keeps(application)]
@@ -40,67 +36,26 @@ class Life:
     def await_condition(self, what, holds, seconds=45):
         deadline = time.monotonic() + seconds
         while not holds():
+            self.watch.raise_findings()
             require(time.monotonic() < deadline, f"{what} is overdue")
             time.sleep(0.2)
-        for application in self.watch.applications:
-            if application.finding:
-                raise application.finding
+        self.watch.raise_findings()
 
-    def play(self, round):
-        """Returns whether the system has recovered."""
-        choices = random.Random(round.seed)
-        if round.action in actions.WITHOUT_APPLICATIONS:
-            self.stop_applications()
-        action = getattr(actions.Operator(self.system, self.ledger, choices), round.action)
-        with contextlib.ExitStack() as stack:
-            for name in round.mishaps:
-                stack.enter_context(getattr(mishaps, name)(choices.choice(self.system.main.nodes), choices))
-            began = time.monotonic()
-            time.sleep(choices.uniform(0, 2))
-            refusal = attempt(action)
-            time.sleep(max(0, began + round.seconds - time.monotonic()))
-            self.watch.await_verdict(since=time.monotonic())
-        if refusal:
-            print(f"   refused: {str(refusal)[:200]!r}", flush=True)
-            self.repeat(action, round)
-        if not self.watch.applications:
-            self.start_applications()
-        return self.watch.await_recovery(round.has_one_mishap)
-
-    def repeat(self, action, round):
+    def repeat(self, what, action):
         """A half-done action may itself keep health red, so health need not be green first."""
         deadline = time.monotonic() + 90
         while refusal := attempt(action):
             self.watch.check()
-            require(time.monotonic() < deadline, f"{round.action} fails after the mishap: {refusal}")
+            require(time.monotonic() < deadline, f"{what} fails without a mishap: {refusal}")
             time.sleep(3)
 
-    def drain(self):
-        """The group and the worker must get all that was acknowledged."""
-        cluster, ledger = self.system.main, self.ledger
-        self.stop_applications(keeps=lambda application: application.name in ["Group", "Worker"])
-        for name in ledger.unfinished_jobs():
-            place = "{}-{}".format(*ledger.jobs[name])
-            persistently("a job", lambda place=place: cluster.send("POST", f"/v1/queues/{QUEUE}/jobs/{place}/run"))
-        self.await_condition("a stored job", lambda: not ledger.unfinished_jobs())
-        self.await_condition("a record for the group", lambda: ledger.topics["events"].kept().keys() <= ledger.consumed)
-        self.stop_applications()
+    def check_dead_letters(self):
+        rejected = set(self.ledger.rejected)
 
-    def check_ledger(self):
-        cluster, ledger = self.system.main, self.ledger
-        for topic in ["events", "scratch", "archive", "clicks"]:
-            check_records(topic, ledger.topics[topic].kept(), read_topic(cluster, topic))
-        payments = read_topic(cluster, "payments")
-        check_records("payments", {}, payments)
-        check_transactions(ledger.transactions, dict(payments))
-        check_compacted(ledger.latest, {it.key(): int(name_of(it)) for it in read_messages(cluster, "state")})
-        letters = lambda: {name for name, _ in read_topic(cluster, f"dlq.{QUEUE}")}  # noqa: E731
-        self.await_condition("a dead letter", lambda: ledger.rejected <= letters())
-        for number, name in ledger.schemas.items():
-            found = persistently("a schema", lambda number=number: cluster.send("GET", f"/schemas/ids/{number}"))
-            require(f'"{name}"' in found.data.get("schema", ""), f"the schema {number} is lost or changed: {found.body}")
-        rights = {acl["name"] for acl in persistently("the ACLs", lambda: cluster.call("GET", "acls"))["acls"]}
-        require(not rights & ledger.revoked, f"the rights to {rights & ledger.revoked} have returned")
+        def missing():
+            return rejected - {name for name, _ in read_topic(self.system.main, f"dlq.{QUEUE}")}
+
+        self.await_condition("the dead letter of a rejected job", lambda: not rejected or not missing())
 
 
 def attempt(action):
@@ -110,9 +65,9 @@ def attempt(action):
         return refusal
 
 
-def live(schedule, directory):
+def live(kind, schedule, directory):
     with contextlib.ExitStack() as stack:
-        life = Life(System(directory, schedule.size, stack))
+        life = kind(directory, schedule.size, stack)
         for number, round in enumerate(schedule.rounds, 1):
             began = time.monotonic()
             print(f"round {number} at {time.strftime('%T', time.gmtime())}: {round}", flush=True)
@@ -129,10 +84,11 @@ def live(schedule, directory):
             raise Finding(f"the records cannot be read: {refusal}") from refusal
 
 
-def main():
+def main(kind, schedule_of):
+    """The arguments are the seed and a directory. It exits with 1 after a finding."""
     status = 0
     try:
-        live(Schedule.of(int(sys.argv[1])), Path(sys.argv[2]))
+        live(kind, schedule_of(int(sys.argv[1])), Path(sys.argv[2]))
     except Finding as finding:
         print(f"FINDING: {finding}")
         status = 1
@@ -142,7 +98,3 @@ def main():
     sys.stdout.flush()
     # A client that hangs must not keep the process.
     os._exit(status)
-
-
-if __name__ == "__main__":
-    main()

@@ -5,10 +5,13 @@ import time
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, TopicPartition
 
-from whole_system.applications import name_of
 from whole_system.system import Refused
 
 SETTINGS = {"group.id": "checker", "enable.auto.commit": False, "check.crcs": True, "enable.partition.eof": True}
+
+
+def name_of(message):
+    return message.value().partition(b" ")[0].decode()
 
 
 def read_messages(cluster, topic):

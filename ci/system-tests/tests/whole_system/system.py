@@ -1,4 +1,4 @@
-"""The processes: two clusters with logins and small disks, the mirror between them, and the store of their backups."""
+"""The processes: clusters with small disks, the store of their backups, and the commands of the operator."""
 
 import contextlib
 import glob
@@ -8,17 +8,13 @@ import re
 import secrets
 import subprocess
 
-from brokers import ADMIN, BINARY, Node, eventually, kafka_settings
+from brokers import ADMIN, BINARY, Node, eventually
 from faulty_s3 import error, faulty_s3
 from neighbours import SlowLink
 
 SHOP = ("shop", "the password of shop")
-FLAGS = ["--memory", "128MiB", "--group-initial-rebalance-delay", "0s", "--backup-interval", "10s"]
 DISK = "size=256m"
 FAST_LINK = 1 << 40
-MIRRORED = ["events", "payments", "state", "archive", "clicks", "scratch", "jobs", "dlq.jobs"]
-# In seconds.
-MAX_LAG = 30
 [FAKETIME] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
 
 
@@ -63,18 +59,13 @@ class Member(Node):
 
 
 class Cluster:
+    member = Member
+
     def __init__(self, system, name, size):
         self.system, self.name, self.directory = system, name, system.directory / name
         self.url = f"s3://bucket/{name}"
-        self.flags = [*FLAGS, "--backup", self.url, "--security", "sasl_plaintext", "--admin-password-file", system.password]
-        self.flags += ["--backup-key-file", system.backup_key]
-        self.nodes = [Member(self, number) for number in range(1, size + 1)]
-        self.turn = 0
-        if size > 1:
-            self.flags += ["--cluster-secret-file", system.secret]
-            members = ",".join(f"{node.number}@{node.link.address}" for node in self.nodes)
-            for node in self.nodes:
-                node.flags += ["--cluster", members, "--node-id", str(node.number), "--cluster-listen", node.peer]
+        self.flags, self.turn = [], 0
+        self.nodes = [self.member(self, number) for number in range(1, size + 1)]
 
     @property
     def brokers(self):
@@ -85,9 +76,6 @@ class Cluster:
             node.start()
         for node in self.nodes:
             node.ready()
-
-    def client_settings(self):
-        return kafka_settings(self.nodes[0], SHOP) | {"bootstrap.servers": self.brokers, "log_level": 0}
 
     def send(self, method, path, body=None, headers=(), login=..., **query):
         """Goes to the next node after a failure, as behind a load balancer. Returns all responses below 500."""
@@ -110,29 +98,39 @@ class Cluster:
     def partitions(self, topic):
         return self.call("GET", f"topics/{topic}")["partition_states"]
 
+    def run_confirmed(self, *words):
+        """Answers the question of a command, if it has one."""
+        try:
+            return self.run(*words)
+        except Refused as refusal:
+            if "--yes" not in str(refusal):
+                raise
+            return self.run(*words, "--yes")
+
     def run(self, *words):
         return self.system.run(*words, brokers=self.brokers)
 
 
 class System:
-    def __init__(self, directory, size, stack):
+    """Each kind sets `main`, the cluster that its applications use."""
+
+    main = standby = None
+
+    def __init__(self, directory, stack):
         self.directory, self.stack = directory, stack
-        self.password, self.secret = directory / "password", directory / "secret"
-        self.password.write_text(ADMIN[1])
-        self.secret.write_text("the nodes of this test share this secret")
         self.backup_key = directory / "backup.key"
         self.backup_key.write_text(secrets.token_hex(32))
         self.store, self.without_store = stack.enter_context(faulty_s3()), set()
         self.store.check_headers = self.check_access
         # A node that is killed resets its connections.
         self.store.handle_error = lambda *_: None
-        self.main, self.standby = Cluster(self, "first", size), Cluster(self, "second", 1)
-        self.mirror = None
-        stack.callback(self.stop_mirror)
 
     @property
     def clusters(self):
         return [self.main, *([self.standby] if self.standby else [])]
+
+    def supervise(self):
+        """Starts the services again that have exited."""
 
     def check_access(self, _, headers):
         """The key of a node is its name."""
@@ -152,46 +150,23 @@ class System:
             "XDG_CONFIG_HOME": str(self.directory),
             "LAMINARMQ_BROKERS": brokers,
             "LAMINARMQ_BACKUP_KEY_FILE": str(self.backup_key),
-            "LAMINARMQ_USER": ADMIN[0],
-            "LAMINARMQ_PASSWORD": ADMIN[1],
-            "LAMINARMQ_CLIENT_SECURITY": "sasl_plaintext",
-            "LAMINARMQ_SASL_MECHANISM": "PLAIN",
         }
 
     def run(self, *words, brokers):
-        """Returns the output of a command. It times out after a minute."""
-        command = [BINARY, *map(str, words)]
-        options = {"stdin": subprocess.DEVNULL, "capture_output": True, "text": True, "timeout": 60}
-        try:
-            result = subprocess.run(command, env=self.operator_variables(brokers), **options)
-        except subprocess.TimeoutExpired as timeout:
-            raise Refused(f"{words[:2]} has not ended") from timeout
-        if result.returncode:
-            raise Refused(f"{words[:2]}: {result.stderr.strip()}")
-        return result.stdout
+        """Returns the output of a command."""
+        return run_program([BINARY, *words], self.operator_variables(brokers)).stdout
 
-    def mirror_words(self, verb):
-        login = ["--to-security=sasl_plaintext"]
-        for prefix in ["--to-", "--registry-", "--to-registry-"]:
-            login += [f"{prefix}user={ADMIN[0]}", f"{prefix}password-file={self.password}"]
-        return ["mirror", verb, "--to-brokers", self.standby.brokers, *login, "--acls", "--topics", "|".join(MIRRORED)]
 
-    def start_mirror(self, *flags):
-        self.mirror_flags = flags
-        command = [BINARY, *self.mirror_words("run"), "--max-lag", f"{MAX_LAG}s", *flags]
-        with open(self.directory / "mirror.log", "ab") as log:
-            self.mirror = subprocess.Popen(command, env=self.operator_variables(self.main.brokers), stdout=log, stderr=log)
-
-    def supervise_mirror(self):
-        """As its service unit does."""
-        if self.mirror and self.mirror.poll() is not None:
-            self.start_mirror(*self.mirror_flags)
-
-    def stop_mirror(self):
-        if self.mirror:
-            self.mirror.kill()
-            self.mirror.wait()
-            self.mirror = None
+def run_program(command, variables, input="", seconds=60):
+    """Raises `Refused` unless the program exits with 0 within that time."""
+    words = list(map(str, command))
+    try:
+        result = subprocess.run(words, env=variables, input=input, capture_output=True, text=True, timeout=seconds)
+    except subprocess.TimeoutExpired as timeout:
+        raise Refused(f"{words[1:3]} has not ended") from timeout
+    if result.returncode:
+        raise Refused(f"{words[1:3]}: {result.stderr.strip()}")
+    return result
 
 
 def persistently(what, attempt, seconds=60):

@@ -5,10 +5,11 @@ import shutil
 import time
 
 from whole_system import ledger as checks
-from whole_system.applications import QUEUE
+from whole_system.application import QUEUE
+from whole_system.expert.system import MAX_LAG, MIRRORED
 from whole_system.ledger import Topic
 from whole_system.reading import read_topic
-from whole_system.system import MAX_LAG, MIRRORED, SHOP, Member, Refused, persistently
+from whole_system.system import SHOP, Member, Refused, persistently
 
 CLERK = ("clerk", "the password of clerk")
 SEGMENT = "segment.bytes=1MiB"

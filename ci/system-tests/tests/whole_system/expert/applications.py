@@ -1,58 +1,18 @@
-"""The applications. Each has a thread, repeats what fails, and notes each response in the ledger."""
+"""The applications of the expert: librdkafka and HTTP clients, with the settings that lose and repeat nothing."""
 
 import json
 import random
-import threading
 import time
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-from whole_system.ledger import Finding, require
+from whole_system.application import QUEUE, Application, Growth, last_point
+from whole_system.ledger import check_delivery, require
+from whole_system.reading import name_of
 from whole_system.system import SHOP, Refused
 
-QUEUE, GROUP = "jobs", "billing"
+GROUP = "billing"
 JSON = {"Content-Type": "application/json"}
-
-
-class Application:
-    """`step` returns whether it has made progress."""
-
-    pause = 0.1
-    # It has stalled after this many seconds without progress.
-    patience = 50
-
-    def __init__(self, system, ledger):
-        self.system, self.cluster, self.ledger = system, system.main, ledger
-        self.name = type(self).__name__
-        self.progressed_at, self.last_failure, self.finding = time.monotonic(), None, None
-        self.stopping = threading.Event()
-        self.thread = threading.Thread(target=self.run, daemon=True)
-
-    def run(self):
-        try:
-            while not self.stopping.wait(self.pause) or self.is_busy():
-                self.try_step()
-                if self.stopping.is_set():
-                    time.sleep(0.1)
-            self.close()
-        except Finding as finding:
-            self.finding = finding
-        except Exception as defect:
-            self.finding = RuntimeError(f"a defect of the test in {self.name}: {defect!r}")
-
-    def try_step(self):
-        try:
-            if self.step():
-                self.progressed_at = time.monotonic()
-        except (Refused, KafkaException) as failure:
-            self.last_failure = str(failure)
-
-    def is_busy(self):
-        """Whether a request still lacks its outcome."""
-        return False
-
-    def close(self):
-        pass
 
 
 class Writer(Application):
@@ -167,12 +127,12 @@ class Group(Application):
         self.finished_below = {}
 
     def note_assignment(self, *_):
-        self.finished_below = dict(self.ledger.commits)
+        self.finished_below = dict(self.ledger.groups[GROUP].commits)
 
     def note_commit(self, error, partitions):
         self.last_failure = error or self.last_failure
         for done in [] if error else [it for it in partitions if not it.error]:
-            self.ledger.commits[done.partition] = done.offset
+            self.ledger.groups[GROUP].commits[done.partition] = done.offset
             self.progressed_at = time.monotonic()
 
     def step(self):
@@ -182,9 +142,8 @@ class Group(Application):
                 self.last_failure = str(message.error())
                 continue
             partition, offset = message.partition(), message.offset()
-            committed = self.finished_below.get(partition, 0)
-            require(offset >= committed, f"the group gets {partition}-{offset} again, after its commit of {committed}")
-            self.ledger.consumed.add(name_of(message))
+            check_delivery(GROUP, self.finished_below, partition, offset)
+            self.ledger.groups[GROUP].consumed.add(name_of(message))
             positions[partition] = offset + 1
         if positions:
             self.consumer.commit(offsets=[TopicPartition("events", *it) for it in positions.items()])
@@ -262,29 +221,6 @@ class Schemas(Application):
         return True
 
 
-class Growth(Application):
-    """Watches numbers that the work of the cluster must raise. Its progress is that each has changed."""
-
-    pause = 2
-    patience = 90
-
-    def __init__(self, system, ledger, name, measure, cluster=None):
-        super().__init__(system, ledger)
-        self.name, self.measure, self.cluster, self.last = name, measure, cluster or system.main, []
-
-    def step(self):
-        numbers = self.measure(self.cluster)
-        if None in numbers or any(new == old for new, old in zip(numbers, self.last, strict=False)):
-            self.last_failure = f"it is at {numbers}, after {self.last}"
-            return False
-        self.last = numbers
-        return True
-
-
-def name_of(message):
-    return message.value().partition(b" ")[0].decode()
-
-
 def offsets(topic, field):
     return lambda cluster: [state[field] for state in cluster.partitions(topic)]
 
@@ -293,11 +229,7 @@ def committed_offsets(cluster):
     return [sum(partition["committed"] or 0 for partition in cluster.call("GET", f"groups/{GROUP}")["partitions"])]
 
 
-def last_point(cluster):
-    return [json.dumps((cluster.call("GET", "backup")["backup"] or {}).get("last_point"))]
-
-
-def start_applications(system, ledger):
+def create_applications(system, ledger):
     shared = (system, ledger)
     applications = [
         *(Writer(*shared, topic, size) for topic, size in [("events", 100), ("scratch", 100), ("archive", 20_000)]),
@@ -312,6 +244,4 @@ def start_applications(system, ledger):
         for topic in ["events", "scratch", "payments"]:
             applications.append(Growth(*shared, f"the mirror of {topic}", offsets(topic, "end_offset"), system.standby))
         applications.append(Growth(*shared, "the mirror of the group", committed_offsets, system.standby))
-    for application in applications:
-        application.thread.start()
     return applications

@@ -1,0 +1,1 @@
+"""The kind of system that sets everything as an expert would."""

@@ -1,0 +1,1 @@
+"""The kind of system that sets nothing that the README does not."""

@@ -1,0 +1,51 @@
+"""What a seed decides: the order of the changes, and the mishap after each."""
+
+import random
+
+from whole_system import schedule
+
+CHANGES = ["grow", "upgrade", "secure", "back_up", "add_partitions", "raise_retention"]
+LAST_CHANGE = "shrink"
+# The faults of an earlier release are no findings, so it gets only mishaps that every release survives.
+EARLY_MISHAPS = ["kill", "freeze"]
+MISHAPS = [*EARLY_MISHAPS, "wrong_clock", "full_disk"]
+CLUSTER_MISHAPS = ["lost_disk", "lonely_leader"]
+BACKUP_MISHAPS = ["store_away", "deleted_topic", "deleted_queue"]
+
+
+class Round(schedule.Round):
+    def __str__(self):
+        return f"{self.action}, then {self.mishaps[0]} for {self.seconds} s"
+
+
+def is_useful(changes):
+    """Most mishaps need three nodes and the new binary. The backup follows `--secure`, as in the README."""
+    place = changes.index
+    is_early = place("grow") < 4 and place("upgrade") < 2
+    return is_early and place("upgrade") < place("raise_retention") and place("secure") < place("back_up")
+
+
+def possible_mishaps(done):
+    if "upgrade" not in done:
+        return EARLY_MISHAPS
+    is_cluster = "grow" in done and LAST_CHANGE not in done
+    # Fewer rounds allow these, so they have more weight.
+    return MISHAPS + CLUSTER_MISHAPS * 3 * is_cluster + BACKUP_MISHAPS * 3 * ("back_up" in done)
+
+
+class Schedule(schedule.Schedule):
+    all_actions = [*CHANGES, LAST_CHANGE]
+    all_mishaps = MISHAPS + CLUSTER_MISHAPS + BACKUP_MISHAPS
+
+    @classmethod
+    def of(cls, seed):
+        choices, changes = random.Random(seed), list(CHANGES)
+        choices.shuffle(changes)
+        while not is_useful(changes):
+            choices.shuffle(changes)
+        changes.append(LAST_CHANGE)
+        rounds = []
+        for number, change in enumerate(changes, 1):
+            mishap = choices.choice(possible_mishaps(changes[:number]))
+            rounds.append(Round(change, (mishap,), choices.randrange(3, 15), choices.getrandbits(32)))
+        return cls(1, tuple(rounds))
