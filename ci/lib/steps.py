@@ -112,6 +112,13 @@ OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade
 OLD_BIN=$old ci/system-tests/run -k "upgrade or earlier_release or across_releases"
 """
 
+FROM_9B54AEE8 = """
+old=$(ci/drills/build-release 9b54aee8)
+OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade
+OLD_BIN=$old ci/system-tests/run -k "upgrade or earlier_release or across_releases"
+OLD_BIN=$old ci/chaos/whole-system --kind newcomer
+"""
+
 # The tests of SHORT that start the binary.
 WITH_RELEASE_BINARY = f"""
 ci/test --test it
@@ -210,6 +217,7 @@ _LONG = [
     computes("release-25664db", "ci/drills/build-release 25664db"),
     computes("release-86932e4d", "ci/drills/build-release 86932e4d"),
     computes("release-b6999339", "ci/drills/build-release b6999339"),
+    computes("release-9b54aee8", "ci/drills/build-release 9b54aee8"),
     computes("licences", "ci/audit licenses"),
     Step("advisories", "ci/audit advisories", Lane.WAITS, needs=("licences",), needs_internet=True),
     waits("ecosystem", "ci/ecosystem/run", "tools"),
@@ -261,6 +269,7 @@ _LONG = [
     waits("upgrade-25664db", FROM_25664DB, "tools", "console", "release-25664db"),
     waits("upgrade-86932e4d", FROM_86932E4D, "tools", "console", "release-86932e4d"),
     waits("upgrade-b6999339", FROM_B6999339, "tools", "console", "release-b6999339"),
+    waits("upgrade-9b54aee8", FROM_9B54AEE8, "tools", "console", "release-9b54aee8", weight=2),
     # Their tests have deadlines, and must run with the binaries of the mutants.
     for_hours(Step("mutants", "env -u LAMINARMQ_BIN ci/mutants/run", Lane.WAITS, weight=2, needs=("tools", "test-programs"))),
     computes("fuzz", FUZZ),
