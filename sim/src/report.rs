@@ -100,6 +100,10 @@ counts! {
     moved_replicas: "replicas that moved away",
     /// Requests that replaced or cancelled a move.
     replaced_moves: "moves replaced or cancelled",
+    /// Moves to more replicas that the balancer has proposed for partitions whose replication factor nobody chose.
+    grown_partitions: "partitions grown",
+    /// The same for moves to fewer replicas.
+    lowered_partitions: "partitions lowered",
     /// Directories and nodes that were lost during a move.
     losses_during_moves: "losses during moves",
     /// Metadata states that were loaded from a checkpoint.
@@ -701,6 +705,8 @@ impl Counts {
             (self.lost_nodes, "lost nodes"),
             (self.moved_replicas, "moved replicas"),
             (self.replaced_moves, "replaced moves"),
+            (self.grown_partitions, "grown partitions"),
+            (self.lowered_partitions, "lowered partitions"),
             (self.losses_during_moves, "losses during moves"),
         ];
         [absent(&all), self.missing_with_nodes()].concat()

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use laminarmq_kafka::Uuid;
-use laminarmq_metadata::balance::{BalanceSettings, Balancer, ClusterView, Tiers};
+use laminarmq_metadata::balance::{BalanceSettings, Balancer, ClusterView, Replication, Tiers};
 use laminarmq_metadata::{Command, CreateTopic, MetadataState, TopicPartition, spread};
 use laminarmq_replica::{GroupId, Membership, MembershipAt, Term};
 use laminarmq_types::ids::NodeId;
@@ -199,6 +199,7 @@ impl Cluster {
                 conditions: BTreeMap::new(),
                 sizes: self.sizes.clone(),
                 tiers: Tiers::default(),
+                replication: Replication::default(),
             };
             let commands = balancer.step(view, Some(&members), Duration::ZERO);
             if commands.is_empty() {

@@ -66,7 +66,6 @@ def test_cluster_grows_shrinks_and_grows_again(namespace, kubelet):
 
     resize(1, 1).produce("orders", "a")
     node = resize(1, 3)
-    node.execute("topic", "alter-replication", "orders", "-r", "3")
     node.produce("orders", "b")
     node = resize(1, 5)
     node.produce("orders", "c")

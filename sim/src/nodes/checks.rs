@@ -241,6 +241,7 @@ impl World {
             .find(|it| it.moving.is_some() || !it.nodes.iter().all(is_active))
             .map(|it| format!("not moved: {it:x?}"))
             .or_else(|| misplaced_voter(state))
+            .or_else(|| self.lacking_replicas(state))
     }
 
     /// Whether a node should vote in a group, according to the first node.

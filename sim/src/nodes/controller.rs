@@ -255,6 +255,8 @@ impl World {
     }
 
     pub(super) fn on_metadata_event(&mut self, id: NodeId, event: LogEvent) -> Result<(), String> {
+        let may_exceed_nodes =
+            (self.replication.as_ref()).is_some_and(|followed| followed.has_shrunk);
         let (engine, mut outputs) = (self.running(id), Vec::new());
         let outcome = engine
             .metadata
@@ -267,7 +269,9 @@ impl World {
                 .allocated
                 .insert(engine.metadata.applied_index(), ids.clone());
         }
-        check_guards(engine.metadata.state())?;
+        if !may_exceed_nodes {
+            check_guards(engine.metadata.state())?;
+        }
         let (is_ready, registry) = (
             engine.is_ready,
             Arc::clone(engine.metadata.state().registry()),

@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use super::controller::settings_of;
 use laminarmq_metadata::Command;
-use laminarmq_metadata::balance::{BalanceSettings, Balancer, ClusterView, Condition, Tiers};
+use laminarmq_metadata::balance::{
+    BalanceSettings, Balancer, ClusterView, Condition, Replication, Tiers,
+};
 use laminarmq_types::features::Feature;
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use laminarmq_types::registry::{NodeProfile, Registry};
 
 use super::engine::{Engine, Requester};
+use super::replication;
 use super::world::{Changes, World};
 
 const BALANCE_TICKS: u64 = 5;
@@ -36,6 +39,7 @@ impl Engine {
                 .collect(),
             sizes: BTreeMap::new(),
             tiers: Tiers::default(),
+            replication: Replication::default(),
         };
         if let Some(process) = &self.backup {
             let is_tiered = |topic: &_| settings_of(topic).tiering.is_enabled;
@@ -130,17 +134,26 @@ impl World {
                 let members = leader.may_change_members().then(|| leader.members());
                 let delay = SETTINGS.delay.filter(|_| self.changes != Changes::Pair);
                 let settings = BalanceSettings { delay, ..SETTINGS };
+                let mut view = engine.view();
+                if self.replication.is_some() {
+                    view.replication.default = replication::DEFAULT;
+                }
                 balancer.get_or_insert(Balancer::new(settings)).step(
-                    engine.view(),
+                    view,
                     members,
                     Duration::from_micros(self.clock.now().0),
                 )
             }
         };
         self.running(id).balancer = balancer;
-        commands
-            .iter()
-            .for_each(|command| self.request(id, command));
+        for command in &commands {
+            if let Command::Moves(moves) = command {
+                self.check_resized(id, moves);
+            }
+        }
+        for command in &commands {
+            self.request(id, command);
+        }
     }
 
     pub(super) fn request(&mut self, id: NodeId, command: &Command) {

@@ -24,6 +24,7 @@ mod producer_ids;
 mod promises;
 mod questions;
 mod queues;
+mod replication;
 mod restores;
 mod space;
 mod startup;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use laminarmq_metadata::cluster::AddressBook;
-use laminarmq_metadata::{Command, Topic, plan_node_state};
+use laminarmq_metadata::{Command, Topic};
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use laminarmq_types::moves::{MoveCommand, MoveStep, Placement};
 use laminarmq_types::registry::{NodeCommand, NodeState, Registry};
@@ -149,10 +149,10 @@ impl World {
         if is_new && counts && self.staying(view.registry) <= self.replicas_min() {
             return None;
         }
-        let command = plan_node_state(view.registry, &view.topics, (node, state), |it| {
-            view.is_available(it)
-        })
-        .ok()?;
+        let command = view.plan_node_change(node, state).ok()?.command;
+        if matches!(command, NodeCommand::Shrink(..)) {
+            self.replication.as_mut()?.has_shrunk = true;
+        }
         self.dismissed.extend(is_new.then_some(node));
         self.counts.drains += u64::from(state == NodeState::Draining);
         Some(Command::Nodes(command))
@@ -186,6 +186,7 @@ impl World {
             to = partition.source_nodes().to_vec();
         }
         self.counts.replaced_moves += u64::from(partition.moving.is_some());
+        self.choose_replication(id, of.topic);
         let placement = random.pick(&[Placement::Automatic, Placement::Pinned]);
         (to.len() >= self.replicas_min()).then(|| {
             Command::Moves(vec![MoveCommand {

@@ -24,6 +24,7 @@ use super::full_disks::FullDisks;
 use super::groups::GroupClients;
 use super::mirrors::{MirrorEvent, Mirrors};
 use super::queues::{QueueClients, QueueEvent};
+use super::replication::FollowedReplication;
 use super::restores::Restores;
 use super::topics::TopicClients;
 use super::transactions::{Late, TransactionClients};
@@ -140,6 +141,7 @@ pub(super) struct World {
     pub(super) changes: Changes,
     /// The nodes that the operator has ever asked to drain or to leave.
     pub(super) dismissed: Vec<NodeId>,
+    pub(super) replication: Option<FollowedReplication>,
     /// The newest members that a replica of each group has applied.
     pub(super) members: BTreeMap<GroupId, MembershipAt>,
     /// The nodes that are neither removed nor lost, in order.
@@ -251,6 +253,7 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
     match options.scenario {
         Scenario::ClockJumps => world.clock_faults = ClockFaults::OnlyJumps,
         Scenario::WrongClocks => world.set_wrong_clocks(),
+        Scenario::Membership => world.replication = Some(FollowedReplication::default()),
         Scenario::Restores => world.prepare_restores(),
         Scenario::FullDisks => world.prepare_full_disks(plan),
         Scenario::Queues => world.prepare_queues(),
@@ -288,6 +291,7 @@ impl World {
             traffic: BTreeMap::new(),
             changes,
             dismissed: Vec::new(),
+            replication: None,
             members: BTreeMap::new(),
             disk_faults: plan.disk_faults,
             has_bad_disks: plan.corrupts,

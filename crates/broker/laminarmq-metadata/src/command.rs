@@ -139,7 +139,9 @@ impl Command {
             Self::CreateTopic(_)
                 | Self::AddPartitions { .. }
                 | Self::Moves(_)
-                | Self::Nodes(NodeCommand::SetState(..) | NodeCommand::SetVoters(_))
+                | Self::Nodes(
+                    NodeCommand::SetState(..) | NodeCommand::Shrink(..) | NodeCommand::SetVoters(_)
+                )
         )
     }
 

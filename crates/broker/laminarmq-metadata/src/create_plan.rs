@@ -11,7 +11,8 @@ use crate::tiering::plan;
 use crate::topics::settings::retention_origin::RetentionOrigin;
 use crate::topics::settings::{RESTORE_SOURCE, RestoreSource};
 use crate::topics::{
-    DynamicConfigs, SettingError, TopicDefaults, TopicSettings, collect_pairs, fit_to_level,
+    DynamicConfigs, ReplicationOrigin, SettingError, TopicDefaults, TopicSettings, collect_pairs,
+    fit_to_level,
 };
 use laminarmq_kafka::Uuid;
 use laminarmq_types::ShardError;
@@ -34,6 +35,8 @@ pub struct NewTopic {
     pub replication_factor: Option<i16>,
     /// The nodes of each partition; empty: chosen by the broker.
     pub assignments: Vec<(i32, Vec<i32>)>,
+    /// `None`: a client has chosen the factor or the assignments, if there are any.
+    pub replication_origin: Option<ReplicationOrigin>,
     pub settings: Vec<(String, Option<String>)>,
     /// An internal topic that the broker creates itself. Limits for clients do not apply.
     pub internal: bool,
@@ -170,6 +173,7 @@ pub fn plan_create(
         }
         None => choose_replicas(policy, &requested, topic_id)?,
     };
+    let replication_origin = origin_of_replication(policy, &requested);
     let wanted = state.partitions() + reserved + replicas.len();
     if wanted > policy.partitions_max && !requested.internal {
         return Err(CreateError::TooManyPartitions {
@@ -199,6 +203,9 @@ pub fn plan_create(
     dynamic.fix_cleanup(&settings, &mut pairs);
     settings.check_queue_name(&requested.name)?;
     fit_to_level(&mut pairs, state.level())?;
+    if !requested.internal {
+        replication_origin.store(&mut pairs, state.level());
+    }
     plan::check_topic(policy, &dynamic, &BTreeMap::new(), &pairs)?;
     let command = CreateTopic {
         topic_id,
@@ -215,6 +222,16 @@ pub fn plan_create(
         return Err(CreateError::TooLarge);
     }
     Ok(CreatePlan { command, settings })
+}
+
+/// Many clients must name a factor, and a single node accepts only 1, so that is no choice.
+fn origin_of_replication(policy: &CreatePolicy, requested: &NewTopic) -> ReplicationOrigin {
+    let is_given = requested.replication_factor.is_some() || !requested.assignments.is_empty();
+    if is_given && policy.nodes.len() > 1 {
+        (requested.replication_origin).unwrap_or(ReplicationOrigin::Client)
+    } else {
+        ReplicationOrigin::Default
+    }
 }
 
 /// With two nodes, an internal topic starts on the voter of the metadata alone, so that it does not depend on the other node. The

@@ -19,6 +19,15 @@ pub enum NodeError {
         nodes: usize,
     },
     #[error(
+        "topic `{topic}` has min.insync.replicas={min_in_sync}, and only {nodes} of the nodes would be left for its replicas; add a \
+         node first, or lower that config"
+    )]
+    BelowMinInSync {
+        topic: String,
+        min_in_sync: usize,
+        nodes: usize,
+    },
+    #[error(
         "partition {partition} of topic `{topic}` cannot move, because no majority of its replicas is available; start their nodes \
          with their data directories; if those are lost, `laminarmq cluster recover` restores the cluster from the copies that are left"
     )]

@@ -176,6 +176,16 @@ impl Image {
         self.share_configs(Some(topic), group).dead_letter_route()
     }
 
+    /// The topic that takes the dead letters of a declared queue.
+    pub fn dead_letters_of(&self, queue: &TopicImage) -> Option<&Arc<TopicImage>> {
+        if !queue.settings.queue.is_declared {
+            return None;
+        }
+        let route = self.dead_letter_route(queue, &queue.topic.name)?;
+        let letters = self.topic(&route.topic)?;
+        letters.settings.queue.takes_dead_letters.then_some(letters)
+    }
+
     fn share_configs<'a>(&'a self, topic: Option<&TopicImage>, group: &'a str) -> ShareConfigs<'a> {
         static NONE: BTreeMap<String, String> = BTreeMap::new();
         let set = self.configs.get(&Resource::Group(group.to_owned()));

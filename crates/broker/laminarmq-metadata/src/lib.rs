@@ -58,7 +58,7 @@ pub use local_changes::{
 };
 pub use losses::{LostReplica, OnLoss, has_led, is_short, lacks_end};
 pub use machine::{MetadataError, MetadataMachine, Outcome};
-pub use move_plan::{MoveError, check_nodes_left, plan_move, plan_node_state};
+pub use move_plan::{MoveError, check_nodes_left, plan_move};
 pub use partition::{Assignment, Move, TopicPartition};
 pub use peers::{is_command_of, replace_node};
 pub use placement::{spread, weights};

@@ -47,6 +47,10 @@ pub fn local_changes(applied: Vec<Applied>) -> Vec<LocalChange> {
             Applied::TopicAltered(topic) => Configure(vec![topic]),
             Applied::Reassigned(moved) => Reassign(moved.iter().map(|it| it.topic).collect()),
             Applied::NodeRegistered(_) | Applied::NodesChanged => LocalChange::Nodes,
+            Applied::SecondNodeJoined(topics) => {
+                steps.extend((!topics.is_empty()).then_some(Configure(topics)));
+                LocalChange::Nodes
+            }
             Applied::NodeReplaced(_) => LocalChange::ReplaceLost,
             Applied::LevelFinalized(_) => LocalChange::Level,
             Applied::ResourceAltered => LocalChange::DynamicConfigs,

@@ -64,6 +64,10 @@ impl Encoder {
                 self.about_node(4, Some(*node));
                 self.0.push(*state as u8);
             }
+            NodeCommand::Shrink(node, state) => {
+                self.about_node(7, Some(*node));
+                self.0.push(*state as u8);
+            }
             NodeCommand::SetVoters(voters) => {
                 self.0.push(5);
                 self.nodes(voters.iter());
@@ -201,6 +205,7 @@ impl Decoder<'_> {
             [4] => NodeCommand::SetState(self.node()?, self.node_state()?),
             [5] => NodeCommand::SetVoters(self.list(Self::node)?),
             [6] => NodeCommand::Remove(self.node()?),
+            [7] => NodeCommand::Shrink(self.node()?, self.node_state()?),
             _ => return Err(CommandError::Field("change of nodes")),
         })
     }

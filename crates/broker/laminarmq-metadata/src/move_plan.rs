@@ -83,8 +83,9 @@ pub fn plan_move(
     }))
 }
 
-/// Plans a change of the state of a node. `is_available`: whether a partition can have a leader.
-pub fn plan_node_state(
+/// Plans a change of the state of a node, without regard to the replication factors that nobody chose. `is_available`: whether a
+/// partition can have a leader.
+pub(crate) fn plan_node_state(
     registry: &Registry,
     topics: &[&Topic],
     (node, state): (NodeId, NodeState),
@@ -108,8 +109,15 @@ pub fn plan_node_state(
             }
         }
     }
-    check_nodes_left(registry, topics.iter().copied(), node)?;
+    let chosen = (topics.iter().copied()).filter(|topic| !topic.has_unchosen_replication());
+    check_nodes_left(registry, chosen, node)?;
     Ok(NodeCommand::SetState(node, state))
+}
+
+/// The number of active nodes other than `node`.
+pub(crate) fn nodes_left(registry: &Registry, node: NodeId) -> usize {
+    let active = registry.in_state(NodeState::Active);
+    active.filter(|other| *other != node).count()
 }
 
 /// Checks that the active nodes other than `node` are enough for all replicas. Internal topics adapt to the nodes.
@@ -118,14 +126,13 @@ pub fn check_nodes_left<'a>(
     topics: impl Iterator<Item = &'a Topic>,
     node: NodeId,
 ) -> Result<(), NodeError> {
-    let active = registry.in_state(NodeState::Active);
-    let nodes = active.filter(|it| *it != node).count();
+    let nodes = nodes_left(registry, node);
     if nodes == 0 {
         return Err(NodeError::Last(node));
     }
     for topic in topics.filter(|it| !is_internal(&it.name)) {
-        let replicas = topic.partitions.iter().map(|it| it.target_nodes().len());
-        if let Some(replicas) = replicas.max().filter(|it| *it > nodes) {
+        let replicas = topic.replicas();
+        if replicas > nodes {
             return Err(NodeError::TooFewNodes {
                 topic: topic.name.clone(),
                 replicas,

@@ -131,6 +131,12 @@ impl TopicPartition {
         self.moving.as_ref().map_or(&self.nodes, |it| &it.to)
     }
 
+    /// The nodes that get a replica by the move in progress.
+    pub fn added_nodes(&self) -> impl Iterator<Item = u32> + Clone {
+        let target = self.target_nodes().iter().copied();
+        target.filter(|node| !self.source_nodes().contains(node))
+    }
+
     /// Which of [`Self::target_nodes`] vote.
     pub fn target_voting(&self) -> Voting {
         self.moving.as_ref().map_or(self.voting, |it| it.voting)

@@ -12,6 +12,7 @@ use super::guard_error::GuardError;
 use super::partition::TopicPartition;
 use super::security::{SecurityCommand, SecurityRejection, SecurityState};
 use crate::topics::settings::ends_tier_without_consent;
+use crate::topics::settings::replication_origin::REPLICATION_ORIGIN;
 use crate::topics::{DynamicConfigs, Resource};
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::GroupId;
@@ -22,6 +23,7 @@ use laminarmq_types::limits::DELETED_PARTITIONS_MAX;
 use laminarmq_types::mirrors::MIRROR_SOURCE;
 use laminarmq_types::moves::PartitionRevision;
 use laminarmq_types::registry::Registry;
+use laminarmq_types::topic_names::is_internal;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
@@ -56,6 +58,16 @@ impl Topic {
                 state,
             )
         })
+    }
+
+    pub fn is_internal(&self) -> bool {
+        is_internal(&self.name)
+    }
+
+    /// The highest number of replicas of its partitions, once their moves have ended.
+    pub fn replicas(&self) -> usize {
+        let targets = self.partitions.iter().map(TopicPartition::target_nodes);
+        targets.map(<[u32]>::len).max().unwrap_or(1)
     }
 
     /// Returns a partition by its number, which may be any value from a request.
@@ -107,6 +119,8 @@ pub enum Applied {
     ResourceAltered,
     /// The registry has changed.
     NodesChanged,
+    /// A second node has joined, and the replication factors of these topics follow the cluster from now on.
+    SecondNodeJoined(Vec<Arc<Topic>>),
     /// The command does not fit the registry; nothing changed.
     NodesUnchanged,
     /// The partitions whose assignments have changed.
@@ -426,9 +440,11 @@ impl MetadataState {
         if ends_tier_without_consent(&topic.settings, &settings) {
             return Applied::Rejected(GuardError::Tiered);
         }
-        // The command has all configs from the time of its request, and must not undo a promotion since then.
-        if let Some(source) = topic.settings.get(MIRROR_SOURCE) {
-            settings.insert(MIRROR_SOURCE.to_owned(), source.clone());
+        // The command has all configs from the time of its request, and must not undo a promotion or a choice of replicas since then.
+        for name in [MIRROR_SOURCE, REPLICATION_ORIGIN] {
+            if let Some(value) = topic.settings.get(name) {
+                settings.insert(name.to_owned(), value.clone());
+            }
         }
         Arc::make_mut(topic).settings = settings;
         Applied::TopicAltered(Arc::clone(topic))

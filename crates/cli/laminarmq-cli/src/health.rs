@@ -178,6 +178,7 @@ fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<()
                 | Kind::FullDisk
                 | Kind::LostRecords
                 | Kind::FullShare
+                | Kind::TooFewReplicas
                 | Kind::Queue
                 | Kind::Mirror
                 | Kind::TieredStorage
@@ -217,12 +218,17 @@ fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<()
     Ok(())
 }
 
-/// A failing backup, tier or compaction and a limit that is too low are no reason against a restart, and often need one.
+/// A failing backup, tier or compaction, a limit that is too low and a disk that is too small for further replicas are no reason
+/// against a restart, and often need one.
 fn allows_restarts(found: &Findings) -> bool {
     found.problems().iter().all(|problem| {
         matches!(
             problem.kind,
-            Kind::Backup | Kind::TieredStorage | Kind::Compaction | Kind::ConnectionLimit
+            Kind::Backup
+                | Kind::TieredStorage
+                | Kind::Compaction
+                | Kind::ConnectionLimit
+                | Kind::TooFewReplicas
         )
     })
 }

@@ -1,16 +1,17 @@
 //! `laminarmq cluster drain|remove|rebalance`.
 
 use clap::Args;
-use laminarmq_client::clock;
+use laminarmq_client::{Client, clock};
 use laminarmq_control::messages::{
-    BlockedNode, Description, NodeId, NodeState, PartitionMove, Remaining, Request, Subject,
+    BlockedNode, Description, Lowering, NodeId, NodeState, PartitionMove, Remaining, Request,
+    SHRINK_LEVEL, Subject,
 };
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, human};
 use serde_json::json;
 
 use super::moves::{self, Control, Meter, MoveArgs, POLL_INTERVAL};
-use super::{BrokerArgs, JsonArgs};
+use super::{BrokerArgs, JsonArgs, confirm};
 
 pub(super) const DRAIN_EXAMPLES: &str = "\
 Examples:
@@ -40,6 +41,9 @@ pub(super) struct NodeArgs {
     /// Stop this; the node takes partitions again
     #[arg(long)]
     cancel: bool,
+    /// Do not ask before topics lose replicas because too few nodes are left
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     pub(super) common: MoveArgs,
 }
@@ -66,10 +70,9 @@ pub(super) async fn leave(args: &NodeArgs, state: NodeState) -> Result<(), Failu
     } else {
         state
     };
-    let mut control = Control::open(&args.common.brokers.connect().await?).await?;
-    control
-        .call::<()>(Request::SetState { node, state })
-        .await?;
+    let client = args.common.brokers.connect().await?;
+    let mut control = Control::open(&client).await?;
+    set_state(&client, &mut control, args, state).await?;
     let mut reached = state.name();
     if !args.cancel && !args.common.no_wait {
         let mut meter = Meter::new();
@@ -105,6 +108,35 @@ pub(super) async fn leave(args: &NodeArgs, state: NodeState) -> Result<(), Failu
         &json!({ "node": node, "state": reached }),
         format_args!("node {node} is {reached}"),
     )
+}
+
+/// Asks first if topics lose replicas.
+async fn set_state(
+    client: &Client,
+    control: &mut Control,
+    args: &NodeArgs,
+    state: NodeState,
+) -> Result<(), Failure> {
+    let node = args.node;
+    let shrink = |dry_run| Request::Shrink {
+        node,
+        state,
+        dry_run,
+    };
+    let levels = client.feature_levels().await?;
+    let mut lowering = Lowering::default();
+    if !args.cancel && levels.is_some_and(|levels| levels.finalized >= SHRINK_LEVEL) {
+        lowering = control.call(shrink(true)).await?;
+    }
+    if lowering.topics.count == 0 {
+        return control.call(Request::SetState { node, state }).await;
+    }
+    output::warn(&lowering);
+    if !args.yes && !confirm::ask("Lower their replication factor?") {
+        let hint = "add a node first, or repeat the command with --yes";
+        return Err(Failure::failed("nothing was changed").hint(hint));
+    }
+    control.call::<Lowering>(shrink(false)).await.map(drop)
 }
 
 /// Fails if waiting does not help.

@@ -80,8 +80,7 @@ impl ClusterSettings {
                 .collect();
             format!("`node-id` must be the id of this node: {}", ids.join(", "))
         })?;
-        let usual = members.len().min(REPLICATION);
-        let replication = self.replication.map_or(usual, |count| count as usize);
+        let replication = self.replication.map_or(REPLICATION, |count| count as usize);
         Ok(Some(ClusterConfig {
             node,
             members,
@@ -166,7 +165,7 @@ mod tests {
         let two = settings(Some("1@a:1, 2@b:1"), Some(2)).assemble();
         let two = two.expect("complete").expect("a cluster");
         assert_eq!((two.node.get(), two.members.len()), (2, 2));
-        assert_eq!(two.default_replication, 2);
+        assert_eq!(two.default_replication, 3);
         assert_eq!(write_nodes(&two.members), "1@a:1,2@b:1");
     }
 

@@ -425,7 +425,7 @@ pub(crate) static SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "default-replication",
-        help: "Default replication factor of new topics; unset: three, or the number of nodes if there are fewer",
+        help: "Default replication factor of topics; unset: three, or the number of nodes if there are fewer",
         kind: Kind::Count {
             min: 1,
             max: small(limits::REPLICAS_MAX),

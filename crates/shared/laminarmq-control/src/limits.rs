@@ -31,6 +31,9 @@ pub const LEASE_MIN: Duration = Duration::from_secs(1);
 /// Maximum number of names in a [`TopicSample`](crate::backup::TopicSample).
 pub const SAMPLED_TOPICS_MAX: usize = 5;
 
+/// Maximum number of topics in a command that a reminder suggests. The next check names the following ones.
+pub const REMINDED_TOPICS_MAX: usize = 200;
+
 /// The last complete restore point is too old after so many intervals.
 pub(crate) const BACKUP_INTERVALS_MAX: u32 = 5;
 /// Bounds of the time by which its age may exceed one interval.

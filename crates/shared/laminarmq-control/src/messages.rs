@@ -6,7 +6,9 @@
 //! response  u32 length, JSON: {"Ok": ...} or {"Err": ...}
 //! ```
 
-use crate::health::{FailedCompaction, QueueTrouble, SecondCluster, TierTrouble};
+use crate::health::{
+    FailedCompaction, QueueTrouble, ReplicationReport, SecondCluster, TierTrouble,
+};
 use crate::limits::CONTROL_REQUEST_BYTES_MAX;
 use crate::queues::{self, shares};
 use crate::{authorities, backup, explain, mirrors, restores, tokens, usage};
@@ -35,6 +37,9 @@ pub const SECURITY_LEVEL: i16 = Feature::Security.level().0.cast_signed();
 /// The first feature level whose nodes know [`Request::Backup`].
 pub const BACKUP_LEVEL: i16 = Feature::Backups.level().0.cast_signed();
 
+/// The first feature level whose nodes know [`Request::Shrink`].
+pub const SHRINK_LEVEL: i16 = Feature::FollowedDefaults.level().0.cast_signed();
+
 /// In the place of Kafka's API key and version.
 pub const MAGIC: &[u8; 4] = b"LMQC";
 
@@ -60,6 +65,12 @@ pub enum Request {
     SetState {
         node: NodeId,
         state: NodeState,
+    },
+    /// As `SetState`, and confirms that topics whose replication factor nobody chose may lose replicas. Returns that [`Lowering`].
+    Shrink {
+        node: NodeId,
+        state: NodeState,
+        dry_run: bool,
     },
     /// Returns what is [`Remaining`].
     Progress(Subject),
@@ -196,6 +207,8 @@ pub struct DiskReport {
     pub restored: backup::RestoredTopics,
     #[serde(default)]
     pub tiers: Vec<TierTrouble>,
+    #[serde(default)]
+    pub replication: ReplicationReport,
     /// The values of the settings that should be the same on all nodes.
     #[serde(default)]
     pub settings: BTreeMap<String, String>,
@@ -403,6 +416,29 @@ pub struct Description {
     /// Missing in the responses of earlier versions.
     #[serde(default)]
     pub blocked: Vec<BlockedNode>,
+}
+
+/// The topics that lose replicas if a node drains or leaves.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Lowering {
+    pub topics: backup::TopicSample,
+    /// The number of replicas that they keep.
+    pub replicas: usize,
+}
+
+impl Display for Lowering {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { topics, replicas } = self;
+        let effect = match replicas {
+            1 => "one replica, and are lost with its node",
+            2 => "two replicas, and stop if either node is down",
+            _ => &format!("{replicas} replicas"),
+        };
+        write!(
+            f,
+            "too few nodes are left, so these topics keep only {effect}: {topics}"
+        )
+    }
 }
 
 /// A node that drains or leaves, and cannot be emptied.

@@ -64,6 +64,9 @@ pub enum NodeCommand {
     },
     Describe(NodeId, NodeProfile),
     SetState(NodeId, NodeState),
+    /// As `SetState`, and topics whose replication factor nobody chose may lose replicas for it. It needs
+    /// [`Feature::FollowedDefaults`](crate::features::Feature).
+    Shrink(NodeId, NodeState),
     SetVoters(Vec<NodeId>),
     /// Removes a leaving node that has neither replicas nor a vote.
     Remove(NodeId),
@@ -222,7 +225,7 @@ impl Registry {
                     info.state = NodeState::Active;
                 }
             }
-            NodeCommand::SetState(node, state) => {
+            NodeCommand::SetState(node, state) | NodeCommand::Shrink(node, state) => {
                 require(
                     state == NodeState::Active
                         || self.in_state(NodeState::Active).any(|other| other != node),

@@ -46,7 +46,7 @@ pub(super) async fn list(call: Call, _: NoParameters, (): ()) -> Result<Json<Mov
     let moves = moving.into_iter().map(|(topic, partition, state)| {
         let from = state.source_nodes().to_vec();
         let to = state.target_nodes().to_vec();
-        let size_on = |node: &u32| sizes.get(&(state.group, *node)).copied().unwrap_or(0);
+        let size_on = |node: &u32| sizes.of(state.group, *node);
         let size = from.iter().map(size_on).max().unwrap_or(0);
         let added = Vec::from_iter(to.iter().filter(|node| !from.contains(node)));
         let bytes = size.saturating_mul(added.len() as u64);

@@ -255,6 +255,9 @@ pub(super) struct OfNode {
 #[serde(deny_unknown_fields)]
 pub(super) struct NodeChange {
     state: NodeState,
+    /// Confirms that topics whose replication factor nobody chose lose replicas, if too few nodes are left for them.
+    #[serde(default)]
+    lower_replication: bool,
 }
 
 /// The partitions of a node that drains move to others. One that leaves is also removed from the cluster permanently.
@@ -296,11 +299,18 @@ pub(super) async fn change(
         NodeState::Draining => control::NodeState::Draining,
         NodeState::Leaving => control::NodeState::Leaving,
     };
-    let request = Request::SetState {
-        node: known(&call, node)?,
+    let node = known(&call, node)?;
+    let own = call.node().node_id;
+    if !change.lower_replication {
+        return call.control(own, &Request::SetState { node, state }).await;
+    }
+    let request = Request::Shrink {
+        node,
         state,
+        dry_run: false,
     };
-    call.control(call.node().node_id, &request).await
+    let lowering = call.control::<control::Lowering>(own, &request).await;
+    lowering.map(drop)
 }
 
 #[derive(Deserialize, JsonSchema)]

@@ -72,6 +72,7 @@ fn new_topic(topic: CreatableTopic) -> NewTopic {
             .into_iter()
             .map(|config| (config.name, config.value))
             .collect(),
+        replication_origin: None,
         internal: false,
         restore: None,
     }

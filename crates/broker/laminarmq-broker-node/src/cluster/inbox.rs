@@ -160,7 +160,7 @@ impl Inbox for PeerInbox {
             // Until this node has stopped, the first cluster must not take it for the leader of its own groups.
             _ if self.nodes.contradicted_by().is_some() => Box::pin(async { Bytes::new() }),
             Some(Rpc::Sizes) => {
-                let answer = self.router.get().map(|it| sizes::answer(it));
+                let answer = self.router.get().map(|it| sizes::answer(it, &self.rooms));
                 Box::pin(async { answer.unwrap_or_default() })
             }
             Some(rpc @ (Rpc::ReachableNodes | Rpc::Detour | Rpc::BrokenLink)) => {

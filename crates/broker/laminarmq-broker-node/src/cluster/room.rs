@@ -7,6 +7,7 @@
 use crate::limits::FULL_DISK_REPORT_TICKS;
 use laminarmq_types::ids::NodeId;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 
@@ -19,6 +20,8 @@ pub struct Rooms {
     /// The tick of the last notification that a node's disk is full; 0: it is not full.
     full_at: Mutex<BTreeMap<NodeId, u64>>,
     pub(super) own: watch::Sender<bool>,
+    /// The bytes that this node had left for batches at its last check.
+    spare_bytes: AtomicU64,
     /// Notified of each report from another node.
     pub reported: Notify,
 }
@@ -28,6 +31,7 @@ impl Rooms {
         Self {
             full_at: Mutex::new(others.map(|node| (node, 0)).collect()),
             own: watch::Sender::new(false),
+            spare_bytes: AtomicU64::new(0),
             reported: Notify::new(),
         }
     }
@@ -51,6 +55,14 @@ impl Rooms {
     pub fn set_own(&self, is_full: bool) {
         self.own
             .send_if_modified(|own| std::mem::replace(own, is_full) != is_full);
+    }
+
+    pub fn set_spare_bytes(&self, bytes: u64) {
+        self.spare_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    pub(super) fn spare_bytes(&self) -> u64 {
+        self.spare_bytes.load(Ordering::Relaxed)
     }
 
     /// Handles a notification from another node. Invalid input is ignored.

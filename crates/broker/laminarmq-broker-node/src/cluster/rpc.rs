@@ -15,7 +15,7 @@
 //! DirectoryEpoch   see `epochs`
 //! TransferLeaders  any number of { u64 group, i32 node }    response  empty
 //! Nodes        JSON, see `nodes`               response  the same
-//! Sizes        empty                           response  any number of { u64 group, u64 bytes }
+//! Sizes        empty                           response  any number of { u64 group, u64 bytes }; the group 2^64 - 1 is the free space
 //! EndOffsets   any number of u64 group         response  { u64 group, u64 offset } for those that the receiver leads
 //! Quorum       empty                           response  u32 term, u64 commit, voters, learners; empty unless the receiver leads
 //!                                                        voters, learners: u32 count, count x { i32 node, u64 last index }

@@ -3,6 +3,7 @@
 use super::address::{HostPort, Member};
 use crate::base::node_id::NodeId;
 use crate::limits::{self, NODE_TEXT_BYTES_MAX, NODE_TIMEOUT_DEFAULT, REBALANCE_DELAY_DEFAULT};
+use laminarmq_types::limits::REPLICATION_DEFAULT;
 use laminarmq_types::registry::is_node_text;
 use std::time::Duration;
 
@@ -16,7 +17,8 @@ pub struct ClusterConfig {
     pub members: Vec<Member>,
     /// The address on which this node listens for other nodes. `None`: its own address in `members`.
     pub listen: Option<HostPort>,
-    /// Default replication factor of new topics. At most the number of nodes.
+    /// Default replication factor of new topics. At most three, or the number of nodes if there are more. A topic gets
+    /// no more replicas than there are nodes.
     pub default_replication: u16,
     /// The cluster id. `None`: that of the data directory, or in a new cluster derived from `members`.
     pub cluster_id: Option<String>,
@@ -54,7 +56,7 @@ impl ClusterConfig {
                 self.node
             ));
         }
-        if !(1..=nodes).contains(&self.default_replication.into()) {
+        if !(1..=nodes.max(REPLICATION_DEFAULT)).contains(&self.default_replication.into()) {
             let wanted = self.default_replication;
             return Err(format!(
                 "the default replication factor is {wanted}, but there are only {nodes} nodes"

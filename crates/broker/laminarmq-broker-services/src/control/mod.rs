@@ -2,6 +2,7 @@
 
 pub mod node_port;
 
+use crate::membership::{Consent, replication};
 use crate::monitoring::{connections, usage};
 use crate::queues::{declared, leaders};
 use crate::security::access::{Cluster, Denied, Permit, Topic, op};
@@ -14,7 +15,7 @@ use crate::{
 };
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use laminarmq_broker_node::cluster::control::{self, ControlError, Request};
+use laminarmq_broker_node::cluster::control::{self, ControlError, NodeId, NodeState, Request};
 use laminarmq_control::queues::shares::ShareRequest;
 use laminarmq_metadata::access::Resource;
 use laminarmq_metadata::balance::Scope;
@@ -50,7 +51,7 @@ fn name(request: &Request) -> &'static str {
         Request::ApiAddress => "LocateApi",
         Request::EndSession { .. } => "EndSession",
         Request::Join { .. } => "JoinNode",
-        Request::SetState { .. } => "SetNodeState",
+        Request::SetState { .. } | Request::Shrink { .. } => "SetNodeState",
         Request::Progress(_) => "DescribeMoves",
         Request::Rebalance { .. } => "Rebalance",
         Request::AlterReplication { .. } => "AlterReplication",
@@ -133,8 +134,14 @@ async fn handle(
         }
         Request::SetState { node, state } => {
             let permit = alter(format!("node={node} state={state:?}"))?;
-            json!(membership::set_state(context, permit, node, state).await?)
+            membership::set_state(context, permit, (node, state), Consent::KeepReplicas).await?;
+            Value::Null
         }
+        Request::Shrink {
+            node,
+            state,
+            dry_run,
+        } => shrink(context, node, state, dry_run).await?,
         Request::Progress(it) => json!(membership::remaining(context, describe()?, &it).await?),
         Request::Rebalance {
             dry_run,
@@ -152,8 +159,7 @@ async fn handle(
             let permit = alter(format!(
                 "topic={topic} replicas={replicas} dry_run={dry_run}"
             ))?;
-            let replicas = replicas.into();
-            json!(membership::alter_replication(context, permit, &topic, replicas, dry_run).await?)
+            json!(replication::alter(context, permit, &topic, replicas.into(), dry_run).await?)
         }
         Request::ApiAddress => json!(context.node.clients.api_address),
         Request::EndSession { expires_ms } => {
@@ -183,6 +189,24 @@ async fn handle(
         Request::Mirror(request) => Box::pin(mirrors::handle(context, request, attachment)).await?,
         Request::Restore(request) => Box::pin(topic_restore::handle(context, request)).await?,
     })
+}
+
+async fn shrink(
+    context: RequestContext<'_>,
+    node: NodeId,
+    state: NodeState,
+    dry_run: bool,
+) -> Result<Value, ControlError> {
+    let detail = format!("node={node} state={state:?} lower_replication=true dry_run={dry_run}");
+    let permit = context.permit_for(op::Alter, Cluster, &detail)?;
+    let consent = if dry_run {
+        Consent::DryRun
+    } else {
+        Consent::LowerReplicas
+    };
+    Ok(json!(
+        membership::set_state(context, permit, (node, state), consent).await?
+    ))
 }
 
 async fn discard_corrupt(

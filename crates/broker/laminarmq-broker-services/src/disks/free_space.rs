@@ -18,6 +18,7 @@ pub async fn run(space: Arc<Space>, router: Arc<Router>, cluster: Cluster) {
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         pace.tick().await;
+        cluster.rooms.set_spare_bytes(space.spare_bytes());
 
         // The appends of followers use up no budget, so only a check stops their leaders before the margin is gone.
         let is_filling = space.level() == Level::Open && space.is_nearly_full();

@@ -98,6 +98,7 @@ pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster
         abandoned_backup: backup::abandoned_location(node),
         restored: backup::restored_topics(context),
         tiers: crate::tiering::health::troubles(context, &image),
+        replication: crate::membership::replication::report(context).await,
         settings: configs::shared_settings(node),
     }
 }

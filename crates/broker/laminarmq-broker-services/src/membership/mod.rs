@@ -3,22 +3,26 @@
 pub mod balancer;
 pub mod feature_levels;
 pub mod quorum;
+pub mod replication;
 
 use super::RequestContext;
 use super::security::access::{self, Permit, op};
 use crate::NodeContext;
 use laminarmq_broker_node::cluster::control::{
-    BlockedNode, ControlError, Description, Location, PartitionMove, Remaining, Subject,
+    BlockedNode, ControlError, Description, Location, Lowering, PartitionMove, Remaining, Subject,
 };
 use laminarmq_broker_node::cluster::{Cluster, ReplicaSizes};
 use laminarmq_broker_node::config::HostPort;
-use laminarmq_broker_node::limits::{MOVES_PER_COMMAND_MAX, NODES_MAX, REPLICAS_MAX};
-use laminarmq_metadata::balance::{self, ClusterView, Condition, PlannedMove, Scope, Tiers};
-use laminarmq_metadata::{Applied, Command, Image, MoveError, plan_node_state};
+use laminarmq_broker_node::limits::{MOVES_PER_COMMAND_MAX, NODES_MAX};
+use laminarmq_control::limits::SAMPLED_TOPICS_MAX;
+use laminarmq_metadata::balance::{
+    self, ClusterView, Condition, PlannedMove, Replication, Scope, Tiers,
+};
+use laminarmq_metadata::{Applied, Command, Image, MoveError, Topic};
+use laminarmq_replica::GroupId;
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use laminarmq_types::moves::MoveCommand;
 use laminarmq_types::registry::{NodeCommand, NodeState, Registry, is_node_text};
-use laminarmq_types::topic_names::is_internal;
 use std::collections::BTreeMap;
 
 type Handled<T> = Result<T, ControlError>;
@@ -49,7 +53,7 @@ pub(super) fn locate(context: RequestContext<'_>, _: MayDescribe) -> Location {
 pub(super) fn describe(context: RequestContext<'_>, _: MayDescribe) -> Handled<Description> {
     let cluster = founded_cluster(context)?;
     let image = context.node.image();
-    let obstacles = balance::obstacles(&observe(context.node, &image, &ReplicaSizes::new()));
+    let obstacles = balance::obstacles(&observe(context.node, &image, &ReplicaSizes::default()));
     let blocked = obstacles.into_iter().map(|(node, obstacle)| BlockedNode {
         node,
         reason: obstacle.to_string(),
@@ -101,6 +105,8 @@ pub(super) async fn join(
             cluster.me
         )));
     }
+    let finalized = replication::finalize_before_growth(context.node).await;
+    finalized.map_err(ControlError::unavailable)?;
     change_nodes(
         context,
         NodeCommand::Join {
@@ -131,27 +137,52 @@ pub(super) async fn join(
     Err(ControlError::Refused(reason))
 }
 
+/// What a change of the state of a node may do to the topics whose replication factor nobody chose.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Consent {
+    KeepReplicas,
+    LowerReplicas,
+    /// Nothing changes.
+    DryRun,
+}
+
+/// Returns the topics that lose replicas.
 pub(super) async fn set_state(
     context: RequestContext<'_>,
     _: MayAlter,
-    node: NodeId,
-    state: NodeState,
-) -> Handled<()> {
+    (node, state): (NodeId, NodeState),
+    consent: Consent,
+) -> Handled<Lowering> {
     founded_cluster(context)?;
     // An operator repeats a removal to wait for its end, which can also come while the command is in flight.
     let is_done =
         |image: &Image| state == NodeState::Leaving && image.registry().removed.contains(&node);
     let image = context.node.image();
     if is_done(&image) {
-        return Ok(());
+        return Ok(Lowering::default());
     }
-    let view = observe(context.node, &image, &ReplicaSizes::new());
-    let planned = plan_node_state(view.registry, &view.topics, (node, state), |partition| {
-        view.is_available(partition)
-    });
-    match change_nodes(context, planned.map_err(ControlError::refused)?).await? {
-        Applied::NodesChanged => Ok(()),
-        _ if is_done(&context.node.image()) => Ok(()),
+    let view = observe(context.node, &image, &ReplicaSizes::default());
+    let change = (view.plan_node_change(node, state)).map_err(ControlError::refused)?;
+    let lowering = Lowering {
+        topics: replication::sample(context, change.lowered.into_iter(), SAMPLED_TOPICS_MAX),
+        replicas: change.replicas,
+    };
+    if consent == Consent::DryRun {
+        return Ok(lowering);
+    }
+    if consent == Consent::KeepReplicas && lowering.topics.count > 0 {
+        let command = if state == NodeState::Leaving {
+            "remove"
+        } else {
+            "drain"
+        };
+        return Err(ControlError::refused(format_args!(
+            "{lowering}; add a node first, or confirm that with `laminarmq cluster {command} {node} --yes`"
+        )));
+    }
+    match change_nodes(context, change.command).await? {
+        Applied::NodesChanged => Ok(lowering),
+        _ if is_done(&context.node.image()) => Ok(lowering),
         Applied::Rejected(reason) => Err(ControlError::refused(reason)),
         _ => Err(ControlError::unavailable(
             "the nodes were changed at the same time; try again",
@@ -169,6 +200,9 @@ pub(super) async fn remaining(
     let image = context.node.image();
     let view = observe(context.node, &image, &sizes);
     let is_up = |node: u32| view.condition(node) == Condition::Up;
+    let active = view.registry.in_state(NodeState::Active).count();
+    let loses_replica =
+        |topic: &Topic| topic.has_unchosen_replication() && topic.replicas() > active;
     let mut remaining = Remaining::default();
     for (topic, it) in view.topics.iter().flat_map(|topic| {
         topic
@@ -185,18 +219,14 @@ pub(super) async fn remaining(
             continue;
         }
         let size = view.sizes.get(&it.group).copied().unwrap_or(0);
-        let mut added = it
-            .target_nodes()
-            .iter()
-            .copied()
-            .filter(|node| !it.source_nodes().contains(node));
-        let missing = |node| size - sizes.get(&(it.group, node)).copied().unwrap_or(0);
+        let mut added = it.added_nodes();
+        let missing = |node| size - sizes.of(it.group, node);
         let (bytes, has_receiver) = match it.moving {
             Some(_) => (
                 added.clone().map(missing).fold(0, u64::saturating_add),
                 added.all(is_up),
             ),
-            None if is_internal(&topic.name) => (size, true),
+            None if topic.is_internal() || loses_replica(topic) => (size, true),
             None => (
                 size,
                 view.registry
@@ -238,33 +268,6 @@ pub(super) async fn rebalance(
     Ok(listed)
 }
 
-pub(super) async fn alter_replication(
-    context: RequestContext<'_>,
-    permit: MayAlter,
-    topic: &str,
-    replicas: usize,
-    dry_run: bool,
-) -> Handled<Vec<PartitionMove>> {
-    let cluster = founded_cluster(context)?;
-    let sizes = cluster.replica_sizes(&context.node.router).await;
-    let image = context.node.image();
-    let found = image
-        .topic(topic)
-        .ok_or_else(|| ControlError::refused("there is no such topic"))?;
-    if !(1..=REPLICAS_MAX).contains(&replicas) {
-        return Err(ControlError::refused(MoveError::Count));
-    }
-    let plan = balance::plan_replication(&observe(context.node, &image, &sizes), found.topic.id, replicas).map_err(|nodes| {
-        ControlError::refused(format_args!("{replicas} replicas need as many nodes, and only {nodes} can have one; see `laminarmq cluster info`"))
-    })?;
-    let listed = list(&image, &plan);
-    if !dry_run {
-        let moves: Vec<_> = plan.into_iter().map(PlannedMove::into_command).collect();
-        start_all(context, permit, &moves).await?;
-    }
-    Ok(listed)
-}
-
 fn list(image: &Image, plan: &[PlannedMove]) -> Vec<PartitionMove> {
     let listed = plan.iter().map(|planned| PartitionMove {
         topic: image
@@ -302,7 +305,7 @@ async fn start_all(
 }
 
 /// Proposes moves. Returns one result per move, in the same order.
-pub async fn start_moves(
+async fn start_moves(
     context: RequestContext<'_>,
     _: MayAlter,
     moves: &[MoveCommand],
@@ -333,6 +336,26 @@ pub async fn start_moves(
     results
 }
 
+/// By node, the free bytes that the moves in progress leave. A node that has not reported any has none.
+fn spare_bytes(
+    image: &Image,
+    sizes: &BTreeMap<GroupId, u64>,
+    reported: &ReplicaSizes,
+) -> BTreeMap<u32, u64> {
+    let nodes = image.registry().nodes.keys();
+    let mut spare = BTreeMap::from_iter(nodes.map(|node| (node.number(), 0)));
+    spare.extend(&reported.spare_bytes);
+    for partition in image.topics().flat_map(|found| &found.topic.partitions) {
+        for node in partition.added_nodes() {
+            let size = sizes.get(&partition.group).copied().unwrap_or(0);
+            let missing = size.saturating_sub(reported.of(partition.group, node));
+            let left = spare.entry(node).or_default();
+            *left = left.saturating_sub(missing);
+        }
+    }
+    spare
+}
+
 /// Collects what this node knows for a plan.
 pub(crate) fn observe<'a>(
     node: &NodeContext,
@@ -355,11 +378,14 @@ pub(crate) fn observe<'a>(
             .map(|it| (it.number(), Condition::Down)),
     );
     let mut sizes = BTreeMap::<_, u64>::new();
-    for ((group, _), bytes) in replicas {
+    for ((group, _), bytes) in &replicas.replicas {
         let largest = sizes.entry(*group).or_default();
         *largest = *bytes.max(largest);
     }
+    let default = (node.config.cluster.as_ref()).map_or(1, |config| config.default_replication);
+    let spare_bytes = spare_bytes(image, &sizes, replicas);
     let mut view = ClusterView {
+        replication: Replication::new(image, default.into(), spare_bytes),
         level: image.level(),
         registry: image.registry(),
         topics: image.topics().map(|it| &*it.topic).collect(),

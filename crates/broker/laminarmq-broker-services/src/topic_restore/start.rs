@@ -10,8 +10,8 @@ use laminarmq_backup::{Partial, Selection};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::restores::{NewRestore, RestorePlan, RestoredLetters, SavedTopic};
 use laminarmq_metadata::queues::share_settings::DEAD_LETTER_TOPIC;
-use laminarmq_metadata::topics::Resource;
 use laminarmq_metadata::topics::settings::{RestoreSource, keep_tier};
+use laminarmq_metadata::topics::{ReplicationOrigin, Resource};
 use laminarmq_metadata::{CreateError, MetadataState, NewTopic, Topic, TopicImage, spread};
 use laminarmq_replica::Tier;
 use laminarmq_shard::space::DiskSpace;
@@ -86,6 +86,7 @@ impl Planned {
         let image = match create(node, &topic, Pass::Validate).await {
             Err(CreateError::ReplicationFactor { nodes, .. }) => {
                 topic.replication_factor = nodes.try_into().ok();
+                topic.replication_origin = Some(ReplicationOrigin::Default);
                 create(node, &topic, Pass::Validate).await
             }
             other => other,
@@ -229,7 +230,7 @@ fn avoid_unreachable_nodes(node: &NodeContext, topic: &mut NewTopic, planned: &T
     let unreachable = node.cluster.liveness.unreachable_nodes();
     let active = image.registry().in_state(NodeState::Active);
     let reachable = Vec::from_iter(active.filter(|it| !unreachable.contains(it)));
-    if unreachable.is_empty() || reachable.len() < replicas(planned) {
+    if unreachable.is_empty() || reachable.len() < planned.replicas() {
         return;
     }
     let count = u32::try_from(planned.partitions.len()).expect("topics have a limited size");
@@ -238,7 +239,7 @@ fn avoid_unreachable_nodes(node: &NodeContext, topic: &mut NewTopic, planned: &T
         0..count,
         &reachable,
         image.registry(),
-        replicas(planned),
+        planned.replicas(),
     );
     let numbers = placed
         .iter()
@@ -324,6 +325,7 @@ fn read_metadata(
         .ok_or_else(|| archive.inconsistent("its metadata lacks the topic"))?;
     let mut settings = old.settings.clone();
     settings.remove(MIRROR_SOURCE);
+    ReplicationOrigin::remove_from(&mut settings);
     // Without it, the old topic had no limit, and the new one would get the default.
     settings
         .entry("retention.ms".to_owned())
@@ -335,7 +337,8 @@ fn read_metadata(
     let topic = NewTopic {
         name: new.target.clone(),
         partitions: Some(archive.partitions().len().try_into().unwrap_or(i32::MAX)),
-        replication_factor: replicas(old).try_into().ok(),
+        replication_factor: old.replicas().try_into().ok(),
+        replication_origin: ReplicationOrigin::of(old).or(Some(ReplicationOrigin::Default)),
         settings: settings
             .into_iter()
             .map(|(name, value)| (name, Some(value)))
@@ -371,15 +374,6 @@ async fn create(
     results?.pop().expect("one per topic")
 }
 
-fn replicas(topic: &Topic) -> usize {
-    topic
-        .partitions
-        .iter()
-        .map(|it| it.target_nodes().len())
-        .max()
-        .unwrap_or(1)
-}
-
 fn describe(archive: &Archive, topic: &Topic) -> RestorePlan {
     let point = &archive.point;
     let partitions = archive.partitions();
@@ -393,7 +387,7 @@ fn describe(archive: &Archive, topic: &Topic) -> RestorePlan {
             .iter()
             .filter(|it| point.catalog.incomplete.contains(it))
             .count(),
-        replicas: replicas(topic),
+        replicas: topic.replicas(),
         bytes: archive.bytes(),
         tier_bytes: archive
             .tiers()

@@ -41,6 +41,8 @@ pub(super) struct Layout<'a> {
     pub(super) partitions: Vec<Placed<'a>>,
     /// By role, the load of each node that takes partitions.
     loads: [BTreeMap<u32, Load>; 2],
+    /// By node that takes partitions, the bytes that are left for partitions that grow.
+    pub(super) space: BTreeMap<u32, u64>,
 }
 
 /// Resolution of loads per weight.
@@ -100,7 +102,9 @@ impl<'a> Layout<'a> {
         }
         // Fibonacci hashing: any run of them is a sample of all topics.
         partitions.sort_by_key(|it| it.partition.group.0.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let space_of = |node: u32| (node, view.space_for_copies(node));
         let mut layout = Self {
+            space: open.iter().map(|node| space_of(node.number())).collect(),
             view,
             partitions,
             loads,
@@ -188,6 +192,16 @@ impl<'a> Layout<'a> {
 
     /// The best node for another replica of a partition.
     pub(super) fn receiver(&self, at: usize, leaving: Option<u32>) -> Option<u32> {
+        self.receiver_among(at, leaving, |_| true)
+    }
+
+    /// As [`Self::receiver`], among the nodes that are eligible.
+    pub(super) fn receiver_among(
+        &self,
+        at: usize,
+        leaving: Option<u32>,
+        is_eligible: impl Fn(u32) -> bool,
+    ) -> Option<u32> {
         let Placed {
             nodes,
             partition,
@@ -197,7 +211,7 @@ impl<'a> Layout<'a> {
         let free = self
             .loads(Role::Replica)
             .iter()
-            .filter(|(node, _)| !nodes.contains(node));
+            .filter(|(node, _)| !nodes.contains(node) && is_eligible(**node));
         let best = free.min_by_key(|(node, load)| {
             let needs_copy = !partition.nodes.contains(node);
             (

@@ -5,6 +5,7 @@ mod even_out;
 mod layout;
 mod obstacle;
 mod plan;
+mod replication;
 mod stranded;
 mod view;
 mod voters;
@@ -12,6 +13,7 @@ mod voters;
 pub use balancer::{BalanceSettings, Balancer};
 pub use obstacle::{Obstacle, obstacles};
 pub use plan::{PlannedMove, Scope, plan, plan_replication, startable};
+pub use replication::{NodeChange, Replication, Shortage};
 pub use view::{ClusterView, Condition, Tiers};
 
 #[cfg(test)]

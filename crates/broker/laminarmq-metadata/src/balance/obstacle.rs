@@ -30,7 +30,11 @@ impl Obstacle {
     pub fn is_permanent(&self) -> bool {
         matches!(
             self,
-            Self::Invalid(NodeError::TooFewNodes { .. } | NodeError::Last(_))
+            Self::Invalid(
+                NodeError::TooFewNodes { .. }
+                    | NodeError::BelowMinInSync { .. }
+                    | NodeError::Last(_)
+            )
         )
     }
 }
@@ -62,7 +66,9 @@ fn check(view: &ClusterView<'_>, node: NodeId) -> Result<(), Obstacle> {
             .any(|partition| partition.needs(node))
     };
     let topics = view.topics.iter().copied().filter(is_held);
-    check_nodes_left(view.registry, topics, node)?;
+    let chosen = (topics.clone()).filter(|topic| !topic.has_unchosen_replication());
+    check_nodes_left(view.registry, chosen, node)?;
+    view.lowered_without(topics, node)?;
     let is_down = |it: NodeId| view.condition(it.number()) >= Condition::Down;
     if view.registry.voters.contains(&node)
         && view.registry.in_state(NodeState::Active).all(is_down)
@@ -97,6 +103,11 @@ fn awaited_receiver(
     if is_internal(&topic.name) && target.len() > active.clone().count() {
         // It loses a replica instead.
         return None;
+    }
+    if topic.has_unchosen_replication() && target.len() > active.clone().count() {
+        // It loses a replica once the remaining ones can elect a leader.
+        let mut remaining = active.map(NodeId::number);
+        return remaining.find(|other| view.condition(*other) >= Condition::Down);
     }
     let mut free = active.map(NodeId::number).filter(|it| !target.contains(it));
     let has_receiver = free.clone().any(|it| is_up(&it));

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 /// What a plan does. Each scope includes the previous ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
-    /// Empties nodes that are draining or leaving, and adapts the replicas and the voters of internal topics to the nodes.
+    /// Empties nodes that are draining or leaving, and adapts internal topics, and the replication factors that nobody chose, to the nodes.
     Required,
     /// Replaces lost nodes, moves stranded partitions, spreads replicas over racks, and evens out the load.
     Balance,
@@ -61,6 +61,7 @@ pub fn plan(view: &ClusterView<'_>, scope: Scope) -> Vec<PlannedMove> {
     // A node that restarts must not cause moves.
     let balances =
         scope > Scope::Required && active.all(|it| view.condition(it.number()) != Condition::Down);
+    let due = Vec::from_iter(view.topics.iter().map(|topic| view.due_replicas(topic)));
     for at in 0..layout.partitions.len() {
         let it = &layout.partitions[at];
         if !view.is_available(it.partition) {
@@ -74,6 +75,7 @@ pub fn plan(view: &ClusterView<'_>, scope: Scope) -> Vec<PlannedMove> {
             };
             layout.adapt_internal(at, it.nodes.len().max(least).min(nodes), scope);
         } else {
+            layout.adapt_unchosen(at, due[it.topic]);
             layout.evacuate(at, scope);
         }
         if balances {

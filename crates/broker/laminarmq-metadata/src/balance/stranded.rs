@@ -3,7 +3,6 @@
 //! Such a partition grows until its move ends, and may have filled a disk already. It must not fill a second one.
 
 use super::layout::{Layout, Role};
-use laminarmq_types::ids::NodeId;
 use std::collections::BTreeMap;
 
 /// A move begins if the receiver then needs at most this part of its disk, and is cancelled beyond the second part.
@@ -33,7 +32,7 @@ impl Layout<'_> {
                 BEGIN_PERCENT_MAX
             };
             let has_room = |node: &u32| {
-                let disk = self.disk_bytes(*node);
+                let disk = i128::from(self.view.disk_bytes(*node));
                 needed
                     .get(node)
                     .is_some_and(|used| disk == 0 || (used + bytes) * 100 <= disk * percent)
@@ -80,11 +79,5 @@ impl Layout<'_> {
             (*node, local.map(|placed| placed.bytes).sum())
         });
         needed.collect()
-    }
-
-    /// 0 if the node has not reported it yet.
-    fn disk_bytes(&self, node: u32) -> i128 {
-        let info = NodeId::from_number(node).and_then(|node| self.view.registry.nodes.get(&node));
-        info.map_or(0, |info| info.profile.disk_bytes.into())
     }
 }

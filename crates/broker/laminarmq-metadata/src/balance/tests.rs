@@ -68,6 +68,7 @@ impl Cluster {
             conditions: self.conditions.clone(),
             sizes: self.sizes.clone(),
             tiers: Tiers::default(),
+            replication: Replication::default(),
         }
     }
 

@@ -1,5 +1,6 @@
 //! The input of placement: committed metadata, and what one node observes.
 
+use super::replication::Replication;
 use crate::{Topic, TopicPartition};
 use laminarmq_replica::GroupId;
 use laminarmq_types::features::FeatureLevel;
@@ -18,6 +19,7 @@ pub struct ClusterView<'a> {
     /// The size of each partition in bytes, if it is known.
     pub sizes: BTreeMap<GroupId, u64>,
     pub tiers: Tiers,
+    pub replication: Replication<'a>,
 }
 
 /// Empty while all nodes reach the store of the backup. See [`ClusterView::avoid_cut_off`].
@@ -67,15 +69,19 @@ impl ClusterView<'_> {
 
     /// Whether a partition can have a leader, without which it does not move.
     pub fn is_available(&self, partition: &TopicPartition) -> bool {
-        let has_majority = |nodes: &[u32]| {
-            nodes
-                .iter()
-                .filter(|node| self.condition(**node) < Condition::Down)
-                .count()
-                * 2
-                > nodes.len()
-        };
-        has_majority(partition.source_voters())
-            || (!partition.is_stable() && has_majority(partition.target_voters()))
+        self.has_majority(partition.source_voters())
+            || (!partition.is_stable() && self.has_majority(partition.target_voters()))
+    }
+
+    /// Whether most of these nodes are running.
+    pub(super) fn has_majority(&self, nodes: &[u32]) -> bool {
+        let is_running = |node: &&u32| self.condition(**node) < Condition::Down;
+        nodes.iter().filter(is_running).count() * 2 > nodes.len()
+    }
+
+    /// The size of the disk of a node; 0 if the node has not reported it yet.
+    pub(super) fn disk_bytes(&self, node: u32) -> u64 {
+        let info = NodeId::from_number(node).and_then(|node| self.registry.nodes.get(&node));
+        info.map_or(0, |info| info.profile.disk_bytes)
     }
 }

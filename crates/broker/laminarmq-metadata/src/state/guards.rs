@@ -3,7 +3,8 @@
 //!
 //! Guarded commands keep these invariants:
 //!
-//! - No partition of a user's topic is to have more replicas than there are active nodes, so every removal can end.
+//! - No partition of a user's topic is to have more replicas than there are active nodes, so every removal can end. After a
+//!   confirmed `Shrink`, a topic whose replication factor nobody chose has more until the balancer has lowered it.
 //! - Only active nodes get new replicas.
 //! - The voters of the metadata group are chosen for the present nodes.
 //!
@@ -11,7 +12,7 @@
 
 use super::{Applied, MetadataState};
 use crate::move_plan::{check_nodes_left, check_target};
-use crate::{Command, CreateTopic, GuardError, NodeError};
+use crate::{Command, CreateTopic, GuardError, NodeError, Topic};
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::moves::MoveCommand;
 use laminarmq_types::registry::{NodeCommand, NodeState};
@@ -23,7 +24,12 @@ impl MetadataState {
             Command::Moves(moves) => return self.reassign(moves, Self::allows_move),
             Command::CreateTopic(ref create) => self.check_new_topic(create),
             Command::AddPartitions { ref replicas, .. } => self.check_active(replicas),
-            Command::Nodes(NodeCommand::SetState(node, state)) => self.check_state(node, state),
+            Command::Nodes(NodeCommand::SetState(node, state)) => {
+                self.check_state(node, state, |_| true)
+            }
+            Command::Nodes(NodeCommand::Shrink(node, state)) => {
+                self.check_state(node, state, |topic| !topic.has_unchosen_replication())
+            }
             Command::Nodes(NodeCommand::SetVoters(ref voters)) => self.check_voters(voters),
             _ => Ok(()),
         };
@@ -65,13 +71,21 @@ impl MetadataState {
         inactive.map_or(Ok(()), |node| Err(GuardError::Inactive(*node)))
     }
 
-    fn check_state(&self, node: NodeId, state: NodeState) -> Result<(), GuardError> {
+    fn check_state(
+        &self,
+        node: NodeId,
+        state: NodeState,
+        keeps_replicas: fn(&Topic) -> bool,
+    ) -> Result<(), GuardError> {
         let present = self.registry.state_of(node.number());
         let present = present.ok_or(NodeError::Unknown(node))?;
         if state == NodeState::Active || state == present {
             return Ok(());
         }
-        let topics = self.topics().map(|it| &**it);
+        let topics = self
+            .topics()
+            .map(|it| &**it)
+            .filter(|topic| keeps_replicas(topic));
         Ok(check_nodes_left(&self.registry, topics, node)?)
     }
 

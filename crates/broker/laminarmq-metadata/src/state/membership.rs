@@ -1,6 +1,8 @@
 //! Applies the commands about nodes and moves.
 
 use super::{Applied, MetadataState};
+use crate::Topic;
+use crate::topics::ReplicationOrigin;
 use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::moves::{Goal, MoveCommand, MoveStep, Target};
@@ -52,6 +54,7 @@ impl MetadataState {
                 return Applied::NodesUnchanged;
             }
         }
+        let was_single = self.registry.nodes.len() == 1;
         if Arc::make_mut(&mut self.registry).apply(command).is_none() {
             return Applied::NodesUnchanged;
         }
@@ -61,7 +64,25 @@ impl MetadataState {
         }
         self.nodes
             .retain(|node, _| self.registry.state_of(*node).is_some());
+        if was_single && self.registry.nodes.len() > 1 {
+            return Applied::SecondNodeJoined(self.unchoose_replication());
+        }
         Applied::NodesChanged
+    }
+
+    /// Records that nobody chose the replication factors, because a single node allows only one. Returns the changed topics.
+    fn unchoose_replication(&mut self) -> Vec<Arc<Topic>> {
+        let mut changed = Vec::new();
+        for topic in self.topics.values_mut() {
+            if self.level.has(Feature::FollowedDefaults)
+                && !topic.is_internal()
+                && ReplicationOrigin::of(topic) != Some(ReplicationOrigin::Default)
+            {
+                ReplicationOrigin::Default.store(&mut Arc::make_mut(topic).settings, self.level);
+                changed.push(Arc::clone(topic));
+            }
+        }
+        changed
     }
 
     pub(super) fn reassign(

@@ -22,7 +22,9 @@ The partitions then stay on these nodes, until one of them leaves or `laminarmq 
 pub(super) const REPLICATION_EXAMPLES: &str = "\
 Examples:
   laminarmq topic alter-replication orders -r 3
-  laminarmq topic alter-replication orders payments -r 3 --dry-run";
+  laminarmq topic alter-replication orders payments -r 3 --dry-run
+
+The dead letters of a queue change with it. The number then stays as it is when nodes are added or removed.";
 
 #[derive(Debug, Args)]
 pub(crate) struct MoveTopicArgs {
@@ -161,6 +163,8 @@ pub(super) async fn alter_replication(args: &ReplicationArgs) -> Result<(), Fail
                 dry_run,
             })
             .await?;
+        let mut planned = plan.iter().map(|planned| &planned.topic);
+        let dead_letters = planned.find(|topic| *topic != name);
         let verb = if dry_run {
             moves::print_plan(&plan, args.common.json.json)?;
             "would have"
@@ -171,14 +175,20 @@ pub(super) async fn alter_replication(args: &ReplicationArgs) -> Result<(), Fail
                 on.len() == usize::from(replicas)
             })
             .await?;
+            if let Some(topic) = dead_letters {
+                control.wait(Subject::Topic(topic.clone())).await?;
+            }
             "has"
         };
+        let addition =
+            dead_letters.map(|topic| format!("; its dead letters in `{topic}` follow it"));
         moves::print(
             args.common.json.json,
-            &json!({ "topic": name, "replicas": replicas, "finished": !dry_run && !args.common.no_wait }),
+            &json!({ "topic": name, "replicas": replicas, "dead_letters": dead_letters, "finished": !dry_run && !args.common.no_wait }),
             format_args!(
-                "topic `{name}` {verb} {}",
-                human::plural(replicas.into(), "replica")
+                "topic `{name}` {verb} {}{}",
+                human::plural(replicas.into(), "replica"),
+                addition.unwrap_or_default()
             ),
         )?;
     }

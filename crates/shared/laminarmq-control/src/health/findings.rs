@@ -4,6 +4,7 @@ use super::addresses::{SharedAddress, find_shared};
 use super::clocks;
 use super::links;
 use super::observation::{Observation, is_overdue, lacks_majority};
+use super::replication::ReplicationReport;
 use super::{FailedCompaction, SecondCluster};
 use crate::backup::RestoredTopics;
 use crate::backup::health::BackupReports;
@@ -43,6 +44,8 @@ pub struct Findings {
     pub voters: Vec<i32>,
     /// Partitions with a replica that is lagging or offline.
     pub replicas: Vec<String>,
+    /// Topics with fewer replicas than they should have.
+    pub replication: ReplicationReport,
     /// Partitions without a leader whose data is in a data directory that is missing, by node.
     pub directories: BTreeMap<i32, Vec<String>>,
     /// Partitions that have lost records, by node and kind of loss.
@@ -112,6 +115,15 @@ impl Findings {
                 Err(reason) => found.unknown_disks.push((*node, reason.clone())),
             }
         }
+        // The default of the controller applies, if those of the nodes differ.
+        let of_controller = seen.controller.and_then(|node| seen.reports.get(&node));
+        let mut reports = of_controller
+            .into_iter()
+            .chain(seen.reports.values())
+            .flatten();
+        if let Some(report) = reports.next() {
+            found.replication = report.replication.clone();
+        }
         found.add_partitions(seen);
         found
     }
@@ -159,6 +171,7 @@ impl Findings {
             lost,
             lacks_inodes,
             min_in_sync,
+            replication: _,
             leaderless: _,
             unreachable: _,
             connection_limit,
@@ -279,6 +292,8 @@ impl Findings {
                 && self.long_waits.is_empty())
         {
             "make room on the nodes that are named; each problem is listed with its next step"
+        } else if self.nodes.is_empty() && self.replication.waiting.count > 0 {
+            "add space on the nodes that are named, or add a node"
         } else if self.nodes.is_empty() && !self.queues.is_empty() {
             "check the queues that are named; each problem is listed with its next step"
         } else if self.nodes.is_empty() && !self.mirrors.is_empty() {

@@ -10,6 +10,7 @@ mod findings;
 mod links;
 mod observation;
 mod problems;
+mod replication;
 mod second_cluster;
 mod waits;
 
@@ -21,6 +22,7 @@ pub use compaction::FailedCompaction;
 pub use findings::Findings;
 pub use observation::{LONG_TRANSACTION, Observation, PartitionView, TransactionView, is_overdue};
 pub use problems::{Kind, Problem, corrupt_step, slow_step};
+pub use replication::ReplicationReport;
 pub use second_cluster::{ForeignNode, SecondCluster};
 
 /// The warning for the choice of two replicas.

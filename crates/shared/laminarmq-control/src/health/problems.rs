@@ -33,6 +33,7 @@ pub enum Kind {
     SlowDisk,
     UnknownDisk,
     UnderReplicated,
+    TooFewReplicas,
     /// Only a reminder unless it lacks space.
     Compaction,
     Queue,
@@ -51,6 +52,8 @@ pub enum Kind {
     UnfinishedRestore,
     /// Only a reminder.
     SuspendedExpiry,
+    /// Only a reminder, because someone may have chosen it.
+    SingleReplica,
     /// Only a reminder, because a rolling restart that changes a setting waits for a healthy cluster.
     DifferentSettings,
 }
@@ -114,6 +117,9 @@ impl Findings {
         self.describe_clocks(&mut all, clocks::is_problem);
         self.describe_missing_data(&mut all);
         self.describe_partitions(&mut all);
+        for (summary, step) in self.replication.problems() {
+            all.add(Kind::TooFewReplicas, summary, step);
+        }
         for trouble in &self.queues {
             let (summary, step) = trouble.texts();
             all.add(Kind::Queue, summary, step);
@@ -175,6 +181,9 @@ impl Findings {
         if suspended.count > 0 {
             all.add(Kind::SuspendedExpiry, format!("topics in which nothing expires, because they have expiry.suspended: {suspended}"),
             "check their retention, and run `laminarmq backup resume-expiry` before the disks fill");
+        }
+        if let Some((summary, step)) = self.replication.reminder() {
+            all.add(Kind::SingleReplica, summary, &step);
         }
         for (name, values) in self.settings.iter().filter(|(_, it)| it.len() > 1) {
             let describe = |(value, nodes): (&String, &Vec<i32>)| {

@@ -2,7 +2,7 @@
 
 use crate::handlers::error_codes::{denied, move_code};
 use laminarmq_broker_services::RequestContext;
-use laminarmq_broker_services::membership::start_moves;
+use laminarmq_broker_services::membership::replication::start_chosen_moves;
 use laminarmq_broker_services::security::access::{Cluster, Denied, op};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::alter_partition_reassignments::{
@@ -119,7 +119,9 @@ pub(crate) async fn alter(
         })
         .collect();
     let moves: Vec<_> = plans.iter().flatten().flatten().cloned().collect();
-    let mut started = start_moves(context, permit, &moves).await.into_iter();
+    let mut started = start_chosen_moves(context, permit, &image, &moves)
+        .await
+        .into_iter();
     let mut results = plans
         .into_iter()
         .map(|plan| plan?.map_or(Ok(()), |_| started.next().expect("one per move")));

@@ -26,7 +26,9 @@ use laminarmq_metadata::queues::settings::{
 use laminarmq_metadata::queues::share_settings::{
     BACKOFF, BACKOFF_MAX, DELIVERY_LIMIT, LOCK_DURATION,
 };
-use laminarmq_metadata::topics::{Edit, Operation, Resource, default_dead_letter_topic};
+use laminarmq_metadata::topics::{
+    Edit, Operation, ReplicationOrigin, Resource, default_dead_letter_topic,
+};
 use laminarmq_metadata::{
     AlterError, CreateError, DeleteError, Image, NewTopic, SettingsChange, TopicImage,
 };
@@ -303,7 +305,9 @@ fn plan_dead_letters(
         configs: [("max.message.bytes".to_owned(), letter_bytes.to_string())].into(),
         ..NewQueue::default()
     };
-    let permit = context.permit(op::Create, Topic(new_topic(&name, &letters)))?;
+    let mut letters = new_topic(&name, &letters);
+    letters.replication_origin = Some(ReplicationOrigin::Queue);
+    let permit = context.permit(op::Create, Topic(letters))?;
     match image.topic(&name) {
         None => Ok(Some(permit)),
         Some(topic) if holds_dead_letters(topic) => Ok(None),

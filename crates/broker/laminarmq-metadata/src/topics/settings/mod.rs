@@ -11,6 +11,7 @@ mod edit;
 mod levels;
 pub(crate) mod offset_reset;
 pub(crate) mod replace;
+pub(crate) mod replication_origin;
 mod resources;
 mod restore;
 pub(crate) mod retention_origin;
@@ -36,6 +37,7 @@ pub use dynamic::{DynamicConfigs, check_dynamic, default_of_topics, find_dynamic
 pub use edit::{Edit, Operation, edit_dynamic, edit_pairs};
 pub use levels::fit_to_level;
 pub use offset_reset::OffsetReset;
+pub use replication_origin::ReplicationOrigin;
 pub use resources::{Resource, describe_group, describe_loggers};
 pub use restore::{RESTORE_SOURCE, RestoreSource};
 pub use setting::ValueType;
@@ -46,6 +48,7 @@ pub use types::{
 
 use describe::{Source, Synonym};
 use dynamic::{THREAD_CONFIGS, THROTTLE_CONFIGS};
+use replication_origin::REPLICATION_ORIGIN;
 use retention_origin::{RETENTION_ORIGIN, RetentionOrigin};
 use setting::Setting;
 use table::{FLUSH_LIMITS, TOPIC_CONFIGS, find};
@@ -59,7 +62,12 @@ use laminarmq_types::time::millis;
 use std::collections::BTreeMap;
 
 /// The configs that only the broker sets.
-const HIDDEN: [&str; 3] = [RESTORE_SOURCE, MIRROR_SOURCE, RETENTION_ORIGIN];
+const HIDDEN: [&str; 4] = [
+    RESTORE_SOURCE,
+    MIRROR_SOURCE,
+    RETENTION_ORIGIN,
+    REPLICATION_ORIGIN,
+];
 
 impl TopicDefaults {
     /// Adds the configs whose defaults are fixed when a topic is created.

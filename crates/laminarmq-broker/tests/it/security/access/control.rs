@@ -48,6 +48,7 @@ fn needs(request: &Request) -> Needs {
         })) => (Describe, Cluster),
         Request::Join { .. } => (ClusterAction, Cluster),
         Request::SetState { .. }
+        | Request::Shrink { .. }
         | Request::Rebalance { .. }
         | Request::DiscardLost { .. }
         | Request::ConfirmTime
@@ -171,6 +172,11 @@ fn requests() -> Vec<Request> {
         Request::SetState {
             node,
             state: NodeState::Leaving,
+        },
+        Request::Shrink {
+            node,
+            state: NodeState::Leaving,
+            dry_run: true,
         },
         Request::Progress(Subject::Cluster),
         Request::Rebalance {
