@@ -13,8 +13,8 @@ mod voters;
 pub use balancer::{BalanceSettings, Balancer};
 pub use obstacle::{Obstacle, obstacles};
 pub use plan::{PlannedMove, Scope, plan, plan_replication, startable};
-pub use replication::{NodeChange, Replication, Shortage};
-pub use view::{ClusterView, Condition, Tiers};
+pub use replication::{NodeChange, Shortage};
+pub use view::{ClusterView, Condition, Replication, Tiers};
 
 #[cfg(test)]
 mod tests;

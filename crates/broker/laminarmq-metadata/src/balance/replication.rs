@@ -8,15 +8,13 @@ use super::layout::Layout;
 use super::view::{ClusterView, Condition};
 use crate::move_plan::{nodes_left, plan_node_state};
 use crate::topics::ReplicationOrigin;
-use crate::{Image, NodeError, Topic, TopicPartition};
-use laminarmq_kafka::Uuid;
+use crate::{NodeError, Topic, TopicPartition};
 use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::limits::REPLICATION_DEFAULT;
 use laminarmq_types::moves::{Placement, Voting};
 use laminarmq_types::registry::{NodeCommand, NodeState};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 /// The fewest replicas of which one may fail. With two, a partition would stop with either node, so none grows to two by default.
 const TOLERANT_REPLICAS: usize = 3;
@@ -24,44 +22,6 @@ const TOLERANT_REPLICAS: usize = 3;
 /// Copies leave this part of a disk to producers, or [`HEADROOM_BYTES_MAX`] if that is less.
 const HEADROOM_PERCENT: u64 = 10;
 const HEADROOM_BYTES_MAX: u64 = 4 << 30;
-
-/// What the replication factors depend on, besides the nodes.
-#[derive(Debug, Default)]
-pub struct Replication<'a> {
-    /// The default replication factor, if there are enough nodes.
-    pub default: usize,
-    /// The `min.insync.replicas` of the topics that have more than 1.
-    pub min_in_sync: BTreeMap<Uuid, usize>,
-    /// By topic of dead letters, the queues that send them.
-    pub queues: BTreeMap<Uuid, Vec<&'a Topic>>,
-    /// By node, the free bytes that no move in progress needs. A node without an entry has no limit.
-    pub spare_bytes: BTreeMap<u32, u64>,
-}
-
-impl<'a> Replication<'a> {
-    pub fn new(image: &'a Image, default: usize, spare_bytes: BTreeMap<u32, u64>) -> Self {
-        let mut replication = Self {
-            default,
-            spare_bytes,
-            ..Self::default()
-        };
-        for found in image.topics() {
-            let min_in_sync = found.settings.min_insync_replicas as usize;
-            if min_in_sync > 1 {
-                replication.min_in_sync.insert(found.topic.id, min_in_sync);
-            }
-            if let Some(letters) = image.dead_letters_of(found) {
-                let queues = replication.queues.entry(letters.topic.id).or_default();
-                queues.push(&found.topic);
-            }
-        }
-        replication
-    }
-
-    fn min_in_sync(&self, topic: &Topic) -> usize {
-        self.min_in_sync.get(&topic.id).copied().unwrap_or(1)
-    }
-}
 
 /// A partition that has fewer replicas than it is due.
 #[derive(Debug, PartialEq, Eq)]
@@ -277,3 +237,6 @@ impl Layout<'_> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

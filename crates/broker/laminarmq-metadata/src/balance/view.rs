@@ -1,7 +1,7 @@
 //! The input of placement: committed metadata, and what one node observes.
 
-use super::replication::Replication;
-use crate::{Topic, TopicPartition};
+use crate::{Image, Topic, TopicPartition};
+use laminarmq_kafka::Uuid;
 use laminarmq_replica::GroupId;
 use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::NodeId;
@@ -29,6 +29,44 @@ pub struct Tiers {
     pub(super) stranded: BTreeSet<GroupId>,
     /// The other tiered ones, which free their space when a disk fills.
     pub(super) evictable: BTreeSet<GroupId>,
+}
+
+/// What the replication factors depend on, besides the nodes.
+#[derive(Debug, Default)]
+pub struct Replication<'a> {
+    /// The default replication factor, if there are enough nodes.
+    pub default: usize,
+    /// The `min.insync.replicas` of the topics that have more than 1.
+    pub min_in_sync: BTreeMap<Uuid, usize>,
+    /// By topic of dead letters, the queues that send them.
+    pub queues: BTreeMap<Uuid, Vec<&'a Topic>>,
+    /// By node, the free bytes that no move in progress needs. A node without an entry has no limit.
+    pub spare_bytes: BTreeMap<u32, u64>,
+}
+
+impl<'a> Replication<'a> {
+    pub fn new(image: &'a Image, default: usize, spare_bytes: BTreeMap<u32, u64>) -> Self {
+        let mut replication = Self {
+            default,
+            spare_bytes,
+            ..Self::default()
+        };
+        for found in image.topics() {
+            let min_in_sync = found.settings.min_insync_replicas as usize;
+            if min_in_sync > 1 {
+                replication.min_in_sync.insert(found.topic.id, min_in_sync);
+            }
+            if let Some(letters) = image.dead_letters_of(found) {
+                let queues = replication.queues.entry(letters.topic.id).or_default();
+                queues.push(&found.topic);
+            }
+        }
+        replication
+    }
+
+    pub(super) fn min_in_sync(&self, topic: &Topic) -> usize {
+        self.min_in_sync.get(&topic.id).copied().unwrap_or(1)
+    }
 }
 
 /// Ordered from good to bad.

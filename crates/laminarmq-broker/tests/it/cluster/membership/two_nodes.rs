@@ -117,6 +117,14 @@ async fn vote_returns_to_the_node_of_the_metadata_and_the_other_stays_in_sync() 
 async fn offsets_get_three_voters_and_return_to_one() {
     let [first, second, third] = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let mut all = Trio::pair(&first, &second).await;
+    // Without this choice, `t` would grow too, and the removal would need a confirmation.
+    let one_replica = Request::AlterReplication {
+        topic: "t".to_owned(),
+        replicas: 1,
+        dry_run: false,
+    };
+    let chosen = control::call::<Vec<control::PartitionMove>>(&all.contact(1), &one_replica).await;
+    assert!(chosen.unwrap().0.is_empty());
     all.add(joining(&third, &[all.contact(1)])).await;
     all.until_offsets_on(&[1, 2, 3]).await;
     all.stop(1).await;
