@@ -26,6 +26,7 @@ impl World {
         }
         self.start_joined(&registry);
         let command = match self.random.below(10) {
+            _ if self.awaits_growth(id) => Some(self.join()),
             _ if self.is_calm() => self.repair(id, &registry),
             0..2 if self.ids.len() < NODES_MAX => Some(self.join()),
             2..5 if self.awaits_long_outage() => self.repair(id, &registry),

@@ -9,7 +9,8 @@ use laminarmq_types::ids::NodeId;
 use laminarmq_types::moves::MoveCommand;
 use laminarmq_types::registry::NodeState;
 
-use super::world::World;
+use super::topics::TOPIC;
+use super::world::{Changes, World};
 
 /// The default replication factor of the cluster.
 pub(super) const DEFAULT: usize = 3;
@@ -24,6 +25,15 @@ pub(super) struct FollowedReplication {
 }
 
 impl World {
+    /// Whether a cluster that began with too few nodes for the default has its topic now, and has yet to get more nodes.
+    pub(super) fn awaits_growth(&self, id: NodeId) -> bool {
+        let has_topic = |state: &MetadataState| state.topic(TOPIC).is_some();
+        self.replication.is_some()
+            && self.changes == Changes::Any
+            && self.nodes.len() < DEFAULT
+            && self.state_of(id).is_some_and(has_topic)
+    }
+
     /// Sometimes makes the number of replicas of a requested move a choice. Otherwise the topic keeps following the cluster.
     pub(super) fn choose_replication(&mut self, id: NodeId, topic: Uuid) {
         if self.replication.is_none() || !self.random.per_mille(100) {
