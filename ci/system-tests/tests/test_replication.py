@@ -4,7 +4,19 @@ import contextlib
 import json
 
 import pytest
-from brokers import BINARY, OLD_BINARY, Node, cluster, eventually, healthy, known_to_all, small_disk, supervised, values
+from brokers import (
+    BINARY,
+    OLD_BINARY,
+    Node,
+    cluster,
+    eventually,
+    healthy,
+    known_to_all,
+    small_disk,
+    supervised,
+    values,
+    wait_for_log,
+)
 
 
 def replicas(node, topic):
@@ -106,3 +118,29 @@ def test_a_reminder_has_the_command_for_older_topics(tmp_path):
         first.run(*commands()[0].split()[1:])
         assert [replicas(first, topic) for topic in ("audit", "orders", "chosen")] == [{3}, {3}, {1}]
         assert commands() == []
+
+
+@pytest.mark.slow
+def test_a_queue_leaves_the_chosen_factor_of_its_dead_letters(tmp_path):
+    with cluster(tmp_path, 3) as [first, *_]:
+        eventually("the feature level", lambda: first.run("cluster", "finalize-upgrade", status=None).returncode == 0)
+        first.run("queue", "create", "mails")
+        first.run("topic", "alter-replication", "dlq.mails", "-r", "3")
+        first.run("topic", "alter-replication", "mails", "-r", "1")
+        assert [replicas(first, "mails"), replicas(first, "dlq.mails")] == [{1}, {3}]
+
+
+@pytest.mark.long
+def test_a_single_node_does_not_finalize_for_a_node_of_an_earlier_release(tmp_path):
+    """OLD_BIN names the binary of that release."""
+    with cluster(tmp_path, binary=OLD_BINARY) as [first]:
+        path = first.create("orders")
+        first.append(path, [{"value": "kept"}])
+        first.flags += ["--cluster-listen", first.peer]
+        first.restart(BINARY)
+        second = Node(tmp_path / "2", ["--join", first.peer], OLD_BINARY)
+        with supervised(second):
+            second.start("--cluster-listen", second.peer)
+            wait_for_log(second, "ready" if OLD_BINARY == BINARY else "upgrade it")
+        first.restart(OLD_BINARY)
+        assert values(first.read(path, offset="start")) == ["kept"]

@@ -425,7 +425,7 @@ pub(crate) static SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "default-replication",
-        help: "Default replication factor of topics; unset: three, or the number of nodes if there are fewer",
+        help: "Replication factor of the topics for which nobody chose one; unset: three, or the number of nodes if there are fewer",
         kind: Kind::Count {
             min: 1,
             max: small(limits::REPLICAS_MAX),
@@ -593,7 +593,7 @@ pub(crate) static SETTINGS: &[Setting] = &[
     Setting {
         name: "finalize-upgrade-delay",
         help: "Time after the upgrade of the last node in which nodes can return to the previous version; `none`: until \
-               `cluster finalize-upgrade`, also in a new cluster",
+               `cluster finalize-upgrade`, also in a new cluster; otherwise a single node finalizes as soon as another one joins",
         kind: Kind::PeriodOrNone(|s, period| s.broker.finalize_upgrade_delay = period),
         get: |s| Some(period_or_none(s.broker.finalize_upgrade_delay)),
     },

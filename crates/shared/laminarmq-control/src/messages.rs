@@ -60,6 +60,9 @@ pub enum Request {
         node: Option<NodeId>,
         address: String,
         directory: String,
+        /// The highest feature level of the node. `None`: one below 26.
+        #[serde(default)]
+        level: Option<u16>,
     },
     /// Returns nothing.
     SetState {

@@ -128,9 +128,10 @@ async fn handle(
             node,
             address,
             directory,
+            level,
         } => {
             let permit = context.permit_for(op::ClusterAction, Cluster, &address)?;
-            json!(membership::join(context, permit, node, address, directory).await?)
+            json!(membership::join(context, permit, node, address, directory, level).await?)
         }
         Request::SetState { node, state } => {
             let permit = alter(format!("node={node} state={state:?}"))?;
@@ -155,12 +156,7 @@ async fn handle(
             topic,
             replicas,
             dry_run,
-        } => {
-            let permit = alter(format!(
-                "topic={topic} replicas={replicas} dry_run={dry_run}"
-            ))?;
-            json!(replication::alter(context, permit, &topic, replicas.into(), dry_run).await?)
-        }
+        } => alter_replication(context, &topic, replicas.into(), dry_run).await?,
         Request::ApiAddress => json!(context.node.clients.api_address),
         Request::EndSession { expires_ms } => {
             sessions::end(context, expires_ms);
@@ -189,6 +185,18 @@ async fn handle(
         Request::Mirror(request) => Box::pin(mirrors::handle(context, request, attachment)).await?,
         Request::Restore(request) => Box::pin(topic_restore::handle(context, request)).await?,
     })
+}
+
+async fn alter_replication(
+    context: RequestContext<'_>,
+    topic: &str,
+    replicas: usize,
+    dry_run: bool,
+) -> Result<Value, ControlError> {
+    let detail = format!("topic={topic} replicas={replicas} dry_run={dry_run}");
+    let permit = context.permit_for(op::Alter, Cluster, &detail)?;
+    let moves = replication::alter(context, permit, topic, replicas, dry_run).await?;
+    Ok(json!(moves))
 }
 
 async fn shrink(

@@ -91,6 +91,7 @@ pub(super) async fn join(
     node: Option<NodeId>,
     address: String,
     directory: String,
+    level: Option<u16>,
 ) -> Handled<(NodeId, Registry)> {
     let cluster = founded_cluster(context)?;
     if !is_node_text(&address) || !is_node_text(&directory) || address.parse::<HostPort>().is_err()
@@ -105,17 +106,13 @@ pub(super) async fn join(
             cluster.me
         )));
     }
-    let finalized = replication::finalize_before_growth(context.node).await;
-    finalized.map_err(ControlError::unavailable)?;
-    change_nodes(
-        context,
-        NodeCommand::Join {
-            node,
-            address: address.clone(),
-            directory,
-        },
-    )
-    .await?;
+    let command = NodeCommand::Join {
+        node,
+        address: address.clone(),
+        directory,
+    };
+    replication::finalize_before_growth(context.node, &command, level).await?;
+    change_nodes(context, command).await?;
     let registry = context.node.image().registry().clone();
     let reason = match (node, registry.node_at(&address)) {
         (Some(node), _) | (None, Some(node)) if registry.nodes.contains_key(&node) => {

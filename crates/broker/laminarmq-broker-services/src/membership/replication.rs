@@ -1,9 +1,12 @@
 //! Changes of replication factors by clients, and the report of the topics that lack replicas.
+//!
+//! The choice of a lower factor is recorded before its moves, or the balancer would undo them. That of a higher one is recorded once all
+//! partitions are getting it, so that a topic whose change has failed still follows the default.
 
 use super::{Handled, MayAlter, founded_cluster, list, observe, start_all, start_moves};
 use crate::security::access::{Topic as TopicName, op};
 use crate::{NodeContext, RequestContext};
-use laminarmq_broker_engine::controller::{LevelError, LevelRequest};
+use laminarmq_broker_engine::controller::LevelRequest;
 use laminarmq_broker_node::cluster::ReplicaSizes;
 use laminarmq_broker_node::cluster::control::{ControlError, PartitionMove};
 use laminarmq_broker_node::limits::REPLICAS_MAX;
@@ -16,9 +19,12 @@ use laminarmq_metadata::{Image, MoveError, Topic};
 use laminarmq_types::ShardError;
 use laminarmq_types::features::{Feature, FeatureLevel};
 use laminarmq_types::moves::MoveCommand;
+use laminarmq_types::registry::NodeCommand;
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-/// Sets the replication factor of a topic, and of its dead letters if it is a queue.
+/// Sets the replication factor of a topic, and of its dead letters if it is a queue and nobody has chosen theirs.
 pub(crate) async fn alter(
     context: RequestContext<'_>,
     permit: MayAlter,
@@ -37,7 +43,9 @@ pub(crate) async fn alter(
     }
     let view = observe(context.node, &image, &sizes);
     let mut changes = vec![(&found.topic, replicas, ReplicationOrigin::Client)];
-    if let Some(letters) = image.dead_letters_of(found) {
+    if let Some(letters) = image.dead_letters_of(found)
+        && ReplicationOrigin::of(&letters.topic) != Some(ReplicationOrigin::Client)
+    {
         let queues = view.replication.queues[&letters.topic.id].iter();
         let others = queues.filter(|queue| queue.id != found.topic.id);
         let highest = others
@@ -56,13 +64,19 @@ pub(crate) async fn alter(
     if dry_run {
         return Ok(listed);
     }
-    // The origins come first, or the balancer would undo a lower factor.
-    for (topic, _, origin) in changes {
-        let recorded = record_origin(context.node, &image, topic, origin).await;
-        recorded.map_err(ControlError::unavailable)?;
-    }
+    let record = async |changes: Vec<(&Arc<Topic>, usize, ReplicationOrigin)>| -> Handled<()> {
+        for (topic, _, origin) in changes {
+            let recorded = record_origin(context.node, &image, topic, origin).await;
+            recorded.map_err(ControlError::unavailable)?;
+        }
+        Ok(())
+    };
+    let (lowered, others) =
+        (changes.into_iter()).partition(|(topic, replicas, _)| *replicas < topic.replicas());
+    record(lowered).await?;
     let moves = Vec::from_iter(plan.into_iter().map(PlannedMove::into_command));
     start_all(context, permit, &moves).await?;
+    record(others).await?;
     Ok(listed)
 }
 
@@ -74,18 +88,38 @@ pub async fn start_chosen_moves(
     image: &Image,
     moves: &[MoveCommand],
 ) -> Vec<Result<(), MoveError>> {
-    let resized = moves.iter().filter_map(|MoveCommand { of, step }| {
-        let topic = &image.topic_by_id(of.topic)?.topic;
-        let present = topic.partitions.get(of.partition as usize)?.target_nodes();
-        (step.requested_nodes()?.len() != present.len()).then_some((topic.id, topic))
-    });
-    for topic in BTreeMap::from_iter(resized).into_values() {
-        let origin = ReplicationOrigin::Client;
+    let topics_with = |change: Ordering| {
+        let resized = moves.iter().filter_map(|MoveCommand { of, step }| {
+            let topic = &image.topic_by_id(of.topic)?.topic;
+            let present = topic.partitions.get(of.partition as usize)?.target_nodes();
+            (step.requested_nodes()?.len().cmp(&present.len()) == change)
+                .then_some((topic.id, topic))
+        });
+        BTreeMap::from_iter(resized)
+    };
+    let origin = ReplicationOrigin::Client;
+    for topic in topics_with(Ordering::Less).into_values() {
         if let Err(error) = record_origin(context.node, image, topic, origin).await {
             return vec![Err(error.into()); moves.len()];
         }
     }
-    start_moves(context, permit, moves).await
+    let results = start_moves(context, permit, moves).await;
+    let moved = context.node.image();
+    for id in topics_with(Ordering::Greater).into_keys() {
+        if let Some(found) = moved.topic_by_id(id)
+            && has_one_factor(&found.topic)
+            && let Err(error) = record_origin(context.node, &moved, &found.topic, origin).await
+        {
+            return vec![Err(error.into()); moves.len()];
+        }
+    }
+    results
+}
+
+fn has_one_factor(topic: &Topic) -> bool {
+    let replicas = topic.replicas();
+    let mut partitions = topic.partitions.iter();
+    partitions.all(|partition| partition.target_nodes().len() == replicas)
 }
 
 async fn record_origin(
@@ -100,19 +134,32 @@ async fn record_origin(
     }
 }
 
-/// Finalizes the upgrade of a single node that another one is about to join. At an earlier level, the metadata could not record
-/// which topics are from the single node, and they would keep their one replica.
-pub(super) async fn finalize_before_growth(node: &NodeContext) -> Result<(), LevelError> {
+/// Finalizes the upgrade of a single node if `join` adds a second one, which supports the feature level `level`. At an earlier level,
+/// the metadata could not record which topics are from the single node, and they would keep their one replica.
+pub(super) async fn finalize_before_growth(
+    node: &NodeContext,
+    join: &NodeCommand,
+    level: Option<u16>,
+) -> Handled<()> {
     let image = node.image();
-    let is_due = image.registry().nodes.len() == 1
+    let mut registry = image.registry().clone();
+    let is_due = registry.nodes.len() == 1
         && !image.level().has(Feature::FollowedDefaults)
-        && node.config.finalize_upgrade_delay.is_some();
-    if is_due {
-        tracing::info!("finalizing the upgrade, because this single node becomes a cluster");
-        let request = LevelRequest::Finalize(FeatureLevel::SUPPORTED);
-        node.controller.finalize_level(request).await?;
+        && node.config.finalize_upgrade_delay.is_some()
+        && registry.apply(join.clone()).is_some()
+        && registry.nodes.len() > 1;
+    if !is_due {
+        return Ok(());
     }
-    Ok(())
+    if level.map(FeatureLevel) < Some(FeatureLevel::SUPPORTED) {
+        return Err(ControlError::refused(
+            "the joining node has an earlier version than the first one; upgrade it, and start it again",
+        ));
+    }
+    tracing::info!("finalizing the upgrade, because this single node becomes a cluster");
+    let request = LevelRequest::Finalize(FeatureLevel::SUPPORTED);
+    let finalized = node.controller.finalize_level(request).await;
+    finalized.map(drop).map_err(ControlError::unavailable)
 }
 
 /// Describes the topics that have fewer replicas than they should.

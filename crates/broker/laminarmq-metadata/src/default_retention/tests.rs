@@ -119,6 +119,14 @@ fn default_only_lengthens_inherited_retentions() {
 }
 
 #[test]
+fn topic_from_a_point_without_origins_follows_if_it_has_the_built_in_default() {
+    for (ms, origin) in [(WEEK, Some(RetentionOrigin::Default)), (DAY, None)] {
+        let mut restored = vec![(RETENTION_MS.to_owned(), Some(ms.to_string()))];
+        assert_eq!(RetentionOrigin::of_new_topic(&mut restored, true), origin);
+    }
+}
+
+#[test]
 fn former_default_identifies_topics_without_an_origin() {
     for level in [FeatureLevel(1), level_without_origins()] {
         let mut node = Node::at(level);

@@ -56,7 +56,7 @@ pub(crate) enum BackupCommand {
     /// Confirm that the cluster needs no backup any more
     #[command(after_help = end::EXAMPLES)]
     End(end::EndArgs),
-    /// Let retention and compaction continue in restored topics
+    /// Let retention and compaction continue in restored or imported topics
     #[command(after_help = resume_expiry::EXAMPLES)]
     ResumeExpiry(resume_expiry::ResumeArgs),
 }

@@ -5,6 +5,7 @@ use laminarmq_broker_node::cluster::control::{ControlError, Description, Request
 use laminarmq_broker_node::cluster::trust::{KnownKeys, NodeRequest, Trust};
 use laminarmq_broker_node::config::HostPort;
 use laminarmq_broker_node::limits::JOIN_RETRY_WAIT;
+use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::registry::Registry;
 use std::net::IpAddr;
@@ -156,6 +157,7 @@ impl Contact {
             node,
             address: own.to_string(),
             directory: directory.to_owned(),
+            level: Some(FeatureLevel::SUPPORTED.0),
         };
         let registered = self
             .cluster

@@ -134,6 +134,7 @@ async fn the_port_for_nodes_serves_nothing_before_the_proof() {
         node: None,
         address: "127.0.0.1:1".to_owned(),
         directory: "d".to_owned(),
+        level: None,
     };
     for request in [Request::Locate, Request::Describe, Request::Disk, join] {
         match plaintext(port, &request).await {

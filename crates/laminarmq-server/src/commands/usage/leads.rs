@@ -204,7 +204,7 @@ const LEADS: &[(&str, &[&str], &str)] = &[
     ("serve", &["--daemon", "--detach", "--background", "-d"],
         "a broker stays in the foreground; the Debian package has a service for it"),
     ("serve", &["--verbose", "--debug", "-v"], "--log-level debug logs more"),
-    ("serve", &["--replicas", "--replication-factor"], "--default-replication N sets the replicas of new topics"),
+    ("serve", &["--replicas", "--replication-factor"], "--default-replication N sets the replicas of topics without a chosen number"),
     ("topic copy", &["--from", "--to"],
         "`laminarmq topic copy FROM TO` takes both topics as arguments; --to-brokers names another cluster"),
     ("topic alter-config", &["--partitions", "-p"],

@@ -74,6 +74,7 @@ fn secured_node_serves_plain_nodes_only_locate_and_describe() {
         node: None,
         address: "127.0.0.1:1".to_owned(),
         directory: "d".to_owned(),
+        level: None,
     };
     let others = [
         join,

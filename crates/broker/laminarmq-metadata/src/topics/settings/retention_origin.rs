@@ -3,6 +3,7 @@
 //! The origin is a hidden config. A topic from before [`Feature::FollowedDefaults`] has none.
 
 use super::table::RETENTION_MS;
+use super::types::TopicDefaults;
 use laminarmq_types::features::{Feature, FeatureLevel};
 use std::collections::BTreeMap;
 
@@ -35,13 +36,17 @@ impl RetentionOrigin {
     }
 
     /// The origin for a new topic with the `requested` configs. A restored topic keeps the one that is among them, which this removes.
+    /// If its point is too old to have one, the built-in default counts as a default, which the node may have forgotten since.
     pub(crate) fn of_new_topic(
         requested: &mut Vec<(String, Option<String>)>,
         is_restored: bool,
     ) -> Option<Self> {
         let position = |wanted| requested.iter().position(|(name, _)| name == wanted);
         if is_restored {
-            let index = position(RETENTION_ORIGIN)?;
+            let Some(index) = position(RETENTION_ORIGIN) else {
+                let stored = requested[position(RETENTION_MS)?].1.as_ref()?.parse().ok();
+                return (stored == TopicDefaults::default().retention_ms).then_some(Self::Default);
+            };
             Self::parse(&requested.remove(index).1?)
         } else if position(RETENTION_MS).is_some() {
             Some(Self::Client)

@@ -168,6 +168,7 @@ fn requests() -> Vec<Request> {
             node: None,
             address: "127.0.0.1:1".to_owned(),
             directory: "d".to_owned(),
+            level: None,
         },
         Request::SetState {
             node,
