@@ -112,7 +112,7 @@ def test_a_reminder_has_the_command_for_older_topics(tmp_path):
         healthy(nodes)
 
         def commands():
-            return [it["next_step"].split("`")[1] for it in health(first)["reminders"] if it["kind"] == "single_replica"]
+            return [it["next_step"].split("`")[1] for it in health(first)["reminders"] if it["kind"] == "older_replicas"]
 
         assert commands() == ["laminarmq topic alter-replication audit orders -r 3"]
         first.run(*commands()[0].split()[1:])

@@ -6,13 +6,13 @@
 use super::command::{Command, CreateTopic};
 use super::machine::MetadataMachine;
 use super::state::{MetadataState, Topic};
-use crate::topics::Resource;
+use crate::topics::{ReplicationOrigin, Resource};
 use crate::{TopicPartition, spread};
 use laminarmq_replica::{GroupId, LogIndex};
 use laminarmq_types::backup::BackupCommand;
 use laminarmq_types::features::{Feature, FeatureLevel};
 use laminarmq_types::ids::NodeId;
-use laminarmq_types::limits::RECOVERED_PRODUCER_IDS;
+use laminarmq_types::limits::{RECOVERED_PRODUCER_IDS, REPLICATION_DEFAULT};
 use laminarmq_types::moves::{MoveCommand, MoveStep};
 use laminarmq_types::registry::Registry;
 use laminarmq_types::retention::EXPIRY_SUSPENDED;
@@ -109,15 +109,21 @@ impl RecoveredMetadata {
             .max(next_producer_id)
             .saturating_add(RECOVERED_PRODUCER_IDS);
         let mut commands = vec![allocate(used)];
-        for topic in topics {
+        let level = self.0.state().level();
+        let was_single = self.0.state().registry().nodes.len() <= 1;
+        for mut topic in topics {
+            // On a single node, nobody could choose a replication factor.
+            let is_unchosen = was_single && topic.replicas() == 1 && !topic.is_internal();
+            if is_unchosen {
+                ReplicationOrigin::Default.store(&mut topic.settings, level);
+            }
             commands.push(Command::CreateTopic(CreateTopic {
                 topic_id: topic.id,
-                replicas: placement(&topic, nodes),
+                replicas: placement(&topic, nodes, is_unchosen),
                 name: topic.name,
                 settings: topic.settings,
             }));
         }
-        let level = self.0.state().level();
         if level > FeatureLevel::FIRST {
             commands.push(Command::FinalizeLevel { level: level.0 });
         }
@@ -188,15 +194,21 @@ impl NewMetadata {
     }
 }
 
-/// Returns the nodes of each partition.
-fn placement(topic: &Topic, nodes: &[NodeId]) -> Vec<Vec<u32>> {
+/// Returns the nodes of each partition. A topic whose factor `is_unchosen` gets the default at once, because a feature level below 26
+/// cannot record that it should grow.
+fn placement(topic: &Topic, nodes: &[NodeId], is_unchosen: bool) -> Vec<Vec<u32>> {
+    let grows = is_unchosen && nodes.len() >= REPLICATION_DEFAULT;
     let number = |node: &NodeId| node.get().unsigned_abs();
     let known: BTreeSet<u32> = nodes.iter().map(number).collect();
     let before = topic.partitions.iter().map(TopicPartition::target_nodes);
-    if before.clone().flatten().all(|node| known.contains(node)) {
+    if !grows && before.clone().flatten().all(|node| known.contains(node)) {
         return before.map(<[u32]>::to_vec).collect();
     }
-    let replicas = before.clone().map(<[u32]>::len).max().unwrap_or(1);
+    let replicas = if grows {
+        REPLICATION_DEFAULT
+    } else {
+        topic.replicas()
+    };
     let count = u32::try_from(topic.partitions.len()).expect("topics have a limited size");
     let placed = spread(
         topic.id,

@@ -239,16 +239,20 @@ impl TopicConfig {
         Ok(topic)
     }
 
-    /// Whether a new topic `name` can take the retention from the default, and so follow a longer one later. In Kafka, it would
-    /// also follow a shorter one.
+    /// Whether a new topic `name` can take the retention from a default that is not shorter, and so follow a longer one later.
+    /// In Kafka, it would also follow a shorter one.
     async fn shares_default_retention(
         &self,
         client: &Client,
         name: &str,
     ) -> Result<bool, ClientError> {
-        Ok(self.has_default_retention
-            && client.feature_levels().await?.is_some()
-            && default_retention(client, name).await.as_ref() == self.configs.get(RETENTION_MS))
+        if !self.has_default_retention || client.feature_levels().await?.is_none() {
+            return Ok(false);
+        }
+        let default = default_retention(client, name).await;
+        let defaults = Configs::from_iter(default.map(|ms| (RETENTION_MS.to_owned(), ms)));
+        Ok(!defaults.is_empty()
+            && limit(&defaults, RETENTION_MS) >= limit(&self.configs, RETENTION_MS))
     }
 
     /// Creates the topic `name` with these partitions and configs.

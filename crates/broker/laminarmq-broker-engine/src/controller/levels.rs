@@ -47,11 +47,10 @@ impl Controller {
     /// Whether every node runs for the first time, so that none has run an earlier version.
     fn is_new(&self) -> bool {
         let cluster = &self.wiring.cluster;
-        if cluster.has_port {
-            self.metadata.state().registrations() <= cluster.others().len() + 1
-        } else {
-            // Such a node does not register.
-            self.wiring.local.opener.dir().is_new()
+        match cluster.others().len() {
+            // A single node may have run without a port for nodes, and has then not registered.
+            0 => self.wiring.local.opener.dir().is_new(),
+            others => self.metadata.state().registrations() <= others + 1,
         }
     }
 

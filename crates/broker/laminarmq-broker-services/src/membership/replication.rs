@@ -181,7 +181,7 @@ pub(crate) async fn report(context: RequestContext<'_>) -> ReplicationReport {
         let topics = shortages.iter().map(|shortage| shortage.topic);
         sample(context, topics, SAMPLED_TOPICS_MAX)
     };
-    let (older, default) = view.older_single_replicas();
+    let (older, default) = view.older_intolerant_topics();
     ReplicationReport {
         copying: topics_of(&copying),
         waiting: topics_of(&waiting),

@@ -126,16 +126,16 @@ impl<'a> ClusterView<'a> {
         unable
     }
 
-    /// Returns the topics that have a single replica although the default is higher, and may have it without anyone's choice.
-    pub fn older_single_replicas(&self) -> (Vec<&'a Topic>, usize) {
+    /// Returns the topics that survive the loss of no node although the default would, possibly without anyone's choice, and that default.
+    pub fn older_intolerant_topics(&self) -> (Vec<&'a Topic>, usize) {
         let replicas = self.default_replicas();
+        let enough = replicas.min(TOLERANT_REPLICAS);
         let is_named = |topic: &&Topic| {
             let mut partitions = topic.partitions.iter();
-            replicas > 1
-                && !topic.is_internal()
+            !topic.is_internal()
                 && ReplicationOrigin::of(topic).is_none()
                 && self.due_replicas(topic) == 0
-                && partitions.any(|partition| partition.target_nodes().len() == 1)
+                && partitions.any(|partition| partition.target_nodes().len() < enough)
         };
         let topics = self.topics.iter().copied().filter(is_named);
         (topics.collect(), replicas)

@@ -83,7 +83,7 @@ impl SkippedGroups {
             commands => commands,
         };
         Err(failure.hint(format_args!(
-            "to move a group to them, stop its consumers, and run {commands}"
+            "to move a group to them, stop its consumers, and run {commands}; if a node has restarted since, its log has the offsets for `laminarmq group seek`"
         )))
     }
 }

@@ -53,7 +53,7 @@ pub enum Kind {
     /// Only a reminder.
     SuspendedExpiry,
     /// Only a reminder, because someone may have chosen it.
-    SingleReplica,
+    OlderReplicas,
     /// Only a reminder, because a rolling restart that changes a setting waits for a healthy cluster.
     DifferentSettings,
 }
@@ -183,7 +183,7 @@ impl Findings {
             "check their retention, and run `laminarmq backup resume-expiry` before the disks fill");
         }
         if let Some((summary, step)) = self.replication.reminder() {
-            all.add(Kind::SingleReplica, summary, &step);
+            all.add(Kind::OlderReplicas, summary, &step);
         }
         for (name, values) in self.settings.iter().filter(|(_, it)| it.len() > 1) {
             let describe = |(value, nodes): (&String, &Vec<i32>)| {

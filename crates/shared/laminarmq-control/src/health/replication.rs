@@ -14,7 +14,7 @@ pub struct ReplicationReport {
     pub waiting_bytes: u64,
     /// Nodes that lack space, or take no partitions now.
     pub awaited_nodes: BTreeSet<u32>,
-    /// Topics with one replica, of which it was not recorded whether someone chose that. They get only a reminder.
+    /// Topics with one or two replicas, of which it was not recorded whether someone chose that. They get only a reminder.
     pub older: TopicSample,
     /// The replication factor that new topics get.
     pub default: usize,
@@ -62,8 +62,9 @@ impl ReplicationReport {
             }
             _ => format!("run `laminarmq topic alter-replication {names} -r {default}`"),
         };
-        let summary =
-            format!("older topics with one replica, which is lost with its node: {older}");
+        let summary = format!(
+            "older topics with one replica or two, which do not survive the loss of a node: {older}"
+        );
         Some((summary, step))
     }
 }

@@ -170,14 +170,15 @@ fn topics_of_a_single_node_grow_once_there_are_three_nodes() {
 fn chosen_factors_stay_and_unrecorded_ones_get_a_reminder() {
     let mut cluster = Cluster::new(2, FeatureLevel(25));
     cluster.create("a-older", Some(1));
+    cluster.create("a-pair", None);
     cluster.finalize();
     cluster.create("b-chosen", Some(1));
     cluster.create("c-default", None);
-    assert!(cluster.view().older_single_replicas().0.is_empty());
+    assert!(cluster.view().older_intolerant_topics().0.is_empty());
     cluster.join(3);
-    assert_eq!(cluster.settle(), [1, 1, 1, 1, 3, 3]);
-    let older = &**cluster.state.topic("a-older").unwrap();
-    assert_eq!(cluster.view().older_single_replicas(), (vec![older], 3));
+    assert_eq!(cluster.settle(), [1, 1, 2, 2, 1, 1, 3, 3]);
+    let older = ["a-older", "a-pair"].map(|name| &**cluster.state.topic(name).unwrap());
+    assert_eq!(cluster.view().older_intolerant_topics(), (older.into(), 3));
 }
 
 #[test]
