@@ -202,38 +202,7 @@ impl Node {
 
 pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
     let mut random = Random::new(plan.seed, 3);
-    let (changes, founders) = match options.scenario {
-        Scenario::Pair => (Changes::Pair, 2),
-        Scenario::Backups | Scenario::Tiers if plan.seed.is_multiple_of(5) => {
-            (Changes::Redundant, 3)
-        }
-        Scenario::Restores | Scenario::Backups | Scenario::Tiers => {
-            (Changes::Any, random.pick(&[1, 3]))
-        }
-        Scenario::WrongClocks if plan.seed.is_multiple_of(4) => (Changes::Pair, 2),
-        Scenario::Membership if plan.seed.is_multiple_of(8) => (Changes::Pair, 2),
-        Scenario::Membership => random.pick(&[
-            (Changes::Any, 1),
-            (Changes::Any, 2),
-            (Changes::Redundant, 3),
-            (Changes::Redundant, 3),
-            (Changes::Redundant, 4),
-        ]),
-        Scenario::Journal | Scenario::JournalSyncs => (Changes::Any, 3),
-        Scenario::FullDisks => (Changes::Any, random.pick(&[1, 2, 3, 3, 3])),
-        Scenario::Queues | Scenario::Mirrors if plan.seed % 8 == 1 => (Changes::Any, 1),
-        Scenario::Transactions | Scenario::Groups | Scenario::Queues | Scenario::Mirrors
-            if plan.seed % 4 == 1 =>
-        {
-            (Changes::Any, 3)
-        }
-        Scenario::Transactions | Scenario::Groups | Scenario::Queues | Scenario::Mirrors
-            if plan.seed % 4 == 2 =>
-        {
-            (Changes::Redundant, 3)
-        }
-        _ => (Changes::None, random.pick(&[3, 3, 3, 5])),
-    };
+    let (changes, founders) = shape(options.scenario, plan, &mut random);
     let mut world = World::new(plan, changes, founders, random);
     world.canary = options.canary;
     if matches!(options.scenario, Scenario::Journal | Scenario::JournalSyncs) {
@@ -271,6 +240,42 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
         trace_hash: world.trace.hash(),
         trace: world.trace.into_lines(),
         failure: result.err(),
+    }
+}
+
+/// How the nodes change during a run, and how many of them found the cluster.
+fn shape(scenario: Scenario, plan: &Plan, random: &mut Random) -> (Changes, i32) {
+    match scenario {
+        Scenario::Pair => (Changes::Pair, 2),
+        Scenario::Backups | Scenario::Tiers if plan.seed.is_multiple_of(5) => {
+            (Changes::Redundant, 3)
+        }
+        Scenario::Restores | Scenario::Backups | Scenario::Tiers => {
+            (Changes::Any, random.pick(&[1, 3]))
+        }
+        Scenario::WrongClocks if plan.seed.is_multiple_of(4) => (Changes::Pair, 2),
+        Scenario::Membership if plan.seed.is_multiple_of(8) => (Changes::Pair, 2),
+        Scenario::Membership => random.pick(&[
+            (Changes::Any, 1),
+            (Changes::Any, 2),
+            (Changes::Redundant, 3),
+            (Changes::Redundant, 3),
+            (Changes::Redundant, 4),
+        ]),
+        Scenario::Journal | Scenario::JournalSyncs => (Changes::Any, 3),
+        Scenario::FullDisks => (Changes::Any, random.pick(&[1, 2, 3, 3, 3])),
+        Scenario::Queues | Scenario::Mirrors if plan.seed % 8 == 1 => (Changes::Any, 1),
+        Scenario::Transactions | Scenario::Groups | Scenario::Queues | Scenario::Mirrors
+            if plan.seed % 4 == 1 =>
+        {
+            (Changes::Any, 3)
+        }
+        Scenario::Transactions | Scenario::Groups | Scenario::Queues | Scenario::Mirrors
+            if plan.seed % 4 == 2 =>
+        {
+            (Changes::Redundant, 3)
+        }
+        _ => (Changes::None, random.pick(&[3, 3, 3, 5])),
     }
 }
 

@@ -18,16 +18,16 @@ fn the_new_cluster_has_the_dynamic_configs_of_its_nodes() {
 
 #[test]
 fn topics_of_a_single_node_get_three_replicas_on_three_nodes() {
-    let mut old = RecoveredMetadata::new(LogIndex(1));
     let create = Command::CreateTopic(CreateTopic {
         topic_id: laminarmq_kafka::Uuid([1; 16]),
         name: "orders".to_owned(),
         replicas: vec![vec![1]],
         settings: [].into(),
     });
-    old.apply(LogIndex(1), &create.encode()).unwrap();
     let nodes = [1, 2, 3, 4].map(|id| NodeId::new(id).unwrap());
     let replicas = |count| {
+        let mut old = RecoveredMetadata::new(LogIndex(1));
+        old.apply(LogIndex(1), &create.encode()).unwrap();
         old.renew(&nodes[..count])
             .topic("orders")
             .unwrap()

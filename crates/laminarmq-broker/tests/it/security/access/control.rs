@@ -154,6 +154,7 @@ fn usage_requests() -> [Request; 11] {
 
 fn requests() -> Vec<Request> {
     let (node, number) = (NodeId::new(2).unwrap(), 1);
+    let state = NodeState::Leaving;
     let verifier = TokenVerifier {
         public: PublicKey([7; 32]),
         confirmation_key: [8; 32],
@@ -170,13 +171,10 @@ fn requests() -> Vec<Request> {
             directory: "d".to_owned(),
             level: None,
         },
-        Request::SetState {
-            node,
-            state: NodeState::Leaving,
-        },
+        Request::SetState { node, state },
         Request::Shrink {
             node,
-            state: NodeState::Leaving,
+            state,
             dry_run: true,
         },
         Request::Progress(Subject::Cluster),
