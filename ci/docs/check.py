@@ -173,6 +173,8 @@ def run(command, broker, directory):
     if "cluster demo" in command or "--watch" in words:
         follows = True
     command = command.replace("127.0.0.1:9092", broker.kafka).replace("127.0.0.1:8080", broker.http).replace("localhost:8080", broker.http)
+    if "laminarmq config show" not in command and re.search(r"\b(?!127\.)\d+\.\d+\.\d+\.\d+:\d", command):
+        return "was not run, because it would connect to another machine"
     env = environment(broker, directory)
     with tempfile.TemporaryFile("w+") as output:
         process = subprocess.Popen(["bash", "-o", "pipefail", "-c", command], cwd=directory, env=env, stdin=subprocess.DEVNULL,
