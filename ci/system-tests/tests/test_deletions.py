@@ -225,6 +225,8 @@ OTHER_COMMANDS = {
     *["group copy", "group delete", "group seek", "topic restore"],
     # They delete restore points, and keep what a tier needs.
     *["backup delete", "backup prune"],
+    # They delete replicas of records that other nodes keep.
+    *["cluster drain", "cluster remove"],
     # They end a mirror, write new directories, and end a transaction whose records were never committed.
     *["mirror promote", "cluster recover", "transaction abort"],
 }

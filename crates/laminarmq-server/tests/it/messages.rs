@@ -37,7 +37,7 @@ fn serve_warns_about_bare_numbers_and_keeps_a_directory_below_a_literal_tilde() 
 fn config_show_reads_the_example_from_the_home_directory_and_warns() {
     let home = tempfile::tempdir().expect("a directory");
     let example = run(home.path(), &["config", "example"]).stdout;
-    let changed = example.replace("#idle-timeout = \"10m\"", "idle-timeout = 600");
+    let changed = format!("tail-cache = 512\n{example}");
     std::fs::write(home.path().join("a.toml"), changed).expect("written");
     let mut command = laminarmq(Path::new("/"));
     let shown = said(
@@ -47,9 +47,7 @@ fn config_show_reads_the_example_from_the_home_directory_and_warns() {
     );
     assert_eq!(shown.code, Some(0), "{shown:?}");
     assert!(
-        shown
-            .stderr
-            .starts_with("warning: `idle-timeout` from file "),
+        shown.stderr.starts_with("warning: `tail-cache` from file "),
         "{shown:?}"
     );
     assert_eq!(shown.stderr.lines().count(), 1, "{shown:?}");

@@ -227,7 +227,9 @@ impl Hosts {
                     .map(|it| scope.spawn(move || self.freeze(&[it])))
                     .len()
             });
-            if send(nodes[0].addr(), "kept", "orphan", -1, 1).is_empty() {
+            assert!(send(nodes[0].addr(), "kept", "orphan", -1, 1).is_empty());
+            let stored = || self.has_orphans().then_some(());
+            if Deadline::seconds(10).wait_for("orphans", stored).is_err() {
                 nodes[1..].iter().for_each(BrokerProcess::sigcont);
                 return None;
             }

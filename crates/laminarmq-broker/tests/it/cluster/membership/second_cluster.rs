@@ -25,6 +25,9 @@ async fn split(dirs: &[TempDir; 4], cluster_id: Option<&str>) -> (Trio, JoinSet<
         described.is_ok_and(|(cluster, _)| cluster.voters_in_sync.len() == NODES.len())
     })
     .await;
+    // The voters count as in sync while their change still needs the first node. A command without that node shows that it has ended.
+    all.stop(1).await;
+    create(&mut all.client(2).await, "u", 1, 3).await;
     all.stop_all().await;
 
     let mut second = Trio::without_nodes();
