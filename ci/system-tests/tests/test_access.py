@@ -46,7 +46,15 @@ def test_pages_of_other_sites_can_neither_read_nor_write(node, headers, is_allow
         response = node.send(method, path, b"", headers)
         assert response.status == (200 if is_allowed else 403)
         assert response.getheader("Access-Control-Allow-Origin") == ("https://shop.test" if "shop" in str(headers) else None)
-    assert [node.send("GET", path, None, headers).status for path in ("/metrics", "/livez", "/readyz")] == [200] * 3
+    assert [node.send("GET", path, None, headers).status for path in ("/livez", "/readyz")] == [200] * 2
+
+
+def test_metrics_are_not_served_under_a_name_that_a_site_can_own(node) -> None:
+    for host in ["10.0.0.1:8080", "broker.test", "node1:8080", "host.docker.internal", "a.b.svc", "a.b.svc.cluster.local."]:
+        assert node.send("GET", "/metrics", None, {"Host": host}).status == 200, host
+    for host in ["rebound.test:8080", "rebound.test.", "svc.rebound.test"]:
+        response = node.send("GET", "/metrics", None, {"Host": host, "Authorization": "Basic YTpi"})
+        assert response.status == 403 and b"--http-hosts" in response.body, host
 
 
 def test_acls_apply_on_every_node_and_to_open_streams(tmp_path):

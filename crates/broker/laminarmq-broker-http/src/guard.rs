@@ -84,6 +84,12 @@ impl Guard {
         Ok(())
     }
 
+    /// Whether a page that has pointed its host name at this port would get the metrics. With TLS, the browser stops it.
+    pub(super) fn exposes_metrics(self, peer: &Peer, headers: &HeaderMap) -> bool {
+        matches!(peer.transport, Transport::Plain)
+            && (self.open_metrics || matches!(self.claim(peer, headers, None), Ok(None)))
+    }
+
     /// The ways to log in on a connection.
     pub(super) fn logins_of(self, peer: &Peer) -> Result<Logins, Rejection> {
         match peer.transport {

@@ -15,6 +15,19 @@ fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name).map(|it| it.to_str().unwrap_or("?"))
 }
 
+/// Top-level domains in which no site can register a name: those of Kubernetes and Docker, among others.
+const PRIVATE_DOMAINS: [&str; 4] = ["svc", "local", "internal", "localhost"];
+
+/// The header `Host` in lower case, without its port.
+fn host_name(headers: &HeaderMap) -> Option<String> {
+    let host = text(headers, "host")?;
+    let name = match host.strip_prefix('[') {
+        Some(rest) => rest.split(']').next(),
+        None => host.split(':').next(),
+    };
+    Some(name?.trim_end_matches('.').to_ascii_lowercase())
+}
+
 impl Origins {
     pub(super) fn new(config: &BrokerConfig) -> Self {
         let advertised = config
@@ -34,17 +47,9 @@ impl Origins {
     /// Rejects names that the owner of another site may point at this port (DNS rebinding). That is needed only for
     /// anonymous requests, because such a site has no credentials.
     pub(super) fn check_host(&self, headers: &HeaderMap) -> Result<(), &'static str> {
-        let Some(host) = text(headers, "host") else {
+        let Some(name) = host_name(headers) else {
             return Ok(());
         };
-        let name = match host.strip_prefix('[') {
-            Some(rest) => rest.split(']').next(),
-            None => host.split(':').next(),
-        };
-        let name = name
-            .unwrap_or_default()
-            .trim_end_matches('.')
-            .to_ascii_lowercase();
         if name == "localhost" || name.parse::<IpAddr>().is_ok() || self.hosts.contains(&name) {
             Ok(())
         } else {
@@ -53,6 +58,19 @@ impl Origins {
                  the name to --http-hosts",
             )
         }
+    }
+
+    /// As [`Self::check_host`], for metrics and probes. Monitoring uses names that the broker cannot know, such as that of a
+    /// Compose service, so names that no site can own are accepted too.
+    pub(super) fn check_monitoring_host(&self, headers: &HeaderMap) -> Result<(), &'static str> {
+        let is_private = host_name(headers).is_some_and(|name| {
+            let parts = name.rsplit_once('.');
+            parts.is_none_or(|(_, domain)| PRIVATE_DOMAINS.contains(&domain))
+        });
+        if is_private {
+            return Ok(());
+        }
+        self.check_host(headers)
     }
 
     /// Returns the origin if it is that of another site, and configured.

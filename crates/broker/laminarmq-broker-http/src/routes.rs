@@ -11,7 +11,7 @@ use super::{Api, front};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Extension, Request, State};
-use axum::http::{HeaderValue, Method, StatusCode, Uri, header};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
@@ -137,6 +137,12 @@ async fn admit(
         .iter()
         .find(|it| is_read && it.path == head.uri.path());
     let access = route.map_or(Access::Login, |it| it.access);
+    if access == Access::Metrics
+        && state.guard.exposes_metrics(&peer, &head.headers)
+        && let Err(why) = state.origins.check_monitoring_host(&head.headers)
+    {
+        return text(StatusCode::FORBIDDEN, format!("{why}\n"));
+    }
     let node = state.node();
     match state
         .guard
@@ -186,14 +192,14 @@ async fn index() -> Response {
     typed(StatusCode::OK, "text/html; charset=utf-8", page)
 }
 
-async fn livez(State(state): State<Arc<AppState>>) -> Response {
-    health("live", state.health.live(), state.guard)
+async fn livez(State(state): State<Arc<AppState>>, headers: HeaderMap) -> Response {
+    health("live", state.health.live(), &state, &headers)
 }
 
 /// A parameter instead of another path, so that a probe with it still succeeds after a return to an earlier version.
 const CAUGHT_UP: &str = "caught-up";
 
-async fn readyz(State(state): State<Arc<AppState>>, uri: Uri) -> Response {
+async fn readyz(State(state): State<Arc<AppState>>, uri: Uri, headers: HeaderMap) -> Response {
     let mut parameters = uri.query().unwrap_or_default().split('&');
     let must_catch_up = parameters.any(|it| it.split('=').next() == Some(CAUGHT_UP));
     let ready = state.health.ready().and_then(|()| {
@@ -202,13 +208,21 @@ async fn readyz(State(state): State<Arc<AppState>>, uri: Uri) -> Response {
             serving.caught_up().map_err(NotReady::Behind)
         })
     });
-    health("ready", ready, state.guard)
+    health("ready", ready, &state, &headers)
 }
 
-fn health(word: &str, state: Result<(), NotReady>, guard: Guard) -> Response {
-    let why = match state {
+/// A probe gets its response under every host name, but only a known one learns the names of topics and files.
+fn health(
+    word: &str,
+    result: Result<(), NotReady>,
+    state: &AppState,
+    headers: &HeaderMap,
+) -> Response {
+    let is_stranger =
+        state.guard.is_secured() || state.origins.check_monitoring_host(headers).is_err();
+    let why = match result {
         Ok(()) => return text(StatusCode::OK, format!("{word}\n")),
-        Err(why) if guard.is_secured() => why.without_names(),
+        Err(why) if is_stranger => why.without_names(),
         Err(why) => why.to_string(),
     };
     text(
