@@ -3,6 +3,7 @@
 #     kubectl apply -f packaging/kubernetes/laminarmq.yaml
 #
 # Clients connect to laminarmq:9092 in the same namespace. There is no authentication: kustomization.yaml adds it.
+# Until then, clients and probes from public addresses are rejected, unless you set LAMINARMQ_OPEN_NETWORK=true.
 #
 # Without it, the console and the schema registry are off. This opens them at laminarmq:8080 to everyone who reaches that port:
 #

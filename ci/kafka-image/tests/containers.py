@@ -14,8 +14,8 @@ from pathlib import Path
 
 HERE = Path(__file__).parent
 ROOT = HERE.parents[2]
-ADDRESSES = {name: f"192.0.2.{number}" for number, name in enumerate(["kafka", "kafka-1", "kafka-2", "kafka-3", "init"], 2)}
-GATEWAY = "192.0.2.1"
+ADDRESSES = {name: f"172.18.0.{number}" for number, name in enumerate(["kafka", "kafka-1", "kafka-2", "kafka-3", "init"], 2)}
+GATEWAY = "172.18.0.1"
 # Seconds; more than Kafka's scripts wait for a broker.
 DEADLINE = 120
 READY = "Kafka Server started"

@@ -56,7 +56,7 @@ def test_volume_of_another_user(engine):
         (ZOOKEEPER + "KAFKA_BROKER_ID=2\nKAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=3", "ZooKeeper"),
         ("KAFKA_LISTENERS=SSL://:9092\nKAFKA_SSL_KEYSTORE_LOCATION=/etc/kafka/secrets/kafka.jks", "PEM"),
         ("KAFKA_LISTENERS=SASL_PLAINTEXT://:9092\nKAFKA_SASL_ENABLED_MECHANISMS=GSSAPI", "KAFKA_SASL_ENABLED_MECHANISMS"),
-        ("KAFKA_LISTENERS=PLAINTEXT://192.0.2.99:9092", "192.0.2.99"),
+        ("KAFKA_LISTENERS=PLAINTEXT://172.18.0.99:9092", "172.18.0.99"),
     ],
     ids=["separate-controller", "cluster-with-zookeeper", "key-store", "kerberos", "address-of-another-host"],
 )

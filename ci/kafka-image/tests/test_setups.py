@@ -190,12 +190,12 @@ def test_kubernetes_with_the_variables_of_services(engine):
     os.chown(volume, 0, 2000)
     volume.chmod(0o2775)
     environment = f"""{KRAFT}
-        KAFKA_PORT=tcp://192.0.2.99:9092
-        KAFKA_PORT_9092_TCP_ADDR=192.0.2.99
-        KAFKA_SERVICE_HOST=192.0.2.99
+        KAFKA_PORT=tcp://172.18.0.99:9092
+        KAFKA_PORT_9092_TCP_ADDR=172.18.0.99
+        KAFKA_SERVICE_HOST=172.18.0.99
         KAFKA_SERVICE_PORT=9092
         KAFKA_UI_SERVICE_PORT_HTTP=8080
-        LAMINARMQ_SERVICE_HOST=192.0.2.98
+        LAMINARMQ_SERVICE_HOST=172.18.0.98
     """
     kafka = engine.run(environment, ports=PORTS, mounts={"/var/lib/kafka/data": volume}, user="12345:2000")
     kafka.wait_until_healthy("curl -fsS localhost:8080/readyz")

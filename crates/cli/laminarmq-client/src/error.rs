@@ -24,6 +24,9 @@ const STORAGE_HINT: &str = "run `laminarmq cluster health`, and check the log of
 pub enum Disconnect {
     #[error(transparent)]
     OtherProtocol(OtherProtocol),
+    /// Another machine closed the connection before its first response.
+    #[error("{0}")]
+    AtOnce(String),
     #[error("{0}")]
     Other(String),
 }
@@ -158,6 +161,20 @@ impl ClientError {
         }
     }
 
+    /// For the error of a connection that has had no response yet.
+    pub(crate) fn before_first_response(self) -> Self {
+        match self {
+            Self::Lost {
+                broker,
+                reason: Disconnect::Other(reason),
+            } if !broker.is_loopback() => Self::Lost {
+                broker,
+                reason: Disconnect::AtOnce(reason),
+            },
+            other => other,
+        }
+    }
+
     pub(crate) fn unreachable(broker: &BrokerAddress, error: &io::Error) -> Self {
         Self::Unreachable {
             broker: broker.clone(),
@@ -247,6 +264,12 @@ impl ClientError {
                 reason: Disconnect::OtherProtocol(OtherProtocol::Http),
                 ..
             } => String::from("-b needs the port for Kafka clients, usually 9092"),
+            Self::Lost {
+                reason: Disconnect::AtOnce(_),
+                ..
+            } => String::from(
+                "check the log of the broker; to serve a public address, it needs --secure or --security plaintext",
+            ),
             Self::Lost { .. } => String::from("check the log of the broker, then try again"),
             Self::Withheld { .. } => String::from(STORAGE_HINT),
             Self::Timeout { .. } => String::from("is the broker overloaded? try again later"),

@@ -5,6 +5,7 @@
 //! expects, for the error message alone: it carries neither credentials nor a request of the caller.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
@@ -30,6 +31,12 @@ pub struct BrokerAddress {
     /// Without brackets.
     pub host: String,
     pub port: u16,
+}
+
+impl BrokerAddress {
+    pub(crate) fn is_loopback(&self) -> bool {
+        self.host == "localhost" || self.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+    }
 }
 
 impl fmt::Display for BrokerAddress {
@@ -96,7 +103,8 @@ async fn open_once(
         let versions = line.ask_versions().await?;
         Ok((line, versions))
     };
-    let (mut line, versions) = within(broker, options.connect_timeout, greeting).await?;
+    let greeted = within(broker, options.connect_timeout, greeting).await;
+    let (mut line, versions) = greeted.map_err(ClientError::before_first_response)?;
     let login = options.security.login.as_ref();
     let session = login.map(|login| Session::new(broker, login, &versions));
     let mut session = session.transpose()?;

@@ -24,7 +24,7 @@ use laminarmq_broker_node::disk::data_dir::{DataDir, Owner};
 use laminarmq_broker_node::metrics::Metrics;
 use laminarmq_broker_node::net::listeners::Listeners;
 use laminarmq_broker_node::net::tls::ServerTls;
-use laminarmq_broker_node::net::{Admission, ListenError, LocalName, Port, Sockets};
+use laminarmq_broker_node::net::{Admission, Gate, ListenError, LocalName, Port, Sockets};
 use laminarmq_broker_services::backup::Backup;
 use laminarmq_broker_services::mirrors::MirrorReports;
 use laminarmq_broker_services::schemas::Schemas;
@@ -91,10 +91,17 @@ impl Broker {
         founding: Founding,
     ) -> Result<Running, StartError> {
         let starting = LocalName::starting();
+        // Before the discovery replaces the configured nodes.
+        let gate = Gate::new(&config);
         let mut discovery = Discovery::begin(&mut config, &env, founding).await?;
-        let mut start = Start::new(config, env, discovery.as_ref())?;
-        let Ports { kafka, http, peers } =
-            Ports::reserve(&start.config, &start.http, start.descriptors.http).await?;
+        let mut start = Start::new(config, env, gate, discovery.as_ref())?;
+        let Ports { kafka, http, peers } = Ports::reserve(
+            &start.config,
+            &start.gate,
+            &start.http,
+            start.descriptors.http,
+        )
+        .await?;
         start.http_address = http.as_ref().map(|server| server.addresses()[0]);
         let local_name = LocalName::of_listener(kafka[0].addresses()[0]);
         drop(starting);
@@ -166,6 +173,7 @@ struct Start {
     failure: FailStop,
     health: Health,
     metrics: Arc<Metrics>,
+    gate: Arc<Gate>,
     http: Arc<AppState>,
     /// Known once the ports are reserved.
     http_address: Option<SocketAddr>,
@@ -193,6 +201,7 @@ impl Start {
     fn new(
         mut config: BrokerConfig,
         env: Env,
+        gate: Arc<Gate>,
         discovery: Option<&Discovery>,
     ) -> Result<Self, StartError> {
         let nodes = config
@@ -237,6 +246,7 @@ impl Start {
             Arc::clone(&metrics),
         );
         Ok(Self {
+            gate,
             http: Arc::new(http),
             http_address: None,
             backup: Backup::open(&config.backup).map_err(StartError::Backup)?,
@@ -295,7 +305,7 @@ impl Start {
             ..PeerLimits::default()
         };
         let clients = listeners.by_name();
-        let port = (sockets, limits);
+        let port = (sockets, Arc::clone(&self.gate), limits);
         let own = dir.meta().clone();
         let missed = async {
             match &search {

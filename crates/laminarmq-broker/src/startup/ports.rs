@@ -5,7 +5,7 @@ use crate::startup::error::StartError;
 use laminarmq_broker_http::{AppState, HttpServer};
 use laminarmq_broker_node::config::BrokerConfig;
 use laminarmq_broker_node::limits::RESOLVE_WAIT_ALONE;
-use laminarmq_broker_node::net::{ListenError, Port};
+use laminarmq_broker_node::net::{Gate, ListenError, Port};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +22,7 @@ pub(crate) struct Ports {
 impl Ports {
     pub(crate) async fn reserve(
         config: &BrokerConfig,
+        gate: &Arc<Gate>,
         state: &Arc<AppState>,
         http_connections: usize,
     ) -> Result<Self, StartError> {
@@ -31,10 +32,12 @@ impl Ports {
             None => RESOLVE_WAIT_ALONE,
             Some(_) => Duration::MAX,
         };
+        let gate_unless = |is_public: bool| (!is_public).then(|| Arc::clone(gate));
         let kafka = async {
             let mut ports = Vec::new();
             for listener in config.listeners() {
-                ports.push(Port::reserve(&listener.listen, "--listen", patience).await?);
+                let port = Port::reserve(&listener.listen, "--listen", patience).await?;
+                ports.push(port.behind(gate_unless(config.is_listener_public(&listener.name))));
             }
             Ok(ports)
         };
@@ -45,6 +48,7 @@ impl Ports {
                 return Ok(None);
             };
             let port = Port::reserve(address, "--http", patience).await?;
+            let port = port.behind(gate_unless(config.is_http_public()));
             HttpServer::start(port, Arc::clone(state), http_connections).map(Some)
         };
         let peers = async {
@@ -56,7 +60,8 @@ impl Ports {
                 Some(listen) => (listen, "--cluster-listen"),
                 None => (own, "--cluster"),
             };
-            Port::reserve(address, setting, patience).await.map(Some)
+            let port = Port::reserve(address, setting, patience).await?;
+            Ok(Some(port.behind(gate_unless(config.is_open_to_everyone()))))
         };
         let (kafka, http, peers) = tokio::join!(kafka, http, peers);
         Ok(Self {

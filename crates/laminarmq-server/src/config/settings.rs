@@ -123,7 +123,7 @@ pub(crate) static SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "http-hosts",
-        help: "Without logins, further host names under which the API and the console answer",
+        help: "Without logins, further host names under which the API, the console and /metrics respond",
         kind: Kind::Hosts(|s, hosts| {
             s.broker.http_api.hosts = hosts.iter().map(|host| host.to_lowercase()).collect();
         }),
@@ -372,6 +372,12 @@ pub(crate) static SETTINGS: &[Setting] = &[
         help: "Serve HTTP requests without a login or without TLS as User:ANONYMOUS, while you move their clients to logins",
         kind: Kind::Switch(|s, on| s.broker.security.open_http = on),
         get: |s| Some(s.broker.security.open_http.to_string()),
+    },
+    Setting {
+        name: "open-network",
+        help: "Serve public addresses on ports without logins; unlike `security` plaintext, it opens no secured data directory",
+        kind: Kind::Switch(|s, on| s.broker.security.open_network = on),
+        get: |s| Some(s.broker.security.open_network.to_string()),
     },
     Setting {
         name: "end-logins",

@@ -1,5 +1,6 @@
 //! Warns about what the settings leave unprotected.
 
+use std::fmt;
 use std::net::SocketAddr;
 
 use laminarmq_broker::{AclMode, BrokerConfig, HostPort, Running, SecurityProtocol};
@@ -9,23 +10,48 @@ use tracing::warn;
 use super::local_login::by_listener;
 use crate::config::{LogFormat, ServeSettings};
 
+/// Whom a port without logins serves.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Audience {
+    PrivateNetworks,
+    Everyone,
+}
+
+impl Audience {
+    fn new(is_public: bool) -> Self {
+        if is_public {
+            Self::Everyone
+        } else {
+            Self::PrivateNetworks
+        }
+    }
+}
+
+impl fmt::Display for Audience {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::PrivateNetworks => "private networks",
+            Self::Everyone => "the network",
+        })
+    }
+}
+
 pub(super) fn warn(settings: &ServeSettings, broker: &Running) {
     let config = &settings.broker;
     let listeners = config.listeners().into_iter().zip(by_listener(broker));
-    let open: Vec<_> = listeners
-        .filter_map(|(listener, addresses)| {
-            Some((
+    for (listener, addresses) in listeners {
+        let Some(address) = open(addresses) else {
+            continue;
+        };
+        let audience = Audience::new(config.is_listener_public(&listener.name));
+        if config.has_logins() {
+            about_listener(
                 config.security.protocol_of(&listener.name),
-                open(addresses)?,
-            ))
-        })
-        .collect();
-    if config.has_logins() {
-        open.into_iter()
-            .for_each(|(protocol, address)| about_listener(protocol, address));
-    } else {
-        for (_, address) in open {
-            about_missing_logins(address, settings);
+                address,
+                audience,
+            );
+        } else {
+            about_missing_logins(address, audience, settings);
         }
     }
     if config.security.acl_mode == AclMode::Log {
@@ -46,9 +72,10 @@ pub(super) fn warn(settings: &ServeSettings, broker: &Running) {
     }
     about_http(config, broker);
     if let Some(address) = open_node_port(config, broker).filter(|_| !config.is_secured()) {
+        let audience = Audience::new(config.is_open_to_everyone());
         warn!(
             %address,
-            "the port for other nodes is open to the network: anyone who can connect can read everything and remove nodes; \
+            "the port for other nodes is open to {audience}: anyone who can connect can read everything and remove nodes; \
              --secure protects it"
         );
     }
@@ -61,38 +88,45 @@ fn open(addresses: &[SocketAddr]) -> Option<SocketAddr> {
         .find(|it| !it.ip().to_canonical().is_loopback())
 }
 
-fn about_missing_logins(address: SocketAddr, settings: &ServeSettings) {
-    let fix = if settings.broker.is_secured() {
-        "--security sasl_ssl or --tls-client-ca"
+fn about_missing_logins(address: SocketAddr, audience: Audience, settings: &ServeSettings) {
+    let (fix, opening) = if settings.broker.is_secured() {
+        ("--security sasl_ssl or --tls-client-ca", "--open-network")
     } else {
-        "--secure"
+        ("--secure", "--security plaintext")
+    };
+    let step = match audience {
+        Audience::PrivateNetworks => {
+            format!(
+                "Public addresses are rejected. Start with {fix}, or with {opening} to serve everyone."
+            )
+        }
+        Audience::Everyone => {
+            format!("Start with {fix}, keep it behind a firewall, or listen on 127.0.0.1.")
+        }
     };
     match settings.log_format {
         LogFormat::Text => {
             output::warn(format_args!(
-                "{address} is open to the network WITHOUT AUTHENTICATION."
+                "{address} is open to {audience} WITHOUT AUTHENTICATION."
             ));
             output::note(
                 "         Anyone who can connect to it can read, write and delete everything.",
             );
-            output::note(format_args!(
-                "         Start with {fix}, keep it behind a firewall, or listen on 127.0.0.1."
-            ));
+            output::note(format_args!("         {step}"));
         }
         LogFormat::Json => warn!(
             %address,
-            "open to the network WITHOUT AUTHENTICATION: anyone who can connect can read, write and \
-             delete everything; start with {fix}"
+            "open to {audience} WITHOUT AUTHENTICATION: anyone who can connect can read, write and delete everything. {step}"
         ),
     }
 }
 
 /// For a broker with logins.
-fn about_listener(protocol: SecurityProtocol, address: SocketAddr) {
+fn about_listener(protocol: SecurityProtocol, address: SocketAddr, audience: Audience) {
     match protocol {
         SecurityProtocol::Plaintext => warn!(
             %address,
-            "a plaintext listener is open to the network: anyone who can connect has the rights of User:ANONYMOUS"
+            "a plaintext listener is open to {audience}: anyone who can connect has the rights of User:ANONYMOUS"
         ),
         SecurityProtocol::SaslPlaintext => warn!(
             %address,
@@ -107,13 +141,14 @@ fn about_http(config: &BrokerConfig, broker: &Running) {
     let Some(address) = open(broker.http_addrs()) else {
         return;
     };
+    let audience = Audience::new(config.is_http_public());
     if !config.has_logins() && broker.has_http_api() {
-        warn!(%address, "the HTTP API is open to the network WITHOUT AUTHENTICATION: anyone who can connect can read, write and delete \
+        warn!(%address, "the HTTP API is open to {audience} WITHOUT AUTHENTICATION: anyone who can connect can read, write and delete \
              everything; --secure requires a login");
     } else if !config.has_logins() {
         warn!(
             %address,
-            "the HTTP port is open to the network: anyone who can connect can read the names of topics and groups; \
+            "the HTTP port is open to {audience}: anyone who can connect can read the names of topics and groups; \
              --secure requires a login"
         );
     }

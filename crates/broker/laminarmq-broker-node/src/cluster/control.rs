@@ -2,7 +2,7 @@
 
 use crate::config::HostPort;
 use crate::limits::{CONTROL_RESPONSE_BYTES_MAX, CONTROL_WAIT_MAX, PEER_CONNECT_WAIT_MAX};
-use crate::net::resolve;
+use crate::net::{HOW_TO_OPEN, resolve};
 #[deprecated(note = "renamed to `backup`")]
 pub use laminarmq_control::backup as backups;
 pub use laminarmq_control::messages::*;
@@ -72,10 +72,11 @@ pub(super) async fn exchange<T: DeserializeOwned>(
         .ok()
         .and_then(|it| serde_json::from_slice(&it).ok());
     response.ok_or_else(|| {
-        io::Error::other(
+        io::Error::other(format!(
             "no valid response; check that it is a port of laminarmq for clients or nodes, in this version; a secured cluster is \
-             joined with --secure and --join-token-file, at its port for nodes",
-        )
+             joined with --secure and --join-token-file, at its port for nodes; if this node has a public address \
+             and the other one has no logins, {HOW_TO_OPEN}",
+        ))
     })
 }
 

@@ -16,7 +16,7 @@ use crate::cluster::peer::{AnswerFuture, PeerConfig, PeerLimits, Peers};
 use crate::config::{ClusterConfig, HostPort, Member};
 use crate::disk::data_dir::{DataDir, cluster_id_of};
 use crate::limits::MOVE_REPORTS_LEN;
-use crate::net::Sockets;
+use crate::net::{Gate, Sockets};
 use laminarmq_metadata::cluster::{AddressBook, DirectoryIds, NodeLiveness};
 use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::NodeId;
@@ -95,7 +95,7 @@ fn fnv1a(bytes: &[u8]) -> u128 {
 pub async fn join(
     starting: StartingNodes,
     clients: BTreeMap<String, HostPort>,
-    (sockets, limits): (Sockets, PeerLimits),
+    (sockets, gate, limits): (Sockets, Arc<Gate>, PeerLimits),
     env: &Env,
     failure: &FailStop,
     dir: &mut DataDir,
@@ -148,7 +148,7 @@ pub async fn join(
     let peers = Peers::start(peer_config, env.clone(), Arc::clone(&inbox) as _);
     let cluster = cluster_of(&inbox, peers, (trust, starting.key_files), move_reports);
     let mut handle = ClusterHandle {
-        tasks: follow_nodes(&cluster, starting.contacts, dir, env, failure),
+        tasks: follow_nodes(&cluster, gate, starting.contacts, dir, env, failure),
         cluster,
         router: Arc::clone(&inbox.router),
         requests: Arc::clone(&inbox.requests),
@@ -199,13 +199,19 @@ fn cluster_of(
 
 fn follow_nodes(
     cluster: &Cluster,
+    gate: Arc<Gate>,
     contacts: Option<Contacts>,
     dir: &DataDir,
     env: &Env,
     failure: &FailStop,
 ) -> Supervisor {
     let mut tasks = Supervisor::new(failure.clone());
-    let nodes = super::nodes::run(cluster.clone(), dir.root().to_owned(), tasks.stopping());
+    let nodes = super::nodes::run(
+        cluster.clone(),
+        gate,
+        dir.root().to_owned(),
+        tasks.stopping(),
+    );
     tasks.spawn_graceful("nodes", nodes);
     if cluster.trust.own_key().is_some() {
         let saving = super::enrollment::save(cluster.clone(), tasks.stopping());

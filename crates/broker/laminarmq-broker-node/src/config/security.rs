@@ -114,7 +114,8 @@ impl Passwords {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SecurityConfig {
     /// The protocol of all listeners that are not in `listener_protocols`. `None`: plaintext, unless the data directory has
-    /// been secured before; then the broker does not start.
+    /// been secured before; then the broker does not start. Without logins, public addresses are served only if this is
+    /// plaintext, or with `open_network`.
     pub protocol: Option<SecurityProtocol>,
     /// The protocols of listeners, by their names.
     pub listener_protocols: BTreeMap<String, SecurityProtocol>,
@@ -144,6 +145,9 @@ pub struct SecurityConfig {
     pub open_metrics: bool,
     /// Whether the HTTP port serves requests without a login or without TLS, as those of `User:ANONYMOUS`.
     pub open_http: bool,
+    /// Whether ports without logins serve public addresses too, as they do if `protocol` is plaintext. Unlike that, it
+    /// does not open a data directory that was secured.
+    pub open_network: bool,
     /// Whether the broker starts although a listener of its data directory loses its logins.
     pub end_logins: bool,
     /// The file of the audit log. `None`: one in the data directory, if a listener has logins.
@@ -176,6 +180,7 @@ impl Default for SecurityConfig {
             super_users: [laminarmq_metadata::ADMIN.to_owned()].into(),
             open_metrics: false,
             open_http: false,
+            open_network: false,
             end_logins: false,
             audit_log: None,
             join_token_file: None,

@@ -4,6 +4,7 @@
 //! switches to another broker immediately; in the backlog of a listening socket it would wait for a response until its
 //! timeout.
 
+use super::gate::Gate;
 use super::names::{resolve, resolve_own};
 use crate::config::HostPort;
 use rustix::net::{Shutdown, shutdown, sockopt};
@@ -11,6 +12,7 @@ use std::future::poll_fn;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::os::fd::AsFd;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
 use std::time::Duration;
@@ -34,6 +36,8 @@ pub struct Port {
     sockets: Vec<TcpSocket>,
     /// The addresses of the sockets, in the same order. Never empty.
     addresses: Vec<SocketAddr>,
+    /// `None`: it serves every address.
+    gate: Option<Arc<Gate>>,
 }
 
 impl Port {
@@ -58,6 +62,7 @@ impl Port {
                         configured,
                         sockets,
                         addresses,
+                        gate: None,
                     });
                 }
                 // Another process bound the port that the system chose, or uses it on another address.
@@ -75,6 +80,12 @@ impl Port {
         }
     }
 
+    /// Lets the port serve only the peers that `gate` admits, if there is one.
+    #[must_use]
+    pub fn behind(self, gate: Option<Arc<Gate>>) -> Self {
+        Self { gate, ..self }
+    }
+
     /// The addresses, IPv4 first.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
@@ -86,6 +97,7 @@ impl Port {
             configured,
             sockets,
             addresses,
+            gate,
         } = self;
         let all = sockets.into_iter().zip(&addresses);
         let listening: Result<Vec<_>, _> = all
@@ -98,6 +110,7 @@ impl Port {
             .collect();
         Ok(Sockets {
             listeners: listening?,
+            gates: vec![gate; addresses.len()],
             addresses,
             next: AtomicUsize::new(0),
         })
@@ -115,10 +128,15 @@ impl<'a> OpenForNow<'a> {
     pub fn open(ports: &'a [Port], backlog: i32) -> io::Result<Self> {
         let sockets = Sockets {
             listeners: Vec::new(),
+            gates: Vec::new(),
             addresses: ports.iter().flat_map(Port::addresses).copied().collect(),
             next: AtomicUsize::new(0),
         };
         let mut open = Self { ports, sockets };
+        for port in ports {
+            let gates = port.sockets.iter().map(|_| port.gate.clone());
+            open.sockets.gates.extend(gates);
+        }
         for socket in ports.iter().flat_map(|it| &it.sockets) {
             socket.set_reuseaddr(true)?;
             rustix::net::listen(socket, backlog)?;
@@ -241,6 +259,8 @@ pub struct Sockets {
     listeners: Vec<TcpListener>,
     /// The addresses of the listeners, in the same order.
     addresses: Vec<SocketAddr>,
+    /// The gates of the listeners, in the same order.
+    gates: Vec<Option<Arc<Gate>>>,
     /// The listener that is polled first. It rotates, so that no listener starves the others.
     next: AtomicUsize,
 }
@@ -253,18 +273,39 @@ impl Sockets {
             let one = port.open(backlog)?;
             all.listeners.extend(one.listeners);
             all.addresses.extend(one.addresses);
+            all.gates.extend(one.gates);
         }
         Ok(all)
     }
 
-    /// Accepts a connection on any of the addresses. Cancel-safe.
+    /// Accepts a connection on any of the addresses. Those that a gate rejects are closed unread. Cancel-safe.
     pub async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
+        self.accept_with_logins(|| false).await
+    }
+
+    /// As [`Self::accept`], for a port that can gain logins while it is open. Its gate does not apply while it has them.
+    pub(crate) async fn accept_with_logins(
+        &self,
+        has_logins: impl Fn() -> bool,
+    ) -> io::Result<(TcpStream, SocketAddr)> {
+        loop {
+            let (index, accepted) = self.accept_any().await;
+            let (stream, peer) = accepted?;
+            let gate = self.gates[index].as_ref().filter(|_| !has_logins());
+            if gate.is_none_or(|gate| gate.admits(peer, self.addresses[index])) {
+                return Ok((stream, peer));
+            }
+        }
+    }
+
+    /// Also returns the index of the listener.
+    async fn accept_any(&self) -> (usize, io::Result<(TcpStream, SocketAddr)>) {
         poll_fn(|context| {
-            let first = self.next.fetch_add(1, Ordering::Relaxed) % self.listeners.len().max(1);
-            let (after, before) = self.listeners.split_at(first);
-            for listener in after.iter().chain(before) {
-                if let Poll::Ready(accepted) = listener.poll_accept(context) {
-                    return Poll::Ready(accepted);
+            let count = self.listeners.len();
+            let first = self.next.fetch_add(1, Ordering::Relaxed) % count.max(1);
+            for index in (first..count).chain(0..first) {
+                if let Poll::Ready(accepted) = self.listeners[index].poll_accept(context) {
+                    return Poll::Ready((index, accepted));
                 }
             }
             Poll::Pending
@@ -284,6 +325,7 @@ impl From<TcpListener> for Sockets {
         Self {
             addresses: vec![listener.local_addr().expect("it is bound")],
             listeners: vec![listener],
+            gates: vec![None],
             next: AtomicUsize::new(0),
         }
     }

@@ -3,6 +3,7 @@
 mod admission;
 mod buf_list;
 mod client_info;
+mod gate;
 mod listen;
 pub mod listeners;
 mod names;
@@ -13,6 +14,7 @@ pub mod tls;
 pub use admission::{Activity, Admission, Counted, PerAddress, Place, Seat, Waiting};
 pub use buf_list::BufList;
 pub use client_info::{ClientInfo, Opening};
+pub use gate::{Gate, HOW_TO_OPEN};
 pub use laminarmq_control::LocalBrokers;
 pub use laminarmq_control::LocalName;
 pub use listen::{ListenError, OpenForNow, Port, Sockets};

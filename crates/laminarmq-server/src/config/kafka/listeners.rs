@@ -116,6 +116,15 @@ impl<'a> Listeners<'a> {
         }
     }
 
+    /// A listener without SASL serves every address, as it does in Kafka.
+    pub(super) fn open_network(&self, out: &mut Translation) {
+        if let Some(from) = self.listen_from
+            && self.any(|protocol| !protocol.has_sasl())
+        {
+            out.set("open-network", "true", from);
+        }
+    }
+
     pub(super) fn any(&self, is_wanted: impl Fn(SecurityProtocol) -> bool) -> bool {
         self.for_clients.iter().any(|it| is_wanted(it.protocol))
     }

@@ -55,6 +55,9 @@ fn combine(
     let listeners = Listeners::read(given)?;
     let size = nodes::translate(given, &listeners, is_own, out)?;
     listeners.translate(size, out);
+    if !is_own("listen") {
+        listeners.open_network(out);
+    }
     security::translate(given, &listeners, is_own, out)
 }
 

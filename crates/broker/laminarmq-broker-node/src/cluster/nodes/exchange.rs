@@ -5,30 +5,35 @@ use crate::cluster::reports::{Next, Recipient, Report, Scope, to_each_node};
 use crate::cluster::{Cluster, Rpc};
 use crate::disk::data_dir::save_nodes;
 use crate::limits::{EPOCH_LENGTH, NODES_EXCHANGE_INTERVAL};
+use crate::net::Gate;
 use laminarmq_metadata::cluster::AddressBook;
 use laminarmq_types::features::Feature;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 impl Cluster {
-    fn connect_to(&self, book: &AddressBook) {
+    fn connect_to(&self, book: &AddressBook, gate: &Gate) {
         let others = book.registry.others(self.me);
         self.directories.add_joined(&book.registry);
         self.epochs.retain(&others);
         self.rooms.set_others(others.iter().copied());
         self.liveness.set_others(others);
-        self.peers.set_nodes(
-            book.addresses()
-                .filter_map(|(node, it)| Some((node, it.parse().ok()?)))
-                .collect(),
-        );
+        let addresses: BTreeMap<_, _> = book
+            .addresses()
+            .filter_map(|(node, address)| Some((node, address.parse().ok()?)))
+            .collect();
+        gate.set_registered(addresses.values());
+        self.peers.set_nodes(addresses);
     }
 }
 
 /// Runs until `stopping`, and until the nodes are saved.
 pub(in crate::cluster) async fn run(
     cluster: Cluster,
+    gate: Arc<Gate>,
     root: PathBuf,
     mut stopping: watch::Receiver<bool>,
 ) {
@@ -38,7 +43,7 @@ pub(in crate::cluster) async fn run(
         loop {
             let book = changes.borrow_and_update().clone();
             if saved.as_ref() != Some(&book) {
-                cluster.connect_to(&book);
+                cluster.connect_to(&book, &gate);
                 let root = root.clone();
                 let me = cluster.me;
                 match blocking(move || save_nodes(&root, me, &book).map(|()| book)).await {

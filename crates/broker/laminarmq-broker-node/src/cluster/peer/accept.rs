@@ -11,7 +11,7 @@ use super::outgoing::write;
 use super::sessions::{Caller, Session, Sessions};
 use super::shared::Shared;
 use crate::cluster::control;
-use crate::cluster::trust::{Admitted, Credential, Visitor};
+use crate::cluster::trust::{Admitted, Credential, KnownKeys, Visitor};
 use crate::limits::{
     CONTROL_REQUEST_BYTES_MAX, CONTROL_WAIT_MAX, PEER_FRAME_BYTES_MAX, PEER_HELLO_BYTES_MAX,
     PEER_HELLO_WAIT_MAX,
@@ -40,6 +40,7 @@ pub(super) async fn run(sockets: Sockets, shared: Arc<Shared>) {
     let mut stopping = shared.stopping();
     let mut links = JoinSet::new();
     let mut strangers: VecDeque<(Arc<AtomicBool>, AbortHandle)> = VecDeque::new();
+    let requires_keys = || shared.us.trust.with(KnownKeys::requires_tls);
     loop {
         let accepted = tokio::select! {
             biased;
@@ -52,7 +53,7 @@ pub(super) async fn run(sockets: Sockets, shared: Arc<Shared>) {
                 }
                 continue;
             }
-            accepted = sockets.accept() => accepted,
+            accepted = sockets.accept_with_logins(requires_keys) => accepted,
         };
         match accepted {
             Ok((stream, address)) => {

@@ -40,6 +40,28 @@ impl BrokerConfig {
         protocol.has_sasl() || (protocol.has_tls() && self.security.client_ca.is_some())
     }
 
+    /// Whether the listener with this name serves public addresses.
+    #[doc(hidden)]
+    pub fn is_listener_public(&self, name: &str) -> bool {
+        // A secured broker needs `NAME=plaintext` just to keep a listener. Securing a broker must not open that listener further.
+        let is_opened = !self.is_secured() && self.security.listener_protocols.contains_key(name);
+        is_opened
+            || self.is_open_to_everyone()
+            || self.has_logins_with(self.security.protocol_of(name))
+    }
+
+    /// Whether the HTTP port serves public addresses.
+    #[doc(hidden)]
+    pub fn is_http_public(&self) -> bool {
+        self.is_open_to_everyone() || (self.has_logins() && !self.security.open_http)
+    }
+
+    /// Whether the HTTP port and the port for nodes serve public addresses while they require no login.
+    #[doc(hidden)]
+    pub fn is_open_to_everyone(&self) -> bool {
+        self.security.open_network || self.security.protocol == Some(SecurityProtocol::Plaintext)
+    }
+
     /// The directory with the keys, certificates and passwords of this node.
     #[must_use]
     pub fn security_dir(&self) -> PathBuf {
@@ -56,5 +78,30 @@ impl BrokerConfig {
     #[must_use]
     pub fn operator_file(&self) -> PathBuf {
         self.security_dir().join("operator.properties")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::SecurityProtocol::{Plaintext, SaslPlaintext, Ssl};
+    use super::*;
+
+    #[test]
+    fn only_logins_or_an_explicit_setting_open_a_port_to_public_addresses() {
+        for (protocol, has_client_ca, open_http, expected) in [
+            (None, false, false, [false, false]),
+            (Some(Plaintext), false, false, [true, true]),
+            (Some(Ssl), false, false, [false, false]),
+            (Some(Ssl), true, false, [true, true]),
+            (Some(SaslPlaintext), false, false, [true, true]),
+            (Some(SaslPlaintext), false, true, [true, false]),
+        ] {
+            let mut config = BrokerConfig::default();
+            config.security.protocol = protocol;
+            config.security.client_ca = has_client_ca.then(PathBuf::new);
+            config.security.open_http = open_http;
+            let public = [config.is_listener_public(""), config.is_http_public()];
+            assert_eq!(public, expected, "{:?}", config.security);
+        }
     }
 }
