@@ -65,6 +65,37 @@ def test_values_of_each_release_can_be_reused(version, tmp_path):
         render({"mirror": {"enabled": True}}, chart=chart)
 
 
+def variables_of(objects: list[dict]) -> dict[str, str]:
+    return {variable["name"]: variable.get("value", "") for variable in container_of(objects)["env"]}
+
+
+def test_without_logins_only_the_namespace_and_named_peers_are_admitted() -> None:
+    own = {"from": [{"podSelector": {}}]}
+    monitoring = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}}}
+    shop = {"namespaceSelector": {"matchLabels": {"team": "7"}}}
+    for values, rules in [
+        ({}, [own, {"from": [monitoring], "ports": [{"protocol": "TCP", "port": 8080}]}]),
+        ({"clients": [shop], "monitoring": []}, [own, {"from": [shop]}]),
+    ]:
+        objects = render({"networkPolicy": values})
+        brokers = only("StatefulSet", objects)["spec"]["selector"]
+        assert only("NetworkPolicy", objects)["spec"] == {"podSelector": brokers, "policyTypes": ["Ingress"], "ingress": rules}
+        assert variables_of(objects)["LAMINARMQ_OPEN_NETWORK"] == "true"
+        assert "LAMINARMQ_SECURITY" not in variables_of(objects)
+
+
+def test_brokers_without_a_policy_are_not_opened() -> None:
+    for values in (SECURED, {"networkPolicy": {"enabled": False}}):
+        objects = render(values)
+        assert "NetworkPolicy" not in [item["kind"] for item in objects]
+        assert "LAMINARMQ_OPEN_NETWORK" not in variables_of(objects)
+
+
+def test_metrics_are_served_under_the_names_of_pods() -> None:
+    hosts = variables_of(render({"clusterDomain": "example.com"}, "--namespace", "shop"))["LAMINARMQ_HTTP_HOSTS"]
+    assert {"laminarmq.shop", "$(POD_NAME).laminarmq-nodes.shop.svc.example.com"} <= set(hosts.split(","))
+
+
 def test_mirror_keeps_its_own_resources():
     for requests, expected in [({"cpu": "2"}, {"requests": {"cpu": "2", "memory": "128Mi"}}), (None, {})]:
         values = {"mirror": {"enabled": True, "source": "kafka:9092", "resources": {"requests": requests}}}

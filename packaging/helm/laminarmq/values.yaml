@@ -40,7 +40,7 @@ settings: {}
 
 # The console, the HTTP API and the schema registry, on port 8080 of the Service.
 httpApi:
-  # Without security.enabled, everyone who reaches the port can read, write and delete everything.
+  # Without security.enabled, everyone whom networkPolicy admits can read, write and delete everything.
   enabled: false
 
 # Names for the Service besides its own, such as that of an Ingress. The API responds to them, and the certificates have them.
@@ -53,6 +53,17 @@ security:
   existingSecret: ""
   # Has tls.crt and tls.key. Default: certificates from the cluster's own authority.
   tlsSecret: ""
+
+# Without security.enabled, only pods of this namespace and these peers reach the brokers. The cluster must enforce NetworkPolicies.
+networkPolicy:
+  # Without the policy, the brokers reject public addresses, unless settings has open-network.
+  enabled: true
+  # They reach all ports. Such as [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: shop}}}, {ipBlock: {cidr: 10.1.0.0/16}}].
+  clients: []
+  # They reach port 8080, which has the metrics, and with httpApi.enabled also the API.
+  monitoring:
+    - namespaceSelector:
+        matchLabels: {kubernetes.io/metadata.name: monitoring}
 
 # The continuous backup. It needs either url or existingClaim.
 backup:

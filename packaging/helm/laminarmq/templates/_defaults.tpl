@@ -14,3 +14,13 @@ added after 0.2.0, the first release with a chart, repeats its default here.
   {{- end -}}
   {{- toYaml $values -}}
 {{- end }}
+
+{{/* The value "networkPolicy" as a YAML map. */}}
+{{- define "laminarmq.networkPolicyValues" -}}
+  {{- $monitoring := dict "namespaceSelector" (dict "matchLabels" (dict "kubernetes.io/metadata.name" "monitoring")) -}}
+  {{- $values := dict "enabled" true "clients" list "monitoring" (list $monitoring) -}}
+  {{- range $name, $value := .Values.networkPolicy -}}
+    {{- $_ := set $values $name $value -}}
+  {{- end -}}
+  {{- toYaml $values -}}
+{{- end }}

@@ -27,6 +27,17 @@ no pods. Other names of releases are shortened, and get a hash that keeps them d
   {{- concat $own (.Values.extraHosts | default list) | join "," -}}
 {{- end }}
 
+{{/* All names under which a pod is reached through the Service of the nodes, separated by commas. */}}
+{{- define "laminarmq.nodeHosts" -}}
+  {{- $domain := include "laminarmq.nodesDomain" . -}}
+  {{- $short := print (include "laminarmq.name" .) "-nodes" -}}
+  {{- $hosts := list -}}
+  {{- range list $short (trimSuffix ".svc" $domain) $domain (printf "%s.%s" $domain .Values.clusterDomain) -}}
+    {{- $hosts = concat $hosts (list . (print "$(POD_NAME)." .)) -}}
+  {{- end -}}
+  {{- join "," $hosts -}}
+{{- end }}
+
 {{/* Selects the brokers. Kubernetes rejects an upgrade that changes it. */}}
 {{- define "laminarmq.selector" -}}
 app.kubernetes.io/name: laminarmq

@@ -49,6 +49,7 @@ LAMINARMQ_CLUSTER_LISTEN: 0.0.0.0:9094
 LAMINARMQ_ADVERTISE: $(POD_NAME).{{ include "laminarmq.nodesDomain" . }}:9092
 LAMINARMQ_LOG_FORMAT: json
 LAMINARMQ_HTTP_API: {{ .Values.httpApi.enabled | default false | quote }}
+LAMINARMQ_HTTP_HOSTS: {{ print (include "laminarmq.hosts" .) "," (include "laminarmq.nodeHosts" .) | quote }}
 {{- with .Values.topics }}
 LAMINARMQ_TOPIC: {{ join "," . | include "laminarmq.literal" }}
 {{- end }}
@@ -69,8 +70,9 @@ LAMINARMQ_CERTIFICATE_NAMES: {{ include "laminarmq.hosts" . | quote }}
   {{- if .Values.monitoring.openMetrics }}
 LAMINARMQ_OPEN_METRICS: "true"
   {{- end }}
-{{- else if .Values.httpApi.enabled }}
-LAMINARMQ_HTTP_HOSTS: {{ include "laminarmq.hosts" . | quote }}
+{{- else if (include "laminarmq.networkPolicyValues" . | fromYaml).enabled }}
+# The policy decides, since pods may have public addresses. LAMINARMQ_SECURITY=plaintext would also open volumes that were secured.
+LAMINARMQ_OPEN_NETWORK: "true"
 {{- end }}
 
 {{- if .Values.backup.enabled }}
