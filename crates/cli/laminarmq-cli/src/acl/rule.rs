@@ -1,5 +1,6 @@
 //! An ACL with the codes of Kafka's protocol, and its words on the command line. A code without a word is shown as a number.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
 use clap::ValueEnum;
@@ -8,10 +9,10 @@ use laminarmq_text::output::shown;
 use laminarmq_text::output::table::{Align, Table};
 use serde_json::{Value, json};
 
-pub(super) const TOPIC: i8 = 2;
-pub(super) const GROUP: i8 = 3;
-pub(super) const CLUSTER: i8 = 4;
-pub(super) const TRANSACTIONAL_ID: i8 = 5;
+pub(crate) const TOPIC: i8 = 2;
+pub(crate) const GROUP: i8 = 3;
+pub(crate) const CLUSTER: i8 = 4;
+pub(crate) const TRANSACTIONAL_ID: i8 = 5;
 const RESOURCE_TYPES: [(i8, &str); 6] = [
     (TOPIC, "topic"),
     (GROUP, "group"),
@@ -21,10 +22,10 @@ const RESOURCE_TYPES: [(i8, &str); 6] = [
     (7, "user"),
 ];
 
-pub(super) const LITERAL: i8 = 3;
-pub(super) const PREFIXED: i8 = 4;
-pub(super) const DENY: i8 = 2;
-pub(super) const ALLOW: i8 = 3;
+pub(crate) const LITERAL: i8 = 3;
+pub(crate) const PREFIXED: i8 = 4;
+pub(crate) const DENY: i8 = 2;
+pub(crate) const ALLOW: i8 = 3;
 
 /// As a user, a host or a literal name, it stands for all.
 pub(super) const WILDCARD: &str = "*";
@@ -33,7 +34,7 @@ const USER_PREFIX: &str = "User:";
 
 /// The aliases are the spellings of Kafka's script and of `rpk`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(super) enum Operation {
+pub(crate) enum Operation {
     All = 2,
     Read = 3,
     Write = 4,
@@ -81,13 +82,39 @@ fn word(code: i8, words: &[(i8, &str)]) -> String {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Pattern {
-    pub(super) resource_type: i8,
-    pub(super) name: String,
-    pub(super) pattern_type: i8,
+pub(crate) struct Pattern {
+    pub(crate) resource_type: i8,
+    pub(crate) name: String,
+    pub(crate) pattern_type: i8,
 }
 
 impl Pattern {
+    pub(crate) fn literal(resource_type: i8, name: &str) -> Self {
+        Self {
+            resource_type,
+            name: name.to_owned(),
+            pattern_type: LITERAL,
+        }
+    }
+
+    pub(crate) fn is_one_name(&self) -> bool {
+        self.pattern_type == LITERAL && self.name != WILDCARD
+    }
+
+    /// The names to which it applies. It leaves out `*`, because no pattern stands for that name alone.
+    pub(crate) fn select<'a>(
+        &'a self,
+        names: &'a BTreeSet<String>,
+    ) -> impl Iterator<Item = &'a String> {
+        names.iter().filter(|name| {
+            *name != WILDCARD
+                && match self.pattern_type {
+                    PREFIXED => name.starts_with(&self.name),
+                    _ => self.name == WILDCARD || self.name == **name,
+                }
+        })
+    }
+
     /// Also the name of the flag for such resources.
     pub(super) fn type_word(&self) -> String {
         word(self.resource_type, &RESOURCE_TYPES)
@@ -117,11 +144,11 @@ impl Pattern {
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Acl {
-    pub(super) principal: String,
-    pub(super) pattern: Pattern,
-    pub(super) permission: i8,
-    pub(super) operation: i8,
-    pub(super) host: String,
+    pub(crate) principal: String,
+    pub(crate) pattern: Pattern,
+    pub(crate) permission: i8,
+    pub(crate) operation: i8,
+    pub(crate) host: String,
 }
 
 impl Acl {
@@ -148,12 +175,35 @@ impl Acl {
         ])
     }
 
-    pub(crate) fn applies_to_topic(&self, name: &str) -> bool {
-        self.pattern.covers(&Pattern {
-            resource_type: TOPIC,
-            name: name.to_owned(),
-            pattern_type: LITERAL,
-        })
+    pub(crate) fn includes(&self, operation: i8) -> bool {
+        self.operation == operation || self.operation == Operation::All as i8
+    }
+
+    fn is_for_user_of(&self, other: &Self) -> bool {
+        self.principal == other.principal || self.user() == Some(WILDCARD)
+    }
+
+    pub(crate) fn shares_user_with(&self, other: &Self) -> bool {
+        self.is_for_user_of(other) || other.is_for_user_of(self)
+    }
+
+    /// Whether it matches every request that `other` names.
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        self.is_for_user_of(other)
+            && self.pattern.covers(&other.pattern)
+            && self.includes(other.operation)
+            && (self.host == WILDCARD || self.host == other.host)
+    }
+
+    /// False only if this denial matches no request that `right` allows. Hosts are not compared.
+    pub(crate) fn may_limit(&self, right: &Self) -> bool {
+        // Other operations imply these.
+        let implied = [Operation::Describe as i8, Operation::DescribeConfigs as i8];
+        self.shares_user_with(right)
+            && (self.pattern.covers(&right.pattern) || right.pattern.covers(&self.pattern))
+            && (self.includes(right.operation)
+                || right.includes(self.operation)
+                || implied.contains(&self.operation))
     }
 
     pub(crate) fn denies(&self) -> bool {

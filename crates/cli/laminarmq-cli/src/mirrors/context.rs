@@ -204,7 +204,7 @@ impl Mirror {
             .collect()
     }
 
-    /// Schemas, ACLs and quotas follow the source as long as one of its topics does.
+    /// Schemas follow the source as long as one of its topics does.
     pub(super) async fn follow_schemas(&self) -> Result<Vec<Remark>, Hold> {
         match &self.schemas {
             Some(schemas) if !self.live_topics().is_empty() => schemas.follow().await,
@@ -212,8 +212,12 @@ impl Mirror {
         }
     }
 
+    /// ACLs and quotas follow the source until its last mirror is promoted, because a mirror that has stopped keeps its records.
     pub(super) async fn follow_grants(&self) -> Result<Vec<Remark>, Hold> {
-        match self.live_topics().first() {
+        let topic = (self.followed.borrow().values())
+            .map(|followed| Rc::clone(&followed.topic))
+            .find(|topic| *topic.loss.borrow() != Some(Hold::OtherCluster));
+        match topic {
             Some(topic) => {
                 self.grants
                     .follow(

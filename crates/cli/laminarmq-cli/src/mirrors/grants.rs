@@ -1,5 +1,6 @@
-//! Follows ACLs and quotas. A topic of the target lists those that the mirror has created, and it changes no others. A reverse mirror
-//! also lists those that both clusters have. A key is an ACL or a limit as JSON, and its value the id of the cluster that it follows.
+//! Follows ACLs and quotas. A topic of the target lists those that the mirror has created, and it changes no others. The mirror also
+//! lists the rights that both clusters have, and a reverse mirror all that both have. A key is an ACL or a limit as JSON, and its value
+//! the id of the cluster that it follows.
 //!
 //! An entry is listed before it is created, and until after it is deleted. So a kill leaves none without its owner.
 
@@ -17,6 +18,7 @@ use laminarmq_kafka::batch::{Compression, NewRecord};
 use serde_json::{Value, json};
 
 use super::hold::Hold;
+use super::moved::{Acls, Moved};
 use super::names::named;
 use super::nodes::Nodes;
 use crate::acl::requests as acls;
@@ -53,11 +55,7 @@ impl GrantArgs {
         }
         let owned = Owned::read(target, cluster_id, direction).await?;
         if self.acls {
-            let mut promoted = nodes.mirrors().await?;
-            promoted.retain(|view| {
-                view.source.phase == Phase::Promoted && view.source.cluster_id == cluster_id
-            });
-            remarks.extend(follow_acls(source, &owned, &promoted).await?);
+            remarks.extend(follow_acls(source, &owned, &nodes.mirrors().await?).await?);
             remarks.extend(missing_users(source, target).await.map(Remark::note));
             remarks.extend(surplus_rights(source, target).await.map(Remark::note));
         }
@@ -121,75 +119,74 @@ pub(super) async fn differences(source: &Client, target: &Client) -> Vec<String>
     all.into_iter().flatten().collect()
 }
 
-/// Operators lock an application out of the source once it has moved, which must not lock it out of the target. Returns whether
-/// `wanted` had such changes.
-fn keep_moved_users(
-    wanted: &mut BTreeMap<String, Acl>,
-    present: &BTreeMap<String, Acl>,
-    owned: &Owned<'_>,
-    promoted: &[MirrorView],
-) -> bool {
-    let is_about_promoted = |acl: &Acl| {
-        promoted
-            .iter()
-            .any(|view| acl.applies_to_topic(&view.topic))
-    };
-    let rights = present.iter().filter(|(_, acl)| !acl.denies());
-    let moved = BTreeSet::from_iter(
-        rights
-            .clone()
-            .filter(|(_, acl)| is_about_promoted(acl))
-            .map(|(_, acl)| acl.user()),
-    );
-    let has_moved = |acl: &Acl| moved.contains(&acl.user()) || is_about_promoted(acl);
-    let of_source = wanted.clone();
-    wanted.retain(|key, acl| !acl.denies() || present.contains_key(key) || !has_moved(acl));
-    let kept = rights.filter(|(key, acl)| owned.keys.contains(*key) && has_moved(acl));
-    wanted.extend(kept.map(|(key, acl)| (key.clone(), acl.clone())));
-    *wanted != of_source
+fn key_of_acl(acl: &Acl) -> String {
+    key_of("acl", &acl.identity())
 }
 
+/// `views` are the present and former mirrors of the target.
 async fn follow_acls(
     source: &Client,
     owned: &Owned<'_>,
-    promoted: &[MirrorView],
+    views: &[MirrorView],
 ) -> Result<Vec<Remark>, Hold> {
-    let by_key = |list: Vec<Acl>| {
-        BTreeMap::from_iter(
-            list.into_iter()
-                .map(|acl| (key_of("acl", &acl.identity()), acl)),
-        )
+    let mut acls = Acls {
+        source: BTreeSet::from_iter(acls::list(source).await?),
+        target: BTreeSet::from_iter(acls::list(owned.target).await?),
+        owned: BTreeSet::new(),
     };
-    let mut wanted = by_key(acls::list(source).await?);
-    let present = by_key(acls::list(owned.target).await?);
-    let has_kept = keep_moved_users(&mut wanted, &present, owned, promoted);
-    let missing = wanted.iter().filter(|(key, _)| !present.contains_key(*key));
-    let removed = Vec::from_iter(
-        owned
-            .of_kind("acl")
-            .filter(|key| !wanted.contains_key(*key)),
-    );
-    let (old_denials, old_rights): (Vec<_>, Vec<_>) = removed
-        .iter()
-        .filter_map(|key| present.get(*key).cloned())
+    let is_owned = |acl: &&Acl| {
+        owned.keys.contains(&key_of_acl(acl))
+            || (acls.source.contains(*acl) && owned.adopts_acl(acl, views))
+    };
+    acls.owned = acls.target.iter().filter(is_owned).cloned().collect();
+    let moved = Moved::read(owned.target, views, owned.cluster_id, &acls).await?;
+    let wanted = moved.wanted(&acls);
+    let mut remarks = change_acls(owned, &acls, &wanted).await?;
+    remarks.extend(note_on_moved(&acls, &wanted));
+    Ok(remarks)
+}
+
+async fn change_acls(
+    owned: &Owned<'_>,
+    acls: &Acls,
+    wanted: &BTreeSet<Acl>,
+) -> Result<Vec<Remark>, Hold> {
+    let missing = wanted.difference(&acls.target);
+    let listed = Vec::from_iter(missing.clone().chain(&acls.owned).map(key_of_acl));
+    owned.add(listed.iter().collect()).await?;
+    let (copies, mut substitutes): (Vec<_>, Vec<_>) =
+        missing.cloned().partition(|acl| acls.source.contains(acl));
+    substitutes.sort_by_key(|acl| !acl.denies());
+    let (denials, rights): (Vec<_>, Vec<_>) = copies.into_iter().partition(Acl::denies);
+    let (old_denials, old_rights): (Vec<_>, Vec<_>) = (acls.owned.difference(wanted))
+        .cloned()
         .partition(Acl::denies);
-    let (denials, rights): (Vec<_>, Vec<_>) =
-        missing.map(|(_, acl)| acl.clone()).partition(Acl::denies);
-    let listed = wanted
-        .keys()
-        .filter(|key| owned.adopts() || !present.contains_key(*key));
-    owned.add(listed.collect()).await?;
-    // In this order, no user ever has a right that neither the old nor the new ACLs give.
+    // In this order, no user ever has a right that neither the old nor the new ACLs give. Substitutes are derived from the old
+    // ACLs, so they come first. But a target that rejects them must not prevent a revocation.
+    let substituted = match acls::create(owned.target, &substitutes).await {
+        Err(error) if error.retriable() => return Err(error.into()),
+        result => result,
+    };
     acls::delete(owned.target, &old_rights).await?;
+    substituted?;
     acls::create(owned.target, &denials).await?;
     let created = acls::create(owned.target, &rights).await;
     acls::delete(owned.target, &old_denials).await?;
-    owned.remove(&removed).await?;
-    let mut remarks = omission("an ACL", created)?;
-    remarks.extend(has_kept.then(|| {
-        Remark::note("users of promoted topics keep rights that the source has revoked; change their ACLs in the target".to_owned())
-    }));
-    Ok(remarks)
+    let kept = BTreeSet::from_iter(wanted.iter().map(key_of_acl));
+    let known = owned.of_kind("acl").chain(&listed);
+    let removed = BTreeSet::from_iter(known.filter(|key| !kept.contains(*key)));
+    owned.remove(&Vec::from_iter(removed)).await?;
+    omission("an ACL", created)
+}
+
+fn note_on_moved(acls: &Acls, wanted: &BTreeSet<Acl>) -> Option<Remark> {
+    (*wanted != acls.source).then(|| {
+        Remark::note(
+            "users of promoted topics keep rights on those topics that the source has revoked; to end them, run \
+             `laminarmq acl delete` in the target"
+                .to_owned(),
+        )
+    })
 }
 
 async fn follow_quotas(source: &Client, owned: &Owned<'_>) -> Result<Vec<Remark>, Hold> {
@@ -293,6 +290,8 @@ struct Owned<'a> {
     cluster_id: &'a str,
     direction: Direction,
     keys: BTreeSet<String>,
+    /// The entries of the mirrors of other clusters, each with the id of its cluster.
+    foreign: BTreeMap<String, String>,
 }
 
 impl<'a> Owned<'a> {
@@ -327,29 +326,44 @@ impl<'a> Owned<'a> {
                 to: Some(end),
             }],
         );
-        let mut keys = BTreeSet::new();
+        let mut owners = BTreeMap::new();
         while let Some(delivery) = consumer.next().await {
             for record in delivery?.records() {
                 let record = record?;
                 let key = String::from_utf8_lossy(&record.key.unwrap_or_default()).into_owned();
-                if record.value.is_some_and(|owner| owner == cluster_id) {
-                    keys.insert(key)
-                } else {
-                    keys.remove(&key)
+                match record.value {
+                    Some(owner) => owners.insert(key, String::from_utf8_lossy(&owner).into_owned()),
+                    None => owners.remove(&key),
                 };
             }
         }
+        let (own, foreign): (BTreeMap<_, _>, _) = owners
+            .into_iter()
+            .partition(|(_, owner)| owner == cluster_id);
         Ok(Self {
             target,
             cluster_id,
             direction,
-            keys,
+            keys: own.into_keys().collect(),
+            foreign,
         })
     }
 
     /// On the way back, what both clusters have was copied from the target, and the source decides about it now.
     fn adopts(&self) -> bool {
         self.direction == Direction::Reverse
+    }
+
+    /// For an ACL that both clusters have. A right must end with that of the source, even if an operator created it, unless it follows
+    /// another cluster. A denial of the target may protect its own topics.
+    fn adopts_acl(&self, acl: &Acl, views: &[MirrorView]) -> bool {
+        let is_followed = |cluster_id: &String| {
+            let mut sources = views.iter().map(|view| &view.source);
+            sources
+                .any(|source| source.cluster_id == *cluster_id && source.phase != Phase::Promoted)
+        };
+        self.adopts()
+            || !(acl.denies() || self.foreign.get(&key_of_acl(acl)).is_some_and(is_followed))
     }
 
     fn of_kind(&self, kind: &str) -> impl Iterator<Item = &String> {

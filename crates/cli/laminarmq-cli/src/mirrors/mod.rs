@@ -21,6 +21,7 @@ mod hold;
 mod lane;
 mod lanes;
 mod limits;
+mod moved;
 mod names;
 mod nearest;
 mod nodes;
