@@ -70,6 +70,9 @@ pub(super) async fn set(
             "a password must have 1 to {PASSWORD_BYTES_MAX} bytes, and no control characters"
         )));
     }
+    if call.node().image().security().users.get(&user).is_none() {
+        check_new_name(&user)?;
+    }
     let upsertions = blocking(move || {
         ScramMechanism::ALL.map(|mechanism| {
             let salt = generate_salt();
@@ -91,6 +94,22 @@ pub(super) async fn set(
         deletions: Vec::new(),
     };
     alter(&call, &request).await
+}
+
+/// Rejects the names that only Kafka's clients could log in with. The service checks the rules for all users.
+fn check_new_name(name: &str) -> Result<(), Problem> {
+    // JavaScript also trims the byte order mark.
+    let is_blank = |character: char| character.is_whitespace() || character == '\u{feff}';
+    let reason = if name.contains(':') {
+        "has a colon, which ends the name in a login over HTTP"
+    } else if name.trim_matches(is_blank) != name {
+        "begins or ends with a blank, which the console removes at a login"
+    } else {
+        return Ok(());
+    };
+    Err(Problem::invalid(format!(
+        "the name of the user {reason}; choose another name, or run `laminarmq user create` if only Kafka clients use it"
+    )))
 }
 
 pub(super) async fn delete(call: Call, OfUser { user }: OfUser, (): ()) -> Result<(), Problem> {

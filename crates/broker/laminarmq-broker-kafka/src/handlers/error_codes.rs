@@ -375,6 +375,7 @@ pub(super) fn admin_error(error: Option<&AdminError>) -> (ErrorCode, Option<Stri
         }
         AdminError::Mechanism(_) => ErrorCode::UNSUPPORTED_SASL_MECHANISM,
         AdminError::Credential(_) => ErrorCode::UNACCEPTABLE_CREDENTIAL,
+        AdminError::LastAdministrator => ErrorCode::POLICY_VIOLATION,
         AdminError::Twice => ErrorCode::DUPLICATE_RESOURCE,
         AdminError::NoUser | AdminError::NoCredential => ErrorCode::RESOURCE_NOT_FOUND,
         AdminError::Rejected(SecurityRejection::Level) => ErrorCode::UNSUPPORTED_VERSION,

@@ -35,6 +35,11 @@ pub enum AdminError {
     NoUser,
     #[error("the user has no credential of this mechanism")]
     NoCredential,
+    #[error(
+        "the last administrator cannot delete itself; first allow another user Alter on the cluster, or run \
+         `laminarmq user delete` on the machine of a node"
+    )]
+    LastAdministrator,
     #[error(transparent)]
     Rejected(#[from] SecurityRejection),
     #[error(transparent)]

@@ -4,13 +4,15 @@ use super::access::{Cluster, Permit, op};
 use super::administration::{AdminError, Entry, catch_up, commit_all};
 use super::logins::{credential_of_salted, hash_of};
 use crate::RequestContext;
+use laminarmq_metadata::access::{Subject, Verdict};
 use laminarmq_metadata::{
     CredentialChanges, SALT_BYTES_MAX, ScramCredential, ScramMechanism, SecurityCommand,
     USER_BYTES_MAX, USER_NAME_BYTES_MAX, UserCommand, Users,
 };
 use laminarmq_security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN};
-use laminarmq_types::access::OPERATOR_PREFIX;
+use laminarmq_types::access::{OPERATOR_PREFIX, Principal};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// A result for each distinct user, by name.
 pub type ByUser<T> = BTreeMap<String, Result<T, AdminError>>;
@@ -72,7 +74,9 @@ pub async fn alter(
     }
     let mut results = ByUser::new();
     let mut changes = Vec::new();
-    for (name, planned) in plan(&context.node.image().security().users, alterations) {
+    let mut planned = plan(&context.node.image().security().users, alterations);
+    keep_last_administrator(context, &mut planned);
+    for (name, planned) in planned {
         match planned {
             Ok(credentials) => changes.push(Change { name, credentials }),
             Err(error) => drop(results.insert(name, Err(error))),
@@ -95,6 +99,38 @@ fn plan(users: &Users, alterations: &[Alteration<'_>]) -> ByUser<CredentialChang
         }
     }
     planned
+}
+
+/// Rejects the deletion of the caller, unless a user with a password remains who may create users. The broker cannot know whether
+/// a certificate or a token exists for any other name.
+fn keep_last_administrator(context: RequestContext<'_>, planned: &mut ByUser<CredentialChanges>) {
+    let Principal::User(caller) = &context.caller.principal else {
+        return;
+    };
+    let image = context.node.image();
+    let users = &image.security().users;
+    let is_deleted = |name: &str| match (users.get(name), planned.get(name)) {
+        (Some(credentials), Some(Ok(changes))) => credentials
+            .keys()
+            .all(|mechanism| matches!(changes.get(mechanism), Some(None))),
+        _ => false,
+    };
+    let is_administrator = |name: &Arc<str>| {
+        let subject = Subject {
+            principal: &Principal::User(Arc::clone(name)),
+            address: context.caller.address().map(|address| address.ip()),
+        };
+        let authorizer = &context.node.security.authorizer;
+        let verdict = authorizer.authorize(image.acl_index(), subject, op::Alter, Cluster);
+        matches!(verdict, Verdict::Allowed(_))
+    };
+    let mut remaining = users.iter().filter(|(name, _)| !is_deleted(name));
+    if is_deleted(caller)
+        && is_administrator(caller)
+        && !remaining.any(|(name, _)| is_administrator(name))
+    {
+        planned.insert(caller.to_string(), Err(AdminError::LastAdministrator));
+    }
 }
 
 fn add(

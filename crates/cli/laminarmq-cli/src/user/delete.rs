@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use laminarmq_client::Client;
+use laminarmq_kafka::ErrorCode;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::{self, Out, human};
@@ -114,7 +115,7 @@ async fn delete(
     for (name, credentials) in &users {
         let deleted = credentials::delete(client, name, credentials).await;
         deleted.map_err(|error| {
-            if own.as_ref() == Some(name) {
+            if own.as_ref() == Some(name) && error.code() != Some(ErrorCode::POLICY_VIOLATION) {
                 Failure::from(error)
                     .also("the deletion of its own user may have logged this command out")
             } else {
