@@ -189,6 +189,8 @@ def test_a_topic_is_backed_up_and_restored(tmp_path, size):
             restore_a_partial_point(console, nodes)
             console.press("Log out")
             log_in(console, viewer)
+            console.sees("User:viewer")
+            console.go("backups")
             console.sees("1 that this user may not describe")
             expect(console.page.get_by_role("heading", name="Restore points").locator("..")).to_contain_text("Alter")
             expect(console.page.get_by_role("button", name="Back up now")).to_have_attribute("aria-disabled", "true")

@@ -46,10 +46,7 @@ async function logIn(authorization) {
   credentials.authorization = authorization;
 }
 
-export async function logOut() {
-  await send("DELETE", SESSION);
-  credentials.authorization = "";
-}
+export const logOut = () => send("DELETE", SESSION);
 
 /**
  * @param {string[]} methods

@@ -1,9 +1,9 @@
 // Shows the page that the address names, after a login if the broker needs one.
 
 import { accessPage } from "./access.js";
-import { credentials } from "./api.js";
+import { credentials, hasStatus } from "./api.js";
 import { backupsPage } from "./backups.js";
-import { button, h, links, problem, update, warning } from "./dom.js";
+import { button, h, links, notify, problem, update, warning } from "./dom.js";
 import { splitOnce } from "./format.js";
 import { groupPage, groupsPage } from "./groups.js";
 import { currentSession, logOut, loginForm, loginMethods } from "./login.js";
@@ -16,6 +16,7 @@ import { queuesPage } from "./queues.js";
 import { subjectPage, subjectsPage } from "./schemas.js";
 import { topicPage } from "./topic.js";
 import { topicsPage } from "./topics.js";
+import { forgetVisits, onLogoutElsewhere, recordVisit } from "./visits.js";
 import { zoneSwitch } from "./zone.js";
 
 /** @typedef {(visit: Visit) => unknown} Page */
@@ -47,6 +48,7 @@ async function route() {
   leaving = new AbortController();
   const { signal } = leaving;
   document.querySelector("dialog")?.close();
+  recordVisit();
   try {
     session ??= await admit();
     if (session && !signal.aborted) await showPage(session, signal);
@@ -62,7 +64,7 @@ async function admit() {
   const found = await currentSession(methods);
   if (found) {
     checkRightsOf(found);
-    const exit = button("Log out", () => logOut().then(forgetSession), "small");
+    const exit = button("Log out", leave, "small");
     const name = found.has_logins ? found.principal : `node ${found.node}`;
     update(part("#session"), name, methods.length > 0 && exit);
   } else {
@@ -74,10 +76,26 @@ async function admit() {
   return found;
 }
 
-function forgetSession() {
-  if (session === null) return;
+async function leave() {
+  // The session may have ended already.
+  await logOut().catch((error) => hasStatus(error, 401) || Promise.reject(error));
+  forgetVisits();
+  forgetUser();
+}
+
+/** Removes all that the user saw at once, also if the broker does not respond. */
+function forgetUser() {
   session = null;
+  credentials.authorization = "";
+  document.title = "laminarmq";
+  for (const selector of ["nav", "#session", "main"]) update(part(selector));
+  notify("");
   route();
+}
+
+/** The address stays, so that the user continues there after a new login. */
+function forgetSession() {
+  if (session !== null) forgetUser();
 }
 
 /**
@@ -117,6 +135,7 @@ function focusSearchOnSlash(event) {
 }
 
 credentials.onRejected = forgetSession;
+onLogoutElsewhere(forgetUser);
 update(part("#zone"), zoneSwitch(route));
 addEventListener("hashchange", route);
 addEventListener("keydown", focusSearchOnSlash);

@@ -10,7 +10,7 @@ const STORED_AS = "laminarmq.zone";
  * @template T
  * @param {(storage: Storage) => T} use
  */
-function withStorage(use) {
+export function withStorage(use) {
   try {
     return use(localStorage);
   } catch {

@@ -63,6 +63,7 @@ const FILES: &[(&str, &str)] = files![
     "topics.js",
     "traits.js",
     "units.js",
+    "visits.js",
     "write.js",
     "zone.js"
 ];
