@@ -119,6 +119,25 @@ def test_refusals_name_the_variable(given):
         assert next(iter(variables(given))) in run(given, *command, "--kafka-env", status=2).stderr
 
 
+@pytest.mark.parametrize(
+    ("name", "status"),
+    [
+        ("KAFKA_LISTENER_SECURTY_PROTOCOL_MAP", 2),
+        ("KAFKA_SLL_KEYSTORE_LOCATION", 2),
+        ("KAFKA_SUPER_USER", 2),
+        ("KAFAK_AUTHORIZER_CLASS_NAME", 2),
+        ("kafka_ssl_client_auth", 2),
+        ("KAFKA2_SSL_CLIENT_AUTH", 0),
+        ("KAFKA_ZEBRA", 0),
+    ],
+)
+def test_a_mistyped_variable_for_security_is_an_error(name: str, status: int) -> None:
+    command = [BINARY, "config", "show", "--kafka-env"]
+    result = subprocess.run(command, env={name: SECRET}, cwd="/", capture_output=True, text=True, timeout=60)
+    assert result.returncode == status and SECRET not in result.stdout + result.stderr, result
+    assert status == 0 or name in result.stderr
+
+
 def test_the_user_of_an_internal_listener_does_not_open_another():
     given = "LISTENERS=IN://:1,OUT://:2 | LISTENER_SECURITY_PROTOCOL_MAP=IN:SASL_PLAINTEXT,OUT:SASL_PLAINTEXT"
     given += f" | LISTENER_NAME_IN_PLAIN_SASL_JAAS_CONFIG={PLAIN} user_broker='hunter2';"

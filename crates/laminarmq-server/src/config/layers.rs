@@ -56,7 +56,9 @@ impl Resolved {
         let warnings = &mut resolved.warnings;
         warnings.extend(config.and_then(|it| Some(format!("--config: {}", it.warning?))));
         warnings.extend(unknown_variables);
-        if !resolved.settings.reads_kafka_variables {
+        if resolved.settings.reads_kafka_variables {
+            kafka::check_prefixes(variables)?;
+        } else {
             warnings.extend(kafka::warning_of_unread(variables));
         }
         Ok(resolved)

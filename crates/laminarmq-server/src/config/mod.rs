@@ -5,6 +5,7 @@
 //! documentation. A value is validated where it is read, and an error names its source. An unknown key is an error.
 
 mod cluster;
+mod critical;
 pub(crate) mod file;
 pub(crate) mod flags;
 mod home;

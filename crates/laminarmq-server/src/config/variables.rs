@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use laminarmq_cli::values::suggest;
 use laminarmq_text::failure::Failure;
 
+use super::critical::is_critical;
 use super::file::meant_setting;
 use super::setting::Setting;
 use super::settings::{SETTINGS, named};
@@ -13,8 +14,6 @@ const PREFIX: &str = "LAMINARMQ_";
 const LIST_HINT: &str = "`laminarmq config show` lists the settings";
 /// An unknown name within this number of edits of a known one counts as its misspelling.
 const EDITS_MAX: usize = 2;
-/// Ignoring a variable with one of these words could lose records.
-const CRITICAL_WORDS: [&str; 1] = ["RETENTION"];
 
 /// The variables that are no settings: those of other commands, of the workers of queues, and of builds and tests.
 const OTHERS: &str = "BROKERS PROFILE USER PASSWORD PASSWORD_FILE TOKEN_FILE SASL_MECHANISM TLS_CA CLIENT_TLS \
@@ -50,13 +49,37 @@ impl Variables {
         self.0.get(name).map(String::as_str)
     }
 
-    /// The names have lost the prefix. The addresses of services are left out.
+    /// Names and values, without those that describe services and linked containers.
+    pub(super) fn settings(&self) -> impl Iterator<Item = (&str, &str)> {
+        let all = self.0.iter();
+        all.filter(|(name, value)| !is_of_service(name, value) && !self.is_of_link(name))
+            .map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+
+    /// As [`Self::settings`]. The names have lost the prefix.
     pub(super) fn with_prefix(&self, prefix: &str) -> impl Iterator<Item = (&str, &str)> {
-        let settings = self
-            .0
-            .iter()
-            .filter(|(name, value)| !is_of_service(name, value));
-        settings.filter_map(move |(name, value)| Some((name.strip_prefix(prefix)?, value.as_str())))
+        let settings = self.settings();
+        settings.filter_map(move |(name, value)| Some((name.strip_prefix(prefix)?, value)))
+    }
+
+    /// Docker repeats each variable of a linked container as `ALIAS_ENV_VARIABLE`, and sets `ALIAS_NAME`.
+    fn is_of_link(&self, name: &str) -> bool {
+        name.split_once("_ENV_")
+            .is_some_and(|(alias, _)| self.0.contains_key(&format!("{alias}_NAME")))
+    }
+
+    /// Fails if a variable without the exact prefix resembles a critical setting. Other programs may own any other name.
+    fn check_prefixes(&self) -> Result<(), Failure> {
+        let critical = Vec::from_iter(known_names().filter(|known| is_critical(known)));
+        for (name, value) in self.settings() {
+            if !name.starts_with(PREFIX)
+                && !value.is_empty()
+                && let Some(meant) = suggest::nearest(name, critical.iter().map(String::as_str))
+            {
+                return Err(misspelt(name, meant));
+            }
+        }
+        Ok(())
     }
 
     /// Returns a warning for each unknown variable that resembles no setting, because other programs may own such names.
@@ -65,6 +88,7 @@ impl Variables {
     ///
     /// If one was probably meant for the broker, which would run with a default that the user has tried to change.
     pub(super) fn check_unknown(&self) -> Result<Vec<String>, Failure> {
+        self.check_prefixes()?;
         let mut warnings = Vec::new();
         for (name, value) in self.with_prefix(PREFIX) {
             let variable = format!("{PREFIX}{}", name.escape_debug());
@@ -76,11 +100,9 @@ impl Variables {
             let problem = format!("unknown environment variable {variable}");
             let meant = meant_variables(name);
             if !meant.is_empty() {
-                let meant = meant.join(" or ");
-                let hint = format_args!("did you mean {meant}? Correct the name, or unset it");
-                return Err(Failure::usage(problem).hint(hint));
+                return Err(misspelt(&format!("{PREFIX}{name}"), &meant.join(" or ")));
             }
-            if has_critical_word(name) {
+            if is_critical(name) {
                 let hint = format_args!("correct the name, or unset it; {LIST_HINT}");
                 return Err(Failure::usage(problem).hint(hint));
             }
@@ -88,6 +110,17 @@ impl Variables {
         }
         Ok(warnings)
     }
+}
+
+/// The error for the variable `name`, which probably stands for `meant`.
+pub(super) fn misspelt(name: &str, meant: &str) -> Failure {
+    Failure::usage(format_args!(
+        "unknown environment variable {}",
+        name.escape_debug()
+    ))
+    .hint(format_args!(
+        "did you mean {meant}? Correct the name, or unset it"
+    ))
 }
 
 /// The variables that `serve` reads.
@@ -108,15 +141,6 @@ fn meant_variables(name: &str) -> Vec<String> {
             || suggest::edits(&name, &known[PREFIX.len()..], EDITS_MAX).is_some()
     };
     known_names().filter(is_meant).collect()
-}
-
-fn has_critical_word(name: &str) -> bool {
-    let mut words = name.split('_');
-    words.any(|word| {
-        CRITICAL_WORDS
-            .iter()
-            .any(|critical| critical.eq_ignore_ascii_case(word))
-    })
 }
 
 /// Kubernetes sets such variables for each service of a namespace, and Docker for each link.
@@ -151,6 +175,12 @@ mod tests {
             ("DIR", "LAMINARMQ_DATA_DIR?"),
             ("KEY", "LAMINARMQ_TLS_KEY or LAMINARMQ_OAUTH_KEY?"),
             ("RETENTION_DAYS", "lists the settings"),
+            ("SECUR", "LAMINARMQ_SECURE"),
+            ("TLS_CRT", "LAMINARMQ_TLS_CERT"),
+            ("ENABLE_TLS", "unset it"),
+            ("AUTH", "unset it"),
+            ("REQUIRE_LOGINS", "unset it"),
+            ("SECURTY_MODE", "unset it"),
         ] {
             let error = check(name).expect_err(name);
             assert!(error.contains(&format!("{PREFIX}{name}")), "{error}");
@@ -179,8 +209,40 @@ mod tests {
     }
 
     #[test]
+    fn a_wrong_prefix_is_an_error_only_for_a_critical_setting() {
+        let passes = |name: &str| Variables::from_iter([(name, "1")]).check_unknown().is_ok();
+        for name in [
+            "laminarmq_secure",
+            "LAMINAR_MQ_SECURE",
+            "LAMINARQM_TLS_CERT",
+            "LAMINAR_SECURITY",
+            "LAMINARMQSECURE",
+        ] {
+            assert!(!passes(name), "{name}");
+        }
+        for name in [
+            "SECURE",
+            "LAMINAR_CONFIG",
+            "LAMINAR_API_KEY",
+            "laminarmq_password",
+            "LAMINARMQ_TLS_SERVICE_HOST",
+        ] {
+            assert!(passes(name), "{name}");
+        }
+    }
+
+    #[test]
+    fn variables_of_a_linked_container_pass() {
+        let link = [
+            ("LAMINARMQ_NAME", "/a/laminarmq"),
+            ("LAMINARMQ_ENV_LAMINARMQ_SECURE", "1"),
+        ];
+        assert!(Variables::from_iter(link).check_unknown().is_ok());
+    }
+
+    #[test]
     fn another_variable_gets_a_warning() {
-        for name in ["ZEBRA", "VERSION", "IMAGE"] {
+        for name in ["ZEBRA", "VERSION", "IMAGE", "AUTO_UPDATE", "AUTHOR"] {
             let warning = format!("unknown environment variable {PREFIX}{name}; {LIST_HINT}");
             assert_eq!(check(name), Ok(vec![warning]));
         }

@@ -119,7 +119,7 @@ impl Given {
 }
 
 /// One underscore stands for a dot, two for an underscore, and three for a hyphen.
-fn property_name(variable: &str) -> String {
+pub(super) fn property_name(variable: &str) -> String {
     variable
         .replace('_', ".")
         .replace("...", "-")

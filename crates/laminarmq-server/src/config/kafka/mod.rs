@@ -11,8 +11,11 @@ mod translation;
 mod users;
 mod values;
 
-use super::variables::Variables;
+use super::critical::is_critical;
+use super::variables::{Variables, misspelt};
 pub(super) use given::Given;
+use laminarmq_cli::values::suggest;
+use laminarmq_text::failure::Failure;
 use listeners::Listeners;
 use table::{Treatment, row_of};
 pub(crate) use translation::Translation;
@@ -59,6 +62,30 @@ fn combine(
         listeners.open_network(out);
     }
     security::translate(given, &listeners, is_own, out)
+}
+
+/// For a start with `kafka-env`. Fails if a variable would be a critical setting, but for a mistake in its prefix.
+pub(super) fn check_prefixes(variables: &Variables) -> Result<(), Failure> {
+    const PREFIX: &str = "KAFKA";
+    for (name, value) in variables.settings() {
+        let Some((prefix, rest)) = name.split_once('_') else {
+            continue;
+        };
+        // With a digit, it is the name of a node.
+        let is_misspelt = prefix != PREFIX
+            && prefix.chars().all(|letter| letter.is_ascii_alphabetic())
+            && suggest::nearest(prefix, [PREFIX]).is_some();
+        if !is_misspelt || value.is_empty() {
+            continue;
+        }
+        let rest = rest.to_ascii_uppercase();
+        let property = given::property_name(rest.strip_prefix("CFG_").unwrap_or(&rest));
+        let row = row_of(&property.to_ascii_lowercase());
+        if is_critical(&property) && matches!(row.treatment, Treatment::Translated(..)) {
+            return Err(misspelt(name, &format!("{PREFIX}_{}", rest.escape_debug())));
+        }
+    }
+    Ok(())
 }
 
 /// For a start without `kafka-env`. It leaves out the variables that clients and tools may have.

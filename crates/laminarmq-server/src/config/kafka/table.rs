@@ -1,5 +1,6 @@
 //! What becomes of each of Kafka's settings. The translation, `config show` and `docs/reference/kafka-properties.md` come from this table.
 
+use crate::config::critical::is_critical;
 use Conversion::{
     BatchSize, Combined, FirstDirectory, Limit, NoneIfOff, Same, SegmentAge, Time, TopicDefault,
 };
@@ -443,10 +444,20 @@ const fn refused(names: &'static str, harmless: &'static str, note: &'static str
 }
 
 pub(crate) fn row_of(name: &str) -> &'static Row {
+    static MISSPELT: Row = refused(
+        "",
+        "",
+        "the name is unknown, and may concern security or retention; check its spelling",
+    );
     let found = TABLE
         .iter()
         .find(|row| row.names.split(' ').any(|pattern| matches(pattern, name)));
-    found.expect("the last row matches all")
+    let row = found.expect("the last row matches all");
+    if matches!(row.treatment, Treatment::Unknown) && is_critical(name) {
+        &MISSPELT
+    } else {
+        row
+    }
 }
 
 /// A pattern has one `*` at most, or one at each end.
