@@ -175,6 +175,7 @@ fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<()
                 | Kind::ConnectionLimit
                 | Kind::WaitingRequests
                 | Kind::Clock
+                | Kind::Certificate
                 | Kind::FullDisk
                 | Kind::LostRecords
                 | Kind::FullShare

@@ -7,7 +7,8 @@
 //! ```
 
 use crate::health::{
-    FailedCompaction, QueueTrouble, ReplicationReport, SecondCluster, TierTrouble,
+    ExpiringCertificate, FailedCompaction, QueueTrouble, ReplicationReport, SecondCluster,
+    TierTrouble,
 };
 use crate::limits::CONTROL_REQUEST_BYTES_MAX;
 use crate::queues::{self, shares};
@@ -190,6 +191,8 @@ pub struct DiskReport {
     pub compactions: Vec<FailedCompaction>,
     #[serde(default)]
     pub clock: Option<ClockReport>,
+    #[serde(default)]
+    pub certificates: Vec<ExpiringCertificate>,
     #[serde(default)]
     pub growth: Option<Growth>,
     #[serde(default)]

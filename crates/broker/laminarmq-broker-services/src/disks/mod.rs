@@ -89,6 +89,7 @@ pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster
         second_cluster: health::second_cluster(node),
         compactions: crate::compaction::failures(context, &image).await,
         clock: crate::clock_checks::report(node),
+        certificates: crate::security::certificates::expiring(node),
         growth: growth::forecast(context),
         full_shares,
         hidden,

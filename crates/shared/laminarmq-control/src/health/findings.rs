@@ -5,7 +5,7 @@ use super::clocks;
 use super::links;
 use super::observation::{Observation, is_overdue, lacks_majority};
 use super::replication::ReplicationReport;
-use super::{FailedCompaction, SecondCluster};
+use super::{ExpiringCertificate, FailedCompaction, SecondCluster};
 use crate::backup::RestoredTopics;
 use crate::backup::health::BackupReports;
 use crate::messages::{
@@ -36,6 +36,8 @@ pub struct Findings {
     pub compactions: BTreeMap<i32, Vec<FailedCompaction>>,
     /// An unconfirmed time gets only a reminder while it holds back no records.
     pub clocks: Vec<(i32, ClockReport)>,
+    /// They get only a reminder until they expire.
+    pub certificates: Vec<(i32, ExpiringCertificate)>,
     /// Disks that fill within a day. They get only a reminder.
     pub growth: Vec<(i32, Growth)>,
     /// Partitions without a leader.
@@ -179,6 +181,7 @@ impl Findings {
             second_cluster,
             compactions,
             clock,
+            certificates,
             growth,
             full_shares,
             hidden,
@@ -190,10 +193,7 @@ impl Findings {
             tiers,
             settings,
         } = report;
-        for (name, value) in settings {
-            let values = self.settings.entry(name.clone()).or_default();
-            values.entry(value.clone()).or_default().push(*node);
-        }
+        self.add_settings(*node, settings);
         for partitions in lost {
             let names = self.lost.entry((*node, partitions.loss)).or_default();
             names.extend(partitions.names());
@@ -207,6 +207,8 @@ impl Findings {
             .extend(second_cluster.clone().map(|second| (*node, second)));
         self.compactions.insert(*node, compactions.clone());
         self.clocks.extend(clock.map(|clock| (*node, clock)));
+        self.certificates
+            .extend(certificates.iter().map(|found| (*node, found.clone())));
         self.growth
             .extend(growth.clone().map(|growth| (*node, growth)));
         self.min_in_sync.extend(min_in_sync.clone());
@@ -233,6 +235,18 @@ impl Findings {
             under_replicated: self.hidden.under_replicated.max(hidden.under_replicated),
             overdue: self.hidden.overdue.saturating_add(hidden.overdue),
         };
+    }
+
+    fn add_settings(&mut self, node: i32, settings: &BTreeMap<String, String>) {
+        for (name, value) in settings {
+            let values = self.settings.entry(name.clone()).or_default();
+            values.entry(value.clone()).or_default().push(node);
+        }
+    }
+
+    fn has_expired_certificate(&self) -> bool {
+        let mut reports = self.certificates.iter();
+        reports.any(|(_, certificate)| certificate.is_problem())
     }
 
     fn lacks_space_to_compact(&self) -> bool {
@@ -269,6 +283,8 @@ impl Findings {
             "put the missing directories back and restart the node, or discard their records with `laminarmq cluster discard-lost`"
         } else if !self.addresses.is_empty() {
             "give each node an address of its own"
+        } else if self.has_expired_certificate() {
+            "renew the certificates that are named; each problem is listed with its next step"
         } else if self.has_lost_majority {
             "start the nodes that are down, and check their logs; if they are lost, `laminarmq cluster recover` restores the \
              cluster from the copies on the other nodes"

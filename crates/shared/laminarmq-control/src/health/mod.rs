@@ -4,6 +4,7 @@
 //! findings have no [`Problem`].
 
 mod addresses;
+mod certificates;
 mod clocks;
 mod compaction;
 mod findings;
@@ -18,6 +19,7 @@ pub use crate::backup::health::BackupReports;
 pub use crate::queues::health::{QueueCause, QueueTrouble};
 pub use crate::tiering::TierTrouble;
 pub use addresses::SharedAddress;
+pub use certificates::{CertificateRole, ExpiringCertificate};
 pub use compaction::FailedCompaction;
 pub use findings::Findings;
 pub use observation::{LONG_TRANSACTION, Observation, PartitionView, TransactionView, is_overdue};

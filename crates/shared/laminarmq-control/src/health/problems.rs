@@ -23,6 +23,8 @@ pub enum Kind {
     LostRecords,
     Leaderless,
     NoController,
+    /// Only a reminder until it expires.
+    Certificate,
     FullShare,
     ConnectionLimit,
     WaitingRequests,
@@ -115,6 +117,7 @@ impl Findings {
             all.add(Kind::WaitingRequests, summary, step);
         }
         self.describe_clocks(&mut all, clocks::is_problem);
+        self.describe_certificates(&mut all, true);
         self.describe_missing_data(&mut all);
         self.describe_partitions(&mut all);
         for (summary, step) in self.replication.problems() {
@@ -158,6 +161,7 @@ impl Findings {
             all.add(Kind::FillingDisk, growth_text(*node, growth), step);
         }
         self.describe_clocks(&mut all, |report| !clocks::is_problem(report));
+        self.describe_certificates(&mut all, false);
         self.describe_second_clusters(&mut all, false);
         self.describe_failed_compactions(&mut all);
         if let Some((_, report)) = self.backups.best()
@@ -204,6 +208,15 @@ impl Findings {
         for (node, report) in self.clocks.iter().filter(|(_, report)| is_wanted(report)) {
             let (summary, step) = clocks::texts(*node, report);
             all.add(Kind::Clock, summary, step);
+        }
+    }
+
+    fn describe_certificates(&self, all: &mut Problems, are_problems: bool) {
+        for (node, certificate) in &self.certificates {
+            if certificate.is_problem() == are_problems {
+                let (summary, step) = certificate.texts(*node);
+                all.add(Kind::Certificate, summary, step);
+            }
         }
     }
 

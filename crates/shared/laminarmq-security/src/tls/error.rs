@@ -56,6 +56,12 @@ impl TlsError {
             Error::InvalidCertificate(
                 CertificateError::UnknownIssuer | CertificateError::BadSignature,
             ) => unknown_server(flag_prefix),
+            Error::InvalidCertificate(
+                problem @ (CertificateError::Expired | CertificateError::ExpiredContext { .. }),
+            ) if flag_prefix == BROKER_FLAGS => format!(
+                "the server's certificate {}; a node loads new files of --tls-cert and --tls-key without a restart",
+                describe(problem)
+            ),
             Error::InvalidCertificate(problem) => {
                 format!("the server's certificate {}", describe(problem))
             }

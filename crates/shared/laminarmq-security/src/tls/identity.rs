@@ -13,6 +13,8 @@ const CHAIN_CERTIFICATES_MAX: usize = 10;
 #[derive(Clone)]
 pub struct Identity {
     chain: Vec<Certificate>,
+    /// The root of the chain, if the file has it. It is not sent, and need not be valid.
+    root: Option<Certificate>,
     key: Arc<CertifiedKey>,
 }
 
@@ -26,7 +28,7 @@ impl fmt::Debug for Identity {
 
 impl PartialEq for Identity {
     fn eq(&self, other: &Self) -> bool {
-        self.chain == other.chain
+        self.chain == other.chain && self.root == other.root
     }
 }
 
@@ -59,12 +61,18 @@ impl Identity {
         let sent = chain.iter().map(|it| it.der.clone()).collect();
         Ok(Self {
             key: Arc::new(CertifiedKey::new(sent, signer)),
+            root: root(&chain, &all),
             chain,
         })
     }
 
     pub fn leaf(&self) -> &Certificate {
         &self.chain[0]
+    }
+
+    /// The chain, and its root if that is known.
+    pub fn certificates(&self) -> impl Iterator<Item = &Certificate> {
+        self.chain.iter().chain(&self.root)
     }
 
     /// When the first certificate of the chain expires.
@@ -91,6 +99,14 @@ impl Identity {
     pub(super) fn resolver(&self) -> Arc<SingleCertAndKey> {
         Arc::new(Arc::clone(&self.key).into())
     }
+}
+
+fn root(chain: &[Certificate], all: &[Certificate]) -> Option<Certificate> {
+    let last = chain.last().filter(|last| !last.names_as_issuer(last))?;
+    let roots = all
+        .iter()
+        .filter(|root| last.names_as_issuer(root) && root.names_as_issuer(root));
+    roots.max_by_key(|root| root.not_after).cloned()
 }
 
 /// Leaves out the root, which the peer must have anyway, and expired cross-signatures beyond the leaf's issuer, which old bundles have.

@@ -27,6 +27,12 @@ pub(crate) const AUTHORITY_WARNING_SECONDS: i64 = 365 * DAY_SECONDS;
 /// At most a fifth of a certificate's life: tools usually renew when a third is left.
 pub(crate) const EXPIRY_WARNING_SECONDS: i64 = 21 * DAY_SECONDS;
 
+/// Health has a reminder for this long before a supplied certificate expires.
+pub(crate) const EXPIRY_REMINDER_SECONDS: i64 = 14 * DAY_SECONDS;
+
+/// Certificates of one setting in the report of a node. A chain with its root has no more; the authorities of clients may.
+pub(crate) const REPORTED_MAX: usize = 11;
+
 /// How long another node has to respond about an authority.
 pub(crate) const AUTHORITY_CALL_WAIT_MAX: Duration = Duration::from_secs(3);
 
