@@ -7,8 +7,6 @@ use laminarmq_broker_node::disk::data_dir::{Secured, StoppedDir};
 use laminarmq_metadata::{SecurityState, StoredAuthority};
 use laminarmq_security::Secret;
 use std::collections::BTreeMap;
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 /// The keys of nodes and the logins of operators are left behind: the new nodes make their own.
@@ -75,9 +73,7 @@ impl Inherited {
         Some(Self { marker, keys })
     }
 
-    /// Runs while `topics` is empty, so that no other user can ever open a file in it.
     pub(super) fn write(&self, root: &Path) -> Result<(), RecoverError> {
-        set_mode(&root.join("topics"), 0o700);
         self.marker.write(root)?;
         let files = AuthorityFiles::of(root);
         for (stored, key) in &self.keys {
@@ -95,19 +91,4 @@ impl Inherited {
 
 fn was_secured(state: &SecurityState) -> bool {
     state.users.has_first_admin() || state.authorities.active().is_some()
-}
-
-/// The metadata log has the credentials of users.
-pub(super) fn make_private(log: &Path) {
-    set_mode(log, 0o700);
-    for entry in fs::read_dir(log).into_iter().flatten().flatten() {
-        if entry.file_type().is_ok_and(|it| it.is_file()) {
-            set_mode(&entry.path(), 0o600);
-        }
-    }
-}
-
-/// Some file systems have no permissions. The start of the broker warns of that.
-fn set_mode(path: &Path, mode: u32) {
-    let _ = fs::set_permissions(path, Permissions::from_mode(mode));
 }

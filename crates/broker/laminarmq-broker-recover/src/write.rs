@@ -237,9 +237,6 @@ impl RecoveryPlan {
             .dir
             .create_partition(&PartitionName::metadata(), &meta)?;
         let written = self.write_commands(&path);
-        if self.security.is_some() {
-            super::security::make_private(&path);
-        }
         written.map_err(|reason| RecoverError::Write { path, reason })?;
         let replicas = self.target.node_ids();
         let replicas = replicas.iter().map(|node| node.first_replica());

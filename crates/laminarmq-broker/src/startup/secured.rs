@@ -2,13 +2,12 @@
 
 use super::blocking::blocking;
 use crate::startup::StartError;
-use laminarmq_broker_node::base::supervisor::{self, Supervisor};
+use laminarmq_broker_node::base::supervisor::Supervisor;
 use laminarmq_broker_node::config::{
     AclMode, BrokerConfig, Certificates, ConfigError, SecurityConfig, SecurityProtocol,
 };
 use laminarmq_broker_node::disk::data_dir::{DataDir, DataDirError, FirstStart, Secured};
 use laminarmq_broker_services::NodeContext;
-use laminarmq_metadata::Image;
 use laminarmq_query::quoting::{shell_flag, shell_word};
 use laminarmq_security::Secret;
 use laminarmq_types::ids::NodeId;
@@ -70,7 +69,7 @@ pub(super) fn read_admin_password(path: &Path) -> Result<Secret, StartError> {
 
 /// The step after the feature level is known to suffice. Until then, the directory may return to an earlier version.
 pub(super) async fn prepare(
-    tasks: &mut Supervisor,
+    _tasks: &mut Supervisor,
     node: &Arc<NodeContext>,
     dir: &Arc<DataDir>,
 ) -> Result<(), StartError> {
@@ -87,32 +86,9 @@ pub(super) async fn prepare(
             warn_about_changes(&config, before);
         }
         remember(&config, before, root)?;
-        if config.is_secured() {
-            its_dir.make_topics_private();
-            its_dir.make_metadata_private();
-        }
         Ok(FirstStart::finish(root)?)
     })
-    .await?;
-    if !node.config.is_secured() {
-        tasks.spawn(
-            "private metadata",
-            protect_credentials(Arc::clone(node), Arc::clone(dir)),
-        );
-    }
-    Ok(())
-}
-
-/// A node without security stores credentials too: those of its clients, or of a cluster that is being secured.
-async fn protect_credentials(node: Arc<NodeContext>, dir: Arc<DataDir>) {
-    let has_credentials = |image: &Arc<Image>| {
-        let users = &image.security().users;
-        users.has_first_admin() || users.iter().len() > 0
-    };
-    let mut image = node.image.clone();
-    if image.wait_for(has_credentials).await.is_ok() {
-        supervisor::blocking(move || dir.make_metadata_private()).await;
-    }
+    .await
 }
 
 fn warn_about_changes(config: &BrokerConfig, before: &Secured) {
@@ -287,7 +263,7 @@ fn login_flags(security: &SecurityConfig) -> Vec<String> {
         add("acl-mode", security.acl_mode.name());
     }
     if let Some(oauth) = &security.oauth {
-        // The file is readable for all, and a URL may have a password or a key.
+        // Errors and the log repeat the flags, and a URL may have a password or a key.
         add(
             "oauth-jwks",
             if oauth.jwks.contains(['@', '?']) {

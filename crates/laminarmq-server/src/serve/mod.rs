@@ -21,7 +21,6 @@ use std::time::Duration;
 
 use laminarmq_broker::{Broker, BrokerFailure, Running, temporary_data_dir};
 use laminarmq_text::failure::Failure;
-use rustix::fs::Mode;
 use tokio::time::timeout;
 use tracing::{info, warn};
 
@@ -73,10 +72,6 @@ pub(crate) fn run(flags: &ServeFlags) -> Result<(), Failure> {
         warn!("{warning}");
     }
     resolved.settings.broker.limits.descriptors = open_files::raise_limit();
-    if resolved.settings.broker.is_secured() {
-        // Other users of this machine must not read records and credentials from the files.
-        rustix::process::umask(Mode::RWXG | Mode::RWXO);
-    }
     allocator::tune(resolved.settings.broker.limits.memory);
 
     let result =

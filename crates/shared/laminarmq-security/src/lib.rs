@@ -9,6 +9,7 @@
 pub mod http;
 pub mod node;
 pub mod oauth;
+pub mod permissions;
 pub mod sasl;
 mod seal;
 mod secret;

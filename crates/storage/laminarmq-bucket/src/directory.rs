@@ -1,5 +1,6 @@
 //! A directory as the store of a backup. Every error of the file system is one of its request, so a list is complete or fails.
 
+mod privacy;
 mod writing;
 
 use crate::limits::LISTED_NAMES_MAX;
@@ -10,6 +11,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use futures_util::{FutureExt, StreamExt, TryFutureExt, TryStreamExt, stream};
 use laminarmq_backup::{Creation, Listed, Store, StoreError};
+use privacy::Closing;
 use std::fs::{self, DirEntry, File, ReadDir};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 use std::ops::Range;
@@ -21,6 +23,8 @@ pub use writing::SharedDisk;
 pub(crate) struct Directory {
     root: Arc<Path>,
     disk: Option<Arc<dyn SharedDisk>>,
+    /// Only a broker closes its store. A command that reads one changes nothing.
+    closing: Option<Arc<Closing>>,
     threads: Threads,
 }
 
@@ -28,6 +32,7 @@ impl Directory {
     pub(crate) fn new(root: &Path, disk: Option<Arc<dyn SharedDisk>>, threads: Threads) -> Self {
         Self {
             root: root.into(),
+            closing: disk.is_some().then(Arc::default),
             disk,
             threads,
         }
@@ -41,8 +46,12 @@ impl Directory {
     ) -> Result<T, StoreError> {
         let root = Arc::clone(&self.root);
         let location = self.threads.location.clone();
+        let closing = self.closing.clone();
         let checked = move || {
             check_root(&root, &location)?;
+            if let Some(closing) = closing {
+                closing.ensure(&root);
+            }
             let result = request(&root);
             // Everything seems to be missing if the directory has just gone.
             check_root(&root, &location)?;
@@ -82,9 +91,11 @@ fn explain(action: &str, location: &Location, error: &io::Error) -> StoreError {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => StoreError::Full(format!(
             "{text}; free some space, lower backup-retention, or move the backup to a larger disk"
         )),
-        ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => StoreError::Permanent(
-            format!("{text}; the user of the broker must own the directory and all files in it"),
-        ),
+        ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => {
+            StoreError::Permanent(format!(
+                "{text}; the user of the broker must own the directory and all files in it, and other users must be in their group"
+            ))
+        }
         _ => StoreError::Transient(text),
     }
 }

@@ -15,6 +15,11 @@ use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+const BUNDLE: &str = "ca.pem";
+const COPY_WITHOUT_KEY: &str = "certificates.pem";
+/// The only files of a data directory that other users may read.
+pub(super) const PUBLIC_FILES: [&str; 2] = [BUNDLE, COPY_WITHOUT_KEY];
+
 #[derive(Debug, Clone)]
 pub struct AuthorityFiles(PathBuf);
 
@@ -35,7 +40,7 @@ impl AuthorityFiles {
     }
 
     pub fn bundle(&self) -> PathBuf {
-        self.0.join("ca.pem")
+        self.0.join(BUNDLE)
     }
 
     pub fn identity(&self) -> PathBuf {
@@ -96,7 +101,7 @@ impl AuthorityFiles {
     /// Returns a copy of the file of `--tls-cert` that clients may get. `None`: they may get the file itself. A copy that exists is
     /// kept up to date, because settings name it.
     pub fn copy_without_key(&self, file: &Content) -> Result<Option<PathBuf>, String> {
-        let path = self.0.join("certificates.pem");
+        let path = self.0.join(COPY_WITHOUT_KEY);
         if !file.has_private_key() && !path.exists() {
             return Ok(None);
         }

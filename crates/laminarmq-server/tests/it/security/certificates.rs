@@ -101,7 +101,7 @@ fn a_recovery_keeps_users_acls_and_the_authority() {
     assert!(recover(&["--data-dir", "data"]).contains("--data-dir data --secure"));
     for data in ["data", "nodes/node-1", "nodes/node-2"].map(|it| new.path().join(it)) {
         assert_eq!(keys(&data).iter().map(mode).collect::<Vec<_>>(), [0o600]);
-        assert_eq!(mode(data.join("topics/__cluster_metadata-0")), 0o700);
+        assert_eq!(mode(data.join("topics")) & 0o007, 0);
     }
     assert!(new.refused(&[]).stderr.contains("--secure"));
 

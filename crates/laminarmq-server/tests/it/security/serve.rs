@@ -44,14 +44,12 @@ fn one_flag_secures_a_broker_and_shows_no_secret() {
         assert!(banner.contains(&path), "{banner}");
     }
     let file = |name| node.machine.security_file(name);
-    for name in ["admin.password", "operator.properties", "../meta.json"] {
+    for name in ["admin.password", "operator.properties"] {
         assert_eq!(mode(file(name)), 0o600, "{name}");
     }
-    assert_eq!(mode(file("../topics/__cluster_metadata-0")), 0o700);
-    assert_eq!(
-        ["..", ".", "ca.pem"].map(|name| mode(file(name))),
-        [0o711, 0o755, 0o644]
-    );
+    let rights_of_others =
+        ["../topics", "../meta.json", "..", ".", "ca.pem"].map(|name| mode(file(name)) & 0o007);
+    assert_eq!(rights_of_others, [0, 0, 1, 1, 4]);
     let (admin, operator) = (
         text(file("admin.password")),
         text(file("operator.properties")),
@@ -165,7 +163,7 @@ fn an_upgrade_is_finalized_only_by_the_operator() {
     node.ok(&["cluster", "finalize-upgrade"]);
     let node = node.stop().0.serve(&["--secure"]);
     node.ok(&["topic", "list"]);
-    assert_eq!(mode(node.machine.path().join("data/topics")), 0o700);
+    assert_eq!(mode(node.machine.path().join("data/topics")) & 0o007, 0);
 }
 
 #[test]

@@ -3,11 +3,12 @@
 use super::found;
 use crate::limits::STEP_BYTES;
 use laminarmq_backup::Creation;
+use laminarmq_security::permissions::{DIRECTORY_MODE, FILE_MODE, OTHERS};
 use laminarmq_security::random;
 use rustix::fs::{Mode, OFlags};
-use std::fs::{self, File, Metadata, Permissions};
+use std::fs::{self, DirBuilder, File, Metadata, Permissions};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::Path;
 
 /// The disk of a broker. The sync of a whole object would delay those of its records by tens of milliseconds.
@@ -57,7 +58,7 @@ pub(super) fn create(
 
 fn create_folder(path: &Path, owner: Option<&Metadata>) -> io::Result<()> {
     let sync_name = || File::open(path.parent().expect("it is below the root"))?.sync_all();
-    match fs::create_dir(path) {
+    match DirBuilder::new().mode(DIRECTORY_MODE).create(path) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {
             // The attempt that has created it may have ended before its sync.
             let is_empty = fs::read_dir(path)?.next().is_none();
@@ -84,7 +85,9 @@ fn create_file(
     // The expiry knows names of this form.
     let mut staged = path.as_os_str().to_owned();
     staged.push(format!("#{}", u64::from_le_bytes(random())));
-    let mut file = File::create_new(&staged)?;
+    let mut options = File::options();
+    options.write(true).create_new(true);
+    let mut file = options.mode(FILE_MODE).open(&staged)?;
     let written = hand_over(&file, owner, 0o666).and_then(|()| write(&mut file, content, disk));
     let linked = written.and_then(|()| fs::hard_link(&staged, path));
     evict_from_page_cache(&file);
@@ -114,7 +117,7 @@ fn hand_over(file: &File, owner: Option<&Metadata>, mask: u32) -> io::Result<()>
         return Ok(());
     };
     // Only root may change the user, and some file systems permit none of this.
-    let _ = file.set_permissions(Permissions::from_mode(owner.mode() & mask));
+    let _ = file.set_permissions(Permissions::from_mode(owner.mode() & mask & !OTHERS));
     let _ = fchown(file, Some(owner.uid()), Some(owner.gid()))
         .or_else(|_| fchown(file, None, Some(owner.gid())));
     Ok(())

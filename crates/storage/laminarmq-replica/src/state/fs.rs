@@ -2,7 +2,11 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+
+/// Other users may search the data directory, so a file in it must give them no rights.
+const FILE_MODE: u32 = 0o660;
 
 /// Files in one directory, accessed by name.
 ///
@@ -64,7 +68,10 @@ impl StateFs for StateDir {
 
     fn write(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
         self.open = None;
-        File::create(self.dir.join(name))?.write_all(bytes)
+        let mut options = OpenOptions::new();
+        options.write(true).create(true).truncate(true);
+        let mut file = options.mode(FILE_MODE).open(self.dir.join(name))?;
+        file.write_all(bytes)
     }
 
     fn append(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {

@@ -5,38 +5,12 @@
 //! directory with `meta.json` unknown files are ignored: a newer version may have added them.
 
 use super::error::DataDirError;
-use super::names::{DOWNLOAD, OWN, SECURITY, TOPICS};
+use super::names::{DOWNLOAD, OWN, SECURITY, TOPICS, is_of_volume};
 use super::{files, meta, partition, predecessor, unfinished};
 use std::ffi::OsStr;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
-
-/// Created by file systems, snapshots, quotas and desktops, or to keep an empty directory in git. They contain no user data.
-const OF_VOLUMES: [&str; 20] = [
-    "lost+found",
-    "aquota.group",
-    "aquota.user",
-    ".snapshot",
-    ".snapshots",
-    ".zfs",
-    ".gitkeep",
-    ".keep",
-    "@eaDir",
-    ".directory",
-    ".DS_Store",
-    ".DocumentRevisions-V100",
-    ".Spotlight-V100",
-    ".TemporaryItems",
-    ".Trashes",
-    ".fseventsd",
-    "$RECYCLE.BIN",
-    "System Volume Information",
-    "Thumbs.db",
-    "desktop.ini",
-];
-/// The same with a number at the end: a user id, or the inode number of a deleted file that is still open.
-const OF_VOLUMES_NUMBERED: [&str; 3] = [".Trash-", ".nfs", ".fuse_hidden"];
 
 /// Kafka has this file in each of its directories.
 const OF_KAFKA: &str = "meta.properties";
@@ -90,10 +64,7 @@ fn is_expected(name: &str) -> bool {
         || name == SECURITY
         || name == DOWNLOAD
         || name.starts_with(predecessor::OLD_FILES)
-        || OF_VOLUMES.contains(&name)
-        || OF_VOLUMES_NUMBERED
-            .iter()
-            .any(|start| name.starts_with(start))
+        || is_of_volume(name)
 }
 
 /// Rejects a data directory whose `meta.json` is missing.

@@ -5,12 +5,11 @@
 use super::error::DataDirError;
 use super::lock::DirLock;
 use super::names::DOWNLOAD;
-use super::{files, json};
+use super::{files, json, privacy};
 use laminarmq_backup::HistoryId;
 use laminarmq_replica::GroupId;
 use serde::{Deserialize, Serialize};
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::fs;
 use std::path::{Path, PathBuf};
 
 const POINT: &str = "point.json";
@@ -53,9 +52,8 @@ impl DownloadDir {
     /// Locks the folder in `root`. It is for `point`, unless it has one already.
     pub fn open(root: &Path, point: PointId) -> Result<Self, DataDirError> {
         let path = root.join(DOWNLOAD);
-        files::create_dir_all(&path)?;
-        // The records are not encrypted here. Some file systems have no permissions.
-        let _ = fs::set_permissions(&path, Permissions::from_mode(0o700));
+        privacy::create_root(root)?;
+        privacy::create_closed(&path)?;
         let _lock = DirLock::take(&path)?;
         let logs = path.join(LOGS);
         if Self::point_in(root)?.is_none() {

@@ -2,8 +2,10 @@
 
 use super::error::DataDirError;
 use crate::base::disk_watch::on_path;
+use laminarmq_security::permissions::FILE_MODE;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 /// Creates the directory `path` and its parents. Each new entry is durable when this returns.
@@ -36,7 +38,9 @@ pub(super) fn write_whole_with<C: AsRef<[u8]>>(
     let aside = dir.join(format!("{name}.new"));
     let mut step = "write";
     let write = || {
-        let mut file = File::create(&aside)?;
+        let mut options = File::options();
+        options.write(true).create(true).truncate(true);
+        let mut file = options.mode(FILE_MODE).open(&aside)?;
         let content = content(&file)?;
         file.write_all(content.as_ref())?;
         file.sync_all().inspect_err(|_| step = "sync")?;

@@ -14,12 +14,13 @@ use laminarmq_replica::journal::{
     JOURNAL_FILES, JournalContents, JournalFile, JournalFs, JournaledLog, Replayed,
 };
 use laminarmq_replica::{RaftStateFile, StateDir};
+use laminarmq_security::permissions::FILE_MODE;
 use laminarmq_shard::space::DiskSpace;
 use laminarmq_types::ids::METADATA_GROUP;
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -160,7 +161,8 @@ impl JournalFs for JournalDir {
 
 fn open_or_create(path: &Path) -> io::Result<File> {
     let mut options = File::options();
-    options.write(true).create(true).truncate(false).open(path)
+    options.write(true).create(true).truncate(false);
+    options.mode(FILE_MODE).open(path)
 }
 
 /// Makes a file blank, durably. That needs no free space.

@@ -6,8 +6,10 @@
 
 use super::error::DataDirError;
 use laminarmq::is_out_of_room;
+use laminarmq_security::permissions::FILE_MODE;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{ErrorKind, Read, Seek, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 #[derive(Debug)]
@@ -25,6 +27,7 @@ impl DirLock {
             .write(true)
             .create(true)
             .truncate(false)
+            .mode(FILE_MODE)
             .open(&path)
             .map_err(|error| DataDirError::io("open", &path, error))?;
         match file.try_lock() {

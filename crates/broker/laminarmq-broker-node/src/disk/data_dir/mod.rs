@@ -32,6 +32,7 @@ mod page_cache;
 mod partition;
 mod partition_repair;
 mod predecessor;
+mod privacy;
 mod raft_state;
 mod read_only;
 mod restore;
@@ -119,7 +120,7 @@ impl DataDir {
     /// generated. An existing directory must belong to `owner`.
     pub fn open(root: &Path, env: &Env, owner: &Owner) -> Result<Self, DataDirError> {
         contents::check(root)?;
-        files::create_dir_all(root)?;
+        privacy::create_root(root)?;
         let lacks_files = restore::is_partial_copy(root);
         let lock = DirLock::take(root)?;
         let was_clean = ShutdownState::last_clean(root).is_some();
@@ -130,7 +131,7 @@ impl DataDir {
         let space = space::open(root).map_err(|error| DataDirError::io("look at", root, error))?;
         predecessor::move_old_files(root, owner)?;
         let topics = root.join(TOPICS);
-        files::create_dir_all(&topics)?;
+        privacy::create_closed(&topics)?;
         // A killed process may have left names that it has not synced, and this one is about to rely on them.
         files::sync_dir(&topics)?;
         files::sync_dir(root)?;
@@ -150,6 +151,8 @@ impl DataDir {
         let provenance = restore::Provenance::of(root, is_copied, was_closed);
         let evidence = RestoreEvidence::of(provenance, lacks_files, lacks_journal);
         let restore = Restore::open(root, provenance, evidence)?;
+        // Not earlier: it changes the times of inodes, by which a stale mark of a restore is recognized.
+        privacy::close_all(root);
         if !lacks_journal {
             journal::create_blank(root);
         }

@@ -50,6 +50,39 @@ pub(super) const RETENTION: &str = "retention.json";
 pub(super) const SECURITY: &str = "security";
 pub(super) const TOPICS: &str = "topics";
 
+/// Created by file systems, snapshots, quotas and desktops, or to keep an empty directory in git. They contain no user data.
+const OF_VOLUMES: [&str; 20] = [
+    "lost+found",
+    "aquota.group",
+    "aquota.user",
+    ".snapshot",
+    ".snapshots",
+    ".zfs",
+    ".gitkeep",
+    ".keep",
+    "@eaDir",
+    ".directory",
+    ".DS_Store",
+    ".DocumentRevisions-V100",
+    ".Spotlight-V100",
+    ".TemporaryItems",
+    ".Trashes",
+    ".fseventsd",
+    "$RECYCLE.BIN",
+    "System Volume Information",
+    "Thumbs.db",
+    "desktop.ini",
+];
+/// The same with a number at the end: a user id, or the inode number of a deleted file that is still open.
+const OF_VOLUMES_NUMBERED: [&str; 3] = [".Trash-", ".nfs", ".fuse_hidden"];
+
+pub(super) fn is_of_volume(name: &str) -> bool {
+    OF_VOLUMES.contains(&name)
+        || OF_VOLUMES_NUMBERED
+            .iter()
+            .any(|start| name.starts_with(start))
+}
+
 /// The store and the index of a segment, in the directory of its partition.
 pub fn segment_paths(folder: &Path, base_index: u64) -> [PathBuf; 2] {
     ["log", "index"].map(|extension| folder.join(format!("{base_index:020}.{extension}")))

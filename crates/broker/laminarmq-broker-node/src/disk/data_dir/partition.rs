@@ -4,10 +4,12 @@ use super::error::DataDirError;
 use super::names::TOPICS;
 use super::{files, json};
 use laminarmq_replica::ReplicaId;
+use laminarmq_security::permissions::DIRECTORY_MODE;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::topic_names::METADATA_TOPIC;
 use serde::{Deserialize, Serialize};
 use std::io::ErrorKind;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::{fmt, fs};
 
@@ -141,7 +143,8 @@ pub(super) fn create(
         return Ok(());
     }
     let aside = topics.join(format!("{}{UNFINISHED}", meta.group_id));
-    match fs::create_dir(&aside) {
+    // `topics` may be a mount point that the broker cannot close.
+    match fs::DirBuilder::new().mode(DIRECTORY_MODE).create(&aside) {
         Ok(()) => {}
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
         Err(error) => return Err(DataDirError::io("create the directory", &aside, error)),

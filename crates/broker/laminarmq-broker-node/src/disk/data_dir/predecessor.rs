@@ -57,7 +57,7 @@ pub(super) fn move_old_files(root: &Path, owner: &Owner) -> Result<(), DataDirEr
         return Ok(());
     };
     let aside = root.join(format!("{OLD_FILES}{wanted}"));
-    files::create_dir_all(&aside)?;
+    super::privacy::create_closed(&aside)?;
     let others = OWN
         .into_iter()
         .filter(|name| ![TOPICS, meta::FILE, "LOCK", "reserve"].contains(name));

@@ -1,15 +1,12 @@
-//! What a data directory remembers about its security, and the permissions of its files.
+//! What a data directory remembers about its security.
 
 use super::error::DataDirError;
 use super::meta::Meta;
 use super::names::SECURITY;
-use super::partition::PartitionName;
-use super::{DataDir, contents, files, json};
+use super::{contents, files, json, privacy};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use std::fs::{self, Permissions};
 use std::io::ErrorKind;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 const SECURED: &str = "secured.json";
@@ -71,7 +68,7 @@ impl Secured {
         if Self::read(root)?.as_ref() == Some(self) {
             return Ok(());
         }
-        create_security_dir(root)?;
+        privacy::create_searchable(&root.join(SECURITY))?;
         files::write_whole(&root.join(SECURITY), SECURED, &json::encode(self, true))
     }
 }
@@ -88,12 +85,8 @@ impl FirstStart {
         if Meta::read(root)?.is_some() {
             return Ok(());
         }
-        if !root.exists() {
-            files::create_dir_all(root)?;
-            // Whatever the umask is, the clients of other users can reach `ca.pem`.
-            set_mode(root, 0o711);
-        }
-        create_security_dir(root)?;
+        privacy::create_root(root)?;
+        privacy::create_searchable(&root.join(SECURITY))?;
         files::write_whole(&root.join(SECURITY), FIRST_START, &[])
     }
 
@@ -107,42 +100,5 @@ impl FirstStart {
         } else {
             Ok(())
         }
-    }
-}
-
-fn create_security_dir(root: &Path) -> Result<(), DataDirError> {
-    let path = root.join(SECURITY);
-    files::create_dir_all(&path)?;
-    set_mode(&path, 0o755);
-    Ok(())
-}
-
-impl DataDir {
-    /// Lets only the owner read the metadata log. The directory also protects the files that are created later.
-    pub fn make_metadata_private(&self) {
-        let path = self.partition_path(&PartitionName::metadata());
-        set_mode(&path, 0o700);
-        for entry in fs::read_dir(&path).into_iter().flatten().flatten() {
-            if entry.file_type().is_ok_and(|it| it.is_file()) {
-                set_mode(&entry.path(), 0o600);
-            }
-        }
-    }
-
-    /// Lets only the owner read the records, also those that were written before the directory was secured.
-    pub fn make_topics_private(&self) {
-        set_mode(&self.topics(), 0o700);
-    }
-}
-
-/// Only warns: some file systems have no permissions, and some volumes belong to another user.
-fn set_mode(path: &Path, mode: u32) {
-    match fs::set_permissions(path, Permissions::from_mode(mode)) {
-        Err(error) if error.kind() != ErrorKind::NotFound => tracing::warn!(
-            path = %path.display(),
-            %error,
-            "cannot set the mode {mode:o}; make sure that other users cannot read the data directory"
-        ),
-        _ => {}
     }
 }

@@ -10,7 +10,7 @@ use super::meta::Meta;
 use super::names::{HTTP_API, HTTP_API_TWIN, RESTORE, TOPICS};
 use super::partition::{self, PartitionMeta, PartitionName};
 use super::restore::{self, RestoreEvidence, RestoreStep};
-use super::{ShutdownState, contents, files, http_api, mount};
+use super::{ShutdownState, contents, files, http_api, mount, privacy};
 use crate::base::env::Env;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -30,7 +30,7 @@ impl UnfinishedDir {
     /// Starts to write the directory `root`, which must be missing, empty, or unfinished.
     pub fn create(root: &Path) -> Result<Self, DataDirError> {
         Self::check(root)?;
-        files::create_dir_all(root)?;
+        privacy::create_root(root)?;
         let _lock = DirLock::take(root)?;
         files::write_whole(root, MARKER, EXPLANATION.as_bytes())?;
         let this = Self {
@@ -38,7 +38,8 @@ impl UnfinishedDir {
             _lock,
         };
         this.clear()?;
-        files::create_dir_all(&this.topics())?;
+        privacy::create_closed(&this.topics())?;
+        privacy::close_all(root);
         Ok(this)
     }
 

@@ -3,7 +3,9 @@
 //! A log whose roll has failed takes no further entry, not even a trim, until its next segment can be created.
 
 use crate::limits::{COPY_INODES, FREE_INODES_MIN};
-use std::fs::{self, File};
+use laminarmq_security::permissions::DIRECTORY_MODE;
+use std::fs::{self, DirBuilder, File};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 pub(in crate::disk) const DIRECTORY: &str = "reserve.inodes";
@@ -71,7 +73,9 @@ impl InodeReserve {
             .min(affordable);
         if self.files < wanted {
             // It may exist. A data directory that was removed must not return, so its parents are not created.
-            let _ = fs::create_dir(self.root.join(DIRECTORY));
+            let _ = DirBuilder::new()
+                .mode(DIRECTORY_MODE)
+                .create(self.root.join(DIRECTORY));
         }
         while self.files < wanted && File::create(self.path(self.files)).is_ok() {
             self.files += 1;

@@ -1,9 +1,10 @@
 //! The file `reserve`: preallocated blocks that are released when the disk is full.
 
 use laminarmq::is_out_of_room;
+use laminarmq_security::permissions::FILE_MODE;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 pub(super) const FILE: &str = "reserve";
@@ -72,7 +73,7 @@ impl Reserve {
     fn open_file(&mut self) -> io::Result<()> {
         let mut options = OpenOptions::new();
         let options = options.read(true).append(true).create(true);
-        let file = options.open(&self.path)?;
+        let file = options.mode(FILE_MODE).open(&self.path)?;
         self.file_bytes = file.metadata()?.len();
         self.file = Some(file);
         Ok(())
