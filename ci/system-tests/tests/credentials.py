@@ -50,8 +50,8 @@ class Certificate:
         return ["--security", "ssl", "--tls-cert", self.both, "--tls-key", self.both]
 
     def login_flags(self):
-        """The certificates of this authority log in, as their common names."""
-        return ["--tls-client-ca", self.pem, "--tls-principal-rules", "RULE:CN=(.*)/$1/"]
+        """The certificates of this authority log in, as their common names. That of `admin` is a super user."""
+        return ["--tls-client-ca", self.pem, "--tls-principal-rules", "RULE:CN=(.*)/$1/", "--super-users", "admin"]
 
 
 def encode(data):

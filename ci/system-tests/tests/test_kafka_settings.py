@@ -185,8 +185,7 @@ def test_passwords_follow_the_settings_and_an_authorizer_enforces_acls(tmp_path)
     with serving(node, f"{listener} | {AUTHORIZER} | OPTS=-Xmx1g -Djava.security.auth.login.config={jaas}"):
         assert node.ready().send("GET", "/v1/topics/t").status == 401
         assert node.send("GET", "/v1/topics/t", login=("shop", "{new;}")).status == 403
-        assert "can log in too" in (node.directory / "log").read_text()
-        assert "replacing the password" in (node.directory / "log").read_text()
+        assert node.send("GET", "/v1/topics/t", login=("other", "second")).status == 401
 
 
 def test_a_resource_is_open_until_it_has_an_acl(tmp_path):

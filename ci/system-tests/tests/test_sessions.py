@@ -1,12 +1,19 @@
 """The cookie of the console is valid on all nodes, and ends with its login."""
 
-from brokers import cluster, eventually, fill, small_disk
+from pathlib import Path
+
+import pytest
+from brokers import BINARY, OLD_BINARY, Node, cluster, eventually, fill, healthy, small_disk
 
 SHOP = ("shop", "secret")
 
 
 def with_cookie(node, cookie, method="GET", **headers):
     return node.send(method, "/v1/session", None, {"Cookie": f"other=1; {cookie}", **headers}, login=None)
+
+
+def log_in(node: Node) -> str:
+    return str(node.send("POST", "/v1/session").getheader("Set-Cookie").split(";")[0])
 
 
 def test_a_session_ends_with_a_logout_a_new_password_and_the_user(tmp_path):
@@ -42,22 +49,51 @@ def test_a_session_ends_with_a_logout_a_new_password_and_the_user(tmp_path):
         last = begin()
         first.call("DELETE", "users/shop")
         has_everywhere(last, 401)
+        first.call("PUT", "users/shop", {"password": SHOP[1]})
+        assert with_cookie(first, last).status == 401
 
 
 def test_a_session_survives_a_kill_and_needs_no_space_in_the_data_directory(tmp_path):
     # Outside of the small disk, whose path cannot be resolved from here.
     flags = ["--audit-log", tmp_path / "audit.log"]
     with small_disk(tmp_path) as disk, cluster(disk, flags=flags, logins=True) as [node]:
-
-        def begin():
-            return node.send("POST", "/v1/session").getheader("Set-Cookie").split(";")[0]
-
-        earlier = begin()
+        earlier, ended = log_in(node), log_in(node)
+        assert with_cookie(node, ended, "DELETE").status == 204
         node.kill()
         node.start().ready()
+        assert with_cookie(node, ended).status == 401
         fill(disk)
         eventually("the full disk", lambda: not node.get("cluster")["healthy"])
-        later = begin()
+        later = log_in(node)
         assert [with_cookie(node, cookie).status for cookie in (earlier, later)] == [200, 200]
         assert with_cookie(node, later, "DELETE").status == 204
         assert [with_cookie(node, cookie).status for cookie in (earlier, later)] == [200, 401]
+
+
+def test_a_logout_outlasts_an_upgrade_that_is_not_finalized(tmp_path: Path) -> None:
+    with cluster(tmp_path, logins=True, binary=OLD_BINARY) as [node]:
+        for binary in BINARY, BINARY:
+            cookie = log_in(node)
+            assert with_cookie(node, cookie, "DELETE").status == 204
+            assert with_cookie(node.restart(binary), cookie).status == 401
+        # The logout has stored nothing that the earlier release does not know.
+        node.restart(OLD_BINARY)
+
+
+@pytest.mark.slow
+def test_a_logout_reaches_a_node_that_was_down_and_says_when_it_is_not_stored(tmp_path: Path) -> None:
+    with cluster(tmp_path, 3, logins=True) as nodes:
+        first, second, third = nodes
+        ended, kept = log_in(first), log_in(first)
+        third.stop()
+        assert with_cookie(first, ended, "DELETE").status == 204
+        third.start().ready()
+        assert [with_cookie(third, cookie).status for cookie in (ended, kept)] == [401, 200]
+
+        healthy(nodes)
+        second.kill()
+        third.kill()
+        response = with_cookie(first, kept, "DELETE")
+        assert response.status == 503 and "not stored" in response.data["detail"]
+        assert "Max-Age=0" in response.getheader("Set-Cookie")
+        assert with_cookie(first, kept).status == 401

@@ -30,7 +30,7 @@ pub(super) enum Rejection {
 impl From<LoginError> for Rejection {
     fn from(error: LoginError) -> Self {
         match error {
-            LoginError::Rejected => Self::Failed(error.to_string()),
+            LoginError::Rejected | LoginError::BuiltIn(_) => Self::Failed(error.to_string()),
             LoginError::Busy(_) => Self::Busy(error.to_string()),
         }
     }

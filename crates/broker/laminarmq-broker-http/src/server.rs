@@ -220,10 +220,14 @@ fn report(rejected: &Rejected, remote: SocketAddr, state: &AppState) {
 
 /// Only a new connection can present a renewed certificate.
 async fn certificate_expired(peer: &Peer, state: &AppState) {
-    let identity = peer
+    let login = peer
         .certificate()
-        .and_then(|it| Identity::of_certificate(it).ok());
-    match identity.zip(state.node()) {
+        .zip(state.node())
+        .and_then(|(certificate, node)| {
+            let identity = Identity::of_certificate(&node.config.security, certificate);
+            Some((identity.ok()?, node))
+        });
+    match login {
         Some((identity, node)) => _ = Box::pin(identity.ended(node)).await,
         None => pending().await,
     }

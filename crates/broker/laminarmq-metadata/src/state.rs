@@ -17,7 +17,7 @@ use crate::topics::{DynamicConfigs, Resource};
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::GroupId;
 use laminarmq_types::backup::{BackupClaims, BackupCommand};
-use laminarmq_types::features::{Feature, FeatureLevel};
+use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::{Incarnations, METADATA_GROUP, NodeId};
 use laminarmq_types::limits::DELETED_PARTITIONS_MAX;
 use laminarmq_types::mirrors::MIRROR_SOURCE;
@@ -356,7 +356,7 @@ impl MetadataState {
 
     fn change_security(&mut self, command: SecurityCommand) -> Result<(), SecurityRejection> {
         // A checkpoint of an earlier level could not store the result.
-        if !self.level.has(Feature::Security) {
+        if !self.level.has(command.feature()) {
             return Err(SecurityRejection::Level);
         }
         if let SecurityCommand::NodeKeys(it) = &command {

@@ -413,7 +413,7 @@ impl Start {
         tasks: &Supervisor,
     ) -> Result<Arc<NodeContext>, StartError> {
         Ok(Arc::new(NodeContext {
-            security: Security::new(&self.config, Arc::clone(&self.tls))
+            security: Security::new(&self.config, Arc::clone(&self.tls), self.env.now_ms())
                 .map_err(StartError::Security)?,
             tiering: Tiering::new(
                 &self.config.backup,

@@ -250,7 +250,7 @@ fn login_flags(security: &SecurityConfig) -> Vec<String> {
     if !security.certificate_names.is_empty() {
         add("certificate-names", &list(&security.certificate_names, ","));
     }
-    if security.super_users != default.super_users {
+    if security.super_users != default.super_users || security.external_admin {
         // The names of users with certificates have commas.
         let users = security
             .super_users

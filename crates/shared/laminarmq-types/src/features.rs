@@ -108,6 +108,8 @@ pub enum Feature {
     FollowedDefaults,
     /// The request between nodes for how far consumer groups have read the queues.
     ReadPositions,
+    /// Logouts in the metadata.
+    StoredLogouts,
 }
 
 impl Feature {
@@ -150,7 +152,7 @@ impl Feature {
             Self::CursorEpochs | Self::Standby | Self::TierSlices | Self::FreeIds => {
                 FeatureLevel(25)
             }
-            Self::FollowedDefaults | Self::ReadPositions => FeatureLevel(26),
+            Self::FollowedDefaults | Self::ReadPositions | Self::StoredLogouts => FeatureLevel(26),
         }
     }
 }

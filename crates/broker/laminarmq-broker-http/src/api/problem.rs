@@ -234,7 +234,7 @@ impl From<Ending> for Problem {
 impl From<LoginError> for Problem {
     fn from(error: LoginError) -> Self {
         let status = match error {
-            LoginError::Rejected => StatusCode::UNAUTHORIZED,
+            LoginError::Rejected | LoginError::BuiltIn(_) => StatusCode::UNAUTHORIZED,
             LoginError::Busy(_) => StatusCode::SERVICE_UNAVAILABLE,
         };
         Self::new(status, "login_failed", error.to_string())

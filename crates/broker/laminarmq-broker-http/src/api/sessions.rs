@@ -125,19 +125,64 @@ pub(super) async fn begin(
     SetCookie::new(&call, &parameters, &browser, Some(&sealed))
 }
 
+/// Removes the cookie from the browser, also if copies of it may stay valid.
+pub(super) struct LoggedOut {
+    cookie: SetCookie,
+    failure: Option<Problem>,
+}
+
+impl Output for LoggedOut {
+    fn describe(generator: &mut SchemaGenerator) -> Value {
+        SetCookie::describe(generator)
+    }
+
+    fn respond(self) -> Reply {
+        match self.failure {
+            None => self.cookie.respond(),
+            Some(problem) => {
+                Reply::Complete(([(header::SET_COOKIE, self.cookie.0)], problem).into_response())
+            }
+        }
+    }
+}
+
 pub(super) async fn end(
     call: Call,
     parameters: CookieParameters,
     browser: Browser,
-) -> Result<SetCookie, Problem> {
+) -> Result<LoggedOut, Problem> {
+    let cookie = SetCookie::new(&call, &parameters, &browser, None)?;
+    let mut failure = None;
     if let Some(Claim::Session(sealed)) = call.login.as_ref().and_then(Login::claim)
         && let Some(expires_ms) = sessions::expiry(call.node(), sealed)
     {
-        sessions::end(call.context(), expires_ms);
-        if call.node().image().level().has(Feature::ConsoleQueries) {
-            call.control_all::<()>(control::Request::EndSession { expires_ms })
-                .await;
-        }
+        failure = end_everywhere(&call, expires_ms).await.err();
     }
-    SetCookie::new(&call, &parameters, &browser, None)
+    Ok(LoggedOut { cookie, failure })
+}
+
+/// Notifies the running nodes directly too, because they apply the metadata later, or not at all without a quorum.
+async fn end_everywhere(call: &Call, expires_ms: i64) -> Result<(), Problem> {
+    let is_ended_here = sessions::end(call.context(), expires_ms).is_ok();
+    let notifying = async {
+        if !call.node().image().level().has(Feature::ConsoleQueries) {
+            return call.node().cluster.is_alone();
+        }
+        let request = control::Request::EndSession { expires_ms };
+        let results = call.control_all::<()>(request).await;
+        results.values().all(Result::is_ok)
+    };
+    let (have_all_ended, stored) =
+        tokio::join!(notifying, sessions::store_end(call.context(), expires_ms));
+    match stored {
+        Ok(()) => Ok(()),
+        // Below that level, a node rejects the sessions from before its start.
+        Err(_) if is_ended_here && have_all_ended && !sessions::stores_logouts(call.node()) => {
+            Ok(())
+        }
+        Err(error) => Err(Problem::unavailable(format!(
+            "the logout was not stored ({error}); the cookie is removed, but a node may accept a copy of it for up to 12 hours; \
+             to prevent that, change the password"
+        ))),
+    }
 }

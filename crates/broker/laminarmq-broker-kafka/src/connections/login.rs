@@ -91,8 +91,8 @@ struct Login {
 enum Stage {
     Start,
     Talking(Conversation),
-    /// The client has received the reason for its invalid token. Its acknowledgment gets the error.
-    TokenRejected,
+    /// The client has received the reason for its invalid token. Its acknowledgment gets that reason as the error.
+    TokenRejected(String),
 }
 
 /// What a frame leads to.
@@ -147,10 +147,10 @@ impl Login {
         reply: &Reply,
     ) -> Result<(Vec<Bytes>, Option<Result<Proof, LoginEnd>>), EncodeError> {
         let failed = Some(Err(LoginEnd::Failed));
-        let conversation = match std::mem::replace(&mut self.stage, Stage::TokenRejected) {
+        let conversation = match std::mem::replace(&mut self.stage, Stage::Start) {
             Stage::Start => Conversation::First(mechanism),
             Stage::Talking(conversation) => conversation,
-            Stage::TokenRejected => return Ok((reply.rejection(mechanism)?, failed)),
+            Stage::TokenRejected(reason) => return Ok((reply.failure(&reason)?, failed)),
         };
         let node = link.node;
         let began = link.node.env.monotonic();
@@ -178,12 +178,23 @@ impl Login {
         Ok(match (failure, mechanism) {
             // Clients stop after an error of the login, but retry after the end of a connection.
             (Failure::Busy(_), _) => (Vec::new(), failed),
-            (_, Mechanism::OAuthBearer) => {
-                let reason = oauth_bearer::INVALID_TOKEN.into();
-                (reply.message(reason, None)?, None)
+            (failure, Mechanism::OAuthBearer) => {
+                let reason = token_rejection(&failure);
+                self.stage = Stage::TokenRejected(reason.clone());
+                (reply.message(reason.into(), None)?, None)
             }
             (_, _) => (reply.rejection(mechanism)?, failed),
         })
+    }
+}
+
+/// The JSON object of RFC 7628.
+fn token_rejection(failure: &Failure) -> String {
+    match failure {
+        Failure::BuiltIn { reason, .. } => {
+            format!(r#"{{"status":"invalid_token","detail":"{reason}"}}"#)
+        }
+        Failure::Rejected { .. } | Failure::Busy(_) => oauth_bearer::INVALID_TOKEN.to_owned(),
     }
 }
 

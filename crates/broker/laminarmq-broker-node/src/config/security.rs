@@ -129,7 +129,7 @@ pub struct SecurityConfig {
     pub principal_rules: String,
     /// The password of the user `admin`, read once in the life of a cluster. `None`: the broker generates one.
     pub admin_password_file: Option<PathBuf>,
-    /// Each start with SASL creates these users, or gives them these passwords. Other users stay.
+    /// With SASL, these users log in on this node with these passwords. A user who is removed from here loses that login.
     pub users: Passwords,
     /// Enables the mechanism OAUTHBEARER.
     pub oauth: Option<OAuthConfig>,
@@ -141,6 +141,8 @@ pub struct SecurityConfig {
     pub acl_mode: AclMode,
     /// The names of the users to whom ACLs do not apply.
     pub super_users: BTreeSet<String>,
+    /// Whether a token or a certificate with the name `admin` logs in as that user. Otherwise it is rejected.
+    pub external_admin: bool,
     /// Whether `/metrics` needs no login.
     pub open_metrics: bool,
     /// Whether the HTTP port serves requests without a login or without TLS, as those of `User:ANONYMOUS`.
@@ -178,6 +180,7 @@ impl Default for SecurityConfig {
             session_max: None,
             acl_mode: AclMode::default(),
             super_users: [laminarmq_metadata::ADMIN.to_owned()].into(),
+            external_admin: false,
             open_metrics: false,
             open_http: false,
             open_network: false,

@@ -159,8 +159,8 @@ async fn handle(
         } => alter_replication(context, &topic, replicas.into(), dry_run).await?,
         Request::ApiAddress => json!(context.node.clients.api_address),
         Request::EndSession { expires_ms } => {
-            sessions::end(context, expires_ms);
-            Value::Null
+            let ended = sessions::end(context, expires_ms);
+            json!(ended.map_err(|error| ControlError::Unavailable(error.to_string()))?)
         }
         Request::Disk => json!(disks::report(context, describe()?).await),
         Request::Discard {

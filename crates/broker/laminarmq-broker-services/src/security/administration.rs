@@ -8,7 +8,6 @@ use crate::security::limits::administration::{
 };
 use crate::{ChangeError, RequestContext};
 use laminarmq_metadata::{Applied, Command, SecurityCommand, SecurityRejection, UserCommand};
-use laminarmq_types::features::Feature;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
@@ -94,9 +93,12 @@ pub(super) async fn catch_up(context: RequestContext<'_>) -> Result<(), AdminErr
     commit(context, SecurityCommand::Users(nothing)).await
 }
 
-async fn commit(context: RequestContext<'_>, command: SecurityCommand) -> Result<(), AdminError> {
+pub(super) async fn commit(
+    context: RequestContext<'_>,
+    command: SecurityCommand,
+) -> Result<(), AdminError> {
     // A node of an earlier version would stop at the command.
-    if !context.node.image().level().has(Feature::Security) {
+    if !context.node.image().level().has(command.feature()) {
         return Err(SecurityRejection::Level.into());
     }
     let proposal = context.node.controller.propose(Command::Security(command));

@@ -2,14 +2,16 @@
 //!
 //! - An unknown user and a wrong password cost the same work, and get the same response after the same time.
 //! - Only a password from [`Users::operator`](laminarmq_metadata::Users::operator) makes an operator.
+//! - No token or certificate logs in as a built-in user, unless a setting allows it for `admin`.
 //! - Each rejection is counted, logged and audited here.
 
 mod accounts;
+pub mod configured;
 mod conversation;
+mod credentials;
 mod ending;
 mod failures;
 mod log_limit;
-mod logouts;
 mod outcome;
 mod passwords;
 pub mod sessions;
@@ -17,9 +19,9 @@ mod state;
 mod tokens;
 mod verify;
 
-pub(crate) use accounts::credential_of_salted;
-pub use accounts::{credentials_of, hash_of};
 pub use conversation::{Conversation, Progress};
+pub(crate) use credentials::credential_of_salted;
+pub use credentials::{credentials_of, hash_of};
 pub use ending::{Ending, deleted, watch_users};
 pub use log_limit::LogLimit;
 pub(crate) use outcome::Validity;
@@ -63,12 +65,14 @@ pub async fn verify_certificate(
     certificate: &ClientCertificate,
 ) -> Result<Identity, LoginError> {
     let verified =
-        Identity::of_certificate(certificate).and_then(|identity| match identity.ending(node) {
-            None => Ok(identity),
-            Some(_) => Err(Failure::rejected(
-                &certificate.user,
-                "the client's certificate has expired; renew it",
-            )),
+        Identity::of_certificate(&node.config.security, certificate).and_then(|identity| {
+            match identity.ending(node) {
+                None => Ok(identity),
+                Some(_) => Err(Failure::rejected(
+                    &certificate.user,
+                    "the client's certificate has expired; renew it",
+                )),
+            }
         });
     conclude(node, remote, std::future::ready(verified)).await
 }
@@ -106,6 +110,7 @@ impl Failure {
         let caller = Caller::anonymous(origin);
         let (user, reason) = match self {
             Self::Rejected { user, reason } => (user.as_str(), reason.as_str()),
+            Self::BuiltIn { user, reason } => (*user, *reason),
             Self::Busy(reason) => ("", *reason),
         };
         node.metrics.security.login_failed();

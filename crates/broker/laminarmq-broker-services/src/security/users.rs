@@ -2,7 +2,7 @@
 
 use super::access::{Cluster, Permit, op};
 use super::administration::{AdminError, Entry, catch_up, commit_all};
-use super::logins::{credential_of_salted, hash_of};
+use super::logins::{configured, credential_of_salted, hash_of};
 use crate::RequestContext;
 use laminarmq_metadata::access::{Subject, Verdict};
 use laminarmq_metadata::{
@@ -36,7 +36,7 @@ pub struct Salted<'a> {
     pub password: &'a [u8],
 }
 
-/// Without names, it describes all users.
+/// Without names, it describes all users. It omits those who come only from the settings of other nodes.
 pub fn describe(
     context: RequestContext<'_>,
     _: Permit<op::Describe, Cluster>,
@@ -44,14 +44,19 @@ pub fn describe(
 ) -> ByUser<Described> {
     let image = context.node.image();
     let users = &image.security().users;
+    let find = |name: &str| {
+        let credentials = configured::effective(context.node, name, users.get(name)?);
+        (!credentials.is_empty()).then_some(credentials)
+    };
     let names = if names.is_empty() {
-        users.iter().map(|(name, _)| name.to_string()).collect()
+        let all = users.iter().map(|(name, _)| name.to_string());
+        all.filter(|name| find(name).is_some()).collect()
     } else {
         names
     };
     let mut results = ByUser::new();
     for name in names {
-        let result = match users.get(&name) {
+        let result = match find(&name) {
             _ if results.contains_key(&name) => Err(AdminError::Twice),
             Some(user) => Ok(user.iter().map(|(of, it)| (*of, it.iterations)).collect()),
             None => Err(AdminError::NoUser),
@@ -138,7 +143,10 @@ fn add(
     alteration: &Alteration<'_>,
     changes: &mut CredentialChanges,
 ) -> Result<(), AdminError> {
-    check_name(alteration.user)?;
+    // Settings can define users with names that are rejected here, and those must be deletable.
+    if alteration.password.is_some() || users.get(alteration.user).is_none() {
+        check_name(alteration.user)?;
+    }
     let mechanism = ScramMechanism::from_code(alteration.mechanism);
     let mechanism = mechanism.ok_or(AdminError::Mechanism(alteration.mechanism))?;
     // Kafka's protocol does not let one request both set and delete credentials of a user.

@@ -1,4 +1,4 @@
-//! Users, ACLs, quotas, certificate authorities and the keys of nodes, as part of the metadata.
+//! Users, logouts, ACLs, quotas, certificate authorities and the keys of nodes, as part of the metadata.
 //!
 //! - Each part has its own commands, and checks its limits when it applies them.
 //! - A checkpoint stores a part as the commands that rebuild it.
@@ -6,18 +6,21 @@
 
 mod acls;
 mod authorities;
+mod logouts;
 mod node_keys;
 mod quotas;
 mod users;
 
 pub use acls::*;
 pub use authorities::*;
+pub use logouts::*;
 pub use node_keys::*;
 pub use quotas::*;
 pub use users::*;
 
 use super::codec::{CommandError, Decoder, Encoder};
 use laminarmq_replica::wire::Decode;
+use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;
 use std::sync::Arc;
 
@@ -26,6 +29,7 @@ const ACLS: u8 = 2;
 const QUOTAS: u8 = 3;
 const AUTHORITIES: u8 = 4;
 const NODE_KEYS: u8 = 5;
+const LOGOUTS: u8 = 6;
 
 /// Cloning shares the parts, so a reader can tell by `Arc::ptr_eq` that one has not changed.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
@@ -35,6 +39,7 @@ pub struct SecurityState {
     pub quotas: Arc<Quotas>,
     pub authorities: Arc<Authorities>,
     pub node_keys: Arc<NodeKeys>,
+    pub logouts: Arc<Logouts>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,6 +49,7 @@ pub enum SecurityCommand {
     Quotas(QuotaCommand),
     Authorities(AuthorityCommand),
     NodeKeys(NodeKeyCommand),
+    Logout(Logout),
 }
 
 /// Why a command has changed nothing.
@@ -68,6 +74,7 @@ impl SecurityState {
             SecurityCommand::Quotas(it) => Arc::make_mut(&mut self.quotas).apply(it),
             SecurityCommand::Authorities(it) => Arc::make_mut(&mut self.authorities).apply(it),
             SecurityCommand::NodeKeys(it) => Arc::make_mut(&mut self.node_keys).apply(it),
+            SecurityCommand::Logout(logout) => Arc::make_mut(&mut self.logouts).apply(logout),
         }
     }
 
@@ -93,6 +100,7 @@ impl SecurityState {
             .chain(self.acls.snapshot().map(SecurityCommand::Acls))
             .chain(self.quotas.snapshot().map(SecurityCommand::Quotas))
             .chain(authorities.map(SecurityCommand::Authorities))
+            .chain(self.logouts.snapshot().map(SecurityCommand::Logout))
     }
 
     pub(super) fn encode(&self, out: &mut Encoder) {
@@ -112,6 +120,14 @@ impl SecurityState {
 }
 
 impl SecurityCommand {
+    /// What the finalized level must have before the command is proposed.
+    pub fn feature(&self) -> Feature {
+        match self {
+            Self::Logout(_) => Feature::StoredLogouts,
+            _ => Feature::Security,
+        }
+    }
+
     pub(super) fn encode(&self, out: &mut Encoder) {
         match self {
             Self::Users(it) => it.encode(out.kind(USERS)),
@@ -119,6 +135,7 @@ impl SecurityCommand {
             Self::Quotas(it) => it.encode(out.kind(QUOTAS)),
             Self::Authorities(it) => it.encode(out.kind(AUTHORITIES)),
             Self::NodeKeys(it) => it.encode(out.kind(NODE_KEYS)),
+            Self::Logout(logout) => logout.encode(out.kind(LOGOUTS)),
         }
     }
 
@@ -129,6 +146,7 @@ impl SecurityCommand {
             QUOTAS => QuotaCommand::decode(input).map(Self::Quotas),
             AUTHORITIES => AuthorityCommand::decode(input).map(Self::Authorities),
             NODE_KEYS => NodeKeyCommand::decode(input).map(Self::NodeKeys),
+            LOGOUTS => Logout::decode(input).map(Self::Logout),
             _ => Err(CommandError::Field("security command")),
         }
     }

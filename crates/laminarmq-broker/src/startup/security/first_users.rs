@@ -13,9 +13,12 @@ use laminarmq_broker_node::base::supervisor::Supervisor;
 use laminarmq_broker_node::disk::data_dir::DataDir;
 use laminarmq_broker_node::limits::REGISTER_RETRY_WAIT;
 use laminarmq_broker_services::NodeContext;
+use laminarmq_broker_services::security::logins::configured::{self, is_marked};
 use laminarmq_broker_services::security::logins::{credentials_of, hash_of};
+use laminarmq_broker_services::security::removed_users;
 use laminarmq_metadata::{
-    ADMIN, Applied, Command, Credentials, SecurityCommand, SecurityRejection, UserCommand, Users,
+    ADMIN, Applied, Command, CredentialChanges, Credentials, ScramCredential, ScramMechanism,
+    SecurityCommand, SecurityRejection, UserCommand, Users,
 };
 use laminarmq_security::sasl::scram::Credential;
 use laminarmq_security::{Secret, random, write_private};
@@ -26,7 +29,7 @@ use std::sync::Arc;
 const HOW_TO_CHANGE: &str = "`laminarmq user password admin` sets another one";
 
 pub(super) async fn prepare(
-    _tasks: &mut Supervisor,
+    tasks: &mut Supervisor,
     node: &Arc<NodeContext>,
     _dir: &Arc<DataDir>,
 ) -> Result<(), StartError> {
@@ -37,9 +40,14 @@ pub(super) async fn prepare(
         if !users(node).has_first_admin() {
             create_admin(node).await?;
         }
-        set_passwords(node).await?;
+        store_configured(node).await?;
+        tasks.spawn("removed users", removed_users::delete(Arc::clone(node)));
         let node = Arc::clone(node);
-        blocking(move || check_password_files(&node)).await?;
+        blocking(move || {
+            configured::load(&node);
+            check_password_files(&node)
+        })
+        .await?;
     }
     operator::prepare(node).await
 }
@@ -63,44 +71,50 @@ async fn create_admin(node: &NodeContext) -> Result<(), StartError> {
     commit(node, UserCommand::FirstAdmin(credentials.await?)).await
 }
 
-async fn set_passwords(node: &NodeContext) -> Result<(), StartError> {
-    let configured = &node.config.security.users.0;
-    for (name, password) in configured.clone() {
-        let stored = users(node).get(&name).cloned();
-        let exists = stored.is_some();
-        let deriving = blocking(move || {
-            let is_current = stored.is_some_and(|stored| matches(&stored, &password));
-            Ok((!is_current).then(|| credentials_of(&password)))
-        });
-        if let Some(credentials) = deriving.await? {
-            if exists {
-                tracing::warn!(
-                    user = name,
-                    "replacing the password of a user with the one in this node's settings; give all nodes the same one"
-                );
-            } else {
-                tracing::info!(user = name, "creating a user of the settings");
-            }
-            let changes = credentials
-                .into_iter()
-                .map(|(mechanism, it)| (mechanism, Some(it)))
-                .collect();
+async fn store_configured(node: &NodeContext) -> Result<(), StartError> {
+    let mut has_adopted = false;
+    for (name, password) in node.config.security.users.0.clone() {
+        let stored = users(node).get(&name).cloned().unwrap_or_default();
+        has_adopted |= !stored.is_empty() && !stored.values().any(is_marked);
+        let changes = blocking(move || Ok(changes_for(&stored, &password))).await?;
+        if !changes.is_empty() {
+            tracing::info!(user = name, "storing a user of the settings");
             commit(node, UserCommand::Alter { name, changes }).await?;
         }
     }
-    // In Kafka, a user ends with its line in the settings.
-    let is_other = |name: &str| name != ADMIN && !configured.contains_key(name);
-    let others = users(node)
-        .iter()
-        .filter(|(name, _)| is_other(name))
-        .count();
-    if others > 0 && !configured.is_empty() {
-        tracing::warn!(
-            others,
-            "users that the settings do not name can log in too; see `laminarmq user list` and `laminarmq user delete`"
-        );
+    if has_adopted {
+        warn_about_unknown_origins(&users(node));
     }
     Ok(())
+}
+
+/// Takes milliseconds. If a credential has this password, those with another one were set on purpose, and stay.
+fn changes_for(stored: &Credentials, password: &Secret) -> CredentialChanges {
+    let mut matching = stored.clone();
+    matching.retain(|mechanism, credential| verifies(*mechanism, credential, password));
+    let is_outdated = |mechanism: &ScramMechanism| match matching.get(mechanism) {
+        Some(credential) => !is_marked(credential),
+        None => matching.is_empty(),
+    };
+    let outdated = ScramMechanism::ALL.into_iter().filter(is_outdated);
+    outdated
+        .map(|mechanism| (mechanism, Some(configured::marked(mechanism, password))))
+        .collect()
+}
+
+/// Releases up to 0.4.0 stored the users of the settings like all others.
+fn warn_about_unknown_origins(users: &Users) {
+    let unmarked = users
+        .iter()
+        .filter(|(name, credentials)| &***name != ADMIN && !credentials.values().any(is_marked));
+    let others = unmarked.count();
+    if others > 0 {
+        tracing::warn!(
+            others,
+            "users that the settings do not name can log in too; if one was removed from the settings before this version, \
+             find it with `laminarmq user list`, and run `laminarmq user delete`"
+        );
+    }
 }
 
 /// Keeps the password of an interrupted start, whose proposal may still be committed.
@@ -145,16 +159,18 @@ fn check_password_files(node: &NodeContext) -> Result<(), StartError> {
 
 /// Takes milliseconds.
 fn matches(credentials: &Credentials, password: &Secret) -> bool {
-    credentials.iter().any(|(mechanism, stored)| {
-        let credential = Credential {
-            hash: hash_of(*mechanism),
-            iterations: stored.iterations,
-            salt: stored.salt.clone(),
-            stored_key: stored.stored_key.clone(),
-            server_key: stored.server_key.clone(),
-        };
-        credential.verify_password(password.expose())
-    })
+    (credentials.iter()).any(|(mechanism, stored)| verifies(*mechanism, stored, password))
+}
+
+fn verifies(mechanism: ScramMechanism, stored: &ScramCredential, password: &Secret) -> bool {
+    let credential = Credential {
+        hash: hash_of(mechanism),
+        iterations: stored.iterations,
+        salt: stored.salt.clone(),
+        stored_key: stored.stored_key.clone(),
+        server_key: stored.server_key.clone(),
+    };
+    credential.verify_password(password.expose())
 }
 
 fn save(path: &Path, content: &Secret) -> Result<(), StartError> {

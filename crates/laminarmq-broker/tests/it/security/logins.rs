@@ -8,8 +8,8 @@ use super::common::{ADMIN_PASSWORD, SCRAM, Secured, connect_tls};
 use crate::common::{Client, batch, fetch_request, in_time, produce_request, records, values};
 use laminarmq_broker::SecurityProtocol::{Plaintext, SaslPlaintext, Ssl};
 use laminarmq_kafka::messages::{
-    ApiVersionsRequest, FetchRequest, MetadataRequest, ProduceRequest, SaslAuthenticateRequest,
-    SaslHandshakeRequest,
+    AlterUserScramCredentialsRequest, ApiVersionsRequest, FetchRequest, MetadataRequest,
+    ProduceRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 use laminarmq_kafka::{ErrorCode, Request, encode_request};
 use laminarmq_security::Secret;
@@ -180,6 +180,7 @@ async fn a_certificate_names_the_user() {
     let node = Secured::start_with(Ssl, |config| {
         config.security.client_ca = Some(clients.write(dir.path(), "clients"));
         config.security.principal_rules = "RULE:^CN=(.*)$/$1/".to_owned();
+        config.security.external_admin = true;
     })
     .await;
     let with = async |certificate| connect_tls(node.address(), &node.connector(certificate)).await;
@@ -240,4 +241,26 @@ async fn large_responses_arrive_whole_with_tls() {
     }
     in_time("the end", client.stream.shutdown()).await.unwrap();
     node.stop().await;
+}
+
+#[tokio::test]
+async fn a_user_of_the_settings_logs_in_only_where_they_name_it() {
+    let nodes = Secured::trio(SaslPlaintext, |config| {
+        let node = config.cluster.as_ref().unwrap().node.get();
+        if node < 3 {
+            let password = format!("of node {node}");
+            config.security.users.add("shop", &password).unwrap();
+        }
+    })
+    .await;
+    for (node, accepted) in nodes.iter().zip(["of node 1", "of node 2", "none"]) {
+        // It returns once the node has applied the changes of the other nodes.
+        let nothing = AlterUserScramCredentialsRequest::default();
+        node.admin().await.ask(0, &nothing).await;
+        for password in ["of node 1", "of node 2"] {
+            let login = node.connect().await.log_in(SCRAM, "shop", password).await;
+            assert_eq!(login.is_ok(), password == accepted, "{password}");
+        }
+    }
+    Secured::stop_all(nodes).await;
 }

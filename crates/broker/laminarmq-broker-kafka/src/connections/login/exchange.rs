@@ -173,6 +173,10 @@ impl Reply {
                 "Authentication failed during authentication due to invalid credentials with SASL mechanism {mechanism}"
             ),
         };
+        self.failure(message)
+    }
+
+    pub(crate) fn failure(&self, message: &str) -> Result<Vec<Bytes>, EncodeError> {
         match &self.0 {
             Some(header) => error(header, ErrorCode::SASL_AUTHENTICATION_FAILED, message),
             None => Ok(Vec::new()),

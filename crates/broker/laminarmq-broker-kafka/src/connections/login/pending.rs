@@ -99,7 +99,7 @@ async fn handshake(
     };
     let identity = certificate
         .as_ref()
-        .map(Identity::of_certificate)
+        .map(|certificate| Identity::of_certificate(&node.config.security, certificate))
         .transpose()
         .map_err(fail)?;
     Ok((stream, identity.map(|it| Proof::new(node, it, None))))

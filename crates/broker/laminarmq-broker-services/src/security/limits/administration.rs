@@ -10,6 +10,9 @@ pub(crate) const ADMIN_ENTRIES_MAX: usize = 10_000;
 /// How long a change may take. These requests have no timeout of their own, and clients time out after 30 seconds.
 pub(crate) const ADMIN_CHANGE_WAIT_MAX: Duration = Duration::from_secs(20);
 
+/// Pause before a node asks the others again whether their settings have a user.
+pub(crate) const REMOVED_USERS_RETRY_WAIT: Duration = Duration::from_secs(2);
+
 /// Maximum length of the name of a resource in an ACL, and of a user, which may be the subject of a certificate.
 pub(crate) const ACL_NAME_BYTES_MAX: usize = 1024;
 const _: () = assert!(GROUP_ID_BYTES_MAX <= ACL_NAME_BYTES_MAX);

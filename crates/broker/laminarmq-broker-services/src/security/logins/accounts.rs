@@ -1,57 +1,18 @@
 //! Users and operators in the metadata, and their credentials.
 
-use super::{Failure, Identity, Validity};
+use super::credentials::{decoy, hash_of};
+use super::{Failure, Identity, Validity, configured};
 use crate::NodeContext;
-use laminarmq_metadata::{Credentials, ScramCredential, ScramMechanism, Users};
-use laminarmq_security::Secret;
-use laminarmq_security::sasl::scram::{Credential, Hash, ITERATIONS_DEFAULT};
+use laminarmq_metadata::{Credentials, Users};
+use laminarmq_security::sasl::scram::{Credential, Hash};
 use laminarmq_types::access::{OPERATOR_PREFIX, Principal};
 use laminarmq_types::ids::NodeId;
-use std::sync::Arc;
-
-pub fn hash_of(mechanism: ScramMechanism) -> Hash {
-    match mechanism {
-        ScramMechanism::Sha256 => Hash::Sha256,
-        ScramMechanism::Sha512 => Hash::Sha512,
-    }
-}
-
-/// For all mechanisms. It takes a few milliseconds.
-pub fn credentials_of(password: &Secret) -> Credentials {
-    let derive = |it| Credential::from_password(hash_of(it), password.expose(), ITERATIONS_DEFAULT);
-    ScramMechanism::ALL
-        .map(|it| (it, stored(derive(it))))
-        .into()
-}
-
-pub(crate) fn credential_of_salted(
-    mechanism: ScramMechanism,
-    salted_password: &[u8],
-    salt: &[u8],
-    iterations: u32,
-) -> ScramCredential {
-    let hash = hash_of(mechanism);
-    let credential = Credential::from_salted_password(hash, salted_password, salt, iterations);
-    stored(credential)
-}
-
-fn stored(credential: Credential) -> ScramCredential {
-    ScramCredential {
-        iterations: credential.iterations,
-        salt: credential.salt,
-        stored_key: credential.stored_key,
-        server_key: credential.server_key,
-    }
-}
 
 /// The credential that a login under this name is checked against: the real one, or a decoy.
 pub(super) fn credential(node: &NodeContext, name: &str, hash: Hash) -> Credential {
-    let image = node.image();
-    let users = &image.security().users;
     // Derived for known users too, so that they take the same time.
-    let key = users.decoy_key().unwrap_or(&node.security.logins.decoy_key);
-    let decoy = Credential::decoy(hash, key, name);
-    let real = find(users, name).and_then(|(_, all)| of_hash(all, hash));
+    let decoy = decoy(node, name, hash);
+    let real = find(node, name).and_then(|(_, all)| of_hash(&all, hash));
     real.unwrap_or(decoy)
 }
 
@@ -61,17 +22,22 @@ pub(super) fn identity(
     name: &str,
     proved: &Credential,
 ) -> Result<Identity, Failure> {
-    match find(&node.image().security().users, name) {
-        Some((identity, all)) if of_hash(all, proved.hash).as_ref() == Some(proved) => Ok(identity),
+    match find(node, name) {
+        Some((identity, all)) if of_hash(&all, proved.hash).as_ref() == Some(proved) => {
+            Ok(identity)
+        }
         _ => Err(Failure::Busy("the user was changed during the login")),
     }
 }
 
 /// Says for the log why a proof failed. `hash` is that of SCRAM, if the client uses it.
 pub(super) fn rejection(node: &NodeContext, name: &str, hash: Option<Hash>) -> Failure {
-    let reason = match (find(&node.image().security().users, name), hash) {
+    let reason = match (find(node, name), hash) {
+        (None, _) if node.image().security().users.get(name).is_some() => {
+            "the user came from JAAS settings, and those of this node lack it; add it there, or run `laminarmq user create`"
+        }
         (None, _) => "unknown user",
-        (Some((_, all)), Some(hash)) if of_hash(all, hash).is_none() => {
+        (Some((_, all)), Some(hash)) if of_hash(&all, hash).is_none() => {
             "the user has no password for this mechanism"
         }
         (Some(_), _) => "wrong password",
@@ -89,14 +55,20 @@ pub(super) fn exists(users: &Users, identity: &Identity) -> bool {
     }
 }
 
-fn find<'a>(users: &'a Users, name: &str) -> Option<(Identity, &'a Arc<Credentials>)> {
+fn find(node: &NodeContext, name: &str) -> Option<(Identity, Credentials)> {
+    let image = node.image();
+    let users = &image.security().users;
     let (principal, number, credentials) = match name.strip_prefix(OPERATOR_PREFIX) {
         Some(id) => {
             let node = NodeId::new(id.parse().ok()?).filter(|it| it.to_string() == id)?;
-            (Principal::Operator(node), None, users.operator(node)?)
+            (
+                Principal::Operator(node),
+                None,
+                Credentials::clone(users.operator(node)?),
+            )
         }
         None => {
-            let credentials = users.get(name)?;
+            let credentials = configured::effective(node, name, users.get(name)?);
             (
                 Principal::User(name.into()),
                 users.number(name),
@@ -108,7 +80,7 @@ fn find<'a>(users: &'a Users, name: &str) -> Option<(Identity, &'a Arc<Credentia
         principal,
         validity: Validity::Account(number),
     };
-    Some((identity, credentials))
+    (!credentials.is_empty()).then_some((identity, credentials))
 }
 
 fn of_hash(credentials: &Credentials, hash: Hash) -> Option<Credential> {

@@ -1,10 +1,14 @@
 //! The results of a login.
 
+use laminarmq_broker_node::config::SecurityConfig;
 use laminarmq_broker_node::limits::security::logins::EXTERNAL_USER_BYTES_MAX;
+use laminarmq_metadata::ADMIN;
 use laminarmq_security::sasl::SaslError;
 use laminarmq_security::tls::ClientCertificate;
 use laminarmq_types::access::{OPERATOR_PREFIX, Principal};
 use std::time::Duration;
+
+const ANONYMOUS: &str = "ANONYMOUS";
 
 /// Who has logged in, and for how long that holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,9 +26,12 @@ pub(crate) enum Validity {
 }
 
 impl Identity {
-    pub fn of_certificate(certificate: &ClientCertificate) -> Result<Self, Failure> {
+    pub fn of_certificate(
+        config: &SecurityConfig,
+        certificate: &ClientCertificate,
+    ) -> Result<Self, Failure> {
         Ok(Self {
-            principal: external_user(&certificate.user)?,
+            principal: external_user(config, &certificate.user)?,
             validity: Validity::Until(certificate.expires_ms),
         })
     }
@@ -44,6 +51,8 @@ impl Identity {
 pub enum LoginError {
     #[error("invalid credentials")]
     Rejected,
+    #[error("{0}")]
+    BuiltIn(&'static str),
     #[error("the broker cannot verify the credentials now, because {0}; try again")]
     Busy(&'static str),
 }
@@ -55,6 +64,11 @@ pub enum Failure {
         /// As the client claims; empty if it is not known.
         user: String,
         reason: String,
+    },
+    /// A valid token or certificate has the name of a built-in user. The client may know the reason, which has no quotes.
+    BuiltIn {
+        user: &'static str,
+        reason: &'static str,
     },
     /// The credentials may be right.
     Busy(&'static str),
@@ -71,6 +85,7 @@ impl Failure {
     pub fn error(&self) -> LoginError {
         match self {
             Self::Rejected { .. } => LoginError::Rejected,
+            Self::BuiltIn { reason, .. } => LoginError::BuiltIn(reason),
             Self::Busy(reason) => LoginError::Busy(reason),
         }
     }
@@ -83,7 +98,20 @@ impl From<SaslError> for Failure {
 }
 
 /// The principal of a name that a certificate authority or an OAuth provider has signed.
-pub(super) fn external_user(name: &str) -> Result<Principal, Failure> {
+pub(super) fn external_user(config: &SecurityConfig, name: &str) -> Result<Principal, Failure> {
+    if name == ADMIN && !config.external_admin {
+        return Err(Failure::BuiltIn {
+            user: ADMIN,
+            reason: "a token or a certificate does not log in as the built-in user admin; use another name, or make it that \
+                     super user by starting all nodes with User:admin in --super-users",
+        });
+    }
+    if name == ANONYMOUS {
+        return Err(Failure::BuiltIn {
+            user: ANONYMOUS,
+            reason: "ANONYMOUS stands for clients without a login; use a token or a certificate with another name",
+        });
+    }
     let problem = if name.is_empty() || name.len() > EXTERNAL_USER_BYTES_MAX {
         "the name of the user is empty or too long"
     } else if name.contains(char::is_control) {

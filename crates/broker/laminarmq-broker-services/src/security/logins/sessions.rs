@@ -2,15 +2,21 @@
 //!
 //! A session has the token, or the key that SCRAM derives from the password. Both are verified for
 //! each request, so a session ends with them, and the cluster's stored secrets cannot forge one.
+//!
+//! A logout is stored in the metadata. A session that began before the feature level allowed that may have been ended without a
+//! trace, so a node accepts it only if the node has been running since.
 
 use std::net::IpAddr;
 
+use laminarmq_metadata::{Logout, SecurityCommand};
 use laminarmq_security::sasl::scram::Hash;
 use laminarmq_security::{Seal, Secret};
+use laminarmq_types::features::Feature;
 use serde::{Deserialize, Serialize};
 
-use super::outcome::{Failure, Identity};
+use super::outcome::{Failure, Identity, Validity};
 use super::{accounts, verify};
+use crate::security::administration::{AdminError, commit};
 use crate::{NodeContext, RequestContext};
 use laminarmq_broker_node::base::supervisor::blocking;
 
@@ -20,11 +26,20 @@ const LIFETIME_MS: i64 = 12 * 3_600_000;
 struct Session {
     expires_ms: i64,
     proof: Proof,
+    /// Whether the cluster stored logouts when the session began.
+    #[serde(default)]
+    has_stored_logouts: bool,
 }
 
 #[derive(Serialize, Deserialize)]
 enum Proof {
-    ClientKey { user: String, key: Vec<u8> },
+    ClientKey {
+        user: String,
+        key: Vec<u8>,
+        /// The number of the account. A user of the settings who is created again has the same key, but another number.
+        #[serde(default)]
+        account: Option<u64>,
+    },
     Token(String),
 }
 
@@ -37,10 +52,15 @@ fn seal(node: &NodeContext) -> Seal {
     )
 }
 
+pub fn stores_logouts(node: &NodeContext) -> bool {
+    node.image().level().has(Feature::StoredLogouts)
+}
+
 fn close(node: &NodeContext, proof: Proof) -> String {
     let session = Session {
         expires_ms: node.env.now_ms() + LIFETIME_MS,
         proof,
+        has_stored_logouts: stores_logouts(node),
     };
     seal(node).close(serde_json::to_vec(&session).expect("plain fields"))
 }
@@ -61,6 +81,7 @@ pub async fn of_password(node: &NodeContext, user: &str, password: Secret) -> Op
     let proof = Proof::ClientKey {
         user: user.to_owned(),
         key: deriving.await??,
+        account: node.image().security().users.number(user),
     };
     Some(close(node, proof))
 }
@@ -73,13 +94,46 @@ pub fn expiry(node: &NodeContext, sealed: &Secret) -> Option<i64> {
     open(node, sealed).map(|session| session.expires_ms)
 }
 
-/// Ends the caller's session that has this expiry, on this node.
-pub fn end(context: RequestContext<'_>, expires_ms: i64) {
-    let now_ms = context.node.env.now_ms();
+fn logout(context: RequestContext<'_>, expires_ms: i64) -> Logout {
+    Logout {
+        user: context.caller.principal.to_string(),
+        expiries: [expires_ms].into(),
+        now_ms: context.node.env.now_ms(),
+    }
+}
+
+/// Ends the caller's session that has this expiry, on this node until it stops.
+pub fn end(context: RequestContext<'_>, expires_ms: i64) -> Result<(), AdminError> {
+    let logout = logout(context, expires_ms);
     // The clock of the node that has sealed it may be ahead.
-    if expires_ms < now_ms + 2 * LIFETIME_MS {
-        let logouts = &context.node.security.logins.logouts;
-        logouts.insert(context.caller.principal.to_string(), expires_ms, now_ms);
+    if expires_ms < logout.now_ms + 2 * LIFETIME_MS {
+        context.node.security.logins.logouts().apply(logout)?;
+    }
+    Ok(())
+}
+
+/// Ends that session on all present and future nodes.
+pub async fn store_end(context: RequestContext<'_>, expires_ms: i64) -> Result<(), AdminError> {
+    commit(
+        context,
+        SecurityCommand::Logout(logout(context, expires_ms)),
+    )
+    .await
+}
+
+impl Session {
+    fn has_ended(&self, node: &NodeContext, user: &str) -> bool {
+        let logins = &node.security.logins;
+        let began_ms = self.expires_ms.saturating_sub(LIFETIME_MS);
+        let may_have_ended = !self.has_stored_logouts && began_ms < logins.started_ms;
+        may_have_ended
+            || self.expires_ms <= node.env.now_ms()
+            || node
+                .image()
+                .security()
+                .logouts
+                .contains(user, self.expires_ms)
+            || logins.logouts().contains(user, self.expires_ms)
     }
 }
 
@@ -88,24 +142,33 @@ pub(super) async fn verify(
     address: IpAddr,
     sealed: &Secret,
 ) -> Result<Identity, Failure> {
-    let Session { expires_ms, proof } =
+    let session =
         open(node, sealed).ok_or_else(|| Failure::rejected("", "the session is invalid"))?;
-    let identity = match proof {
+    let identity = match &session.proof {
         Proof::Token(token) => verify::token(node, address, &Secret::new(token)).await?,
-        Proof::ClientKey { user, key } => {
-            let credentials = Hash::ALL.map(|hash| accounts::credential(node, &user, hash));
-            let proved = credentials
-                .iter()
-                .find(|credential| credential.has_client_key(&key));
-            let proved = proved.ok_or_else(|| {
-                Failure::rejected(&user, "the user or the password of the session is gone")
-            })?;
-            accounts::identity(node, &user, proved)?
-        }
+        Proof::ClientKey { user, key, account } => verify_key(node, user, key, *account)?,
     };
     let user = identity.principal.to_string();
-    if expires_ms <= node.env.now_ms() || node.security.logins.logouts.contains(&user, expires_ms) {
+    if session.has_ended(node, &user) {
         return Err(Failure::rejected(&user, "the session has ended"));
+    }
+    Ok(identity)
+}
+
+fn verify_key(
+    node: &NodeContext,
+    user: &str,
+    key: &[u8],
+    account: Option<u64>,
+) -> Result<Identity, Failure> {
+    let gone = || Failure::rejected(user, "the user or the password of the session is gone");
+    let credentials = Hash::ALL.map(|hash| accounts::credential(node, user, hash));
+    let proved = credentials
+        .iter()
+        .find(|credential| credential.has_client_key(key));
+    let identity = accounts::identity(node, user, proved.ok_or_else(gone)?)?;
+    if account.is_some() && identity.validity != Validity::Account(account) {
+        return Err(gone());
     }
     Ok(identity)
 }

@@ -1,12 +1,14 @@
 //! What all logins of a node share.
 
 use super::failures::Failures;
-use super::logouts::Logouts;
 use super::passwords::Passwords;
 use super::tokens::Tokens;
 use laminarmq_broker_node::config::SecurityConfig;
+use laminarmq_metadata::{Credentials, Logouts};
 use laminarmq_security::random;
 use laminarmq_security::sasl::Mechanism;
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, OnceLock};
 use tokio::sync::watch;
 
 #[derive(Debug)]
@@ -14,7 +16,12 @@ pub struct Logins {
     pub(super) passwords: Passwords,
     pub(super) tokens: Option<Tokens>,
     pub(super) failures: Failures,
-    pub(super) logouts: Logouts,
+    /// The logouts that this process has received. They apply at once, also if the metadata cannot store them.
+    logouts: Mutex<Logouts>,
+    /// The time from which `logouts` were collected, in milliseconds since the epoch.
+    pub(super) started_ms: i64,
+    /// The credentials of the users in this node's settings. They are set before the first client is served.
+    pub(super) configured: OnceLock<BTreeMap<String, Credentials>>,
     /// Used until the cluster has a decoy key.
     pub(super) decoy_key: [u8; 32],
     /// Spares the connections the other changes of the metadata.
@@ -22,7 +29,7 @@ pub struct Logins {
 }
 
 impl Logins {
-    pub fn new(config: &SecurityConfig) -> Result<Self, String> {
+    pub fn new(config: &SecurityConfig, now_ms: i64) -> Result<Self, String> {
         Ok(Self {
             passwords: Passwords::new(),
             tokens: config
@@ -31,10 +38,16 @@ impl Logins {
                 .map(|it| Tokens::new(it, &config.jwks_login))
                 .transpose()?,
             failures: Failures::new(config.failed_logins_per_minute),
-            logouts: Logouts::default(),
+            logouts: Mutex::default(),
+            started_ms: now_ms,
+            configured: OnceLock::new(),
             decoy_key: random(),
             users_changed: watch::Sender::new(()),
         })
+    }
+
+    pub(super) fn logouts(&self) -> MutexGuard<'_, Logouts> {
+        self.logouts.lock().expect("no holder panics")
     }
 
     pub fn mechanisms(&self) -> Vec<Mechanism> {

@@ -63,7 +63,7 @@ pub(super) async fn token(
     }
     match verified {
         Some(Ok(token)) => Ok(Identity {
-            principal: external_user(&token.user)?,
+            principal: external_user(&node.config.security, &token.user)?,
             validity: Validity::Until(token.expires_ms),
         }),
         Some(Err(error)) => Err(Failure::rejected("", error.to_string())),

@@ -15,15 +15,22 @@ fn token(signer: &Signer, user: &str, lifetime_seconds: i64) -> String {
     signer.sign(&json!({"iss": "provider", "aud": "kafka", "client_id": user, "exp": exp}))
 }
 
-async fn with_keys(jwks: &str) -> Secured {
-    let oauth = OAuthConfig {
+fn oauth(jwks: &str) -> OAuthConfig {
+    OAuthConfig {
         jwks: jwks.to_owned(),
         issuer: "provider".to_owned(),
         audience: "kafka".to_owned(),
         user_claim: "client_id".to_owned(),
         ca: None,
-    };
-    Secured::start_with(SaslPlaintext, |it| it.security.oauth = Some(oauth)).await
+    }
+}
+
+async fn with_keys(jwks: &str) -> Secured {
+    Secured::start_with(SaslPlaintext, |config| {
+        config.security.oauth = Some(oauth(jwks));
+        config.security.external_admin = true;
+    })
+    .await
 }
 
 async fn log_in(node: &Secured, token: &str) -> Result<i64, (ErrorCode, String)> {
@@ -110,5 +117,20 @@ async fn new_keys_are_downloaded_and_stay_while_the_provider_is_down() {
     *keys.lock().unwrap() = None;
     assert!(log_in(&node, &token(&signer, "shop", 600)).await.is_err());
     assert!(log_in(&node, &token(&next, "shop", 600)).await.is_ok());
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_token_does_not_log_in_as_a_built_in_user() {
+    let signer = Signer::new("one");
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, signer.jwks()).unwrap();
+    let oauth = oauth(file.path().to_str().unwrap());
+    let node =
+        Secured::start_with(SaslPlaintext, |config| config.security.oauth = Some(oauth)).await;
+    for (user, step) in [("admin", "--super-users"), ("ANONYMOUS", "another name")] {
+        let login = log_in(&node, &token(&signer, user, 600)).await;
+        assert!(login.is_err_and(|(_, message)| message.contains(step)));
+    }
     node.stop().await;
 }
