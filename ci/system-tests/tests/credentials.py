@@ -51,7 +51,7 @@ class Certificate:
 
     def login_flags(self):
         """The certificates of this authority log in, as their common names. That of `admin` is a super user."""
-        return ["--tls-client-ca", self.pem, "--tls-principal-rules", "RULE:CN=(.*)/$1/", "--super-users", "admin"]
+        return ["--tls-client-ca", self.pem, "--tls-principal-rules", "RULE:CN=(.*)/$1/", "--external-admin"]
 
 
 def encode(data):

@@ -28,11 +28,11 @@ def test_a_token_is_admin_only_while_a_setting_says_so(tmp_path: Path) -> None:
     token = provider.token("admin")
     with cluster(tmp_path, flags=oauth_flags(tmp_path / "keys"), logins=True) as [node]:
         response = node.send("GET", "/v1/users", login=token)
-        assert response.status == 401 and b"--super-users" in response.body
-        assert "--super-users" in kafka_error(node, token)
+        assert response.status == 401 and b"--external-admin" in response.body
+        assert "--external-admin" in kafka_error(node, token)
 
         node.stop()
-        node.start("--super-users", "User:admin;User:ANONYMOUS").ready()
+        node.start("--external-admin", "--super-users", "User:admin;User:ANONYMOUS").ready()
         cookie = {"Cookie": node.send("POST", "/v1/session", login=token).getheader("Set-Cookie").split(";")[0]}
         assert node.send("GET", "/v1/users", None, cookie, login=None).status == 200
         for name in "ANONYMOUS", "laminarmq-node-1":
@@ -43,7 +43,7 @@ def test_a_token_is_admin_only_while_a_setting_says_so(tmp_path: Path) -> None:
         assert node.send("GET", "/v1/users").status == 200
 
 
-@pytest.mark.parametrize("flags", [[], ["--super-users", "ops"]], ids=["default", "others"])
+@pytest.mark.parametrize("flags", [[], ["--super-users", "admin,ops"]], ids=["default", "listed"])
 def test_a_certificate_is_not_admin(tmp_path: Path, flags: list[str]) -> None:
     root = Certificate(tmp_path, "root")
     admin = root.issue("admin")
@@ -53,6 +53,6 @@ def test_a_certificate_is_not_admin(tmp_path: Path, flags: list[str]) -> None:
     with supervised(node):
         node.start().ready()
         assert node.run("topic", "list", "--tls-ca", root.pem, "--tls-cert", admin.both, status=None).returncode != 0
-        wait_for_log(node, "a login failed.*--super-users")
+        wait_for_log(node, "a login failed.*--external-admin")
         response = node.send("GET", "/v1/topics", login=admin.context())
-        assert response.status == 401 and b"--super-users" in response.body
+        assert response.status == 401 and b"--external-admin" in response.body

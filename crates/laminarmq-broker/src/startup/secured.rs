@@ -233,6 +233,9 @@ fn flags(config: &BrokerConfig) -> String {
             .map(|it| format!("--tls-client-ca {}", shell_word(it.display()))),
     );
     flags.extend(login_flags(security));
+    if security.external_admin {
+        flags.push("--external-admin".to_owned());
+    }
     flags.join(" ")
 }
 
@@ -250,7 +253,7 @@ fn login_flags(security: &SecurityConfig) -> Vec<String> {
     if !security.certificate_names.is_empty() {
         add("certificate-names", &list(&security.certificate_names, ","));
     }
-    if security.super_users != default.super_users || security.external_admin {
+    if security.super_users != default.super_users {
         // The names of users with certificates have commas.
         let users = security
             .super_users

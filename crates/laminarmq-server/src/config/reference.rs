@@ -16,7 +16,7 @@ const HEADER: &str = "\
 ";
 
 /// Values for the settings that have no default, or one that depends on the machine.
-const EXAMPLES: [(&str, &str); 39] = [
+const EXAMPLES: [(&str, &str); 38] = [
     ("http-api", "true"),
     ("http-hosts", "broker.example.com"),
     ("http-origins", "https://shop.example.com"),
@@ -35,7 +35,6 @@ const EXAMPLES: [(&str, &str); 39] = [
     ("certificate-names", "kafka.example.com"),
     ("certificate-lifetime", "30d"),
     ("admin-password-file", "/etc/laminarmq/admin.password"),
-    ("super-users", "User:CN=deploy;User:ops"),
     ("oauth-jwks", "https://login.example.com/jwks"),
     ("oauth-issuer", "https://login.example.com"),
     ("oauth-audience", "laminarmq"),

@@ -182,23 +182,7 @@ pub(super) fn parse_users(text: &str) -> Result<BTreeSet<String>, String> {
     Ok(names.into_iter().collect())
 }
 
-/// A list that names `admin` is the consent that a token or a certificate of that name needs.
-pub(super) fn set_super_users(
-    config: &mut laminarmq_broker::SecurityConfig,
-    users: BTreeSet<String>,
-) {
-    config.external_admin = users.contains("admin");
-    config.super_users = users;
-}
-
-/// `None` for the default, which no list expresses.
-pub(super) fn super_users(config: &laminarmq_broker::SecurityConfig) -> Option<String> {
-    let default = laminarmq_broker::SecurityConfig::default();
-    let is_set = config.external_admin || config.super_users != default.super_users;
-    is_set.then(|| write_users(&config.super_users))
-}
-
-fn write_users(users: &BTreeSet<String>) -> String {
+pub(super) fn write_users(users: &BTreeSet<String>) -> String {
     let all: Vec<_> = users.iter().map(|name| format!("{USER}{name}")).collect();
     all.join(";")
 }

@@ -280,9 +280,15 @@ pub(crate) static SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "super-users",
-        help: "Users to whom ACLs do not apply, however they log in; unset: admin, only with its password",
-        kind: Kind::Users(|s, users| security::set_super_users(&mut s.broker.security, users)),
-        get: |s| security::super_users(&s.broker.security),
+        help: "Users to whom ACLs do not apply",
+        kind: Kind::Users(|s, users| s.broker.security.super_users = users),
+        get: |s| Some(security::write_users(&s.broker.security.super_users)),
+    },
+    Setting {
+        name: "external-admin",
+        help: "Let a token or a certificate with the name admin log in as that user",
+        kind: Kind::Switch(|s, on| s.broker.security.external_admin = on),
+        get: |s| Some(s.broker.security.external_admin.to_string()),
     },
     Setting {
         name: "acl-mode",

@@ -176,7 +176,17 @@ async fn change_acls(
     let known = owned.of_kind("acl").chain(&listed);
     let removed = BTreeSet::from_iter(known.filter(|key| !kept.contains(*key)));
     owned.remove(&Vec::from_iter(removed)).await?;
-    omission("an ACL", created)
+    let mut remarks = omission("an ACL", created)?;
+    remarks.extend(note_on_revoked(&old_rights));
+    Ok(remarks)
+}
+
+fn note_on_revoked(rights: &[Acl]) -> Option<Remark> {
+    let first = rights.first()?.text();
+    Some(Remark::note(format!(
+        "deleted rights in the target that the source has revoked, such as the ACL to {first}; if an application of the target needs \
+         one, give it a right that the source lacks with `laminarmq acl create`"
+    )))
 }
 
 fn note_on_moved(acls: &Acls, wanted: &BTreeSet<Acl>) -> Option<Remark> {

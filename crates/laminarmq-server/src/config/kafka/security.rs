@@ -6,6 +6,7 @@ use super::given::{Given, Value};
 use super::listeners::Listeners;
 use super::translation::Translation;
 use super::users;
+use crate::config::security::parse_users;
 
 const AUTHORIZERS: [&str; 3] = [
     "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -92,7 +93,13 @@ fn enforce_acls(authorizer: &Value, given: &Given, out: &mut Translation) {
     out.set("acl-mode", "enforce", authorizer);
     // Kafka has no super user by default, not even `admin`.
     match given.get("super.users") {
-        Some(users) => out.set("super-users", &users.text, users),
+        Some(users) => {
+            out.set("super-users", &users.text, users);
+            // In Kafka, the name stands for every kind of login.
+            if parse_users(&users.text).is_ok_and(|names| names.contains("admin")) {
+                out.set("external-admin", "true", users);
+            }
+        }
         None => out.set("super-users", "", authorizer),
     }
 }

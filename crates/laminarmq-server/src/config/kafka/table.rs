@@ -256,7 +256,7 @@ pub(crate) static TABLE: &[Row] = &[
         "super.users",
         "super-users",
         Combined,
-        "with an authorizer, which starts without logins if User:ANONYMOUS is among them",
+        "with an authorizer, which starts without logins if User:ANONYMOUS is among them; User:admin implies `external-admin`",
     ),
     needless(
         "zookeeper.* enable.kraft",

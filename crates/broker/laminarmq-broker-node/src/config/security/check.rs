@@ -130,6 +130,11 @@ impl SecurityConfig {
                 "--super-users",
                 Need::Logins,
             ),
+            (
+                self.external_admin && !self.trusts_anonymous(),
+                "--external-admin",
+                Need::Logins,
+            ),
             (self.open_metrics, "--open-metrics", Need::Security),
             (self.open_http, "--open-http", Need::Security),
             (self.open_http, "--open-http", Need::Http),

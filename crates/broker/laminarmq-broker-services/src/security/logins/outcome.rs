@@ -102,8 +102,8 @@ pub(super) fn external_user(config: &SecurityConfig, name: &str) -> Result<Princ
     if name == ADMIN && !config.external_admin {
         return Err(Failure::BuiltIn {
             user: ADMIN,
-            reason: "a token or a certificate does not log in as the built-in user admin; use another name, or make it that \
-                     super user by starting all nodes with User:admin in --super-users",
+            reason: "a token or a certificate does not log in as the built-in user admin; use another name, or allow it \
+                     by starting all nodes with --external-admin",
         });
     }
     if name == ANONYMOUS {

@@ -128,7 +128,7 @@ async fn a_token_does_not_log_in_as_a_built_in_user() {
     let oauth = oauth(file.path().to_str().unwrap());
     let node =
         Secured::start_with(SaslPlaintext, |config| config.security.oauth = Some(oauth)).await;
-    for (user, step) in [("admin", "--super-users"), ("ANONYMOUS", "another name")] {
+    for (user, step) in [("admin", "--external-admin"), ("ANONYMOUS", "another name")] {
         let login = log_in(&node, &token(&signer, user, 600)).await;
         assert!(login.is_err_and(|(_, message)| message.contains(step)));
     }
