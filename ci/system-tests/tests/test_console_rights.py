@@ -65,6 +65,20 @@ def test_a_logout_forgets_the_pages_of_all_tabs(tmp_path):
         has_forgotten(page, "User:guest")
 
 
+@pytest.mark.slow
+def test_a_logout_that_fails_forgets_the_page_too(tmp_path):
+    with cluster(tmp_path, logins=True) as [node], console_of(node.url, "failed-logout") as console:
+        node.call("POST", node.create("salaries"), b"a secret")
+        console.go("topics/salaries")
+        log_in(console)
+        console.sees("a secret")
+        node.kill()
+        console.press("Log out")
+        console.sees("This page cannot be shown")
+        assert "a secret" not in console.page.content()
+        console.errors.clear()
+
+
 def test_users_that_could_not_log_in_or_not_be_replaced(tmp_path):
     with cluster(tmp_path, logins=True) as [node], console_of(node.url, "users") as console:
         console.go("access")

@@ -114,8 +114,9 @@ def test_logins_or_an_explicit_setting_open_all_ports(machines: tuple[Machine, M
 @pytest.mark.slow
 def test_listener_of_kafka_is_explicit(machines: tuple[Machine, Machine]) -> None:
     broker, others = machines
-    broker.serve("--kafka-env", KAFKA_LISTENERS="PLAINTEXT://:9092")
-    others.await_service(STRANGER, (9092,))
+    broker.serve("--kafka-env", "--http", "0.0.0.0:8080", KAFKA_LISTENERS="PLAINTEXT://:9092")
+    others.await_service(PRIVATE, (8080, 9092))
+    assert others.served(STRANGER, (8080, 9092)) == (9092,)
 
 
 @pytest.mark.slow

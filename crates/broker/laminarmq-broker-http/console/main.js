@@ -77,10 +77,13 @@ async function admit() {
 }
 
 async function leave() {
-  // The session may have ended already.
-  await logOut().catch((error) => hasStatus(error, 401) || Promise.reject(error));
-  forgetVisits();
-  forgetUser();
+  try {
+    // The session may have ended already.
+    await logOut().catch((error) => hasStatus(error, 401) || Promise.reject(error));
+  } finally {
+    forgetVisits();
+    forgetUser();
+  }
 }
 
 /** Removes all that the user saw at once, also if the broker does not respond. */

@@ -144,6 +144,28 @@ fn print_remarks(survey: &Survey, found: &Findings, out: &mut Out) -> Result<(),
     Ok(())
 }
 
+fn has_detailed_lines(kind: Kind) -> bool {
+    !matches!(
+        kind,
+        Kind::BrokenLink
+            | Kind::SecondCluster
+            | Kind::Compaction
+            | Kind::ConnectionLimit
+            | Kind::WaitingRequests
+            | Kind::Clock
+            | Kind::Certificate
+            | Kind::FullDisk
+            | Kind::LostRecords
+            | Kind::FullShare
+            | Kind::TooFewReplicas
+            | Kind::Queue
+            | Kind::Mirror
+            | Kind::TieredStorage
+            | Kind::Backup
+            | Kind::Hidden
+    )
+}
+
 fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<(), Failure> {
     if found.is_healthy() {
         let nodes = human::plural(seen.nodes.len() as u64, "node");
@@ -166,26 +188,7 @@ fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<()
         out.line(format_args!("  node {node} is down: {reason}"))?;
     }
     for problem in found.problems() {
-        // The other kinds are printed in more detail.
-        if matches!(
-            problem.kind,
-            Kind::BrokenLink
-                | Kind::SecondCluster
-                | Kind::Compaction
-                | Kind::ConnectionLimit
-                | Kind::WaitingRequests
-                | Kind::Clock
-                | Kind::Certificate
-                | Kind::FullDisk
-                | Kind::LostRecords
-                | Kind::FullShare
-                | Kind::TooFewReplicas
-                | Kind::Queue
-                | Kind::Mirror
-                | Kind::TieredStorage
-                | Kind::Backup
-                | Kind::Hidden
-        ) {
+        if !has_detailed_lines(problem.kind) {
             out.line(format_args!("  {} {}", problem.summary, problem.next_step))?;
         }
     }

@@ -268,7 +268,7 @@ impl ClientError {
                 reason: Disconnect::AtOnce(_),
                 ..
             } => String::from(
-                "check the log of the broker; to serve a public address, it needs --secure or --security plaintext",
+                "check the log of the broker; to serve a public address, it needs --secure or --security plaintext, or --open-network if it is secured",
             ),
             Self::Lost { .. } => String::from("check the log of the broker, then try again"),
             Self::Withheld { .. } => String::from(STORAGE_HINT),

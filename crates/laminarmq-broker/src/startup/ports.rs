@@ -61,7 +61,7 @@ impl Ports {
                 None => (own, "--cluster"),
             };
             let port = Port::reserve(address, setting, patience).await?;
-            Ok(Some(port.behind(gate_unless(config.is_open_to_everyone()))))
+            Ok(Some(port.behind(gate_unless(config.is_node_port_public()))))
         };
         let (kafka, http, peers) = tokio::join!(kafka, http, peers);
         Ok(Self {

@@ -386,6 +386,12 @@ pub(crate) static SETTINGS: &[Setting] = &[
         get: |s| Some(s.broker.security.open_network.to_string()),
     },
     Setting {
+        name: "open-listeners",
+        help: "Like `open-network`, except for the HTTP port; a listener in Kafka's settings implies it",
+        kind: Kind::Switch(|s, on| s.broker.security.open_listeners = on),
+        get: |s| Some(s.broker.security.open_listeners.to_string()),
+    },
+    Setting {
         name: "end-logins",
         help: "Confirm that this start turns off logins that the last start required",
         kind: Kind::Switch(|s, on| s.broker.security.end_logins = on),

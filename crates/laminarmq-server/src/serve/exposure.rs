@@ -72,7 +72,7 @@ pub(super) fn warn(settings: &ServeSettings, broker: &Running) {
     }
     about_http(config, broker);
     if let Some(address) = open_node_port(config, broker).filter(|_| !config.is_secured()) {
-        let audience = Audience::new(config.is_open_to_everyone());
+        let audience = Audience::new(config.is_node_port_public());
         warn!(
             %address,
             "the port for other nodes is open to {audience}: anyone who can connect can read everything and remove nodes; \

@@ -150,6 +150,8 @@ pub struct SecurityConfig {
     /// Whether ports without logins serve public addresses too, as they do if `protocol` is plaintext. Unlike that, it
     /// does not open a data directory that was secured.
     pub open_network: bool,
+    /// The same for all ports but that of HTTP, of which Kafka's listeners say nothing.
+    pub open_listeners: bool,
     /// Whether the broker starts although a listener of its data directory loses its logins.
     pub end_logins: bool,
     /// The file of the audit log. `None`: one in the data directory, if a listener has logins.
@@ -184,6 +186,7 @@ impl Default for SecurityConfig {
             open_metrics: false,
             open_http: false,
             open_network: false,
+            open_listeners: false,
             end_logins: false,
             audit_log: None,
             join_token_file: None,

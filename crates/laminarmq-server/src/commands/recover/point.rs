@@ -97,6 +97,9 @@ async fn restore(
             out.line(
                 "nothing expires or is compacted until you run `laminarmq backup resume-expiry`",
             )?;
+            if Report::of(&plan).security_flags.is_some() {
+                out.line("users and ACLs are those of the point; repeat later removals and changes of passwords")?;
+            }
         }
         Report::of(&plan).json(target, true)
     } else {

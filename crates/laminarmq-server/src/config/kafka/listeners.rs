@@ -117,11 +117,17 @@ impl<'a> Listeners<'a> {
     }
 
     /// A listener without SASL serves every address, as it does in Kafka.
-    pub(super) fn open_network(&self, out: &mut Translation) {
+    pub(super) fn open(&self, given: &Given, out: &mut Translation) {
+        // Without `listeners`, only the advertised address says for whom it is meant.
+        let is_local = |it: &Listener| match given.get("listeners") {
+            Some(_) => it.listen.is_loopback(),
+            None => it.address_for_others().is_loopback(),
+        };
+        let is_open = |it: &Listener| !it.protocol.has_sasl() && !is_local(it);
         if let Some(from) = self.listen_from
-            && self.any(|protocol| !protocol.has_sasl())
+            && self.for_clients.iter().any(is_open)
         {
-            out.set("open-network", "true", from);
+            out.set("open-listeners", "true", from);
         }
     }
 

@@ -59,7 +59,7 @@ fn combine(
     let size = nodes::translate(given, &listeners, is_own, out)?;
     listeners.translate(size, out);
     if !is_own("listen") {
-        listeners.open_network(out);
+        listeners.open(given, out);
     }
     security::translate(given, &listeners, is_own, out)
 }

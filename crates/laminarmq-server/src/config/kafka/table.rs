@@ -1,5 +1,7 @@
 //! What becomes of each of Kafka's settings. The translation, `config show` and `docs/reference/kafka-properties.md` come from this table.
 
+use laminarmq_cli::values::suggest;
+
 use crate::config::critical::is_critical;
 use Conversion::{
     BatchSize, Combined, FirstDirectory, Limit, NoneIfOff, Same, SegmentAge, Time, TopicDefault,
@@ -453,7 +455,9 @@ pub(crate) fn row_of(name: &str) -> &'static Row {
         .iter()
         .find(|row| row.names.split(' ').any(|pattern| matches(pattern, name)));
     let row = found.expect("the last row matches all");
-    if matches!(row.treatment, Treatment::Unknown) && is_critical(name) {
+    // The listeners decide whether clients log in.
+    let is_listeners = || suggest::edits(name, "listeners", 2).is_some();
+    if matches!(row.treatment, Treatment::Unknown) && (is_critical(name) || is_listeners()) {
         &MISSPELT
     } else {
         row

@@ -46,7 +46,7 @@ impl BrokerConfig {
         // A secured broker needs `NAME=plaintext` just to keep a listener. Securing a broker must not open that listener further.
         let is_opened = !self.is_secured() && self.security.listener_protocols.contains_key(name);
         is_opened
-            || self.is_open_to_everyone()
+            || self.is_node_port_public()
             || self.has_logins_with(self.security.protocol_of(name))
     }
 
@@ -56,9 +56,13 @@ impl BrokerConfig {
         self.is_open_to_everyone() || (self.has_logins() && !self.security.open_http)
     }
 
-    /// Whether the HTTP port and the port for nodes serve public addresses while they require no login.
+    /// Whether the port for nodes serves public addresses while it requires no key. The listeners then do too.
     #[doc(hidden)]
-    pub fn is_open_to_everyone(&self) -> bool {
+    pub fn is_node_port_public(&self) -> bool {
+        self.is_open_to_everyone() || self.security.open_listeners
+    }
+
+    fn is_open_to_everyone(&self) -> bool {
         self.security.open_network || self.security.protocol == Some(SecurityProtocol::Plaintext)
     }
 
