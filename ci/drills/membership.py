@@ -68,16 +68,6 @@ class Cluster:
             return False
         return True
 
-    def begins_replication(self, topic):
-        """For the same reason, it may find too few nodes."""
-        try:
-            self.run("topic", "alter-replication", topic, "-r", 3, "--no-wait")
-        except Failed as failure:
-            if "replicas need as many nodes" not in str(failure):
-                raise
-            return False
-        return True
-
     def health(self):
         return json.loads(common.run(self.brokers(), "cluster", "health", "--json", status=None).splitlines()[0])
 
@@ -164,8 +154,7 @@ def grow_and_shrink(cluster, pauses):
     clients = [writers.Java(cluster.brokers()), writers.Librdkafka(cluster.brokers())]
 
     cluster.add(2, 3)
-    for topic in topics:
-        common.eventually(f"three replicas of {topic}", lambda topic=topic: cluster.begins_replication(topic))
+    cluster.run("topic", "alter-replication", *topics, "-r", 3, "--no-wait")
     settle("from one replica")
     cluster.add(4, 5)
     settle()

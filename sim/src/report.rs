@@ -266,6 +266,8 @@ counts! {
     kills: "killed processes",
     /// Times that the other nodes took a node for down, because its connections were reset.
     resets: "connection resets",
+    /// Appends that a send queue has dropped, because it was full or had them already.
+    overflows: "appends dropped by a send queue",
     /// Failed syncs.
     failed_syncs: "failed syncs",
     /// Unsynced sectors, lengths and names that a power loss removed.
@@ -473,6 +475,7 @@ impl Counts {
                 (self.offset_checks, "offset checks"),
             ]),
             Scenario::WrongClocks => absent(&[(self.wrong_clocks, "wrong clocks")]),
+            Scenario::FullLinks => absent(&[(self.overflows, "full send queues")]),
             Scenario::GroupJoins => absent(&[(self.granted_partitions, "granted partitions")]),
             Scenario::Scripted(Script::StaleLeader) => {
                 absent(&[(self.views_stale, "reads of a replaced leader")])

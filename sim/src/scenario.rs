@@ -37,6 +37,8 @@ pub enum Scenario {
     Disks,
     /// One to three whole nodes with disks of a few megabytes, which producers and another program fill.
     FullDisks,
+    /// Three whole nodes whose links one topic saturates. That may cause no election, and a node that fails then must be replaced.
+    FullLinks,
     /// As [`Self::Membership`], with more partitions, small and large batches, and a check of each log after each crash.
     Journal,
     /// Whole nodes with transactional producers. A quarter of the seeds each has the faults of [`Self::Nodes`] and of
@@ -80,6 +82,7 @@ const SCENARIOS: &[(Scenario, &str)] = &[
     (Scenario::Corruption, "corruption"),
     (Scenario::Disks, "disks"),
     (Scenario::FullDisks, "full-disks"),
+    (Scenario::FullLinks, "full-links"),
     (Scenario::Journal, "journal"),
     (Scenario::JournalSyncs, "journal-syncs"),
     (Scenario::Transactions, "transactions"),
@@ -423,6 +426,7 @@ fn run_scenario(options: &Options) -> Ended {
         }
         Scenario::Groups => nodes(with_some_bad_disks(with_faults_for(45_000))),
         Scenario::GroupJoins => nodes(with_faults_for(1)),
+        Scenario::FullLinks => nodes(with_faults_for(20_000)),
         Scenario::Journal => nodes(with_faults_for(25_000)),
         Scenario::JournalSyncs => at_every_sync(&with_faults_for(7_000), nodes),
     }

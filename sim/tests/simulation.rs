@@ -158,6 +158,11 @@ fn transactions_are_atomic_isolated_and_end() {
 }
 
 #[test]
+fn full_links_cause_no_election_and_hide_no_failure() {
+    assert_passes(plain(Scenario::FullLinks), 20);
+}
+
+#[test]
 fn restores_reuse_no_identity_and_commit_nothing_that_was_aborted() {
     assert_passes(plain(Scenario::Restores), 12);
 }

@@ -94,8 +94,7 @@ QUICK = {("paused-producers", "large", "128MiB"), ("paused-consumers", "small", 
 
 
 def produce(node, size):
-    # A link that is saturated may count as broken, and the leadership then moves.
-    eventually("a leader", lambda: any(wire.Connection(it, None).produce("ours", batch(size)) == 0 for it in node.cluster))
+    assert wire.Connection(node, None).produce("ours", batch(size)) == 0
 
 
 def consume(node, size):
@@ -142,7 +141,6 @@ def prepared_node(directory, memory, has_replicas):
     flags = ["--memory", memory, "--topic-defaults", "max.message.bytes=4MiB,flush=os"]
     with cluster(directory, 3 if has_replicas else 1, flags, prepare=slow_down_last if has_replicas else None) as nodes:
         node = nodes[0]
-        node.cluster = nodes
         queue = {"queue.enable": "true"}
         topics = {"theirs": ([1], {}), "ours": ([1, 2, 3] if has_replicas else [1], {}), "their-jobs": ([1], queue)}
         for size in SIZES.values():

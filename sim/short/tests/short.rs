@@ -34,6 +34,11 @@ fn full_disks() {
 }
 
 #[test]
+fn full_links() {
+    assert_passes(Scenario::FullLinks);
+}
+
+#[test]
 fn journal() {
     assert_passes(Scenario::Journal);
 }

@@ -319,7 +319,7 @@ impl World {
         if self.has_suspects() {
             return Some("a log is corrupt".to_owned());
         }
-        if let Some(reason) = self.full_disk() {
+        if let Some(reason) = self.full_disk().or_else(|| self.unfinished_load()) {
             return Some(reason);
         }
         if !self.are_clients_done() {

@@ -24,6 +24,7 @@ use super::backup::{Compaction, Process};
 use super::consumers::ConsumerCall;
 use super::forwarding::Body;
 use super::groups::GroupCall;
+use super::links::Item;
 use super::mirrors::{MirrorCall, ShareCall};
 use super::producer_ids::ProducerIds;
 use super::queues::{QueueAppend, QueueCall};
@@ -250,7 +251,7 @@ impl World {
         self.coordinate_transactions(id, transactions::Coordinator::tick);
         if ticks.is_multiple_of(HEARTBEAT_TICKS.into()) {
             for to in self.others(id) {
-                self.send(id, to, || Event::Heartbeat { from: id, to });
+                self.send_item(id, to, &Item::Alive);
             }
         }
         self.check_free_space(id, ticks);
@@ -369,7 +370,7 @@ impl World {
                         .nodes
                         .contains_key(&to)
                 {
-                    self.send(id, to, || Event::Deliver(Box::new(envelope.clone())));
+                    self.send_item(id, to, &Item::Message(envelope));
                 }
             }
             Output::Command {

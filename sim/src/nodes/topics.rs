@@ -15,6 +15,7 @@ use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal
 
 use super::backup::KEYS;
 use super::engine::{AppendCall, ReadCall};
+use super::full_links::{LOAD, LOAD_PARTITIONS};
 use super::mirrors::{MIRRORED, MIRRORED_PARTITIONS};
 use super::transactions::{OUTPUT_PARTITIONS, OUTPUTS};
 use super::world::{Changes, DAY_MS, Event, START_MS, World, number};
@@ -141,6 +142,7 @@ impl World {
             TOPIC => self.topics.partitions.len(),
             OUTPUTS => OUTPUT_PARTITIONS,
             MIRRORED => MIRRORED_PARTITIONS,
+            LOAD => LOAD_PARTITIONS,
             _ => 1,
         }
     }
@@ -156,6 +158,11 @@ impl World {
         };
         let of_full_disks = self.full_disks.as_ref().filter(|_| topic == TOPIC);
         let segment_bytes = of_full_disks.map_or(segment_bytes, |it| it.segment_bytes);
+        let segment_bytes = if topic == LOAD {
+            1 << 20
+        } else {
+            segment_bytes
+        };
         let mut configs = BTreeMap::from([
             ("segment.bytes".to_owned(), segment_bytes.to_string()),
             ("retention.ms".to_owned(), retention.to_string()),
@@ -178,6 +185,7 @@ impl World {
             .chain(self.topics_for_tiers())
             .chain(self.queues.topics())
             .chain(self.mirrors.topic())
+            .chain(self.links.is_some().then_some(LOAD))
     }
 
     fn next_command(&mut self, id: NodeId) -> Option<Command> {
@@ -256,7 +264,11 @@ impl World {
         if self.topics.producers[client].is_done {
             return;
         }
-        let pause = self.random.pick(&[10, 200, 1_500]);
+        // With links, the time until an acknowledgement is checked, and a retry is part of it.
+        let pause = match self.links {
+            Some(_) => 200,
+            None => self.random.pick(&[10, 200, 1_500]),
+        };
         self.within(pause, Event::Produce(client));
         self.send_batch(client, self.topics.batch_sizes);
     }

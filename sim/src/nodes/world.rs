@@ -21,7 +21,9 @@ use super::disks::{Hang, LastHang};
 use super::engine::Engine;
 use super::forwarding::Forwarded;
 use super::full_disks::FullDisks;
+use super::full_links::FullLinks;
 use super::groups::GroupClients;
+use super::links::{LinkEvent, Links};
 use super::mirrors::{MirrorEvent, Mirrors};
 use super::queues::{QueueClients, QueueEvent};
 use super::replication::FollowedReplication;
@@ -76,6 +78,8 @@ pub(super) enum Event {
     Backup(Box<BackupEvent>),
     Restore,
     FreeDisks,
+    Link(LinkEvent),
+    Load,
     Fault,
     CheckSettled,
 }
@@ -158,6 +162,10 @@ pub(super) struct World {
     pub(super) mirrors: Mirrors,
     /// Set in the scenario of full disks.
     pub(super) full_disks: Option<FullDisks>,
+    /// Set in the scenario of full links, like the next.
+    pub(super) full_links: Option<FullLinks>,
+    /// They replace the faulty network for messages and heartbeats.
+    pub(super) links: Option<Links>,
     /// Set in the scenario of restores.
     pub(super) restores: Option<Restores>,
     /// Set in the original cluster of the scenario of backups.
@@ -225,6 +233,7 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
         Scenario::Membership => world.replication = Some(FollowedReplication::default()),
         Scenario::Restores => world.prepare_restores(),
         Scenario::FullDisks => world.prepare_full_disks(plan),
+        Scenario::FullLinks => world.prepare_full_links(),
         Scenario::Queues => world.prepare_queues(),
         Scenario::Backups => world.prepare_backups(plan),
         Scenario::Tiers => world.prepare_tiers(plan),
@@ -247,6 +256,7 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
 fn shape(scenario: Scenario, plan: &Plan, random: &mut Random) -> (Changes, i32) {
     match scenario {
         Scenario::Pair => (Changes::Pair, 2),
+        Scenario::FullLinks => (Changes::None, 3),
         Scenario::Backups | Scenario::Tiers if plan.seed.is_multiple_of(5) => {
             (Changes::Redundant, 3)
         }
@@ -319,6 +329,8 @@ impl World {
             queues: QueueClients::default(),
             mirrors: Mirrors::default(),
             full_disks: None,
+            full_links: None,
+            links: None,
             restores: None,
             backups: None,
             agents: None,
@@ -370,6 +382,9 @@ impl World {
             Event::Queue(event) => self.on_queue_event(&event)?,
             Event::Backup(event) => self.on_backup_event(*event)?,
             Event::Mirror(event) => self.on_mirror_event(event)?,
+            Event::Link(event) => self.on_link_event(event),
+            Event::Load => self.load()?,
+            Event::Fault if self.full_links.is_some() => {}
             Event::Fault => self.inject(),
             Event::CheckSettled => {
                 self.end_faults();

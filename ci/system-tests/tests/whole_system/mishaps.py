@@ -4,11 +4,13 @@ import contextlib
 import os
 import signal
 import struct
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import neighbours
 import wire
 
-from whole_system.system import FAST_LINK, SHOP
+from whole_system.system import FAST_LINK, SHOP, Refused
 
 SASL_HANDSHAKE, SASL_AUTHENTICATE = 17, 36
 
@@ -34,6 +36,34 @@ def slow_link(node, _):
     node.link.rate = 100_000
     yield
     node.link.rate = FAST_LINK
+
+
+@contextlib.contextmanager
+def full_links(node, _):
+    """All links have 8 Mbit/s, and a bulk load offers more."""
+    cluster, is_over = node.cluster, threading.Event()
+
+    def load():
+        while not is_over.wait(0.05):
+            with contextlib.suppress(Refused):
+                cluster.call("POST", "topics/bulk/records", bytes(500_000))
+
+    with contextlib.suppress(Refused):
+        cluster.call("POST", "topics", {"name": "bulk", "partitions": 3})
+    for member in cluster.nodes:
+        member.link.rate = 1_000_000
+    with ThreadPoolExecutor(4) as pool:
+        loads = [pool.submit(load) for _ in range(4)]
+        try:
+            # The disks are small, and a round can last for minutes.
+            threading.Timer(15, is_over.set).start()
+            yield
+        finally:
+            is_over.set()
+    for member in cluster.nodes:
+        member.link.rate = FAST_LINK
+    for finished in loads:
+        finished.result()
 
 
 @contextlib.contextmanager

@@ -23,6 +23,7 @@ mod doubtful_time;
 pub mod envelope;
 mod import;
 mod in_sync;
+pub mod link;
 mod log_size;
 mod output;
 mod partition;

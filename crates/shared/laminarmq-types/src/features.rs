@@ -110,6 +110,8 @@ pub enum Feature {
     ReadPositions,
     /// Logouts in the metadata.
     StoredLogouts,
+    /// Frames between nodes that are sent in slices.
+    SlicedFrames,
 }
 
 impl Feature {
@@ -152,7 +154,10 @@ impl Feature {
             Self::CursorEpochs | Self::Standby | Self::TierSlices | Self::FreeIds => {
                 FeatureLevel(25)
             }
-            Self::FollowedDefaults | Self::ReadPositions | Self::StoredLogouts => FeatureLevel(26),
+            Self::FollowedDefaults
+            | Self::ReadPositions
+            | Self::StoredLogouts
+            | Self::SlicedFrames => FeatureLevel(26),
         }
     }
 }

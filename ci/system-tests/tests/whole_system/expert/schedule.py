@@ -11,7 +11,7 @@ CLUSTER_ACTIONS = ["move", "add_node", "replace_disk"]
 # A restored cluster has no standby, so this is only in the last round.
 LAST_ACTION = "restore_cluster"
 MISHAPS = ["kill", "freeze", "slow_clients", "wrong_clock", "full_disk", "store_away"]
-CLUSTER_MISHAPS = ["slow_link", "store_away_for_one"]
+CLUSTER_MISHAPS = ["slow_link", "full_links", "store_away_for_one"]
 
 
 class Round(schedule.Round):

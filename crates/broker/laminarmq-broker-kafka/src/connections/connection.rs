@@ -2,6 +2,7 @@
 //! the same order.
 //!
 //! - At most `requests_in_flight` requests are pending. At the limit, no more are read.
+//! - Produce requests are read only as fast as they are acknowledged.
 //! - A request holds its memory until it has run, and a batch until it is in the log.
 //! - A request that must wait for its quota is not read before its turn.
 //! - An invalid request closes its connection, after the responses to earlier requests were written.
@@ -12,6 +13,7 @@ use super::login::LoginEnd;
 use super::login::pending::Established;
 use super::login::session::Session;
 use super::outgoing::Received;
+use super::pacing::Pacing;
 use super::writer::{self, Queued, Work, WriteError};
 use crate::handlers::{
     self, Answer, FrameMemory, HeaderCheck, Peer, ShareConnection, Started, forwarding,
@@ -173,6 +175,7 @@ async fn read_requests(
     let account = peer.accounts.requests.clone();
     let frames = FrameReader::new(socket, limits.frame_bytes, limits.idle, account);
     let mut frames = frames.counting(Arc::clone(&peer.activity));
+    let mut pacing = Pacing::new();
     let mut stopping = context.stopping.clone();
     let mut end = pin!(async {
         tokio::select! {
@@ -193,6 +196,7 @@ async fn read_requests(
         }
         let arrived = context.metrics.now();
         while let Some(frame) = next {
+            let bytes = frame.bytes.len();
             let (api, work) = match &mut session {
                 Some(session) if session.takes(&frame.bytes)? => {
                     let (api, response) =
@@ -212,6 +216,13 @@ async fn read_requests(
             session.as_mut().map_or(Ok(()), Session::check)?;
             if has_large_response {
                 peer.accounts.responses.wait_below_limit().await;
+            }
+            if pacing.count(api, bytes) {
+                tokio::select! {
+                    biased;
+                    () = pacing.wait(context, &queue) => {}
+                    end = &mut end => return end,
+                }
             }
             next = if throttles::is_on(context) {
                 None

@@ -7,6 +7,7 @@ pub mod frame;
 mod listener;
 pub mod login;
 mod outgoing;
+mod pacing;
 mod places;
 mod send_file;
 mod writer;

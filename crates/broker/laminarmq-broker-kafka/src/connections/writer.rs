@@ -18,6 +18,7 @@ use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 use tokio::io::AsyncWrite;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -35,6 +36,8 @@ pub(super) enum Work {
     Other(Box<Started>),
     /// A request with a short response that starts once this is confirmed; see [`Outgoing::probe`].
     Probe(oneshot::Sender<()>),
+    /// No request. It gets the time at which the earlier ones have their responses; see [`super::pacing`].
+    Mark(oneshot::Sender<Duration>),
 }
 
 impl Work {
@@ -107,6 +110,10 @@ pub(super) async fn run<W: AsyncWrite + SendFile + Unpin>(
                 // Boxed, so that other connections do not hold its state.
                 Box::pin(out.probe()).await?;
                 let _ = confirm.send(());
+                continue;
+            }
+            Work::Mark(confirm) => {
+                let _ = confirm.send(context.env.monotonic());
                 continue;
             }
             Work::SingleProduce(started) => {

@@ -4,7 +4,7 @@
 //!   run late.
 //! - A node that is alone has no elections, so its ticks are rare unless a transaction or a repair needs them.
 //! - A node sends a heartbeat to every other node at the heartbeat interval, as long as each of its shards
-//!   processes its ticks. This one heartbeat covers all quiesced (idle) groups.
+//!   processes ticks, however late. This one heartbeat covers all quiesced (idle) groups.
 //! - A node is unreachable if no heartbeat was received from it for `NODE_TIMEOUT_TICKS`. Each tick carries the
 //!   unreachable nodes, and the shards unquiesce the groups that have a replica there.
 
@@ -23,6 +23,7 @@ pub async fn run(cluster: Cluster, router: Arc<Router>) {
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut sent = vec![0; router.shard_count()];
+    let mut seen = sent.clone();
     loop {
         ticks.tick().await;
         if cluster.is_alone() && !liveness.take_demand() {
@@ -30,8 +31,9 @@ pub async fn run(cluster: Cluster, router: Arc<Router>) {
             // The shards get the time to process this tick before the next decision.
             ticks.reset();
         }
-        let all_keep_up = liveness.all_keep_up(&sent);
         let now = liveness.advance();
+        let has_heartbeat = now.is_multiple_of(HEARTBEAT_TICKS.into())
+            && liveness.all_make_progress(&sent, &mut seen);
         let unreachable = liveness.unreachable_nodes();
         for (shard, sent) in sent.iter_mut().enumerate() {
             if let Ok(place) = router.try_reserve(shard) {
@@ -41,7 +43,7 @@ pub async fn run(cluster: Cluster, router: Arc<Router>) {
                 *sent += 1;
             }
         }
-        if all_keep_up && now.is_multiple_of(HEARTBEAT_TICKS.into()) {
+        if has_heartbeat {
             peers.send_heartbeats();
         }
     }

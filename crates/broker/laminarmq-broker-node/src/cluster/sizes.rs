@@ -2,8 +2,11 @@
 
 use super::room::Rooms;
 use super::{Cluster, Rpc};
+use crate::base::env::pause;
 use crate::base::routing::Router;
-use crate::limits::{BOOTSTRAP_REPLY_WAIT, PARTITIONS_MAX, PEER_CALL_BYTES_MAX};
+use crate::limits::{
+    BOOTSTRAP_REPLY_WAIT, FIRST_HEARTBEAT_WAIT_MAX, PARTITIONS_MAX, PEER_CALL_BYTES_MAX, TICK,
+};
 use bytes::{Buf, Bytes};
 use laminarmq_replica::GroupId;
 use std::collections::BTreeMap;
@@ -43,8 +46,9 @@ pub(super) fn answer(router: &Router, rooms: &Rooms) -> Bytes {
 }
 
 impl Cluster {
-    /// Nodes that do not respond soon are left out.
+    /// Nodes that do not respond soon are left out. Each plan of moves begins here, so it waits for nodes that have just joined.
     pub async fn replica_sizes(&self, router: &Router) -> ReplicaSizes {
+        let _ = timeout(FIRST_HEARTBEAT_WAIT_MAX, self.await_first_heartbeats()).await;
         let mut asking = JoinSet::new();
         let unreachable = self.liveness.unreachable_nodes();
         for node in self.others().filter(|it| !unreachable.contains(it)) {
@@ -74,5 +78,11 @@ impl Cluster {
             }
         }
         sizes
+    }
+
+    async fn await_first_heartbeats(&self) {
+        while self.liveness.awaits_first_heartbeat() {
+            pause(TICK).await;
+        }
     }
 }

@@ -105,6 +105,9 @@ pub const PEER_BACKOFF_MIN: Duration = Duration::from_millis(50);
 /// Maximum of that delay. Half of each delay is random.
 pub const PEER_BACKOFF_MAX: Duration = Duration::from_secs(1);
 
+/// Maximum time that a plan of moves waits for nodes that have just joined.
+pub(crate) const FIRST_HEARTBEAT_WAIT_MAX: Duration = Duration::from_secs(5);
+
 /// Time without an attempt to connect after which a node of another cluster is forgotten.
 pub(crate) const STRANGER_SILENCE_MAX: Duration = Duration::from_secs(10);
 

@@ -51,6 +51,12 @@ pub const FETCH_WAIT_MAX: Duration = Duration::from_secs(60);
 /// Maximum time that a produce request waits for acknowledgement by the replicas.
 pub const PRODUCE_WAIT_MAX: Duration = Duration::from_secs(120);
 
+/// A connection has about as many bytes of produce requests in progress as were acknowledged in this time.
+pub const PRODUCE_WINDOW_PERIOD: Duration = Duration::from_secs(1);
+
+/// Minimum of those bytes. The request that reaches it may have any size.
+pub const PRODUCE_WINDOW_BYTES_MIN: usize = 1 << 20;
+
 /// Maximum time that a request waits for a change of topics.
 pub const CHANGE_WAIT_MAX: Duration = Duration::from_secs(300);
 

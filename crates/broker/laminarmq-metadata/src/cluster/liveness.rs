@@ -6,13 +6,23 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
+/// A node that has joined usually sends its first heartbeat within this time.
+const FIRST_HEARTBEAT_TICKS: u64 = 50;
+
+#[derive(Debug)]
+struct Heard {
+    /// The tick at which this node learned of the other one.
+    added: u64,
+    /// The tick of its last heartbeat; `added` before the first one.
+    last: AtomicU64,
+}
+
 /// See the module's documentation.
 #[derive(Debug)]
 pub struct NodeLiveness {
     /// Ticks since the broker started.
     now: AtomicU64,
-    /// The tick of the last heartbeat from each other node.
-    heartbeats: RwLock<BTreeMap<NodeId, AtomicU64>>,
+    heartbeats: RwLock<BTreeMap<NodeId, Heard>>,
     /// Number of ticks that each shard has processed.
     processed: [AtomicU64; SHARDS_MAX],
     /// See [`Self::take_demand`].
@@ -37,16 +47,15 @@ impl NodeLiveness {
             .heartbeats
             .write()
             .unwrap_or_else(PoisonError::into_inner);
-        let last = |node| {
-            (
-                node,
-                all.remove(&node).unwrap_or(AtomicU64::new(self.ticks())),
-            )
+        let added = self.ticks();
+        let heard = |node| {
+            let last = AtomicU64::new(added);
+            (node, all.remove(&node).unwrap_or(Heard { added, last }))
         };
-        *all = nodes.into_iter().map(last).collect();
+        *all = nodes.into_iter().map(heard).collect();
     }
 
-    fn heartbeats(&self) -> RwLockReadGuard<'_, BTreeMap<NodeId, AtomicU64>> {
+    fn heartbeats(&self) -> RwLockReadGuard<'_, BTreeMap<NodeId, Heard>> {
         self.heartbeats
             .read()
             .unwrap_or_else(PoisonError::into_inner)
@@ -54,7 +63,7 @@ impl NodeLiveness {
 
     /// Records a heartbeat from another node.
     pub fn record_heartbeat(&self, node: NodeId) {
-        if let Some(last) = self.heartbeats().get(&node) {
+        if let Some(Heard { last, .. }) = self.heartbeats().get(&node) {
             last.store(self.now.load(Ordering::Relaxed), Ordering::Relaxed);
         }
     }
@@ -91,19 +100,28 @@ impl NodeLiveness {
             now.saturating_sub(last.load(Ordering::Relaxed)) >= u64::from(NODE_TIMEOUT_TICKS)
         };
         let all = self.heartbeats();
-        let unreachable = all.iter().filter(|(_, last)| is_unreachable(last));
+        let unreachable = all.iter().filter(|(_, it)| is_unreachable(&it.last));
         unreachable.map(|(node, _)| *node).collect()
     }
 
-    /// Whether each shard has processed all ticks that were sent to it.
-    pub fn all_keep_up(&self, sent: &[u64]) -> bool {
-        let processed = self
-            .processed
-            .iter()
-            .map(|processed| processed.load(Ordering::Relaxed));
-        sent.iter()
-            .zip(processed)
-            .all(|(sent, processed)| *sent == processed)
+    /// Whether a node that has just joined or started has not sent a heartbeat yet. It is too early to call that one down.
+    pub fn awaits_first_heartbeat(&self) -> bool {
+        let now = self.ticks();
+        self.heartbeats().values().any(|it| {
+            it.last.load(Ordering::Relaxed) == it.added && now < it.added + FIRST_HEARTBEAT_TICKS
+        })
+    }
+
+    /// Whether each shard has processed all ticks that were `sent` to it, or any since the last call, whose counts are in `seen`.
+    /// So a shard that is only busy counts as working.
+    pub fn all_make_progress(&self, sent: &[u64], seen: &mut [u64]) -> bool {
+        let mut all = true;
+        for ((processed, sent), seen) in self.processed.iter().zip(sent).zip(seen) {
+            let processed = processed.load(Ordering::Relaxed);
+            all &= processed == *sent || processed > *seen;
+            *seen = processed;
+        }
+        all
     }
 }
 
@@ -135,16 +153,31 @@ mod tests {
     }
 
     #[test]
-    fn stalled_shard_stops_node_heartbeats() {
+    fn new_node_is_awaited_until_its_first_heartbeat_or_a_timeout() {
+        let [one, two, three] = [1, 2, 3].map(|number| NodeId::new(number).expect("positive"));
+        let liveness = NodeLiveness::new(one, [two]);
+        liveness.advance();
+        assert!(liveness.awaits_first_heartbeat());
+        liveness.record_heartbeat(two);
+        assert!(!liveness.awaits_first_heartbeat());
+        liveness.set_others([two, three]);
+        for _ in 0..FIRST_HEARTBEAT_TICKS {
+            assert!(liveness.awaits_first_heartbeat());
+            liveness.advance();
+        }
+        assert!(!liveness.awaits_first_heartbeat());
+    }
+
+    #[test]
+    fn stalled_shard_stops_node_heartbeats_and_a_busy_one_does_not() {
         let liveness = NodeLiveness::new(NodeId::new(1).expect("positive"), []);
-        assert!(liveness.all_keep_up(&[0, 0]));
-        assert!(!liveness.all_keep_up(&[1, 1]));
+        let mut seen = [0, 0];
+        assert!(liveness.all_make_progress(&[0, 0], &mut seen));
         liveness.record_tick(0);
-        assert!(!liveness.all_keep_up(&[1, 1]));
+        assert!(!liveness.all_make_progress(&[1, 1], &mut seen));
+        // The second shard is behind, but works. The first was not sent a further tick, because its queue was full.
         liveness.record_tick(1);
-        assert!(liveness.all_keep_up(&[1, 1]));
-        // A shard whose queue was full was not sent the tick.
-        liveness.record_tick(0);
-        assert!(liveness.all_keep_up(&[2, 1]));
+        assert!(liveness.all_make_progress(&[1, 5], &mut seen));
+        assert!(!liveness.all_make_progress(&[1, 7], &mut seen));
     }
 }

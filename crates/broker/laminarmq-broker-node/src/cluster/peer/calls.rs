@@ -51,6 +51,12 @@ pub(super) struct Call {
     pub(super) bytes: Bytes,
 }
 
+impl AsRef<[u8]> for Call {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
 impl Call {
     pub(super) fn encode(&self, out: &mut GatherWriter) {
         out.u64(self.id);

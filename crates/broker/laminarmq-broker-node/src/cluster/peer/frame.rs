@@ -35,6 +35,7 @@ pub enum FrameKind {
     Ping = 7,
     Pong = 8,
     Alive = 9,
+    Slice = 10,
 }
 
 impl FrameKind {
@@ -49,6 +50,7 @@ impl FrameKind {
             7 => Self::Ping,
             8 => Self::Pong,
             9 => Self::Alive,
+            10 => Self::Slice,
             _ => return None,
         })
     }

@@ -1,6 +1,6 @@
 //! Handles a connection from another node: delivers messages to the inbox, executes calls, and responds to pings.
 //!
-//! - One frame at a time is in memory, plus the calls in progress, whose bytes are bounded.
+//! - One frame at a time is in memory, plus one that arrives in slices, and the calls in progress, whose bytes are bounded.
 //! - Messages for a full mailbox wait in a [`Backlog`], so that one slow shard delays neither the others nor heartbeats and calls.
 
 use super::backlog::Backlog;
@@ -11,6 +11,7 @@ use super::messages::Envelopes;
 use super::outgoing::{LinkError, write};
 use super::sessions::LastFrame;
 use super::shared::PeerLimits;
+use super::slices::{InvalidSlice, Joiner};
 use super::throttle::Meter;
 use super::{Inbox, NodeId};
 use crate::base::env::{Env, pause};
@@ -33,6 +34,8 @@ pub(super) enum IncomingError {
     Frame(#[from] FrameError),
     #[error("invalid message: {0}")]
     Message(#[from] CodecError),
+    #[error(transparent)]
+    Slice(#[from] InvalidSlice),
     #[error("invalid call")]
     Call,
     #[error("unexpected frame: {0:?}")]
@@ -80,6 +83,7 @@ impl Incoming {
         back: mpsc::Sender<Back>,
     ) -> Result<(), IncomingError> {
         let mut executor = CallExecutor::new(self, back.clone());
+        let mut joiner = Joiner::default();
         let mut backlog = Backlog::new(
             self.from,
             &*self.inbox,
@@ -93,6 +97,9 @@ impl Incoming {
             self.last_frame.set(self.env.monotonic());
             self.counters.frames_received.add(1);
             self.counters.bytes_received.add(frame.wire_bytes());
+            let Some(frame) = joiner.add(frame)? else {
+                continue;
+            };
             match frame.kind {
                 FrameKind::Messages if self.lane != Lane::Forward => {
                     self.deliver(&mut backlog, Envelopes::of_messages(frame.body, self.lane))
@@ -111,8 +118,8 @@ impl Incoming {
                 FrameKind::Alive if self.lane == Lane::Live && frame.body.is_empty() => {
                     self.inbox.on_heartbeat(self.from);
                 }
-                // If the queue is full, the pong is dropped: the node does not read its responses.
-                FrameKind::Ping if frame.body.is_empty() => drop(back.try_send(Back::Pong)),
+                // The window of the other node needs each pong. If that node reads none, the write times out.
+                FrameKind::Ping if frame.body.is_empty() => drop(back.send(Back::Pong).await),
                 other => return Err(IncomingError::Unexpected(other)),
             }
         }

@@ -11,12 +11,12 @@
 //! - There is one connection per `Lane` to each other node. Catch-up traffic delays neither heartbeats nor new records, and is
 //!   throttled while clients write. Forwarded requests do not delay them either, and have their own limits. The sending node opens
 //!   the connection; messages flow in one direction only.
-//! - `Peers::send_all` never blocks. A message is dropped and counted if there is no connection or its queue is full. The
-//!   [`Inbox`] is notified once that the node is unreachable. Raft sends the message again.
-//! - The messages of a group on one lane arrive in order or not at all. Only heartbeats may be sent before messages that were queued
-//!   earlier.
+//! - `Peers::send_all` never blocks. A message is dropped and counted if there is no connection or its queue is full. Unless
+//!   only its bytes were too many, the [`Inbox`] is notified once that the node is unreachable. Raft sends the message again.
+//! - The appends of a group on one lane arrive in order or not at all. Heartbeats, votes and replies pass them, and wait only behind the
+//!   little that was written; see [`laminarmq_shard::link`].
 //! - Record batches are not copied: they are written from the buffer that holds them, and received into a buffer of
-//!   their own.
+//!   their own. Only the slices of a batch that is large for its link are joined by a copy.
 //! - A connection carries no messages before both ends have verified the cluster id and both node ids. This detects
 //!   configuration mistakes. What authenticates a node is decided by [`super::trust`], before the hello and for as long as the
 //!   connection lasts.
@@ -42,8 +42,10 @@ mod queue;
 pub mod reencode;
 mod sessions;
 mod shared;
+mod slices;
 mod strangers;
 mod throttle;
+mod writer;
 
 #[cfg(test)]
 mod tests;

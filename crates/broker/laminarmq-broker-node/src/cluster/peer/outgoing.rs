@@ -1,29 +1,24 @@
-//! Handles a connection to another node: writes queued messages, and reads pongs and responses.
+//! Handles a connection to another node: its handshake, its writer, and the pongs and responses that it reads.
 
 use super::NodeId;
 use super::calls::{Answer, CALL_OVERHEAD};
 use super::frame::{Frame, FrameError, FrameKind, FrameReader, seal};
 use super::handshake::{HandshakeError, Hello, Identity, Reason};
-use super::messages::Encoder;
-use super::queue::Item;
-use super::shared::{Node, PeerLimits, Plan, Shared};
-use super::throttle::CatchUpThrottle;
+use super::shared::{Node, Plan, Shared};
+use super::writer::{Batch, Pings, Writer};
 use crate::cluster::trust::{Credential, GreetingError};
-use crate::limits::{
-    PEER_CALL_BYTES_MAX, PEER_FINISH_MAX, PEER_HELLO_BYTES_MAX, PEER_HELLO_WAIT_MAX,
-};
+use crate::limits::{PEER_CALL_BYTES_MAX, PEER_HELLO_BYTES_MAX, PEER_HELLO_WAIT_MAX};
 use crate::net::BufList;
 use bytes::Buf;
 use laminarmq_replica::codec::GatherWriter;
 use laminarmq_security::{ReadHalf, Stream, WriteHalf};
 use laminarmq_shard::envelope::Lane;
-use std::future::pending;
+use laminarmq_types::features::{Feature, FeatureLevel};
 use std::io;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch;
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout, timeout_at};
+use tokio::time::timeout;
 
 /// Maximum size of a frame received on a connection that this node opened.
 #[expect(
@@ -139,13 +134,24 @@ impl Outgoing {
         let Self {
             mut reader,
             socket,
+            feature_level,
             credential,
-            ..
         } = self;
-        let unanswered = AtomicU32::new(0);
+        let pings = Pings::new();
+        let writer = Writer {
+            socket,
+            shared,
+            node,
+            lane,
+            pings: &pings,
+            has_slices: FeatureLevel(feature_level).has(Feature::SlicedFrames),
+            batch: Batch::default(),
+        };
         tokio::select! {
-            end = write_all(socket, shared, node, lane, plan, &unanswered) => end,
-            end = read_all(&mut reader, node, lane, &unanswered) => end,
+            // After a pause of this process, the pongs that have arrived count before any timeout.
+            biased;
+            end = read_all(&mut reader, shared, node, lane, &pings) => end,
+            end = writer.run(plan) => end,
             () = shared.us.trust.distrusts(shared.us.node, node.id, credential) => Ok(()),
         }
     }
@@ -153,16 +159,21 @@ impl Outgoing {
 
 async fn read_all(
     reader: &mut FrameReader<ReadHalf>,
+    shared: &Shared,
     node: &Node,
     lane: Lane,
-    unanswered: &AtomicU32,
+    pings: &Pings,
 ) -> Result<(), LinkError> {
     loop {
         // No timeout here: pings detect an unresponsive node.
         let frame = reader.next(Duration::MAX).await?;
         let frame = frame.ok_or(LinkError::Closed)?;
         match frame.kind {
-            FrameKind::Pong => unanswered.store(0, Ordering::Relaxed),
+            FrameKind::Pong => {
+                if pings.record_pong(shared.env.monotonic()) {
+                    node.lane(lane).queue.wake();
+                }
+            }
             FrameKind::Answer if lane != Lane::Bulk => {
                 let answer = Answer::decode(frame.body);
                 node.lane(lane)
@@ -171,102 +182,6 @@ async fn read_all(
             }
             other => return Err(LinkError::Unexpected(other)),
         }
-    }
-}
-
-async fn write_all(
-    mut socket: WriteHalf,
-    shared: &Shared,
-    node: &Node,
-    lane: Lane,
-    plan: &mut watch::Receiver<Plan>,
-    unanswered: &AtomicU32,
-) -> Result<(), LinkError> {
-    let limits = &shared.limits;
-    let mut throttle = CatchUpThrottle::new(shared.env.monotonic(), shared.new_records.read());
-    let mut ready = None;
-    let mut ticks = interval(limits.ping_interval);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut batch = Batch::default();
-    loop {
-        tokio::select! {
-            biased;
-            _ = plan.changed() => {
-                let finish = finish(&mut socket, node, lane, limits, &mut batch);
-                return timeout(PEER_FINISH_MAX, finish).await.unwrap_or(Err(LinkError::Stalled));
-            }
-            _ = ticks.tick() => {
-                if unanswered.fetch_add(1, Ordering::Relaxed) >= limits.pings_unanswered {
-                    return Err(LinkError::Stalled);
-                }
-                batch.ping(node);
-            }
-            empty = drain(node, lane, ready, &mut batch.items) => {
-                batch.encode(node);
-                if empty {
-                    node.lane(lane).reach.well();
-                }
-            }
-        }
-        let bytes = batch.out.len();
-        write(&mut socket, &mut batch.out, limits.stall).await?;
-        if lane == Lane::Bulk {
-            let pause = throttle.pause(bytes, shared.env.monotonic(), shared.new_records.read());
-            ready = Some(Instant::now() + pause);
-        }
-    }
-}
-
-/// Waits until there are messages to send, at least until `ready`. Cancel-safe.
-async fn drain(node: &Node, lane: Lane, ready: Option<Instant>, into: &mut Vec<Item>) -> bool {
-    if let Some(ready) = ready {
-        let _ = timeout_at(ready, pending::<()>()).await;
-    }
-    node.lane(lane).queue.drain(into).await
-}
-
-/// Sends the remaining messages and closes the connection.
-async fn finish(
-    socket: &mut WriteHalf,
-    node: &Node,
-    lane: Lane,
-    limits: &PeerLimits,
-    batch: &mut Batch,
-) -> Result<(), LinkError> {
-    let queue = &node.lane(lane).queue;
-    queue.close();
-    loop {
-        let empty = queue.drain_now(&mut batch.items);
-        batch.encode(node);
-        write(socket, &mut batch.out, limits.stall).await?;
-        if empty {
-            return socket.shutdown().await.map_err(LinkError::Write);
-        }
-    }
-}
-
-/// Buffers for one write.
-#[derive(Debug, Default)]
-struct Batch {
-    items: Vec<Item>,
-    encoder: Encoder,
-    body: GatherWriter,
-    out: GatherWriter,
-}
-
-impl Batch {
-    fn ping(&mut self, node: &Node) {
-        seal(FrameKind::Ping, &mut self.body, &mut self.out);
-        node.counters.frames_sent.add(1);
-        node.counters.bytes_sent.add(self.out.len() as u64);
-    }
-
-    fn encode(&mut self, node: &Node) {
-        let encoded = self.encoder.encode(&mut self.items, &mut self.out);
-        node.counters.frames_sent.add(encoded.frames);
-        node.counters.messages_sent.add(encoded.messages);
-        node.counters.messages_dropped.add(encoded.unsendable);
-        node.counters.bytes_sent.add(self.out.len() as u64);
     }
 }
 

@@ -119,7 +119,7 @@ impl Peers {
         let shared = &self.0;
         let limits = &shared.limits;
         let lane = |lane| LaneState {
-            queue: LaneQueue::new(limits.queue_len, limits.queue_bytes),
+            queue: LaneQueue::new(lane, limits.queue_len, limits.queue_bytes),
             reach: Reach::default(),
             calls: Arc::new(Calls::new(
                 limits.calls_on(lane),

@@ -1,36 +1,18 @@
-//! Send queue of one lane to one node.
+//! Send queue of one lane to one node, which any thread may fill.
 //!
 //! - Pushing never blocks. It fails while there is no connection.
-//! - `len <= len_max`. `bytes <= bytes_max`, unless a single item is larger.
-//! - A drain takes all items up to a limit. Items that were queued during a write are sent together in the next one,
-//!   without a timer.
+//! - Items that were queued during a write are sent together in the next one, without a timer.
 
 use super::calls::Call;
 use crate::limits::{PEER_DRAIN_BYTES, PEER_DRAIN_LEN};
-use laminarmq_shard::envelope::Envelope;
-use std::collections::VecDeque;
+use laminarmq_shard::envelope::Lane;
+use laminarmq_shard::link::{self, Allowance, QueueLimits, SendQueue};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
-/// An item to send.
-#[derive(Debug)]
-pub(super) enum Item {
-    Message(Envelope),
-    Call(Call),
-    /// Heartbeat of this node.
-    Alive,
-}
-
-impl Item {
-    fn bytes(&self) -> usize {
-        match self {
-            Self::Message(envelope) => envelope.message.payload_bytes(),
-            Self::Call(call) => call.bytes.len(),
-            Self::Alive => 0,
-        }
-    }
-}
+pub(super) type Item = link::Item<Call>;
+pub(super) type Slice = link::Slice<Call>;
 
 /// Why an item was not queued.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,27 +26,38 @@ pub(super) enum EnqueueError {
 #[derive(Debug)]
 pub(super) struct LaneQueue {
     state: Mutex<State>,
-    /// Notified when an item is added to an empty queue.
-    filled: Notify,
-    len_max: usize,
-    bytes_max: usize,
+    /// Notified when the writer must look at the queue again.
+    woken: Notify,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct State {
     open: bool,
-    items: VecDeque<Item>,
-    bytes: usize,
+    items: SendQueue<Call>,
+}
+
+/// The result of [`LaneQueue::next_write`].
+pub(super) struct Taken {
+    pub(super) slice: Option<Slice>,
+    /// The number of messages that were dropped since the last write.
+    pub(super) dropped: u64,
+    pub(super) is_empty: bool,
 }
 
 impl LaneQueue {
     /// Creates a closed queue.
-    pub(super) fn new(len_max: usize, bytes_max: usize) -> Self {
+    pub(super) fn new(lane: Lane, len: usize, bytes: usize) -> Self {
+        let items = SendQueue::new(QueueLimits {
+            len,
+            bytes,
+            write_len: PEER_DRAIN_LEN,
+            write_bytes: PEER_DRAIN_BYTES,
+            // A report replaces an earlier one. Forwarded requests are independent.
+            keeps_order_of_calls: lane != Lane::Forward,
+        });
         Self {
-            state: Mutex::default(),
-            filled: Notify::new(),
-            len_max,
-            bytes_max,
+            state: Mutex::new(State { open: false, items }),
+            woken: Notify::new(),
         }
     }
 
@@ -76,23 +69,21 @@ impl LaneQueue {
     }
 
     pub(super) fn wake(&self) {
-        self.filled.notify_one();
+        self.woken.notify_one();
+    }
+
+    /// Returns after a call of [`Self::wake`], also an earlier one. Cancel-safe.
+    pub(super) async fn woken(&self) {
+        self.woken.notified().await;
     }
 
     /// Returns whether the caller must call [`Self::wake`].
     pub(super) fn push_quietly(&self, item: Item) -> Result<bool, EnqueueError> {
-        let bytes = item.bytes();
         let mut state = self.lock();
         if !state.open {
             return Err(EnqueueError::Closed);
         }
-        let first = state.items.is_empty();
-        if !first && (state.items.len() >= self.len_max || state.bytes + bytes > self.bytes_max) {
-            return Err(EnqueueError::Full);
-        }
-        state.bytes += bytes;
-        state.items.push_back(item);
-        Ok(first)
+        state.items.push(item).map_err(|_| EnqueueError::Full)
     }
 
     /// Accepts items from now on, because there is a connection.
@@ -100,7 +91,7 @@ impl LaneQueue {
         self.lock().open = true;
     }
 
-    /// Rejects further items. Those in the queue can still be drained.
+    /// Rejects further items. Those in the queue can still be written.
     pub(super) fn close(&self) {
         self.lock().open = false;
     }
@@ -108,40 +99,18 @@ impl LaneQueue {
     /// Rejects further items and drops those in the queue. Returns the number of dropped messages.
     pub(super) fn clear(&self) -> u64 {
         let mut state = self.lock();
-        let State { items, .. } = std::mem::take(&mut *state);
-        drop(state);
-        let messages = items.iter().filter(|item| matches!(item, Item::Message(_)));
-        messages.count() as u64
+        state.open = false;
+        state.items.clear()
     }
 
-    /// Waits until the queue has items, then takes up to one drain of them. Returns whether the queue is empty
-    /// afterwards.
-    ///
-    /// Cancel-safe: if the future is dropped, no item was removed.
-    pub(super) async fn drain(&self, into: &mut Vec<Item>) -> bool {
-        loop {
-            let empty = self.drain_now(into);
-            if !into.is_empty() {
-                return empty;
-            }
-            self.filled.notified().await;
+    /// See [`SendQueue::next_write`].
+    pub(super) fn next_write(&self, allowance: Option<Allowance>, whole: &mut Vec<Item>) -> Taken {
+        let items = &mut self.lock().items;
+        Taken {
+            slice: items.next_write(allowance, whole),
+            dropped: items.take_dropped(),
+            is_empty: items.is_empty(),
         }
-    }
-
-    /// Takes up to one drain of items without waiting. Returns whether the queue is empty afterwards.
-    pub(super) fn drain_now(&self, into: &mut Vec<Item>) -> bool {
-        let mut state = self.lock();
-        let mut bytes = 0;
-        while let Some(item) = state.items.front() {
-            let more = item.bytes();
-            if into.len() >= PEER_DRAIN_LEN || !into.is_empty() && bytes + more > PEER_DRAIN_BYTES {
-                break;
-            }
-            bytes += more;
-            into.extend(state.items.pop_front());
-        }
-        state.bytes -= bytes;
-        state.items.is_empty()
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

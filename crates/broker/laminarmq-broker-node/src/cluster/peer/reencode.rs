@@ -1,9 +1,10 @@
 //! Decodes frames of any kind and encodes them again. Only for tests and fuzzers.
 
 use super::calls::{Answer, Call};
-use super::frame::FrameKind;
+use super::frame::{Frame, FrameKind};
 use super::handshake::{HandshakeError, Hello};
 use super::messages::Envelopes;
+use super::slices::Joiner;
 use bytes::Bytes;
 use laminarmq_replica::codec::{GatherWriter, HeartbeatWriter, PackedHeartbeat};
 use laminarmq_shard::envelope::Lane;
@@ -27,6 +28,7 @@ pub fn read(kind: u8, body: Bytes) -> bool {
         Some(FrameKind::Call) => Call::decode(body).is_some(),
         Some(FrameKind::Answer) => Answer::decode(body).is_some(),
         Some(FrameKind::Ping | FrameKind::Pong | FrameKind::Alive) => body.is_empty(),
+        Some(kind @ FrameKind::Slice) => Joiner::default().add(Frame { kind, body }).is_ok(),
         None => false,
     }
 }
@@ -62,6 +64,7 @@ pub fn reencode(kind: u8, body: Bytes) -> Option<Vec<u8>> {
         FrameKind::Answer => Answer::decode(body)?.encode(&mut out),
         FrameKind::Ping | FrameKind::Pong | FrameKind::Alive if body.is_empty() => {}
         FrameKind::Ping | FrameKind::Pong | FrameKind::Alive => return None,
+        FrameKind::Slice => return read(kind, body.clone()).then(|| body.to_vec()),
     }
     Some(out.take().concat())
 }

@@ -86,9 +86,10 @@ async fn incompatible_protocol_versions_are_rejected() {
 async fn a_node_below_the_feature_level_of_the_cluster_is_rejected() {
     let (a, b) = (node(1).await, node(2).await);
     a.link(&[&b]).await;
-    assert_eq!(a.peers.feature_level(b.id), Some(7));
-    a.peers.require_level(7);
-    a.peers.require_level(8);
+    let supported = FeatureLevel::SUPPORTED.0;
+    assert_eq!(a.peers.feature_level(b.id), Some(supported));
+    a.peers.require_level(supported);
+    a.peers.require_level(99);
     until(|| a.counts(b.id).dials_failed > 1).await;
     assert_eq!(a.peers.feature_level(b.id), None);
     b.peers.set_nodes([(a.id, a.address.clone())].into());
@@ -97,7 +98,7 @@ async fn a_node_below_the_feature_level_of_the_cluster_is_rejected() {
     assert!(rejection.by == a.id && !rejection.was_accepted);
     let text = rejection.reason;
     assert!(
-        text.contains("level 8") && text.contains("up to 7"),
+        text.contains("level 99") && text.contains(&format!("up to {supported}")),
         "{text}"
     );
 }
@@ -184,7 +185,7 @@ async fn stalled_node_does_not_delay_others() {
         Raw::accept(&listener, 9).await,
     );
     until(|| a.counts(id(9)).links_opened == 2 && a.counts(b.id).links_opened == 2).await;
-    // Fills the socket buffers, then the queue.
+    // Fills the window, then the queue.
     let mut index = 0;
     while a.counts(id(9)).messages_dropped < 50 {
         for _ in 0..10 {

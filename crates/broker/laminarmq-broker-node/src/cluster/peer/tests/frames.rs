@@ -3,8 +3,9 @@
 use super::super::frame::{FrameError, HEAD_BYTES};
 use super::super::messages::{Encoded, Encoder, Envelopes};
 use super::super::queue::{EnqueueError, Item, LaneQueue};
+use super::super::slices::Joiner;
 use super::*;
-use crate::limits::{PEER_BEATS_PER_FRAME_MAX, PEER_DRAIN_LEN, READ_AHEAD_BYTES};
+use crate::limits::{PEER_BEATS_PER_FRAME_MAX, READ_AHEAD_BYTES};
 
 fn ping_of(length: usize) -> Vec<u8> {
     let mut body = GatherWriter::new();
@@ -161,48 +162,45 @@ fn message_larger_than_frame_limit_is_skipped() {
 }
 
 #[test]
-fn queue_is_limited_in_messages_and_bytes() {
-    let item = |bytes| Item::Message(append(Lane::Live, 1, bytes));
-    let queue = LaneQueue::new(3, 1000);
-    assert_eq!(queue.push(item(1)), Err(EnqueueError::Closed));
+fn queue_takes_items_only_while_it_is_open() {
+    let item = || Item::Message(heartbeat(Lane::Live, 1, 1));
+    let queue = LaneQueue::new(Lane::Live, 1, 1000);
+    assert_eq!(queue.push(item()), Err(EnqueueError::Closed));
     queue.open();
-    // A single item is always accepted.
-    assert_eq!(queue.push(item(5000)), Ok(()));
-    assert_eq!(queue.push(item(1)), Err(EnqueueError::Full));
-    let mut drained = Vec::new();
-    assert!(queue.drain_now(&mut drained) && drained.len() == 1);
-    for _ in 0..3 {
-        assert_eq!(queue.push(item(333)), Ok(()));
-    }
-    assert_eq!(queue.push(item(0)), Err(EnqueueError::Full));
-    assert_eq!(queue.clear(), 3);
-    assert_eq!(queue.push(item(0)), Err(EnqueueError::Closed));
+    assert_eq!(queue.push(item()), Ok(()));
+    assert_eq!(queue.push(item()), Err(EnqueueError::Full));
+    assert_eq!(queue.clear(), 1);
+    assert_eq!(queue.push(item()), Err(EnqueueError::Closed));
     queue.open();
-    assert_eq!(queue.push(item(1000)), Ok(()));
+    assert_eq!(queue.push(item()), Ok(()));
     queue.close();
-    assert_eq!(queue.push(item(0)), Err(EnqueueError::Closed));
-    drained.clear();
-    assert!(queue.drain_now(&mut drained) && drained.len() == 1);
+    assert_eq!(queue.push(item()), Err(EnqueueError::Closed));
+    let mut items = Vec::new();
+    assert!(queue.next_write(None, &mut items).is_empty && items.len() == 1);
 }
 
 #[test]
-fn drain_is_limited_in_messages_and_bytes() {
-    let queue = LaneQueue::new(PEER_DRAIN_LEN * 2, 100 << 20);
-    queue.open();
-    let mut sizes = Vec::new();
-    for _ in 0..PEER_DRAIN_LEN + 1 {
-        queue.push(Item::Message(append(Lane::Live, 1, 0))).unwrap();
+fn slices_must_form_one_frame_of_messages_or_a_call() {
+    let join = |slices: &[(u32, &[u8])]| {
+        let mut joiner = Joiner::default();
+        slices.iter().try_fold(None, |_, (length, bytes)| {
+            let body = [&length.to_le_bytes()[..], bytes].concat().into();
+            let kind = FrameKind::Slice;
+            let joined = joiner.add(Frame { kind, body }).ok()?;
+            Some(joined.map(|frame| (frame.kind, frame.body.to_vec())))
+        })
+    };
+    let call = Some((FrameKind::Call, vec![1, 2]));
+    assert_eq!(join(&[(3, &[5, 1]), (3, &[2])]), Some(call));
+    assert_eq!(join(&[(3, &[5, 1])]), Some(None));
+    let invalid: [&[(u32, &[u8])]; 5] = [
+        &[(3, &[5, 1]), (4, &[2])],
+        &[(3, &[5, 1]), (3, &[2, 3])],
+        &[(0, &[])],
+        &[(u32::MAX, &[5])],
+        &[(1, &[FrameKind::Slice as u8])],
+    ];
+    for slices in invalid {
+        assert_eq!(join(slices), None, "{slices:?}");
     }
-    for bytes in [600_000, 600_000, 4_000_000, 10] {
-        queue
-            .push(Item::Message(append(Lane::Live, 1, bytes)))
-            .unwrap();
-    }
-    let mut drained = Vec::new();
-    while !queue.drain_now(&mut drained) {
-        sizes.push(drained.len());
-        drained.clear();
-    }
-    sizes.push(drained.len());
-    assert_eq!(sizes, [PEER_DRAIN_LEN, 2, 1, 1, 1]);
 }

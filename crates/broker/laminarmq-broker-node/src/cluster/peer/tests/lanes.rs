@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::limits::BATCH_BYTES_MAX;
+use laminarmq_shard::link::PEER_WINDOW_BYTES_MIN;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
 async fn messages_arrive_unchanged_and_in_order_per_lane() {
@@ -24,7 +25,7 @@ async fn messages_arrive_unchanged_and_in_order_per_lane() {
     }
     assert_eq!(b.counts(a.id).messages_received, 2000);
     assert_eq!(a.counts(b.id).messages_dropped, 0);
-    assert_eq!(a.peers.feature_level(b.id), Some(7));
+    assert_eq!(a.peers.feature_level(b.id), Some(FeatureLevel::SUPPORTED.0));
     assert_eq!(a.unreachable_reports(), 0);
 }
 
@@ -53,13 +54,67 @@ async fn bulk_lane_does_not_delay_live_lane() {
     for index in 1..=64 {
         a.peers.send(b.id, append(Lane::Bulk, index, 256 << 10));
     }
-    // More bytes are queued than the socket buffers hold.
     until(|| b.counts(a.id).frames_received > 2).await;
     assert_eq!(b.received_len(), 0);
     a.peers.send(b.id, heartbeat(Lane::Live, 5, 1));
     until(|| b.received_len() == 65).await;
     assert_eq!(b.received()[0].1, heartbeat(Lane::Live, 5, 1));
     assert_eq!(b.counts(a.id).messages_refused, 0);
+}
+
+/// The receiver confirms nothing, as behind a link that is full.
+#[tokio::test]
+async fn heartbeat_waits_behind_one_window_of_entries_at_most() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let limits = PeerLimits {
+        stall: LONG,
+        ..quick()
+    };
+    let a = node_with(1, 0, CLUSTER, limits).await;
+    let address = local(listener.local_addr().unwrap().port());
+    a.peers.set_nodes([(id(9), address)].into());
+    let mut links = [
+        Raw::accept(&listener, 9).await,
+        Raw::accept(&listener, 9).await,
+    ];
+    until(|| a.counts(id(9)).links_opened == 2).await;
+    for index in 1..=500 {
+        a.peers.send(id(9), append(Lane::Live, index, 10_000));
+    }
+    until(|| a.counts(id(9)).bytes_sent > PEER_WINDOW_BYTES_MIN as u64).await;
+    a.peers.send_heartbeats();
+    let bytes_before_heartbeat = async |link: &mut Raw| {
+        let mut bytes = 0;
+        loop {
+            match link.next().await.unwrap() {
+                frame if frame.kind == FrameKind::Alive => return bytes,
+                frame => bytes += frame.body.len(),
+            }
+        }
+    };
+    let [one, other] = &mut links;
+    let bytes = tokio::select! {
+        bytes = bytes_before_heartbeat(one) => bytes,
+        bytes = bytes_before_heartbeat(other) => bytes,
+    };
+    assert!(bytes < 2 * PEER_WINDOW_BYTES_MIN, "{bytes}");
+}
+
+#[tokio::test]
+async fn small_entry_passes_a_large_one_of_another_group() {
+    let (a, b) = (node(1).await, node(2).await);
+    a.link(&[&b]).await;
+    let large = append(Lane::Live, 1, 8 << 20);
+    a.peers.send(b.id, large.clone());
+    // The slices need the pongs of a task that cannot run during this turn of the test.
+    while a.counts(b.id).messages_sent == 0 {
+        tokio::task::yield_now().await;
+    }
+    let mut small = append(Lane::Live, 1, 10);
+    small.group = GroupId(6);
+    a.peers.send(b.id, small.clone());
+    until(|| b.received_len() == 2).await;
+    assert!(b.received() == [(a.id, small), (a.id, large)]);
 }
 
 #[tokio::test]

@@ -19,6 +19,7 @@ use laminarmq_replica::{
     Term,
 };
 use laminarmq_shard::envelope::Lane;
+use laminarmq_types::features::FeatureLevel;
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -148,7 +149,7 @@ async fn node_with(number: i32, port: u16, cluster: &str, limits: PeerLimits) ->
     let config = PeerConfig {
         node: id(number),
         cluster_id: cluster.to_owned(),
-        feature_level: 7,
+        feature_level: FeatureLevel::SUPPORTED.0,
         directory: "registered".to_owned(),
         listen: listen.into(),
         nodes: BTreeMap::new(),
