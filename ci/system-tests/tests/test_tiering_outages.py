@@ -196,9 +196,8 @@ def test_point_waits_for_only_one_run_of_large_batches_on_a_slow_link(tmp_path, 
         with cluster(tmp_path, flags=Backup(tmp_path, url="s3://bucket/prefix").flags("1s")) as [node]:
             node.create(TOPIC)
             write(node, TOPIC, 8, size=900_000)
-            # The copy of the log is not delayed. After a restart, the node has forgotten that the link was fast.
+            # The copy of the log is not delayed, so the node has seen a fast link.
             node.run("backup", "now")
-            node.restart()
             node.run("topic", "alter-config", TOPIC, "-c", "remote.storage.enable=true")
             assert has_point.wait(60)
             assert len(runs) == 1

@@ -1,7 +1,7 @@
 //! Writes the runs and packs of one upload, several at a time. A failed write does not undo the others.
 
 use super::agent::Agent;
-use super::pace::Pace;
+use super::pace::{Pace, Window};
 use crate::error::BackupError;
 use crate::format::catalog::{Pack, PackedBlock, Run};
 use crate::format::document;
@@ -26,6 +26,8 @@ pub(crate) struct Objects<'a> {
     history: &'a History,
     point: u64,
     pace: &'a mut Pace,
+    /// It limits only the runs of tiers.
+    window: Window,
     writes: FuturesUnordered<BoxFuture<'a, EndedWrite>>,
     bytes_in_flight: usize,
     /// The buffers of written objects. The page faults of a new one take longer than its encryption.
@@ -75,6 +77,7 @@ impl<'a> Objects<'a> {
             history,
             point,
             pace,
+            window: Window::new(),
             writes: FuturesUnordered::new(),
             bytes_in_flight: 0,
             spare_buffers: Vec::new(),
@@ -201,7 +204,7 @@ impl<'a> Objects<'a> {
     }
 
     pub(crate) fn tier_run_bytes(&self) -> usize {
-        self.pace.tier_run_bytes()
+        self.pace.tier_run_bytes().min(self.window.bytes())
     }
 
     /// Waits until the link has room for a run of this size. Returns whether an earlier write had to end for that.
@@ -219,8 +222,9 @@ impl<'a> Objects<'a> {
     fn has_room_for_tier_run(&self, bytes: usize) -> bool {
         let writes_max = self.pace.tier_writes();
         let has_place = self.writes.len() < writes_max
-            && self.bytes_in_flight + bytes <= writes_max * self.tier_run_bytes();
-        has_place || self.has_place_for_small(bytes)
+            && self.bytes_in_flight + bytes <= writes_max * self.pace.tier_run_bytes();
+        let fits_window = self.bytes_in_flight + bytes <= self.window.bytes();
+        fits_window && (has_place || self.has_place_for_small(bytes))
     }
 
     /// Call it after [`Self::await_room_for_tier_run`].
@@ -264,7 +268,7 @@ impl<'a> Objects<'a> {
     /// Small objects wait for the latency of the store, not for the link.
     fn has_place_for_small(&self, bytes: usize) -> bool {
         self.writes.len() < SMALL_WRITES_MAX
-            && self.bytes_in_flight + bytes <= self.tier_run_bytes() / 2
+            && self.bytes_in_flight + bytes <= self.pace.tier_run_bytes() / 2
     }
 
     /// For how long a failed write is repeated. A compacted log must arrive as a whole, so the wait may be as long as the work at stake.
@@ -290,6 +294,7 @@ impl<'a> Objects<'a> {
         match result {
             Ok(object) => {
                 self.pace.succeeded(bytes, time);
+                self.window.succeeded(bytes, time);
                 if bytes <= OBJECT_BYTES_MAX
                     && let Ok(mut buffer) = object.try_into_mut()
                 {

@@ -5,6 +5,7 @@
 //!
 //! A slice of the tiers ends only with its writes, so their runs have the size that one write moves in about two seconds.
 //! A run has at least one batch. If that is larger, it takes the place of several runs.
+//! The link may have become slow since the last slice, so each slice also begins with a small [`Window`].
 
 use super::host::Config;
 use std::time::Duration;
@@ -17,6 +18,42 @@ const SLOW_WRITE: Duration = Duration::from_secs(60);
 
 /// Number of consecutive full objects that must be stored before they may exceed the half of one that has failed.
 const WRITES_BEFORE_RETRY: u32 = 100;
+
+/// Size in bytes of the window at the start of a slice. It is what four of the smallest runs have.
+const WINDOW_BYTES_AT_START: usize = 4 * BYTES_MIN;
+
+/// The bytes of runs that a slice may have in flight. Unlike [`Pace`], it relies only on the writes of that slice.
+#[derive(Debug)]
+pub(super) struct Window {
+    bytes: usize,
+}
+
+impl Window {
+    pub(super) fn new() -> Self {
+        Self {
+            bytes: WINDOW_BYTES_AT_START,
+        }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The window grows to what the write has shown to be possible. It also grows by the size of a timely write, because concurrent
+    /// ones may be faster than one alone. A run that has its size takes about [`TIER_WRITE`], so twice that is timely.
+    pub(super) fn succeeded(&mut self, bytes: usize, time: Duration) {
+        if time <= 2 * TIER_WRITE {
+            let grown = self.bytes.saturating_add(bytes);
+            self.bytes = grown.max(bytes_per_tier_write(bytes, time));
+        }
+    }
+}
+
+/// What moves in [`TIER_WRITE`] at the speed of this write.
+fn bytes_per_tier_write(bytes: usize, time: Duration) -> usize {
+    let fitting = bytes as u128 * TIER_WRITE.as_millis() / time.as_millis().max(1);
+    usize::try_from(fitting).unwrap_or(usize::MAX)
+}
 
 #[derive(Debug)]
 pub(crate) struct Pace {
@@ -70,11 +107,12 @@ impl Pace {
 
     pub(super) fn succeeded(&mut self, bytes: usize, time: Duration) {
         // A run has whole blocks, so it may be well below its size.
-        if bytes >= self.tier_run_bytes() / 4 {
+        let is_telling = bytes >= self.tier_run_bytes() / 4;
+        // The first run of a slice is smaller still.
+        let is_late = bytes >= BYTES_MIN && time > TIER_WRITE;
+        if is_telling || is_late {
             let share = bytes / self.tier_places(bytes);
-            let fitting = share as u128 * TIER_WRITE.as_millis() / time.as_millis().max(1);
-            self.tier_run_bytes = usize::try_from(fitting)
-                .unwrap_or(usize::MAX)
+            self.tier_run_bytes = bytes_per_tier_write(share, time)
                 .min(2 * self.tier_run_bytes())
                 .max(BYTES_MIN);
         }
@@ -169,6 +207,23 @@ mod tests {
             pace.tier_run_bytes() / 100_000 * 100
         });
         assert_eq!(kilobytes, [4000, 15_700, 500]);
+    }
+
+    #[test]
+    fn slice_trusts_only_the_speed_that_it_has_seen() {
+        let [slow, fast] = [10_000, 100].map(|milliseconds| {
+            let mut pace = at_start();
+            settle(&mut pace, 1_000_000);
+            let mut window = Window::new();
+            let first_run = pace.tier_run_bytes().min(window.bytes());
+            assert_eq!(first_run, WINDOW_BYTES_AT_START);
+            let time = Duration::from_millis(milliseconds);
+            pace.succeeded(first_run, time);
+            window.succeeded(first_run, time);
+            (pace.tier_run_bytes(), window.bytes())
+        });
+        assert_eq!(slow, (BYTES_MIN, WINDOW_BYTES_AT_START));
+        assert_eq!(fast, (15 << 20, 20 * WINDOW_BYTES_AT_START));
     }
 
     #[test]
