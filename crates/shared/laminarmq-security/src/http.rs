@@ -1,10 +1,12 @@
 //! A blocking HTTP client that trusts and presents certificates as the clients of Kafka's protocol do.
 
+mod early_response;
 mod proxy;
 mod transport;
 
 pub use self::proxy::is_loopback;
 
+use self::early_response::EarlyResponseLayer;
 use self::transport::TlsLayer;
 use crate::tls::{ClientSettings, Connector, TlsError};
 use std::time::Duration;
@@ -59,6 +61,9 @@ impl Client {
         timeouts: Timeouts,
     ) -> Result<Self, TlsError> {
         let (proxy_variable, proxy) = proxy::select(uri, |name| std::env::var(name).ok()).unzip();
+        let early_responses = EarlyResponseLayer {
+            proxy: proxy.as_ref().map(|proxy| proxy.uri().clone()),
+        };
         let config = Agent::config_builder()
             .timeout_global(Some(timeouts.total))
             .timeout_resolve(timeouts.silence)
@@ -74,7 +79,8 @@ impl Client {
         let layers =
             ().chain(ConnectProxyConnector::default())
                 .chain(TcpConnector::default())
-                .chain(TlsLayer(connector));
+                .chain(TlsLayer(connector))
+                .chain(early_responses);
         Ok(Self {
             agent: Agent::with_parts(config.build(), layers, DefaultResolver::default()),
             flag_prefix: tls.flag_prefix,

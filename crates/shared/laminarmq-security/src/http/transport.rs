@@ -1,7 +1,7 @@
 //! Puts the TLS of this crate between ureq and its socket. That of ureq takes no verifier.
 
 use crate::tls;
-use rustls::{ClientConnection, StreamOwned};
+use rustls::{ClientConnection, Stream, StreamOwned};
 use std::fmt;
 use std::io::{self, Read as _, Write as _};
 use std::sync::Arc;
@@ -34,6 +34,7 @@ impl<Socket: Transport> Connector<Socket> for TlsLayer {
         // The first write makes the handshake.
         Ok(Some(Box::new(Encrypted {
             tls: StreamOwned::new(session, socket),
+            has_write_failed: false,
             plaintext: LazyBuffers::new(
                 target.config.input_buffer_size(),
                 target.config.output_buffer_size(),
@@ -45,6 +46,26 @@ impl<Socket: Transport> Connector<Socket> for TlsLayer {
 struct Encrypted {
     tls: StreamOwned<ClientConnection, TransportAdapter>,
     plaintext: LazyBuffers,
+    has_write_failed: bool,
+}
+
+/// Drops all writes. Before a read, rustls sends its pending data, which would fail again and hide a response that has arrived.
+struct ReadOnly<'a>(&'a mut TransportAdapter);
+
+impl io::Read for ReadOnly<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(buffer)
+    }
+}
+
+impl io::Write for ReadOnly<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 impl fmt::Debug for Encrypted {
@@ -68,12 +89,21 @@ impl Transport for Encrypted {
 
     fn transmit_output(&mut self, bytes: usize, wait: NextTimeout) -> Result<(), Error> {
         self.tls.sock.set_timeout(wait);
-        Ok(self.tls.write_all(&self.plaintext.output()[..bytes])?)
+        // Only the flush reports that the last write has failed.
+        let written = self.tls.write_all(&self.plaintext.output()[..bytes]);
+        let written = written.and_then(|()| self.tls.flush());
+        self.has_write_failed |= written.is_err();
+        Ok(written?)
     }
 
     fn await_input(&mut self, wait: NextTimeout) -> Result<bool, Error> {
         self.tls.sock.set_timeout(wait);
-        let bytes = self.tls.read(self.plaintext.input_append_buf())?;
+        let buffer = self.plaintext.input_append_buf();
+        let bytes = if self.has_write_failed {
+            Stream::new(&mut self.tls.conn, &mut ReadOnly(&mut self.tls.sock)).read(buffer)?
+        } else {
+            self.tls.read(buffer)?
+        };
         self.plaintext.input_appended(bytes);
         Ok(bytes != 0)
     }

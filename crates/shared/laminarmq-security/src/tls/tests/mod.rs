@@ -1,3 +1,4 @@
+mod early_responses;
 mod files;
 mod handshakes;
 mod trust;
