@@ -39,6 +39,7 @@ def test_refusals_name_their_cause_and_stop_no_producer(tmp_path, store, backup)
             (error(400, "AuthorizationHeaderMalformed"), "AWS_REGION"),
             ((301, b"", {"x-amz-bucket-region": "eu-west-3"}), "the region eu-west-3"),
             (error(402, "PaymentRequired", "pay your bill"), "pay your bill"),
+            (error(400, "IncompleteBody"), "the store may be full"),
             (IGNORE_CONDITION, "conditional writes"),
         ]:
             store.fault = lambda *_, fault=fault: fault
@@ -150,6 +151,63 @@ def test_check_names_what_the_store_lacks_and_leaves_nothing(tmp_path, store, ba
     ]:
         store.fault = fault
         assert set(checks(backup, 1 if lacking else 0)) == lacking
+
+
+def test_check_passes_a_read_only_store_only_with_an_intact_point(tmp_path, store, backup):
+    def deny_changes(method, _):
+        return None if method == "GET" else error(403, "AccessDenied")
+
+    store.fault = deny_changes
+    assert "no restore point" in backup.run("backup", "check", status=1).stderr
+    store.fault = lambda *_: None
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        node.run("backup", "now")
+    store.fault = deny_changes
+    checked = backup.run("backup", "check")
+    assert "verified point" in checked.stdout and "can hold a backup" not in checked.stdout
+    assert "could not be tried" in checked.stderr
+    report = json.loads(backup.run("backup", "check", "--json").stdout)
+    assert report["ok"] and report["read_only"]
+    store.fault = lambda method, _: error(400, "QuotaExceeded") if method == "PUT" else None
+    backup.run("backup", "check", status=1)
+    store.fault = deny_changes
+    store.objects = {key: b"damaged" if "/data/" in key else content for key, content in store.objects.items()}
+    backup.run("backup", "check", status=1)
+
+
+def test_check_passes_a_directory_that_is_mounted_read_only(tmp_path):
+    backup = Backup(tmp_path)
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        node.run("backup", "now")
+    script = 'mount --bind -o ro "$0" "$0" && exec "$1" backup check --from "$0"'
+    command = ["unshare", *(["--map-root-user"] if os.getuid() else []), "--mount", "sh", "-c", script, backup.directory, BINARY]
+    checked = subprocess.run(command, capture_output=True, text=True, timeout=120)
+    assert checked.returncode == 0 and "could not be tried" in checked.stderr, checked
+
+
+@pytest.mark.slow
+def test_store_that_ignores_conditions_gets_no_point_and_keeps_those_that_it_has(tmp_path, store, backup):
+    def points():
+        return {key: content for key, content in store.objects.copy().items() if "/points/" in key}
+
+    def check_is_rejected():
+        before = points()
+        fails_with(node, "conditional writes")
+        eventually("the failure of health", lambda: "conditional writes" in str(node.get("cluster")["problems"]))
+        assert points() == before and set(checks(backup, 1)) == {"conditional-write"}
+
+    store.fault = lambda *_: IGNORE_CONDITION
+    with cluster(tmp_path, flags=backup.flags("1s"), is_awaited=False) as [node]:
+        node.ready().append(node.create("t"), [{"value": "v"}])
+        check_is_rejected()
+        assert not points()
+        store.fault = lambda *_: None
+        node.run("backup", "now")
+        node.stop()
+        store.fault = lambda *_: IGNORE_CONDITION
+        node.start().ready()
+        check_is_rejected()
+    backup.run("backup", "verify")
 
 
 @pytest.mark.parametrize("needs_checksums", [True, False])

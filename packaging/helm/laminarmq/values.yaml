@@ -70,7 +70,7 @@ backup:
   enabled: false
   # s3://BUCKET/PREFIX
   url: ""
-  # Its keys become variables: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and the others of docs/operations/backup.md.
+  # Its keys become variables: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and the others of docs/reference/s3.md.
   credentialsSecret: ""
   # A PersistentVolumeClaim; for several nodes with ReadWriteMany.
   existingClaim: ""

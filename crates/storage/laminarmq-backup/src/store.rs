@@ -58,6 +58,10 @@ pub enum StoreError {
     /// An operator has to act.
     #[error("{0}")]
     Permanent(String),
+    /// A permanent error that says that this user lacks the right to the request. Other nodes need not tell the two apart.
+    #[error("{0}")]
+    #[serde(rename(serialize = "Permanent"))]
+    Denied(String),
     /// The store has no room for the object, and has not stored it.
     #[error("{0}")]
     Full(String),
@@ -66,8 +70,22 @@ pub enum StoreError {
 impl StoreError {
     /// Names the object, because a store may be unable to read just that one.
     pub(crate) fn of_object(mut self, path: &str) -> Self {
-        let (Self::Transient(text) | Self::Permanent(text) | Self::Full(text)) = &mut self;
+        let (Self::Transient(text) | Self::Permanent(text) | Self::Denied(text) | Self::Full(text)) =
+            &mut self;
         *text = format!("{text} (object {path})");
         self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format::document;
+
+    #[test]
+    fn denial_travels_as_a_variant_that_all_nodes_know() {
+        let sent = document::encode(&StoreError::Denied("text".to_owned()));
+        let expected = StoreError::Permanent("text".to_owned());
+        assert_eq!(document::decode(&sent), Some(expected));
     }
 }

@@ -12,6 +12,7 @@ use futures_util::stream::BoxStream;
 use futures_util::{FutureExt, StreamExt, TryFutureExt, TryStreamExt, stream};
 use laminarmq_backup::{Creation, Listed, Store, StoreError};
 use privacy::Closing;
+use rustix::io::Errno;
 use std::fs::{self, DirEntry, File, ReadDir};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 use std::ops::Range;
@@ -19,6 +20,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub use writing::SharedDisk;
+
+const OWNERSHIP: &str = "the user of the broker must own the directory and all files in it, and other users must be in their group";
 
 pub(crate) struct Directory {
     root: Arc<Path>,
@@ -91,11 +94,16 @@ fn explain(action: &str, location: &Location, error: &io::Error) -> StoreError {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => StoreError::Full(format!(
             "{text}; free some space, lower backup-retention, or move the backup to a larger disk"
         )),
-        ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => {
-            StoreError::Permanent(format!(
-                "{text}; the user of the broker must own the directory and all files in it, and other users must be in their group"
-            ))
+        ErrorKind::ReadOnlyFilesystem => StoreError::Denied(format!(
+            "{text}; a broker needs a writable mount, and under systemd the directory in ReadWritePaths"
+        )),
+        ErrorKind::PermissionDenied if Errno::from_io_error(error) == Some(Errno::ACCESS) => {
+            StoreError::Denied(format!("{text}; {OWNERSHIP}"))
         }
+        // A file system without hard links fails with either.
+        ErrorKind::PermissionDenied | ErrorKind::Unsupported => StoreError::Permanent(format!(
+            "{text}; the file system must have hard links, and {OWNERSHIP}"
+        )),
         _ => StoreError::Transient(text),
     }
 }

@@ -17,6 +17,11 @@ pub enum OpenError {
     NoCredentials,
     #[error("{0} must begin with https:// and have no login; http:// needs AWS_ALLOW_HTTP=true")]
     Endpoint(&'static str),
+    #[error(
+        "AWS_CONTAINER_CREDENTIALS_FULL_URI needs TLS beyond loopback addresses and the agents of ECS and EKS; \
+         make it begin with https://, without a login"
+    )]
+    ContainerEndpoint,
     #[error("the variable {0} has characters that are not allowed; check for quotes and line ends")]
     Variable(String),
     #[error("cannot set up the store of the backup: {0}")]

@@ -46,3 +46,21 @@ pub(crate) const REASON_CHARACTERS_MAX: usize = 300;
 
 /// Size in bytes of one write and sync to the disk of a broker.
 pub(crate) const STEP_BYTES: usize = 512 << 10;
+
+/// Maximum time of a request to the issuer of credentials.
+pub(crate) const ISSUER_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// Maximum size in bytes of its response. Credentials have a few KiB.
+pub(crate) const ISSUER_RESPONSE_BYTES_MAX: u64 = 256 << 10;
+
+/// The pause before a request to an issuer that has failed. Callers repeat their requests at once.
+pub(crate) const ISSUER_RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// The least time between attempts to renew credentials that are still valid.
+pub(crate) const RENEWAL_PAUSE: Duration = Duration::from_secs(30);
+
+/// No request begins with credentials that expire within this time, because its retries have the same signature.
+pub(crate) const CREDENTIALS_MARGIN: Duration = RETRY_TIME_MAX;
+
+/// The lifetime of credentials whose issuer names none. It is the shortest that STS grants.
+pub(crate) const CREDENTIALS_LIFETIME_DEFAULT: Duration = Duration::from_mins(15);

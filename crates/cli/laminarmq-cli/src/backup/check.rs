@@ -1,7 +1,7 @@
 //! `laminarmq backup check`.
 
 use clap::Args;
-use laminarmq_backup::{BackupError, CheckError, Requirement};
+use laminarmq_backup::{BackupError, CheckError, Requirement, StoreError};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out};
 use serde_json::{Value, json};
@@ -18,7 +18,8 @@ Examples:
 
 It writes, reads, lists and deletes two objects in a folder `check-...`. Run it as the user of the
 broker, with its variables. If the store has restore points, it also downloads and checks the newest
-one of each history, as `laminarmq backup verify` does, which needs only the right to read.";
+one of each history, as `laminarmq backup verify` does. A store that denies writes passes with a
+warning if that finds an intact point.";
 
 #[derive(Debug, Args)]
 #[command(mut_args = |flag| match ["history", "at", "point", "allow_partial"].contains(&flag.get_id().as_str()) {
@@ -55,6 +56,7 @@ pub(super) async fn run(CheckArgs { point, store, json }: CheckArgs) -> Result<(
         .check(u64::from_le_bytes(laminarmq_security::random()))
         .await;
     let is_usable = results.iter().all(|(_, result)| result.is_ok());
+    let is_read_only = is_read_only(&results);
     let mut out = Out::stdout();
     if !json.json {
         // The download may take long.
@@ -66,6 +68,8 @@ pub(super) async fn run(CheckArgs { point, store, json }: CheckArgs) -> Result<(
     }
     let mut points = Vec::new();
     let verified = verify_newest(&args, &source, &mut points).await;
+    // Without a point, a read-only store serves neither a broker nor a restore.
+    let is_sufficient = is_usable || (is_read_only && !points.is_empty());
     if json.json {
         // Scripts for version 0.2.0 read the fields of the point.
         let mut report = match &points[..] {
@@ -74,7 +78,8 @@ pub(super) async fn run(CheckArgs { point, store, json }: CheckArgs) -> Result<(
         };
         report["verified"] = points.iter().map(|point| point.json.clone()).collect();
         report["location"] = json!(location.to_string());
-        report["ok"] = json!(is_usable && verified.is_ok());
+        report["ok"] = json!(is_sufficient && verified.is_ok());
+        report["read_only"] = json!(is_read_only);
         report["checks"] = checks_json(&results);
         out.json(&report)?;
     } else {
@@ -88,15 +93,29 @@ pub(super) async fn run(CheckArgs { point, store, json }: CheckArgs) -> Result<(
     ));
     match verified.map(|()| points.first()) {
         Ok(Some(_)) if is_usable => Ok(()),
+        Ok(Some(_)) if is_read_only => {
+            output::warn(format_args!("{location} is read-only here, so writes, conditional writes and deletions could not be tried; a broker needs them"));
+            Ok(())
+        }
+        Ok(None) if is_read_only => Err(lacking.hint("it is read-only here, and has no restore point")),
         Ok(None) if is_usable => {
             output::warn(format_args!("{location} has no restore point, so none was verified"));
             Ok(())
         }
         Ok(Some(_)) => Err(lacking.hint("its newest point is intact; `laminarmq backup verify` checks only that, and writes nothing")),
         Ok(None) => Err(lacking),
-        Err(failure) if is_usable => Err(failure),
+        Err(failure) if is_usable || is_read_only => Err(failure),
         Err(failure) => Err(failure.also(format_args!("{location} also lacks something that a backup needs"))),
     }
+}
+
+/// Whether the store denies writes, and nothing else has failed.
+fn is_read_only(results: &Results) -> bool {
+    let mut errors = results
+        .iter()
+        .filter_map(|(_, result)| result.as_ref().err());
+    matches!(errors.next(), Some(CheckError::ReadOnly(_)))
+        && errors.all(|error| *error == CheckError::NotTried)
 }
 
 /// Adds the intact newest point of each history to `points`, and returns the first failure.
@@ -161,6 +180,15 @@ fn print(results: &Results, out: &mut Out) -> Result<(), Failure> {
         match result {
             Ok(()) => out.line(format_args!("{name:<18} ok"))?,
             Err(error @ CheckError::NotTried) => out.line(format_args!("{name:<18} {error}"))?,
+            Err(error @ CheckError::ReadOnly(_)) => {
+                out.line(format_args!("{name:<18} denied: {error} ({need})"))?;
+            }
+            // No permission is missing in an outage.
+            Err(error @ CheckError::Store(StoreError::Transient(_)))
+                if *requirement != Requirement::Delete =>
+            {
+                out.line(format_args!("{name:<18} FAILED: {error}"))?;
+            }
             Err(error) => out.line(format_args!("{name:<18} FAILED: {error} ({need})"))?,
         }
     }

@@ -37,6 +37,9 @@ pub enum CheckError {
     NotListed,
     #[error("the store still has an object that it has deleted; old points would stay")]
     NotDeleted,
+    /// The first write was denied. Such a store may still serve a restore.
+    #[error("{0}")]
+    ReadOnly(String),
     #[error("not tried, because nothing could be written")]
     NotTried,
 }
@@ -58,6 +61,7 @@ impl Bucket {
         let folders = with_retries(|| self.store.folders()).await;
         let written = scratch.write().await;
         let is_written = written.is_ok();
+        let is_read_only = matches!(written, Err(CheckError::ReadOnly(_)));
         let mut results = vec![
             (
                 Requirement::ListHistories,
@@ -72,8 +76,10 @@ impl Bucket {
             results.push((Requirement::Delete, scratch.delete().await));
         } else {
             use Requirement::{ConditionalWrite, Delete, List, Read};
-            // The first object may exist. The failed write has the cause.
-            let _ = self.store.delete(&scratch.paths()).await;
+            if !is_read_only {
+                // The first object may exist. The failed write has the cause.
+                let _ = self.store.delete(&scratch.paths()).await;
+            }
             results.extend(
                 [ConditionalWrite, Read, List, Delete]
                     .map(|requirement| (requirement, Err(CheckError::NotTried))),
@@ -95,7 +101,10 @@ impl Scratch<'_> {
 
     async fn write(&self) -> Result<(), CheckError> {
         let [small, large] = self.paths();
-        self.create(&small, self.content.slice(..10)).await?;
+        match self.create(&small, self.content.slice(..10)).await {
+            Err(StoreError::Denied(reason)) => return Err(CheckError::ReadOnly(reason)),
+            created => created?,
+        };
         self.create(&large, self.content.clone()).await?;
         Ok(())
     }

@@ -109,8 +109,9 @@ impl RoundError {
     pub(crate) fn doubts_store(&self) -> bool {
         matches!(
             self,
-            Self::Backup(BackupError::Store(StoreError::Permanent(_)))
-                | Self::Unreadable(_)
+            Self::Backup(BackupError::Store(
+                StoreError::Permanent(_) | StoreError::Denied(_)
+            )) | Self::Unreadable(_)
                 | Self::Foreign(_)
                 | Self::Vanished(_)
                 | Self::LacksTiers(_)

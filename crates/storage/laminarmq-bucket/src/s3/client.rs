@@ -1,5 +1,6 @@
 //! Sets up the client of S3 from its usual variables.
 
+use super::credentials::{self, is_true};
 use super::transport::Transport;
 use crate::error::OpenError;
 use crate::limits::{RETRIES_MAX, RETRY_TIME_MAX};
@@ -7,20 +8,7 @@ use laminarmq_security::http::is_loopback;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum};
 use object_store::{ClientConfigKey, RetryConfig};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use ureq::http::Uri;
-
-/// Without one of these sets, the client would ask the metadata address of a cloud.
-const SOURCES_OF_CREDENTIALS: [&[Key]; 5] = [
-    &[Key::AccessKeyId, Key::SecretAccessKey],
-    &[Key::WebIdentityTokenFile, Key::RoleArn],
-    &[Key::ContainerCredentialsRelativeUri],
-    &[
-        Key::ContainerCredentialsFullUri,
-        Key::ContainerAuthorizationTokenFile,
-    ],
-    &[Key::MetadataEndpoint],
-];
 
 /// Two clients of the same bucket.
 pub(super) struct Clients {
@@ -44,7 +32,10 @@ pub(super) fn clients(
     bucket: &str,
     variables: &BTreeMap<String, String>,
 ) -> Result<Clients, OpenError> {
-    let builder = configure(variables)?
+    let builder = configure(variables)?;
+    let provider = credentials::provider(&builder, variables)?;
+    let builder = builder
+        .with_credentials(provider)
         .with_bucket_name(bucket)
         .with_retry(RetryConfig {
             max_retries: RETRIES_MAX,
@@ -65,7 +56,7 @@ pub(super) fn clients(
         None => builder.with_checksum_algorithm(Checksum::SHA256),
         Some(_) => builder,
     };
-    let full = build(builder.with_credentials(Arc::clone(basic.credentials())))?;
+    let full = build(builder)?;
     Ok(Clients { full, basic })
 }
 
@@ -87,13 +78,6 @@ fn configure(variables: &BTreeMap<String, String>) -> Result<AmazonS3Builder, Op
             return Err(OpenError::Variable(name.clone()));
         }
         builder = builder.with_config(key, value);
-    }
-    let is_set = |key: &Key| builder.get_config_value(key).is_some();
-    if !SOURCES_OF_CREDENTIALS
-        .iter()
-        .any(|keys| keys.iter().all(is_set))
-    {
-        return Err(OpenError::NoCredentials);
     }
     let endpoint = [Key::S3Endpoint, Key::Endpoint]
         .iter()
@@ -129,8 +113,7 @@ fn check_endpoint(
         .parse()
         .map_err(|_| OpenError::Endpoint(variable))?;
     let allow_http = builder.get_config_value(&Key::Client(ClientConfigKey::AllowHttp));
-    let allows_http = allow_http
-        .is_some_and(|it| ["true", "1", "yes", "on"].contains(&it.to_ascii_lowercase().as_str()));
+    let allows_http = allow_http.is_some_and(|text| is_true(&text));
     match uri.scheme_str() {
         _ if endpoint.contains('@') => Err(OpenError::Endpoint(variable)),
         Some("https") => Ok(uri),

@@ -1,7 +1,10 @@
 //! A bucket of S3 as the store of a backup, by the crate `object_store`.
 
 mod client;
+mod credentials;
+mod issuer;
 mod refusal;
+mod renewal;
 mod silence;
 mod transport;
 mod xml;

@@ -26,7 +26,7 @@ use ureq::http::{Method, Request, StatusCode, Uri, request, response};
 /// Errors of TLS name flags with this prefix. A variable takes the place of the one for authorities.
 const FLAG_PREFIX: &str = "--store";
 
-/// By server and longest silence. The servers are the store, and the source of its credentials.
+/// By server and longest silence.
 type Clients = BTreeMap<(String, Duration), Arc<Client>>;
 
 #[derive(Debug, Clone)]
@@ -55,13 +55,7 @@ impl Transport {
         let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (server(uri).to_owned(), silence);
         if !clients.contains_key(&key) {
-            let tls = ClientSettings {
-                ca: self.ca.clone().map(Pem::File),
-                certificate: None,
-                key: None,
-                verify_host: true,
-                flag_prefix: FLAG_PREFIX,
-            };
+            let tls = tls_settings(self.ca.clone());
             let timeouts = Timeouts {
                 total: REQUEST_TIME_MAX,
                 silence: Some(silence),
@@ -148,10 +142,25 @@ fn interrupted_body(content: Vec<u8>, error: HttpError) -> HttpResponseBody {
     HttpResponseBody::new(received.with_trailers(ready(Some(Err(error)))))
 }
 
-fn http_error(uri: &Uri, error: &RequestError) -> HttpError {
-    let reason = error
+/// `ca` is the file of `AWS_CA_BUNDLE`.
+pub(super) fn tls_settings(ca: Option<PathBuf>) -> ClientSettings {
+    ClientSettings {
+        ca: ca.map(Pem::File),
+        certificate: None,
+        key: None,
+        verify_host: true,
+        flag_prefix: FLAG_PREFIX,
+    }
+}
+
+pub(super) fn reason_of(error: &RequestError) -> String {
+    error
         .to_string()
-        .replace(&format!("{FLAG_PREFIX}-ca"), "AWS_CA_BUNDLE");
+        .replace(&format!("{FLAG_PREFIX}-ca"), "AWS_CA_BUNDLE")
+}
+
+fn http_error(uri: &Uri, error: &RequestError) -> HttpError {
+    let reason = reason_of(error);
     // This kind is always retried, which is safe for each request of a backup.
     HttpError::new_boxed(
         HttpErrorKind::Request,
@@ -177,7 +186,7 @@ fn name_region(head: &mut response::Parts, body: &mut Vec<u8>) {
     }
 }
 
-fn server(uri: &Uri) -> &str {
+pub(super) fn server(uri: &Uri) -> &str {
     uri.authority().map_or("", |it| it.as_str())
 }
 
