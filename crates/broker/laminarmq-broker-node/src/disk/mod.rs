@@ -2,6 +2,8 @@
 
 pub mod attachments;
 pub mod authority_files;
+#[cfg(target_os = "linux")]
+mod btrfs;
 pub mod budget;
 pub mod data_dir;
 pub mod holders;

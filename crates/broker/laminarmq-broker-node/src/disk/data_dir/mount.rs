@@ -3,7 +3,7 @@
 //! A disk that fails temporarily and is mounted again loses unsynced writes, although the host did not restart. The kernel
 //! creates an entry in sysfs for each mounted file system. The inode number of the entry is not reused until the host
 //! restarts, and it is the same in all containers and for all bind mounts. Some file systems have no such entry (overlay,
-//! tmpfs). There the id of the mount itself is used. It can be compared only within the same container, which is identified
+//! tmpfs, ZFS). There the id of the mount itself is used. It can be compared only within the same container, which is identified
 //! by the mount of `/`.
 
 use serde::{Deserialize, Serialize};
@@ -27,9 +27,10 @@ impl Mount {
     /// Returns the mount of a directory; `None` if the system does not provide it.
     #[cfg(target_os = "linux")]
     pub(super) fn of(directory: &Path) -> Option<Self> {
-        use linux::{file_system, mount};
+        use linux::{btrfs, file_system, mount};
         let (number, device) = mount(directory)?;
-        if let Some(id) = file_system(device, Path::new("/sys")) {
+        let sys = Path::new("/sys");
+        if let Some(id) = btrfs(directory, sys).or_else(|| file_system(device, sys)) {
             return Some(Self { id, within: None });
         }
         Some(Self {
@@ -81,7 +82,17 @@ mod linux {
         } else {
             on_disk(&sys.join(format!("dev/block/{major}:{minor}")), sys)?
         };
-        let inode = fs::metadata(&entry).ok()?.ino();
+        with_inode(&entry)
+    }
+
+    /// Like [`file_system`] for btrfs, whose entry is named after its UUID. The device numbers of its files belong to no disk.
+    pub(super) fn btrfs(directory: &Path, sys: &Path) -> Option<String> {
+        let uuid = crate::disk::btrfs::uuid(&fs::File::open(directory).ok()?)?;
+        with_inode(&sys.join("fs/btrfs").join(uuid))
+    }
+
+    fn with_inode(entry: &Path) -> Option<String> {
+        let inode = fs::metadata(entry).ok()?.ino();
         Some(format!("{} {inode}", entry.display()))
     }
 
