@@ -251,6 +251,16 @@ def small_disk(directory, options="size=16m"):
         yield Path(f"/proc/{holder.pid}/root{directory}")
 
 
+@contextlib.contextmanager
+def mounted(image, directory):
+    directory.mkdir(exist_ok=True)
+    subprocess.run(["mount", "-o", "loop", image, directory], check=True)
+    try:
+        yield directory
+    finally:
+        subprocess.run(["umount", directory], check=True)
+
+
 def fill(disk):
     """Returns the file that takes the rest of a small disk."""
     with contextlib.suppress(OSError):

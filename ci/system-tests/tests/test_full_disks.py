@@ -11,7 +11,7 @@ import time
 
 import pytest
 import wire
-from brokers import Node, cluster, eventually, healthy, kafka_settings, small_disk, supervised
+from brokers import Node, cluster, eventually, healthy, kafka_settings, mounted, small_disk, supervised
 from brokers import fill as fill_disk
 from confluent_kafka import Producer
 from marks import slow
@@ -26,16 +26,6 @@ REMEDIES = {
     "age": ["topic", "alter-config", "t", "-c", "retention=1d"],
     "delete": ["topic", "delete", "ballast"],
 }
-
-
-@contextlib.contextmanager
-def mounted(image, directory):
-    directory.mkdir(exist_ok=True)
-    subprocess.run(["mount", "-o", "loop", image, directory], check=True)
-    try:
-        yield directory
-    finally:
-        subprocess.run(["umount", directory], check=True)
 
 
 def make_image(image, system):

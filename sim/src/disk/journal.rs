@@ -7,7 +7,7 @@ use laminarmq::{Part, ReadAt};
 use laminarmq_replica::StateFs;
 use laminarmq_replica::journal::{JournalFile, JournalFs};
 
-use super::{Disk, lock};
+use super::{Disk, SECTOR, lock};
 
 pub(crate) enum OpenFile {
     Journal(Disk, String),
@@ -58,6 +58,12 @@ impl JournalFile for OpenFile {
             content[start..start + bytes.len()].copy_from_slice(bytes);
         };
         match self {
+            // As on a file system that copies on write, where the space that one sync frees may suffice for the next write.
+            Self::Journal(disk, _)
+                if disk.is_full() && lock(&disk.power).syncs.is_multiple_of(2) =>
+            {
+                return Err(io::ErrorKind::StorageFull.into());
+            }
             Self::Journal(disk, name) => write(&mut lock(&disk.state).file(name)?.live),
             Self::Store(.., content) => write(content),
         }
@@ -97,6 +103,22 @@ impl JournalFs for Disk {
     fn clear(&mut self, name: &str) -> io::Result<()> {
         StateFs::truncate(self, name, 0)?;
         OpenFile::Journal(self.clone(), name.to_owned()).sync()
+    }
+
+    fn erase_header(&mut self, file: &mut OpenFile) -> io::Result<()> {
+        let OpenFile::Journal(_, name) = &*file else {
+            return Err(io::ErrorKind::InvalidInput.into());
+        };
+        // Before the change, so that a power loss leaves all of it or none.
+        let is_faulty = lock(&self.power).faults.segments;
+        let is_durable = lock(&self.power).sync(is_faulty)?;
+        let mut state = lock(&self.state);
+        let stored = state.file(name)?;
+        stored.live[..2 * SECTOR].fill(0);
+        if is_durable {
+            stored.sync();
+        }
+        Ok(())
     }
 
     fn has_room(&self, _bytes: u64) -> bool {

@@ -57,15 +57,25 @@ pub(super) fn end_for(aim: u64, bytes: u64) -> u64 {
     (aim.next_multiple_of(step) + 2 * bytes).next_multiple_of(BLOCK_BYTES)
 }
 
+/// Whether a write may need free space although the file has blocks there, be they allocated or written with zeros.
 #[cfg(target_os = "linux")]
-fn allocate(file: &File, position: u64, length: u64) -> io::Result<()> {
-    use rustix::fs::{FallocateFlags, FsWord, fallocate, fstatfs};
-    /// btrfs, ZFS and bcachefs accept the call, and may still need free space for the write.
+pub(super) fn copies_on_write(file: &File) -> bool {
+    use rustix::fs::{FsWord, fstatfs};
+    /// btrfs, ZFS and bcachefs.
     #[allow(overflowing_literals, reason = "the type is signed on 32-bit systems")]
     const COPY_ON_WRITE: [FsWord; 3] = [0x9123_683e, 0x2fc1_2fc1, 0xca45_1a4e];
-    if COPY_ON_WRITE.contains(&fstatfs(file)?.f_type) {
-        return Err(io::ErrorKind::Unsupported.into());
-    }
+    fstatfs(file).map_or(true, |stat| COPY_ON_WRITE.contains(&stat.f_type))
+}
+
+/// APFS does.
+#[cfg(not(target_os = "linux"))]
+pub(super) fn copies_on_write(_file: &File) -> bool {
+    true
+}
+
+#[cfg(target_os = "linux")]
+fn allocate(file: &File, position: u64, length: u64) -> io::Result<()> {
+    use rustix::fs::{FallocateFlags, fallocate};
     Ok(fallocate(
         file,
         FallocateFlags::KEEP_SIZE,

@@ -35,6 +35,8 @@ pub struct LocalFile<C = Direct> {
     length: u64,
     reserved: u64,
     allocation: Allocation,
+    /// See [`allocation::copies_on_write`]. `None` until an append could wait in memory.
+    copies_on_write: Option<bool>,
     calls: PhantomData<fn() -> C>,
 }
 
@@ -72,6 +74,7 @@ impl<C: Calls> LocalFile<C> {
             length: metadata.len(),
             reserved: metadata.len(),
             allocation: Allocation::found(&metadata),
+            copies_on_write: None,
             calls: PhantomData,
         })
     }
@@ -100,6 +103,16 @@ impl<C: Calls> LocalFile<C> {
         self.slot.written.extend_to(position);
         self.changed();
         result
+    }
+
+    /// Whether a write to the blocks of the file needs no free space.
+    fn overwrites_in_place(&mut self) -> bool {
+        if self.copies_on_write.is_none()
+            && let Ok(file) = self.slot.get()
+        {
+            self.copies_on_write = Some(allocation::copies_on_write(&file));
+        }
+        self.copies_on_write == Some(false)
     }
 
     /// Returns whether the file has blocks for an append of this many bytes afterwards.
@@ -240,7 +253,8 @@ impl<C: Calls> LogFile for LocalFile<C> {
         let bytes: u64 = pieces.iter().map(|piece| piece.len() as u64).sum();
         let end = self.length + bytes;
         let has_blocks = end <= self.allocation.end().max(self.reserved);
-        let is_taken = (has_blocks || self.allocate(bytes, limits))
+        let is_taken = self.overwrites_in_place()
+            && (has_blocks || self.allocate(bytes, limits))
             && self.slot.buffer.push(self.length, pieces, limits);
         if is_taken {
             (self.length, self.reserved) = (end, self.reserved.max(end));
@@ -512,6 +526,20 @@ impl<C: Calls> SyncNow for LocalSync<C> {
 mod tests {
     use super::*;
     use crate::env::poll_ready;
+
+    #[test]
+    fn append_waits_in_memory_only_if_overwriting_zeros_needs_no_space() {
+        for copies_on_write in [false, true] {
+            let directory = tempfile::tempdir().unwrap();
+            let path = directory.path().join("store");
+            let mut file = LocalFile::<Direct>::create(&OpenFiles::default(), path).unwrap();
+            file.copies_on_write = Some(copies_on_write);
+            poll_ready(file.reserve(4096)).unwrap();
+            let limits = WriteBehind::new(1 << 20, |_| true);
+            let is_taken = file.append_behind(&[IoSlice::new(b"record")], &limits);
+            assert_eq!(is_taken, !copies_on_write);
+        }
+    }
 
     #[test]
     fn pieces_of_all_sizes_arrive_whole_wherever_the_file_ends() {

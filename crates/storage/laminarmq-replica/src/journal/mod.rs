@@ -3,7 +3,9 @@
 //! - A frame is written only after the one before it was synced. So only the last one can be a partial write.
 //! - A part is released only after the stores with copies in it were written and synced, and before the part that follows it.
 //! - The newest part always has allocated space to revoke the copies of every log.
-//! - After a failed write or sync, nothing is written again.
+//! - On a file system that copies on write, that space is no guarantee. If a frame does not fit, the stores are synced instead, and all
+//!   parts are released.
+//! - After any other failed write, and after a failed sync, nothing is written again.
 
 mod checkpoint;
 mod format;
@@ -55,6 +57,8 @@ pub trait JournalFs {
     fn create(&mut self, name: &str) -> io::Result<Option<Self::File>>;
     /// Empties a file durably. It stays, because a missing file counts as lost.
     fn clear(&mut self, name: &str) -> io::Result<()>;
+    /// Replaces at least the first 1024 bytes of a file with zeros, atomically and durably, although the disk is full.
+    fn erase_header(&mut self, file: &mut Self::File) -> io::Result<()>;
     /// Whether the journal may take this many more bytes of the disk.
     fn has_room(&self, bytes: u64) -> bool;
 }

@@ -2,7 +2,7 @@
 
 use laminarmq::is_out_of_room;
 
-use super::format::SECTOR;
+use super::format::{Header, SECTOR};
 use super::{JournalFile, JournalFs, Written, failed};
 
 /// A file grows by this many zeros at a time.
@@ -16,11 +16,23 @@ pub(super) struct PartFile<F> {
 }
 
 impl<F: JournalFile> PartFile<F> {
-    pub(super) fn write_durably(&mut self, position: u64, bytes: &[u8]) -> Written {
-        self.file
-            .write_at(position, bytes)
-            .map_err(failed("writing"))?;
-        self.file.sync().map_err(failed("syncing"))
+    /// Returns false if the disk is full: a file system that copies on write needs new blocks to overwrite the zeros.
+    pub(super) fn write_durably(&mut self, position: u64, bytes: &[u8]) -> Written<bool> {
+        match self.file.write_at(position, bytes) {
+            Err(error) if is_out_of_room(&error) => return Ok(false),
+            written => written.map_err(failed("writing"))?,
+        }
+        self.file.sync().map_err(failed("syncing"))?;
+        Ok(true)
+    }
+
+    /// Makes a replay ignore the frames of the file, durably.
+    pub(super) fn release(&mut self, fs: &mut impl JournalFs<File = F>) -> Written {
+        if self.write_durably(0, &Header::RELEASED.encode())? {
+            return Ok(());
+        }
+        fs.erase_header(&mut self.file)
+            .map_err(failed("erasing a header"))
     }
 
     /// Returns whether the file has `length` bytes afterwards.

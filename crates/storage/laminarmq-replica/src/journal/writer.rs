@@ -62,7 +62,10 @@ pub struct Journal<F: JournalFs, E: LogEnv> {
     pieces: PieceSchedule,
     /// The next frame, beginning with space for its header.
     frame: Vec<u8>,
+    /// A checkpoint that has begun, until [`Self::take_checkpoint`].
     checkpoint: Option<Checkpoint<E>>,
+    /// The checkpoint that was taken, until [`Self::release`].
+    running_checkpoint: Option<Checkpoint<E>>,
     failed: Option<StateWriteError>,
 }
 
@@ -87,6 +90,7 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
             pieces: PieceSchedule::new(limits.pieces),
             frame: vec![0; FRAME_HEADER_BYTES],
             checkpoint: None,
+            running_checkpoint: None,
             failed: None,
         }
     }
@@ -131,21 +135,17 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
 
     /// Returns a checkpoint that has begun, once.
     pub fn take_checkpoint(&mut self) -> Option<Checkpoint<E>> {
-        self.checkpoint.take()
+        let checkpoint = self.checkpoint.take()?;
+        self.running_checkpoint = Some(checkpoint.share());
+        Some(checkpoint)
     }
 
     /// Ends the checkpoint with the result of its last step.
     pub fn release(&mut self, synced: io::Result<()>) -> Written {
         self.unless_failed(|journal| {
             synced.map_err(failed("syncing the segments of a checkpoint"))?;
-            let part = journal.parts.pop_front_if(|part| part.is_closed);
-            let mut stored = part.expect("a checkpoint is in progress").stored;
-            stored.write_durably(0, &Header::RELEASED.encode())?;
-            journal.unused.push(stored);
-            for (group, _) in journal.logs.extract_if(.., |_, sync| sync.is_none()) {
-                journal.pieces.lock().forget(group);
-            }
-            Ok(())
+            journal.running_checkpoint = None;
+            journal.release_closed_part()
         })
     }
 
@@ -200,6 +200,35 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
         self.failed.clone().map_or(Ok(()), Err)
     }
 
+    /// Releases the part whose checkpoint has ended, unless a full disk has caused that already.
+    fn release_closed_part(&mut self) -> Written {
+        let Some(Part { mut stored, .. }) = self.parts.pop_front_if(|part| part.is_closed) else {
+            return Ok(());
+        };
+        stored.release(&mut self.fs)?;
+        self.unused.push(stored);
+        for (group, _) in self.logs.extract_if(.., |_, sync| sync.is_none()) {
+            self.pieces.lock().forget(group);
+        }
+        Ok(())
+    }
+
+    /// Takes the place of a frame that the disk has no space for. The syncs of the stores make its copies unnecessary, and the release of
+    /// all parts does the same for its revocations.
+    fn release_all_parts(&mut self) -> Written {
+        let mut running = self.running_checkpoint.as_ref().map(Checkpoint::share);
+        while !self.parts.is_empty() {
+            self.begin_checkpoint();
+            let checkpoint = running.take().or_else(|| self.checkpoint.take());
+            let mut checkpoint = checkpoint.expect("a closed part has a checkpoint");
+            checkpoint
+                .step(usize::MAX)
+                .map_err(failed("syncing the segments on a full disk"))?;
+            self.release_closed_part()?;
+        }
+        Ok(())
+    }
+
     fn next_extension(&mut self) -> Written<Option<Extension<F::File>>> {
         let has_unused = self.parts.len() == 1 && !self.is_extending;
         let Some(length) = self.wanted_length.take_if(|_| has_unused) else {
@@ -244,7 +273,10 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
         if self.logs.remove(&group).is_some() {
             self.pieces.lock().forget(group);
             self.limit_frame(REVOCATION_BYTES)?;
-            put_revocation(&mut self.frame, group);
+            // A full disk may just have released the copies.
+            if !self.parts.is_empty() {
+                put_revocation(&mut self.frame, group);
+            }
         }
         Ok(())
     }
@@ -288,6 +320,10 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
     }
 
     fn begin_part(&mut self, length: u64) -> Written<bool> {
+        // The end of a checkpoint whose part is gone must not release a new one.
+        if self.parts.is_empty() && self.running_checkpoint.is_some() {
+            return Ok(false);
+        }
         let Some(mut stored) = self.unused_file(length)? else {
             return Ok(false);
         };
@@ -301,7 +337,10 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
             salt: self.random.next_u64(),
             previous_end: self.parts.back().map_or(0, |part| part.end),
         };
-        stored.write_durably(0, &header.encode())?;
+        if !stored.write_durably(0, &header.encode())? {
+            self.unused.push(stored);
+            return Ok(false);
+        }
         self.parts.push_back(Part {
             stored,
             header,
@@ -346,13 +385,16 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
         let page_end = end.next_multiple_of(PAGE_BYTES).min(part.stored.allocated);
         let padded = usize::try_from(page_end - part.end).expect("a frame is in memory");
         self.frame.resize(padded, 0);
-        part.stored.write_durably(part.end, &self.frame)?;
+        let had_space = part.stored.write_durably(part.end, &self.frame)?;
+        self.frame.truncate(FRAME_HEADER_BYTES);
+        if !had_space {
+            return self.release_all_parts();
+        }
         if end > part.stored.allocated / 2 {
             let length = part.stored.allocated * GROWTH_FACTOR;
             self.wanted_length = Some(length.min(self.limits.part_bytes));
         }
         part.end = end;
-        self.frame.truncate(FRAME_HEADER_BYTES);
         Ok(())
     }
 }

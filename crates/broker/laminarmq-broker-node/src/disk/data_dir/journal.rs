@@ -28,6 +28,9 @@ use std::sync::atomic::Ordering;
 /// The length of a blank file. One in use is longer, because a frame follows its header.
 const BLANK_BYTES: u64 = 512;
 
+/// The header and the first sector of a frame. If both are zeros, a replay ignores the file.
+const ERASED_BYTES: usize = 1024;
+
 /// A data directory as the place of a journal.
 #[derive(Debug)]
 pub struct JournalDir {
@@ -78,7 +81,7 @@ impl JournalFile for DiskFile {
     }
 }
 
-/// A store on a nearly full disk. If a copy shares its blocks (a reflink), even a write of the same bytes takes space.
+/// A store on a nearly full disk. If its file system copies on write, even a write of the same bytes takes space.
 struct SparingFile<'a>(DiskFile, &'a Space);
 
 impl ReadAt for SparingFile<'_> {
@@ -98,16 +101,29 @@ impl JournalFile for SparingFile<'_> {
         let stored = self.read_at(position, stored.min(bytes.len()))?;
         let pairs = stored.iter().zip(bytes);
         let same = pairs.take_while(|(old, new)| old == new).count();
-        loop {
-            match self.0.write_at(position + same as u64, &bytes[same..]) {
-                Err(error) if is_out_of_room(&error) && self.1.release_step() => {}
-                written => return written,
-            }
-        }
+        let write = || self.0.write_at(position + same as u64, &bytes[same..]);
+        with_reserve(Some(self.1), write)
     }
 
     fn sync(&mut self) -> io::Result<()> {
         self.0.sync()
+    }
+}
+
+/// Repeats a write that finds no space, with a further step of the reserve each time. The last attempt follows the end of the reserve,
+/// because another thread may just have released that.
+fn with_reserve(
+    space: Option<&Space>,
+    mut write: impl FnMut() -> io::Result<()>,
+) -> io::Result<()> {
+    let mut may_repeat = true;
+    loop {
+        match write() {
+            Err(error) if is_out_of_room(&error) && may_repeat => {
+                may_repeat = space.is_some_and(Space::release_step);
+            }
+            written => return written,
+        }
     }
 }
 
@@ -152,6 +168,11 @@ impl JournalFs for JournalDir {
         sync_directory(&File::open(&self.root)?).map_err(not_synced)
     }
 
+    fn erase_header(&mut self, DiskFile(file): &mut DiskFile) -> io::Result<()> {
+        with_reserve(self.space.as_deref(), || zero_first_block(file))?;
+        file.sync_all().map_err(not_synced)
+    }
+
     fn has_room(&self, bytes: u64) -> bool {
         self.space
             .as_ref()
@@ -173,6 +194,23 @@ fn make_blank(file: &File) -> io::Result<()> {
     file.set_len(0)?;
     file.set_len(BLANK_BYTES)?;
     file.sync_data().map_err(not_synced)
+}
+
+/// A hole needs no space for data, and one of a single block is atomic. The file keeps its length, which [`super::FileWatch`] checks.
+fn zero_first_block(file: &File) -> io::Result<()> {
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::fs::{FallocateFlags, fallocate};
+        use rustix::io::Errno;
+        use std::os::unix::fs::MetadataExt;
+        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        let block_bytes = file.metadata()?.blksize().max(ERASED_BYTES as u64);
+        match rustix::io::retry_on_intr(|| fallocate(file, flags, 0, block_bytes)) {
+            Err(Errno::OPNOTSUPP | Errno::NOSYS) => {}
+            punched => return Ok(punched?),
+        }
+    }
+    file.write_all_at(&[0; ERASED_BYTES], 0)
 }
 
 /// 0 for a file that is missing.
@@ -282,5 +320,39 @@ impl DataDir {
             None => Ok(Replayed::Incomplete),
         };
         replay().map_err(|error| DataDirError::io("replay the journal into", &path, error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::space::tests::half_empty;
+
+    #[test]
+    fn write_gets_the_space_that_another_thread_has_just_released() {
+        let root = tempfile::tempdir().unwrap();
+        let space = half_empty(root.path());
+        let write = || {
+            if space.numbers().reserve == 0 {
+                return Ok(());
+            }
+            while space.release_step() {}
+            Err(ErrorKind::StorageFull.into())
+        };
+        assert!(space.numbers().reserve > 0);
+        with_reserve(Some(&space), write).unwrap();
+        with_reserve(Some(&space), || Err(ErrorKind::StorageFull.into())).unwrap_err();
+    }
+
+    #[test]
+    fn erased_file_keeps_its_length_and_is_not_corrupt() {
+        let root = tempfile::tempdir().unwrap();
+        let mut dir = JournalDir::new(root.path(), half_empty(root.path()));
+        let mut file = dir.create(JOURNAL_FILES[0]).unwrap().unwrap();
+        file.write_at(0, &vec![1; 100_000]).unwrap();
+        assert!(read(root.path()).unwrap().corruption().is_some());
+        dir.erase_header(&mut file).unwrap();
+        assert_eq!(read(root.path()).unwrap().corruption(), None);
+        assert_eq!(file.length().unwrap(), 100_000);
     }
 }

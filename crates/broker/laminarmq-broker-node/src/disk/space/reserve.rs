@@ -12,6 +12,8 @@ pub(super) const FILE: &str = "reserve";
 const BLOCK_BYTES: u64 = 512;
 /// The smallest allocation that is worth trying.
 const PIECE_BYTES_MIN: u64 = 4096;
+/// The size of one allocation where [`frees_whole_extents`]. Shortening the file releases at most this much less than it cuts off.
+const EXTENT_BYTES: u64 = 64 << 10;
 
 /// See the module documentation.
 #[derive(Debug)]
@@ -35,6 +37,11 @@ impl Reserve {
         };
         match reserve.open_file() {
             Err(error) if !is_out_of_room(&error) => Err(error),
+            // The file may be one extent, if it is a copy or from an earlier version.
+            _ if reserve.file.as_ref().is_some_and(frees_whole_extents) => {
+                reserve.allocate_again(reserve.file_bytes);
+                Ok(reserve)
+            }
             _ => {
                 reserve.fill_holes();
                 Ok(reserve)
@@ -50,11 +57,18 @@ impl Reserve {
         let Ok(metadata) = file.metadata() else {
             return;
         };
-        let wanted = self.file_bytes;
         let allocated = metadata.blocks() * BLOCK_BYTES;
-        if metadata.len() == wanted && allocated >= wanted {
-            return;
+        if metadata.len() != self.file_bytes || allocated < self.file_bytes {
+            self.allocate_again(allocated);
         }
+    }
+
+    /// Releases the `allocated` bytes that the file has, and allocates all of its length again.
+    fn allocate_again(&mut self, allocated: u64) {
+        let Some(file) = &self.file else {
+            return;
+        };
+        let wanted = self.file_bytes;
         // Holes can be anywhere, and shortening the file must release what it cuts off.
         if let Err(error) = file.set_len(0) {
             tracing::debug!(%error, "cannot allocate the reserve again yet");
@@ -132,10 +146,7 @@ impl Reserve {
 
 /// Extends the file to `end` bytes and allocates blocks from `start` on.
 fn allocate(file: &File, start: u64, end: u64) -> io::Result<()> {
-    let flags = rustix::fs::FallocateFlags::empty();
-    let allocated =
-        rustix::io::retry_on_intr(|| rustix::fs::fallocate(file, flags, start, end - start));
-    match allocated {
+    match allocate_extents(file, start, end) {
         Ok(()) if has_blocks(file, end)? => return Ok(()),
         // Some file systems report success without allocating blocks.
         Ok(()) => file.set_len(start)?,
@@ -152,6 +163,32 @@ fn allocate(file: &File, start: u64, end: u64) -> io::Result<()> {
             "the file system does not support preallocation",
         ))
     }
+}
+
+fn allocate_extents(file: &File, mut start: u64, end: u64) -> rustix::io::Result<()> {
+    let flags = rustix::fs::FallocateFlags::empty();
+    let step = if frees_whole_extents(file) {
+        EXTENT_BYTES
+    } else {
+        end
+    };
+    while start < end {
+        let next = (start + 1).next_multiple_of(step).min(end);
+        rustix::io::retry_on_intr(|| rustix::fs::fallocate(file, flags, start, next - start))?;
+        start = next;
+    }
+    Ok(())
+}
+
+/// btrfs keeps all blocks of one allocation as long as the file has any of them.
+#[cfg(target_os = "linux")]
+fn frees_whole_extents(file: &File) -> bool {
+    crate::disk::btrfs::is_on_btrfs(file)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn frees_whole_extents(_file: &File) -> bool {
+    false
 }
 
 fn has_blocks(file: &File, bytes: u64) -> io::Result<bool> {

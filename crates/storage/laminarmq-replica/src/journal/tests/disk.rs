@@ -15,6 +15,8 @@ pub(super) struct Dir {
     pub(super) files: Rc<RefCell<BTreeMap<String, File>>>,
     pub(super) is_full: Rc<Cell<bool>>,
     pub(super) is_broken: Rc<Cell<bool>>,
+    /// The number of writes that succeed before even overwrites find no space, as on btrfs. `None`: all.
+    pub(super) writes_left: Rc<Cell<Option<u64>>>,
 }
 
 /// Each clone has a page cache of its own.
@@ -23,6 +25,7 @@ pub(super) struct File {
     cached: Vec<u8>,
     pub(super) synced: Rc<RefCell<Vec<u8>>>,
     is_broken: Rc<Cell<bool>>,
+    writes_left: Rc<Cell<Option<u64>>>,
 }
 
 impl File {
@@ -51,6 +54,10 @@ impl JournalFile for File {
     }
 
     fn write_at(&mut self, position: u64, bytes: &[u8]) -> io::Result<()> {
+        if let Some(left) = self.writes_left.get() {
+            let left = left.checked_sub(1).ok_or(io::ErrorKind::StorageFull)?;
+            self.writes_left.set(Some(left));
+        }
         let mut cursor = io::Cursor::new(&mut self.cached);
         cursor.set_position(position);
         io::Write::write_all(&mut cursor, bytes)
@@ -79,6 +86,7 @@ impl JournalFs for Dir {
     fn create(&mut self, name: &str) -> io::Result<Option<File>> {
         let file = File {
             is_broken: Rc::clone(&self.is_broken),
+            writes_left: Rc::clone(&self.writes_left),
             ..File::default()
         };
         self.files
@@ -89,6 +97,11 @@ impl JournalFs for Dir {
 
     fn clear(&mut self, name: &str) -> io::Result<()> {
         self.create(name).map(drop)
+    }
+
+    fn erase_header(&mut self, file: &mut File) -> io::Result<()> {
+        file.cached[..1024].fill(0);
+        file.sync()
     }
 
     fn has_room(&self, _bytes: u64) -> bool {

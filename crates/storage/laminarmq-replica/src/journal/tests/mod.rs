@@ -1,3 +1,4 @@
+mod copy_on_write;
 mod disk;
 mod pieces;
 
@@ -342,7 +343,7 @@ fn power_loss_after_any_change_keeps_persisted_entries() {
         };
         let (mut node, mut promised) = (Node::with(""), String::new());
         for (second, letter) in (0..60).zip(('a'..='z').cycle()) {
-            match below(13) {
+            match below(15) {
                 0 => {
                     node.truncate(node.log.end_index().saturating_sub(below(4)));
                     promised.truncate(letters(&node.log).len());
@@ -352,6 +353,8 @@ fn power_loss_after_any_change_keeps_persisted_entries() {
                 3 => assert!(node.append(&letter.to_uppercase().to_string())),
                 4 => node.extend(),
                 5 => node.write_pieces(Duration::from_secs(second)),
+                6 => node.dir.writes_left.set(Some(below(3))),
+                7 => node.dir.writes_left.set(None),
                 _ => assert!(node.append(&letter.to_string())),
             }
             let found = node.after_crash(|| below(2) == 0);
