@@ -76,7 +76,7 @@ def slow_clients(node, choices):
     request = choices.choice([neighbours.fetch("archive") * 4, unfinished])
     with contextlib.ExitStack() as stack:
         with contextlib.suppress(ConnectionError):
-            stack.enter_context(neighbours.Crowd(node.kafka, [login + request] * 80, sends=neighbours.SLOW))
+            stack.enter_context(neighbours.Crowd(node.kafka, [login + request] * 150, sends=neighbours.SLOW))
         yield
 
 
