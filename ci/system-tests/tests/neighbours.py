@@ -22,8 +22,8 @@ def frame(api, version, body):
     return wire.sized(struct.pack(">hhi", api, version, 0) + wire.string(CLIENT_ID) + body)
 
 
-def produce(topic, batch, acks=-1):
-    return frame(wire.PRODUCE, 3, struct.pack(">hhi", -1, acks, 120_000) + wire.first_partition(topic) + wire.sized(batch))
+def produce(topic, batch, acks=-1, timeout_ms=120_000):
+    return frame(wire.PRODUCE, 3, struct.pack(">hhi", -1, acks, timeout_ms) + wire.first_partition(topic) + wire.sized(batch))
 
 
 def fetch(topic):
@@ -73,7 +73,7 @@ class Crowd:
                 if (unsent := self.unsent[client]) and self.may_send(client):
                     self.unsent[client] = unsent[client.send(unsent[: self.sends]) :]
             with contextlib.suppress(BlockingIOError):
-                if self.reads and not client.recv(self.reads):
+                if self.reads and not client.recv(self.reads, socket.MSG_DONTWAIT):
                     raise ConnectionResetError
         except ConnectionError:
             del self.unsent[client]
@@ -110,6 +110,30 @@ class PromptCrowd(Crowd):
     def may_send(self, client):
         client.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, self.BUFFER_BYTES)
         return fcntl.ioctl(client, termios.TIOCOUTQ, bytes(4)) == bytes(4)
+
+
+class StreamingCrowd(Crowd):
+    """For requests that exceed the buffer of a socket. Each client has a thread that sends as fast as the node reads."""
+
+    def __init__(self, address: str, requests: bytes, count: int) -> None:
+        super().__init__(address, [b""] * count, reads=FAST)
+        self.senders = [threading.Thread(target=self.send, args=(client, requests), daemon=True) for client in list(self.unsent)]
+        for sender in self.senders:
+            sender.start()
+
+    @staticmethod
+    def send(client: socket.socket, requests: bytes) -> None:
+        client.setblocking(True)
+        with contextlib.suppress(OSError):
+            client.sendall(requests)
+
+    def __exit__(self, *failure: object) -> None:
+        for client in list(self.unsent):
+            with contextlib.suppress(OSError):
+                client.shutdown(socket.SHUT_RDWR)
+        for sender in self.senders:
+            sender.join()
+        super().__exit__(*failure)
 
 
 class SlowLink:

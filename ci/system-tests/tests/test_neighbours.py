@@ -12,7 +12,7 @@ import pytest
 import wire
 from brokers import cluster, eventually, known_to_all
 from confluent_kafka.admin import AdminClient, NewTopic
-from neighbours import FAST, SLOW, Crowd, PromptCrowd, SlowLink
+from neighbours import FAST, SLOW, Crowd, PromptCrowd, SlowLink, StreamingCrowd
 
 # Small records exceed the allowance of a connection, and are never sent from their files.
 SIZES = {"small": 30_000, "large": 2_900_000}
@@ -48,7 +48,7 @@ def producers(node, size, count, sends=FAST, topic="theirs", missing=0):
 
 def waiting_producers(node, size, count, topic):
     if size > PromptCrowd.BUFFER_BYTES:
-        return producers(node, size, count, topic=topic)
+        return StreamingCrowd(node.kafka, neighbours.produce(topic, batch(size)) * 2, count)
     return PromptCrowd(node.kafka, neighbours.produce(topic, batch(size)), (8 << 20) // size, count)
 
 
@@ -184,8 +184,7 @@ def test_bystanders_finish_while_the_neighbours_are_stuck(tmp_path, kind, size, 
             for reason in ["stalled", "slow"]:
                 assert metric(node, f'laminarmq_connections_closed_total{{reason="{reason}"') == 0
             assert metric(node, "laminarmq_connections_evicted_total") < count and crowd.unsent
-            # Thousands of large requests take one thread so long that their senders are slow as well.
-            if "throttled" in kind or ("waiting" in kind and size == "small"):
+            if "waiting" in kind or "throttled" in kind:
                 assert len(crowd.unsent) == count, "a producer that loses its connection repeats its batches"
             print(f"{count} neighbours, {metric(node, 'laminarmq_connections_evicted_total')} evicted")
 
@@ -193,6 +192,41 @@ def test_bystanders_finish_while_the_neighbours_are_stuck(tmp_path, kind, size, 
         peak = node.peak_memory() - max(0, mapped - PROGRAM_BYTES)
         print(f"peak memory: {peak >> 20} MiB")
         assert peak < MEBIBYTES[memory] << 20
+
+
+def throttle_seconds(producer: wire.Connection, size: int) -> float:
+    """Writes a record with the timeout that kafka-go states, and returns the debt that is left when it is served."""
+    producer.socket.sendall(neighbours.produce("theirs", batch(size), timeout_ms=5000))
+    return int.from_bytes(producer.receive()[-4:], "big") / 1000
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("reconnects", [False, True])
+def test_throttled_request_is_served_before_its_client_aborts_it(tmp_path: Path, reconnects: bool) -> None:
+    with cluster(tmp_path) as [node]:
+        path = node.create("theirs")
+        node.run("quota", "set", "--client-id", neighbours.CLIENT_ID, "--produce", "10KB")
+        producer = wire.Connection(node, None)
+        debt = throttle_seconds(producer, 360_000)
+        if reconnects:
+            producer = wire.Connection(node, None)
+        # The debt falls by the time for which the request has waited.
+        assert debt - 19 < throttle_seconds(producer, 1) < debt - 6
+        assert len(node.read(path, offset="start")) == 2
+
+
+@pytest.mark.slow
+def test_aborted_request_is_not_charged(tmp_path: Path) -> None:
+    with cluster(tmp_path) as [node]:
+        node.create("theirs")
+        node.run("quota", "set", "--client-id", neighbours.CLIENT_ID, "--produce", "1KB")
+        producer = wire.Connection(node, None)
+        throttle_seconds(producer, 6000)
+        producer.socket.sendall(neighbours.produce("theirs", batch(50_000)))
+        producer.input.close()
+        producer.socket.close()
+        eventually("the end of the connection", lambda: metric(node, "laminarmq_connections_open") == 0)
+        assert throttle_seconds(wire.Connection(node, None), 1) < 6
 
 
 @pytest.mark.slow

@@ -25,7 +25,7 @@ const CLIENT_ID_BYTES_MAX: usize = 256;
 /// Minimum time between two searches for full buckets.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
-/// The longest throttle time of a key. It is below the default request timeout of clients, 30 seconds; for the time of
+/// The longest throttle time of a key. It is below the default request timeout of most clients, 30 seconds; for the time of
 /// requests, which the connections to coordinators use too, it is far below a session timeout.
 pub fn throttle_max(key: QuotaKey) -> Duration {
     match key {
@@ -171,6 +171,19 @@ impl Buckets {
     /// Takes `amount`, in the unit of [`Allowance::per_second`], and returns the time until the bucket has no debt.
     pub fn charge(&mut self, allowance: &Allowance, amount: f64, now: Duration) -> Duration {
         debug_assert!(amount.is_finite() && amount >= 0.0);
+        self.change(allowance, amount, now)
+    }
+
+    /// Returns the `amount` of a request that was dropped. A bucket with a very high debt keeps it: other charges may have been
+    /// forgiven because of it, and those would then be free.
+    pub fn refund(&mut self, allowance: &Allowance, amount: f64, now: Duration) {
+        if self.debt(allowance, now) < debt_max(allowance.account.key) / 2 {
+            self.change(allowance, -amount, now);
+        }
+    }
+
+    /// Adds `amount` to the debt, and returns the time until it is repaid.
+    fn change(&mut self, allowance: &Allowance, amount: f64, now: Duration) -> Duration {
         if now >= self.swept + SWEEP_EVERY {
             self.sweep(now);
         }
@@ -181,7 +194,8 @@ impl Buckets {
         bucket.per_second = allowance.per_second;
         bucket.refill(now);
         let debt_max = debt_max(allowance.account.key).as_secs_f64();
-        bucket.tokens = (bucket.tokens - amount).max(-debt_max * bucket.per_second);
+        bucket.tokens =
+            (bucket.tokens - amount).clamp(-debt_max * bucket.per_second, bucket.capacity());
         Duration::from_secs_f64(
             (-bucket.tokens / bucket.per_second)
                 .clamp(0.0, debt_max)

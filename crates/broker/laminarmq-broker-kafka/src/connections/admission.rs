@@ -2,14 +2,14 @@
 //!
 //! A producer aborts a request that waits too long, and sends it again on a new connection. If the first one were stored too, its
 //! records would be there twice. The end of a connection is hidden behind its unread bytes, so only a write reveals it. After a long
-//! wait, the broker therefore sends the start of the response before it stores the request.
+//! wait, the broker therefore sends the start of the response before it stores the request. A request that is not stored is not charged.
 
 use super::frame::{Announced, Frame, FrameError, FrameReader};
 use super::outgoing::Received;
 use super::writer::{Queued, Work};
 use crate::handlers::Peer;
 use bytes::Bytes;
-use laminarmq_broker_services::security::throttles;
+use laminarmq_broker_services::security::throttles::{self, Charge};
 use laminarmq_broker_services::{NodeContext, RequestContext};
 use laminarmq_kafka::{AnyRequest, ApiKey, Reader, RequestHeader};
 use laminarmq_security::ReadHalf;
@@ -26,6 +26,9 @@ const PROBED_RESPONSE_BYTES_MAX: usize = 48 << 10;
 
 /// Maximum size of a partition in a response without errors, and of a topic without its name.
 const RESPONSE_ITEM_BYTES: usize = 40;
+
+/// The first version of Produce with a transactional id.
+const TRANSACTIONAL_PRODUCE_VERSION: i16 = 3;
 
 /// The first version of Produce with compact strings.
 const FLEXIBLE_PRODUCE_VERSION: i16 = 9;
@@ -46,41 +49,56 @@ pub(super) async fn next_frame(
     // Boxed, so that connections without quotas do not hold its state.
     Box::pin(async {
         let began = Instant::now();
-        wait_for_turn(frames.peek(announced).await?, announced, node, peer).await?;
+        let start = frames.peek(announced).await?;
+        let charge = wait_for_turn(start, announced, node, peer).await?;
         let may_be_aborted = began.elapsed() >= PROBED_WAIT_MIN;
         let frame = frames.finish(announced).await?;
-        if !may_be_aborted || !awaits_short_response(&frame.bytes) {
-            return Ok(Some(frame));
+        if may_be_aborted && awaits_short_response(&frame.bytes) {
+            // The probe follows the earlier responses, which may wait for replicas.
+            let probing = peer.accounts.requests.depending_on(has_left(node, queue));
+            // The probe misses a client that leaves between its two writes.
+            if frames.has_ended() || probing.await || frames.has_ended() {
+                return Ok(None);
+            }
         }
-        // The probe follows the earlier responses, which may wait for replicas.
-        let has_left = peer.accounts.requests.depending_on(has_left(node, queue));
-        Ok((!has_left.await).then_some(frame))
+        if let Some(charge) = charge {
+            charge.keep();
+        }
+        Ok(Some(frame))
     })
     .await
 }
 
-async fn wait_for_turn(
+/// Returns the charge of a produce request.
+async fn wait_for_turn<'a>(
     start: &[u8],
     Announced(length): Announced,
-    node: &NodeContext,
+    node: &'a NodeContext,
     peer: &Peer,
-) -> Result<(), FrameError> {
+) -> Result<Option<Charge<'a>>, FrameError> {
     let Some((api, client_id)) = sender_of(start) else {
-        return Ok(());
+        return Ok(None);
     };
     let context = RequestContext::new(node, &peer.caller).with_client_id(Some(&client_id));
-    if peer.meter.admit(context, api, length).await {
-        return Ok(());
+    if api != ApiKey::Produce {
+        peer.meter.admit(context, api).await;
+        return Ok(None);
     }
-    // A client that expects no response neither aborts its request nor sends it again.
-    if !expects_no_response(start) {
-        return Err(FrameError::Throttled);
+    let terms = ProduceTerms::of(start).unwrap_or_default();
+    let admit = || {
+        peer.meter
+            .admit_produce(node, context, length, terms.timeout)
+    };
+    let mut charge = admit().await;
+    if charge.is_none() && terms.expects_no_response {
+        // The client may have left long ago, so its connection counts as idle, and gives way to others.
+        peer.activity.end();
+        while charge.is_none() {
+            charge = admit().await;
+        }
+        peer.activity.begin();
     }
-    // It may have left long ago, so its connection counts as idle, and makes room for others.
-    peer.activity.end();
-    while !peer.meter.admit(context, api, length).await {}
-    peer.activity.begin();
-    Ok(())
+    charge.map(Some).ok_or(FrameError::Throttled)
 }
 
 /// The API and the client id at the start of a request. `None` for a control request, and for an invalid one.
@@ -96,18 +114,34 @@ fn sender_of(start: &[u8]) -> Option<(ApiKey, Cow<'_, str>)> {
     ))
 }
 
-/// Whether the produce request with this start has no transactional id, and `acks=0`.
-fn expects_no_response(start: &[u8]) -> bool {
-    let mut reader = Reader::new(Bytes::copy_from_slice(start));
-    let Ok(header) = RequestHeader::decode(&mut reader) else {
-        return false;
-    };
-    let has_no_id = if header.api_version >= FLEXIBLE_PRODUCE_VERSION {
-        reader.uvarint().is_ok_and(|length| length == 0)
-    } else {
-        reader.i16().is_ok_and(|length| length == -1)
-    };
-    has_no_id && reader.i16().is_ok_and(|acks| acks == 0)
+/// What the start of a produce request says about its client.
+#[derive(Debug, Default)]
+struct ProduceTerms {
+    /// With `acks=0`, a client neither aborts its request nor sends it again.
+    expects_no_response: bool,
+    timeout: Duration,
+}
+
+impl ProduceTerms {
+    /// `None` if the request is invalid, or if these fields are not within `start`.
+    fn of(start: &[u8]) -> Option<Self> {
+        let mut reader = Reader::new(Bytes::copy_from_slice(start));
+        let version = RequestHeader::decode(&mut reader).ok()?.api_version;
+        let transactional_id_bytes = if version >= FLEXIBLE_PRODUCE_VERSION {
+            reader.uvarint().ok()?.saturating_sub(1) as usize
+        } else if version >= TRANSACTIONAL_PRODUCE_VERSION {
+            usize::try_from(reader.i16().ok()?).unwrap_or(0)
+        } else {
+            0
+        };
+        let rest = &start[start.len() - reader.remaining()..];
+        let (acks, rest) = rest.get(transactional_id_bytes..)?.split_first_chunk()?;
+        let timeout_ms = i32::from_be_bytes(*rest.first_chunk()?);
+        Some(Self {
+            expects_no_response: i16::from_be_bytes(*acks) == 0,
+            timeout: Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0)),
+        })
+    }
 }
 
 /// Whether this is a produce request whose response begins with two bytes of zero.
@@ -149,11 +183,15 @@ mod tests {
             for acks in [-1, 0, 1] {
                 let request = ProduceRequest {
                     acks,
+                    timeout_ms: 5000,
+                    transactional_id: (acks == -1).then(|| "billing".to_owned()),
                     ..ProduceRequest::default()
                 };
                 let pieces = encode_request(version, 0, Some("client"), &request).unwrap();
                 let frame = Bytes::from(pieces.concat()).slice(4..);
-                assert_eq!(expects_no_response(&frame), acks == 0, "{version}");
+                let terms = ProduceTerms::of(&frame).unwrap();
+                assert_eq!(terms.expects_no_response, acks == 0, "{version}");
+                assert_eq!(terms.timeout, Duration::from_secs(5), "{version}");
                 assert_eq!(awaits_short_response(&frame), acks != 0, "{version}");
             }
         }

@@ -8,6 +8,7 @@
 //! - The connection is closed if a part of a frame that has its memory is not complete within [`FRAME_WAIT_MAX`].
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use futures_util::FutureExt;
 use laminarmq_broker_node::base::budget::{Account, Reservation};
 use laminarmq_broker_node::limits::{
     FRAME_AT_ONCE_BYTES, FRAME_BYTES_MIN, FRAME_WAIT_MAX, READ_AHEAD_BYTES,
@@ -170,6 +171,12 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             bytes: buffer.into(),
             memory,
         })
+    }
+
+    /// Whether the client is known to have closed the connection after the last frame. Does not wait.
+    pub(super) fn has_ended(&mut self) -> bool {
+        self.input.ahead.is_empty()
+            && matches!(self.input.read_ahead().now_or_never(), Some(Ok(0) | Err(_)))
     }
 
     /// Returns the next frame if it was read ahead completely and its memory is available. `None` does not
@@ -356,6 +363,18 @@ mod tests {
             let (mut reader, _) = reader(&whole[..cut], 1 << 20);
             assert!(matches!(reader.next().await, Err(FrameError::Cut)), "{cut}");
         }
+    }
+
+    #[tokio::test]
+    async fn end_is_seen_only_after_the_last_frame() {
+        let (mut peer, socket) = tokio::io::duplex(1 << 10);
+        let (mut reader, _) = reader(socket, 1 << 20);
+        assert!(!reader.has_ended());
+        peer.write_all(&frame(1, 8)).await.unwrap();
+        drop(peer);
+        assert!(!reader.has_ended() && !reader.has_ended());
+        assert_eq!(reader.next().await.unwrap().unwrap().bytes, vec![1; 8]);
+        assert!(reader.has_ended());
     }
 
     #[tokio::test(start_paused = true)]

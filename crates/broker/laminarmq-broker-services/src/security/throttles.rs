@@ -5,7 +5,7 @@ mod meter;
 mod quota;
 mod shared;
 
-pub use meter::{FetchBytes, Meter};
+pub use meter::{Charge, FetchBytes, Meter};
 pub use quota::{Exceeded, Quota};
 pub(crate) use shared::Throttles;
 

@@ -120,3 +120,21 @@ fn table_is_bounded_for_any_number_of_users() {
     assert_eq!(buckets.buckets.len(), 2 * BUCKETS_MAX + 1);
     assert_eq!(start_of(&"€".repeat(1000)).len(), CLIENT_ID_BYTES_MAX - 1);
 }
+
+#[test]
+fn refund_returns_no_more_than_was_taken() {
+    let client = of(&only(("u", ""), 1000.0), "u", "c");
+    let mut buckets = Buckets::default();
+    buckets.charge(&client, 5000.0, START);
+    buckets.refund(&client, 3000.0, START);
+    assert_eq!(buckets.debt(&client, START), seconds(1));
+
+    // The bucket has filled up in the meantime.
+    buckets.refund(&client, 2000.0, seconds(9));
+    assert_eq!(buckets.charge(&client, 3000.0, seconds(9)), seconds(2));
+
+    // Most of this charge is forgiven.
+    buckets.charge(&client, 1e9, seconds(9));
+    buckets.refund(&client, 1e9, seconds(9));
+    assert!(buckets.debt(&client, seconds(9)) >= seconds(2));
+}

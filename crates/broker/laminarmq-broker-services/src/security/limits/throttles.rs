@@ -2,15 +2,29 @@
 
 use std::time::Duration;
 
-/// How far the debt of a bucket may exceed the longest throttle time before a new connection waits for more than that time. A client
-/// aborts a request that is not read within about 30 seconds, and its retry on another connection would fare no better.
-pub(crate) const QUOTA_ADVANCE_MAX: Duration = Duration::from_secs(100);
+/// The debt of a bucket up to which the first produce request of a connection is served before its client aborts it. Its retry on
+/// another connection would fare no better.
+pub(crate) const NEW_CONNECTION_ADVANCE_MAX: Duration = Duration::from_secs(120);
+
+/// How long before its turn a later produce request is served, if its client might abort it otherwise.
+pub(crate) const TURN_ADVANCE_MAX: Duration = Duration::from_secs(30);
+
+/// The wait that any producer is assumed to tolerate. The shortest default timeout is that of kafka-go, 10 seconds.
+pub(crate) const PRODUCER_PATIENCE_MIN: Duration = Duration::from_secs(7);
+
+/// The longest wait that a producer is assumed to tolerate, whatever timeout its request states.
+pub(crate) const PRODUCER_PATIENCE_MAX: Duration = Duration::from_secs(20);
 
 /// Maximum throttle time of a produce response. The Java client stays silent for all of it, even if the quota is removed.
 pub(crate) const PRODUCE_THROTTLE_MAX: Duration = Duration::from_secs(60);
 
 /// Maximum time that a produce request waits unread. Common clients have aborted it by then, which their socket may not show.
 pub(crate) const UNREAD_WAIT_MAX: Duration = Duration::from_secs(65);
+
+// Connections that wait for their turns must not keep the debt so high that no new one is served.
+const _: () = assert!(
+    TURN_ADVANCE_MAX.as_secs() + UNREAD_WAIT_MAX.as_secs() < NEW_CONNECTION_ADVANCE_MAX.as_secs()
+);
 
 /// Interval at which a request that waits for its turn looks whether the quota was raised or removed.
 pub(crate) const QUOTA_RECHECK_INTERVAL: Duration = Duration::from_secs(1);

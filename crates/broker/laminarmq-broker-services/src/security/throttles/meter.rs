@@ -4,15 +4,18 @@
 //! - A response has the time that is left until then, up to a limit. The broker waits until the same moment,
 //!   so a client that waits itself is not delayed twice, and one that does not gains nothing.
 //! - A produce request waits for its turn unread, so it holds no memory. It is dropped once its client must have aborted it.
-//! - A new connection has no turn: it waits for the debt of its bucket. It is let in after [`throttle_max`], so that it does not time
-//!   out, unless the debt is [`QUOTA_ADVANCE_MAX`] beyond that. So reconnecting gains at most that advance, once.
+//! - The *patience* of a produce request is the wait that its client tolerates. After that, it is served up to [`TURN_ADVANCE_MAX`]
+//!   before its turn.
+//! - A new connection has no turn: it waits for the debt of its bucket. It is served after its patience, unless the debt exceeds
+//!   [`NEW_CONNECTION_ADVANCE_MAX`]. An advance stays in the debt, so a client gains it only once.
+//! - A produce request that is dropped costs nothing, because its client sends it again.
 //! - Only the time in which a handler runs counts as the time of a request, not the time in which it waits.
 
 use super::is_on;
 use super::quota::{measure, sleep, user_of};
 use crate::security::limits::throttles::{
-    FETCH_QUOTA_TIME, PRODUCE_THROTTLE_MAX, QUOTA_ADVANCE_MAX, QUOTA_RECHECK_INTERVAL,
-    UNREAD_WAIT_MAX,
+    FETCH_QUOTA_TIME, NEW_CONNECTION_ADVANCE_MAX, PRODUCE_THROTTLE_MAX, PRODUCER_PATIENCE_MAX,
+    PRODUCER_PATIENCE_MIN, QUOTA_RECHECK_INTERVAL, TURN_ADVANCE_MAX, UNREAD_WAIT_MAX,
 };
 use crate::{NodeContext, Origin, RequestContext};
 
@@ -23,7 +26,7 @@ use laminarmq_metadata::{QuotaKey, Quotas};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// Shared by the reader and the writer of a connection. It is empty until the cluster has a quota.
 #[derive(Debug, Default)]
@@ -37,6 +40,42 @@ pub enum FetchBytes {
     AtMost(i32),
     /// The response has only a throttle time.
     None,
+}
+
+/// The bytes that a produce request was charged. They are refunded unless [`Self::keep`] is called.
+#[must_use]
+pub struct Charge<'a> {
+    node: &'a NodeContext,
+    /// `None` if there is nothing to refund.
+    allowance: Option<Allowance>,
+    bytes: f64,
+}
+
+impl Charge<'_> {
+    /// Call this once the request is certain to be served.
+    pub fn keep(mut self) {
+        self.allowance = None;
+    }
+}
+
+impl Drop for Charge<'_> {
+    fn drop(&mut self) {
+        if let Some(allowance) = &self.allowance {
+            let mut buckets = self.node.security.throttles.buckets();
+            buckets.refund(allowance, self.bytes, self.node.env.monotonic());
+        }
+    }
+}
+
+/// The result of an attempt to charge a produce request.
+enum Attempt {
+    /// It was not charged, and cannot be before this time has passed.
+    Early(Duration),
+    /// It was charged, and is read after `wait`.
+    Charged {
+        allowance: Allowance,
+        wait: Duration,
+    },
 }
 
 #[derive(Debug, Default)]
@@ -83,14 +122,25 @@ impl Account<'_> {
         }
     }
 
-    /// The part of [`Self::wait`] that passes before a produce request is charged. The rest passes afterwards, so that new connections
-    /// see each other.
-    fn wait_before_charge(&self) -> Duration {
-        match self.turn {
-            Some(_) => self.wait(),
-            None => self
-                .wait()
-                .saturating_sub(QUOTA_ADVANCE_MAX + throttle_max(self.key)),
+    /// Charges a produce request if it is due. `patience` is what is left of it. A new connection is charged before its wait, so that
+    /// new connections see each other.
+    fn try_charge(&mut self, bytes: f64, patience: Duration) -> Attempt {
+        let wait = self.wait();
+        let tolerated = wait.min(patience);
+        let (before_charge, after_charge) = match self.turn {
+            Some(_) => (
+                tolerated.max(wait.saturating_sub(TURN_ADVANCE_MAX)),
+                Duration::ZERO,
+            ),
+            None => (wait.saturating_sub(NEW_CONNECTION_ADVANCE_MAX), tolerated),
+        };
+        if !before_charge.is_zero() {
+            return Attempt::Early(before_charge);
+        }
+        self.throttle(self.charge(bytes));
+        Attempt::Charged {
+            allowance: self.allowance.clone(),
+            wait: after_charge,
         }
     }
 
@@ -146,62 +196,53 @@ fn is_exempt(api: ApiKey) -> bool {
 }
 
 impl Meter {
-    /// Runs before a request of `length` bytes is read, and waits for its turn. Returns false if the request must be dropped.
-    pub async fn admit(&self, context: RequestContext<'_>, api: ApiKey, length: usize) -> bool {
-        if is_exempt(api) {
-            return true;
+    /// Runs before a request other than a produce request is read, and waits for its turn.
+    pub async fn admit(&self, context: RequestContext<'_>, api: ApiKey) {
+        if !is_exempt(api) {
+            self.admit_request(context).await;
         }
+    }
+
+    /// Runs before a produce request of `length` bytes is read, and waits for its turn. `stated_timeout` is the one in the request.
+    /// Returns `None` if the request must be dropped. The charge borrows only `node`, so that it can outlive the context.
+    pub async fn admit_produce<'a>(
+        &self,
+        node: &'a NodeContext,
+        context: RequestContext<'_>,
+        length: usize,
+        stated_timeout: Duration,
+    ) -> Option<Charge<'a>> {
+        // The other half is left for the replicas, and for the requests that the client has sent after this one.
+        let patience = (stated_timeout / 2).clamp(PRODUCER_PATIENCE_MIN, PRODUCER_PATIENCE_MAX);
+        let began = Instant::now();
         self.admit_request(context).await;
-        if api != ApiKey::Produce {
-            return true;
-        }
-        let Ok(wait) = timeout(UNREAD_WAIT_MAX, self.charge_in_turn(context, length)).await else {
-            return false;
+        let mut charge = Charge {
+            node,
+            allowance: None,
+            bytes: length as f64,
         };
-        sleep(context.node, wait).await;
-        true
-    }
-
-    /// Returns how long a new connection must still wait, which does not include its own charge.
-    async fn charge_in_turn(&self, context: RequestContext<'_>, length: usize) -> Duration {
-        let key = QuotaKey::Produce;
-        loop {
-            self.wait_for(context, |quota| quota.wait_before_charge())
-                .await;
-            let charged = self.with(context, key, |mut quota| {
-                let is_new = quota.turn.is_none();
-                // Another new connection was first.
-                if is_new && !quota.wait_before_charge().is_zero() {
-                    return None;
-                }
-                let wait = is_new.then(|| quota.wait().min(throttle_max(key)));
-                quota.throttle(quota.charge(length as f64));
-                Some(wait.unwrap_or_default())
+        while began.elapsed() < UNREAD_WAIT_MAX {
+            let patience = patience.saturating_sub(began.elapsed());
+            let attempt = self.with(context, QuotaKey::Produce, |mut quota| {
+                quota.try_charge(charge.bytes, patience)
             });
-            if charged != Some(None) || *context.node.stopping.borrow() {
-                return charged.flatten().unwrap_or_default();
+            match attempt {
+                Some(Attempt::Early(wait)) if !*context.node.stopping.borrow() => {
+                    // The quota may be raised, or another request may be refunded.
+                    sleep(context.node, wait.min(QUOTA_RECHECK_INTERVAL)).await;
+                }
+                Some(Attempt::Charged { allowance, wait }) => {
+                    charge.allowance = Some(allowance);
+                    sleep(context.node, wait).await;
+                    return Some(charge);
+                }
+                Some(Attempt::Early(_)) | None => return Some(charge),
             }
         }
+        None
     }
 
-    /// Waits for the time that `left` returns, which falls if the quota for produce requests is raised. Other clients cannot extend it.
-    async fn wait_for(&self, context: RequestContext<'_>, left: fn(Account<'_>) -> Duration) {
-        let mut wait = Duration::MAX;
-        loop {
-            wait = wait.min(
-                self.with(context, QuotaKey::Produce, left)
-                    .unwrap_or_default(),
-            );
-            if wait.is_zero() || *context.node.stopping.borrow() {
-                return;
-            }
-            let step = wait.min(QUOTA_RECHECK_INTERVAL);
-            sleep(context.node, step).await;
-            wait -= step;
-        }
-    }
-
-    /// The part of [`Self::admit`] for the time of requests.
+    /// Waits for the quota on the time of requests.
     pub async fn admit_request(&self, context: RequestContext<'_>) {
         let key = QuotaKey::Request;
         if is_on(context.node)
