@@ -244,6 +244,27 @@ async fn stable_offset(client: &mut Client) -> (ErrorCode, i64) {
     })
 }
 
+/// Reads all offsets of the group, or that of one partition, as a client that cannot ask for stable ones.
+async fn any_offset(client: &mut Client, reads_all: bool) -> i64 {
+    let topic = offset_fetch::OffsetFetchRequestTopic {
+        name: "t".to_owned(),
+        partition_indexes: vec![0],
+    };
+    let request = OffsetFetchRequest {
+        group_id: "g".to_owned(),
+        topics: (!reads_all).then(|| vec![topic]),
+        ..Default::default()
+    };
+    let (code, topics) = retrying(async || {
+        let response = client.ask(5, &request).await;
+        (response.error_code, response.topics)
+    })
+    .await;
+    assert_eq!(code, NONE);
+    let partition = topics.first().map(|topic| &topic.partitions[0]);
+    partition.map_or(-1, |partition| partition.committed_offset)
+}
+
 async fn offset_for(client: &mut Client, timestamp: i64, isolation_level: i8) -> i64 {
     let request = ListOffsetsRequest {
         isolation_level,
@@ -269,6 +290,28 @@ async fn aborted_transactions_are_listed_by_their_first_offsets() {
     .await;
     assert_eq!(outer.end(client, false).await, NONE);
     assert_eq!(aborted_before(client, 4).await, [0, 1]);
+    stop(broker).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn offset_is_read_as_soon_as_its_commit_has_returned() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(dir.path()).await;
+    let client = &mut Client::connect(broker.kafka_addr()).await;
+    client.create("t", 1, &[]).await;
+    let mut producer = Producer::init(client).await;
+    let mut committed = -1;
+    for offset in 0..30 {
+        let reads_all = offset % 2 == 0;
+        let commits = offset % 3 < 2;
+        producer.commit_offset(client, offset).await;
+        assert_eq!(any_offset(client, reads_all).await, committed);
+        assert_eq!(producer.end(client, commits).await, NONE);
+        if commits {
+            committed = offset;
+        }
+        assert_eq!(any_offset(client, reads_all).await, committed);
+    }
     stop(broker).await;
 }
 

@@ -559,7 +559,7 @@ pub(crate) static SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "offsets-retention",
-        help: "How long the committed offsets of a consumer group without members are kept",
+        help: "How long a consumer group keeps its offsets in a topic that no member subscribes to",
         kind: Kind::Period(|s, period| s.broker.groups.offsets_retention = period),
         get: |s| Some(quantity::exact_duration(s.broker.groups.offsets_retention)),
     },

@@ -5,6 +5,7 @@
 use super::routing::{mismatch, send};
 use crate::RequestContext;
 use crate::security::access::{Group, Permit, Topic, op};
+use crate::transactions::settling::settle;
 use laminarmq_broker_node::limits::OFFSET_METADATA_BYTES_MAX;
 use laminarmq_control::mirrors::{self, Phase};
 use laminarmq_control::queues::shares::LeaderError;
@@ -235,7 +236,7 @@ pub enum Stability {
 }
 
 /// Returns the offsets of the `wanted` partitions in request order, or those of all topics that the caller may describe. Missing
-/// topics and groups have none.
+/// topics and groups have none. No offset is older than that of a transaction whose commit has returned.
 pub async fn fetch_offsets(
     context: RequestContext<'_>,
     permit: Permit<op::Describe, Group<String>>,
@@ -270,13 +271,34 @@ async fn fetch(
 ) -> Result<(TopicOffsets, Unstable), GroupError> {
     let image = context.node.image();
     let keys = wanted.as_ref().map(|topics| keys(&image, topics));
-    let request = match stability {
-        Stability::Any => Request::Fetch { keys },
-        Stability::Required => Request::FetchStable { keys },
+    let read = || {
+        let request = Request::FetchStable { keys: keys.clone() };
+        send(context, permit.clone(), request)
     };
-    let (offsets, unstable) = match send(context, permit, request).await {
+    let mut answer = read().await;
+    // A caller that requires stable offsets repeats its request, but only for the partitions that the response can name.
+    let is_repeated = stability == Stability::Required && wanted.is_some();
+    if let Answer::Unstable { transactions, .. } = &answer
+        && !is_repeated
+    {
+        let unsettled = settle(context.node, permit.name(), transactions).await;
+        answer = read().await;
+        if let Answer::Unstable { transactions, .. } = &answer
+            && transactions
+                .iter()
+                .any(|pending| unsettled.contains(pending))
+        {
+            return Err(GroupError::Loading);
+        }
+    }
+    let (offsets, unstable) = match answer {
         Answer::Fetch(Ok(offsets)) => (offsets, Unstable::new()),
-        Answer::Unstable { found, unstable } => (found, by_name(&image, &unstable)),
+        Answer::Unstable {
+            found, unstable, ..
+        } => match stability {
+            Stability::Any => (found, Unstable::new()),
+            Stability::Required => (found, by_name(&image, &unstable)),
+        },
         Answer::Fetch(Err(error)) => return Err(error),
         other => mismatch(&other),
     };

@@ -3,6 +3,7 @@
 pub mod admin;
 pub mod delivery;
 pub mod errands;
+pub(crate) mod settling;
 
 use super::metadata::leader;
 use super::security::access::{Group, Permit, Topic, TransactionalId, op};

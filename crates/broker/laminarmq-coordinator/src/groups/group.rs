@@ -249,14 +249,17 @@ impl<R> Group<R> {
     pub(super) fn is_subscribed(&self, topic: &str) -> bool {
         let mut members = self.members.values();
         members.any(|member| {
-            let protocol = self.protocol.as_deref();
-            let metadata = protocol.and_then(|protocol| member.metadata(protocol));
-            let metadata = metadata.or(member.protocols.first().map(|(_, metadata)| metadata));
-            match metadata.and_then(|metadata| subscription::topics(metadata)) {
-                Some(topics) => topics.contains(&topic),
-                None => true,
-            }
+            let topics = self.subscription_of(member);
+            topics.is_none_or(|topics| topics.contains(&topic))
         })
+    }
+
+    /// The topics of a member; `None` if its metadata is not a consumer subscription.
+    pub(super) fn subscription_of<'a>(&self, member: &'a Member<R>) -> Option<Vec<&'a str>> {
+        let protocol = self.protocol.as_deref();
+        let metadata = protocol.and_then(|protocol| member.metadata(protocol));
+        let metadata = metadata.or(member.protocols.first().map(|(_, metadata)| metadata));
+        subscription::topics(metadata?)
     }
 
     pub(super) fn is_of_consumers(&self) -> bool {

@@ -13,6 +13,7 @@
 //! - The log stays short: the coordinator periodically writes a checkpoint of the whole state
 //!   (`checkpoint`), and the log before it is truncated.
 
+mod abandoned;
 pub(crate) mod assignors;
 pub(crate) mod bytes;
 pub(crate) mod catalog;

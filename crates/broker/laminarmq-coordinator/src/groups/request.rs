@@ -226,6 +226,8 @@ pub enum Answer {
         found: Vec<(OffsetKey, Option<CommittedOffset>)>,
         /// In ascending order.
         unstable: Vec<OffsetKey>,
+        /// The transactions with offsets in the requested partitions. They may be decided already.
+        transactions: Vec<transactions::TransactionRef>,
     },
     Describe(Result<Description, GroupError>),
     Delete(Result<(), GroupError>),

@@ -170,6 +170,9 @@ impl<R> Coordinator<R> {
         offsets: Offsets,
         sent_ms: fn(&CommittedOffset) -> i64,
     ) -> Option<ProposalToken> {
+        for (key, _) in &offsets {
+            self.abandoned.forget(group, key.topic);
+        }
         let mut replaced: BTreeMap<TransactionRef, Offsets> = BTreeMap::new();
         if self.participation.pending.has_group(group) {
             let name = Arc::from(group);
@@ -249,17 +252,26 @@ impl<R> Coordinator<R> {
     }
 
     pub(crate) fn fetch_stable(&self, group: &str, keys: Option<Vec<OffsetKey>>) -> Answer {
+        let pending = &self.state.pending;
+        // A fetch of all offsets also concerns the partitions whose first offset is pending.
+        let first_keys = keys.is_none().then(|| pending.keys_of(group));
         let found = self.fetch(group, keys);
-        let group = Arc::from(group);
+        let name = Arc::from(group);
         let keys = found.iter().map(|(key, _)| *key);
-        let mut unstable: Vec<_> = keys
-            .filter(|key| self.state.pending.has(&group, *key))
-            .collect();
-        if unstable.is_empty() {
+        let mut unstable: Vec<_> = keys.filter(|key| pending.has(&name, *key)).collect();
+        unstable.sort_unstable();
+        let concerned = first_keys.into_iter().flatten();
+        let concerned = BTreeSet::from_iter(concerned.chain(unstable.iter().copied()));
+        let offsets = concerned.into_iter().flat_map(|key| pending.at(&name, key));
+        let transactions = BTreeSet::from_iter(offsets.map(|(transaction, _)| transaction));
+        if transactions.is_empty() {
             return Answer::Fetch(Ok(found));
         }
-        unstable.sort_unstable();
-        Answer::Unstable { found, unstable }
+        Answer::Unstable {
+            found,
+            unstable,
+            transactions: Vec::from_iter(transactions),
+        }
     }
 
     pub(crate) fn next_sweep(&self) -> Option<Duration> {

@@ -1,15 +1,17 @@
-//! Removes expired offsets of groups without members, and groups that have no offsets left.
+//! Removes expired offsets of groups without members and of topics that a group has left, and groups that have no offsets left.
 //!
 //! While the expiry of a topic is suspended, its offsets are committed again after half of their retention. So the other half is left
 //! when it is resumed, whichever node is the coordinator then.
 
 use super::Coordinator;
+use crate::groups::abandoned::{Abandoned, LeftTopics};
 use crate::groups::command::Change;
 use crate::groups::record::{CommittedOffset, OffsetKey};
 use crate::groups::restored::offset_changes;
 use crate::groups::state::Stored;
 use laminarmq_metadata::host::ProposalToken;
 use laminarmq_types::time::Now;
+use std::sync::Arc;
 
 /// Maximum number of keys per command. It keeps commands far below their size limit.
 const KEYS_PER_COMMAND: usize = 8192;
@@ -24,34 +26,42 @@ struct Due {
 }
 
 impl<R> Coordinator<R> {
-    /// Removes expired offsets. Groups with uncommitted proposals are skipped: otherwise an offset
-    /// could be deleted right after its commit is acknowledged.
+    /// Removes expired offsets. Those that may have uncommitted proposals are skipped: otherwise an offset could be deleted right
+    /// after its commit is acknowledged.
     pub(super) fn expire(&mut self, now: Now) {
         let busy = self.host.subjects();
-        let retention = i64::try_from(self.config.offsets_retention.as_millis());
-        let retention = retention.unwrap_or(i64::MAX);
+        let mut abandoned = Abandoned::default();
         let mut expired = Vec::new();
         let mut renewals = Vec::new();
         for (name, stored) in self.state.groups() {
             // An expired share group would start again at the latest record.
-            if busy.contains(name)
-                || stored.share.is_some()
-                || self.is_in_use(name)
-                || self.participation.pending.has_group(name)
-            {
+            if stored.share.is_some() {
                 continue;
             }
-            let Due { old, renewed } = self.due_offsets(stored, now, retention);
+            let is_busy = busy.contains(name);
+            let is_running = self.is_in_use(name);
+            let Due { old, renewed } = if is_running {
+                let left = self.left_topics(name, stored, is_busy, now);
+                let due = self.due_in_left_topics(name, stored, &left, is_busy, now);
+                abandoned.insert(name, left);
+                due
+            } else if is_busy || self.participation.pending.has_group(name) {
+                continue;
+            } else {
+                let empty_since = stored.since_ms().unwrap_or(i64::MIN);
+                self.due_offsets(stored, now, |_| Some(empty_since))
+            };
             // The others follow in the next rounds.
             if renewals.len() < RENEWALS_MAX {
                 renewals.extend(offset_changes(name, &renewed));
             }
-            if old.len() == stored.offsets.len() {
+            if old.len() == stored.offsets.len() && !is_running {
                 expired.push((name.to_owned(), None));
             } else if !old.is_empty() {
                 expired.push((name.to_owned(), Some(old)));
             }
         }
+        self.abandoned = abandoned;
         for change in renewals {
             self.host.propose(change);
         }
@@ -62,20 +72,48 @@ impl<R> Coordinator<R> {
                     self.remove_group(group);
                 }
                 Some(keys) => {
+                    tracing::info!(group, offsets = keys.len(), "deleting expired offsets");
                     self.remove_offsets(&group, &keys);
                 }
             }
         }
     }
 
-    /// For a group without members. The retention time starts at the commit, or when the group became empty if that is later.
-    fn due_offsets(&self, stored: &Stored, now: Now, retention_ms: i64) -> Due {
-        let empty_since = stored.since_ms().unwrap_or(i64::MIN);
+    /// For a group with members. One that commits all the time is busy in every round, so that alone must not keep its offsets.
+    fn due_in_left_topics(
+        &self,
+        name: &str,
+        stored: &Stored,
+        left: &LeftTopics,
+        is_busy: bool,
+        now: Now,
+    ) -> Due {
+        let group = Arc::from(name);
+        self.due_offsets(stored, now, |key| {
+            let since_ms = *left.get(&key.topic)?;
+            let may_change = is_busy && !self.was_abandoned(name, key.topic)
+                || self.participation.pending.has(&group, key);
+            (!may_change).then_some(since_ms)
+        })
+    }
+
+    /// The retention time starts at the commit, or at `unused_since` if that is later. An offset stays if that returns `None`.
+    fn due_offsets(
+        &self,
+        stored: &Stored,
+        now: Now,
+        unused_since: impl Fn(OffsetKey) -> Option<i64>,
+    ) -> Due {
+        let retention_ms = i64::try_from(self.config.offsets_retention.as_millis());
+        let retention_ms = retention_ms.unwrap_or(i64::MAX);
         let mut due = Due::default();
         for (&key, offset) in &stored.offsets {
+            let Some(since_ms) = unused_since(key) else {
+                continue;
+            };
             let age_ms = now
                 .expiry_ms
-                .saturating_sub(offset.committed_ms.max(empty_since));
+                .saturating_sub(offset.committed_ms.max(since_ms));
             let retention_ms = offset.retention_ms.unwrap_or(retention_ms);
             if age_ms >= retention_ms / 2 && self.catalog.is_expiry_suspended(key.topic) {
                 due.renewed.push((

@@ -1,6 +1,7 @@
 //! What the coordinator of consumer groups does at each step of its [life cycle](LifeCycle).
 
 use super::Coordinator;
+use crate::groups::abandoned::Abandoned;
 use crate::groups::command::{Change, Command};
 use crate::groups::request::{Answer, GroupError, GroupStateName, JoinRefused};
 use crate::groups::state::State;
@@ -90,6 +91,7 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
         self.member_bytes = 0;
         self.timers.clear();
         self.leaving_topics.clear();
+        self.abandoned = Abandoned::default();
     }
 
     fn refuse(answer: Answer) -> Answer {

@@ -3,6 +3,7 @@
 mod admin;
 mod consumers;
 mod expiry;
+mod left_topics;
 mod life_cycle;
 pub(crate) mod offsets;
 pub(crate) mod space;
@@ -10,6 +11,7 @@ pub(crate) mod space;
 pub use space::GroupMemory;
 
 use self::space::Rejections;
+use super::abandoned::Abandoned;
 use super::catalog::Catalog;
 use super::consumer_group::ConsumerGroup;
 use super::group::Group;
@@ -61,6 +63,7 @@ pub struct Coordinator<R> {
     /// Topics whose offsets are being removed.
     leaving_topics: BTreeSet<Uuid>,
     expiry_due: Duration,
+    pub(crate) abandoned: Abandoned,
     rejections: Rejections,
     /// When a consumer with the name of a share group is logged again.
     pub(crate) next_name_warning: Duration,
@@ -87,6 +90,7 @@ impl<R> Coordinator<R> {
             timers: Timers::default(),
             leaving_topics: BTreeSet::new(),
             expiry_due: Duration::ZERO,
+            abandoned: Abandoned::default(),
             rejections: Rejections::default(),
             next_name_warning: Duration::ZERO,
             participation: Participation::default(),

@@ -1,5 +1,6 @@
 //! Tests of the coordinator with simulated time and an in-memory log.
 
+mod abandoned;
 mod checkpoints;
 mod commits;
 mod consumers;
