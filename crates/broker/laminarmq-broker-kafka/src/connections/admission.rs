@@ -9,6 +9,7 @@ use super::outgoing::Received;
 use super::writer::{Queued, Work};
 use crate::handlers::Peer;
 use bytes::Bytes;
+use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_services::security::throttles::{self, Charge};
 use laminarmq_broker_services::{NodeContext, RequestContext};
 use laminarmq_kafka::{AnyRequest, ApiKey, Reader, RequestHeader};
@@ -20,6 +21,12 @@ use tokio::time::Instant;
 
 /// After this wait for a quota, the broker checks that the producer is still there.
 const PROBED_WAIT_MIN: Duration = Duration::from_secs(1);
+
+/// The default timeouts of all common clients are multiples of this time.
+const CLIENT_TIMEOUT_STEP: Duration = Duration::from_secs(10);
+
+/// The time that a request is given to be read, probed and stored before a timeout of its client.
+const STORING_TIME: Duration = Duration::from_secs(2);
 
 /// A probe needs a response below 64 KiB. This size leaves room for error messages.
 const PROBED_RESPONSE_BYTES_MAX: usize = 48 << 10;
@@ -51,6 +58,9 @@ pub(super) async fn next_frame(
         let began = Instant::now();
         let start = frames.peek(announced).await?;
         let charge = wait_for_turn(start, announced, node, peer).await?;
+        if let Some(wait) = wait_for_likely_timeout(began.elapsed()) {
+            pause(wait).await;
+        }
         let may_be_aborted = began.elapsed() >= PROBED_WAIT_MIN;
         let frame = frames.finish(announced).await?;
         if may_be_aborted && awaits_short_response(&frame.bytes) {
@@ -67,6 +77,14 @@ pub(super) async fn next_frame(
         Ok(Some(frame))
     })
     .await
+}
+
+/// Returns how long a request must wait further, if its client might otherwise abort it while it is being stored. Afterwards, the probe
+/// shows whether the client has done so.
+fn wait_for_likely_timeout(waited: Duration) -> Option<Duration> {
+    let steps = waited.as_secs() / CLIENT_TIMEOUT_STEP.as_secs() + 1;
+    let timeout = Duration::from_secs(steps * CLIENT_TIMEOUT_STEP.as_secs());
+    Some(timeout.saturating_sub(waited)).filter(|left| *left <= STORING_TIME)
 }
 
 /// Returns the charge of a produce request.
@@ -176,6 +194,20 @@ mod tests {
     use super::*;
     use laminarmq_kafka::encode_request;
     use laminarmq_kafka::messages::ProduceRequest;
+
+    #[test]
+    fn request_is_not_stored_shortly_before_a_likely_timeout() {
+        for (waited, further) in [
+            (0, None),
+            (7, None),
+            (9, Some(1)),
+            (10, None),
+            (28, Some(2)),
+        ] {
+            let wait = wait_for_likely_timeout(Duration::from_secs(waited));
+            assert_eq!(wait, further.map(Duration::from_secs), "{waited}");
+        }
+    }
 
     #[test]
     fn only_requests_with_a_response_are_aborted_and_probed() {
