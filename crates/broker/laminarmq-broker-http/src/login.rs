@@ -5,6 +5,7 @@ use super::peer::{Peer, Transport};
 use axum::http::{HeaderMap, header};
 use laminarmq_broker_node::base::budget::Accounts;
 use laminarmq_broker_node::limits::HTTP_LOGIN_WAIT_MAX;
+use laminarmq_broker_node::net::ClientInfo;
 use laminarmq_broker_services::security::audit::{self, Outcome};
 use laminarmq_broker_services::security::logins::{self, Ending, Identity, LoginError};
 use laminarmq_broker_services::{Caller, NodeContext, Origin, RequestContext};
@@ -116,6 +117,10 @@ impl Login {
 
     pub(super) fn accounts(&self, node: &NodeContext) -> &Accounts {
         self.peer.accounts(node)
+    }
+
+    pub(super) fn client(&self) -> &ClientInfo {
+        &self.peer.activity.client
     }
 
     pub(super) fn has_tls(&self) -> bool {

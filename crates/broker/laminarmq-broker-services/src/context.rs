@@ -303,7 +303,7 @@ pub struct RequestContext<'a> {
     pub client_id: &'a str,
     /// The name of the request in the audit log.
     pub request: &'a str,
-    /// What the client has said about itself, if the request has come over Kafka's protocol.
+    /// What the client has said about itself, if the request has come over a connection of a client.
     pub client: Option<&'a ClientInfo>,
     /// Those of the client's connection, if the request has come over HTTP.
     pub accounts: Option<&'a Accounts>,

@@ -157,6 +157,7 @@ impl Image {
         if policy.kind == Kind::Queue {
             policy.has_job_control = self.level().has(Feature::JobControl);
             policy.notes_removals = self.level().has(Feature::FreeIds);
+            policy.takes_late_outcomes = self.level().has(Feature::LateOutcomes);
             policy.bytes_max = topic.settings.retention.bytes;
             if let held_max @ 1.. = topic.settings.queue.held_max {
                 let share = held_max / topic.topic.partitions.len().max(1);

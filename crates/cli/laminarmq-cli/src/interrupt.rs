@@ -7,7 +7,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
 /// Waits for Ctrl-C or SIGTERM.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Interrupt {
     /// The number of signals that have arrived.
     count: watch::Sender<u32>,

@@ -141,7 +141,7 @@ pub fn remove_delete_horizon(
 }
 
 /// Decompresses the bytes after the header of a batch.
-fn records_of<'a>(
+pub(super) fn records_of<'a>(
     records: &'a [u8],
     header: &BatchHeader,
     limits: &BatchLimits,
@@ -153,7 +153,7 @@ fn records_of<'a>(
 }
 
 /// Passes the position and the key of each record to `visit`.
-fn each_record(
+pub(super) fn each_record(
     data: &[u8],
     header: &BatchHeader,
     mut visit: impl FnMut(Range<usize>, RecordKey<'_>),
@@ -198,7 +198,7 @@ fn each_record(
 }
 
 #[derive(Default)]
-struct KeyFields {
+pub(super) struct KeyFields {
     key: Option<Range<u64>>,
     has_value: bool,
 }
@@ -216,7 +216,7 @@ impl Fields for KeyFields {
 }
 
 /// Encodes a batch with these records.
-fn encode(mut header: BatchHeader, records: &[u8]) -> Result<Bytes, BatchError> {
+pub(super) fn encode(mut header: BatchHeader, records: &[u8]) -> Result<Bytes, BatchError> {
     let mut batch = Vec::with_capacity(HEAD_BYTES + records.len());
     batch.resize(HEAD_BYTES, 0);
     compress(header.attributes.codec()?, records, &mut batch);

@@ -26,6 +26,7 @@ mod input;
 mod marker;
 mod record;
 mod records;
+mod unpacked;
 mod validate;
 
 pub use aborts::AbortFilter;
@@ -39,4 +40,6 @@ pub use header::{
 };
 pub use marker::{Marker, Outcome};
 pub use records::{Batch, Batches, Header, Record, Records, batches, records};
+#[doc(hidden)]
+pub use unpacked::Unpacked;
 pub use validate::{BatchLimits, CheckedBatch, validate, validate_transactional};

@@ -112,6 +112,8 @@ pub enum Feature {
     StoredLogouts,
     /// Frames between nodes that are sent in slices.
     SlicedFrames,
+    /// Leases that a new leader has extended, and the holders of leases that have ended, in the ledgers of queues.
+    LateOutcomes,
 }
 
 impl Feature {
@@ -157,7 +159,8 @@ impl Feature {
             Self::FollowedDefaults
             | Self::ReadPositions
             | Self::StoredLogouts
-            | Self::SlicedFrames => FeatureLevel(26),
+            | Self::SlicedFrames
+            | Self::LateOutcomes => FeatureLevel(26),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use laminarmq_replica::Offset;
 use laminarmq_replica::queues::{
-    Deadline, DueJob, Failure, Holder, IdHash, IdList, Job, Ledger, Note, Stage, Timetable,
+    Deadline, DueJob, Failure, Grace, Holder, IdHash, IdList, Job, Ledger, Note, Stage, Timetable,
 };
 
 use crate::random::Random;
@@ -161,7 +161,7 @@ impl SourceLedger {
     /// No worker holds a job of the copy, and its timetables are in other entries.
     fn is_copied_in(&self, copy: &Ledger) -> bool {
         let released = self.jobs.iter().map(|(offset, job)| {
-            let is_held = matches!(job.stage, Stage::Held(..));
+            let is_held = matches!(job.stage, Stage::Held(..) | Stage::Lapsed(_));
             let stage = if is_held { Stage::Ready } else { job.stage };
             (*offset, Job { stage, ..*job })
         });
@@ -243,14 +243,18 @@ impl SourceLedger {
         let job = self.jobs.get_mut(&offset).expect("the caller has found it");
         match job.stage {
             Stage::Held(..) if random.per_mille(500) => {
-                job.stage =
-                    random.pick(&[Stage::Retry(deadline), Stage::Failed(Failure::Rejected)]);
+                job.stage = random.pick(&[
+                    Stage::Retry(deadline),
+                    Stage::Lapsed(Holder(1)),
+                    Stage::Failed(Failure::Rejected),
+                ]);
                 let reason = format!("failed at {now_ms}");
                 self.notes.insert(offset, Note::Reason(reason.into()));
             }
             Stage::Held(..) | Stage::Failed(_) => self.finish(offset),
-            Stage::Ready | Stage::Delayed(_) | Stage::Retry(_) => {
-                job.stage = Stage::Held(Holder(1), deadline);
+            Stage::Ready | Stage::Lapsed(_) | Stage::Delayed(_) | Stage::Retry(_) => {
+                let grace = random.pick(&[Grace::Unused, Grace::Used]);
+                job.stage = Stage::Held(Holder(1), deadline, grace);
                 job.deliveries += 1;
             }
         }

@@ -59,10 +59,14 @@ impl Call {
     }
 
     pub(super) fn context(&self) -> RequestContext<'_> {
-        RequestContext::new(self.node(), &self.caller)
+        let context = RequestContext::new(self.node(), &self.caller)
             .with_client_id(Some(CLIENT_ID))
             .with_accounts(&self.accounts)
-            .with_request(self.name)
+            .with_request(self.name);
+        RequestContext {
+            client: self.login.as_ref().map(Login::client),
+            ..context
+        }
     }
 
     pub(super) fn quota(&self, key: QuotaKey) -> Quota<'_> {

@@ -268,7 +268,7 @@ async fn start_other(
     memory: FrameMemory,
 ) -> Result<(ApiKey, Work), CloseReason> {
     if frame.starts_with(control::MAGIC) {
-        let context = RequestContext::new(context, &peer.caller);
+        let context = RequestContext::new(context, &peer.caller).with_client(&peer.activity.client);
         let answer = Answer::from(vec![respond_to_control(context, &frame).await]).charged_to(peer);
         // Not one of the APIs that the metrics count.
         return Ok((ApiKey::Envelope, Work::Other(Box::new(answer.into()))));

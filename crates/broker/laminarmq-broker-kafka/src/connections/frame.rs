@@ -120,10 +120,12 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// The first step of [`Self::next`], which takes no memory.
     pub(super) async fn begin(&mut self) -> Result<Option<Announced>, FrameError> {
         let Self { input, idle, timer } = self;
-        if input.ahead.is_empty() {
-            let reading = timer.limit(*idle, input.read_ahead());
-            if reading.await.map_err(|_| FrameError::Idle)?? == 0 {
-                return Ok(None);
+        while input.ahead.is_empty() {
+            match timer.limit(*idle, input.read_ahead()).await {
+                Ok(Ok(0)) => return Ok(None),
+                Ok(read) => _ = read?,
+                Err(_) if input.activity.client.held_jobs.any() => {}
+                Err(_) => return Err(FrameError::Idle),
             }
         }
         input.activity.begin();
@@ -384,6 +386,17 @@ mod tests {
         assert!(matches!(reader.next().await, Err(FrameError::Idle)));
         peer.write_all(&frame(1, 50_000)[..40_000]).await.unwrap();
         assert!(matches!(reader.next().await, Err(FrameError::Slow)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn worker_is_idle_only_after_its_lock() {
+        let (_peer, socket) = tokio::io::duplex(1 << 16);
+        let activity = Arc::<Activity>::default();
+        let jobs = &activity.client.held_jobs;
+        jobs.record_delivery(1, 3 * IDLE);
+        let mut reader = reader(socket, 1 << 20).0.counting(Arc::clone(&activity));
+        assert!(matches!(reader.next().await, Err(FrameError::Idle)));
+        assert!(!jobs.any());
     }
 
     #[tokio::test(start_paused = true)]

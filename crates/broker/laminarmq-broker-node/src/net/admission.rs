@@ -1,7 +1,7 @@
 //! Connection limit: never more clients than there are file descriptors for.
 //!
 //! At the limit, the connection that has been idle longest is closed; those that never sent a request are closed first.
-//! A connection that has a request in progress, or was used within the last two seconds, is not closed: the new client
+//! A connection that has a request in progress, holds jobs, or was used within the last two seconds, is not closed: the new client
 //! waits, in a seat of the lobby. Commands on the node's own machine have a few further places, so that an operator can look for the cause.
 
 mod lobby;
@@ -89,7 +89,7 @@ impl Activity {
         self.begun.load(Ordering::Relaxed)
     }
 
-    /// The time since the last request ended, in whole rounds; zero while one is in progress.
+    /// The time since the last request ended, in whole rounds; zero while one is in progress, or the client holds jobs.
     pub fn idle_time(&self) -> Duration {
         if self.was_used() {
             return Duration::ZERO;
@@ -97,13 +97,14 @@ impl Activity {
         ADMISSION_ROUND * self.idle_rounds.load(Ordering::Relaxed)
     }
 
-    /// Whether a request has begun since the last check, or is still in progress.
+    /// Whether a request has begun since the last check, or the client is still busy.
     fn was_used(&self) -> bool {
         self.requests() != self.seen.load(Ordering::Relaxed) || self.is_busy()
     }
 
     fn is_busy(&self) -> bool {
         self.begun.load(Ordering::Relaxed) != self.ended.load(Ordering::Relaxed)
+            || self.client.held_jobs.any()
     }
 
     fn look(&self) {

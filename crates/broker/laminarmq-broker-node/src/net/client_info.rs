@@ -1,5 +1,6 @@
 //! The description of a client connection: its addresses, the names that the client reports, and its traffic.
 
+use super::HeldJobs;
 use crate::limits::{CLIENT_ID_BYTES_KEPT, CLIENT_SOFTWARE_BYTES_KEPT};
 use laminarmq_types::access::Principal;
 use std::fmt;
@@ -11,6 +12,7 @@ use std::time::Duration;
 /// Updated by the connection's own tasks. Each name is set once, so later requests take no lock and do not allocate.
 #[derive(Debug, Default)]
 pub struct ClientInfo {
+    pub held_jobs: HeldJobs,
     opening: OnceLock<Opening>,
     /// Set instead of the opening for a client of the HTTP port.
     http_address: Option<SocketAddr>,

@@ -4,6 +4,7 @@ mod admission;
 mod buf_list;
 mod client_info;
 mod gate;
+mod held_jobs;
 mod listen;
 pub mod listeners;
 mod names;
@@ -15,6 +16,7 @@ pub use admission::{Activity, Admission, Counted, PerAddress, Place, Seat, Waiti
 pub use buf_list::BufList;
 pub use client_info::{ClientInfo, Opening};
 pub use gate::{Gate, HOW_TO_OPEN};
+pub use held_jobs::HeldJobs;
 pub use laminarmq_control::LocalBrokers;
 pub use laminarmq_control::LocalName;
 pub use listen::{ListenError, OpenForNow, Port, Sockets};

@@ -63,6 +63,10 @@ pub(crate) enum InvalidJob {
         "a batch of several jobs with ids has at most {IDS_MAX} ids, and {ID_BATCH_BYTES_MAX} bytes before compression; send smaller batches"
     )]
     TooManyIds,
+    #[error(
+        "the job is too large for `queue work` and HTTP workers, which receive about 2.9 MiB before compression; send a smaller one, or, if all workers are Kafka share consumers, set max.message.bytes of the queue to at least {0}"
+    )]
+    TooLarge(usize),
 }
 
 /// The records that are no valid jobs, by their indexes. It has at least one.

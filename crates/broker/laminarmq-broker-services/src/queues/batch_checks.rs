@@ -1,12 +1,14 @@
-//! Checks the due times, the ids and the partitions of the jobs in a batch.
+//! Checks the due times, the sizes, the ids and the partitions of the jobs in a batch.
 
 use crate::client::produce::REDRIVE_CLIENT_ID;
 use crate::partitions::PartitionService;
 pub(super) use crate::partitions::error::{InvalidJob, InvalidJobs, ProduceError};
+use crate::queues::limits::{LARGE_JOB_BYTES_MIN, NEW_JOB_BYTES_MAX};
 use crate::queues::seen_keys::Placement;
 use bytes::Bytes;
 use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_node::limits::RECORD_ERRORS_MAX;
+use laminarmq_control::queues::Job;
 use laminarmq_kafka::batch::{BatchHeader, BatchLimits, Compression, Record, records};
 use laminarmq_metadata::TopicImage;
 use laminarmq_metadata::topics::TopicSettings;
@@ -14,6 +16,7 @@ use laminarmq_metadata::topics::settings::QueueSettings;
 use laminarmq_replica::queues::{BatchIds, IDS_MAX, IdHash};
 use laminarmq_types::features::Feature;
 use laminarmq_types::queues::ids::{self, ID_BATCH_BYTES_MAX, InvalidId};
+use laminarmq_types::queues::limits::REASON_BYTES_MAX;
 use laminarmq_types::queues::{Order, delay};
 
 /// A queue without delays rejects a delayed job, which it would deliver early. Other topics ignore the headers.
@@ -22,7 +25,7 @@ pub(crate) fn are_checked(settings: &TopicSettings) -> bool {
     settings.queue.is_declared || settings.queue.delay_max().is_some()
 }
 
-/// How the records of a batch come to their topic. Only the ids and partitions of new jobs are checked.
+/// How the records of a batch come to their topic. Only the sizes, ids and partitions of new jobs are checked.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Arrival {
     New,
@@ -34,6 +37,7 @@ enum Arrival {
 /// The check of one batch.
 struct Scan {
     settings: QueueSettings,
+    max_message_bytes: usize,
     now_ms: i64,
     arrival: Arrival,
     /// Why no record of this batch may have an id.
@@ -70,6 +74,7 @@ impl PartitionService<'_> {
         let has_job_control = self.image.level().has(Feature::JobControl);
         let scan = Scan {
             settings,
+            max_message_bytes: topic.settings.max_message_bytes as usize,
             now_ms: node.time.for_queues().wall_ms,
             arrival: self.arrival(settings),
             against_ids: if has_job_control {
@@ -151,11 +156,19 @@ impl Scan {
             .headers
             .iter()
             .flat_map(|header| header.value.iter().chain([&header.key]));
-        self.record_bytes += headers
+        let bytes = headers
             .chain(&record.key)
             .chain(&record.value)
             .map(|field| field.len() + 1)
             .sum::<usize>();
+        self.record_bytes += bytes;
+        // Compression must not let in a job that the workers may be unable to receive.
+        let permitting_bytes = bytes.max(LARGE_JOB_BYTES_MIN);
+        if self.max_message_bytes < permitting_bytes
+            && Job::json_bytes_of(record, REASON_BYTES_MAX) > NEW_JOB_BYTES_MAX
+        {
+            return Err(InvalidJob::TooLarge(permitting_bytes));
+        }
         let id = ids::claimed_by(record)?;
         // librdkafka gives an empty key no partition of its own.
         let key = record.key.as_deref().filter(|key| !key.is_empty());

@@ -6,6 +6,7 @@ use laminarmq_broker_node::limits::{
 };
 use laminarmq_control::limits::CONTROL_WAIT_MAX;
 pub(crate) use laminarmq_control::limits::{JOB_WAIT_MAX, JOBS_MAX, LEASE_MIN};
+use laminarmq_types::queues::dead_letter::HEADER_BYTES_MAX;
 use laminarmq_types::queues::limits::REASON_BYTES_MAX;
 use std::time::Duration;
 
@@ -13,6 +14,10 @@ use std::time::Duration;
 pub const JOBS_BYTES_MAX: usize = 1 << 20;
 /// Maximum size of that one, in bytes.
 pub(crate) const JOB_BYTES_MAX: usize = PEER_CALL_BYTES_MAX - 1024;
+/// Maximum size of a new job as JSON, in bytes. The rest is for the headers of its dead letter, in base64.
+pub(crate) const NEW_JOB_BYTES_MAX: usize = JOB_BYTES_MAX - 2 * HEADER_BYTES_MAX as usize;
+/// A queue whose `max.message.bytes` is at least this takes larger jobs, up to that size. Only Kafka clients can receive them.
+pub(crate) const LARGE_JOB_BYTES_MIN: usize = NEW_JOB_BYTES_MAX / 4 * 3;
 /// Memory that a request to the API reserves for each job before it knows their sizes, in bytes.
 pub const JOB_BYTES_ESTIMATE: usize = 32 << 10;
 

@@ -6,12 +6,14 @@
 //! | [`groups`] | The members and the offsets of share groups, through their coordinators. |
 //! | [`leaders`] | Takes a request about jobs to the leaders of partitions, on any node. |
 //! | `partitions` | Takes such a request to the shards of this node, and reads the jobs. |
+//! | `excerpts`, `windows` | Take a few jobs out of large compressed batches. |
 //! | [`tasks`] | Timers, periodic checks, dead letters, and the positions of consumer groups. |
 //! | `batch_checks`, `key_placement` | Check the jobs of a batch before it is appended. |
 
 pub(crate) mod batch_checks;
 pub mod dead_letter_rights;
 pub mod declared;
+mod excerpts;
 pub mod groups;
 pub(crate) mod key_placement;
 pub mod leaders;
@@ -26,5 +28,7 @@ mod state;
 pub mod tasks;
 pub(crate) mod troubles;
 mod watchers;
+mod windows;
 
+pub use excerpts::Excerpts;
 pub use state::Queues;

@@ -5,6 +5,7 @@ use super::reports::QueueReports;
 use super::seen_keys::SeenKeys;
 use super::signals::QueueSignals;
 use super::watchers::JobWatchers;
+use super::windows::Windows;
 use laminarmq_shard::queues::QueueBudget;
 use std::sync::Arc;
 
@@ -16,6 +17,7 @@ pub struct Queues {
     pub(crate) read_positions: KnownPositions,
     pub(crate) seen_keys: SeenKeys,
     pub(super) watchers: JobWatchers,
+    pub(super) windows: Arc<Windows>,
 }
 
 impl Queues {
@@ -27,6 +29,7 @@ impl Queues {
             read_positions: KnownPositions::default(),
             seen_keys: SeenKeys::default(),
             watchers: JobWatchers::new(),
+            windows: Arc::default(),
         }
     }
 }

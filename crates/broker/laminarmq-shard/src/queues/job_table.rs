@@ -34,11 +34,11 @@ impl Tracked {
     /// Converts its deadline to the steady clock, so that later jumps of the wall clock have no effect. A job that is due is ready.
     pub(super) fn new(job: Job, recorded: Recorded, now: QueueTime) -> Self {
         let left_ms = match job.stage {
-            Stage::Retry(deadline) | Stage::Held(_, deadline) => deadline
+            Stage::Retry(deadline) | Stage::Held(_, deadline, _) => deadline
                 .at_ms
                 .saturating_sub(now.wall_ms)
                 .clamp(0, deadline.duration_ms.into()),
-            Stage::Ready | Stage::Delayed(_) | Stage::Failed(_) => 0,
+            Stage::Ready | Stage::Lapsed(_) | Stage::Delayed(_) | Stage::Failed(_) => 0,
         };
         // The next millisecond, so that no wait is too short.
         let ends_ms = millis(now.steady) + left_ms.unsigned_abs() + u64::from(left_ms > 0);
@@ -55,12 +55,16 @@ impl Tracked {
     }
 
     pub(super) fn is_held_by(&self, holder: Holder) -> bool {
-        matches!(self.job.stage, Stage::Held(by, _) if by == holder)
+        matches!(self.job.stage, Stage::Held(by, ..) if by == holder)
+    }
+
+    pub(super) fn takes_outcome_of(&self, holder: Holder) -> bool {
+        self.is_held_by(holder) || self.job.stage == Stage::Lapsed(holder)
     }
 
     pub(super) fn state(&self) -> JobState {
         match self.job.stage {
-            Stage::Ready => JobState::Ready,
+            Stage::Ready | Stage::Lapsed(_) => JobState::Ready,
             Stage::Delayed(_) | Stage::Retry(_) => JobState::Delayed,
             Stage::Held(..) => JobState::Held,
             Stage::Failed(_) => JobState::Failed,
@@ -159,7 +163,7 @@ impl JobTable {
             }
         }
         match tracked.job.stage {
-            Stage::Ready => {
+            Stage::Ready | Stage::Lapsed(_) => {
                 let is_first = tracked
                     .job
                     .key
@@ -210,9 +214,7 @@ impl JobTable {
         if let Some(first) = self.first_with(key) {
             match self.all.get(&first) {
                 None => self.unblocked.insert(first),
-                Some(tracked) => {
-                    tracked.job.stage == Stage::Ready && self.deliverable.insert(first)
-                }
+                Some(tracked) => tracked.job.stage.is_ready() && self.deliverable.insert(first),
             };
         }
     }
@@ -274,10 +276,12 @@ impl JobTable {
         let key = tracked.job.key;
         assert!(key.is_none_or(|key| self.by_key.contains(&(key, offset))));
         let is_indexed = match tracked.job.stage {
-            Stage::Ready if key.is_some_and(|key| self.first_with(key) != Some(offset)) => {
+            Stage::Ready | Stage::Lapsed(_)
+                if key.is_some_and(|key| self.first_with(key) != Some(offset)) =>
+            {
                 return false;
             }
-            Stage::Ready => self.deliverable.contains(&offset),
+            Stage::Ready | Stage::Lapsed(_) => self.deliverable.contains(&offset),
             Stage::Delayed(due_ms) => self.delayed.contains(&DueJob { due_ms, offset }),
             Stage::Retry(_) => self.retries.contains(&(tracked.ends_ms, offset)),
             Stage::Held(..) => self.held.contains(&(tracked.ends_ms, offset)),
@@ -289,7 +293,7 @@ impl JobTable {
 
     fn unindex(&mut self, offset: Offset, tracked: &Tracked) {
         match tracked.job.stage {
-            Stage::Ready => self.deliverable.remove(&offset),
+            Stage::Ready | Stage::Lapsed(_) => self.deliverable.remove(&offset),
             Stage::Delayed(due_ms) => self.delayed.remove(&DueJob { due_ms, offset }),
             Stage::Retry(_) => self.retries.remove(&(tracked.ends_ms, offset)),
             Stage::Held(..) => self.held.remove(&(tracked.ends_ms, offset)),

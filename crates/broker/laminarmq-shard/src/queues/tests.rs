@@ -226,8 +226,60 @@ fn lease_outlasts_its_leader_and_lock_does_not() {
     assert_eq!(queue.end(&[0], Outcome::Accept), Ok(()));
     assert_eq!(queue.end(&[1, 0], Outcome::Accept), Err(Stale::Finished));
     queue.pass(3_600_001);
-    assert_eq!(queue.end(&[1], Outcome::Accept), Err(Stale::NotHeld));
     assert_eq!(queue.work_off(Outcome::Accept), [1]);
+}
+
+#[test]
+fn new_leader_extends_a_lease_once_until_its_worker_extends_it() {
+    const HOUR_MS: u32 = 3_600_000;
+    let mut queue = Queue::with(Policy::QUEUE, 2);
+    queue.take(LEASE, 2);
+    queue.pass(5 * HOUR_MS);
+    queue.fail_over();
+    assert_eq!(queue.take(LEASE, 2), NOTHING);
+    queue.pass(HOUR_MS - 1);
+    assert_eq!(queue.take(LEASE, 2), NOTHING);
+    queue.end(&[0], Outcome::Extend { lease_ms: None }).unwrap();
+    queue.pass(HOUR_MS);
+    queue.fail_over();
+    assert_eq!(queue.take(LEASE, 2), [1]);
+}
+
+#[test]
+fn late_outcome_counts_while_the_job_is_unchanged() {
+    let mut queue = Queue::with(Policy::QUEUE, 4);
+    queue.take(LEASE, 4);
+    queue.pass(3_600_001);
+    let Request::Acquire(wanted) = acquire(LEASE, 1) else {
+        unreachable!()
+    };
+    let holder = Holder(2);
+    let other = Request::Acquire(Acquire { holder, ..wanted });
+    assert_eq!(queue.jobs(other), [0]);
+    assert_eq!(queue.end(&[0], Outcome::Accept), Err(Stale::HeldByOther));
+    queue.fail_over();
+    assert_eq!(queue.end(&[1], Outcome::Accept), Ok(()));
+    let extend = Outcome::Extend { lease_ms: None };
+    queue.policy.held_max = 2;
+    assert_eq!(queue.end(&[2], extend), Ok(()));
+    assert_eq!(queue.end(&[3], extend), Err(Stale::NotHeld));
+    queue.policy = Policy::QUEUE;
+    assert_eq!(queue.take(LEASE, 4), [3]);
+}
+
+#[test]
+fn late_outcome_is_stale_in_a_plain_group_and_before_the_feature_level() {
+    let earlier = Policy {
+        takes_late_outcomes: false,
+        ..Policy::QUEUE
+    };
+    for policy in [Policy::PLAIN, earlier] {
+        let mut queue = Queue::with(policy, 1);
+        queue.take(LEASE, 1);
+        queue.pass(3_600_001);
+        queue.fail_over();
+        assert_eq!(queue.end(&[0], Outcome::Accept), Err(Stale::NotHeld));
+    }
 }
 
 #[test]

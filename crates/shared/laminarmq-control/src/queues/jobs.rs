@@ -108,6 +108,14 @@ impl Job {
 
     /// An upper bound of its size as JSON, with a receipt.
     pub fn json_bytes(&self) -> usize {
+        Self::json_bytes_of(
+            &self.record,
+            self.last_error.as_ref().map_or(0, String::len),
+        )
+    }
+
+    /// The same for a job with this record, whose last error has so many bytes.
+    pub fn json_bytes_of(record: &Record, error_bytes: usize) -> usize {
         const NAMES_AND_NUMBERS: usize = 320;
         /// The size of an escaped control character.
         const ESCAPE_BYTES: usize = 6;
@@ -119,7 +127,7 @@ impl Job {
             value,
             headers,
             ..
-        } = &self.record;
+        } = record;
         let headers = headers
             .iter()
             .map(|header| size(Some(&header.key)) + size(header.value.as_ref()));
@@ -127,7 +135,7 @@ impl Job {
             + size(key.as_ref())
             + size(value.as_ref())
             + headers.sum::<usize>()
-            + ESCAPE_BYTES * self.last_error.as_ref().map_or(0, String::len)
+            + ESCAPE_BYTES * error_bytes
     }
 }
 

@@ -59,6 +59,8 @@ pub struct Policy {
     pub has_job_control: bool,
     /// Whether an id may say that its job was removed. Only a queue notes that, from feature level 25.
     pub notes_removals: bool,
+    /// Whether a new leader extends leases, and an outcome counts after the end of its lease. Only in a queue, from feature level 26.
+    pub takes_late_outcomes: bool,
     /// For how long a queue remembers the id of a job.
     pub id_window: Duration,
     /// The size of the unfinished jobs from which a queue rejects new ones, in bytes.
@@ -83,6 +85,7 @@ impl Policy {
         is_paused: false,
         has_job_control: false,
         notes_removals: false,
+        takes_late_outcomes: false,
         id_window: super::ids::WINDOW_DEFAULT,
         bytes_max: None,
     };
@@ -94,6 +97,7 @@ impl Policy {
         has_delays: true,
         has_job_control: true,
         notes_removals: true,
+        takes_late_outcomes: true,
         on_failure: OnFailure::DeadLetter,
         backoff: Backoff {
             first: Duration::from_secs(1),

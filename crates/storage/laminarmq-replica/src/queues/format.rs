@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::derive::Table;
 use super::job_ids::{Claim, IdHash, IdList, JobIds, Removal, RemovalCause, StoredId};
 use super::ledger::{
-    Amendment, Change, Deadline, DueJob, Failure, Holder, Job, KeyHash, Ledger, Note, Stage,
+    Amendment, Change, Deadline, DueJob, Failure, Grace, Holder, Job, KeyHash, Ledger, Note, Stage,
     Timetable, Update,
 };
 use super::overhead::{Overhead, SPANS_MAX, Span};
@@ -41,6 +41,8 @@ const RETRY: u8 = 3;
 const HELD: u8 = 4;
 const REJECTED: u8 = 5;
 const EXHAUSTED: u8 = 6;
+const HELD_IN_GRACE: u8 = 7;
+const LAPSED: u8 = 8;
 
 const CANCELLED: u8 = 1;
 const EXPEDITED: u8 = 2;
@@ -309,10 +311,17 @@ fn write_job(out: &mut Vec<u8>, job: &Job) {
             out.push(RETRY);
             write_deadline(out, deadline);
         }
-        Stage::Held(holder, deadline) => {
-            out.push(HELD);
+        Stage::Held(holder, deadline, grace) => {
+            out.push(match grace {
+                Grace::Unused => HELD,
+                Grace::Used => HELD_IN_GRACE,
+            });
             out.extend(holder.0.to_le_bytes());
             write_deadline(out, deadline);
+        }
+        Stage::Lapsed(holder) => {
+            out.push(LAPSED);
+            out.extend(holder.0.to_le_bytes());
         }
         Stage::Failed(Failure::Rejected) => out.push(REJECTED),
         Stage::Failed(Failure::Exhausted) => out.push(EXHAUSTED),
@@ -550,7 +559,9 @@ impl<'a> Reader<'a> {
             READY => Stage::Ready,
             DELAYED => Stage::Delayed(self.i64()?),
             RETRY => Stage::Retry(self.deadline()?),
-            HELD => Stage::Held(Holder(self.u64()?), self.deadline()?),
+            HELD => Stage::Held(Holder(self.u64()?), self.deadline()?, Grace::Unused),
+            HELD_IN_GRACE => Stage::Held(Holder(self.u64()?), self.deadline()?, Grace::Used),
+            LAPSED => Stage::Lapsed(Holder(self.u64()?)),
             REJECTED => Stage::Failed(Failure::Rejected),
             EXHAUSTED => Stage::Failed(Failure::Exhausted),
             _ => return Err(Invalid),

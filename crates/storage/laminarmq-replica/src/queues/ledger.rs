@@ -66,7 +66,9 @@ pub enum Stage {
     /// The end of its backoff.
     Retry(Deadline),
     /// An outcome from its worker.
-    Held(Holder, Deadline),
+    Held(Holder, Deadline, Grace),
+    /// A worker, like a job that is ready. Its lease has ended, but until its next delivery the outcome of this holder counts.
+    Lapsed(Holder),
     /// Its dead letter.
     Failed(Failure),
 }
@@ -74,6 +76,15 @@ pub enum Stage {
 /// Identifies a session or a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Holder(pub u64);
+
+/// Whether a new leader extends a lease, whose worker may have found no leader to report to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Grace {
+    /// The worker has set the deadline.
+    Unused,
+    /// A new leader has set it. No further one does, so that restarts cannot keep the job of a dead worker.
+    Used,
+}
 
 /// The end of a wait. A new leader waits at most the duration, whatever its clock says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -160,12 +171,20 @@ pub struct Amendment {
     pub notes: Vec<(Offset, Option<Note>)>,
 }
 
+impl Stage {
+    /// Whether the job waits for a worker.
+    #[must_use]
+    pub fn is_ready(self) -> bool {
+        matches!(self, Self::Ready | Self::Lapsed(_))
+    }
+}
+
 impl Job {
     /// The job in a copy of its partition, where no worker holds it.
     #[must_use]
     pub fn released(self) -> Self {
         match self.stage {
-            Stage::Held(..) => Self {
+            Stage::Held(..) | Stage::Lapsed(_) => Self {
                 stage: Stage::Ready,
                 ..self
             },

@@ -20,7 +20,7 @@ pub(crate) use derive::{Outcomes, Table};
 pub use id_proposals::DuplicateIds;
 pub use job_ids::{BatchIds, Claim, IdHash, IdList, JobIds, Removal, RemovalCause, StoredId};
 pub use ledger::{
-    Amendment, Change, Deadline, DueJob, Failure, Holder, Job, KeyHash, Ledger, Note, Stage,
+    Amendment, Change, Deadline, DueJob, Failure, Grace, Holder, Job, KeyHash, Ledger, Note, Stage,
     Timetable, Update, key_hash,
 };
 pub use mirrored::{ShareChange, ShareSnapshot, ShareStep, ShareStepError};

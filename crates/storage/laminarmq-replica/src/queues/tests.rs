@@ -20,6 +20,26 @@ fn job(stage: Stage) -> Job {
     }
 }
 
+#[test]
+fn leases_keep_their_grace_and_their_last_holder() {
+    let stages = [
+        Stage::Held(Holder(4), DEADLINE, Grace::Used),
+        Stage::Lapsed(Holder(5)),
+    ];
+    for stage in stages {
+        let written = update(Change::Amend(Amendment {
+            cursor: Offset(1),
+            jobs: vec![(Offset(0), Some(job(stage)))],
+            ..Amendment::default()
+        }));
+        assert_eq!(
+            Update::decode(&written.encode(), LogIndex(1)),
+            Some(written)
+        );
+        assert_eq!(job(stage).released(), job(Stage::Ready));
+    }
+}
+
 fn update(change: Change) -> Update {
     Update {
         group: "mails".into(),
@@ -34,7 +54,7 @@ fn history() -> Vec<Update> {
         Stage::Ready,
         Stage::Delayed(1000),
         Stage::Retry(DEADLINE),
-        Stage::Held(Holder(4), DEADLINE),
+        Stage::Held(Holder(4), DEADLINE, Grace::Unused),
         Stage::Failed(Failure::Rejected),
         Stage::Failed(Failure::Exhausted),
     ];

@@ -14,6 +14,7 @@ use laminarmq_kafka::messages::share_acknowledge::{
     AcknowledgeTopic, PartitionData, ShareAcknowledgeTopicResponse,
 };
 use laminarmq_kafka::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
+use std::sync::Arc;
 
 pub(crate) async fn handle(
     context: RequestContext<'_>,
@@ -56,7 +57,7 @@ async fn acknowledge(
         .ok_or(RequestError::NoSession)?
         .claim(&member);
     let mut turn = claim.turn().await;
-    turn.resume(epoch)?;
+    let owner = Arc::clone(&turn.resume(epoch)?.owner);
     let renewal = Renewal::of(&image, &member, request.is_renew_ack);
     let mut handover = Handover::default();
     let acknowledging = named.acknowledge(context, &image, &member, renewal, &mut handover);
@@ -66,7 +67,7 @@ async fn acknowledge(
     }
     drop(turn);
 
-    let failures = acknowledging.failures().await;
+    let failures = acknowledging.failures(&owner.client.held_jobs).await;
     let partitions = named.partitions().map(|key| {
         let error = failures.get(&key);
         let data = PartitionData {

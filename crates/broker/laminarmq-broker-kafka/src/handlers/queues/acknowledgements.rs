@@ -5,6 +5,7 @@ use super::error::{PartitionError, RequestError};
 use super::member::{Member, Sent};
 use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_node::limits::{SHARE_OUTCOMES_MAX, SHARE_PARTITIONS_MAX};
+use laminarmq_broker_node::net::HeldJobs;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_coordinator::groups::OffsetKey;
 use laminarmq_kafka::messages::share_acknowledge::{self as wire, AcknowledgementBatch};
@@ -77,7 +78,9 @@ impl Named {
     ) -> Acknowledging {
         let mut all = Vec::new();
         for (&key, batches) in &self.0 {
-            let sent = match parse(batches, member.holder, renewal) {
+            let parsed = parse(batches, member.holder, renewal);
+            let effect = parsed.as_deref().map(Effect::of).unwrap_or_default();
+            let sent = match parsed {
                 Ok(parsed) if parsed.is_empty() => continue,
                 Ok(parsed) => {
                     let request = Request::Acknowledge(parsed, Atomicity::AllOrNone);
@@ -85,21 +88,51 @@ impl Named {
                 }
                 Err(error) => Err(error),
             };
-            all.push((key, sent));
+            all.push((key, sent, effect));
         }
         Acknowledging(all)
     }
 }
 
-pub(super) struct Acknowledging(Vec<(OffsetKey, Sent)>);
+/// What the acknowledgements of a partition do to the locks of their member.
+#[derive(Default)]
+struct Effect {
+    ended: u64,
+    renewed_for: Option<Duration>,
+}
+
+impl Effect {
+    fn of(acknowledgements: &[Acknowledgement]) -> Self {
+        let mut effect = Self::default();
+        for Acknowledgement {
+            offsets, outcome, ..
+        } in acknowledgements
+        {
+            match outcome {
+                Outcome::Extend { lease_ms } => {
+                    effect.renewed_for = lease_ms.map(Duration::from_millis)
+                }
+                _ => effect.ended += offsets.end.0 - offsets.start.0,
+            }
+        }
+        effect
+    }
+}
+
+pub(super) struct Acknowledging(Vec<(OffsetKey, Sent, Effect)>);
 
 impl Acknowledging {
-    /// Waits for the commits, and returns the partitions that have failed.
-    pub(super) async fn failures(self) -> BTreeMap<OffsetKey, PartitionError> {
+    /// Waits for the commits, records them in `held`, and returns the partitions that have failed.
+    pub(super) async fn failures(self, held: &HeldJobs) -> BTreeMap<OffsetKey, PartitionError> {
         let mut failures = BTreeMap::new();
-        for (key, sent) in self.0 {
+        for (key, sent, effect) in self.0 {
             if let Err(error) = committed(sent).await {
                 failures.insert(key, error);
+                continue;
+            }
+            held.record_outcomes(effect.ended);
+            if let Some(duration) = effect.renewed_for {
+                held.record_extension(duration);
             }
         }
         failures

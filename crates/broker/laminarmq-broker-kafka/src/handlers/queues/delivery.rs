@@ -12,6 +12,7 @@ use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::partitions::PartitionService;
+use laminarmq_broker_services::queues::Excerpts;
 use laminarmq_coordinator::groups::OffsetKey;
 use laminarmq_metadata::Image;
 use laminarmq_replica::{FetchPlan, Offset, Sendable};
@@ -34,6 +35,15 @@ pub(super) struct Delivery {
 }
 
 impl Delivery {
+    pub(super) fn job_count(&self) -> u64 {
+        let runs = self
+            .selections
+            .iter()
+            .flat_map(|(_, selection)| &selection.runs);
+        runs.map(|run| run.offsets.end.0 - run.offsets.start.0)
+            .sum()
+    }
+
     pub(super) fn record_bytes(&self) -> u64 {
         let pieces = self.selections.iter().flat_map(|(_, it)| &it.pieces);
         pieces.map(|it| it.len() as u64).sum()
@@ -84,7 +94,7 @@ impl JobReader<'_> {
                 self.give_back(key, jobs.runs).await;
                 continue;
             }
-            match self.select(&image, jobs.reads, &jobs.runs).await {
+            match self.select(&image, key, jobs.reads, &jobs.runs).await {
                 Ok(mut selection) => {
                     self.report(key, std::mem::take(&mut selection.gaps), Outcome::Gap)
                         .await;
@@ -142,6 +152,7 @@ impl JobReader<'_> {
     async fn select(
         self,
         image: &Image,
+        key: OffsetKey,
         reads: Vec<FetchPlan<FileEnv>>,
         runs: &[Run],
     ) -> Result<Selection, ShardError> {
@@ -150,7 +161,9 @@ impl JobReader<'_> {
             .await?;
         let selection = if selection::is_slow(&batches, runs) {
             let runs = runs.to_vec();
-            let job = move || selection::select(batches, &runs);
+            let excerpts = Excerpts::new(self.context.node, key, &self.member.group);
+            let job =
+                move || selection::select(selection::narrow(batches, &runs, excerpts)?, &runs);
             self.context.node.run_batch_job(job).await?
         } else {
             selection::select(batches, runs)

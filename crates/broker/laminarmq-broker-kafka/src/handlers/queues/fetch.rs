@@ -31,6 +31,7 @@ use laminarmq_shard::queues::{AcquireMode, Amount};
 use laminarmq_types::queues::Run;
 use std::collections::BTreeMap;
 use std::pin::pin;
+use std::sync::Arc;
 use tokio::time::timeout;
 
 pub(crate) struct Fetched {
@@ -110,7 +111,7 @@ async fn fetch(
     let claim = connection.claim(member);
     let mut turn = claim.turn().await;
     if epoch == OPENING_EPOCH {
-        turn.open(node, connection).await?;
+        turn.open(node, connection, &peer.activity).await?;
     }
     let session = turn.resume(epoch)?;
     if let Err(error) = update(session, &request, &named) {
@@ -118,6 +119,8 @@ async fn fetch(
         return Err(error);
     }
 
+    let owner = Arc::clone(&session.owner);
+    let held = &owner.client.held_jobs;
     let renewal = Renewal::of(&image, member, request.is_renew_ack);
     let mut handover = Handover::default();
     let acknowledging = named.acknowledge(context, &image, member, renewal, &mut handover);
@@ -131,12 +134,13 @@ async fn fetch(
     if epoch == CLOSING_EPOCH {
         turn.close(node, Ending::Closed).await;
     }
-    let unacknowledged = acknowledging.failures().await;
+    let unacknowledged = acknowledging.failures(held).await;
     if *peer.gone.borrow() {
         for (key, selection) in std::mem::take(&mut delivery.selections) {
             reader.give_back(key, selection.runs).await;
         }
     }
+    held.record_delivery(delivery.job_count(), member.lock_duration(&image));
     let memory = delivery.memory.take();
     let response = ShareFetchResponse {
         acquisition_lock_timeout_ms: member.lock_duration_ms(&image),

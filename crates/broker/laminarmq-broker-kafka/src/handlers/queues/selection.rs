@@ -7,6 +7,7 @@ use bytes::Bytes;
 use laminarmq_broker_node::limits::{
     CACHED_READ_BYTES_MAX, SHARE_TRIM_BYTES_MIN, SHARE_TRIM_COMPRESSED_BYTES_MIN,
 };
+use laminarmq_broker_services::queues::Excerpts;
 use laminarmq_kafka::batch::{BatchError, BatchHeader, Compression, HEAD_BYTES, retain_records_in};
 use laminarmq_replica::{Offset, Payload};
 use laminarmq_shard::queues::records::STORED;
@@ -31,6 +32,21 @@ pub(super) fn is_slow(batches: &[Payload], runs: &[Run]) -> bool {
         bytes += header.size as u64;
         is_compressed(&header) || bytes > CACHED_READ_BYTES_MAX
     })
+}
+
+/// Trims compressed batches ahead of [`select`], which would decompress all records for each request.
+pub(super) fn narrow(
+    mut batches: Vec<Payload>,
+    runs: &[Run],
+    mut excerpts: Excerpts,
+) -> Result<Vec<Payload>, BatchError> {
+    for batch in &mut batches {
+        let header = header_of(batch)?;
+        if needs_trim(&header, runs) {
+            excerpts.narrow_compressed(batch, header, runs)?;
+        }
+    }
+    Ok(batches)
 }
 
 /// Both lists ascend.

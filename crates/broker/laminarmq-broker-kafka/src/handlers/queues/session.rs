@@ -7,6 +7,7 @@ use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_node::limits::{
     SHARE_PARTITION_BYTES, SHARE_ROUND_PARTITIONS_MAX, SHARE_SESSION_BYTES,
 };
+use laminarmq_broker_node::net::Activity;
 use laminarmq_broker_services::{NodeContext, RequestContext};
 use laminarmq_coordinator::groups::OffsetKey;
 use laminarmq_kafka::Uuid;
@@ -28,6 +29,8 @@ pub(super) struct Session {
     /// The metadata by which the parked partitions were found and authorized.
     basis: Weak<Image>,
     pub(super) inbox: Arc<Inbox>,
+    /// The connection that has opened it. The locks of the member end with that one.
+    pub(super) owner: Arc<Activity>,
     memory: OwnedSemaphorePermit,
 }
 
@@ -56,7 +59,7 @@ pub(super) enum Ending {
 }
 
 impl Session {
-    pub(super) fn new(budget: &Arc<Semaphore>) -> Result<Self, RequestError> {
+    pub(super) fn new(budget: &Arc<Semaphore>, owner: Arc<Activity>) -> Result<Self, RequestError> {
         Ok(Self {
             next_epoch: OPENING_EPOCH,
             partitions: BTreeMap::new(),
@@ -66,6 +69,7 @@ impl Session {
             },
             basis: Weak::new(),
             inbox: Arc::default(),
+            owner,
             memory: reserve(budget, SHARE_SESSION_BYTES)?,
         })
     }
@@ -207,9 +211,10 @@ mod tests {
 
     /// A session with four partitions, which has used up its budget.
     fn full_session() -> Session {
-        let mut session = Session::new(&byte_budget(
-            SHARE_SESSION_BYTES + 4 * SHARE_PARTITION_BYTES,
-        ))
+        let mut session = Session::new(
+            &byte_budget(SHARE_SESSION_BYTES + 4 * SHARE_PARTITION_BYTES),
+            Arc::default(),
+        )
         .unwrap();
         (0..4).for_each(|partition| session.add(key(partition)).unwrap());
         session

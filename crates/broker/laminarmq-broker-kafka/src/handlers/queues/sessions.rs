@@ -8,6 +8,7 @@ use super::error::RequestError;
 use super::member::Member;
 use super::session::{Ending, Session};
 use futures_util::future::join_all;
+use laminarmq_broker_node::net::Activity;
 use laminarmq_broker_services::NodeContext;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -179,9 +180,13 @@ impl Turn<'_> {
         &mut self,
         node: &NodeContext,
         owner: &Arc<ShareConnection>,
+        activity: &Arc<Activity>,
     ) -> Result<(), RequestError> {
         self.close(node, Ending::Lost).await;
-        *self.session = Some(Session::new(&node.budgets.session_bytes)?);
+        *self.session = Some(Session::new(
+            &node.budgets.session_bytes,
+            Arc::clone(activity),
+        )?);
         owner.is_owner.store(true, Ordering::Relaxed);
         self.claim
             .with_entry(|it| it.owner = Some(Arc::downgrade(owner)));

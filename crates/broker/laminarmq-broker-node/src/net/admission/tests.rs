@@ -31,6 +31,28 @@ async fn idle_connections_are_closed_unused_ones_first() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn worker_stays_until_its_jobs_are_finished_or_their_leases_end() {
+    let lease = Duration::from_mins(1);
+    let admission = Admission::new(2, 0, 0);
+    let living = admission.enter(Arc::default()).await;
+    let dead = admission.enter(Arc::default()).await;
+    let closes_one = || {
+        (0..=IDLE_ROUNDS_MIN).for_each(|_| admission.look());
+        admission.make_room()
+    };
+    let jobs = &living.activity.client.held_jobs;
+    jobs.record_delivery(2, lease);
+    dead.activity.client.held_jobs.record_delivery(1, lease);
+    jobs.record_outcomes(1);
+    assert!(!closes_one());
+    jobs.record_extension(2 * lease);
+    tokio::time::advance(lease).await;
+    assert!(closes_one() && is_notified(&dead).await && !closes_one());
+    jobs.record_outcomes(1);
+    assert!(closes_one() && is_notified(&living).await);
+}
+
+#[tokio::test(start_paused = true)]
 async fn connection_beyond_limit_waits_for_idle_one() {
     let admission = Admission::new(1, 0, 0);
     let first = admission.enter(Arc::default()).await;

@@ -85,7 +85,29 @@ pub async fn acknowledge(
             };
         }
     }
+    record_for_connection(queue, outcomes, &results);
     Ok(results)
+}
+
+fn record_for_connection(
+    queue: &Queue<'_, op::Read>,
+    verdicts: &[Verdict],
+    results: &[Result<(), QueueError>],
+) {
+    let Some(held) = queue.held_jobs else {
+        return;
+    };
+    for (verdict, result) in verdicts.iter().zip(results) {
+        match (verdict.outcome, result) {
+            (_, Err(_)) => {}
+            (Outcome::Extend { lease_ms }, Ok(())) => {
+                held.record_extension(
+                    lease_ms.map_or(queue.policy.lock_duration, Duration::from_millis),
+                );
+            }
+            (_, Ok(())) => held.record_outcomes(1),
+        }
+    }
 }
 
 fn check(queue: &Queue<'_, op::Read>, outcome: Outcome) -> Result<(), QueueError> {

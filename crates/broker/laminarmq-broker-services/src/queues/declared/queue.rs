@@ -4,6 +4,7 @@ use crate::queues::leaders::SharePartition;
 use crate::queues::limits::LEASE_MIN;
 use crate::security::access::{Group, Topic};
 use crate::{NodeContext, RequestContext};
+use laminarmq_broker_node::net::HeldJobs;
 use laminarmq_control::queues::shares::{ShareAction, ShareRequest};
 use laminarmq_control::queues::{QueueError, RemovedIds};
 use laminarmq_kafka::Uuid;
@@ -22,6 +23,8 @@ pub struct Queue<'a, O> {
     pub(super) node: &'a NodeContext,
     pub(super) topic: Arc<TopicImage>,
     pub(super) policy: Policy,
+    /// Those of the caller's connection.
+    pub(super) held_jobs: Option<&'a HeldJobs>,
     right: PhantomData<O>,
 }
 
@@ -31,7 +34,10 @@ impl<'a, O: Op> Queue<'a, O> {
         let image = context.node.image();
         context.permit_in(&image, right, Topic(name))?;
         context.permit_in(&image, right, Group(name))?;
-        Self::authorized(context.node, &image, name)
+        Ok(Self {
+            held_jobs: context.client.map(|client| &client.held_jobs),
+            ..Self::authorized(context.node, &image, name)?
+        })
     }
 
     /// For what a response leaves out silently.
@@ -52,6 +58,7 @@ impl<'a, O: Op> Queue<'a, O> {
             node,
             policy: image.share_policy(&topic, name),
             topic,
+            held_jobs: None,
             right: PhantomData,
         })
     }

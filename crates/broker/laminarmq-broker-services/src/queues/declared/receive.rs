@@ -30,6 +30,9 @@ pub async fn receive(
         },
         None => lease(queue, &queue.partitions(), wanted).await?,
     };
+    if let Some(held) = queue.held_jobs {
+        held.record_delivery(jobs.len() as u64, duration);
+    }
     let lease_ms = millis(duration);
     if duration > FIRST_LEASE_MAX {
         let extend = Outcome::Extend {

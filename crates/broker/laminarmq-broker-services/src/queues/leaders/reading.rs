@@ -1,13 +1,15 @@
 //! Takes jobs out of their batches, as many as fit into a response.
 
 use super::local::{LocalGroup, leader_error, log_offset};
+use crate::queues::Excerpts;
 use crate::queues::limits::{JOB_BYTES_MAX, JOBS_BYTES_MAX};
 use bytes::Bytes;
 use laminarmq::FileEnv;
 use laminarmq_broker_node::base::budget::{Account, Reservation};
 use laminarmq_control::queues::shares::LeaderError;
 use laminarmq_control::queues::{Cancellation, Job, JobReport};
-use laminarmq_kafka::batch::{BatchHeader, Compression, Header, Record};
+use laminarmq_coordinator::groups::OffsetKey;
+use laminarmq_kafka::batch::{BatchError, BatchHeader, Compression, Header, Record};
 use laminarmq_replica::{FetchPlan, Offset};
 use laminarmq_shard::queues::records::each_job;
 use laminarmq_shard::queues::{Cancelled, Jobs, shorten};
@@ -41,13 +43,18 @@ pub(super) async fn read(
         return Ok(Extracted::default());
     }
     let node = group.node;
-    let (batches, _memory) = read_batches(group, reads).await?;
+    let (mut batches, _memory) = read_batches(group, reads).await?;
     if !batches.iter().any(is_compressed) {
         return extract(partition, &batches, &runs, used_bytes);
     }
-    node.run_batch_job(move || extract(partition, &batches, &runs, used_bytes))
-        .await
-        .map_err(leader_error)?
+    let topic = group.topic.topic.id;
+    let mut excerpts = Excerpts::new(node, OffsetKey { topic, partition }, &group.name);
+    let extracting = node.run_batch_job(move || {
+        let narrowed = excerpts.narrow(&mut batches, &runs);
+        narrowed.map_err(|error| unreadable(partition, &error))?;
+        extract(partition, &batches, &runs, used_bytes)
+    });
+    extracting.await.map_err(leader_error)?
 }
 
 /// Also returns their share of the memory.
@@ -93,17 +100,19 @@ fn extract(
         // An omitted job counts too, so that the response has no later one.
         used_bytes += bytes;
     });
-    let missing = missing.map_err(|error| {
-        LeaderError::Refused(format!(
-            "cannot read the jobs of partition {partition}: {error}"
-        ))
-    })?;
+    let missing = missing.map_err(|error| unreadable(partition, &error))?;
     extracted.omitted.extend(
         missing
             .into_iter()
             .map(|offset| (offset, Omission::Missing)),
     );
     Ok(extracted)
+}
+
+fn unreadable(partition: i32, error: &BatchError) -> LeaderError {
+    LeaderError::Refused(format!(
+        "cannot read the jobs of partition {partition}: {error}"
+    ))
 }
 
 fn job(partition: i32, run: &Run, record: Record) -> Job {

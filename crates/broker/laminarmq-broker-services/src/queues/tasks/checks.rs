@@ -20,6 +20,7 @@ pub async fn check(node: Arc<NodeContext>) {
     let mut was_rejecting = false;
     loop {
         let image = Arc::clone(&images.borrow_and_update());
+        node.queues.windows.expire(node.env.monotonic());
         check_all(&node, image).await;
         let is_rejecting = node.is_disk_kept_for_jobs();
         if !std::mem::replace(&mut was_rejecting, is_rejecting) && is_rejecting {

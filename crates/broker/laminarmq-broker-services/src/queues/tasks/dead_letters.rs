@@ -5,6 +5,7 @@
 
 use super::local::LocalPartition;
 use crate::client::produce::{Append, AppendError};
+use crate::queues::Excerpts;
 use crate::queues::limits::{DEAD_LETTER_MOVES_MAX, DEAD_LETTER_WAIT_MAX};
 use crate::queues::signals::SharedPartition;
 use crate::{Caller, NodeContext, RequestContext, metadata};
@@ -13,6 +14,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use laminarmq_broker_engine::shards::QueueObserver;
 use laminarmq_broker_node::cluster::RelayError;
+use laminarmq_coordinator::groups::OffsetKey;
 use laminarmq_metadata::TopicImage;
 use laminarmq_metadata::topics::DeadLetterRoute;
 use laminarmq_shard::queues::letter_batches::{self, DEAD_LETTERS_PER_MOVE};
@@ -139,14 +141,20 @@ async fn move_some(
         .download_jobs(&mut jobs, std::future::pending());
     downloading.await?;
     let Jobs { runs, reads } = jobs;
-    let stored = from.service().read_jobs(reads).await?;
+    let mut stored = from.service().read_jobs(reads).await?;
     let topic = from.topic_name().to_owned();
     let partition = from.number;
     let name = Arc::clone(group);
     let content = route.content;
     let batch_bytes_max = to.settings.max_message_bytes as usize;
     let now_ms = from.node.time.for_queues().wall_ms;
+    let key = OffsetKey {
+        topic: from.topic.topic.id,
+        partition,
+    };
+    let mut excerpts = Excerpts::new(from.node, key, group);
     let building = from.node.run_batch_job(move || {
+        excerpts.narrow(&mut stored, &runs)?;
         let source = Source {
             topic: &topic,
             partition,

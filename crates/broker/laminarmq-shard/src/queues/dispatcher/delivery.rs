@@ -5,7 +5,7 @@ use crate::queues::job_table::{Recorded, Tracked, deadline};
 use crate::queues::limits::PLANS_MAX;
 use crate::queues::request::{Acquire, AcquireMode, Amount, Hold, Jobs};
 use laminarmq::LogEnv;
-use laminarmq_replica::queues::{Job, Stage};
+use laminarmq_replica::queues::{Grace, Job, Stage};
 use laminarmq_replica::{FetchError, FetchPlan, Offset, Replica};
 use laminarmq_types::queues::limits::LEASE_MAX;
 use laminarmq_types::queues::{Kind, OnFailure, Order, Run};
@@ -51,7 +51,11 @@ impl Dispatcher {
                 .collect();
         }
         let (duration, recorded) = self.terms(hold);
-        let stage = Stage::Held(holder, deadline(duration.min(LEASE_MAX), self.now));
+        let stage = Stage::Held(
+            holder,
+            deadline(duration.min(LEASE_MAX), self.now),
+            Grace::Unused,
+        );
         for &offset in &selection.offsets {
             let Job {
                 deliveries, key, ..
@@ -157,7 +161,7 @@ impl Dispatcher {
             Stage::Delayed(due_ms) => run.due_ms = Some(due_ms),
             Stage::Retry(deadline) => run.due_ms = Some(deadline.at_ms),
             Stage::Failed(failure) => run.failure = Some(failure),
-            Stage::Ready | Stage::Held(..) => {}
+            Stage::Ready | Stage::Lapsed(_) | Stage::Held(..) => {}
         }
         run
     }

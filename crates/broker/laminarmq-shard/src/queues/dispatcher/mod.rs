@@ -121,6 +121,7 @@ impl Dispatcher {
                 .timetables
                 .add(*index, timetable.clone(), &mut dispatcher.jobs);
         }
+        dispatcher.grant_grace();
         dispatcher.review_failures();
         dispatcher
     }
@@ -163,7 +164,7 @@ impl Dispatcher {
         }
         while let Some((Duration::ZERO, offset)) = self.jobs.next_timer(now) {
             match self.job(offset).stage {
-                Stage::Held(..) => self.expire(offset, Some(Duration::ZERO)),
+                Stage::Held(holder, ..) => self.lapse(offset, holder),
                 // The next leader draws the same conclusions from the ledger.
                 due @ Stage::Delayed(_) => self.set_stage(offset, due),
                 _ => self.set_stage(offset, Stage::Ready),

@@ -5,7 +5,7 @@ use crate::queues::job_table::{Recorded, Tracked, deadline};
 use crate::queues::notes::RETRY_REASONS_MAX;
 use crate::queues::request::{Acknowledgement, Atomicity, Stale};
 use laminarmq_replica::Offset;
-use laminarmq_replica::queues::{Failure, Holder, Job, REASONS_MAX, Stage};
+use laminarmq_replica::queues::{Failure, Grace, Holder, Job, REASONS_MAX, Stage};
 use laminarmq_types::queues::limits::LEASE_MAX;
 use laminarmq_types::queues::{OnFailure, Outcome};
 use std::time::Duration;
@@ -38,7 +38,7 @@ impl Dispatcher {
         }
     }
 
-    /// Checks that the holder has all of its jobs from `first` on.
+    /// Checks that the holder has all of its jobs from `first` on, or was the last to have them.
     fn check(&self, acknowledgement: &Acknowledgement, first: Offset) -> Result<(), Stale> {
         let Acknowledgement {
             holder,
@@ -49,6 +49,9 @@ impl Dispatcher {
         if matches!(outcome, Outcome::Gap | Outcome::Undelivered) {
             return Ok(());
         }
+        // A job that is held again counts against the limit.
+        let may_be_late = !matches!(outcome, Outcome::Extend { .. })
+            || self.jobs.held().len() < self.policy.held_max;
         let mut offsets = (offsets.start.max(first).get()..offsets.end.get()).map(Offset);
         offsets.try_for_each(|offset| {
             match self
@@ -57,13 +60,13 @@ impl Dispatcher {
                 .get(&offset)
                 .map(|tracked| tracked.job.stage)
             {
-                Some(Stage::Held(by, _)) if by == *holder => Ok(()),
+                Some(Stage::Held(by, ..)) if by == *holder => Ok(()),
+                Some(Stage::Lapsed(by)) if by == *holder && may_be_late => Ok(()),
                 Some(Stage::Held(..)) => Err(Stale::HeldByOther),
                 Some(Stage::Failed(_)) => Err(Stale::Failed),
                 None if offset < self.cursor => Err(Stale::Finished),
-                Some(Stage::Ready | Stage::Delayed(_) | Stage::Retry(_)) | None => {
-                    Err(Stale::NotHeld)
-                }
+                Some(Stage::Ready | Stage::Lapsed(_) | Stage::Delayed(_) | Stage::Retry(_))
+                | None => Err(Stale::NotHeld),
             }
         })
     }
@@ -81,7 +84,7 @@ impl Dispatcher {
             .range(offsets.start..)
             .take_while(|(offset, _)| **offset < offsets.end);
         let held: Vec<_> = jobs
-            .filter(|(_, it)| it.is_held_by(*holder))
+            .filter(|(_, tracked)| tracked.takes_outcome_of(*holder))
             .map(|(offset, _)| *offset)
             .collect();
         for offset in held {
@@ -131,12 +134,25 @@ impl Dispatcher {
     }
 
     fn extend(&mut self, offset: Offset, holder: Holder, duration: Duration) {
-        self.set_stage(
-            offset,
-            Stage::Held(holder, deadline(duration.min(LEASE_MAX), self.now)),
-        );
-        if self.jobs.all()[&offset].recorded == Recorded::Lease {
+        let before = self.jobs.all()[&offset];
+        let end = deadline(duration.min(LEASE_MAX), self.now);
+        self.set_stage(offset, Stage::Held(holder, end, Grace::Unused));
+        if before.recorded == Recorded::Lease || !before.is_held_by(holder) {
             self.record(offset);
+        }
+    }
+
+    /// Starts the leases of the previous leader again, because their workers may have had no leader to report to.
+    pub(super) fn grant_grace(&mut self) {
+        if !self.policy.takes_late_outcomes {
+            return;
+        }
+        for offset in Vec::from_iter(self.jobs.held()) {
+            if let Stage::Held(holder, end, Grace::Unused) = self.job(offset).stage {
+                let end = deadline(Duration::from_millis(end.duration_ms.into()), self.now);
+                self.set_stage(offset, Stage::Held(holder, end, Grace::Used));
+                self.record(offset);
+            }
         }
     }
 
@@ -173,8 +189,17 @@ impl Dispatcher {
         }
     }
 
+    /// Ends a hold whose time is over. The job is ready at once, unless that was its last delivery.
+    pub(super) fn lapse(&mut self, offset: Offset, holder: Holder) {
+        let takes_outcome = self.policy.takes_late_outcomes && !self.is_exhausted(offset);
+        self.expire(offset, Some(Duration::ZERO));
+        if takes_outcome {
+            self.set_stage(offset, Stage::Lapsed(holder));
+        }
+    }
+
     /// Ends a hold without an outcome.
-    pub(super) fn expire(&mut self, offset: Offset, wait: Option<Duration>) {
+    fn expire(&mut self, offset: Offset, wait: Option<Duration>) {
         self.totals.expired += 1;
         self.release(offset, wait);
         self.note_reason(offset, Some(NO_OUTCOME));
@@ -231,8 +256,14 @@ impl Dispatcher {
                     self.has_new_failures = true;
                 }
                 Stage::Failed(failure) => self.fail(offset, failure),
-                Stage::Ready if self.is_exhausted(offset) => self.fail(offset, Failure::Exhausted),
-                Stage::Ready | Stage::Delayed(_) | Stage::Retry(_) | Stage::Held(..) => {}
+                Stage::Ready | Stage::Lapsed(_) if self.is_exhausted(offset) => {
+                    self.fail(offset, Failure::Exhausted)
+                }
+                Stage::Ready
+                | Stage::Lapsed(_)
+                | Stage::Delayed(_)
+                | Stage::Retry(_)
+                | Stage::Held(..) => {}
             }
         }
     }

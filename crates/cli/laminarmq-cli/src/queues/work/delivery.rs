@@ -14,6 +14,7 @@ use laminarmq_text::output;
 use laminarmq_text::output::closed_pipe::is_output_closed;
 
 use super::program::Process;
+use crate::interrupt::Interrupt;
 use crate::queues::client::{Retries, millis};
 use crate::queues::limits::{RESPONSE_WAIT_MAX, RESPONSE_WAIT_MIN, RETRY_TIME};
 use crate::queues::target::Queue;
@@ -36,6 +37,7 @@ pub(super) struct Delivery {
     pub(super) postponement: Option<Duration>,
     /// The lease began no earlier.
     pub(super) requested_at: Instant,
+    pub(super) interrupt: Interrupt,
 }
 
 /// Numbers of deliveries.
@@ -159,7 +161,8 @@ impl Delivery {
         }
     }
 
-    /// Tries for as long as the lease may last.
+    /// Tries for as long as the lease may last. While no node serves the request, that time does not run, because the next leader
+    /// extends the lease. After a signal it does, so that the worker ends.
     async fn acknowledge(
         &self,
         outcome: Outcome,
@@ -176,25 +179,31 @@ impl Delivery {
             QueueAction::Acknowledge(vec![(receipt, outcome)])
         };
         let mut retries = Retries::begin();
+        let mut outage_end = Duration::ZERO;
         loop {
-            match self.acknowledge_once(action.clone()).await {
-                Err(error)
-                    if error.is_transient() && retries.elapsed() < self.lease.max(RETRY_TIME) =>
-                {
-                    retries.pause().await;
-                }
+            let response = self.acknowledge_once(action.clone()).await;
+            if response.is_err() && !self.interrupt.has_arrived() {
+                outage_end = retries.elapsed();
+            }
+            let may_retry = retries.elapsed() < outage_end + self.lease.max(RETRY_TIME);
+            match response.and_then(|result| result) {
+                Err(error) if error.is_transient() && may_retry => retries.pause().await,
                 result => return result,
             }
         }
     }
 
-    async fn acknowledge_once(&self, action: QueueAction) -> Result<(), QueueError> {
+    /// The outer error is that of the request, and the inner one that of the outcome.
+    async fn acknowledge_once(
+        &self,
+        action: QueueAction,
+    ) -> Result<Result<(), QueueError>, QueueError> {
         let patience = (self.lease / LEASE_PARTS).clamp(RESPONSE_WAIT_MIN, RESPONSE_WAIT_MAX);
 
         let [result]: [Result<(), QueueError>; 1] = self.queue.call(action, patience).await?;
         if result.as_ref().is_err_and(QueueError::is_transient) {
             self.queue.client.change_node();
         }
-        result
+        Ok(result)
     }
 }

@@ -157,6 +157,7 @@ impl<'a> Worker<'a> {
             lease,
             postponement: self.args.postpone,
             requested_at,
+            interrupt: self.interrupt.clone(),
         };
         if let Some(conflict) = self.running.wait_for_conflict(&job) {
             self.deliveries.spawn(delivery.follow(conflict));
