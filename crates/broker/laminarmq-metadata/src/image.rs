@@ -90,7 +90,7 @@ impl Image {
     pub fn set_security(&mut self, state: &MetadataState) {
         let acls = &state.security().acls;
         if !Arc::ptr_eq(acls, &self.security.acls) {
-            self.acl_index = Arc::new(AclIndex::new(acls));
+            Arc::make_mut(&mut self.acl_index).update(&self.security.acls, acls);
         }
         self.security = state.security().clone();
     }

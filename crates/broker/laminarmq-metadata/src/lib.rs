@@ -34,6 +34,7 @@ mod recovered;
 mod replicas;
 mod resource_plan;
 mod security;
+mod shared_map;
 mod state;
 pub mod throttle;
 mod tiering;

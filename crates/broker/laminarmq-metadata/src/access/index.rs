@@ -1,12 +1,16 @@
 //! The ACLs, arranged for decisions: by user, type of resource, name and address. Each step is a binary search.
+//!
+//! A change rebuilds only the entries of its users and patterns. All others stay shared with the images before it.
 
 use super::host::{Host, parse_host};
-use super::rights::{Operations, Rights};
-use crate::{AclEntry, Acls, ResourcePattern};
+use super::rights::Rights;
+use crate::shared_map::SharedMap;
+use crate::{Acl, AclEntry, Acls, ResourcePattern};
 use core::net::IpAddr;
 use ipnet::IpNet;
 use laminarmq_types::access::{Operation, PatternType, ResourceType};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// As the name of a user or of a literal pattern, it stands for all.
 pub(super) const WILDCARD: &str = "*";
@@ -16,30 +20,22 @@ pub(super) fn user_of(entry: &AclEntry) -> Option<&str> {
     entry.principal.strip_prefix("User:")
 }
 
-/// It consists of sorted slices, because a map for each user and name would take ten times the memory.
-#[derive(Debug, Default)]
+/// No [`Names`] in it is empty.
+#[derive(Debug, Default, Clone)]
 pub struct AclIndex {
-    by_user: Box<[(Box<str>, ResourceType, Names)]>,
-    /// The patterns of all ACLs, also of those that can match no client. Each allows all operations here.
-    protected: Box<[(ResourceType, Names)]>,
+    by_user: SharedMap<(Arc<str>, ResourceType), Arc<Names>>,
+    /// The patterns of all ACLs, also of those that can match no client. They have no rights here.
+    protected: SharedMap<ResourceType, Arc<Names>>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default, Clone)]
 struct Names {
-    all: Hosts,
-    literals: Box<[(Box<str>, Hosts)]>,
-    prefixes: Vec<Prefix>,
+    all: Option<Hosts>,
+    literals: SharedMap<Arc<str>, Hosts>,
+    prefixes: SharedMap<Arc<str>, Hosts>,
 }
 
-#[derive(Debug)]
-struct Prefix {
-    text: Box<str>,
-    hosts: Hosts,
-    /// The position of the longest other prefix with which this one starts.
-    parent: Option<usize>,
-}
-
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 struct Hosts {
     any: Rights,
     ranges: Box<[(IpNet, Rights)]>,
@@ -47,52 +43,35 @@ struct Hosts {
     lengths: Box<[u8]>,
 }
 
-/// An ACL that can match someone.
-struct Rule<'a> {
-    user: &'a str,
-    pattern: &'a ResourcePattern,
-    host: Host,
-    rights: Rights,
-}
-
 impl AclIndex {
-    pub fn new(acls: &Acls) -> Self {
-        let rules = acls.iter().filter_map(|(pattern, entry)| {
-            Some(Rule {
-                user: user_of(entry)?,
-                pattern,
-                host: parse_host(&entry.host)?,
-                rights: Rights::of(entry),
-            })
-        });
-        let mut rules: Vec<_> = rules.collect();
-        rules.sort_by_key(|it| (it.user, it.pattern));
-        let key = |it: &Rule<'_>| it.pattern.resource_type;
-        let runs = rules.chunk_by(|a, b| a.user == b.user && key(a) == key(b));
-        Self {
-            by_user: runs
-                .map(|run| (run[0].user.into(), key(&run[0]), Names::new(run)))
-                .collect(),
-            protected: protected_names(acls),
+    /// Turns the index of `earlier` into that of `acls`.
+    pub(crate) fn update(&mut self, earlier: &Acls, acls: &Acls) {
+        let mut changed = acls.changed_since(earlier);
+        changed.dedup_by(|a, b| a.pattern == b.pattern && a.entry.principal == b.entry.principal);
+        for Acl { pattern, entry } in changed.into_iter().map(Arc::as_ref) {
+            let is_protected = acls.of_pattern(pattern, "", "").next().is_some();
+            let marker = is_protected.then(Hosts::default);
+            set(&mut self.protected, pattern.resource_type, pattern, marker);
+            if let Some(user) = user_of(entry) {
+                let from_user = acls.of_pattern(pattern, &entry.principal, "");
+                let of_user = from_user.take_while(|acl| acl.entry.principal == entry.principal);
+                let key = (user.into(), pattern.resource_type);
+                set(&mut self.by_user, key, pattern, Hosts::of(of_user));
+            }
         }
     }
 
     /// Whether an ACL of any user matches the resource.
     pub(super) fn protects(&self, (resource_type, name): (ResourceType, &str)) -> bool {
-        self.protected.iter().any(|(of_type, names)| {
-            *of_type == resource_type
-                && (names.literal(name).is_some()
-                    || names.rights_below(name, None).allowed == Operations::ALL)
+        self.protected.get(&resource_type).is_some_and(|names| {
+            names.literals.get(name).is_some() || names.covering(name).next().is_some()
         })
     }
 
-    fn names(&self, user: &str, resource_type: ResourceType) -> impl Iterator<Item = &Names> {
+    fn names(&self, user: &str, resource_type: ResourceType) -> impl Iterator<Item = &Arc<Names>> {
         [user, WILDCARD].into_iter().filter_map(move |user| {
             let wanted = (user, resource_type);
-            let found = self
-                .by_user
-                .binary_search_by(|entry| (&*entry.0, entry.1).cmp(&wanted));
-            Some(&self.by_user[found.ok()?].2)
+            self.by_user.get_by(|key| (&*key.0, key.1).cmp(&wanted))
         })
     }
 
@@ -105,7 +84,7 @@ impl AclIndex {
     ) -> Rights {
         let names = self.names(user, resource_type);
         names.fold(Rights::default(), |all, names| {
-            let literal = names.literal(name).map(|hosts| hosts.rights(address));
+            let literal = names.literals.get(name).map(|hosts| hosts.rights(address));
             all | names.rights_below(name, address) | literal.unwrap_or_default()
         })
     }
@@ -128,14 +107,14 @@ impl AclIndex {
             !rights.denied.contains(write)
         };
         self.names(user, topic).find_map(|names| {
-            if allows(&names.all) && is_open_below("") {
+            if names.all.as_ref().is_some_and(allows) && is_open_below("") {
                 return Some((PatternType::Literal, WILDCARD));
             }
             let mut prefixes = names.prefixes.iter();
-            if let Some(it) =
-                prefixes.find(|prefix| allows(&prefix.hosts) && is_open_below(&prefix.text))
+            if let Some((text, _)) =
+                prefixes.find(|(text, hosts)| allows(hosts) && is_open_below(text))
             {
-                return Some((PatternType::Prefixed, &*it.text));
+                return Some((PatternType::Prefixed, &**text));
             }
             let mut literals = names.literals.iter();
             let found = literals.find(|(name, hosts)| allows(hosts) && is_open(name));
@@ -144,92 +123,93 @@ impl AclIndex {
     }
 }
 
-fn protected_names(acls: &Acls) -> Box<[(ResourceType, Names)]> {
-    let patterns = BTreeSet::from_iter(acls.iter().map(|(pattern, _)| pattern));
-    let rights = Rights {
-        allowed: Operations::ALL,
-        denied: Operations::NONE,
-    };
-    let rules = Vec::from_iter(patterns.into_iter().map(|pattern| Rule {
-        user: WILDCARD,
-        pattern,
-        host: Host::Any,
-        rights,
-    }));
-    let runs = rules.chunk_by(|a, b| a.pattern.resource_type == b.pattern.resource_type);
-    runs.map(|run| (run[0].pattern.resource_type, Names::new(run)))
-        .collect()
+/// Sets the hosts of a pattern among the names with this key, or removes the pattern.
+fn set<K: Ord + Clone>(
+    map: &mut SharedMap<K, Arc<Names>>,
+    key: K,
+    pattern: &ResourcePattern,
+    hosts: Option<Hosts>,
+) {
+    // Outside of the map, names that this update has copied already are not copied again.
+    let mut names = map.remove(&key).unwrap_or_default();
+    Arc::make_mut(&mut names).set(pattern, hosts);
+    if !names.is_empty() {
+        map.insert(key, names);
+    }
 }
 
 impl Names {
-    /// The rules are sorted by their patterns.
-    fn new(rules: &[Rule<'_>]) -> Self {
-        let mut names = Self {
-            all: Hosts::default(),
-            literals: Box::default(),
-            prefixes: Vec::new(),
-        };
-        let mut literals = Vec::new();
-        for rules in rules.chunk_by(|a, b| a.pattern == b.pattern) {
-            let pattern = rules[0].pattern;
-            let hosts = Hosts::new(rules);
-            match (pattern.pattern_type, pattern.name.as_str()) {
-                (PatternType::Literal, WILDCARD) => names.all = hosts,
-                (PatternType::Literal, name) => literals.push((name.into(), hosts)),
-                (PatternType::Prefixed, text) => names.prefixes.push(Prefix {
-                    text: text.into(),
-                    hosts,
-                    parent: names.longest_prefix(text),
-                }),
+    fn is_empty(&self) -> bool {
+        self.all.is_none() && self.literals.is_empty() && self.prefixes.is_empty()
+    }
+
+    fn set(&mut self, pattern: &ResourcePattern, hosts: Option<Hosts>) {
+        let name = pattern.name.as_str();
+        let map = match (pattern.pattern_type, name) {
+            (PatternType::Literal, WILDCARD) => {
+                self.all = hosts;
+                return;
             }
+            (PatternType::Literal, _) => &mut self.literals,
+            (PatternType::Prefixed, _) => &mut self.prefixes,
+        };
+        match hosts {
+            Some(hosts) => map.insert(name.into(), hosts),
+            None => map.remove(name),
+        };
+    }
+
+    /// A prefix of `name` is also one of all texts between the two, so it is within what `name` shares with the last text before.
+    fn longest_prefix(&self, mut name: &[u8]) -> Option<&(Arc<str>, Hosts)> {
+        loop {
+            let last = self.prefixes.last_before(|text| text.as_bytes() <= name)?;
+            let pairs = last.0.bytes().zip(name);
+            let shared = pairs.take_while(|(a, b)| a == *b).count();
+            if shared == last.0.len() {
+                return Some(last);
+            }
+            name = &name[..shared];
         }
-        names.literals = literals.into();
-        names.prefixes.shrink_to_fit();
-        names
     }
 
-    fn literal(&self, name: &str) -> Option<&Hosts> {
-        let found = self.literals.binary_search_by(|it| (*it.0).cmp(name));
-        Some(&self.literals[found.ok()?].1)
-    }
-
-    /// A prefix of `name` is also one of all texts between the two, so it is an ancestor of the last text up to `name`.
-    fn longest_prefix(&self, name: &str) -> Option<usize> {
-        let last = self.prefixes.partition_point(|it| &*it.text <= name);
-        let mut ancestors = self.ancestors(last.checked_sub(1));
-        ancestors.find(|it| name.starts_with(&*self.prefixes[*it].text))
-    }
-
-    fn ancestors(&self, first: Option<usize>) -> impl Iterator<Item = usize> {
-        std::iter::successors(first, |it| self.prefixes[*it].parent)
+    /// The hosts of the patterns that match all names which start with `prefix`.
+    fn covering(&self, prefix: &str) -> impl Iterator<Item = &Hosts> {
+        let longest = self.longest_prefix(prefix.as_bytes());
+        let prefixes = std::iter::successors(longest, |(text, _)| {
+            self.longest_prefix(text.as_bytes().split_last()?.1)
+        });
+        self.all.iter().chain(prefixes.map(|(_, hosts)| hosts))
     }
 
     /// What applies to all names that start with `prefix`.
     fn rights_below(&self, prefix: &str, address: Option<IpAddr>) -> Rights {
-        let matching = self.ancestors(self.longest_prefix(prefix));
-        matching.fold(self.all.rights(address), |all, index| {
-            all | self.prefixes[index].hosts.rights(address)
-        })
+        let matching = self.covering(prefix);
+        matching.fold(Rights::default(), |all, hosts| all | hosts.rights(address))
     }
 }
 
 impl Hosts {
-    fn new(rules: &[Rule<'_>]) -> Self {
+    /// `None` if none of the ACLs can match a client.
+    fn of<'a>(acls: impl Iterator<Item = &'a Acl>) -> Option<Self> {
+        let rules =
+            acls.filter_map(|acl| Some((parse_host(&acl.entry.host)?, Rights::of(&acl.entry))));
+        let mut rules = rules.peekable();
+        rules.peek()?;
         let mut any = Rights::default();
         let mut ranges = BTreeMap::new();
-        for rule in rules {
-            let all = match rule.host {
+        for (host, rights) in rules {
+            let all = match host {
                 Host::Any => &mut any,
                 Host::Range(range) => ranges.entry(range).or_default(),
             };
-            *all = *all | rule.rights;
+            *all = *all | rights;
         }
         let lengths: BTreeSet<_> = ranges.keys().map(IpNet::prefix_len).collect();
-        Self {
+        Some(Self {
             any,
             ranges: ranges.into_iter().collect(),
             lengths: lengths.into_iter().collect(),
-        }
+        })
     }
 
     fn rights(&self, address: Option<IpAddr>) -> Rights {
@@ -241,5 +221,43 @@ impl Hosts {
             Some(self.ranges[found.ok()?].1)
         });
         matching.fold(self.any, |all, it| all | it)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::access::tests::image_after;
+    use crate::{Acl, AclCommand, AclEntry, ResourcePattern};
+    use laminarmq_types::access::{Operation, PatternType, Permission, ResourceType};
+    use std::sync::Arc;
+
+    fn acl(number: usize) -> Acl {
+        Acl {
+            pattern: ResourcePattern {
+                resource_type: ResourceType::Topic,
+                pattern_type: PatternType::Literal,
+                name: format!("t{number}"),
+            },
+            entry: AclEntry {
+                principal: format!("User:u{}", number % 20),
+                host: "*".to_owned(),
+                operation: Operation::Read,
+                permission: Permission::Allow,
+            },
+        }
+    }
+
+    #[test]
+    fn change_of_one_acl_rebuilds_only_the_names_of_its_user() {
+        let image = image_after([AclCommand::Create((0..100).map(acl).collect())]);
+        let before = &image.security().acls;
+        for numbers in [0..101, 1..100] {
+            let changed = image_after([AclCommand::Create(numbers.map(acl).collect())]);
+            let mut index = image.acl_index().clone();
+            index.update(before, &changed.security().acls);
+            let pairs = index.by_user.iter().zip(image.acl_index().by_user.iter());
+            let rebuilt = pairs.filter(|((_, new), (_, old))| !Arc::ptr_eq(new, old));
+            assert_eq!(rebuilt.count(), 1);
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! The authorizer: decides by the ACLs what a principal may do.
 //!
 //! - Only [`Authorizer::authorize`] constructs a [`Permit`], and services take one.
-//! - A decision reads an [`AclIndex`], which is built once per change of the ACLs. It neither locks nor allocates, unless it denies.
+//! - A decision reads an [`AclIndex`], which follows each change of the ACLs. It neither locks nor allocates, unless it denies.
 
 mod authorizer;
 mod explain;

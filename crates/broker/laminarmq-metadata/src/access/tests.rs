@@ -69,7 +69,7 @@ fn any_acl() -> impl Strategy<Value = Acl> {
     })
 }
 
-fn image_after(commands: impl IntoIterator<Item = AclCommand>) -> Image {
+pub(super) fn image_after(commands: impl IntoIterator<Item = AclCommand>) -> Image {
     let (mut state, mut image) = (MetadataState::new(), Image::default());
     let level = Feature::Security.level().0;
     state.apply(Command::FinalizeLevel { level });

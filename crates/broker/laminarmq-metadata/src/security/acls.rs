@@ -9,8 +9,9 @@ use laminarmq_types::access::{Operation, PatternType, Permission, ResourceType};
 
 use super::SecurityRejection;
 use crate::codec::{CommandError, Decoder, Encoder};
+use crate::shared_map::SharedMap;
 use laminarmq_replica::wire::Decode;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub const ACLS_MAX: usize = 50_000;
@@ -74,20 +75,39 @@ pub enum AclCommand {
 
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Acls {
-    /// No set is empty.
-    entries: BTreeMap<Arc<ResourcePattern>, Arc<BTreeSet<AclEntry>>>,
-    count: usize,
+    entries: SharedMap<Arc<Acl>, ()>,
     bytes: usize,
 }
 
 impl Acls {
     pub fn iter(&self) -> impl Iterator<Item = (&ResourcePattern, &AclEntry)> {
-        let patterns = self.entries.iter();
-        patterns.flat_map(|(pattern, entries)| entries.iter().map(|entry| (&**pattern, entry)))
+        let acls = self.entries.iter();
+        acls.map(|(acl, ())| (&acl.pattern, &acl.entry))
+    }
+
+    /// The ACLs of a pattern in order, from this principal and this host on.
+    pub(crate) fn of_pattern<'a>(
+        &'a self,
+        pattern: &ResourcePattern,
+        principal: &str,
+        host: &str,
+    ) -> impl Iterator<Item = &'a Acl> + use<'a> {
+        let pattern = pattern.clone();
+        let first = (pattern.clone(), principal.to_owned(), host.to_owned());
+        let acls = self.entries.iter_from(move |acl| {
+            (&acl.pattern, &acl.entry.principal, &acl.entry.host) < (&first.0, &first.1, &first.2)
+        });
+        acls.map(|(acl, ())| &**acl)
+            .take_while(move |acl| acl.pattern == pattern)
+    }
+
+    /// The ACLs that were created or deleted since `earlier`, in order.
+    pub(crate) fn changed_since<'a>(&'a self, earlier: &'a Self) -> Vec<&'a Arc<Acl>> {
+        self.entries.unshared_keys(&earlier.entries)
     }
 
     pub fn count(&self) -> usize {
-        self.count
+        self.entries.len()
     }
 
     /// The sum of [`Acl::bytes`].
@@ -96,15 +116,14 @@ impl Acls {
     }
 
     pub fn contains(&self, acl: &Acl) -> bool {
-        let entries = self.entries.get(&acl.pattern);
-        entries.is_some_and(|it| it.contains(&acl.entry))
+        self.entries.get(acl).is_some()
     }
 
     pub(super) fn apply(&mut self, command: AclCommand) -> Result<(), SecurityRejection> {
         match command {
             AclCommand::Create(acls) => {
                 let new: BTreeSet<_> = acls.into_iter().filter(|it| !self.contains(it)).collect();
-                if self.count + new.len() > ACLS_MAX {
+                if self.count() + new.len() > ACLS_MAX {
                     let what = "ACLs";
                     let max = ACLS_MAX;
                     return Err(SecurityRejection::Full { what, max });
@@ -115,10 +134,9 @@ impl Acls {
                     let max = ACLS_BYTES_MAX;
                     return Err(SecurityRejection::Full { what, max });
                 }
-                self.count += new.len();
                 self.bytes = bytes;
-                for Acl { pattern, entry } in new {
-                    Arc::make_mut(self.entries.entry(Arc::new(pattern)).or_default()).insert(entry);
+                for acl in new {
+                    self.entries.insert(Arc::new(acl), ());
                 }
             }
             AclCommand::Delete(acls) => acls.iter().for_each(|it| self.delete(it)),
@@ -127,15 +145,8 @@ impl Acls {
     }
 
     fn delete(&mut self, acl: &Acl) {
-        let Some(entries) = self.entries.get_mut(&acl.pattern) else {
-            return;
-        };
-        if Arc::make_mut(entries).remove(&acl.entry) {
-            self.count -= 1;
+        if self.entries.remove(acl).is_some() {
             self.bytes -= acl.bytes();
-        }
-        if entries.is_empty() {
-            self.entries.remove(&acl.pattern);
         }
     }
 

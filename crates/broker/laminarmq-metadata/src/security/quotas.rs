@@ -2,6 +2,7 @@
 
 use super::SecurityRejection;
 use crate::codec::{CommandError, Decoder, Encoder};
+use crate::shared_map::SharedMap;
 use laminarmq_replica::wire::Decode;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -96,7 +97,7 @@ pub enum QuotaCommand {
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Quotas {
     /// Each entity has a value.
-    entities: BTreeMap<QuotaEntity, Arc<QuotaValues>>,
+    entities: SharedMap<QuotaEntity, Arc<QuotaValues>>,
 }
 
 impl Quotas {

@@ -5,6 +5,7 @@ mod tests;
 
 use super::SecurityRejection;
 use crate::codec::{CommandError, Decoder, Encoder};
+use crate::shared_map::SharedMap;
 use laminarmq_replica::wire::Decode;
 use laminarmq_types::ids::NodeId;
 use std::collections::BTreeMap;
@@ -88,9 +89,9 @@ pub enum UserCommand {
 
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Users {
-    users: BTreeMap<Arc<str>, Arc<Credentials>>,
+    users: SharedMap<Arc<str>, Arc<Credentials>>,
     /// It has the same keys as `users`, and no value above `created`.
-    numbers: BTreeMap<Arc<str>, u64>,
+    numbers: SharedMap<Arc<str>, u64>,
     created: u64,
     operators: BTreeMap<NodeId, Arc<Credentials>>,
     has_first_admin: bool,
@@ -150,7 +151,7 @@ impl Users {
         users: BTreeMap<String, CredentialChanges>,
     ) -> Result<(), SecurityRejection> {
         // The administrator does not count, so that `FirstAdmin` never exceeds the limit.
-        let mut others = self.users.len() - usize::from(self.users.contains_key(ADMIN));
+        let mut others = self.users.len() - usize::from(self.users.get(ADMIN).is_some());
         let mut altered = Vec::with_capacity(users.len());
         for (name, changes) in users {
             if !is_within_limits(&name, &changes) {
@@ -207,7 +208,8 @@ impl Users {
     pub(super) fn snapshot(&self) -> impl Iterator<Item = UserCommand> {
         let first = self.has_first_admin.then(Credentials::new);
         let users = self.users.iter().flat_map(|(name, credentials)| {
-            let before = UserCommand::SetCreated(self.numbers[name].wrapping_sub(1));
+            let number = self.number(name).expect("each user has a number");
+            let before = UserCommand::SetCreated(number.wrapping_sub(1));
             let changes = credentials
                 .iter()
                 .map(|(of, credential)| (*of, Some(credential.clone())));

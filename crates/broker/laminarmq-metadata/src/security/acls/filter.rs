@@ -90,18 +90,12 @@ impl Acls {
         // Entries are sorted by their principals, then by their hosts.
         let principal = filter.principal.as_ref();
         let host = principal.and(filter.host.as_ref());
-        let found = self.entries.get_key_value(pattern);
-        found.into_iter().flat_map(move |(pattern, entries)| {
-            let first = AclEntry {
-                principal: principal.cloned().unwrap_or_default(),
-                host: host.cloned().unwrap_or_default(),
-                operation: Operation::ALL[0],
-                permission: Permission::ALL[0],
-            };
-            let entries = entries.range(first..).take_while(move |entry| {
+        let [first_principal, first_host] =
+            [principal, host].map(|text| text.map_or("", String::as_str));
+        self.of_pattern(pattern, first_principal, first_host)
+            .map(|acl| (&acl.pattern, &acl.entry))
+            .take_while(move |(_, entry)| {
                 is_any_or(principal, &entry.principal) && is_any_or(host, &entry.host)
-            });
-            entries.map(move |entry| (&**pattern, entry))
-        })
+            })
     }
 }
