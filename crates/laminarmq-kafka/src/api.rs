@@ -4,7 +4,7 @@
 //! A version outside the table never reaches a schema.
 
 use crate::messages::*;
-use crate::primitives::reader::{DecodeError, DecodeReason, Reader};
+use crate::primitives::reader::{DecodeError, DecodeReason, Extent, Reader};
 use crate::primitives::writer::{EncodeError, Writer};
 use crate::schema::{Message, Request, Versions, Wire};
 use crate::{ApiKey, ErrorCode, RequestHeader};
@@ -220,6 +220,12 @@ macro_rules! apis {
                     }
                 };
                 Ok(request)
+            }
+
+            /// Validates the body after this header as [`Self::decode`] does, and returns its extent. It allocates nothing for
+            /// arrays and strings, so a broker can reserve their memory first.
+            pub fn measure(header: &RequestHeader, r: &Reader) -> Result<Extent, DecodeError> {
+                r.measure(|r| Self::decode(header, r))
             }
 
             /// Encodes the body in this version.

@@ -12,20 +12,83 @@ pub use crate::api::{any_request as request, any_response as response};
 
 /// Arbitrary bytes that are consumed from the front, followed by zeros.
 #[derive(Debug)]
-pub struct Source<'a>(&'a [u8]);
+pub struct Source<'a> {
+    bytes: &'a [u8],
+    long_list: Option<&'a LongList>,
+    lists: usize,
+    /// The index in the long list, while one of its elements is generated.
+    element: Option<usize>,
+}
+
+/// The shape of a message in which one list is long, and each other one has a single element.
+#[derive(Debug, Clone)]
+pub struct LongList {
+    /// Which list is long, counted from 0 in the order in which the lists begin.
+    pub number: usize,
+    /// Number of its elements.
+    pub len: usize,
+    /// The value of all strings.
+    pub name: String,
+    /// The value of all ids.
+    pub id: Uuid,
+    /// Whether the strings and the 32-bit numbers of an element have its index. Otherwise all elements are equal.
+    pub is_distinct: bool,
+}
 
 impl<'a> Source<'a> {
     /// Creates a source from these bytes.
     #[must_use]
     pub const fn new(bytes: &'a [u8]) -> Self {
-        Self(bytes)
+        Self {
+            bytes,
+            long_list: None,
+            lists: 0,
+            element: None,
+        }
+    }
+
+    /// Creates a source of messages with this shape. The bytes determine the rest.
+    #[must_use]
+    pub const fn with_long_list(bytes: &'a [u8], list: &'a LongList) -> Self {
+        Self {
+            long_list: Some(list),
+            ..Self::new(bytes)
+        }
+    }
+
+    /// Number of lists generated for [`Self::with_long_list`]. A long one counts with the lists of one element.
+    #[must_use]
+    pub const fn lists(&self) -> usize {
+        self.lists
+    }
+
+    fn distinct_index(&self) -> Option<usize> {
+        self.element
+            .filter(|_| self.long_list.is_some_and(|list| list.is_distinct))
+    }
+
+    fn shaped_list<T: Generate>(&mut self, shape: &LongList, layout: Layout) -> Vec<T> {
+        self.lists += 1;
+        if self.lists != shape.number + 1 {
+            return vec![T::generate(self, layout)];
+        }
+        let bytes = self.bytes;
+        let elements = (0..shape.len).map(|index| {
+            self.bytes = bytes;
+            self.lists = shape.number + 1;
+            self.element = Some(index);
+            T::generate(self, layout)
+        });
+        let elements = elements.collect();
+        self.element = None;
+        elements
     }
 
     fn byte(&mut self) -> u8 {
-        let Some((&first, rest)) = self.0.split_first() else {
+        let Some((&first, rest)) = self.bytes.split_first() else {
             return 0;
         };
-        self.0 = rest;
+        self.bytes = rest;
         first
     }
 
@@ -66,7 +129,9 @@ macro_rules! numbers {
                 reason = "any number is valid"
             )]
             fn generate(source: &mut Source<'_>, _: Layout) -> Self {
-                match source.number() {
+                let number = source.number();
+                let index = source.distinct_index().filter(|_| Self::BITS == 32);
+                match index.and_then(|index| i64::try_from(index).ok()).unwrap_or(number) {
                     i64::MIN => Self::MIN,
                     i64::MAX => Self::MAX,
                     other => other as Self,
@@ -98,13 +163,22 @@ impl Generate for ErrorCode {
 
 impl Generate for Uuid {
     fn generate(source: &mut Source<'_>, _: Layout) -> Self {
-        Self(source.array())
+        match source.long_list {
+            Some(list) => list.id,
+            None => Self(source.array()),
+        }
     }
 }
 
 impl Generate for String {
     fn generate(source: &mut Source<'_>, _: Layout) -> Self {
         const LETTERS: [char; 8] = ['a', 'Z', '0', '-', '.', '_', 'é', '水'];
+        if let Some(list) = source.long_list {
+            return match source.distinct_index() {
+                Some(index) => format!("{}{index:07}", list.name),
+                None => list.name.clone(),
+            };
+        }
         // Above 127, a compact length takes two bytes.
         let len = match source.byte() {
             len @ 0..=247 => usize::from(len % 12),
@@ -146,6 +220,9 @@ impl Generate for Records {
 
 impl<T: Generate> Generate for Vec<T> {
     fn generate(source: &mut Source<'_>, layout: Layout) -> Self {
+        if let Some(shape) = source.long_list {
+            return source.shaped_list(shape, layout);
+        }
         let len = source.byte() % 4;
         (0..len).map(|_| T::generate(source, layout)).collect()
     }

@@ -34,7 +34,7 @@ pub use api_key::ApiKey;
 pub use error_code::ErrorCode;
 pub use frame::{decode_response, encode_request, encode_response, encode_response_around};
 pub use header::{RequestHeader, ResponseHeader};
-pub use primitives::reader::{DecodeError, DecodeReason, Reader};
+pub use primitives::reader::{DecodeError, DecodeReason, Extent, Reader};
 pub use primitives::writer::{EncodeError, EncodeReason, FramePart, Writer};
 pub use primitives::{Float64, NoUuid, Records, SecretBytes, Uuid};
 pub use schema::{Message, Request, Versions};

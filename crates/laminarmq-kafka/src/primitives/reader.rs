@@ -96,6 +96,16 @@ impl DecodeError {
     }
 }
 
+/// The size of a message in memory, in units that do not depend on its type.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Extent {
+    /// Number of elements in all arrays, at any depth.
+    pub elements: usize,
+    /// Length of all strings, in bytes.
+    pub text_bytes: usize,
+}
+
 /// A cursor over one frame.
 #[derive(Debug, Clone)]
 pub struct Reader {
@@ -104,6 +114,8 @@ pub struct Reader {
     end: usize,
     budget: usize,
     budget_left: usize,
+    /// If it is set, arrays and strings are validated and counted here, and decoded as empty ones.
+    measured: Option<Extent>,
 }
 
 impl Reader {
@@ -123,7 +135,25 @@ impl Reader {
             position: 0,
             budget,
             budget_left: budget,
+            measured: None,
         }
+    }
+
+    /// Returns the extent of what `decode` would read from this position, without building its arrays and strings.
+    pub(crate) fn measure<T>(
+        &self,
+        decode: impl FnOnce(&mut Self) -> Result<T, DecodeError>,
+    ) -> Result<Extent, DecodeError> {
+        let mut reader = Self {
+            measured: Some(Extent::default()),
+            ..self.clone()
+        };
+        decode(&mut reader)?;
+        Ok(reader.measured.unwrap_or_default())
+    }
+
+    pub(crate) fn is_measuring(&self) -> bool {
+        self.measured.is_some()
     }
 
     /// Number of bytes read so far.
@@ -287,6 +317,10 @@ impl Reader {
     /// Reads a string of `len` bytes.
     pub(crate) fn text(&mut self, len: u64) -> Result<String, DecodeError> {
         let len = self.check(len)?;
+        if let Some(extent) = &mut self.measured {
+            extent.text_bytes += len;
+            return self.skip_text(len as u64).map(|()| String::new());
+        }
         let text = std::str::from_utf8(&self.ahead()[..len])
             .map_err(|_| self.error(DecodeReason::NotUtf8))?
             .to_owned();
@@ -327,6 +361,9 @@ impl Reader {
             .checked_mul(size_of::<T>())
             .and_then(|bytes| self.budget_left.checked_sub(bytes))
             .ok_or_else(|| self.error(over))?;
+        if let Some(extent) = &mut self.measured {
+            extent.elements += count;
+        }
         Ok(count)
     }
 

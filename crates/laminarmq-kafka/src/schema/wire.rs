@@ -159,9 +159,13 @@ fn read_array<T: Wire>(r: &mut Reader, layout: Layout) -> Result<Option<Vec<T>>,
         return Ok(None);
     };
     let count = r.claim::<T>(count, T::min_len(layout))?;
-    let mut elements = Vec::with_capacity(count);
+    let is_kept = !r.is_measuring();
+    let mut elements = Vec::with_capacity(if is_kept { count } else { 0 });
     for _ in 0..count {
-        elements.push(T::read(r, layout)?);
+        let element = T::read(r, layout)?;
+        if is_kept {
+            elements.push(element);
+        }
     }
     Ok(Some(elements))
 }

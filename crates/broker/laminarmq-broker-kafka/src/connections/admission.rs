@@ -167,6 +167,13 @@ fn awaits_short_response(frame: &Bytes) -> bool {
     let mut reader = Reader::new(frame.clone());
     let header = RequestHeader::decode(&mut reader).ok();
     let header = header.filter(|header| header.api_key == ApiKey::Produce);
+    // Long lists have no memory yet, and no short response.
+    let header = header.filter(|header| {
+        AnyRequest::measure(header, &reader).is_ok_and(|extent| {
+            extent.elements * RESPONSE_ITEM_BYTES <= PROBED_RESPONSE_BYTES_MAX
+                && extent.text_bytes <= 2 * PROBED_RESPONSE_BYTES_MAX
+        })
+    });
     let request = header.and_then(|header| AnyRequest::decode(&header, &mut reader).ok());
     let Some(AnyRequest::Produce(request)) = request else {
         return false;

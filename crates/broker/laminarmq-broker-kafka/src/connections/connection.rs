@@ -15,6 +15,7 @@ use super::login::session::Session;
 use super::outgoing::Received;
 use super::pacing::Pacing;
 use super::writer::{self, Queued, Work, WriteError};
+use crate::handlers::lists::{self, RequestError};
 use crate::handlers::{
     self, Answer, FrameMemory, HeaderCheck, Peer, ShareConnection, Started, forwarding,
     produce_single,
@@ -29,7 +30,7 @@ use laminarmq_broker_services::security::logins::{self, Ending, Identity};
 use laminarmq_broker_services::security::throttles;
 use laminarmq_broker_services::{Caller, NodeContext, Origin, RequestContext, respond_to_control};
 use laminarmq_kafka::single_produce::SingleProduce;
-use laminarmq_kafka::{AnyRequest, ApiKey, DecodeError, Reader, RequestHeader};
+use laminarmq_kafka::{ApiKey, DecodeError, Reader, RequestHeader};
 use laminarmq_security::ReadHalf;
 use laminarmq_types::access::Principal;
 use std::io;
@@ -43,8 +44,8 @@ use tokio::task::{AbortHandle, JoinError};
 pub(crate) enum CloseReason {
     #[error(transparent)]
     Frame(#[from] FrameError),
-    #[error("invalid request: {0}")]
-    Request(#[from] DecodeError),
+    #[error(transparent)]
+    Request(#[from] RequestError),
     #[error("unsupported version {version} of {api}")]
     Version { api: ApiKey, version: i16 },
     #[error("cannot use the socket: {0}")]
@@ -53,6 +54,12 @@ pub(crate) enum CloseReason {
     Answer(#[from] WriteError),
     #[error(transparent)]
     Login(#[from] LoginEnd),
+}
+
+impl From<DecodeError> for CloseReason {
+    fn from(error: DecodeError) -> Self {
+        Self::Request(error.into())
+    }
 }
 
 impl CloseReason {
@@ -265,7 +272,7 @@ async fn start_other(
     context: &NodeContext,
     peer: &Peer,
     frame: Bytes,
-    memory: FrameMemory,
+    mut memory: FrameMemory,
 ) -> Result<(ApiKey, Work), CloseReason> {
     if frame.starts_with(control::MAGIC) {
         let context = RequestContext::new(context, &peer.caller).with_client(&peer.activity.client);
@@ -280,10 +287,12 @@ async fn start_other(
     context.metrics.requests.received(api);
     let started = match handlers::check_header(&header, &reader) {
         HeaderCheck::Served => {
-            let request = AnyRequest::decode(&header, &mut reader)?;
+            let responses = &peer.accounts.responses;
+            let request =
+                lists::decode(context, &header, &mut reader, &mut memory, responses).await?;
             let of_client = RequestContext::new(context, &peer.caller);
             match forwarding::forward(of_client, &request, frame).await {
-                Some(answer) => Started::from(answer),
+                Some(answer) => Started::from(answer.charged_to(peer)),
                 None => handlers::start(context, peer, header, request, memory).await,
             }
         }

@@ -6,7 +6,7 @@
 //! it applies the ACLs to that principal as the sender does.
 
 use super::FrameMemory;
-use super::{Answer, Frame, HeaderCheck, Peer, Response, check_header, run};
+use super::{Answer, Frame, HeaderCheck, Peer, Response, check_header, lists, run};
 use bytes::Bytes;
 use laminarmq_broker_node::cluster::Forwarded;
 use laminarmq_broker_node::cluster::peer::AnswerFuture;
@@ -70,22 +70,22 @@ async fn respond(node: &NodeContext, forwarded: Forwarded) -> Option<Bytes> {
     let principal = node
         .principal_of(&forwarded)
         .filter(|it| *it != Principal::Broker)?;
-    let memory = FrameMemory::unreserved(forwarded.frame.len());
+    let accounts = node.budgets.open(None);
+    let mut memory = FrameMemory::reserved(accounts.requests.charge(forwarded.frame.len()));
     let mut reader = Reader::new(forwarded.frame);
     let header = RequestHeader::decode(&mut reader).ok()?;
     let HeaderCheck::Served = check_header(&header, &reader) else {
         return None;
     };
-    let request = AnyRequest::decode(&header, &mut reader).ok();
-    let request = request.filter(is_forwarded)?;
+    let request = lists::decode(node, &header, &mut reader, &mut memory, &accounts.responses);
+    let request = request.await.ok().filter(is_forwarded)?;
     let mut listeners = node.clients.listeners.all().iter();
     let listener = listeners.find(|it| it.name == forwarded.listener)?;
     let origin = Origin::Listener {
         remote: forwarded.client,
         local: SocketAddr::from((Ipv4Addr::UNSPECIFIED, listener.port)),
     };
-    let (peer, _open) =
-        Peer::for_one_request(Caller { principal, origin }, node.budgets.open(None));
+    let (peer, _open) = Peer::for_one_request(Caller { principal, origin }, accounts);
     match run(node, &peer, &header, request, memory).await {
         Response::Ready(Ok(Answer {
             frame: Frame::Memory(pieces),

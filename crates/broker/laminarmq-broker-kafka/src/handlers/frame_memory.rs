@@ -27,6 +27,21 @@ impl FrameMemory {
         }
     }
 
+    /// Waits for the memory of what is built from the frame.
+    pub(super) async fn add(&mut self, bytes: usize) {
+        let Some(reservation) = &mut self.reservation else {
+            return;
+        };
+        let total = reservation.bytes() + bytes;
+        // Requests with batches can fill the budget, and would then all wait for each other's small rest.
+        if bytes <= self.frame_length / 8 {
+            reservation.resize(total);
+        }
+        while reservation.bytes() < total {
+            reservation.grow(total - reservation.bytes()).await;
+        }
+    }
+
     /// Gives one of several batches its part.
     pub(super) fn split(&mut self, records: Bytes) -> Sent {
         Sent {

@@ -18,6 +18,7 @@ mod groups;
 mod init_producer_id;
 mod leader_hints;
 mod list_offsets;
+pub(crate) mod lists;
 mod metadata;
 mod operations;
 mod peer;
@@ -27,6 +28,7 @@ pub(crate) mod produce_single;
 
 mod queues;
 pub mod relay;
+mod repeats;
 mod replicas;
 mod response;
 mod security;
@@ -169,9 +171,10 @@ async fn run(
     node: &NodeContext,
     peer: &Peer,
     header: &RequestHeader,
-    request: AnyRequest,
+    mut request: AnyRequest,
     memory: FrameMemory,
 ) -> Response {
+    repeats::remove(&mut request);
     let context = RequestContext::new(node, &peer.caller)
         .with_client_id(header.client_id.as_deref())
         .with_client(&peer.activity.client);

@@ -9,14 +9,18 @@ use laminarmq_kafka::{ErrorCode, Message, Reader, RequestHeader, Writer};
 
 const NULL_STRING: [u8; 2] = [0xff; 2];
 
-/// Returns `None` if the body is invalid or the client expects no response.
+/// Memory for the topics and partitions of a request, in bytes: thousands of them. It is not charged to a budget.
+const ELEMENT_BYTES_MAX: usize = 256 << 10;
+
+/// Returns `None` if the body is invalid or too long, or the client expects no response.
 pub(super) fn answer(header: &RequestHeader, body: &Reader) -> Option<Vec<Bytes>> {
     if !(0..=2).contains(&header.api_version) {
         return None;
     }
     let mut bytes = BytesMut::from(&NULL_STRING[..]);
     bytes.extend_from_slice(&body.rest());
-    let request = ProduceRequest::decode(&mut Reader::new(bytes.freeze()), 3).ok()?;
+    let mut reader = Reader::with_budget(bytes.freeze(), ELEMENT_BYTES_MAX);
+    let request = ProduceRequest::decode(&mut reader, 3).ok()?;
     if request.acks == 0 {
         return None;
     }

@@ -57,6 +57,8 @@ macro_rules! requests {
             let $version = header.api_version;
             match request {
                 $(AnyRequest::$api($request) => Box::pin(async move {
+                    // The future owns the memory of the request until the response is encoded.
+                    let _ = &$memory;
                     let $context = $context.with_request(stringify!($api));
                     $handler.throttled($context, $peer, header).respond($context, header)
                 }),)+
