@@ -112,8 +112,14 @@ pub fn retain_records_in(
         }
         (None, [one]) => encode(header, &data[one.clone()]),
         (None, parts) => {
-            let parts: Vec<_> = parts.iter().map(|at| &data[at.clone()]).collect();
-            encode(header, &parts.concat())
+            // The gaps are closed in place, so that decompressed records are in memory once.
+            let mut records = data.into_owned();
+            let mut end = 0;
+            for part in parts {
+                records.copy_within(part.clone(), end);
+                end += part.len();
+            }
+            encode(header, &records[..end])
         }
     };
     batch.map(Some)

@@ -39,7 +39,9 @@ pub use header::{
     set_base_offset_and_epoch, verify,
 };
 pub use marker::{Marker, Outcome};
-pub use records::{Batch, Batches, Header, Record, Records, batches, records};
+pub use records::{
+    Batch, Batches, HEADERS_MAX, Header, OMITTED_HEADERS_KEY, Record, Records, batches, records,
+};
 #[doc(hidden)]
 pub use unpacked::Unpacked;
 pub use validate::{BatchLimits, CheckedBatch, validate, validate_transactional};

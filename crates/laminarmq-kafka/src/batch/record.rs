@@ -18,6 +18,7 @@ use crate::primitives::varint::{self, VarintError};
 pub(super) trait Fields {
     fn key(&mut self, at: Option<Range<u64>>);
     fn value(&mut self, at: Option<Range<u64>>);
+    fn header_count(&mut self, _: u32) {}
     fn header(&mut self, key: Range<u64>, value: Option<Range<u64>>);
 }
 
@@ -59,6 +60,7 @@ pub(super) fn scan(
         Ok(count) if count <= scan.left() / HEADER_BYTES_MIN => {}
         _ => return Err(scan.fault(RecordFault::HeaderCount)),
     }
+    fields.header_count(headers.unsigned_abs());
     for _ in 0..headers {
         let key = scan
             .nullable(RecordFault::HeaderKey)?

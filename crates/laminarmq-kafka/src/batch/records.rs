@@ -15,6 +15,15 @@ use super::input::{Input, SliceInput};
 use super::record::{self, Fields};
 use super::validate::BatchLimits;
 
+/// Maximum number of headers of a record that a broker accepts from a producer.
+pub const HEADERS_MAX: u32 = 10_000;
+
+/// Maximum number of a record's own headers in [`Records::bounded`]. It has space for those that a dead letter adds.
+const BOUNDED_HEADERS_MAX: u32 = HEADERS_MAX + 32;
+
+/// The key of the header that replaces those which [`Records::bounded`] omits. Its value is their number, in decimal.
+pub const OMITTED_HEADERS_KEY: &str = "__omitted.headers";
+
 /// A record, as a consumer receives it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
@@ -68,6 +77,7 @@ pub fn records(batch: &Bytes, limits: &BatchLimits) -> Result<Records, BatchErro
         at,
         index: 0,
         ended: false,
+        is_bounded: false,
     })
 }
 
@@ -80,6 +90,7 @@ pub struct Records {
     at: usize,
     index: u32,
     ended: bool,
+    is_bounded: bool,
 }
 
 impl Records {
@@ -89,6 +100,16 @@ impl Records {
         &self.header
     }
 
+    /// Limits the memory of each record, since a [`Header`] takes up to 32 times the size of its encoding.
+    ///
+    /// A record with clearly more than [`HEADERS_MAX`] headers keeps the first and the last ones, where programs add theirs. One
+    /// with the key [`OMITTED_HEADERS_KEY`] stands for those in between.
+    #[must_use]
+    pub fn bounded(mut self) -> Self {
+        self.is_bounded = true;
+        self
+    }
+
     fn read(&mut self) -> Result<Record, BatchError> {
         let mut input = SliceInput::new(&self.data, self.at);
         let mut record = Slices {
@@ -96,6 +117,9 @@ impl Records {
             key: None,
             value: None,
             headers: Vec::new(),
+            is_bounded: self.is_bounded,
+            omitted: 0..0,
+            next_header: 0,
         };
         let deltas = record::scan(&mut input, self.index, &mut record)?;
         let Slices {
@@ -160,6 +184,10 @@ struct Slices<'a> {
     key: Option<Bytes>,
     value: Option<Bytes>,
     headers: Vec<Header>,
+    is_bounded: bool,
+    /// The indexes of the headers that are not kept.
+    omitted: Range<u32>,
+    next_header: u32,
 }
 
 impl Slices<'_> {
@@ -178,7 +206,26 @@ impl Fields for Slices<'_> {
         self.value = at.map(|at| self.cut(at));
     }
 
+    fn header_count(&mut self, count: u32) {
+        if self.is_bounded && count > BOUNDED_HEADERS_MAX {
+            // With the replacement, the record stays below the limit, so it can be sent again.
+            let kept_at_each_end = HEADERS_MAX / 2 - 1;
+            self.omitted = kept_at_each_end..count - kept_at_each_end;
+        }
+    }
+
     fn header(&mut self, key: Range<u64>, value: Option<Range<u64>>) {
+        let index = self.next_header;
+        self.next_header += 1;
+        if self.omitted.start <= index && index < self.omitted.end {
+            if index == self.omitted.start {
+                self.headers.push(Header {
+                    key: OMITTED_HEADERS_KEY.into(),
+                    value: Some(self.omitted.len().to_string().into()),
+                });
+            }
+            return;
+        }
         let header = Header {
             key: self.cut(key),
             value: value.map(|at| self.cut(at)),

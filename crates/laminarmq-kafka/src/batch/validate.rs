@@ -49,6 +49,7 @@ pub struct CheckedBatch {
     codec: Compression,
     offset_delta_of_max_timestamp: u32,
     has_all_keys: bool,
+    most_headers: u32,
     body: Bytes,
 }
 
@@ -153,6 +154,12 @@ impl CheckedBatch {
     #[must_use]
     pub fn has_all_keys(&self) -> bool {
         self.has_all_keys
+    }
+
+    /// The largest number of headers that a record had when the batch was validated.
+    #[must_use]
+    pub fn most_headers(&self) -> u32 {
+        self.most_headers
     }
 
     /// Returns the indexes of at most `most` records without a key. Scans the records again.
@@ -345,6 +352,7 @@ fn validate_as(
         codec,
         offset_delta_of_max_timestamp: summary.offset_delta_of_max,
         has_all_keys: summary.has_all_keys,
+        most_headers: summary.most_headers,
         body,
     })
 }
@@ -391,6 +399,7 @@ struct Summary {
     max_timestamp: i64,
     offset_delta_of_max: u32,
     has_all_keys: bool,
+    most_headers: u32,
 }
 
 /// Scans all records, to the end of the input.
@@ -399,6 +408,7 @@ fn walk(input: &mut impl Input, header: &BatchHeader) -> Result<Summary, BatchEr
         max_timestamp: i64::MIN,
         offset_delta_of_max: 0,
         has_all_keys: true,
+        most_headers: 0,
     };
     each_record(input, header, |record| {
         if record.index == 0 || record.timestamp > summary.max_timestamp {
@@ -406,6 +416,7 @@ fn walk(input: &mut impl Input, header: &BatchHeader) -> Result<Summary, BatchEr
             summary.offset_delta_of_max = record.index;
         }
         summary.has_all_keys &= record.has_key;
+        summary.most_headers = summary.most_headers.max(record.headers);
     })?;
     if !input.peek()?.is_empty() {
         return Err(BatchError::BytesAfterRecords);
@@ -418,14 +429,23 @@ struct Scanned {
     index: u32,
     timestamp: i64,
     has_key: bool,
+    headers: u32,
 }
 
-struct HasKey(bool);
+#[derive(Default)]
+struct Outline {
+    has_key: bool,
+    headers: u32,
+}
 
-impl Fields for HasKey {
+impl Fields for Outline {
     #[inline]
     fn key(&mut self, at: Option<Range<u64>>) {
-        self.0 = at.is_some();
+        self.has_key = at.is_some();
+    }
+    #[inline]
+    fn header_count(&mut self, count: u32) {
+        self.headers = count;
     }
     #[inline]
     fn value(&mut self, _: Option<Range<u64>>) {}
@@ -441,8 +461,8 @@ fn each_record(
     mut visit: impl FnMut(Scanned),
 ) -> Result<(), BatchError> {
     for index in 0..header.record_count.unsigned_abs() {
-        let mut has_key = HasKey(false);
-        let deltas = record::scan(input, index, &mut has_key)?;
+        let mut outline = Outline::default();
+        let deltas = record::scan(input, index, &mut outline)?;
         if u32::try_from(deltas.offset) != Ok(index) {
             return Err(BatchError::OffsetDelta {
                 index,
@@ -456,7 +476,8 @@ fn each_record(
         visit(Scanned {
             index,
             timestamp,
-            has_key: has_key.0,
+            has_key: outline.has_key,
+            headers: outline.headers,
         });
     }
     Ok(())

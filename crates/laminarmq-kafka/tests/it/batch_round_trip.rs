@@ -3,8 +3,8 @@
 use crate::batch_support::{Plain, build, codec, plain, push_all, read, seal};
 use bytes::Bytes;
 use laminarmq_kafka::batch::{
-    BatchBuilder, BatchError, BatchHeader, BatchLimits, Compression, HEAD_BYTES, NewRecord,
-    ProducerStamp, PushError, batches, records, validate, verify,
+    BatchBuilder, BatchError, BatchHeader, BatchLimits, Compression, HEAD_BYTES, HEADERS_MAX,
+    NewRecord, OMITTED_HEADERS_KEY, ProducerStamp, PushError, batches, records, validate, verify,
 };
 use proptest::prelude::*;
 
@@ -300,4 +300,39 @@ fn an_error_ends_the_iteration_over_records() {
     assert_eq!(iter.next(), None);
     // Not exactly one batch.
     assert!(records(&good.slice(..good.len() - 1), &limits()).is_err());
+}
+
+#[test]
+fn bounded_records_keep_the_headers_at_both_ends() {
+    let headers_of = |count: u32| {
+        let keys = Vec::from_iter((0..count).map(|number| number.to_string()));
+        let headers = Vec::from_iter(keys.iter().map(|key| (key.as_str(), None)));
+        let mut builder = BatchBuilder::new(Compression::None);
+        builder
+            .push(&NewRecord {
+                headers: &headers,
+                ..NewRecord::default()
+            })
+            .unwrap();
+        let batch = builder.build();
+        assert_eq!(
+            validate(batch.clone(), &limits()).unwrap().most_headers(),
+            count
+        );
+        let all = || records(&batch, &limits()).unwrap();
+        assert_eq!(all().next().unwrap().unwrap().headers.len(), keys.len());
+        all().bounded().next().unwrap().unwrap().headers
+    };
+    // As many as the dead letter of the largest job has.
+    assert_eq!(headers_of(HEADERS_MAX + 7).len(), HEADERS_MAX as usize + 7);
+
+    let count = 3 * HEADERS_MAX;
+    let kept = headers_of(count);
+    assert!(kept.len() <= HEADERS_MAX as usize);
+    assert_eq!(kept[0].key, "0");
+    assert_eq!(kept[kept.len() - 1].key, (count - 1).to_string());
+    let replacement = &kept[kept.len() / 2];
+    assert_eq!(replacement.key, OMITTED_HEADERS_KEY);
+    let omitted = count as usize - (kept.len() - 1);
+    assert_eq!(replacement.value, Some(omitted.to_string().into()));
 }

@@ -68,6 +68,7 @@ pub(super) fn produce_code(error: &ProduceError) -> ErrorCode {
             ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
         }
         ProduceError::NoRecords
+        | ProduceError::TooManyHeaders(_)
         | ProduceError::Keys(_)
         | ProduceError::SchemaIds(_)
         | ProduceError::Jobs(_)

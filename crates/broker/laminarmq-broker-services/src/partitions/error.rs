@@ -4,7 +4,7 @@ use super::keys::MissingKeys;
 use super::schema_ids::InvalidSchemaIds;
 use super::timestamps::InvalidTimestamps;
 use crate::schemas;
-use laminarmq_kafka::batch::BatchError;
+use laminarmq_kafka::batch::{BatchError, HEADERS_MAX};
 use laminarmq_kafka::messages::produce::BatchIndexAndErrorMessage;
 use laminarmq_replica::queues::IDS_MAX;
 use laminarmq_types::ShardError;
@@ -31,6 +31,10 @@ pub enum ProduceError {
     TransactionAcks,
     #[error("the request has no records for the partition")]
     NoRecords,
+    #[error(
+        "a record has {0} headers, more than the maximum of {HEADERS_MAX}; move their data into the value"
+    )]
+    TooManyHeaders(u32),
     #[error(transparent)]
     Batch(#[from] BatchError),
     #[error(transparent)]

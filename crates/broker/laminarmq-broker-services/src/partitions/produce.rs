@@ -4,6 +4,7 @@ use super::compression::convert_and_append;
 use super::keys::MissingKeys;
 use super::timestamps::InvalidTimestamps;
 use super::{PartitionService, ProduceError, schema_ids};
+use crate::client::produce::REDRIVE_CLIENT_ID;
 use crate::queues::batch_checks;
 use crate::security::access::{Permit, Topic, op};
 use crate::transactions::Transactional;
@@ -14,7 +15,8 @@ use laminarmq_broker_node::base::routing::{AppendReply, Handover, append_input};
 use laminarmq_broker_node::limits::{BATCH_INFLATION_MAX, BATCH_INFLATION_MIN_BYTES};
 use laminarmq_broker_node::metrics::Amount;
 use laminarmq_kafka::batch::{
-    BatchError, BatchHeader, BatchLimits, CheckedBatch, validate, validate_transactional,
+    BatchError, BatchHeader, BatchLimits, CheckedBatch, HEADERS_MAX, validate,
+    validate_transactional,
 };
 use laminarmq_metadata::TopicImage;
 use laminarmq_metadata::topics::{SchemaValidation, TimestampType, TopicSettings};
@@ -140,6 +142,7 @@ impl<'a> PartitionService<'a> {
             }
             _ => (check(context, settings, limits, records, validate)?, None),
         };
+        self.check_headers(&batch)?;
         let shard = self.shard_of(group)?;
         let mut ids = None;
         if let Some(sent) = sent {
@@ -230,6 +233,19 @@ impl<'a> PartitionService<'a> {
         } else {
             Ok(None)
         }
+    }
+
+    /// Dead letters and redriven jobs have further headers, and must be stored nevertheless.
+    #[inline]
+    fn check_headers(self, batch: &CheckedBatch) -> Result<(), ProduceError> {
+        let headers = batch.most_headers();
+        if headers <= HEADERS_MAX
+            || self.caller.principal == Principal::Broker
+            || self.client_id == REDRIVE_CLIENT_ID
+        {
+            return Ok(());
+        }
+        Err(ProduceError::TooManyHeaders(headers))
     }
 
     /// A dead letter must be stored whatever it contains.

@@ -100,7 +100,7 @@ fn scan(
     // The last accepted id of each part. Most batches have only one.
     let mut found = Found::default();
     let mut accepted = [None; 2];
-    for (index, record) in (0..).zip(records(batch, limits)?) {
+    for (index, record) in (0..).zip(records(batch, limits)?.bounded()) {
         let record = record?;
         for (part, accepted) in parts.iter().zip(&mut accepted) {
             let why = match SchemaId::of(&record, *part).map(|it| it.0) {

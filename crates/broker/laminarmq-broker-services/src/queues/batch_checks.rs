@@ -117,7 +117,7 @@ impl PartitionService<'_> {
 impl Scan {
     fn run(mut self, batch: &Bytes, limits: &BatchLimits) -> Result<Self, ProduceError> {
         let mut invalid = Vec::new();
-        for (index, record) in (0..).zip(records(batch, limits)?) {
+        for (index, record) in (0..).zip(records(batch, limits)?.bounded()) {
             invalid.extend(
                 self.check(index, &record?)
                     .err()

@@ -116,7 +116,11 @@ fn apply(
 ) -> Result<(), Box<dyn Error + Send + Sync>> {
     for batch in batches(bytes) {
         let batch = batch?;
-        for record in batch.verify().and_then(|()| batch.records(&LIMITS))? {
+        for record in batch
+            .verify()
+            .and_then(|()| batch.records(&LIMITS))?
+            .bounded()
+        {
             let record = record?;
             let fed = follower.feed(
                 &mut node.schemas.catalog.write(),

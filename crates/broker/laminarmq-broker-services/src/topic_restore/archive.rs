@@ -299,7 +299,10 @@ impl Archive {
                 batch_bytes_max: batch.len(),
                 ..BatchLimits::default()
             };
-            for record in records(&batch, &limits).map_err(|error| error.to_string())? {
+            for record in records(&batch, &limits)
+                .map_err(|error| error.to_string())?
+                .bounded()
+            {
                 let record = record.map_err(|error| error.to_string())?;
                 values.insert(record.offset, record.value.unwrap_or_default());
             }

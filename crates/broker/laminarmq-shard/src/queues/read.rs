@@ -280,6 +280,7 @@ impl Scanned {
         }
         let new = batch
             .records(&STORED)?
+            .bounded()
             .skip_while(|record| record.as_ref().is_ok_and(|record| record.offset < from));
         for record in new.take(wanted) {
             self.jobs.push(rules.job(&record?));

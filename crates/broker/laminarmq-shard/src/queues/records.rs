@@ -23,7 +23,7 @@ pub fn each_job(
     let mut jobs = jobs.peekable();
     let mut missing = Vec::new();
     for batch in batches {
-        for record in records(batch, &STORED)? {
+        for record in records(batch, &STORED)?.bounded() {
             let record = record?;
             let found = Offset(record.offset.unsigned_abs());
             while let Some((skipped, _)) = jobs.next_if(|(offset, _)| *offset < found) {

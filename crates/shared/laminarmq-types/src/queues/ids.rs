@@ -54,7 +54,7 @@ pub fn in_batches(data: &Bytes, limits: &BatchLimits) -> Result<Vec<(Offset, IdH
     let mut ids = Vec::new();
     for batch in batch::batches(data.clone()) {
         let batch = batch?;
-        for record in batch::records(batch.bytes(), limits)? {
+        for record in batch::records(batch.bytes(), limits)?.bounded() {
             let record = record?;
             if let Ok(Some(id)) = claimed_by(&record) {
                 ids.push((Offset(record.offset.unsigned_abs()), id));

@@ -102,7 +102,7 @@ impl TimeSearch {
         {
             return Ok(());
         }
-        for record in batch::records(batch, limits)? {
+        for record in batch::records(batch, limits)?.bounded() {
             let record = record?;
             let offset = Offset(record.offset.unsigned_abs());
             let rank = self.rank(record.timestamp, offset);

@@ -275,7 +275,11 @@ impl<E: LogEnv> OffsetSearch<E> {
         };
         let records = if EntryKind::stored_has_offsets(entry.kind) {
             let stored = self.log.read(entry.index)?;
-            Some(batch::records(&stored.value, limits).map_err(bad)?)
+            Some(
+                batch::records(&stored.value, limits)
+                    .map_err(bad)?
+                    .bounded(),
+            )
         } else {
             None
         };

@@ -1,6 +1,7 @@
 //! Fetches batches of one partition, and takes the records that a consumer would get from them.
 
 use super::decoding::Decoder;
+use super::large::{DecodeError, LargeMemory, Shortage};
 use super::record::{Found, size};
 use crate::api::call::Call;
 use crate::api::gateway::{ByPartition, LeaderQuery, all, only};
@@ -9,14 +10,13 @@ use crate::api::problem::{Problem, Retry};
 use axum::http::StatusCode;
 use laminarmq_broker_node::base::budget::{ALLOWANCE_BYTES, Reservation};
 use laminarmq_broker_node::base::env::pause;
-use laminarmq_broker_node::limits::LOOKUP_INFLATION_BYTES_MAX;
 use laminarmq_broker_node::limits::api::{
     DECODE_WAIT_MAX, DOWNLOAD_WAIT_MAX, FETCH_BYTES, PAGE_BYTES, TAIL_POLL_INTERVAL, TAIL_WAIT,
 };
 use laminarmq_broker_services::queues::leaders::detach;
 use laminarmq_broker_services::schemas::{catch_up, job};
 use laminarmq_kafka::ErrorCode;
-use laminarmq_kafka::batch::{AbortFilter, BatchError, BatchLimits, Compression, Record, batches};
+use laminarmq_kafka::batch::{AbortFilter, BatchError, Compression, Record, batches};
 use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
 use laminarmq_kafka::messages::{FetchRequest, FetchResponse};
 use laminarmq_metadata::{QuotaKey, TopicImage};
@@ -27,12 +27,6 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// Accepts every batch that was valid at its append.
-const LIMITS: BatchLimits = BatchLimits {
-    batch_bytes_max: usize::MAX,
-    decompressed_bytes_max: LOOKUP_INFLATION_BYTES_MAX,
-};
 
 pub(in crate::api) struct Source {
     pub(in crate::api) topic: Arc<TopicImage>,
@@ -90,17 +84,26 @@ pub(super) struct Chunk {
 }
 
 impl Chunk {
-    fn add(&mut self, record: Record, filter: &Filter, decoder: Option<&mut Decoder>) {
+    fn add(
+        &mut self,
+        record: Record,
+        filter: &Filter,
+        decoder: Option<&mut Decoder>,
+        large: &LargeMemory,
+    ) -> Result<(), Shortage> {
         let decoded = decoder.map(|decoder| decoder.decode(&record, &mut self.run.scanned_bytes));
         let found = Found {
             record,
             decoded: decoded.unwrap_or_default(),
+            memory: None,
         };
         let bytes = size(&found);
         if !found.matches(filter) {
             self.skipped_bytes += bytes;
-            return self.run.push_hidden(found.timestamp);
+            self.run.push_hidden(found.timestamp);
+            return Ok(());
         }
+        let memory = large.for_record(bytes)?;
         self.count += 1;
         self.kept_bytes += bytes;
         self.run.push(Entry {
@@ -109,9 +112,11 @@ impl Chunk {
             bytes,
             record: Found {
                 record: detach(&found),
+                memory,
                 ..found
             },
         });
+        Ok(())
     }
 }
 
@@ -247,25 +252,48 @@ impl Source {
         };
         let (data, _memory) = self.fetch_with_memory(call, partition, fetch).await?;
         let end = fetch.visible_end(&data);
-        let is_compressed = batches(data.records.clone().into_bytes())
-            .flatten()
-            .any(|batch| batch.header().attributes.codec() != Ok(Compression::None));
-        let decoded = match is_compressed {
-            _ if self.decodes && call.node().image().topic(SCHEMAS_TOPIC).is_some() => {
-                Some(Box::pin(with_schemas(call, data, end, wanted)).await?)
-            }
-            // A search in JSON may read each record several times.
-            false if wanted.filter.fields.is_empty() => Some(decode(data, end, &wanted, None)),
-            _ => {
-                let job = move || decode(data, end, &wanted, None);
-                call.node().run_batch_job(job).await.ok()
+        let mut memory = call.accounts.responses.empty();
+        // Each attempt has more memory than the one before, for the batch and then for the first record.
+        let chunk = loop {
+            let large = LargeMemory::new(&call.accounts.responses, memory);
+            match self
+                .decode(call, data.clone(), end, wanted.clone(), large)
+                .await?
+            {
+                Ok(chunk) => break chunk,
+                Err(DecodeError::Short(Shortage(bytes))) => memory = call.reserve(bytes).await?,
+                Err(DecodeError::Batch(error)) => {
+                    return Err(corrupt(partition, fetch.offset, &error));
+                }
             }
         };
-        let decoded = decoded.ok_or_else(|| Problem::unavailable("the node is stopping"))?;
-        let chunk = decoded.map_err(|error| corrupt(partition, fetch.offset, &error))?;
         // The others are charged if they are sent.
         call.quota(QuotaKey::Consume).charge(chunk.skipped_bytes);
         Ok(chunk)
+    }
+
+    /// Decodes on the kind of thread that the work needs.
+    async fn decode(
+        &self,
+        call: &Call,
+        data: PartitionData,
+        end: i64,
+        wanted: Wanted,
+        large: LargeMemory,
+    ) -> Result<Result<Chunk, DecodeError>, Problem> {
+        if self.decodes && call.node().image().topic(SCHEMAS_TOPIC).is_some() {
+            return Box::pin(with_schemas(call, data, end, wanted, large)).await;
+        }
+        let is_compressed = batches(data.records.clone().into_bytes())
+            .flatten()
+            .any(|batch| batch.header().attributes.codec() != Ok(Compression::None));
+        // A search in JSON may read each record several times.
+        if !is_compressed && wanted.filter.fields.is_empty() {
+            return Ok(decode(data, end, &wanted, None, &large));
+        }
+        let job = move || decode(data, end, &wanted, None, &large);
+        let decoded = call.node().run_batch_job(job).await;
+        decoded.map_err(|_| Problem::unavailable("the node is stopping"))
     }
 
     /// Also returns the memory for the records of the batches, whose size is known only once they have arrived.
@@ -358,14 +386,16 @@ async fn with_schemas(
     data: PartitionData,
     end: i64,
     wanted: Wanted,
-) -> Result<Result<Chunk, BatchError>, Problem> {
+    large: LargeMemory,
+) -> Result<Result<Chunk, DecodeError>, Problem> {
     let attempt = async || {
         let mut decoder = Decoder::new(Arc::clone(&call.shared.node), call.caller.clone());
         let data = data.clone();
         let wanted = wanted.clone();
+        let large = large.clone();
         job(call.node(), move |_| {
             (
-                decode(data, end, &wanted, Some(&mut decoder)),
+                decode(data, end, &wanted, Some(&mut decoder), &large),
                 decoder.has_unknown_id,
             )
         })
@@ -389,7 +419,8 @@ fn decode(
     end: i64,
     wanted: &Wanted,
     mut decoder: Option<&mut Decoder>,
-) -> Result<Chunk, BatchError> {
+    large: &LargeMemory,
+) -> Result<Chunk, DecodeError> {
     let mut aborts = AbortFilter::new(data.aborted_transactions.unwrap_or_default());
     let Range { start, end: until } = wanted.offsets.clone();
     let mut chunk = Chunk {
@@ -406,7 +437,10 @@ fn decode(
         let batch = batch?;
         chunk.run.scanned_bytes += batch.bytes().len();
         let records = if aborts.admits(&batch)? {
-            Some(batch.verify().and_then(|()| batch.records(&LIMITS))?)
+            match large.records_of(&batch) {
+                Err(DecodeError::Short(_)) if chunk.count > 0 => break,
+                records => Some(records?),
+            }
         } else {
             None
         };
@@ -426,7 +460,15 @@ fn decode(
                 chunk.run.next = record.offset;
                 break 'batches;
             }
-            chunk.add(record, &wanted.filter, decoder.as_deref_mut());
+            let offset = record.offset;
+            match chunk.add(record, &wanted.filter, decoder.as_deref_mut(), large) {
+                Ok(()) => {}
+                Err(shortage) if chunk.count == 0 => return Err(DecodeError::Short(shortage)),
+                Err(_) => {
+                    chunk.run.next = offset;
+                    break 'batches;
+                }
+            }
         }
         chunk.run.next = chunk.run.next.max(batch.header().next_offset());
         // A few compressed batches can have a lot of records.

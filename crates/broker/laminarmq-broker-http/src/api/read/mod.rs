@@ -4,6 +4,7 @@ mod cursor;
 mod decoding;
 mod epochs;
 pub(super) mod fetch;
+mod large;
 mod ordered;
 mod page;
 mod parameters;
@@ -205,7 +206,10 @@ pub(super) async fn record(
     at: RecordParameters,
     (): (),
 ) -> Result<Read<RecordView<'static>>, Problem> {
-    let json = encode(&RecordView::of(at.partition, &find(&call, at).await?));
+    let partition = at.partition;
+    // It keeps its memory until the response has its own.
+    let found = find(&call, at).await?;
+    let json = encode(&RecordView::of(partition, &found));
     Ok(Read::new(JSON, call.hold(json)))
 }
 
@@ -214,7 +218,8 @@ pub(super) async fn value(
     at: RecordParameters,
     (): (),
 ) -> Result<Read<Vec<u8>>, Problem> {
-    Ok(match find(&call, at).await?.record.value {
+    let found = find(&call, at).await?;
+    Ok(match found.record.value {
         Some(value) => Read::new(BYTES, call.hold(value.into())),
         None => Read(StatusCode::NO_CONTENT.into_response(), PhantomData),
     })

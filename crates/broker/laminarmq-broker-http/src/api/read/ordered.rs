@@ -12,7 +12,6 @@ use super::page::Page;
 use super::reader::Reader;
 use super::record::RecordView;
 use crate::api::isolation::Isolation;
-use crate::api::operation::encode;
 use crate::api::positions::OffsetAt;
 use crate::api::problem::Problem;
 use laminarmq_broker_node::limits::api::{PAGE_BYTES, READ_MEMORY_BYTES};
@@ -53,7 +52,7 @@ pub(super) async fn fill(
     while page.space() > 0
         && let Some((partition, record)) = merge.next(&scan).await?
     {
-        page.push(&encode(&RecordView::of(partition, &record)), &reader.cursor);
+        page.push(&RecordView::of(partition, &record), &reader.cursor);
     }
     let mut remaining = 0;
     for (partition, Range { start, end }) in merge.left() {

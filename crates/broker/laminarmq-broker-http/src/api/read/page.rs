@@ -148,14 +148,25 @@ impl Page {
     }
 
     /// The cursor is behind the record.
-    pub(super) fn push(&mut self, record: &[u8], cursor: &Cursor) {
+    pub(super) fn push(&mut self, record: &RecordView<'_>, cursor: &Cursor) {
+        self.push_with(cursor, |bytes| {
+            serde_json::to_writer(bytes, record).expect("plain fields")
+        });
+    }
+
+    /// As [`Self::push`], for a record that is JSON already.
+    pub(super) fn push_encoded(&mut self, record: &[u8], cursor: &Cursor) {
         // With a short cursor, an event then needs one allocation.
         self.bytes.reserve(record.len() + 64);
+        self.push_with(cursor, |bytes| bytes.extend_from_slice(record));
+    }
+
+    fn push_with(&mut self, cursor: &Cursor, write_record: impl FnOnce(&mut Vec<u8>)) {
         match self.format {
             Format::Json => self.bytes.extend((self.count > 0).then_some(b',')),
             Format::Events => _ = write!(self.bytes, "id: {cursor}\ndata: "),
         }
-        self.bytes.extend_from_slice(record);
+        write_record(&mut self.bytes);
         if self.format == Format::Events {
             self.bytes.extend_from_slice(b"\n\n");
         }

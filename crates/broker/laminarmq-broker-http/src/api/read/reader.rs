@@ -8,7 +8,6 @@ use super::page::{Page, Status};
 use super::record::RecordView;
 use super::tails::Subscription;
 use crate::api::call::Call;
-use crate::api::operation::encode;
 use crate::api::problem::Problem;
 use futures_util::future::select_all;
 use laminarmq_broker_node::base::env::pause;
@@ -255,7 +254,7 @@ impl Reader {
                 return Some(false);
             }
             self.cursor.offsets[at] = Some(record.offset + 1);
-            page.push(json, &self.cursor);
+            page.push_encoded(json, &self.cursor);
         }
         self.cursor.offsets[at] = self.cursor.offsets[at].max(Some(recent.next));
         Some(true)
@@ -289,7 +288,7 @@ impl Reader {
                 return Ok(false);
             }
             self.cursor.offsets[at] = Some(record.offset + 1);
-            page.push(&encode(&RecordView::of(partition, &record)), &self.cursor);
+            page.push(&RecordView::of(partition, &record), &self.cursor);
         }
         self.cursor.offsets[at] = Some(next);
         if chunk.is_last {

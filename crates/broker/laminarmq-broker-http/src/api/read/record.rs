@@ -1,12 +1,13 @@
 //! A record as JSON.
 
 use super::decoding::{Decoded, Parts};
-use base64::Engine as _;
+use base64::display::Base64Display;
 use base64::engine::general_purpose::STANDARD;
+use laminarmq_broker_node::base::budget::Reservation;
 use laminarmq_kafka::batch::Record;
 use laminarmq_query::Filter;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use std::borrow::Cow;
 
 /// A key or a value is a string, or null. Binary data is in the field with `_base64` instead.
@@ -31,12 +32,22 @@ pub(in crate::api) struct RecordView<'a> {
 /// `None`: the bytes are in the other field. `Some(None)`: they are null.
 type Text<'a> = Option<Option<&'a str>>;
 
+/// It is encoded while it is written, so that a large value is not in memory once more.
+struct Base64<'a>(&'a [u8]);
+
+impl Serialize for Base64<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(&Base64Display::new(self.0, &STANDARD))
+    }
+}
+
 #[derive(Serialize, JsonSchema)]
 pub(in crate::api) struct ValueField<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     value: Text<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    value_base64: Option<String>,
+    #[schemars(with = "Option<String>")]
+    value_base64: Option<Base64<'a>>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -44,7 +55,8 @@ pub(in crate::api) struct KeyField<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     key: Text<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    key_base64: Option<String>,
+    #[schemars(with = "Option<String>")]
+    key_base64: Option<Base64<'a>>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -73,7 +85,7 @@ impl<'a> ValueField<'a> {
             },
             Err(bytes) => Self {
                 value: None,
-                value_base64: Some(STANDARD.encode(bytes)),
+                value_base64: Some(Base64(bytes)),
             },
         }
     }
@@ -124,6 +136,8 @@ impl<'a> RecordView<'a> {
 pub(in crate::api) struct Found {
     pub(super) record: Record,
     pub(super) decoded: Parts,
+    /// Of a large record, for itself and its JSON.
+    pub(super) memory: Option<Reservation>,
 }
 
 impl Found {

@@ -112,7 +112,7 @@ impl Tail {
             pause((began + TAIL_POLL_INTERVAL).saturating_sub(call.node().env.monotonic())).await;
             return Ok(());
         }
-        let records = Vec::from_iter(run.into_records().map(|record| {
+        let mut records = Vec::from_iter(run.into_records().map(|record| {
             let json = encode(&RecordView::of(partition, &record));
             (record, json)
         }));
@@ -121,15 +121,16 @@ impl Tail {
                 .iter()
                 .map(|(record, json)| size(record) + json.capacity())
                 .sum::<usize>();
+        let memory = call.accounts.responses.try_take_spare(bytes);
+        let memory = memory.ok_or_else(Problem::busy)?;
+        for (record, _) in &mut records {
+            record.memory = None;
+        }
         let newest = Encoded {
             from,
             records,
             bytes,
-            _memory: call
-                .accounts
-                .responses
-                .try_take_spare(bytes)
-                .ok_or_else(Problem::busy)?,
+            _memory: memory,
         };
         self.sender
             .send_modify(|recent| *recent = recent.with(newest, next));

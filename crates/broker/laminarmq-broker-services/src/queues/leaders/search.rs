@@ -70,7 +70,7 @@ fn with_id(
 ) -> Result<Vec<Offset>, BatchError> {
     let mut matches = Vec::new();
     for batch in batches {
-        for record in records(batch, &STORED)? {
+        for record in records(batch, &STORED)?.bounded() {
             let record = record?;
             let offset = log_offset(record.offset);
             if ids::text_of(&record) == Some(id) && offsets.contains(&offset) {
