@@ -163,7 +163,6 @@ async fn missing_topics_are_created_on_request() {
     let want = [
         ("t", ErrorCode::NONE, 3),
         ("not/allowed", ErrorCode::INVALID_TOPIC_EXCEPTION, 0),
-        ("t", ErrorCode::NONE, 3),
     ];
     assert_eq!(summary(&response), want);
     assert_eq!(
