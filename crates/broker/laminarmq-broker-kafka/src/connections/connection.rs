@@ -227,7 +227,7 @@ async fn read_requests(
             if pacing.count(api, bytes) {
                 tokio::select! {
                     biased;
-                    () = pacing.wait(context, &queue) => {}
+                    () = pacing.wait(&context.env, &queue, arrived) => {}
                     end = &mut end => return end,
                 }
             }

@@ -27,19 +27,27 @@ impl FrameMemory {
         }
     }
 
-    /// Waits for the memory of what is built from the frame.
-    pub(super) async fn add(&mut self, bytes: usize) {
+    /// Waits for the memory of what is built from the frame. What exceeds the `capacity` of the budget could never be free, and overdraws it.
+    pub(super) async fn add(&mut self, bytes: usize, capacity: usize) {
         let Some(reservation) = &mut self.reservation else {
             return;
         };
         let total = reservation.bytes() + bytes;
         // Requests with batches can fill the budget, and would then all wait for each other's small rest.
-        if bytes <= self.frame_length / 8 {
-            reservation.resize(total);
+        if bytes > self.frame_length / 8 {
+            let awaited = total.min(capacity);
+            while reservation.bytes() < awaited {
+                reservation.grow(awaited - reservation.bytes()).await;
+            }
         }
-        while reservation.bytes() < total {
-            reservation.grow(total - reservation.bytes()).await;
-        }
+        reservation.resize(total);
+    }
+
+    /// Whether it holds a part of a budget that is more than half full.
+    pub(super) fn is_scarce(&self) -> bool {
+        self.reservation
+            .as_ref()
+            .is_some_and(Reservation::is_scarce)
     }
 
     /// Gives one of several batches its part.

@@ -21,6 +21,10 @@ const UNCHARGED_BYTES: usize = 16 << 10;
 /// From this size of its lists, a request waits for space in the budget of responses, which it would otherwise overdraw.
 const LARGE_BYTES: usize = 256 << 10;
 
+/// While memory is scarce, a fetch holds it for this long at most, so that idle consumers take turns with other clients, and do not
+/// count as slow.
+const SCARCE_FETCH_WAIT_MS: i32 = 250;
+
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RequestError {
     #[error("invalid request: {0}")]
@@ -59,11 +63,17 @@ pub(crate) async fn decode(
         });
     }
     if bytes > UNCHARGED_BYTES {
-        memory.add(bytes).await;
+        memory.add(bytes, max).await;
     }
     // Produce requests and fetches have their own accounting of responses.
     if bytes > LARGE_BYTES && !matches!(header.api_key, ApiKey::Produce | ApiKey::Fetch) {
         drop(responses.take(bytes / 4).await);
     }
-    Ok(AnyRequest::decode(header, body)?)
+    let mut request = AnyRequest::decode(header, body)?;
+    if let AnyRequest::Fetch(fetch) = &mut request
+        && memory.is_scarce()
+    {
+        fetch.max_wait_ms = fetch.max_wait_ms.min(SCARCE_FETCH_WAIT_MS);
+    }
+    Ok(request)
 }

@@ -241,7 +241,7 @@ impl<'a> PartitionService<'a> {
         let headers = batch.most_headers();
         if headers <= HEADERS_MAX
             || self.caller.principal == Principal::Broker
-            || self.client_id == REDRIVE_CLIENT_ID
+            || (self.client_id == REDRIVE_CLIENT_ID && headers <= 2 * HEADERS_MAX)
         {
             return Ok(());
         }

@@ -232,8 +232,8 @@ impl<C: AsRef<[u8]>> SendQueue<C> {
     fn take_whole(&mut self, allowance: Allowance, whole: &mut Vec<Item<C>>) -> usize {
         let write_bytes = allowance.bytes.min(self.limits.write_bytes);
         let mut sent = 0;
-        while let Some((&turn, (flow, item))) = self.sorted.first_key_value() {
-            let (flow, bytes) = (*flow, item.bytes());
+        while let Some((&turn, &(flow, ref item))) = self.sorted.first_key_value() {
+            let bytes = item.bytes();
             let needs_slices = allowance.has_slices && bytes > allowance.bytes;
             if needs_slices
                 || self.sliced.as_ref().is_some_and(|it| it.turn < turn)

@@ -248,6 +248,12 @@ impl Reservation {
         self.own + self.shared
     }
 
+    /// Whether it holds a part of a budget that is more than half full.
+    pub fn is_scarce(&self) -> bool {
+        let budget = self.account.budget();
+        self.shared > 0 && budget.free.load(Relaxed) < budget.capacity / 2
+    }
+
     /// Adds memory for the next part of a request, of which `rest` bytes have none yet. Returns false instead of waiting.
     pub fn try_grow(&mut self, rest: usize) -> bool {
         if self.try_add_own(rest) {
