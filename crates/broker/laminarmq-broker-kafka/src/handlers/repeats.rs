@@ -25,13 +25,13 @@ pub(super) fn remove(request: &mut AnyRequest) {
         }),
         AnyRequest::DescribeGroups(request) => keep_first(&mut request.groups, String::clone),
         AnyRequest::ConsumerGroupDescribe(request) => {
-            keep_first(&mut request.group_ids, String::clone)
+            keep_first(&mut request.group_ids, String::clone);
         }
         AnyRequest::ShareGroupDescribe(request) => {
-            keep_first(&mut request.group_ids, String::clone)
+            keep_first(&mut request.group_ids, String::clone);
         }
         AnyRequest::DescribeTransactions(request) => {
-            keep_first(&mut request.transactional_ids, String::clone)
+            keep_first(&mut request.transactional_ids, String::clone);
         }
         AnyRequest::OffsetFetch(request) => {
             let mut whole = BTreeSet::new();

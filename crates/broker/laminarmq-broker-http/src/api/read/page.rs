@@ -150,7 +150,7 @@ impl Page {
     /// The cursor is behind the record.
     pub(super) fn push(&mut self, record: &RecordView<'_>, cursor: &Cursor) {
         self.push_with(cursor, |bytes| {
-            serde_json::to_writer(bytes, record).expect("plain fields")
+            serde_json::to_writer(bytes, record).expect("plain fields");
         });
     }
 

@@ -110,7 +110,7 @@ impl Effect {
         {
             match outcome {
                 Outcome::Extend { lease_ms } => {
-                    effect.renewed_for = lease_ms.map(Duration::from_millis)
+                    effect.renewed_for = lease_ms.map(Duration::from_millis);
                 }
                 _ => effect.ended += offsets.end.0 - offsets.start.0,
             }

@@ -24,31 +24,7 @@ pub async fn acknowledge(
             outcomes.len()
         )));
     }
-    let mut by_partition = BTreeMap::<i32, Vec<(usize, LeaseOutcome)>>::new();
-    for (
-        index,
-        Verdict {
-            receipt, outcome, ..
-        },
-    ) in outcomes.iter().enumerate()
-    {
-        check(queue, *outcome)?;
-        if let Some(Receipt {
-            partition,
-            offset,
-            holder,
-        }) = Receipt::decode(receipt, queue.id())
-        {
-            by_partition.entry(partition).or_default().push((
-                index,
-                LeaseOutcome {
-                    holder,
-                    offset,
-                    outcome: *outcome,
-                },
-            ));
-        }
-    }
+    let by_partition = by_partition(queue, outcomes)?;
     let reason = |index: &usize| {
         let reason = outcomes[*index]
             .reason
@@ -87,6 +63,29 @@ pub async fn acknowledge(
     }
     record_for_connection(queue, outcomes, &results);
     Ok(results)
+}
+
+/// The outcomes with a valid receipt, each with its index in the request.
+fn by_partition(
+    queue: &Queue<'_, op::Read>,
+    verdicts: &[Verdict],
+) -> Result<BTreeMap<i32, Vec<(usize, LeaseOutcome)>>, QueueError> {
+    let mut found = BTreeMap::<_, Vec<_>>::new();
+    for (index, verdict) in verdicts.iter().enumerate() {
+        check(queue, verdict.outcome)?;
+        if let Some(receipt) = Receipt::decode(&verdict.receipt, queue.id()) {
+            let outcome = LeaseOutcome {
+                holder: receipt.holder,
+                offset: receipt.offset,
+                outcome: verdict.outcome,
+            };
+            found
+                .entry(receipt.partition)
+                .or_default()
+                .push((index, outcome));
+        }
+    }
+    Ok(found)
 }
 
 fn record_for_connection(

@@ -257,7 +257,7 @@ impl Dispatcher {
                 }
                 Stage::Failed(failure) => self.fail(offset, failure),
                 Stage::Ready | Stage::Lapsed(_) if self.is_exhausted(offset) => {
-                    self.fail(offset, Failure::Exhausted)
+                    self.fail(offset, Failure::Exhausted);
                 }
                 Stage::Ready
                 | Stage::Lapsed(_)
