@@ -100,7 +100,7 @@ counts! {
     moved_replicas: "replicas that moved away",
     /// Requests that replaced or cancelled a move.
     replaced_moves: "moves replaced or cancelled",
-    /// Moves to more replicas that the balancer has proposed for partitions whose replication factor nobody chose.
+    /// Moves to more replicas that the balancer has proposed for partitions with a default replication factor.
     grown_partitions: "partitions grown",
     /// The same for moves to fewer replicas.
     lowered_partitions: "partitions lowered",

@@ -79,7 +79,7 @@ impl World {
         self.counts.lowered_partitions += lowered;
     }
 
-    /// Returns the reason unless each topic whose factor nobody chose has the default, if there are enough nodes.
+    /// Returns the reason unless each topic without an explicit factor has the default, if there are enough nodes.
     pub(super) fn lacking_replicas(&self, state: &MetadataState) -> Option<String> {
         let chosen = &self.replication.as_ref()?.chosen;
         let active = state.registry().in_state(NodeState::Active).count();

@@ -75,7 +75,7 @@ impl RetentionDefaults {
 }
 
 impl Topic {
-    /// Its `retention.ms`, if that is a limit of which nobody has recorded whether it came from a default.
+    /// Its `retention.ms`, if that is a limit whose origin is not recorded.
     pub fn retention_of_unknown_origin(&self) -> Option<u64> {
         let is_unknown = RetentionOrigin::of(&self.settings).is_none();
         self.stored_retention().filter(|_| is_unknown)

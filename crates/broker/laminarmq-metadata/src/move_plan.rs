@@ -83,7 +83,7 @@ pub fn plan_move(
     }))
 }
 
-/// Plans a change of the state of a node, without regard to the replication factors that nobody chose. `is_available`: whether a
+/// Plans a change of the state of a node, without regard to default replication factors. `is_available`: whether a
 /// partition can have a leader.
 pub(crate) fn plan_node_state(
     registry: &Registry,

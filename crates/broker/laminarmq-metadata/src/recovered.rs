@@ -112,7 +112,7 @@ impl RecoveredMetadata {
         let level = self.0.state().level();
         let was_single = self.0.state().registry().nodes.len() <= 1;
         for mut topic in topics {
-            // On a single node, nobody could choose a replication factor.
+            // A single node offers no choice of a replication factor.
             let is_unchosen = was_single && topic.replicas() == 1 && !topic.is_internal();
             if is_unchosen {
                 ReplicationOrigin::Default.store(&mut topic.settings, level);

@@ -443,7 +443,7 @@ pub(crate) static SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "default-replication",
-        help: "Replication factor of the topics for which nobody chose one; unset: three, or the number of nodes if there are fewer",
+        help: "Replication factor of the topics without an explicit one; unset: three, or the number of nodes if there are fewer",
         kind: Kind::Count {
             min: 1,
             max: small(limits::REPLICAS_MAX),

@@ -176,7 +176,7 @@ fn new_target_suspends_its_expiry_only_for_old_records() {
     run(&broker, "topic copy young copy");
     assert_eq!(configs(&broker, "copy"), configs(&broker, "young"));
 
-    // Nobody has chosen the retention of these topics.
+    // These topics have the default retention.
     let of_all = "kafka-configs --alter --entity-type brokers --entity-default";
     run(
         &broker,

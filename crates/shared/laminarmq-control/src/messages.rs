@@ -70,7 +70,7 @@ pub enum Request {
         node: NodeId,
         state: NodeState,
     },
-    /// As `SetState`, and confirms that topics whose replication factor nobody chose may lose replicas. Returns that [`Lowering`].
+    /// As `SetState`, and confirms that topics with a default replication factor may lose replicas. Returns that [`Lowering`].
     Shrink {
         node: NodeId,
         state: NodeState,

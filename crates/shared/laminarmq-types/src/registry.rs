@@ -64,7 +64,7 @@ pub enum NodeCommand {
     },
     Describe(NodeId, NodeProfile),
     SetState(NodeId, NodeState),
-    /// As `SetState`, and topics whose replication factor nobody chose may lose replicas for it. It needs
+    /// As `SetState`, and topics with a default replication factor may lose replicas for it. It needs
     /// [`Feature::FollowedDefaults`](crate::features::Feature).
     Shrink(NodeId, NodeState),
     SetVoters(Vec<NodeId>),

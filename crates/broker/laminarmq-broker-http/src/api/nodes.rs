@@ -255,7 +255,7 @@ pub(super) struct OfNode {
 #[serde(deny_unknown_fields)]
 pub(super) struct NodeChange {
     state: NodeState,
-    /// Confirms that topics whose replication factor nobody chose lose replicas, if too few nodes are left for them.
+    /// Confirms that topics with a default replication factor lose replicas, if too few nodes are left for them.
     #[serde(default)]
     lower_replication: bool,
 }

@@ -134,7 +134,7 @@ pub(super) async fn join(
     Err(ControlError::Refused(reason))
 }
 
-/// What a change of the state of a node may do to the topics whose replication factor nobody chose.
+/// What a change of the state of a node may do to the topics with a default replication factor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Consent {
     KeepReplicas,

@@ -24,7 +24,7 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Sets the replication factor of a topic, and of its dead letters if it is a queue and nobody has chosen theirs.
+/// Sets the replication factor of a topic, and of its dead letters if it is a queue and theirs is not explicit.
 pub(crate) async fn alter(
     context: RequestContext<'_>,
     permit: MayAlter,

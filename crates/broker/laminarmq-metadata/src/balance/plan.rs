@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 /// What a plan does. Each scope includes the previous ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
-    /// Empties nodes that are draining or leaving, and adapts internal topics, and the replication factors that nobody chose, to the nodes.
+    /// Empties nodes that are draining or leaving, and adapts internal topics, and default replication factors, to the nodes.
     Required,
     /// Replaces lost nodes, moves stranded partitions, spreads replicas over racks, and evens out the load.
     Balance,

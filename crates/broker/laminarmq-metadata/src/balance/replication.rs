@@ -1,4 +1,4 @@
-//! Adapts the replication factors that nobody has chosen to the nodes.
+//! Adapts default replication factors to the nodes.
 //!
 //! - A partition gets further replicas only on nodes that have space for a copy.
 //! - It loses replicas only if there are too few active nodes, which takes a confirmed [`NodeCommand::Shrink`], and keeps its

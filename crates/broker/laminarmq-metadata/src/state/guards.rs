@@ -4,7 +4,7 @@
 //! Guarded commands keep these invariants:
 //!
 //! - No partition of a user's topic is to have more replicas than there are active nodes, so every removal can end. After a
-//!   confirmed `Shrink`, a topic whose replication factor nobody chose has more until the balancer has lowered it.
+//!   confirmed `Shrink`, a topic with a default replication factor has more until the balancer has lowered it.
 //! - Only active nodes get new replicas.
 //! - The voters of the metadata group are chosen for the present nodes.
 //!

@@ -70,7 +70,7 @@ impl MetadataState {
         Applied::NodesChanged
     }
 
-    /// Records that nobody chose the replication factors, because a single node allows only one. Returns the changed topics.
+    /// Records that the replication factors are defaults, because a single node allows only one. Returns the changed topics.
     fn unchoose_replication(&mut self) -> Vec<Arc<Topic>> {
         let mut changed = Vec::new();
         for topic in self.topics.values_mut() {

@@ -280,7 +280,7 @@ impl TopicSettings {
         let describe = |(setting, of_node): (&'static Setting, Described)| {
             let value = setting.value(self, given.get(setting.name).or(dynamic.get(setting)));
             let is_given = given.contains_key(setting.name);
-            // A retention that nobody chose is stored too. It is reported as the default while it has that value.
+            // A default retention is stored too. It is reported as the default while it has that value.
             let is_stored_default = setting.name == RETENTION_MS
                 && RetentionOrigin::of(given) != Some(RetentionOrigin::Client);
             if value == of_node.value && (!is_given || is_stored_default) {

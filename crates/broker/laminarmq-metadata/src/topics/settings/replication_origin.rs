@@ -12,7 +12,7 @@ pub(crate) const REPLICATION_ORIGIN: &str = "replication.origin";
 /// Where the replication factor of a topic comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReplicationOrigin {
-    /// Nobody has chosen it, so it follows the default of the cluster.
+    /// It is not explicit, so it follows the default of the cluster.
     Default,
     /// The topic holds dead letters, and follows the queues that send them.
     Queue,
@@ -65,7 +65,7 @@ impl ReplicationOrigin {
 }
 
 impl Topic {
-    /// Whether it is recorded that nobody has chosen its replication factor.
+    /// Whether it is recorded that its replication factor is a default.
     pub fn has_unchosen_replication(&self) -> bool {
         ReplicationOrigin::of(self).is_some_and(|origin| origin != ReplicationOrigin::Client)
     }

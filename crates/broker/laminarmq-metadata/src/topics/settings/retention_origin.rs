@@ -56,7 +56,7 @@ impl RetentionOrigin {
     }
 
     /// The origin after a change from the configs `before` to `after`, which does not have the default yet. `is_set`: the change is
-    /// incremental, and sets the retention. A replacement of all configs also repeats the values that nobody chose.
+    /// incremental, and sets the retention. A replacement of all configs also repeats the default values.
     pub(crate) fn after_change(
         before: &BTreeMap<String, String>,
         after: &BTreeMap<String, String>,
