@@ -17,7 +17,8 @@ const RECENT_MAX: usize = 256;
 pub struct Window {
     bytes_min: usize,
     period: Duration,
-    /// The shortest time until a confirmation. Twice that is added to the period, so that distance does not limit the rate.
+    /// The shortest time until a confirmation. Twice that is added to the period, up to doubling it, so that distance does not
+    /// limit the rate.
     round_trip: Option<Duration>,
     in_flight: usize,
     /// The bytes after the last mark.
@@ -93,7 +94,8 @@ impl Window {
     }
 
     fn full_period(&self) -> Duration {
-        self.period + 2 * self.round_trip.unwrap_or_default()
+        // A connection that began under load takes the queues of others for distance, and must not make them ever longer.
+        self.period + (2 * self.round_trip.unwrap_or_default()).min(self.period)
     }
 
     fn size(&mut self, now: Duration) -> usize {

@@ -33,6 +33,8 @@ pub(super) struct Quiescence {
     still: u32,
     /// Whether the next heartbeats propose to quiesce.
     offers: bool,
+    /// Whether the last heartbeats did. Otherwise they make the members active, whatever a delayed reply says.
+    has_offered: bool,
     /// Members that have quiesced since the leader started to propose it.
     agreed: BTreeSet<ReplicaId>,
     /// Remaining ticks of quiescence; `None` if the replica is active.
@@ -44,6 +46,7 @@ impl Quiescence {
     fn end(&mut self) {
         self.still = 0;
         self.offers = false;
+        self.has_offered = false;
         self.left = None;
     }
 }
@@ -165,7 +168,7 @@ impl<E: LogEnv> Replica<E> {
         let agrees =
             |id: &ReplicaId| *id == self.config.replica || self.quiescence.agreed.contains(id);
         let mut all = members.voters.iter().chain(&members.learners);
-        if all.all(agrees) && self.all_are_up_to_date() {
+        if self.quiescence.has_offered && all.all(agrees) && self.all_are_up_to_date() {
             // Spread the groups of a node, so that they do not all become active at the same tick.
             let spread = u64::from(self.config.quiesce_ticks / 2) + 1;
             let more = u32::try_from(self.consensus.draw() % spread).expect("below a u32");
@@ -175,11 +178,14 @@ impl<E: LogEnv> Replica<E> {
     }
 
     /// Adds the quiescence state to an outgoing heartbeat or heartbeat reply.
-    pub(super) fn add_quiescence(&self, message: &mut PeerMessage) {
+    pub(super) fn add_quiescence(&mut self, message: &mut PeerMessage) {
         match message.body {
-            PeerBody::Heartbeat { commit } if self.quiescence.offers => {
+            // The last reply may have arrived between the tick and its heartbeat.
+            PeerBody::Heartbeat { commit } if self.quiescence.offers || self.is_quiesced() => {
+                self.quiescence.has_offered = true;
                 message.body = PeerBody::Quiesce { commit };
             }
+            PeerBody::Heartbeat { .. } => self.quiescence.has_offered = false,
             PeerBody::HeartbeatReply { commit } if self.is_quiesced() => {
                 message.body = PeerBody::QuiesceReply { commit };
             }

@@ -181,6 +181,33 @@ fn group_quiesces_only_if_all_members_agree() {
     assert_eq!(group.node(mute).replica.end_offset().get(), 1);
 }
 
+/// Otherwise the members would miss its heartbeats, and elect another leader.
+#[test]
+fn delayed_replies_do_not_quiesce_a_leader_whose_members_are_active() {
+    let mut group = group();
+    let leader = group.elect();
+    group.settle();
+    let followers = Vec::from_iter(group.nodes.keys().copied().filter(|id| *id != leader));
+    for _ in 0..10 * ELECTION_TICKS {
+        let replica = &mut group.node(leader).replica;
+        replica.tick();
+        let commit = replica.applied_index();
+        let delayed = PeerMessage {
+            term: replica.leader_epoch(),
+            body: PeerBody::QuiesceReply { commit },
+        };
+        for follower in &followers {
+            replica.step(ReplicaId(*follower), delayed.clone()).unwrap();
+        }
+        group.settle();
+        if group.node(leader).replica.is_quiesced() {
+            assert!(group.nodes.values().all(|node| node.replica.is_quiesced()));
+            return;
+        }
+    }
+    panic!("the leader is not quiesced");
+}
+
 #[test]
 fn quiescence_includes_learners() {
     let mut group = group();
