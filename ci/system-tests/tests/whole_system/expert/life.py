@@ -65,7 +65,7 @@ class ExpertLife(Life):
         check_transactions(ledger.transactions, dict(payments))
         check_compacted(ledger.latest, {it.key(): int(name_of(it)) for it in read_messages(cluster, "state")})
         self.check_dead_letters()
-        for number, name in ledger.schemas.items():
+        for number, name in list(ledger.schemas.items()):
             found = persistently("a schema", lambda number=number: cluster.send("GET", f"/schemas/ids/{number}"))
             require(f'"{name}"' in found.data.get("schema", ""), f"the schema {number} is lost or changed: {found.body}")
         rights = {acl["name"] for acl in persistently("the ACLs", lambda: cluster.call("GET", "acls"))["acls"]}
