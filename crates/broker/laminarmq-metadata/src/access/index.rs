@@ -20,7 +20,7 @@ pub(super) fn user_of(entry: &AclEntry) -> Option<&str> {
     entry.principal.strip_prefix("User:")
 }
 
-/// No [`Names`] in it is empty.
+/// No `Names` in it is empty.
 #[derive(Debug, Default, Clone)]
 pub struct AclIndex {
     by_user: SharedMap<(Arc<str>, ResourceType), Arc<Names>>,
