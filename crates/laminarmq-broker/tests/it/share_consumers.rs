@@ -105,9 +105,10 @@ async fn one_bad_acknowledgement_fails_all_of_its_partition() {
             code
         );
     }
-    let alternating = [ACCEPT, REJECT].repeat(500_000);
+    // More ranges than a request may have, within the limit of its lists.
+    let alternating = [ACCEPT, REJECT].repeat(70_000);
     assert_eq!(
-        other.acknowledge(&[(0, 999_999, &alternating)]).await,
+        other.acknowledge(&[(0, 139_999, &alternating)]).await,
         [INVALID]
     );
     assert_eq!(worker.acknowledge(&[(0, 2, &[RELEASE])]).await, []);

@@ -44,7 +44,7 @@ fn assert_refused(result: Changed, part: &str) {
 
 impl Node {
     fn new() -> Self {
-        Self::at(Feature::FreeIds.level().0)
+        Self::at(Feature::LateOutcomes.level().0)
     }
 
     fn at(level: u16) -> Self {
