@@ -19,7 +19,11 @@ const STALE: ErrorCode = ErrorCode::INVALID_RECORD_STATE;
 
 /// A broker with three partitions, of which the first has a batch of so many jobs. No lock expires during a test.
 async fn with_jobs(count: usize) -> Fixture {
-    let mut fixture = fixture_with(|it| it.limits.memory = 128 << 20).await;
+    with_jobs_and_memory(count, 128 << 20).await
+}
+
+async fn with_jobs_and_memory(count: usize, memory: u64) -> Fixture {
+    let mut fixture = fixture_with(|it| it.limits.memory = memory).await;
     fixture.client.create(JOBS, 3, &[]).await;
     configure(
         &mut fixture,
@@ -82,7 +86,7 @@ async fn only_released_and_unacknowledged_jobs_return_after_a_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_bad_acknowledgement_fails_all_of_its_partition() {
-    let fixture = with_jobs(4).await;
+    let fixture = with_jobs_and_memory(4, 2 << 30).await;
     let (mut worker, mut other) = (connect(&fixture, "a").await, connect(&fixture, "b").await);
     worker.take(3).await;
     assert_eq!(other.take(1).await, [(3, 1)]);
