@@ -53,16 +53,9 @@ fn batch(producer_id: i64, attributes: u16, key: Option<&[u8]>, value: &str) -> 
         ..BatchHeader::parse(&bytes).expect("a batch")
     };
     bytes[..HEAD_BYTES].copy_from_slice(&header.encode());
-    header.crc = crc32c(&bytes[CRC_FROM..]);
+    header.crc = crc_fast::crc32_iscsi(&bytes[CRC_FROM..]);
     bytes[..HEAD_BYTES].copy_from_slice(&header.encode());
     Bytes::from(bytes)
-}
-
-fn crc32c(bytes: &[u8]) -> u32 {
-    let step = |crc: u32, _| (crc >> 1) ^ (0x82f6_3b78 * (crc & 1));
-    !bytes
-        .iter()
-        .fold(!0, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), step))
 }
 
 /// The first offset of the oldest open transaction.

@@ -151,14 +151,8 @@ fn binary_readings(text: &str) -> Vec<Vec<u8>> {
 }
 
 fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digits = text.chars().filter(|character| *character != ' ');
-    let digits: Option<Vec<u32>> = digits.map(|digit| digit.to_digit(16)).collect();
-    let digits = digits.filter(|digits| !digits.is_empty())?;
-    let bytes = digits.chunks(2).map(|pair| match pair {
-        [high, low] => u8::try_from(high * 16 + low).ok(),
-        _ => None,
-    });
-    bytes.collect()
+    let bytes = hex::decode(text.replace(' ', "")).ok();
+    bytes.filter(|bytes| !bytes.is_empty())
 }
 
 #[cfg(test)]

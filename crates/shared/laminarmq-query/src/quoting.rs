@@ -1,4 +1,4 @@
-//! Text from records and from users in messages.
+//! Text from records and from users in messages, commands and settings.
 
 use std::fmt::{Display, Write as _};
 
@@ -82,4 +82,17 @@ pub fn shell_operand(text: &str) -> String {
 pub fn shell_flag(flag: &str, value: &str) -> String {
     let separator = if value.starts_with('-') { '=' } else { ' ' };
     format!("{flag}{separator}{}", shell_word(value))
+}
+
+/// The value of a Java property. Java reads these files as ISO 8859-1, so only ASCII is safe.
+pub fn java_property(value: &str) -> String {
+    let mut escaped = String::new();
+    for unit in value.encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(b'\\') => escaped.push_str(r"\\"),
+            Ok(byte @ b' '..=b'~') => escaped.push(char::from(byte)),
+            _ => _ = write!(escaped, "\\u{unit:04x}"),
+        }
+    }
+    escaped
 }

@@ -11,27 +11,12 @@ pub use greeting::{GREETING_BYTES_MAX, Greeting, Verdict};
 pub use key::{Binding, Channel, NodeKey, is_other_protocol};
 pub use pass::{Confirmation, Pass, PassError, Proof, SECRET_CHARACTERS_MIN, Verifier, pass_id};
 
-use std::fmt::Write;
+use zeroize::Zeroizing;
 
-/// Writes bytes as lowercase hexadecimal digits.
-fn hex(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(2 * bytes.len());
-    for byte in bytes {
-        write!(text, "{byte:02x}").expect("a string accepts any text");
-    }
-    text
-}
-
-fn from_hex(text: &str) -> Option<zeroize::Zeroizing<[u8; 32]>> {
-    let (pairs, []) = text.as_bytes().as_chunks() else {
-        return None;
-    };
-    let mut bytes = zeroize::Zeroizing::new([0; 32]);
-    let digit = |digit: u8| char::from(digit).to_digit(16);
-    for (byte, [high, low]) in bytes.iter_mut().zip(pairs) {
-        *byte = u8::try_from(digit(*high)? << 4 | digit(*low)?).ok()?;
-    }
-    (pairs.len() == bytes.len()).then_some(bytes)
+fn seed_from_hex(text: &str) -> Option<Zeroizing<[u8; 32]>> {
+    let mut seed = Zeroizing::new([0; 32]);
+    hex::decode_to_slice(text, seed.as_mut_slice()).ok()?;
+    Some(seed)
 }
 
 #[cfg(test)]

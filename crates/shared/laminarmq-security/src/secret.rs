@@ -1,6 +1,7 @@
 //! Passwords and tokens, and the files that hold them.
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
+use encoding_rs::UTF_8;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -115,22 +116,13 @@ fn checked_text(bytes: &[u8]) -> Result<Zeroizing<String>, &'static str> {
     if bytes.len() as u64 > SECRET_BYTES_MAX {
         return Err("is larger than 32 KiB; it must contain only the secret");
     }
-    decode(bytes).ok_or("is not text in UTF-8; save it in that encoding")
-}
-
-/// Windows PowerShell redirects output as UTF-16.
-fn decode(bytes: &[u8]) -> Option<Zeroizing<String>> {
-    let unit: fn([u8; 2]) -> u16 = match bytes {
-        [0xff, 0xfe, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] => u16::from_be_bytes,
-        _ if bytes.contains(&0) => return None,
-        _ => return Some(str::from_utf8(bytes).ok()?.to_owned().into()),
-    };
-    let (pairs, []) = bytes.as_chunks() else {
-        return None;
-    };
-    let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
-    text.ok().map(Zeroizing::new)
+    // Windows PowerShell redirects output as UTF-16, with a byte order mark.
+    let (text, encoding, is_malformed) = UTF_8.decode(bytes);
+    let text = Zeroizing::new(text.into_owned());
+    if is_malformed || (encoding == UTF_8 && text.contains('\0')) {
+        return Err("is not text in UTF-8; save it in that encoding");
+    }
+    Ok(text)
 }
 
 impl PartialEq for Secret {

@@ -1,8 +1,7 @@
 //! The settings with which a client library logs in, in its own syntax.
 
-use std::fmt::Write as _;
-
 use clap::ValueEnum;
+use laminarmq_query::quoting::java_property;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::shown;
 
@@ -76,7 +75,7 @@ impl Settings<'_> {
         }
         let lines = pairs
             .iter()
-            .map(|(key, value)| format!("{key}={}\n", property(value)));
+            .map(|(key, value)| format!("{key}={}\n", java_property(value)));
         lines.collect()
     }
 
@@ -185,19 +184,6 @@ fn obstacle(library: Library, key: &str, value: &str) -> Option<&'static str> {
 fn jaas_text(text: &str) -> String {
     let text = text.replace('\\', r"\\").replace('"', "\\\"");
     format!("\"{}\"", text.replace('\n', r"\n").replace('\r', r"\r"))
-}
-
-/// The value of a Java property. Java reads these files as Latin-1, so only ASCII is safe.
-fn property(value: &str) -> String {
-    let mut escaped = String::new();
-    for unit in value.encode_utf16() {
-        match u8::try_from(unit) {
-            Ok(b'\\') => escaped.push_str(r"\\"),
-            Ok(byte @ b' '..=b'~') => escaped.push(char::from(byte)),
-            _ => drop(write!(escaped, "\\u{unit:04x}")),
-        }
-    }
-    escaped
 }
 
 /// A string literal in the language of the library.

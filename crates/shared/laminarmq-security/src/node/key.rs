@@ -1,6 +1,6 @@
 //! The key of a node, and TLS 1.3 with it as a raw public key (RFC 7250). There are no names, no expiry and no resumption.
 
-use super::{from_hex, hex};
+use super::seed_from_hex;
 use crate::{ReadAhead, Secret, Stream, random};
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -56,11 +56,11 @@ impl NodeKey {
 
     /// Reads the result of [`Self::to_text`].
     pub fn from_text(text: &Secret) -> Option<Self> {
-        from_hex(text.expose().trim()).map(Self::from_seed)
+        seed_from_hex(text.expose().trim()).map(Self::from_seed)
     }
 
     pub fn to_text(&self) -> Secret {
-        Secret::new(hex(&*self.seed))
+        Secret::new(hex::encode(self.seed.as_slice()))
     }
 
     pub fn public(&self) -> [u8; 32] {
@@ -242,7 +242,7 @@ impl ClientCertVerifier for AnyKey {
 
 impl fmt::Debug for NodeKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "NodeKey({})", hex(&self.public))
+        write!(f, "NodeKey({})", hex::encode(self.public))
     }
 }
 

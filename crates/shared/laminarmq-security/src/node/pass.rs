@@ -4,7 +4,7 @@
 //! - a key for HMAC, with which the cluster confirms that it knows the pass. It cannot make a proof.
 
 use super::key::{Binding, key_pair, public_key};
-use super::{from_hex, hex};
+use super::seed_from_hex;
 use crate::{Secret, random};
 use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, UnparsedPublicKey};
 use aws_lc_rs::{hmac, pbkdf2};
@@ -66,7 +66,7 @@ impl Pass {
     pub fn generate() -> (Self, Secret) {
         let seed = Zeroizing::new(random());
         let pass = Self::from_seed(&seed);
-        let digits = Zeroizing::new(hex(&*seed));
+        let digits = Zeroizing::new(hex::encode(seed.as_slice()));
         let text = format!("{TOKEN_PREFIX}{}-{}", pass.verifier.id(), *digits);
         (pass, Secret::new(text))
     }
@@ -75,7 +75,7 @@ impl Pass {
         let text = text.expose().trim().strip_prefix(TOKEN_PREFIX);
         let parts = text.ok_or(PassError::NoToken)?.split_once('-');
         let (id, digits) = parts.ok_or(PassError::Changed)?;
-        let pass = from_hex(digits).map(|seed| Self::from_seed(&seed));
+        let pass = seed_from_hex(digits).map(|seed| Self::from_seed(&seed));
         let pass = pass.filter(|it| it.verifier.id() == id);
         pass.ok_or(PassError::Changed)
     }
@@ -127,7 +127,7 @@ impl Pass {
 
 /// The name of a pass in lists and logs, from [`Verifier::public`]. It is no secret.
 pub fn pass_id(public: &[u8; 32]) -> String {
-    hex(&public[..ID_BYTES])
+    hex::encode(&public[..ID_BYTES])
 }
 
 impl Verifier {

@@ -1,6 +1,5 @@
 //! The cluster's own certificate authority. It is limited to servers, and can have no authority below it.
 
-use super::subject::hex;
 use super::{Certificate, Content, Identity, TlsError};
 use crate::{Secret, random};
 use rcgen::{
@@ -28,7 +27,8 @@ impl fmt::Debug for Authority {
 impl Authority {
     /// Each authority has a name of its own, because some clients look for an issuer by name alone.
     pub fn generate(validity: RangeInclusive<i64>) -> Result<Self, TlsError> {
-        let mut params = params(&format!("laminarmq CA {}", hex(&random::<6>())), validity)?;
+        let name = format!("laminarmq CA {}", hex::encode(random::<6>()));
+        let mut params = params(&name, validity)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let key = KeyPair::generate().map_err(failed)?;

@@ -84,7 +84,7 @@ impl Certificate {
 
     /// The start of the SHA-256 fingerprint, as 16 hexadecimal digits.
     pub fn id(&self) -> String {
-        subject::hex(&digest(&SHA256, &self.der).as_ref()[..8])
+        hex::encode(&digest(&SHA256, &self.der).as_ref()[..8])
     }
 
     pub fn is_valid_at(&self, now: i64) -> bool {

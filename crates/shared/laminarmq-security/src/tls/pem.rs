@@ -1,9 +1,8 @@
-//! Finds certificates and keys in files of any common form, and names the formats that need a conversion.
+//! Finds certificates and keys in PEM and DER, and names the formats that need a conversion.
 
 use super::{Certificate, TlsError};
 use crate::Secret;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use encoding_rs::UTF_8;
 use rustls::pki_types::PrivateKeyDer;
 use std::fmt;
 use std::fs::File;
@@ -15,6 +14,8 @@ use zeroize::Zeroizing;
 
 /// Ten times the root certificates of a Linux distribution.
 pub(super) const FILE_BYTES_MAX: u64 = 4 << 20;
+
+const BEGIN: &str = "-----BEGIN ";
 
 const JKS: &str = "is a Java keystore (JKS); convert it with `keytool -importkeystore -srckeystore FILE -destkeystore store.p12 \
     -deststoretype PKCS12`, then `openssl pkcs12 -in store.p12 -nodes -out store.pem`";
@@ -115,14 +116,14 @@ impl Content {
                 "has a private key, but no certificate; check that the files of the certificate and the key are not swapped"
             }
             Some(problem) => problem,
-            None => "has no certificate; it must contain `-----BEGIN CERTIFICATE-----`",
+            None => "has no certificate; it must contain `-----BEGIN CERTIFICATE-----` in UTF-8",
         }))
     }
 
     /// Whether it may have a private key, also an encrypted or damaged one.
     pub fn has_private_key(&self) -> bool {
-        let text = ascii(&self.bytes);
-        if text.contains("-----BEGIN ") {
+        let text = decode(&self.bytes);
+        if text.contains(BEGIN) && !text.contains('\0') {
             return text.contains("PRIVATE KEY");
         }
         let certificates = self.certificates().unwrap_or_default();
@@ -145,7 +146,7 @@ impl Content {
             );
         }
         let problem = items.unusable.unwrap_or(if items.certificates.is_empty() {
-            "has no private key; it must contain `-----BEGIN PRIVATE KEY-----` or the like"
+            "has no private key; it must contain `-----BEGIN PRIVATE KEY-----` or the like in UTF-8"
         } else {
             "has a certificate, but no private key; pass the file of the key with --tls-key"
         });
@@ -157,18 +158,17 @@ impl Content {
     }
 }
 
-/// PEM is ASCII, so this also decodes UTF-16, and drops byte order marks.
-fn ascii(bytes: &[u8]) -> Zeroizing<String> {
-    let ascii = bytes.iter().copied().filter(|it| (1..128).contains(it));
-    Zeroizing::new(ascii.map(char::from).collect())
+/// Honours a byte order mark. Text outside the blocks may have any encoding.
+fn decode(bytes: &[u8]) -> Zeroizing<String> {
+    Zeroizing::new(UTF_8.decode(bytes).0.into_owned())
 }
 
 fn parse(bytes: &[u8]) -> Result<Items, &'static str> {
     if let [0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..] = bytes {
         return Err(JKS);
     }
-    let text = ascii(bytes);
-    if text.contains("-----BEGIN ") {
+    let text = decode(bytes);
+    if text.contains(BEGIN) {
         parse_text(&text)
     } else if text.trim().is_empty() {
         Err("is empty")
@@ -182,22 +182,37 @@ fn parse(bytes: &[u8]) -> Result<Items, &'static str> {
 fn parse_text(text: &str) -> Result<Items, &'static str> {
     const INCOMPLETE: &str =
         "is incomplete: a `-----BEGIN` line has no `-----END` line; copy it again";
-    const CORRUPT: &str =
-        "is corrupt: the text between `-----BEGIN` and `-----END` cannot be decoded; copy it again";
+    const CORRUPT: &str = "is corrupt: the text between `-----BEGIN` and `-----END` cannot be decoded; copy it again, \
+        without blank lines or escapes such as `\\n`";
+    if text.contains('\0') {
+        return Err("has zero bytes, as if a part of it were UTF-16; save all of it as UTF-8");
+    }
+    let blocks = pem::parse_many(text).map_err(|_| {
+        // In Java properties, the headers of an encrypted key are on the line of its data.
+        if text.contains("Proc-Type:") {
+            ENCRYPTED
+        } else {
+            CORRUPT
+        }
+    })?;
+    // The parser skips a last block that has no end.
+    if blocks.len() < text.matches(BEGIN).count() {
+        return Err(INCOMPLETE);
+    }
     let mut items = Items::default();
-    for block in text.split("-----BEGIN ").skip(1) {
-        let (label, rest) = block.split_once("-----").ok_or(INCOMPLETE)?;
-        let (body, _) = rest.split_once("-----END ").ok_or(INCOMPLETE)?;
-        match label {
+    for block in blocks {
+        let label = block.tag().to_owned();
+        let is_encrypted = block.headers().get("Proc-Type").is_some();
+        let der = Zeroizing::new(block.into_contents());
+        match label.as_str() {
             "CERTIFICATE" | "X509 CERTIFICATE" | "TRUSTED CERTIFICATE" => {
-                let certificate = decode(body).and_then(|der| Certificate::parse(&der));
-                items.certificates.push(certificate.ok_or(CORRUPT)?);
+                let certificate = Certificate::parse(&der).ok_or(CORRUPT)?;
+                items.certificates.push(certificate);
             }
             "ENCRYPTED PRIVATE KEY" => items.unusable = Some(ENCRYPTED),
-            _ if body.contains("Proc-Type:") => items.unusable = Some(ENCRYPTED),
+            _ if is_encrypted => items.unusable = Some(ENCRYPTED),
             "PRIVATE KEY" | "RSA PRIVATE KEY" | "EC PRIVATE KEY" => {
-                let key = decode(body).and_then(|der| private_key(&der));
-                items.keys.push(key.ok_or(CORRUPT)?);
+                items.keys.push(private_key(&der).ok_or(CORRUPT)?);
             }
             "OPENSSH PRIVATE KEY" | "DSA PRIVATE KEY" => items.unusable = Some(OTHER_KEY),
             "CERTIFICATE REQUEST" | "NEW CERTIFICATE REQUEST" => items.unusable = Some(REQUEST),
@@ -209,21 +224,6 @@ fn parse_text(text: &str) -> Result<Items, &'static str> {
     Ok(items)
 }
 
-/// Text that was copied from JSON or Java properties has its line ends as escapes.
-fn decode(body: &str) -> Option<Zeroizing<Vec<u8>>> {
-    let mut digits = Zeroizing::new(Vec::with_capacity(body.len()));
-    let mut previous = 0;
-    for byte in body.bytes() {
-        let is_escape = byte == b'\\' || (previous == b'\\' && matches!(byte, b'n' | b'r'));
-        if !is_escape && !byte.is_ascii_whitespace() {
-            digits.push(byte);
-        }
-        previous = byte;
-    }
-    STANDARD.decode(&*digits).ok().map(Zeroizing::new)
-}
-
-/// Goes by the structure, because labels are sometimes edited by hand.
 fn private_key(der: &[u8]) -> Option<PrivateKeyDer<'static>> {
     PrivateKeyDer::try_from(der).ok().map(|key| key.clone_key())
 }

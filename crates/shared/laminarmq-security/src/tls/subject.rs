@@ -33,7 +33,7 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
         return format!("{keyword}={}", escape(&text));
     }
     let encoded = value.to_der_vec().unwrap_or_else(|_| value.data.to_vec());
-    format!("{}=#{}", keyword.unwrap_or(&oid), hex(&encoded))
+    format!("{}=#{}", keyword.unwrap_or(&oid), hex::encode(encoded))
 }
 
 fn keyword(oid: &str) -> Option<&'static str> {
@@ -73,11 +73,6 @@ fn escape(text: &str) -> String {
         escaped.push(character);
     }
     escaped
-}
-
-pub(super) fn hex(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    (digits.filter_map(|digit| char::from_digit(digit.into(), 16))).collect()
 }
 
 /// How the subjects that keytool and OpenSSL print differ from those of logins.

@@ -6,6 +6,8 @@ use super::error::DataDirError;
 use super::names::META_COPY;
 use super::{files, json, partition};
 use crate::base::env::Env;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use laminarmq_types::ids::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -152,17 +154,7 @@ impl Meta {
 
 /// Encodes 16 bytes as 22 characters of URL-safe base64, the usual form of a cluster id.
 pub fn cluster_id(bytes: [u8; 16]) -> String {
-    const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    let mut rest = u128::from_be_bytes(bytes);
-    // 22 digits have 132 bits: the last one contains two bits of the input, followed by four zero bits.
-    let mut digits = [0; 22];
-    digits[21] = DIGITS[((rest & 0b11) << 4) as usize];
-    rest >>= 2;
-    for digit in digits[..21].iter_mut().rev() {
-        *digit = DIGITS[(rest & 0x3f) as usize];
-        rest >>= 6;
-    }
-    digits.map(char::from).iter().collect()
+    URL_SAFE_NO_PAD.encode(bytes)
 }
 
 #[cfg(test)]

@@ -87,7 +87,7 @@ impl PartitionMeta {
     pub fn new(topic_id: [u8; 16], group_id: u64, replica_id: u64) -> Self {
         Self {
             version: VERSION,
-            topic_id: hex(topic_id),
+            topic_id: hex::encode(topic_id),
             group_id,
             replica_id,
         }
@@ -100,7 +100,7 @@ impl PartitionMeta {
 
     /// Whether the partition belongs to the topic with this id.
     pub(super) fn is_of_topic(&self, id: [u8; 16]) -> bool {
-        self.topic_id == hex(id)
+        self.topic_id == hex::encode(id)
     }
 
     /// Whether both describe data of the same partition, perhaps of different replicas.
@@ -162,8 +162,4 @@ pub(super) fn create(
 pub(super) fn write_meta(folder: &Path, meta: &PartitionMeta) -> Result<(), DataDirError> {
     // It needs no checksum: the metadata has its content.
     files::write_whole(folder, FILE, &json::encode(meta, false))
-}
-
-fn hex(bytes: [u8; 16]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -13,6 +13,7 @@ use laminarmq_broker_node::net::tls;
 use laminarmq_broker_services::NodeContext;
 use laminarmq_broker_services::security::logins::credentials_of;
 use laminarmq_metadata::UserCommand;
+use laminarmq_query::quoting::java_property;
 use laminarmq_security::Secret;
 use laminarmq_types::access::OPERATOR_PREFIX;
 use laminarmq_types::ids::NodeId;
@@ -144,10 +145,10 @@ impl Endpoint {
             "# Written at each start of the node. A user who can read this file may do everything in the cluster.\n\
              bootstrap.servers={}\n\
              security.protocol={protocol}\n",
-            escaped(&self.address.to_string())
+            java_property(&self.address.to_string())
         );
         if let Some(path) = &self.truststore {
-            let path = escaped(&path.to_string_lossy());
+            let path = java_property(&path.to_string_lossy());
             let _ = write!(
                 text,
                 "ssl.truststore.type=PEM\nssl.truststore.location={path}\n"
@@ -204,17 +205,4 @@ fn truststore(node: &NodeContext) -> Option<PathBuf> {
         }
     };
     Some(std::path::absolute(&path).unwrap_or(path))
-}
-
-/// Java reads properties as ISO 8859-1.
-fn escaped(value: &str) -> String {
-    let mut text = String::new();
-    for unit in value.encode_utf16() {
-        match u8::try_from(unit) {
-            Ok(b'\\') => text.push_str("\\\\"),
-            Ok(byte @ b' '..=b'~') => text.push(byte.into()),
-            _ => _ = write!(text, "\\u{unit:04x}"),
-        }
-    }
-    text
 }

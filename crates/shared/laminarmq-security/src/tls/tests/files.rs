@@ -44,8 +44,7 @@ fn every_form_of_the_text_gives_the_same_identity() {
         both.replace('\n', "\r\n"),
         format!("\u{feff}{both}\n\n"),
         both.replace('\n', "\n    "),
-        both.replace('\n', "\\n"),
-        both.replace('\n', " \\\n"),
+        both.replace('\n', " "),
         format!(
             "Bag Attributes\n  friendlyName: müller\n{}subject=CN = x\n{}",
             issued.cert, issued.key
@@ -93,7 +92,7 @@ fn unusable_files_are_named_with_their_remedy() {
     let request = request.unwrap();
     let pkcs12 =
         b"\x30\x82\x01\x00\x02\x01\x03\x30\x81\xf0\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01";
-    let certs: [(&[u8], &str); 9] = [
+    let certs: [(&[u8], &str); 12] = [
         (b"\xfe\xed\xfe\xed\0\0\0\x02", "keytool -importkeystore"),
         (pkcs12, "openssl pkcs12"),
         (request.der(), "signing request"),
@@ -101,6 +100,12 @@ fn unusable_files_are_named_with_their_remedy() {
         (key.as_bytes(), "swapped"),
         (b"\n", "is empty"),
         (&cert.as_bytes()[..200], "incomplete"),
+        (
+            &[cert.as_bytes(), &cert.as_bytes()[..200]].concat(),
+            "incomplete",
+        ),
+        (&[cert.as_bytes(), b"-\0-\0"].concat(), "UTF-16"),
+        (&cert.replace('\n', "\\n").into_bytes(), "escapes"),
         (&cert.replacen("MII", "M!I", 1).into_bytes(), "corrupt"),
         (&STANDARD.encode(&cert).into_bytes(), "base64 -d"),
     ];
@@ -110,7 +115,11 @@ fn unusable_files_are_named_with_their_remedy() {
     let keys = [
         (pem("ENCRYPTED PRIVATE KEY", b"x"), "openssl pkey"),
         (
-            key.replacen("-\n", "-\nProc-Type: 4,ENCRYPTED\n", 1),
+            key.replacen("-\n", "-\nProc-Type: 4,ENCRYPTED\n\n", 1),
+            "openssl pkey",
+        ),
+        (
+            key.replacen("-\n", "- Proc-Type: 4,ENCRYPTED ", 1),
             "openssl pkey",
         ),
         (format!("{key}{other}"), "several private keys"),

@@ -114,11 +114,19 @@ fn a_key_is_noticed_in_any_form() {
     let Issued { cert, key } = Ca::new("root").client("CN=a");
     let der = content(&cert).certificates().unwrap()[0].der().to_vec();
     assert!(!content(&cert).has_private_key() && !content(&der).has_private_key());
+    let wide_key = key.encode_utf16().flat_map(u16::to_le_bytes);
+    let mixed = cert.bytes().chain(wide_key).collect();
     let both = cert + &key;
     let encrypted = both.replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY");
     let utf16 = both.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let binary = [der, KeyPair::from_pem(&key).unwrap().serialize_der()].concat();
-    for file in [both.into_bytes(), encrypted.into_bytes(), utf16, binary] {
+    for file in [
+        both.into_bytes(),
+        encrypted.into_bytes(),
+        utf16,
+        mixed,
+        binary,
+    ] {
         assert!(content(file).has_private_key());
     }
 }
