@@ -10,7 +10,6 @@ use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::{BatchLimits, batches};
 use laminarmq_schema::limits::ENTRY_BYTES_MAX;
 use laminarmq_schema::registry::{Change, Checkpoint, Command, Entry, Fed, Follower};
-use laminarmq_types::features::Feature;
 use laminarmq_types::topic_names::SCHEMAS_TOPIC;
 use std::error::Error;
 use std::sync::Arc;
@@ -45,11 +44,6 @@ async fn skip_ids(node: &NodeContext) {
     }
     let cluster = &node.cluster_id;
     let now_ms = node.env.now_ms();
-    let commands = if node.image().level().has(Feature::Restores) {
-        vec![Command::skip_ids(cluster, now_ms)]
-    } else {
-        Command::skip_ids_as_recoveries(cluster, now_ms)
-    };
     let reserved = node.reconciliation.last_schema_id.map(|last| Command {
         token: 0,
         // It must not be stale.
@@ -60,7 +54,7 @@ async fn skip_ids(node: &NodeContext) {
     let entries = Vec::from_iter(
         reserved
             .into_iter()
-            .chain(commands)
+            .chain([Command::skip_ids(cluster, now_ms)])
             .map(|it| Entry::Command(it).encode()),
     );
     while log::append(node, &entries).await.is_err() {

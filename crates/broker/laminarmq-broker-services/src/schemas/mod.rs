@@ -9,5 +9,5 @@ mod state;
 
 pub use change::{ChangeError, change};
 pub use follow::follow;
-pub use reading::{Unavailable, catch_up, features, job, may_read, resource};
+pub use reading::{Unavailable, catch_up, job, may_read, resource};
 pub use state::Schemas;

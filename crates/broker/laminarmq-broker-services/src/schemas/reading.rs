@@ -8,8 +8,7 @@ use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::limits::api::RETRY_PAUSE;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_schema::limits::STACK_BYTES;
-use laminarmq_schema::registry::{Catalog, Deleted, Features, Registry};
-use laminarmq_types::features::Feature;
+use laminarmq_schema::registry::{Catalog, Deleted, Registry};
 use laminarmq_types::topic_names::SCHEMAS_TOPIC;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,10 +21,6 @@ const CREATE_PAUSE: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unavailable {
     #[error(
-        "the schema registry needs a later feature level; run `laminarmq cluster finalize-upgrade`"
-    )]
-    Level,
-    #[error(
         "the log of the schema registry is not available ({0}); see `laminarmq cluster health`, and try again"
     )]
     Log(ErrorCode),
@@ -35,9 +30,6 @@ pub enum Unavailable {
 
 /// Waits until this node has all changes that were acknowledged before the call.
 pub async fn catch_up(node: &NodeContext, wait: Duration) -> Result<(), Unavailable> {
-    if !node.image().level().has(Feature::Schemas) {
-        return Err(Unavailable::Level);
-    }
     let mut cause = ErrorCode::REQUEST_TIMED_OUT;
     let waiting = async {
         let end = loop {
@@ -105,12 +97,4 @@ pub fn may_read(context: RequestContext<'_>, registry: &Registry, id: u32) -> bo
     registry
         .uses(id, Deleted::Include)
         .any(|(subject, _)| context.may(op::Describe, resource(subject)).is_some())
-}
-
-pub fn features(node: &NodeContext) -> Features {
-    if node.image().level().has(Feature::ExtendedSchemas) {
-        Features::Extended
-    } else {
-        Features::Basic
-    }
 }

@@ -52,22 +52,6 @@ impl Command {
             change: Change::SkipIds { count },
         }
     }
-
-    /// The same for a cluster whose nodes may not know [`Change::SkipIds`]. These commands are stale, but each counts as a recovery. Their
-    /// number grows with each second.
-    pub fn skip_ids_as_recoveries(cluster: &str, wall_ms: i64) -> Vec<Self> {
-        let count = (wall_ms.unsigned_abs() / 1000) % u64::from(SKIPPED_IDS_MAX / RECOVERED_IDS);
-        let stale = |number| Self {
-            token: 0,
-            seen: i64::MIN,
-            cluster: format!("{cluster}/{number}"),
-            change: Change::Configure {
-                subject: None,
-                settings: Settings::default(),
-            },
-        };
-        (0..=count).map(stale).collect()
-    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

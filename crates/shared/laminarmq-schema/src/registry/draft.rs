@@ -10,24 +10,6 @@ use crate::limits::{IMPORTS_MAX, NAME_BYTES_MAX};
 use crate::schema::{Texts, inlined_normal_form};
 use crate::{Budget, Definition, Fingerprint, Format, Reference, Schema, TooManyReferences};
 
-/// What all nodes of the cluster can read.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Features {
-    Basic,
-    /// From feature level 14.
-    #[default]
-    Extended,
-}
-
-impl Features {
-    pub(super) fn require_extended(self, what: &str) -> Result<(), Error> {
-        match self {
-            Self::Basic => Err(Error::Level(what.to_owned())),
-            Self::Extended => Ok(()),
-        }
-    }
-}
-
 #[derive(Debug, Clone, Default)]
 pub struct Registration {
     pub subject: String,
@@ -38,7 +20,6 @@ pub struct Registration {
     pub id: Option<u32>,
     pub version: Option<i32>,
     pub guid: Option<Fingerprint>,
-    pub features: Features,
 }
 
 impl Registration {

@@ -42,8 +42,6 @@ pub enum Error {
     InvalidVersion(String),
     #[error("{0}")]
     InvalidSetting(String),
-    #[error("{0} needs a later feature level; run `laminarmq cluster finalize-upgrade`")]
-    Level(String),
     #[error(
         "Invalid compatibility level: it must be NONE, or BACKWARD, FORWARD or FULL with or without _TRANSITIVE"
     )]

@@ -25,7 +25,7 @@ mod tests;
 pub use annexes::Annex;
 pub use catalog::Catalog;
 pub use command::{Applied, Change, Command, Deletion, Entry, Plan};
-pub use draft::{Features, Registration};
+pub use draft::Registration;
 pub use error::Error;
 pub use evolution::Against;
 pub use follower::{Checkpoint, Fed, Follower};

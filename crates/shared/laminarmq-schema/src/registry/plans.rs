@@ -1,7 +1,6 @@
 //! Plans deletions, changes of settings and reservations of ids.
 
 use super::command::{Applied, Change, Deletion, Plan};
-use super::draft::Features;
 use super::error::Error;
 use super::ids::ID_MAX;
 use super::settings::{Mode, Settings};
@@ -72,7 +71,6 @@ impl Registry {
         &self,
         subject: Option<&str>,
         settings: Settings,
-        features: Features,
         bytes_max: usize,
     ) -> Result<Plan, Error> {
         let before = self.own_settings(subject);
@@ -81,9 +79,6 @@ impl Registry {
         }
         if settings.mode == before.mode {
             self.writable_mode(subject)?;
-        }
-        if settings.extended.is_some() {
-            features.require_extended("a setting other than compatibility and normalize")?;
         }
         let is_new_subject =
             subject.is_some() && before == Settings::default() && !self.has_versions(subject);
@@ -101,7 +96,7 @@ impl Registry {
     }
 
     /// Keeps the ids up to `last` for the schemas of another registry.
-    pub fn plan_reservation(&self, last: u32, features: Features) -> Result<Plan, Error> {
+    pub fn plan_reservation(&self, last: u32) -> Result<Plan, Error> {
         if last <= self.max_id() {
             return Ok(Plan::Done(Applied::Reserved));
         }
@@ -115,7 +110,6 @@ impl Registry {
                 "ids can only be reserved in the mode IMPORT",
             ));
         }
-        features.require_extended("the reservation of ids")?;
         Ok(Plan::Append {
             seen: self.position,
             change: Change::ReserveIds { last },

@@ -30,7 +30,7 @@ impl Catalog {
         let definition = Arc::new(stored_definition(request, &draft, mode, version));
         let fingerprint = definition.fingerprint(&draft.texts.normal);
         self.read().id_for(fingerprint, request.id)?;
-        self.check_storable(request, &draft, &definition)?;
+        self.check_storable(&draft, &definition)?;
         if mode != Mode::Import {
             for annex in draft.sent.metadata.iter().chain(&draft.sent.rule_set) {
                 Annex::check_forms(annex).map_err(Error::InvalidSchema)?;
@@ -96,22 +96,14 @@ impl Catalog {
     }
 
     /// Checks that the definition is within the limits, and that every node can parse it.
-    fn check_storable(
-        &self,
-        request: &Registration,
-        draft: &Draft,
-        definition: &Arc<Definition>,
-    ) -> Result<(), Error> {
+    fn check_storable(&self, draft: &Draft, definition: &Arc<Definition>) -> Result<(), Error> {
         check_size(&definition.text).map_err(Error::InvalidSchema)?;
         for annex in definition.metadata.iter().chain(&definition.rule_set) {
             Annex::parse(&annex.to_string()).map_err(|why| {
                 Error::InvalidSchema(format!("its merged metadata or rule set: {why}"))
             })?;
         }
-        if let Some(why) = &draft.texts.notes.extension {
-            request
-                .features
-                .require_extended(&format!("the syntax of this schema ({why})"))?;
+        if draft.texts.notes.extension.is_some() {
             let source = self.read().source(Arc::clone(definition))?;
             Schema::parse(&source).map_err(Error::InvalidSchema)?;
         }

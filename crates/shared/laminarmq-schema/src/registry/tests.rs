@@ -101,12 +101,9 @@ fn random_plan(catalog: &Catalog, random: &mut ChaCha8Rng) -> Result<Plan, Error
                 ..ExtendedSettings::default()
             };
             let settings = Settings::default().with_extended(extended);
-            return catalog.read().plan_settings(
-                Some(subject),
-                settings,
-                Features::Extended,
-                usize::MAX,
-            );
+            return catalog
+                .read()
+                .plan_settings(Some(subject), settings, usize::MAX);
         }
         _ => {}
     }
@@ -263,47 +260,16 @@ fn two_restores_of_one_backup_assign_different_ids() {
         times.map(|ms| id_after(vec![Command::skip_ids("same", ms)])),
         [100_502, 100_602]
     );
-    assert_eq!(
-        times.map(|ms| id_after(Command::skip_ids_as_recoveries("same", ms))),
-        [700_002, 800_002]
-    );
-    assert!(id_after(vec![Command::skip_ids("same", 99_000_000); 1000]) < 1 << 31);
-}
-
-#[test]
-fn nothing_that_earlier_versions_cannot_read_is_planned_before_its_level() {
-    let mut node = Node::new();
-    let import = Settings {
-        mode: Some(Mode::Import),
-        ..Settings::default()
+    // Logs below feature level 13 have stale commands of other clusters instead. Each counts as a recovery.
+    let stale = |number| Command {
+        token: 0,
+        seen: i64::MIN,
+        cluster: format!("same/{number}"),
+        change: Change::Configure {
+            subject: None,
+            settings: Settings::default(),
+        },
     };
-    let plan = node
-        .catalog
-        .read()
-        .plan_settings(None, import, Features::Basic, usize::MAX);
-    node.read(&Vec::from_iter(command(plan, "one")), 0, 1);
-    let aliased = Settings::default().with_extended(ExtendedSettings {
-        alias: Some("b".to_owned()),
-        ..ExtendedSettings::default()
-    });
-    for features in [Features::Basic, Features::Extended] {
-        let mut request = Registration {
-            id: Some(1),
-            features,
-            ..registration("a", 0, 0)
-        };
-        request.definition.text += "// a comment";
-        let registered = node.catalog.plan_registration(&request);
-        let registry = node.catalog.read();
-        for plan in [
-            registered,
-            registry.plan_settings(Some("a"), aliased.clone(), features, usize::MAX),
-            registry.plan_reservation(9, features),
-        ] {
-            match features {
-                Features::Basic => assert!(matches!(plan, Err(Error::Level(_))), "{plan:?}"),
-                Features::Extended => assert!(matches!(plan, Ok(Plan::Append { .. })), "{plan:?}"),
-            }
-        }
-    }
+    assert_eq!(id_after((0..6).map(stale).collect()), 700_002);
+    assert!(id_after(vec![Command::skip_ids("same", 99_000_000); 1000]) < 1 << 31);
 }

@@ -82,8 +82,7 @@ impl From<Error> for Failure {
             Error::NotPermitted(_)
             | Error::TooManyVersions
             | Error::Full
-            | Error::InvalidSetting(_)
-            | Error::Level(_) => 42205,
+            | Error::InvalidSetting(_) => 42205,
             Error::Referenced(_) => 42206,
             Error::IdInUse(_) => 42207,
             Error::InvalidSubject => 42208,
@@ -103,7 +102,6 @@ impl From<Error> for Failure {
 impl From<Unavailable> for Failure {
     fn from(error: Unavailable) -> Self {
         let (status, code) = match error {
-            Unavailable::Level => (StatusCode::UNPROCESSABLE_ENTITY, 42205),
             Unavailable::Log(_) => (StatusCode::SERVICE_UNAVAILABLE, 50004),
             Unavailable::Job => (StatusCode::INTERNAL_SERVER_ERROR, 50001),
         };

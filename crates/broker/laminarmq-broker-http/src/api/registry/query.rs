@@ -9,7 +9,7 @@ use crate::api::problem::Problem;
 use axum::body::Body;
 use laminarmq_broker_node::limits::api::REGISTRY_BODY_BYTES_MAX;
 use laminarmq_schema::limits::NAME_BYTES_MAX;
-use laminarmq_schema::registry::{Annex, Deleted, Error, Features, Registration, Which};
+use laminarmq_schema::registry::{Annex, Deleted, Error, Registration, Which};
 use laminarmq_schema::{Definition, Fingerprint, Format, Reference};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -120,7 +120,6 @@ impl SchemaBody {
         self,
         subject: &str,
         query: &Query,
-        features: Features,
     ) -> Result<Registration, Error> {
         self.check_no_tags()?;
         let mut references = self.references.unwrap_or_default();
@@ -140,7 +139,6 @@ impl SchemaBody {
             id: self.id.filter(|id| *id > 0).map(i32::unsigned_abs),
             version: self.version.filter(|number| *number > 0),
             guid: self.guid,
-            features,
         })
     }
 

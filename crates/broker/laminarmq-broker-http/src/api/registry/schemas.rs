@@ -5,7 +5,7 @@ use super::query::{self, Query};
 use super::view::{Reply, SchemaView, reply};
 use crate::api::call::Call;
 use axum::body::Body;
-use laminarmq_broker_services::schemas::{change, features, may_read, resource};
+use laminarmq_broker_services::schemas::{change, may_read, resource};
 use laminarmq_broker_services::security::access::{Cluster, op};
 use laminarmq_schema::SchemaId;
 use laminarmq_schema::registry::{Deleted, Error};
@@ -145,10 +145,9 @@ struct Reservation {
 pub(super) async fn reserve(call: &Call, body: Body) -> Reply {
     call.context().permit(op::AlterConfigs, Cluster)?;
     let (Reservation { max_id }, _) = query::json(call, body).await?;
-    let features = features(call.node());
     let action = format!("reserve the ids up to {max_id}");
     change(call.context(), None, &action, move |catalog| {
-        catalog.read().plan_reservation(max_id, features)
+        catalog.read().plan_reservation(max_id)
     })
     .await?;
     reply(&json!({ "maxId": max_id }))

@@ -10,7 +10,7 @@ use super::query::{self, Query};
 use super::update::{Update, named};
 use super::view::{Reply, reply};
 use crate::api::call::Call;
-use laminarmq_broker_services::schemas::{change, features};
+use laminarmq_broker_services::schemas::change;
 use laminarmq_broker_services::security::access::{Cluster, op};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -169,11 +169,10 @@ async fn edit(
     new: impl Fn(&Registry, Option<&str>) -> Result<Settings, Error> + Send + Sync + 'static,
 ) -> Result<Settings, Failure> {
     let name = subject.map(str::to_owned);
-    let features = features(call.node());
     let applied = change(call.context(), subject, action, move |catalog| {
         let registry = catalog.read();
         let settings = new(&registry, name.as_deref())?;
-        registry.plan_settings(name.as_deref(), settings, features, catalog.bytes_max())
+        registry.plan_settings(name.as_deref(), settings, catalog.bytes_max())
     });
     let Applied::Configured { before } = applied.await? else {
         unreachable!("the outcome of a change of settings")

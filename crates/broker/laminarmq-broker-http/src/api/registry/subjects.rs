@@ -7,7 +7,7 @@ use crate::api::body::Received;
 use crate::api::call::Call;
 use crate::api::problem::Problem;
 use axum::body::Body;
-use laminarmq_broker_services::schemas::{change, features, job};
+use laminarmq_broker_services::schemas::{change, job};
 use laminarmq_broker_services::security::access::{Cluster, op};
 use laminarmq_metadata::access::Op;
 use laminarmq_schema::registry::{Against, Applied, Deleted, Deletion, Registration, Version};
@@ -35,7 +35,7 @@ async fn registration(
 ) -> Result<(Registration, Received), Failure> {
     let (body, memory) = query::json::<SchemaBody>(call, body).await?;
     call.check_login()?;
-    let request = body.into_registration(subject, query, features(call.node()))?;
+    let request = body.into_registration(subject, query)?;
     // Errors and decoded records would show what they contain.
     request
         .definition
