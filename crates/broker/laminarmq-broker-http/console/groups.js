@@ -1,6 +1,6 @@
 // Groups and open transactions.
 
-import { get, hasStatus, path, send, withQuery } from "./api.js";
+import { get, path, send, withQuery } from "./api.js";
 import {
   badge,
   bar,
@@ -26,7 +26,7 @@ import { needing, noneYet } from "./permissions.js";
 const STUCK_AFTER = { default: 300, choices: [10, 60, 300, 1800, 7200] };
 const NAMED_PARTITIONS_MAX = 3;
 const UNKNOWN_PROGRESS =
-  "A coordinator cannot tell just after its start, during an upgrade, or if too many partitions " +
+  "A coordinator cannot tell just after its start, or if too many partitions " +
   "have unread records. If this lasts, delete unused groups or raise --memory.";
 
 /** @param {Visit} visit */
@@ -97,18 +97,12 @@ export function groupsPage(visit) {
     stuck: query.get("stuck") ?? undefined,
     stuck_after: query.get("stuck_after") ?? undefined,
   };
-  /** @type {(position: Query) => Promise<GroupPage & {fallback?: string}>} */
-  const load = (position) =>
-    get(withQuery("groups", { ...position, ...view }), signal).catch(async (error) => {
-      // During an upgrade, the nodes sort only by name.
-      if (!hasStatus(error, 422)) throw error;
-      return { ...(await get(withQuery("groups", position), signal)), fallback: error.message };
-    });
+  /** @type {(position: Query) => Promise<GroupPage>} */
+  const load = (position) => get(withQuery("groups", { ...position, ...view }), signal);
   const none = view.stuck
     ? "No group is known to be stuck."
     : `${noneYet("groups")} A consumer with a group id creates one.`;
   const groups = searchable(visit, "Search groups", load, (page, search) => [
-    page.fallback && hint(`These are all groups by name. ${page.fallback}.`),
     groupTable(page, search && !view.stuck ? "No group has such a name." : none, {
       stuck_after: view.stuck_after,
     }),

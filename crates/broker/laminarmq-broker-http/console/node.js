@@ -145,7 +145,7 @@ const title = ({ name }) => SHARES[name] ?? name;
 /** @param {NodeDescription} node */
 function memory({ resources }) {
   if (!resources) {
-    return card("Memory", hint("Nodes report their memory once the upgrade is finalized."));
+    return card("Memory", hint("The node has not reported its memory."));
   }
   const others = resources.memory_shares
     .filter((share) => share.used_bytes === null)

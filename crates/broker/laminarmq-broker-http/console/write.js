@@ -26,8 +26,7 @@ export async function latestSchema(topic, part) {
   try {
     return await get(inRegistry(path`subjects/${topic}-${part}/versions/latest`));
   } catch (error) {
-    // The registry is off before its feature level.
-    if (hasStatus(error, 404, 422)) return null;
+    if (hasStatus(error, 404)) return null;
     // On a full disk, the registry cannot create its log.
     const cause = hasStatus(error, 500, 503) && (await fullDisks());
     if (cause) throw new Error(cause, { cause: error });

@@ -34,9 +34,7 @@ pub async fn run(context: Arc<NodeContext>, dir: Arc<DataDir>) {
     loop {
         ticks.tick().await;
         // It observes a jump, and nodes that have joined or left.
-        context
-            .time
-            .compare(context.cluster.nodes_with_clocks(), &[]);
+        context.time.compare(context.cluster.others(), &[]);
         unasked += CLOCK_CHECK_INTERVAL;
         if unasked >= CLOCK_ASK_WAIT_MAX || doubt(&context).is_some() {
             unasked = Duration::ZERO;
@@ -60,7 +58,7 @@ async fn save(dir: &Arc<DataDir>) {
 }
 
 async fn compare(node: &NodeContext) {
-    let others = node.cluster.nodes_with_clocks();
+    let others = Vec::from_iter(node.cluster.others());
     let unreachable = node.cluster.liveness.unreachable_nodes();
     let reachable = others.iter().filter(|other| !unreachable.contains(other));
     let claims = join_all(Vec::from_iter(reachable.map(|other| ask(node, *other)))).await;

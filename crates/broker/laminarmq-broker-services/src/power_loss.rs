@@ -2,12 +2,10 @@
 
 use crate::{NodeContext, reconciliation};
 use laminarmq_broker_node::base::env::pause;
-use laminarmq_broker_node::cluster::common_level;
 use laminarmq_broker_node::limits::{PROPOSE_WAIT_MAX, TICK};
 use laminarmq_coordinator::groups::{EndOffsets, OffsetKey};
 use laminarmq_replica::{GroupId, Term};
 use laminarmq_shard::{Input, PartitionStatus};
-use laminarmq_types::features::Feature;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,20 +61,12 @@ async fn lower_groups(node: &NodeContext) -> bool {
     // The metadata may not have a new partition yet.
     let is_complete = ends.len() == waiting.len();
     if !reconciliation::lower_groups(node, ends.values().copied().collect::<EndOffsets>()).await {
-        // Coordinators of an earlier version never confirm the request.
-        if !common_level(&node.cluster).is_ok_and(|level| !level.has(Feature::Restores)) {
-            tracing::warn!(
-                partitions = waiting.len(),
-                "partitions with flush=os take no records after a power loss, because the offsets of their groups cannot be \
-                 lowered; `laminarmq cluster health` names the nodes that `__consumer_offsets` needs"
-            );
-            return false;
-        }
         tracing::warn!(
             partitions = waiting.len(),
-            "groups may skip records of partitions with flush=os after a power loss, because nodes of an earlier version cannot \
-             lower their offsets; check them with `laminarmq group describe`"
+            "partitions with flush=os take no records after a power loss, because the offsets of their groups cannot be \
+             lowered; `laminarmq cluster health` names the nodes that `__consumer_offsets` needs"
         );
+        return false;
     }
     resume(
         node,

@@ -11,7 +11,7 @@ use bytes::{BufMut, Bytes};
 use futures_util::future::join_all;
 use laminarmq_broker_engine::coordinators::{ServiceRequest, TransactionRequest};
 use laminarmq_broker_node::cluster::peer::AnswerFuture;
-use laminarmq_broker_node::cluster::{LeaderRequest, Rpc, common_level, end_offset};
+use laminarmq_broker_node::cluster::{LeaderRequest, Rpc, end_offset};
 use laminarmq_broker_node::disk::data_dir::RestoreStep;
 use laminarmq_broker_node::limits::{
     PARTITIONS_MAX, PEER_CALL_BYTES_MAX, PROPOSE_WAIT_MAX, RECONCILE_WAIT_MAX,
@@ -22,7 +22,6 @@ use laminarmq_kafka::Uuid;
 use laminarmq_replica::GroupId;
 use laminarmq_replica::wire::{Cursor, Decode};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -96,9 +95,8 @@ pub(crate) async fn lower_groups(node: &NodeContext, ends: EndOffsets) -> bool {
 }
 
 async fn reconcile_coordinators(node: &NodeContext, topic: &str, ends: EndOffsets) {
-    // Other nodes may still be opening their partitions. Those of an earlier version never confirm the request.
-    let is_mixed = common_level(&node.cluster).is_ok_and(|it| !it.has(Feature::Restores));
-    let wait = if node.cluster.is_alone() || is_mixed {
+    // Other nodes may still be opening their partitions.
+    let wait = if node.cluster.is_alone() {
         PROPOSE_WAIT_MAX
     } else {
         RECONCILE_WAIT_MAX

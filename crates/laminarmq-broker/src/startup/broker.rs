@@ -335,7 +335,7 @@ impl Start {
     ) -> Result<(Arc<NodeContext>, Vec<SocketAddr>), StartError> {
         let cluster = workers.cluster.cluster.clone();
         // Nothing may expire by a clock that was not compared yet.
-        dir.time().compare(cluster.nodes_with_clocks(), &[]);
+        dir.time().compare(cluster.others(), &[]);
         let (engine, started) = self.start_engine(dir, cluster.clone(), &listeners).await?;
         let engine = workers.engine.insert(engine);
         let tasks = &mut workers.tasks;

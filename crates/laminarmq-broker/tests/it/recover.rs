@@ -277,18 +277,9 @@ async fn log_start_is_kept_and_terms_and_producer_ids_are_new() {
 /// The log may contain changes that add replicas on lost nodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn membership_changes_of_the_old_cluster_have_no_effect() {
-    let old = tempfile::tempdir().unwrap();
-    recover_with_a_membership_change(&old.path().join("latest")).await;
-    // Below feature level 5, the metadata does not have the index up to which they are skipped.
-    let first = old.path().join("first");
-    laminarmq_testkit::unpack_data_v1("broker", &first);
-    recover_with_a_membership_change(&first).await;
-}
-
-async fn recover_with_a_membership_change(old: &Path) {
-    let new = tempfile::tempdir().unwrap();
-    one_record(old).await;
-    let mut log = Log::open(old.join("topics/t-0")).unwrap();
+    let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    one_record(old.path()).await;
+    let mut log = Log::open(old.path().join("topics/t-0")).unwrap();
     let lost = MemberStep::Voter(ReplicaId(7));
     let change = MembershipChange::Enter(vec![lost]).encode();
     let append = Append {
@@ -301,7 +292,7 @@ async fn recover_with_a_membership_change(old: &Path) {
     poll_ready(log.append(append)).unwrap();
     poll_ready(log.close()).unwrap();
 
-    recover(&[old], new.path(), &[]);
+    recover(&[old.path()], new.path(), &[]);
     let node = alone(new.path()).await;
     assert_eq!(node.produce("t", 0, "next").await, 1);
     node.stop().await;

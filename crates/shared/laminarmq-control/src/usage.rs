@@ -18,8 +18,6 @@ pub const TIERING_LEVEL: i16 = Feature::Tiering.level().0.cast_signed();
 pub enum UsageRequest {
     /// Returns a [`NodeUsage`].
     Node,
-    /// Returns the [`Sample`]s of the last hour.
-    History,
     /// Returns the sum of the [`LogUsage`] of each topic, by its name.
     Topics {
         first: String,
@@ -34,8 +32,6 @@ pub enum UsageRequest {
         search: String,
         limit: usize,
     },
-    /// Returns the lag of a group in the last hour, by the time of the sample.
-    GroupHistory(String),
     /// Returns the [`GroupUsage`]s of the groups that read a topic, with their lag in it. From level 15.
     GroupsOfTopic(String),
     /// Returns the [`FreedSpace`] that these deletions would have on this node, by topic. It deletes nothing. From level 20.
@@ -117,16 +113,6 @@ pub struct NodeUsage {
     pub accepts_writes: bool,
     pub replicas: usize,
     pub leaders: usize,
-}
-
-/// Rates are per second, in the interval before `time_ms`.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-pub struct Sample {
-    pub time_ms: i64,
-    pub records_in: f64,
-    pub bytes_in: f64,
-    pub bytes_out: f64,
-    pub lag: u64,
 }
 
 /// Of partitions that the node leads.
@@ -249,9 +235,6 @@ pub struct StalledPartition {
     pub partition: i32,
     pub seconds: u64,
 }
-
-/// Lag by milliseconds since 1970.
-pub type LagHistory = BTreeMap<i64, u64>;
 
 /// Each variant lists the [`Point::values`] by position. Later versions may append values. Rates are per second.
 #[derive(Debug, Clone, Serialize, Deserialize)]

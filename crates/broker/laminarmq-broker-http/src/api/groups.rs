@@ -2,7 +2,6 @@
 
 use super::call::Call;
 use super::gateway::only;
-use super::history::{check_level, has_level};
 use super::nodes::briefly;
 use super::offsets::Committed;
 use super::operation::Json;
@@ -22,7 +21,6 @@ use laminarmq_kafka::messages::{
     DeleteGroupsRequest, DescribeGroupsRequest, DescribeShareGroupOffsetsRequest,
     ShareGroupDescribeRequest,
 };
-use laminarmq_types::features::Feature;
 use laminarmq_types::lag::read_position;
 use laminarmq_types::topic_names::GROUPS_TOPIC;
 use schemars::JsonSchema;
@@ -141,7 +139,6 @@ pub(super) async fn list(
         };
         return Ok(page::<Vec<GroupUsage>>(&call, request, &query, stuck_after).await);
     }
-    check_level(&call, "a list by lag or of stuck groups")?;
     let request = UsageRequest::SortedGroups(query.clone());
     Ok(page::<GroupReport>(&call, request, &query, stuck_after).await)
 }
@@ -152,12 +149,6 @@ pub(super) async fn of_topic(
     (): (),
 ) -> Result<Json<GroupPage>, Problem> {
     call.topic(&topic)?;
-    if !call.node().cluster.is_alone() && !call.node().image().level().has(Feature::ConsoleQueries)
-    {
-        return Err(Problem::invalid(
-            "this list needs a later feature level; run `laminarmq cluster finalize-upgrade`",
-        ));
-    }
     let query = GroupQuery {
         limit: LISTED_MAX + 1,
         ..GroupQuery::default()
@@ -290,15 +281,12 @@ pub(super) async fn describe(
     }: GroupInquiry,
     (): (),
 ) -> Result<Json<Group>, Problem> {
-    let has_share_groups = call.node().image().level().has(Feature::Queues);
     let group = match consumer_group(&call, name.clone()).await {
-        Err(problem) if has_share_groups && problem.status() == StatusCode::NOT_FOUND => {
-            share_group(&call, name).await
-        }
+        Err(problem) if problem.status() == StatusCode::NOT_FOUND => share_group(&call, name).await,
         described => described,
     };
     let mut group = group?;
-    if has_level(&call) && group.protocol_type != SHARE_PROTOCOL {
+    if group.protocol_type != SHARE_PROTOCOL {
         let request = Request::Usage(UsageRequest::Stalls(group.name.clone()));
         let stalls = briefly(call.control(group.coordinator, &request)).await;
         add_stalls(&mut group, stalls.ok(), stuck_after.into());

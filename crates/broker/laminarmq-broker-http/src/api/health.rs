@@ -6,17 +6,15 @@ use super::problem::Problem;
 use super::transactions;
 use laminarmq_broker_node::cluster::control::usage::{NodeUsage, UsageRequest};
 use laminarmq_broker_node::cluster::control::{DiskReport, Request};
-use laminarmq_broker_node::limits::{FOUNDING_WAIT_MAX, TICK};
+use laminarmq_broker_services::metadata;
 use laminarmq_broker_services::monitoring::health::{self, Visibility};
 use laminarmq_broker_services::security::access::{Cluster, op};
-use laminarmq_broker_services::{NodeContext, metadata};
 use laminarmq_control::health::{Findings, Kind, LONG_TRANSACTION, Observation, TransactionView};
 use laminarmq_types::time::millis;
 use laminarmq_types::topic_names::is_internal;
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::time::Duration;
-use tokio::time::timeout;
 
 #[derive(Serialize, JsonSchema)]
 pub(super) struct Health {
@@ -73,7 +71,6 @@ impl Input for Check {
 
 pub(super) async fn check(call: Call, _: NoParameters, _: Check) -> Result<Json<Health>, Problem> {
     call.context().permit(op::Describe, Cluster)?;
-    wait_for_founding(call.node()).await;
     let seen = observe(&call).await;
     let image = call.node().image();
     let found = Findings::of(&seen);
@@ -94,17 +91,6 @@ pub(super) async fn check(call: Call, _: NoParameters, _: Check) -> Result<Json<
         nodes: seen.nodes.len(),
         partitions: of_users.map(|topic| topic.topic.partitions.len()).sum(),
     }))
-}
-
-/// A new cluster knows its voters, and has all features, only a moment after its nodes are ready.
-async fn wait_for_founding(node: &NodeContext) {
-    if node.cluster.has_port {
-        let uptime =
-            TICK.saturating_mul(u32::try_from(node.cluster.liveness.ticks()).unwrap_or(u32::MAX));
-        let mut image = node.image.clone();
-        let founded = image.wait_for(|image| image.registry().is_founded());
-        let _ = timeout(FOUNDING_WAIT_MAX.saturating_sub(uptime), founded).await;
-    }
 }
 
 async fn observe(call: &Call) -> Observation {

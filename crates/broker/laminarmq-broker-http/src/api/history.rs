@@ -6,15 +6,13 @@ use super::operation::Json;
 use super::problem::Problem;
 use laminarmq_broker_node::cluster::control::Request;
 use laminarmq_broker_node::cluster::control::usage::{
-    HistoryRange, HistorySubject, LagHistory, Point, Recording, Resolution, Sample, UsageRequest,
+    HistoryRange, HistorySubject, Point, Recording, UsageRequest,
 };
 use laminarmq_broker_node::limits::api::HISTORY_DELAY;
-use laminarmq_broker_services::metadata;
 use laminarmq_broker_services::monitoring::usage::permit_history;
 use laminarmq_broker_services::monitoring::whole;
 use laminarmq_broker_services::queues::declared;
 use laminarmq_broker_services::security::access::{Group, Topic, op};
-use laminarmq_types::features::Feature;
 use laminarmq_types::time::millis;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -157,11 +155,6 @@ impl History<Sum> {
 
     async fn ask_all(call: &Call, subject: &HistorySubject, range: Range) -> Result<Self, Problem> {
         permit_history(call.context(), subject)?;
-        if !matches!(subject, HistorySubject::Node | HistorySubject::Group(_))
-            || HistoryRange::from(range).resolution() != Resolution::Fine
-        {
-            check_level(call, "this history")?;
-        }
         let asking = call.on_all_nodes(|node| ask(call, node, subject, range));
         Ok(Self::of(call, range, asking.await))
     }
@@ -184,55 +177,14 @@ impl History<Sum> {
     }
 }
 
-/// Whether all nodes know the requests of [`Feature::Histories`].
-pub(super) fn has_level(call: &Call) -> bool {
-    call.node().cluster.is_alone() || call.node().image().level().has(Feature::Histories)
-}
-
-pub(super) fn check_level(call: &Call, what: &str) -> Result<(), Problem> {
-    has_level(call).then_some(()).ok_or_else(|| {
-        Problem::invalid(format!(
-            "{what} needs a later feature level; upgrade all nodes, and run `laminarmq cluster finalize-upgrade`"
-        ))
-    })
-}
-
-/// Below the level, a node reports only its throughput and the lag of groups, for the last hour.
 async fn ask(
     call: &Call,
     node: i32,
     subject: &HistorySubject,
     range: Range,
 ) -> Result<Recording, Problem> {
-    if has_level(call) {
-        let request = UsageRequest::Recording(subject.clone(), range.into());
-        return call.control(node, &Request::Usage(request)).await;
-    }
-    let point = |time_ms, coverage, values: &[f64]| Point {
-        time_ms,
-        coverage,
-        values: values.iter().copied().map(Some).collect(),
-    };
-    let points = if let HistorySubject::Group(group) = subject {
-        let request = Request::Usage(UsageRequest::GroupHistory(group.clone()));
-        let lags = call
-            .control::<LagHistory>(node, &request)
-            .await?
-            .into_iter();
-        Vec::from_iter(lags.map(|(time_ms, lag)| point(time_ms, 1.0, &[lag as f64])))
-    } else {
-        let request = Request::Usage(UsageRequest::History);
-        let samples: Vec<Sample> = call.control(node, &request).await?;
-        let coverage = 1.0 / metadata::brokers(call.context()).len() as f64;
-        Vec::from_iter(samples.iter().map(|one| {
-            let values = [one.records_in, one.bytes_in, one.bytes_out, one.lag as f64];
-            point(one.time_ms, coverage, &values)
-        }))
-    };
-    Ok(Recording {
-        points,
-        is_left_out: false,
-    })
+    let request = UsageRequest::Recording(subject.clone(), range.into());
+    call.control(node, &Request::Usage(request)).await
 }
 
 /// Rates are per second.
@@ -283,7 +235,6 @@ pub(super) async fn of_node(
     (): (),
 ) -> Result<Json<History<NodeSample>>, Problem> {
     nodes::known(&call, node)?;
-    check_level(&call, "the history of a node")?;
     let recording = nodes::briefly(ask(&call, node, &HistorySubject::Node, range)).await;
     let history = History::of(&call, range, BTreeMap::from([(node, recording)]));
     Ok(history.respond(|sum| {

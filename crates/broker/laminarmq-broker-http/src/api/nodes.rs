@@ -1,7 +1,6 @@
 //! The nodes, their resources, replicas and clients.
 
 use super::call::Call;
-use super::history::has_level;
 use super::operation::{Json, NoParameters};
 use super::parameters::{check_position, page_size};
 use super::problem::Problem;
@@ -104,13 +103,12 @@ pub(super) async fn briefly<T>(
     response.unwrap_or_else(|_| Err(RelayError::NotServed.into()))
 }
 
-/// `None` if the node does not respond, or may not know the request.
-async fn ask_if_known<T: DeserializeOwned>(
+/// `None` if the node does not respond.
+async fn ask_briefly<T: DeserializeOwned>(
     call: &Call,
     node: i32,
     request: UsageRequest,
 ) -> Option<T> {
-    has_level(call).then_some(())?;
     briefly(call.control(node, &Request::Usage(request)))
         .await
         .ok()
@@ -120,7 +118,7 @@ async fn ask_if_known<T: DeserializeOwned>(
 pub(super) struct NodeDescription {
     #[serde(flatten)]
     node: Node,
-    /// Null if the node does not respond, and below feature level 24.
+    /// Null if the node does not respond.
     resources: Option<NodeResources>,
 }
 
@@ -170,7 +168,7 @@ pub(super) async fn describe(
     let request = Request::Usage(UsageRequest::Node);
     let (usage, resources) = tokio::join!(
         briefly(call.control::<NodeUsage>(node, &request)),
-        ask_if_known::<Resources>(&call, node, UsageRequest::Resources)
+        ask_briefly::<Resources>(&call, node, UsageRequest::Resources)
     );
     let partitions = health::partitions(call.context(), Visibility::Visible);
     Ok(Json(NodeDescription {
@@ -206,7 +204,7 @@ struct Replica {
     /// The node that leads the partition.
     leader: Option<i32>,
     is_in_sync: bool,
-    /// Null if the node does not respond, and below feature level 24.
+    /// Null if the node does not respond.
     bytes: Option<u64>,
 }
 
@@ -226,7 +224,7 @@ pub(super) async fn replicas(
         search: listing.search,
         limit: limit + 1,
     };
-    let reported = ask_if_known(&call, node, UsageRequest::Replicas(query.clone())).await;
+    let reported = ask_briefly(&call, node, UsageRequest::Replicas(query.clone())).await;
     let mut rows: Vec<ReplicaUsage> =
         reported.unwrap_or_else(|| resources::replicas(call.context(), node, &query));
     let last = rows.get(limit - 1).filter(|_| rows.len() > limit);

@@ -319,7 +319,7 @@ impl From<RelayError> for Problem {
                 ),
             ),
             RelayError::Outdated => Self::unavailable(
-                "the node for this request has a version without the HTTP API; upgrade it",
+                "the node for this request runs a version that does not know it; upgrade that node",
             ),
             RelayError::TooLarge => Self::invalid(
                 "the response is too large to pass between nodes; ask for less, or ask the leader of the partition",

@@ -3,7 +3,6 @@
 use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::IntoResponse;
-use laminarmq_types::features::Feature;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -165,9 +164,6 @@ pub(super) async fn end(
 async fn end_everywhere(call: &Call, expires_ms: i64) -> Result<(), Problem> {
     let is_ended_here = sessions::end(call.context(), expires_ms).is_ok();
     let notifying = async {
-        if !call.node().image().level().has(Feature::ConsoleQueries) {
-            return call.node().cluster.is_alone();
-        }
         let request = control::Request::EndSession { expires_ms };
         let results = call.control_all::<()>(request).await;
         results.values().all(Result::is_ok)
@@ -176,7 +172,7 @@ async fn end_everywhere(call: &Call, expires_ms: i64) -> Result<(), Problem> {
         tokio::join!(notifying, sessions::store_end(call.context(), expires_ms));
     match stored {
         Ok(()) => Ok(()),
-        // Below that level, a node rejects the sessions from before its start.
+        // Until logouts are stored, a node rejects the sessions from before its start.
         Err(_) if is_ended_here && have_all_ended && !sessions::stores_logouts(call.node()) => {
             Ok(())
         }

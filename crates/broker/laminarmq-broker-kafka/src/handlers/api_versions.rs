@@ -9,30 +9,15 @@ use laminarmq_kafka::api::api_versions_answer;
 use laminarmq_kafka::frame::encode_response_as;
 use laminarmq_kafka::messages::ApiVersionsRequest;
 use laminarmq_kafka::messages::api_versions::{FinalizedFeatureKey, SupportedFeatureKey};
-use laminarmq_kafka::{ApiKey, EncodeError, RequestHeader};
-use laminarmq_types::features::{self, Feature, FeatureLevel};
+use laminarmq_kafka::{EncodeError, RequestHeader};
+use laminarmq_types::features::{self, FeatureLevel};
 
 /// Kafka's features with their levels: the transaction protocol of KIP-890, the consumer protocol of KIP-848, and the share groups of
-/// KIP-932. Clients look for the APIs of a group protocol, so these are advertised only with their feature.
-const KAFKA_FEATURES: [(Feature, &str, i16, &[ApiKey]); 3] = [
-    (Feature::Transactions, "transaction.version", 2, &[]),
-    (Feature::ConsumerProtocol, "group.version", 1, CONSUMER_APIS),
-    (Feature::Queues, "share.version", 2, SHARE_APIS),
-];
-
-const CONSUMER_APIS: &[ApiKey] = &[
-    ApiKey::ConsumerGroupHeartbeat,
-    ApiKey::ConsumerGroupDescribe,
-];
-
-const SHARE_APIS: &[ApiKey] = &[
-    ApiKey::ShareGroupHeartbeat,
-    ApiKey::ShareGroupDescribe,
-    ApiKey::ShareFetch,
-    ApiKey::ShareAcknowledge,
-    ApiKey::DescribeShareGroupOffsets,
-    ApiKey::AlterShareGroupOffsets,
-    ApiKey::DeleteShareGroupOffsets,
+/// KIP-932.
+const KAFKA_FEATURES: [(&str, i16); 3] = [
+    ("transaction.version", 2),
+    ("group.version", 1),
+    ("share.version", 2),
 ];
 
 /// The response has a version of its own, so it is encoded here.
@@ -71,23 +56,17 @@ pub(crate) fn answer(
         min_version_level: number(FeatureLevel::FIRST),
         max_version_level: number(finalized),
     }];
-    for (feature, name, level, apis) in KAFKA_FEATURES {
-        if finalized.has(feature) {
-            response.supported_features.push(SupportedFeatureKey {
-                name: name.to_owned(),
-                min_version: 1,
-                max_version: level,
-            });
-            response.finalized_features.push(FinalizedFeatureKey {
-                name: name.to_owned(),
-                min_version_level: level,
-                max_version_level: level,
-            });
-        } else {
-            response
-                .api_keys
-                .retain(|offered| apis.iter().all(|api| api.number() != offered.api_key));
-        }
+    for (name, level) in KAFKA_FEATURES {
+        response.supported_features.push(SupportedFeatureKey {
+            name: name.to_owned(),
+            min_version: 1,
+            max_version: level,
+        });
+        response.finalized_features.push(FinalizedFeatureKey {
+            name: name.to_owned(),
+            min_version_level: level,
+            max_version_level: level,
+        });
     }
     // Levels are never lowered, so the level is also its epoch.
     response.finalized_features_epoch = finalized.0.into();

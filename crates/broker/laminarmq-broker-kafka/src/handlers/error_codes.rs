@@ -64,9 +64,7 @@ pub(super) fn produce_code(error: &ProduceError) -> ErrorCode {
         ProduceError::RequiredAcks(_) | ProduceError::TransactionAcks => {
             ErrorCode::INVALID_REQUIRED_ACKS
         }
-        ProduceError::TransactionDenied | ProduceError::TransactionsDisabled => {
-            ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-        }
+        ProduceError::TransactionDenied => ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
         ProduceError::NoRecords
         | ProduceError::TooManyHeaders(_)
         | ProduceError::Keys(_)
@@ -87,7 +85,6 @@ pub(super) fn produce_code(error: &ProduceError) -> ErrorCode {
 
 pub(super) fn share_request_code(error: &RequestError) -> ErrorCode {
     match error {
-        RequestError::Disabled => ErrorCode::UNSUPPORTED_VERSION,
         RequestError::Denied(it) => denied(it),
         RequestError::GroupId | RequestError::Invalid(_) | RequestError::TooLarge => {
             ErrorCode::INVALID_REQUEST

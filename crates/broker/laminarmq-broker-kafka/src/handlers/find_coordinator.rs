@@ -1,8 +1,5 @@
 //! FindCoordinator: returns the coordinator of a consumer group or a transactional id. The first request creates the topic
 //! `__consumer_offsets` or `__transaction_state`.
-//!
-//! Until the feature level of transactions is finalized, every node is the coordinator of all transactional ids: it reports that there
-//! are no transactions, and rejects producers that want to begin one ([`super::init_producer_id`]).
 
 use super::error_codes::denial;
 use laminarmq_broker_services::RequestContext;
@@ -77,10 +74,9 @@ async fn of_transactions(
         .iter()
         .map(|it| context.permit(op::Describe, TransactionalId(&**it)))
         .collect();
-    let is_enabled = transactions::are_enabled(context.node);
     let is_there = match permits.iter().flatten().next() {
-        Some(permit) if is_enabled => transactions::create_topic(context, *permit).await,
-        _ => Ok(()),
+        Some(permit) => transactions::create_topic(context, *permit).await,
+        None => Ok(()),
     };
     let brokers = brokers(context);
     let found = permits.into_iter().map(|permit| {
@@ -88,11 +84,7 @@ async fn of_transactions(
         is_there
             .clone()
             .map_err(|why| (ErrorCode::COORDINATOR_NOT_AVAILABLE, why))?;
-        if is_enabled {
-            broker(&brokers, transactions::coordinator(context, permit))
-        } else {
-            broker(&brokers, Some(context.node.node_id))
-        }
+        broker(&brokers, transactions::coordinator(context, permit))
     });
     found.collect()
 }

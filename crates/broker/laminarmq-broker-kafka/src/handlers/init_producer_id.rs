@@ -4,7 +4,6 @@
 use super::error_codes::{Fencing, change_code, denied, transaction_code};
 use super::transactions;
 use laminarmq_broker_services::security::access::{Cluster, op};
-use laminarmq_broker_services::transactions::are_enabled;
 use laminarmq_broker_services::{RequestContext, producers};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::{InitProducerIdRequest, InitProducerIdResponse};
@@ -54,9 +53,6 @@ async fn transactional(
     version: i16,
 ) -> Result<Producer, ErrorCode> {
     let transactional = transactions::permit(context, id, Protocol::Classic)?;
-    if !are_enabled(context.node) {
-        return Err(transactions::DISABLED);
-    }
     let current = match (request.producer_id, request.producer_epoch) {
         (-1, -1) => None,
         (id @ 0.., epoch @ 0..) => Some(Producer { id, epoch }),

@@ -30,7 +30,6 @@ use laminarmq_metadata::Image;
 use laminarmq_replica::queues::RemovalCause;
 use laminarmq_shard::{Appended, Duplicate};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use std::time::Duration;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
@@ -99,9 +98,6 @@ pub(super) async fn start(
             let wait = match &transactional {
                 None => Wait::of(request.acks),
                 Some(None) => Err(ProduceError::TransactionDenied),
-                Some(_) if !image.level().has(Feature::Transactions) => {
-                    Err(ProduceError::TransactionsDisabled)
-                }
                 Some(_) if request.acks != -1 => Err(ProduceError::TransactionAcks),
                 Some(Some(it)) => Ok(Wait::Transaction(it)),
             };

@@ -1,12 +1,7 @@
 //! Addresses for Kafka clients of the nodes' listeners, by the name of the listener.
 //!
 //! Each node sends its own to every other node once after its start, and receives theirs in the response. They do not change while
-//! a node runs. The first version does not know this request: its clients and those of the others receive the addresses that
-//! the nodes registered in the metadata group.
-//!
-//! ```text
-//! u8 count, count x { u8 length, name, u16 length, host, u16 port }
-//! ```
+//! a node runs.
 
 use crate::config::HostPort;
 use crate::limits::{HOST_BYTES_MAX, LISTENER_NAME_BYTES_MAX, LISTENERS_MAX};
@@ -41,7 +36,7 @@ impl ClientAddresses {
         nodes.get(&node)?.get(listener).cloned()
     }
 
-    /// Handles the addresses of another node. Invalid input is ignored, and so is the empty response of the first version.
+    /// Handles the addresses of another node. Invalid input is ignored.
     pub(super) fn learn(&self, node: NodeId, bytes: &[u8]) {
         let Some(addresses) = decode(bytes) else {
             return;

@@ -6,7 +6,6 @@ use crate::limits::{END_OFFSETS_GROUPS_MAX, PEER_CALL_BYTES_MAX};
 use bytes::Bytes;
 use laminarmq_replica::{GroupId, Offset};
 use laminarmq_shard::PartitionStatus;
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::task::JoinSet;
@@ -63,8 +62,7 @@ fn read_response(bytes: &[u8], requested: &BTreeSet<GroupId>) -> Vec<(GroupId, O
 }
 
 impl Cluster {
-    /// Returns an offset of each of the groups that other nodes lead. A group is left out if its leader is unknown, does not respond, or
-    /// runs an earlier version.
+    /// Returns an offset of each of the groups that other nodes lead. A group is left out if its leader is unknown or does not respond.
     pub async fn offsets(
         &self,
         bound: LogBound,
@@ -79,11 +77,11 @@ impl Cluster {
                 }
             }
         }
-        let (rpc, feature) = match bound {
-            LogBound::Start => (Rpc::StartOffsets, Feature::Detours),
-            LogBound::End => (Rpc::EndOffsets, Feature::ClusterQueries),
+        let rpc = match bound {
+            LogBound::Start => Rpc::StartOffsets,
+            LogBound::End => Rpc::EndOffsets,
         };
-        by_leader.retain(|leader, _| self.supports(*leader, feature));
+        by_leader.retain(|leader, _| self.peers.is_connected(*leader));
         let mut calls = JoinSet::new();
         for (leader, groups) in by_leader {
             let cluster = self.clone();

@@ -211,7 +211,7 @@ impl Enrollment {
     /// A node that was down for long may know the key of no present node. It then believes one that knows its pass.
     async fn search_keys(&self) {
         let Cluster { trust, peers, .. } = &self.cluster;
-        let is_missing = |node| peers.feature_level(node).is_none();
+        let is_missing = |node| !peers.is_connected(node);
         let is_isolated = self.cluster.others().len() > 0 && self.cluster.others().all(is_missing);
         if !is_isolated || trust.own_passes().next().is_none() {
             return;

@@ -4,8 +4,8 @@
 //! Forward   u32 length, the name of the listener; u32 length, the client as text; the request without its length
 //!           response  the response with its length; empty if the receiver does not serve the request
 //! client    ADDRESS                            from a node without logins
-//!           ADDRESS off|log|enforce PRINCIPAL  from a node with logins (level 7; earlier versions do not serve it)
-//! PRINCIPAL "anonymous", "user:" NAME, "operator:" NODE, or from level 11 "broker"
+//!           ADDRESS off|log|enforce PRINCIPAL  from a node with logins
+//! PRINCIPAL "anonymous", "user:" NAME, "operator:" NODE, or "broker"
 //! ```
 
 use super::peer::AnswerFuture;

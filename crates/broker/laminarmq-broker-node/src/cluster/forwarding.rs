@@ -4,7 +4,6 @@ use super::peer::RequestKind;
 use super::{Cluster, Forwarded, Rpc};
 use crate::limits::{FORWARD_WAIT_MAX, TICK};
 use bytes::Bytes;
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use std::pin::pin;
 use tokio::time::timeout;
@@ -15,8 +14,7 @@ impl Cluster {
         // The leader of the metadata comes first, so that a client sees its own changes.
         let leader = self.leaders.node(METADATA_GROUP);
         let mut nodes = leader.into_iter().chain(self.others());
-        let knows_form = |node| request.login.is_none() || self.supports(node, Feature::Security);
-        let node = nodes.find(|node| self.can_serve(*node) && knows_form(*node))?;
+        let node = nodes.find(|node| self.can_serve(*node))?;
         let kind = RequestKind(Rpc::Forward as u8);
         let bytes = request.encode()?;
         let mut call = pin!(self.peers.call(node, kind, bytes, FORWARD_WAIT_MAX));
@@ -31,7 +29,7 @@ impl Cluster {
 
     fn can_serve(&self, node: NodeId) -> bool {
         node != self.me
-            && self.supports(node, Feature::Repair)
+            && self.peers.is_connected(node)
             && !self.slow_disks.is_hung(node)
             && !self.liveness.unreachable_nodes().contains(&node)
     }

@@ -30,12 +30,6 @@ impl OfflineGroups {
         self.elsewhere.union(&self.lost).count()
     }
 
-    /// The form for a node that does not know lost partitions.
-    pub(super) fn in_one_list(mut self) -> Self {
-        self.elsewhere.append(&mut self.lost);
-        self
-    }
-
     pub(super) fn encode(&self) -> Bytes {
         let mut bytes = Vec::new();
         let lost = Some(&self.lost).filter(|lost| !lost.is_empty());

@@ -5,7 +5,6 @@ use super::relay_parts::{self, PART_BYTES_MAX};
 use super::{Cluster, Forwarded, Rpc};
 use crate::limits::TICK;
 use bytes::Bytes;
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;
 use std::hash::{BuildHasher, RandomState};
 use std::pin::pin;
@@ -36,14 +35,11 @@ impl Cluster {
     ) -> Result<Bytes, RelayError> {
         let next = self.detours.via(node).unwrap_or(node);
         let is_unreachable = || self.liveness.unreachable_nodes().contains(&next);
-        if self.peers.feature_level(next).is_none() || is_unreachable() {
+        if !self.peers.is_connected(next) || is_unreachable() {
             return Err(RelayError::NotServed);
         }
-        if !self.supports(next, Feature::Relay) {
-            return Err(RelayError::Outdated);
-        }
         let bytes = request.encode().ok_or(RelayError::NotServed)?;
-        if bytes.len() <= PART_BYTES_MAX || !self.supports(next, Feature::JobControl) {
+        if bytes.len() <= PART_BYTES_MAX {
             return self
                 .relay_call(node, Rpc::Relay, bytes, wait, is_unreachable)
                 .await;

@@ -36,7 +36,6 @@ use bytes::Bytes;
 use laminarmq_replica::wire::{Cursor, Decode, Short};
 use laminarmq_replica::{GroupId, LogIndex, Term};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::{Feature, FeatureLevel};
 use laminarmq_types::ids::NodeId;
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
@@ -163,18 +162,6 @@ impl RpcError {
 }
 
 impl Cluster {
-    /// Whether a node is connected and knows the requests of a feature. An earlier version would log a warning.
-    pub(super) fn supports(&self, node: NodeId, feature: Feature) -> bool {
-        let level = self.peers.feature_level(node);
-        level.is_some_and(|level| FeatureLevel(level).has(feature))
-    }
-
-    /// The other nodes, without those of the first version, which do not tell their time.
-    pub fn nodes_with_clocks(&self) -> Vec<NodeId> {
-        let tells = |node: &NodeId| self.peers.feature_level(*node) != Some(FeatureLevel::FIRST.0);
-        self.others().filter(tells).collect()
-    }
-
     /// As [`Self::call`], for a request that is repeated after a failure. It stops waiting once the node is unreachable, so that
     /// the next request is not delayed.
     pub(super) async fn call_while_reachable(

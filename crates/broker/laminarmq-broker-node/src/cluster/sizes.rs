@@ -28,7 +28,7 @@ impl ReplicaSizes {
     }
 }
 
-/// In a response, it stands for the free space. No partition has this id, so earlier versions ignore the entry.
+/// In a response, it stands for the free space. No partition has this id.
 const SPARE: GroupId = GroupId(u64::MAX);
 
 const SIZE_BYTES: usize = 16;

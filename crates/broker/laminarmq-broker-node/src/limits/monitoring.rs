@@ -33,9 +33,6 @@ const _: () = assert!(
         <= super::CONTROL_RESPONSE_BYTES_MAX as usize
 );
 
-/// For this long after the start of a node, a check of the health waits until a new cluster has registered its nodes.
-pub const FOUNDING_WAIT_MAX: Duration = Duration::from_secs(10);
-
 /// Maximum number of replicas without a leader that the report of a node names.
 pub const LEADERLESS_REPORTED_MAX: usize = 1000;
 

@@ -89,14 +89,9 @@ fn backup_of(node: &NodeContext) -> Result<&Backup, ControlError> {
 }
 
 pub(crate) fn agent(node: &NodeContext) -> Result<Arc<Agent>, ControlError> {
-    // No refusal, because a new cluster gets its level a moment after its start.
-    backup_of(node)?.agent().ok_or_else(|| {
-        ControlError::unavailable(if node.image().level().has(Feature::Backups) {
-            "the node is starting or stopping"
-        } else {
-            "the upgrade of the cluster is not finalized; run `laminarmq cluster finalize-upgrade`"
-        })
-    })
+    backup_of(node)?
+        .agent()
+        .ok_or_else(|| ControlError::unavailable("the node is starting or stopping"))
 }
 
 async fn demand_point(
@@ -119,7 +114,7 @@ async fn await_point(
         Progress::Running => return Ok(PointProgress::Running),
         Progress::Unknown => return Ok(PointProgress::Forgotten),
         Progress::Ended(Err(error)) => {
-            // It has no subject of its own, and that of an earlier version may name a topic.
+            // The error has no subject of its own, and may name a topic.
             let status = Status {
                 error: Some(error),
                 ..agent.status()

@@ -58,7 +58,7 @@ impl Backup {
         })))
     }
 
-    /// `None` while the node starts or stops, and until the cluster has the feature level.
+    /// `None` while the node starts or stops.
     pub(crate) fn agent(&self) -> Option<Arc<Agent>> {
         self.agent.get()?.upgrade()
     }

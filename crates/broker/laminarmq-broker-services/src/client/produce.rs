@@ -10,7 +10,7 @@ use laminarmq_kafka::messages::{ProduceRequest, ProduceResponse};
 use laminarmq_kafka::{ErrorCode, Uuid};
 use std::time::Duration;
 
-/// The first version with topic ids, so that no batch reaches a new topic of the same name. Each release that relays requests has it.
+/// The first version with topic ids, so that no batch reaches a new topic of the same name.
 pub const VERSION: i16 = 13;
 
 /// A queue does not take the jobs of this client for duplicates: they have the ids of the jobs that have failed.

@@ -28,7 +28,6 @@ use laminarmq_replica::compaction::{Backlog, CompactionPolicy, ResumePoint, Tomb
 use laminarmq_replica::{GroupId, LogIndex, Offset};
 use laminarmq_shard::{CompactableSegments, Input, Scarcity};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use pace::Pace;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -112,8 +111,7 @@ impl Compactor {
         let image = self.context.image();
         let mut known = std::mem::take(&mut self.tombstones);
         for topic in image.topics() {
-            // A default from the start of the node may ask for it before the other nodes can read the result.
-            if !is_compacted_now(&topic.settings) || !image.level().has(Feature::Compaction) {
+            if !is_compacted_now(&topic.settings) {
                 continue;
             }
             let policy = policy(&topic.settings);
@@ -125,9 +123,7 @@ impl Compactor {
                 let infos = compactable.segments.iter().map(|segment| segment.info());
                 let backlog = Backlog::of(infos, &policy, now_ms);
                 uncompacted_bytes += backlog.uncompacted_bytes;
-                if image.level().has(Feature::SparseSegments)
-                    && let Some(route) = self.context.router.route(group)
-                {
+                if let Some(route) = self.context.router.route(group) {
                     // If the shard has stopped, so does the compaction.
                     let _ = self
                         .context

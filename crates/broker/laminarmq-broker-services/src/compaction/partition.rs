@@ -16,7 +16,7 @@ use laminarmq_replica::{FetchError, LogIndex};
 use laminarmq_shard::Input;
 use laminarmq_shard::space::CopyRoom;
 use laminarmq_types::ShardError;
-use laminarmq_types::features::{Feature, FeatureLevel};
+use laminarmq_types::features::Feature;
 use laminarmq_types::time::millis;
 use std::fs::File;
 use std::io;
@@ -40,10 +40,10 @@ pub(super) enum CompactError {
 }
 
 /// The size up to which segments are merged; 0 if they are not.
-fn merged_bytes_max(settings: &TopicSettings, level: FeatureLevel) -> u64 {
+fn merged_bytes_max(settings: &TopicSettings) -> u64 {
     // A segment expires with its newest record, so one that keeps absorbing others would never expire.
     let expires = settings.retention_in_effect().age_ms.is_some();
-    if expires || !level.has(Feature::MergedSegments) {
+    if expires {
         return 0;
     }
     settings.segment_bytes.min(MERGED_SEGMENT_BYTES_MAX)
@@ -110,7 +110,7 @@ impl Compactor {
         let mut after = 0;
         let mut removed = 0;
         let segments = segments.into_iter().take(pass.segments());
-        for segment in merge_small(segments, merged_bytes_max(settings, image.level())) {
+        for segment in merge_small(segments, merged_bytes_max(settings)) {
             let base = segment.info().base_index;
             let old_bytes = segment.info().store_bytes;
             before += old_bytes;

@@ -7,15 +7,13 @@ use laminarmq::RewriteError;
 use laminarmq_replica::compaction::PassError;
 use laminarmq_replica::{EntryKind, Offset};
 use laminarmq_shard::Scarcity;
-use laminarmq_types::features::Feature;
 use laminarmq_types::topic_names::is_internal;
 
 impl Compactor {
     /// Keeps room for a copy, and makes those that are due.
     pub(super) async fn reclaim(&mut self, check: Check, pace: &mut Pace) {
         let scarcity = Scarcity::of(&*self.context.disk.space);
-        let has_level = self.context.image().level().has(Feature::SparseSegments);
-        if !has_level || (check == Check::Urgent && scarcity == Scarcity::Plenty) {
+        if check == Check::Urgent && scarcity == Scarcity::Plenty {
             return;
         }
         let trimmed = self.trimmed_partitions();

@@ -10,7 +10,6 @@ use laminarmq_coordinator::groups::{EndOffsets, OffsetKey};
 use laminarmq_metadata::{Image, Topic};
 use laminarmq_replica::{GroupId, PointRef};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use laminarmq_types::topic_names::{METADATA_TOPIC, is_internal};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -62,9 +61,6 @@ pub(crate) async fn discard_partitions(
     loss: Option<Loss>,
 ) -> Result<(), ControlError> {
     let image = context.node.image();
-    if !image.level().has(Feature::LostPartitions) {
-        return Err(ControlError::refused(super::NOT_FINALIZED));
-    }
     let logs = super::logs::all_logs(&image).into_iter();
     let chosen = logs.filter(|(name, number, _)| *name == topic && partitions.contains(number));
     let groups = BTreeSet::from_iter(chosen.map(|(_, _, group)| group));

@@ -23,15 +23,11 @@ use laminarmq_metadata::cluster::DiskState;
 use laminarmq_replica::{Damage, DiscardError, GroupId};
 use laminarmq_shard::Input;
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use laminarmq_types::topic_names::is_internal;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout, timeout_at};
-
-const NOT_FINALIZED: &str =
-    "the upgrade of the cluster is not finalized; run `laminarmq cluster finalize-upgrade`";
 
 /// Describes what is wrong on this node. It waits only briefly for shards and coordinators, which may be blocked.
 pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster>) -> DiskReport {
@@ -133,9 +129,6 @@ pub(crate) async fn discard(
     let topic = permit.name();
     if is_internal(topic) {
         return Err(ControlError::refused(DiscardError::NotRecords));
-    }
-    if !image.level().has(Feature::Repair) {
-        return Err(ControlError::refused(NOT_FINALIZED));
     }
     let found = image.partition(topic, partition);
     let found = found.ok_or_else(|| ControlError::refused("there is no such partition"))?;

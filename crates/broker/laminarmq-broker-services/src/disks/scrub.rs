@@ -18,7 +18,6 @@ use laminarmq_broker_node::limits::{
 };
 use laminarmq_replica::GroupId;
 use laminarmq_shard::Input;
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::METADATA_GROUP;
 use laminarmq_types::topic_names::METADATA_TOPIC;
 use std::collections::BTreeMap;
@@ -156,9 +155,6 @@ impl Scrubber<'_> {
     }
 
     async fn save(&mut self) {
-        if !self.context.image().level().has(Feature::Repair) {
-            return;
-        }
         let root = self.context.config.data_dir.clone();
         let progress = self.progress;
         if let Some(Err(error)) = blocking(move || progress.write(&root)).await {

@@ -9,7 +9,6 @@ use laminarmq_broker_node::limits::{BALANCE_INTERVAL, MOVES_PER_COMMAND_MAX};
 use laminarmq_metadata::Command;
 use laminarmq_metadata::balance::{BalanceSettings, Balancer};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::METADATA_GROUP;
 use laminarmq_types::moves::MoveCommand;
 use laminarmq_types::registry::{NodeCommand, NodeProfile};
@@ -79,7 +78,7 @@ pub async fn run(node: Arc<NodeContext>) {
             .is_some_and(|it| it.watch.status().leads);
         if let Some(command) = describe(context) {
             propose(context, command).await;
-        } else if !leads || !image.level().has(Feature::Membership) {
+        } else if !leads {
             balancer = Balancer::new(settings);
         } else if !image.registry().is_founded() {
             propose(

@@ -40,7 +40,7 @@ fn founded_cluster(context: RequestContext<'_>) -> Handled<&Cluster> {
     }
     if !context.node.image().registry().is_founded() {
         return Err(ControlError::unavailable(
-            "the cluster is starting, or its upgrade is not finalized; after an upgrade, run `laminarmq cluster finalize-upgrade`",
+            "the cluster is starting; try again",
         ));
     }
     Ok(cluster)

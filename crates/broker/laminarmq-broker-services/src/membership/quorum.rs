@@ -6,7 +6,6 @@ use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::cluster::Quorum;
 use laminarmq_broker_node::limits::{QUORUM_WAIT_MAX, TICK};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::{Feature, FeatureLevel};
 use laminarmq_types::ids::METADATA_GROUP;
 use tokio::time::timeout;
 
@@ -30,12 +29,10 @@ async fn from_leader(context: RequestContext<'_>) -> Option<Quorum> {
     loop {
         let own = Quorum::of(&context.node.describe_replica(METADATA_GROUP).await.ok()?);
         if let Some(leader) = own.leader {
-            // A leader of an earlier version cannot be asked.
-            let level = cluster.peers.feature_level(leader).map(FeatureLevel);
-            if leader == cluster.me || level.is_some_and(|it| !it.has(Feature::ClusterQueries)) {
+            if leader == cluster.me {
                 return Some(own);
             }
-            if level.is_some()
+            if cluster.peers.is_connected(leader)
                 && let Some(quorum) = cluster.quorum_of(leader).await
             {
                 return Some(quorum);

@@ -1,6 +1,5 @@
 //! Stores the commits of transactions that the source of a planned promotion has made.
 
-use super::checks::check_standby_level;
 use super::steps::check_count;
 use crate::NodeContext;
 use crate::security::access::{Cluster, Permit, op};
@@ -22,7 +21,6 @@ pub(super) async fn store(
     _: Permit<op::Alter, Cluster>,
     json: &[u8],
 ) -> Result<Vec<Result<(), ControlError>>, ControlError> {
-    check_standby_level(node)?;
     if json.len() > ATTACHMENT_BYTES_MAX {
         return Err(ControlError::refused(
             "the list of transactions is too large",

@@ -20,7 +20,6 @@ use laminarmq_control::messages::ControlError;
 use laminarmq_control::mirrors::{MirrorRequest, MirrorView};
 use laminarmq_metadata::{Command, TopicImage};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use laminarmq_types::mirrors::{MIRROR_SOURCE, MirrorSource};
 use serde_json::{Value, json};
 
@@ -87,11 +86,6 @@ async fn set_source(
     topic: &TopicImage,
     source: &MirrorSource,
 ) -> Result<MirrorView, ControlError> {
-    if !node.image().level().has(Feature::Mirrors) {
-        return Err(ControlError::refused(
-            "mirrors need a finalized upgrade; run `laminarmq cluster finalize-upgrade`",
-        ));
-    }
     if topic.settings.restore.is_some() {
         return Err(ControlError::refused(ShardError::RestoreInProgress));
     }

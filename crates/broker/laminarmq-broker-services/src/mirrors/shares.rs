@@ -1,6 +1,6 @@
 //! Reads and writes the state of the share groups in the partitions that this node leads.
 
-use super::checks::{check_standby_level, find};
+use super::checks::find;
 use super::steps::in_time;
 use crate::RequestContext;
 use crate::partitions::PartitionService;
@@ -149,7 +149,6 @@ pub(super) async fn write(
     term: u32,
     json: &[u8],
 ) -> Result<u64, ControlError> {
-    check_standby_level(context.node)?;
     if find(&context.node.image(), partition.topic_id)?
         .settings
         .mirror

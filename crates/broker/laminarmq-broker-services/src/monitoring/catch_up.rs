@@ -16,7 +16,6 @@ use laminarmq_broker_node::limits::{CATCH_UP_CHECK_INTERVAL, CATCH_UP_ELECTION_C
 use laminarmq_metadata::TopicPartition;
 use laminarmq_replica::{GroupId, Offset, Term};
 use laminarmq_shard::PartitionStatus;
-use laminarmq_types::features::{Feature, FeatureLevel};
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -73,13 +72,13 @@ struct Progress {
 }
 
 impl Progress {
-    /// Whether the replica has the records that its leader had. A leader of an earlier version reports no offsets.
-    fn has_records(&self, status: &PartitionStatus, leader_reports: bool) -> bool {
+    /// Whether the replica has the records that its leader had.
+    fn has_records(&self, status: &PartitionStatus) -> bool {
         let is_reached = |(term, end)| term == status.epoch && end_offset(status) >= Some(end);
         match status.leader {
             _ if status.in_doubt => false,
             _ if status.leads => status.high_watermark.is_some(),
-            Some(_) => !leader_reports || self.target.is_some_and(is_reached),
+            Some(_) => self.target.is_some_and(is_reached),
             None => false,
         }
     }
@@ -161,10 +160,7 @@ impl Checks<'_> {
         let Some(status) = self.status(group) else {
             return false;
         };
-        let leader = status.leader.and_then(NodeId::of);
-        let level = leader.and_then(|it| self.cluster.peers.feature_level(it));
-        let reports = level.is_none_or(|it| FeatureLevel(it).has(Feature::ClusterQueries));
-        self.progress(group).has_records(&status, reports)
+        self.progress(group).has_records(&status)
     }
 
     /// Whether the group counts on a vote of this node. So it does while a new replica here replaces a lost one.
@@ -212,15 +208,14 @@ mod tests {
             ..PartitionStatus::default()
         };
         let mut progress = Progress::default();
-        assert!(!progress.has_records(&follower(3, 10), true), "no target");
-        assert!(progress.has_records(&follower(3, 10), false));
+        assert!(!progress.has_records(&follower(3, 10)), "no target");
         progress.target = Some((Term(3), Offset(10)));
-        assert!(!progress.has_records(&follower(3, 9), true));
-        assert!(progress.has_records(&follower(3, 10), true));
-        assert!(!progress.has_records(&follower(4, 10), true), "a new term");
+        assert!(!progress.has_records(&follower(3, 9)));
+        assert!(progress.has_records(&follower(3, 10)));
+        assert!(!progress.has_records(&follower(4, 10)), "a new term");
         let [mut in_doubt, mut without_leader] = [follower(3, 10); 2];
         (in_doubt.in_doubt, without_leader.leader) = (true, None);
-        assert!(!progress.has_records(&in_doubt, false));
-        assert!(!progress.has_records(&without_leader, false));
+        assert!(!progress.has_records(&in_doubt));
+        assert!(!progress.has_records(&without_leader));
     }
 }

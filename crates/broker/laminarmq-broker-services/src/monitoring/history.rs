@@ -6,7 +6,7 @@ use super::state::{History, Recorded};
 use crate::{NodeContext, RequestContext, groups};
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::cluster::control::usage::{
-    GroupStalls, HistoryRange, HistorySubject, LagHistory, Point, Recording, Resolution, Sample,
+    GroupStalls, HistoryRange, HistorySubject, Point, Recording, Resolution,
 };
 use laminarmq_broker_node::limits::GROUP_METRICS_WAIT_MAX;
 use laminarmq_broker_node::limits::api::{
@@ -120,30 +120,6 @@ impl History {
             HistorySubject::Queue(name) => recording(&recorded.queues, id(name).as_ref(), period),
             HistorySubject::Group(name) => recording(&recorded.groups, Some(name), period),
         }
-    }
-
-    /// For nodes below feature level 24.
-    pub(super) fn samples(&self, now_ms: i64) -> Vec<Sample> {
-        let rows = self.lock().node.rows(HistoryRange::Hour, now_ms);
-        let rate = |value: f32| f64::from(value.max(0.0));
-        let sample =
-            |(time_ms, [_, records_in, bytes_in, bytes_out, lag, ..]): (_, Row<8>)| Sample {
-                time_ms,
-                records_in: rate(records_in),
-                bytes_in: rate(bytes_in),
-                bytes_out: rate(bytes_out),
-                lag: whole(lag.into()),
-            };
-        rows.into_iter().map(sample).collect()
-    }
-
-    /// For nodes below feature level 24.
-    pub(super) fn lag_of(&self, group: &str, now_ms: i64) -> LagHistory {
-        let recorded = self.lock();
-        let series = recorded.groups.get(group).into_iter();
-        let rows = series.flat_map(|series| series.rows(HistoryRange::Hour, now_ms));
-        rows.map(|(time_ms, [lag])| (time_ms, whole(lag.into())))
-            .collect()
     }
 
     pub(super) fn records_per_second(&self, partition: GroupId) -> f64 {

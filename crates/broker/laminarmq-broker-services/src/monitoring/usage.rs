@@ -28,11 +28,9 @@ pub(crate) async fn handle(
 ) -> Result<Value, ControlError> {
     let node = context.node;
     let history = &context.node.monitoring.history;
-    let now_ms = node.env.now_ms();
     let may_describe_node = || context.permit(op::Describe, Cluster);
     Ok(match request {
         UsageRequest::Node => json!(may_describe_node().map(|_| of_node(node))?),
-        UsageRequest::History => json!(may_describe_node().map(|_| history.samples(now_ms))?),
         UsageRequest::Resources => json!(may_describe_node().map(|_| resources::of_node(node))?),
         UsageRequest::Replicas(query) => {
             may_describe_node()?;
@@ -88,10 +86,6 @@ pub(crate) async fn handle(
             may_describe_node()?;
             let positions = readers::of_node(node).await;
             json!(positions.map_err(ControlError::unavailable)?)
-        }
-        UsageRequest::GroupHistory(group) => {
-            context.permit(op::Describe, Group(&group))?;
-            json!(history.lag_of(&group, now_ms))
         }
     })
 }

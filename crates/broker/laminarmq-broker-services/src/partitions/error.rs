@@ -25,8 +25,6 @@ pub enum ProduceError {
     RequiredAcks(i16),
     #[error("the user lacks the right Write on the transactional id; see `laminarmq acl explain`")]
     TransactionDenied,
-    #[error("transactions need a later feature level; see `laminarmq cluster finalize-upgrade`")]
-    TransactionsDisabled,
     #[error("a batch of a transaction needs acks=all")]
     TransactionAcks,
     #[error("the request has no records for the partition")]

@@ -14,7 +14,6 @@ use laminarmq_metadata::TopicImage;
 use laminarmq_metadata::topics::TopicSettings;
 use laminarmq_metadata::topics::settings::QueueSettings;
 use laminarmq_replica::queues::{BatchIds, IDS_MAX, IdHash};
-use laminarmq_types::features::Feature;
 use laminarmq_types::queues::ids::{self, ID_BATCH_BYTES_MAX, InvalidId};
 use laminarmq_types::queues::limits::REASON_BYTES_MAX;
 use laminarmq_types::queues::{Order, delay};
@@ -71,23 +70,17 @@ impl PartitionService<'_> {
         let node = self.context;
         let settings = topic.settings.queue;
         let attributes = BatchHeader::parse(&batch)?.attributes;
-        let has_job_control = self.image.level().has(Feature::JobControl);
         let scan = Scan {
             settings,
             max_message_bytes: topic.settings.max_message_bytes as usize,
             now_ms: node.time.for_queues().wall_ms,
             arrival: self.arrival(settings),
-            against_ids: if has_job_control {
-                attributes
-                    .is_transactional()
-                    .then_some(InvalidId::InTransaction)
-            } else {
-                Some(InvalidId::Disabled)
-            },
+            against_ids: attributes
+                .is_transactional()
+                .then_some(InvalidId::InTransaction),
             ids: Vec::new(),
             record_bytes: 0,
-            placement: Placement::new(partition, topic.topic.partitions.len())
-                .filter(|_| has_job_control),
+            placement: Placement::new(partition, topic.topic.partitions.len()),
         };
         let scan = if attributes.codec() == Ok(Compression::None) {
             scan.run(&batch, &limits)?

@@ -13,7 +13,6 @@ use laminarmq_metadata::topics::{
     Resource, TopicDefaults, TopicSettings, collect_pairs, default_dead_letter_topic,
 };
 use laminarmq_metadata::{Image, NewTopic, SettingsChange};
-use laminarmq_types::features::Feature;
 use laminarmq_types::topic_names::GROUPS_TOPIC;
 use std::collections::BTreeMap;
 
@@ -101,7 +100,7 @@ pub(crate) async fn check_group(
         .authorizer
         .enforcement_for(&context.caller.principal)
         == Enforcement::Off;
-    if has_all_rights || !image.level().has(Feature::Queues) {
+    if has_all_rights {
         return Ok(());
     }
     let before = image.configs_of(&Resource::Group(group.to_owned()));

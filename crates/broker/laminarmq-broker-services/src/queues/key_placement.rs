@@ -10,7 +10,6 @@ use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_node::limits::PROPOSE_WAIT_MAX;
 use laminarmq_metadata::{Command, TopicImage};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use laminarmq_types::queues::Order;
 use laminarmq_types::queues::partitioning::{Knowledge, Partitioning, QUEUE_PARTITIONER_LEARNED};
 use tokio::time::timeout;
@@ -77,9 +76,8 @@ impl<'a> PartitionService<'a> {
 
 /// Lets a queue learn from its stored jobs before our own senders select partitions. After a failure, their first batch does that.
 pub async fn learn_partitioner(node: &NodeContext, queue: &TopicImage) {
-    let may_learn = queue.topic.partitions.len() > 1
-        && queue.settings.queue.partitioning == Partitioning::Auto
-        && node.image().level().has(Feature::JobControl);
+    let may_learn =
+        queue.topic.partitions.len() > 1 && queue.settings.queue.partitioning == Partitioning::Auto;
     if may_learn
         && let Some(knowledge) = Box::pin(learn_from_stored_jobs(node, queue, OWN_SENDER)).await
     {

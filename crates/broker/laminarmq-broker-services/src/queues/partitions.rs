@@ -12,7 +12,6 @@ use laminarmq_replica::{FetchPlan, GroupId, Payload, Piece};
 use laminarmq_shard::queues::{Answer, QueueRequest, Request};
 use laminarmq_shard::{Input, QueueInput};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use laminarmq_types::topic_names::is_internal;
 use std::sync::Arc;
 
@@ -73,9 +72,6 @@ impl PartitionService<'_> {
     fn shared(self, topic: &str, partition: i32) -> Result<GroupId, ShardError> {
         if is_internal(topic) {
             return Err(ShardError::InternalTopic);
-        }
-        if !self.image.level().has(Feature::Queues) {
-            return Err(ShardError::NotAvailable);
         }
         self.guard_restoring(topic)?;
         self.group(topic, partition)

@@ -25,7 +25,6 @@ use laminarmq_metadata::{
 };
 use laminarmq_security::tls::Authority;
 use laminarmq_types::access::Principal;
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -285,9 +284,6 @@ pub(crate) async fn add(node: &NodeContext, number: u32) -> Handled<()> {
 
 /// A conflict is no error: the callers look at the state afterwards.
 async fn commit(node: &NodeContext, command: AuthorityCommand) -> Handled<()> {
-    if !node.image().level().has(Feature::Security) {
-        return Err(ControlError::refused(SecurityRejection::Level));
-    }
     let command = Command::Security(SecurityCommand::Authorities(command));
     match node.controller.propose(command).await {
         Ok(Applied::Security(Ok(()) | Err(SecurityRejection::Conflict(_)))) => Ok(()),

@@ -8,7 +8,6 @@ use laminarmq_metadata::{
     SecurityRejection,
 };
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -40,9 +39,6 @@ pub async fn alter(
 ) -> Result<(), QuotaError> {
     let image = context.node.image();
     let command = QuotaCommand::Alter(changes);
-    if !image.level().has(Feature::Security) {
-        return Err(SecurityRejection::Level.into());
-    }
     if intent == Intent::Validate {
         return Ok(Quotas::clone(&image.security().quotas).apply(command)?);
     }

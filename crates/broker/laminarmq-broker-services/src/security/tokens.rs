@@ -10,11 +10,9 @@ use laminarmq_broker_node::cluster::control::tokens::{
 use laminarmq_broker_node::cluster::trust::{KnownKeys, Registered, Registration};
 use laminarmq_metadata::{
     Applied, Command, JoinToken, NodeKeyCommand, NodeKeys, PassVerifier, SecurityCommand,
-    SecurityRejection,
 };
 use laminarmq_security::node::pass_id;
 use laminarmq_types::access::PublicKey;
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::METADATA_GROUP;
 use laminarmq_types::time::millis;
 use serde_json::{Value, json};
@@ -123,9 +121,6 @@ fn adoption(node: &NodeContext, _: MayDescribe) -> Adoption {
 
 /// A command that does not fit the state is `Refused`.
 pub async fn commit(node: &NodeContext, command: NodeKeyCommand) -> Handled<()> {
-    if !node.image().level().has(Feature::Security) {
-        return Err(ControlError::refused(SecurityRejection::Level));
-    }
     let command = Command::Security(SecurityCommand::NodeKeys(command));
     match node.controller.propose(command).await {
         Ok(Applied::Security(result)) => result.map_err(ControlError::refused),
@@ -141,9 +136,7 @@ pub async fn commit(node: &NodeContext, command: NodeKeyCommand) -> Handled<()> 
 pub fn registers_keys(node: &NodeContext) -> bool {
     let route = node.router.route(METADATA_GROUP);
     let image = node.image();
-    route.is_some_and(|it| it.watch.status().leads)
-        && image.registry().is_founded()
-        && image.level().has(Feature::Security)
+    route.is_some_and(|it| it.watch.status().leads) && image.registry().is_founded()
 }
 
 /// Registers the key of a node that has proved a pass to this one.

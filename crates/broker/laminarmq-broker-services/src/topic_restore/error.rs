@@ -11,8 +11,6 @@ use laminarmq_types::ShardError;
 pub(crate) enum RestoreError {
     #[error("the node has no backup; start all nodes with --backup")]
     NoBackup,
-    #[error("restores need a later feature level; run `laminarmq cluster finalize-upgrade`")]
-    Level,
     #[error("the topic belongs to the broker; only `laminarmq cluster recover` restores it")]
     Internal,
     #[error(

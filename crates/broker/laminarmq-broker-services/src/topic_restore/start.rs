@@ -16,7 +16,6 @@ use laminarmq_metadata::{CreateError, MetadataState, NewTopic, Topic, TopicImage
 use laminarmq_replica::Tier;
 use laminarmq_shard::space::DiskSpace;
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use laminarmq_types::mirrors::MIRROR_SOURCE;
 use laminarmq_types::registry::NodeState;
 use laminarmq_types::retention::EXPIRY_SUSPENDED;
@@ -33,9 +32,6 @@ pub(super) async fn start(
     let node = context.node;
     let _turn = node.topic_restores.planning.lock().await;
     let image = node.image();
-    if !image.level().has(Feature::Backups) {
-        return Err(RestoreError::Level);
-    }
     if is_internal(&new.source) {
         return Err(RestoreError::Internal);
     }
@@ -79,9 +75,6 @@ impl Planned {
         metadata: &MetadataState,
         new: NewRestore,
     ) -> Result<Self, RestoreError> {
-        if archive.tiers().next().is_some() && !node.image().level().has(Feature::Tiering) {
-            return Err(RestoreError::Level);
-        }
         let (mut topic, group_configs) = read_metadata(&archive, metadata, &new)?;
         let image = match create(node, &topic, Pass::Validate).await {
             Err(CreateError::ReplicationFactor { nodes, .. }) => {

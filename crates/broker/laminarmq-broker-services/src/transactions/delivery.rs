@@ -12,7 +12,6 @@ use laminarmq_coordinator::transactions::{Response, TRANSACTIONS_PARTITIONS};
 use laminarmq_replica::GroupId;
 use laminarmq_shard::{Input, TransactionInput};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use laminarmq_types::limits::MARKER_RETRY;
 use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 use laminarmq_types::transactions::{
@@ -27,7 +26,7 @@ const MARKED: &[u8] = &[0];
 
 /// Returns the verdict of the coordinator.
 pub async fn ask(node: &NodeContext, question: &Question) -> Result<Verdict, TransactionError> {
-    if matches!(question, Question::Resolve(_)) && node.image().level().has(Feature::Transactions) {
+    if matches!(question, Question::Resolve(_)) {
         // A backup may have the first transaction, and not yet the topic of its coordinator. After a failure, the partition asks again.
         let _ = internal::create(node, TRANSACTIONS_TOPIC, TRANSACTIONS_PARTITIONS).await;
     }

@@ -16,7 +16,6 @@ use laminarmq_coordinator::transactions::{
 };
 use laminarmq_metadata::Image;
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use laminarmq_types::limits::{PRODUCER_EPOCH_MAX, TRANSACTIONAL_ID_BYTES_MAX};
 use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 use laminarmq_types::transactions::{
@@ -30,12 +29,7 @@ pub struct Transactional<'a> {
     pub protocol: Protocol,
 }
 
-/// Whether the upgrade to a version with transactions is finalized.
-pub fn are_enabled(node: &NodeContext) -> bool {
-    node.image().level().has(Feature::Transactions)
-}
-
-/// Creates the topic `__transaction_state` if it does not exist. Transactions must [be enabled](are_enabled).
+/// Creates the topic `__transaction_state` if it does not exist.
 pub async fn create_topic(
     context: RequestContext<'_>,
     _: Permit<op::Describe, TransactionalId<&str>>,

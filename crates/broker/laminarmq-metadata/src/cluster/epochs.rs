@@ -172,3 +172,22 @@ impl EpochState {
         self.reported.clear();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Otherwise the other node would make the copy look older at each start.
+    #[test]
+    fn continued_copy_has_reported_what_the_other_node_has_received() {
+        let other = NodeId::new(2).unwrap();
+        let received = DirectoryEpoch {
+            incarnation: 0,
+            epoch: 7,
+        };
+        let mut copy = EpochState::default();
+        copy.continue_after(other, received);
+        assert_eq!(copy.reported_to(other), received);
+        assert_eq!(copy.epoch, received.epoch);
+    }
+}

@@ -175,8 +175,11 @@ pub(super) async fn start_pair(settings: fn(i32, &mut BrokerConfig)) -> Trio {
     pair
 }
 
-/// Two nodes cannot replace a replica. The copy continues with its replica ids, and has all records when it votes again.
-async fn check_copy_in_pair(mut pair: Trio, copied: i32) {
+/// The metadata of two nodes has one voter.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn copy_of_the_learner_of_two_nodes_recovers_from_the_voter() {
+    let mut pair = start_pair(|_, config| two_nodes(config)).await;
+    let copied = until_learner(&pair).await;
     create(&mut pair.client(1).await, "t", 1, 2).await;
     pair.produce(1, "t", 0, &["old"]).await;
     pair.stop(copied).await;
@@ -192,24 +195,6 @@ async fn check_copy_in_pair(mut pair: Trio, copied: i32) {
     pair.start_nodes(&[copied]).await;
     assert_eq!(pair.read(copied, "t", 0, 3).await, expected);
     pair.stop_all().await;
-}
-
-/// Below feature level 5, both nodes are voters of the metadata.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn copy_in_a_cluster_of_two_nodes_recovers_from_the_other_one() {
-    let pair = start_pair(|_, config| {
-        two_nodes(config);
-        config.finalize_upgrade_delay = None;
-    });
-    check_copy_in_pair(pair.await, COPIED).await;
-}
-
-/// From feature level 5 on, the metadata of two nodes has one voter.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn copy_of_the_learner_of_two_nodes_recovers_from_the_voter() {
-    let pair = start_pair(|_, config| two_nodes(config)).await;
-    let learner = until_learner(&pair).await;
-    check_copy_in_pair(pair, learner).await;
 }
 
 /// Waits until the voter has applied the end of the change to one voter, and returns the learner. The registry names the voter

@@ -419,7 +419,6 @@ pub(crate) async fn trim_metadata(client: &mut Client, dirs: &[&Path]) {
     let request = large_change();
     let changing = async {
         while first.iter().any(|segment| segment.exists()) {
-            // A new cluster rejects the request until it has reached its feature level.
             client.ask(1, &request).await;
             pause().await;
         }

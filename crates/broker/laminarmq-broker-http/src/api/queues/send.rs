@@ -11,9 +11,7 @@ use crate::api::seconds::Seconds;
 use laminarmq_broker_services::partitions::learn_partitioner;
 use laminarmq_broker_services::queues::declared;
 use laminarmq_broker_services::security::access::{Topic, op};
-use laminarmq_control::queues::{JobRefusal, QueueError};
 use laminarmq_metadata::TopicImage;
-use laminarmq_types::features::Feature;
 use laminarmq_types::queues::delay::{DUE_HEADER, InvalidDelay};
 use laminarmq_types::time::millis;
 use schemars::JsonSchema;
@@ -102,11 +100,6 @@ pub(in crate::api) async fn send(
         csv_rows: None,
     };
     let ids = IdSource::of(sending.id.clone(), sending.id_field.as_deref())?;
-    let level = call.node().image().level();
-    // A leader of an earlier version would ignore the ids.
-    if ids.is_some() && !level.has(Feature::JobControl) {
-        return Err(QueueError::NoJobControl.into());
-    }
     let has_ids = ids.is_some();
     let Json(mut appended) = append(
         &call,
@@ -117,44 +110,12 @@ pub(in crate::api) async fn send(
         ids,
     )
     .await?;
-    if has_ids && level.has(Feature::FreeIds) {
+    if has_ids {
         for place in appended.places() {
             place.duplicate.get_or_insert(false);
         }
-    } else if let Some(id) = &sending.id {
-        name_original(&call, &sending.queue, id, &mut appended).await?;
     }
     Ok(Json(appended))
-}
-
-/// Asks for the original of a duplicate, which a leader before feature level 25 may not have reported.
-async fn name_original(
-    call: &Call,
-    queue: &str,
-    id: &str,
-    appended: &mut Appended,
-) -> Result<(), Problem> {
-    for place in appended
-        .places()
-        .iter_mut()
-        .filter(|place| place.duplicate.is_none())
-    {
-        match declared::find_sent(call.context(), queue, place.partition, id).await {
-            Ok(job) => {
-                place.duplicate = Some(job.offset < place.offset);
-                place.offset = place.offset.min(job.offset);
-            }
-            // The window has just ended, or the queue has none.
-            Err(QueueError::Job(JobRefusal::Unknown)) => {}
-            Err(error) => {
-                return Err(QueueError::Unconfirmed(format!(
-                    "the job is stored, but its offset is not confirmed: {error}"
-                ))
-                .into());
-            }
-        }
-    }
-    Ok(())
 }
 
 /// The leader checks the due time too, but its verdict depends on its clock.

@@ -17,13 +17,7 @@ use laminarmq_kafka::messages::{
     OffsetForLeaderEpochResponse,
 };
 use laminarmq_metadata::TopicImage;
-use laminarmq_types::features::Feature;
 use std::collections::BTreeMap;
-
-/// Whether the cursors of this topic get epochs.
-pub(super) fn are_needed(call: &Call, topic: &TopicImage) -> bool {
-    topic.settings.may_lose_read_records() && call.node().image().level().has(Feature::CursorEpochs)
-}
 
 /// Moves these partitions to the epochs of their leaders, and their offsets back to the start of a loss. A partition whose leader does
 /// not respond keeps its epoch. Returns whether all have responded.

@@ -129,7 +129,7 @@ impl Reader {
     async fn find_epochs(&mut self) {
         let cursor = &self.cursor;
         if cursor.epochs.len() == cursor.offsets.len()
-            || !epochs::are_needed(&self.call, &self.source.topic)
+            || !self.source.topic.settings.may_lose_read_records()
         {
             return;
         }

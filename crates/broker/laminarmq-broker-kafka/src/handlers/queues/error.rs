@@ -9,10 +9,6 @@ use laminarmq_types::queues::limits::GROUP_NAME_BYTES_MAX;
 /// The request has failed as a whole, and none of its acknowledgements has an effect.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RequestError {
-    #[error(
-        "the feature level of the cluster has no share groups; run `laminarmq cluster finalize-upgrade`"
-    )]
-    Disabled,
     #[error(transparent)]
     Denied(#[from] Denied),
     #[error("the id of a share group must have 1 to {GROUP_NAME_BYTES_MAX} bytes")]

@@ -10,7 +10,6 @@ use laminarmq_coordinator::groups::OffsetKey;
 use laminarmq_kafka::Uuid;
 use laminarmq_metadata::Image;
 use laminarmq_shard::queues::{Answer, Holder, Request};
-use laminarmq_types::features::Feature;
 use laminarmq_types::queues::limits::GROUP_NAME_BYTES_MAX;
 use siphasher::sip::SipHasher24;
 use std::sync::Arc;
@@ -34,9 +33,6 @@ impl Member {
         group: Option<&str>,
         id: Option<&str>,
     ) -> Result<Self, RequestError> {
-        if !image.level().has(Feature::Queues) {
-            return Err(RequestError::Disabled);
-        }
         let group = group.filter(|it| (1..=GROUP_NAME_BYTES_MAX).contains(&it.len()));
         let group = group.ok_or(RequestError::GroupId)?;
         context.permit_in(image, op::Read, Group(group))?;

@@ -17,10 +17,6 @@ use laminarmq_kafka::messages::{
 };
 use laminarmq_types::transactions::{Outcome, Participant, Producer, Protocol};
 
-/// The error before the feature level of transactions is finalized. Clients retry on most others, some of them forever. All of
-/// them treat this one as fatal and report it to the user.
-pub(super) const DISABLED: ErrorCode = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
-
 /// First version of these requests whose clients know `PRODUCER_FENCED`.
 const FENCED_FROM: i16 = 2;
 /// First version of EndTxn that returns the next epoch.

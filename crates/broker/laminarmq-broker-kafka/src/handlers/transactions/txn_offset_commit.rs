@@ -6,7 +6,7 @@ use crate::handlers::transactions;
 use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::groups::{OffsetCommit, PartitionCommit, commit_offsets};
 use laminarmq_broker_services::security::access::op;
-use laminarmq_broker_services::transactions::{Transactional, are_enabled, offsets_of};
+use laminarmq_broker_services::transactions::{Transactional, offsets_of};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::txn_offset_commit::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
@@ -78,9 +78,6 @@ fn join(
     transactional: Transactional<'_>,
     request: &TxnOffsetCommitRequest,
 ) -> Result<Join, ErrorCode> {
-    if !are_enabled(context.node) {
-        return Err(transactions::DISABLED);
-    }
     let producer = Producer {
         id: request.producer_id,
         epoch: request.producer_epoch,

@@ -17,7 +17,6 @@ fn addresses_of_a_node_replace_its_previous_ones() {
     assert_eq!(at(two, "external"), None);
     let bytes = encode(&of_two);
     known.learn(two, &bytes);
-    // The first version returns nothing.
     for cut in 0..bytes.len() {
         known.learn(two, &bytes[..cut]);
     }

@@ -10,7 +10,6 @@ use crate::cluster::rpc::RpcError;
 use crate::cluster::{Cluster, Rpc};
 use crate::limits::api::RESPONSE_WAIT_MAX;
 use bytes::{Buf, Bytes};
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;
 use std::time::Duration;
 
@@ -60,7 +59,7 @@ impl Cluster {
         let Some((node, rpc)) = node.zip(rpc.filter(|rpc| PASSED_ON.contains(rpc))) else {
             return Bytes::new();
         };
-        if rpc == Rpc::BrokenLink && !self.supports(node, Feature::Detours) {
+        if rpc == Rpc::BrokenLink && !self.peers.is_connected(node) {
             return Bytes::new();
         }
         let passing = self

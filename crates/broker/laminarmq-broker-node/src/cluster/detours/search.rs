@@ -5,7 +5,6 @@ use crate::base::routing::Router;
 use crate::cluster::{Cluster, Rpc};
 use crate::limits::{LEADER_UPDATE_RETRY, REPORTED_DETOUR_TICKS};
 use bytes::Bytes;
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -70,7 +69,7 @@ async fn ask_others(cluster: &Cluster) -> BTreeMap<NodeId, BTreeSet<NodeId>> {
     if cluster.liveness.unreachable_nodes().is_empty() && !cluster.detours.exist() {
         return reached;
     }
-    for node in reachable_nodes(cluster).filter(|node| cluster.supports(*node, Feature::Detours)) {
+    for node in reachable_nodes(cluster).filter(|node| cluster.peers.is_connected(*node)) {
         let asking = cluster.call_while_reachable(node, Rpc::ReachableNodes, Bytes::new());
         let nodes = decode(&asking.await.unwrap_or_default());
         reached.insert(node, nodes.into_iter().collect());

@@ -8,7 +8,6 @@ use crate::cluster::reports::{Next, Recipient, Report, Scope, to_each_node};
 use crate::cluster::{Cluster, Rpc};
 use crate::limits::{EPOCH_LENGTH, EPOCH_REPORT_RETRY};
 use laminarmq_replica::{DirectoryEpoch, EpochReply};
-use laminarmq_types::features::{Feature, FeatureLevel};
 use laminarmq_types::ids::NodeId;
 use std::sync::Arc;
 
@@ -24,11 +23,6 @@ pub(crate) async fn query(cluster: &Cluster, node: NodeId) -> Option<EpochReply>
 }
 
 async fn send(cluster: &Cluster, node: NodeId, epoch: DirectoryEpoch) -> Option<DirectoryEpoch> {
-    let level = cluster.peers.feature_level(node).map(FeatureLevel);
-    // It does not know the request, and would log a warning.
-    if level.is_some_and(|level| !level.has(Feature::DirectoryEpochs)) {
-        return Some(DirectoryEpoch::default());
-    }
     let response = cluster.call(node, Rpc::DirectoryEpoch, encode(epoch)).await;
     Some(decode(&response.ok()?).unwrap_or_default())
 }

@@ -7,7 +7,6 @@ use crate::disk::data_dir::save_nodes;
 use crate::limits::{EPOCH_LENGTH, NODES_EXCHANGE_INTERVAL};
 use crate::net::Gate;
 use laminarmq_metadata::cluster::AddressBook;
-use laminarmq_types::features::Feature;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -83,7 +82,7 @@ impl Report for Exchange {
         // A node that has not started its shards counts no ticks, so it notices no missing heartbeats.
         let is_silent =
             cluster.liveness.ticks() == 0 || cluster.liveness.unreachable_nodes().contains(node);
-        if self.to.supports(Feature::Membership)
+        if self.to.is_connected()
             && (self.informed != connection || is_silent)
             && let Ok(response) = cluster
                 .call(*node, Rpc::Nodes, cluster.nodes.message(*node))

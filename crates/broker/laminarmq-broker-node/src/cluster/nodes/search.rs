@@ -4,13 +4,12 @@
 //! is none, and the metadata cannot help: it has no quorum if all have moved. So a node that misses another one asks its contacts,
 //! and the nodes that it has reached, which addresses were reported to them. The handshake verifies every address.
 
-use crate::cluster::control::{ControlError, Description, Location, Request};
+use crate::cluster::control::{Location, Request};
 use crate::cluster::trust::Trust;
 use crate::cluster::{BootstrapError, Cluster};
 use crate::config::HostPort;
 use crate::limits::{JOIN_RETRY_WAIT, PEER_ADDRESSES_MAX, PEER_CONNECT_WAIT_MAX};
 use crate::net::resolve;
-use laminarmq_types::features::{Feature, FeatureLevel};
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::registry::is_node_text;
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,20 +53,8 @@ fn other_cluster(responses: &Responses, own: &str) -> Option<String> {
 }
 
 async fn ask(trust: Arc<Trust>, address: HostPort) -> Option<Location> {
-    match trust.call::<Location>(&address, &Request::Locate).await {
-        Ok((location, _)) => Some(location),
-        // An earlier version, which can still name its cluster.
-        Err(ControlError::Refused(_)) => {
-            let described = trust
-                .call::<Description>(&address, &Request::Describe)
-                .await;
-            Some(Location {
-                cluster_id: described.ok()?.0.cluster_id,
-                addresses: BTreeMap::new(),
-            })
-        }
-        Err(ControlError::Unavailable(_) | ControlError::Denied(_)) => None,
-    }
+    let located = trust.call::<Location>(&address, &Request::Locate).await;
+    located.ok().map(|(location, _)| location)
 }
 
 /// Asks each address of a name: it may stand for all nodes, including this one.
@@ -98,18 +85,14 @@ async fn ask_all(trust: &Arc<Trust>, names: Vec<HostPort>, wait: Duration) -> Re
 
 impl Cluster {
     fn missing_nodes(&self) -> BTreeSet<NodeId> {
-        let is_missing = |node: &NodeId| self.peers.feature_level(*node).is_none();
+        let is_missing = |node: &NodeId| !self.peers.is_connected(*node);
         self.others().filter(is_missing).collect()
     }
 
     /// One of the connected nodes, another one in each round: asking all would take a connection per pair of nodes.
     fn informant(&self, round: usize) -> Option<HostPort> {
-        let can_respond = |node: &NodeId| {
-            let level = self.peers.feature_level(*node);
-            level.is_some_and(|level| FeatureLevel(level).has(Feature::ClusterQueries))
-        };
         let mut addresses = self.nodes.location().addresses;
-        addresses.retain(|node, _| can_respond(node));
+        addresses.retain(|node, _| self.peers.is_connected(*node));
         let at = round.checked_rem(addresses.len())?;
         addresses.values().nth(at)?.parse().ok()
     }

@@ -18,9 +18,6 @@ pub(super) async fn keep(
     lane: Lane,
     mut plan: watch::Receiver<Plan>,
 ) {
-    if lane == Lane::Forward {
-        wait_for_forward_lane(&shared, &mut plan).await;
-    }
     let limits = &shared.limits;
     let mut backoff = Backoff::new(limits.backoff_min, limits.backoff_max);
     let mut dialer = Dialer::default();
@@ -93,15 +90,6 @@ pub(super) async fn keep(
             _ = plan.changed() => {}
             _ = timeout(pause, pending::<()>()) => {}
         }
-    }
-}
-
-/// Returns when [`Lane::Forward`] may be opened, or is no longer needed.
-async fn wait_for_forward_lane(shared: &Shared, plan: &mut watch::Receiver<Plan>) {
-    let mut is_allowed = shared.has_forward_lane.subscribe();
-    tokio::select! {
-        _ = is_allowed.wait_for(|it| *it) => {}
-        _ = plan.wait_for(|plan| *plan == Plan::Finish) => {}
     }
 }
 

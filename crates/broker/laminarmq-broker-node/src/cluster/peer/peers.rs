@@ -60,7 +60,6 @@ impl Peers {
             strangers: Strangers::default(),
             nodes: RwLock::default(),
             counters: Mutex::default(),
-            has_forward_lane: watch::Sender::new(false),
             stopping: watch::Sender::new(false),
             tasks: Mutex::new(JoinSet::new()),
             failure: config.failure,
@@ -221,11 +220,6 @@ impl Peers {
         }
     }
 
-    /// Opens [`Lane::Forward`] to all nodes.
-    pub fn open_forward_lane(&self) {
-        self.0.has_forward_lane.send_replace(true);
-    }
-
     async fn call_on(
         &self,
         lane: Lane,
@@ -299,6 +293,11 @@ impl Peers {
         nodes
             .values()
             .for_each(|node| node.plan.send_modify(|_| {}));
+    }
+
+    /// Whether the live lane to a node has a connection.
+    pub fn is_connected(&self, node: NodeId) -> bool {
+        self.feature_level(node).is_some()
     }
 
     /// Returns the highest feature level that a connected node supports.

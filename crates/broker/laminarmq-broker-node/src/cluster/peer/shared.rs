@@ -218,8 +218,6 @@ pub(super) struct Shared {
     pub(super) nodes: RwLock<HashMap<NodeId, Arc<Node>>>,
     /// Counters of all nodes ever seen, at most [`COUNTED_NODES_MAX`].
     pub(super) counters: Mutex<BTreeMap<NodeId, Arc<Counters>>>,
-    /// Whether the finalized feature level has [`Lane::Forward`]. Earlier versions reject its hello.
-    pub(super) has_forward_lane: watch::Sender<bool>,
     pub(super) stopping: watch::Sender<bool>,
     pub(super) tasks: Mutex<JoinSet<()>>,
     pub(super) failure: FailStop,

@@ -3,7 +3,6 @@
 use super::{Next, Recipient, Report, Scope, to_each_node};
 use crate::cluster::{Cluster, Rpc};
 use crate::limits::LEADER_UPDATE_RETRY;
-use laminarmq_types::features::Feature;
 
 pub async fn report(cluster: Cluster) {
     to_each_node(&cluster, Exchange).await;
@@ -15,7 +14,7 @@ impl Report for Exchange {
     async fn send(&mut self, _: Scope) -> Next {
         let Recipient { cluster, node } = &self.0;
         let own = cluster.client_addresses.own.clone();
-        if self.0.supports(Feature::ClientAddresses)
+        if self.0.is_connected()
             && let Ok(response) = cluster.call(*node, Rpc::ClientAddresses, own).await
         {
             cluster.client_addresses.learn(*node, &response);

@@ -14,7 +14,6 @@ pub(crate) mod slow_disk;
 use super::{Cluster, Rpc};
 use crate::base::supervisor::propagate;
 use bytes::Bytes;
-use laminarmq_types::features::{Feature, FeatureLevel};
 use laminarmq_types::ids::NodeId;
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -62,10 +61,8 @@ pub(super) struct Recipient {
 }
 
 impl Recipient {
-    /// Whether the node is connected and knows the requests of a feature. An older version would log a warning.
-    pub(super) fn supports(&self, feature: Feature) -> bool {
-        let level = self.cluster.peers.feature_level(self.node);
-        level.is_some_and(|level| FeatureLevel(level).has(feature))
+    pub(super) fn is_connected(&self) -> bool {
+        self.cluster.peers.is_connected(self.node)
     }
 
     /// Sends a request with an empty response. Returns whether it has arrived.

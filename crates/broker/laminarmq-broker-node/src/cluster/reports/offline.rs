@@ -4,7 +4,6 @@ use super::{Next, Recipient, Report, Scope, change_of, to_each_node};
 use crate::cluster::offline::OfflineGroups;
 use crate::cluster::{Cluster, Rpc};
 use crate::limits::{LEADER_UPDATE_FULL_INTERVAL, LEADER_UPDATE_RETRY};
-use laminarmq_types::features::Feature;
 use tokio::sync::watch;
 
 pub async fn report(cluster: Cluster) {
@@ -26,14 +25,7 @@ impl Report for OwnReplicas {
         let Some(groups) = self.groups.borrow_and_update().clone() else {
             return Next::AtChange;
         };
-        let groups = if self.to.supports(Feature::LostPartitions) {
-            groups
-        } else {
-            groups.in_one_list()
-        };
-        if !self.to.supports(Feature::OfflineReplicas)
-            || !self.to.update(Rpc::OfflineReplicas, groups.encode()).await
-        {
+        if !self.to.is_connected() || !self.to.update(Rpc::OfflineReplicas, groups.encode()).await {
             Next::Within(LEADER_UPDATE_RETRY)
         } else if groups.len() == 0 {
             Next::AtChange

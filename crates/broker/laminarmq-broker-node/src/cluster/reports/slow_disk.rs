@@ -5,7 +5,6 @@ use crate::cluster::slow_disks::encode;
 use crate::cluster::{Cluster, Rpc};
 use crate::limits::SLOW_DISK_REPORT_INTERVAL;
 use laminarmq_metadata::cluster::DiskState;
-use laminarmq_types::features::Feature;
 use tokio::sync::watch;
 
 pub async fn report(cluster: Cluster) {
@@ -29,7 +28,7 @@ impl Report for OwnDisk {
         let state = *self.state.borrow_and_update();
         let is_slow = state != DiskState::Working;
         let was_slow = std::mem::replace(&mut self.was_slow, is_slow);
-        if (was_slow || is_slow) && self.to.supports(Feature::Repair) {
+        if (was_slow || is_slow) && self.to.is_connected() {
             // If this is lost, the node receives the next report, or its entry for this node expires.
             self.to.update(Rpc::SlowDisk, encode(state)).await;
         }

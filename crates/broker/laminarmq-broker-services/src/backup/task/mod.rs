@@ -19,7 +19,6 @@ use laminarmq_broker_node::cluster::Rpc;
 use laminarmq_broker_node::cluster::peer::AnswerFuture;
 use laminarmq_broker_node::disk::data_dir::{BackupHold, DataDir};
 use laminarmq_broker_node::disk::shared::DataDisk;
-use laminarmq_types::features::Feature;
 use std::convert::Infallible;
 use std::sync::Arc;
 
@@ -53,9 +52,7 @@ pub async fn prepare(node: &Arc<NodeContext>, dir: &DataDir) -> Option<Arc<Agent
         knows_http_api: dir.knows_http_api(),
     };
     let agent = Agent::new(Arc::new(host), backup.bucket.clone(), config);
-    if node.image().level().has(Feature::Backups) {
-        agent.update_holds().await;
-    }
+    agent.update_holds().await;
     Some(Arc::new(agent))
 }
 
@@ -92,14 +89,6 @@ async fn await_stop(node: &NodeContext) {
 }
 
 async fn take_part(node: &NodeContext, agent: &Arc<Agent>) {
-    let mut images = node.image.clone();
-    if images
-        .wait_for(|it| it.level().has(Feature::Backups))
-        .await
-        .is_err()
-    {
-        return;
-    }
     let backup = node.backup.as_ref().expect("it has an agent");
     backup.set_agent(agent);
     node.cluster.backup_requests.set(responder(agent));

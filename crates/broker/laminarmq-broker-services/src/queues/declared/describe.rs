@@ -1,6 +1,6 @@
 //! Shows queues and their jobs. A partition whose leader does not respond is reported, and never counted as empty.
 
-use super::queue::{Queue, check_level, destination};
+use super::queue::{Queue, destination};
 use crate::RequestContext;
 use crate::monitoring::search::matches;
 use crate::queues::leaders::concurrently;
@@ -27,7 +27,6 @@ pub async fn list(
     after: Option<&str>,
 ) -> Result<QueuePage, QueueError> {
     let image = context.node.image();
-    check_level(&image)?;
     let visible = |name: &str| Queue::if_visible(context, op::Describe, name);
     let is_part_of_other = |name: &str| {
         let owner = name

@@ -5,7 +5,7 @@
 //! All rights and values are checked before the first change.
 
 use super::describe::{progress, total};
-use super::queue::{Queue, check_level, checked_lease, destination, find};
+use super::queue::{Queue, checked_lease, destination, find};
 use crate::configs::{self, ConfigChangeError, ConfigPermit, ConfigResource};
 use crate::queues::dead_letter_rights::DeadLetterDenial;
 use crate::queues::leaders::{concurrently, may_retry};
@@ -54,9 +54,7 @@ pub async fn create(
     new: &NewQueue,
 ) -> Result<(), QueueError> {
     let topic = context.permit(op::Create, Topic(new_topic(name, new)))?;
-    await_level(context.node).await;
     let image = context.node.image();
-    check_level(&image)?;
     let planned = create_topic(context, topic.clone(), Pass::Validate).await?;
     check_options(&planned, &new.options)?;
     let letters = plan_dead_letters(context, &image, &planned, new)?;
@@ -212,13 +210,6 @@ fn group_configs(options: &QueueOptions) -> [OptionConfig; 4] {
 
 fn group(name: &str) -> ConfigResource {
     ConfigResource::Other(Resource::Group(name.to_owned()))
-}
-
-/// A new cluster finalizes its level just after it has begun to serve clients.
-async fn await_level(node: &NodeContext) {
-    let mut images = node.image.clone();
-    let finalized = images.wait_for(|image| check_level(image).is_ok());
-    let _ = tokio::time::timeout(NODE_WAIT_MAX, finalized).await;
 }
 
 async fn check_group_name(node: &NodeContext, name: &str) -> Result<(), QueueError> {

@@ -11,7 +11,6 @@ use laminarmq_kafka::Uuid;
 use laminarmq_metadata::access::Op;
 use laminarmq_metadata::{Image, TopicImage};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use laminarmq_types::queues::Policy;
 use laminarmq_types::queues::limits::LEASE_MAX;
 use std::marker::PhantomData;
@@ -133,17 +132,8 @@ pub(super) fn checked_lease(lease_ms: u64) -> Result<Duration, QueueError> {
     )))
 }
 
-pub(super) fn check_level(image: &Image) -> Result<(), QueueError> {
-    if image.level().has(Feature::Queues) {
-        Ok(())
-    } else {
-        Err(QueueError::Disabled)
-    }
-}
-
 /// The topic of a queue. The caller must have a right on it.
 pub fn find(image: &Image, name: &str) -> Result<Arc<TopicImage>, QueueError> {
-    check_level(image)?;
     image.topic(name).ok_or(QueueError::Unknown)?;
     image.queue(name).cloned().ok_or(QueueError::NotAQueue)
 }

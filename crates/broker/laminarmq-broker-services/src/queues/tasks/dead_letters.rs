@@ -214,7 +214,7 @@ fn explain(error: AppendError, leader: i32) -> String {
         AppendError::Rejected(rejection) => rejection.to_string(),
         AppendError::NoResponse(RelayError::Invalid(why)) => why,
         AppendError::NoResponse(RelayError::TooLarge) => {
-            format!("a letter is too large for a request to node {leader}; upgrade that node")
+            format!("a letter is too large for a request to node {leader}")
         }
         AppendError::NoResponse(_) => format!("its leader, node {leader}, does not respond"),
     }

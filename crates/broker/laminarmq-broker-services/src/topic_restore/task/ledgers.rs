@@ -8,7 +8,6 @@ use laminarmq_replica::import::ImportStep;
 use laminarmq_replica::queues::{Amendment, Change, DueJob, JobIds, Ledger, Update};
 use laminarmq_replica::{EntryKind, GroupId, LogIndex};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -22,11 +21,6 @@ pub(super) async fn restore(
     topic: &TopicImage,
     target: &Target<'_>,
 ) -> Result<(), RestoreError> {
-    if ledgers.values().any(needs_job_control)
-        && !target.node.image().level().has(Feature::JobControl)
-    {
-        return Err(RestoreError::Level);
-    }
     if topic.settings.queue.is_declared {
         let name = topic.topic.name.as_str();
         let own = ledgers.remove(archive.topic.as_str());
@@ -54,20 +48,11 @@ pub(super) async fn restore(
     copy_timetables(archive, old_log, &ledgers, target).await
 }
 
-/// Before the feature level of [`Feature::Standby`], no entry can list ids.
 pub(super) async fn restore_ids(ids: &JobIds, target: &Target<'_>) -> Result<(), ShardError> {
-    if ids.count() == 0 || !target.node.image().level().has(Feature::Standby) {
+    if ids.count() == 0 {
         return Ok(());
     }
     update(target, &Arc::default(), Change::Ids(ids.replacement())).await
-}
-
-fn needs_job_control(ledger: &Ledger) -> bool {
-    !ledger.notes.is_empty()
-        || ledger
-            .timetables
-            .values()
-            .any(|timetable| timetable.key().is_some())
 }
 
 async fn copy_timetables(

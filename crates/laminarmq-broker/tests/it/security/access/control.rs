@@ -102,7 +102,6 @@ fn needs(request: &Request) -> Needs {
 fn needs_for_usage(request: &UsageRequest) -> Needs {
     match request {
         UsageRequest::Node
-        | UsageRequest::History
         | UsageRequest::Resources
         | UsageRequest::ReadPositions
         | UsageRequest::Replicas(_)
@@ -112,9 +111,9 @@ fn needs_for_usage(request: &UsageRequest) -> Needs {
         | UsageRequest::Gaps(_)
         | UsageRequest::Recording(HistorySubject::Topic(_), _) => Needs::Right((Describe, Topic)),
         UsageRequest::Recording(HistorySubject::Queue(_), _) => Needs::TopicAndGroup(Describe),
-        UsageRequest::GroupHistory(_)
-        | UsageRequest::Stalls(_)
-        | UsageRequest::Recording(HistorySubject::Group(_), _) => Needs::Right((Describe, Group)),
+        UsageRequest::Stalls(_) | UsageRequest::Recording(HistorySubject::Group(_), _) => {
+            Needs::Right((Describe, Group))
+        }
         UsageRequest::Topics { .. }
         | UsageRequest::Groups { .. }
         | UsageRequest::SortedGroups(_)
@@ -189,7 +188,6 @@ fn requests() -> Vec<Request> {
         },
         Request::Connections { before: None },
         Request::Usage(UsageRequest::Node),
-        Request::Usage(UsageRequest::History),
         Request::Usage(UsageRequest::FreedBy(vec![
             laminarmq_broker::control::usage::Deletion::Topic(SECRET.to_owned()),
         ])),
@@ -204,7 +202,6 @@ fn requests() -> Vec<Request> {
             search: String::new(),
             limit: 9,
         }),
-        Request::Usage(UsageRequest::GroupHistory(SECRET.to_owned())),
         Request::Token(TokenRequest::Add {
             verifier,
             lifetime_ms: 60_000,

@@ -182,8 +182,6 @@ impl Nodes {
                 match control::call(&address, &request).await {
                     Ok((response, _)) => return response,
                     Err(ControlError::Unavailable(_)) => pause().await,
-                    // A new cluster without security serves before it has finalized its level.
-                    Err(error) if error.to_string().contains("finalize") => pause().await,
                     Err(error) => panic!("{error}"),
                 }
             }

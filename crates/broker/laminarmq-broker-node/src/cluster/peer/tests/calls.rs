@@ -114,21 +114,27 @@ async fn each_call_failure_has_its_own_error() {
     assert_eq!(b.inbox.at_work.load(Ordering::Relaxed), 0);
 }
 
-/// Waits until `to` has accepted this many connections of `from`, and `from` has opened them.
-async fn connected(from: &TestNode, to: &TestNode, lanes: u64) {
+/// Waits until `to` has accepted the three lanes of `from`, and `from` has opened them.
+async fn connected(from: &TestNode, to: &TestNode) {
     // Each connection starts with a ping, which is sent after its queue is opened.
-    until(|| to.counts(from.id).frames_received >= lanes).await;
-    assert_eq!(to.counts(from.id).links_accepted, lanes);
+    until(|| to.counts(from.id).frames_received >= 3).await;
+    assert_eq!(to.counts(from.id).links_accepted, 3);
 }
 
 #[tokio::test]
-async fn forwarded_requests_take_the_live_lane_until_their_own_is_opened() {
-    let (a, b) = (node(1).await, node(2).await);
-    a.link(&[&b]).await;
-    connected(&a, &b, 2).await;
-    let answer = a.peers.forward(b.id, ECHO, "x".into(), LONG).await;
-    assert_eq!(answer, Ok("x".into()));
-    assert_eq!(b.counts(a.id).links_accepted, 2);
+async fn forwarded_requests_take_the_live_lane_while_their_own_has_no_connection() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = local(listener.local_addr().unwrap().port());
+    let a = node(1).await;
+    a.peers.set_nodes([(id(9), address)].into());
+    let _silent = (
+        Raw::accept(&listener, 9).await,
+        Raw::accept(&listener, 9).await,
+    );
+    until(|| a.counts(id(9)).links_opened == 2).await;
+    let call = a.peers.forward(id(9), ECHO, Bytes::new(), Duration::ZERO);
+    assert_eq!(call.await, Err(CallError::TimedOut));
+    assert_eq!(a.counts(id(9)).calls_sent, 1);
 }
 
 #[tokio::test]
@@ -140,9 +146,8 @@ async fn forwarded_requests_do_not_take_the_places_of_other_calls() {
     };
     let a = node_with(1, 0, CLUSTER, one_call()).await;
     let b = node_with(2, 0, CLUSTER, one_call()).await;
-    a.peers.open_forward_lane();
     a.link(&[&b]).await;
-    connected(&a, &b, 3).await;
+    connected(&a, &b).await;
     assert_eq!(a.counts(b.id).links_opened, 2, "alerts rely on this metric");
     let (peers, to) = (a.peers.clone(), b.id);
     let waiting = tokio::spawn(async move { peers.forward(to, NEVER, Bytes::new(), LONG).await });
@@ -162,9 +167,8 @@ async fn forwarded_requests_pass_a_blocked_live_lane() {
         ..quick()
     };
     let (a, b) = (node(1).await, node_with(2, 0, CLUSTER, limits).await);
-    a.peers.open_forward_lane();
     a.link(&[&b]).await;
-    connected(&a, &b, 3).await;
+    connected(&a, &b).await;
     *b.inbox.full.lock().unwrap() = Some(GroupId(5));
     a.peers.send(b.id, append(Lane::Live, 1, 10));
     until(|| b.counts(a.id).frames_received == 4).await;

@@ -91,7 +91,7 @@ async fn a_node_below_the_feature_level_of_the_cluster_is_rejected() {
     a.peers.require_level(supported);
     a.peers.require_level(99);
     until(|| a.counts(b.id).dials_failed > 1).await;
-    assert_eq!(a.peers.feature_level(b.id), None);
+    until(|| !a.peers.is_connected(b.id)).await;
     b.peers.set_nodes([(a.id, a.address.clone())].into());
     until(|| !b.peers.rejections().is_empty()).await;
     let rejection = b.peers.rejections().remove(0);

@@ -49,12 +49,12 @@ async fn bulk_lane_does_not_delay_live_lane() {
     let (a, b) = (node(1).await, node_with(2, 0, CLUSTER, limits).await);
     b.inbox.live_first.store(true, Ordering::Relaxed);
     a.link(&[&b]).await;
-    // The first pings of the two connections. A ping behind the blocked messages would never be counted.
-    until(|| b.counts(a.id).frames_received == 2).await;
+    // The first pings of the three connections. A ping behind the blocked messages would never be counted.
+    until(|| b.counts(a.id).frames_received == 3).await;
     for index in 1..=64 {
         a.peers.send(b.id, append(Lane::Bulk, index, 256 << 10));
     }
-    until(|| b.counts(a.id).frames_received > 2).await;
+    until(|| b.counts(a.id).frames_received > 3).await;
     assert_eq!(b.received_len(), 0);
     a.peers.send(b.id, heartbeat(Lane::Live, 5, 1));
     until(|| b.received_len() == 65).await;
@@ -133,8 +133,8 @@ async fn node_heartbeat_reaches_only_connected_nodes() {
 async fn heartbeats_of_many_groups_share_one_frame() {
     let (a, b) = (node(1).await, node(2).await);
     a.link(&[&b]).await;
-    // The first pings of the two connections.
-    until(|| b.counts(a.id).frames_received == 2).await;
+    // The first pings of the three connections.
+    until(|| b.counts(a.id).frames_received == 3).await;
     let before = b.counts(a.id);
     for group in 0..1000 {
         let commit = LogIndex(1_000_000 + 977 * group);
@@ -172,8 +172,8 @@ async fn heartbeats_of_many_groups_share_one_frame() {
 async fn send_works_on_threads_without_runtime() {
     let (a, b) = (node(1).await, node(2).await);
     a.link(&[&b]).await;
-    // Both connections are idle now.
-    until(|| b.counts(a.id).frames_received == 2).await;
+    // All connections are idle now.
+    until(|| b.counts(a.id).frames_received == 3).await;
     let (peers, to) = (a.peers.clone(), b.id);
     let thread = std::thread::spawn(move || {
         for index in 1..=100 {

@@ -294,16 +294,20 @@ impl Raw {
         raw
     }
 
-    /// Accepts one connection and performs the handshake as node `number`.
+    /// Accepts the next live or bulk lane, and performs the handshake as node `number`. Closes forward lanes.
     async fn accept(listener: &TcpListener, number: i32) -> Self {
-        let accepted = timeout(Duration::from_secs(20), listener.accept());
-        let (stream, _) = accepted.await.expect("in time").unwrap();
-        let mut raw = Self::new(stream);
-        let hello = raw.next().await.expect("a hello");
-        let hello = Hello::decode(hello.body).unwrap();
-        let answer = Hello::new(&identity(number, CLUSTER), hello.node, hello.lane);
-        raw.write(&hello_frame(&answer)).await;
-        raw
+        loop {
+            let accepted = timeout(Duration::from_secs(20), listener.accept());
+            let (stream, _) = accepted.await.expect("in time").unwrap();
+            let mut raw = Self::new(stream);
+            let hello = raw.next().await.expect("a hello");
+            let hello = Hello::decode(hello.body).unwrap();
+            if hello.lane != Lane::Forward {
+                let answer = Hello::new(&identity(number, CLUSTER), hello.node, hello.lane);
+                raw.write(&hello_frame(&answer)).await;
+                return raw;
+            }
+        }
     }
 }
 
