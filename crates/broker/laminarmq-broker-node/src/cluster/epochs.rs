@@ -157,7 +157,7 @@ fn encode(epoch: DirectoryEpoch) -> Bytes {
     bytes.into()
 }
 
-/// Decodes an epoch. `None`: invalid input, or the response of a node that does not know the request.
+/// Decodes an epoch. `None`: invalid input.
 fn decode(bytes: &[u8]) -> Option<DirectoryEpoch> {
     let (incarnation, epoch) = Cursor::whole(bytes, |it| Ok((it.u32()?, it.u64()?)))?;
     Some(DirectoryEpoch { incarnation, epoch })
