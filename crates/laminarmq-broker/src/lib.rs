@@ -1,12 +1,11 @@
 //! The laminarmq broker: serves the Kafka protocol on top of replicated logs.
 //!
-//! This crate starts and stops a node. The parts of a node are internal crates, which `ARCHITECTURE.md` describes; what this crate
-//! exports from them is stable.
+//! This crate starts and stops a node. The parts of a node are internal crates, which `ARCHITECTURE.md` describes.
 //!
 //! # Invariants
 //!
 //! - Only its shard accesses a partition. The shard plans reads, and other threads execute them.
-//! - Every queue, cache and buffer has a limit, see [`limits`]. Senders wait while it is reached.
+//! - Every queue, cache and buffer has a limit; [`Limits`] has the configurable ones. Senders wait while it is reached.
 //! - A produce request with `acks=1` or `acks=all` is acknowledged after a sync of the partition's data, unless the topic has
 //!   `flush=os`. A failed sync stops the broker.
 //! - No request, valid or not, affects other connections.

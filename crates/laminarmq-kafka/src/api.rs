@@ -37,24 +37,10 @@ pub fn supported_apis() -> &'static [ApiRange] {
     SUPPORTED
 }
 
-/// The former name of [`supported_apis`].
-#[deprecated(note = "use `supported_apis`")]
-#[must_use]
-pub fn served() -> &'static [ApiRange] {
-    supported_apis()
-}
-
 /// Versions of this API that a broker supports, or `None` if it does not support the API.
 #[must_use]
 pub fn supported_range(api: ApiKey) -> Option<&'static ApiRange> {
     SUPPORTED.iter().find(|range| range.api == api)
-}
-
-/// The former name of [`supported_range`].
-#[deprecated(note = "use `supported_range`")]
-#[must_use]
-pub fn served_range(api: ApiKey) -> Option<&'static ApiRange> {
-    supported_range(api)
 }
 
 /// Returns the response to an ApiVersions request of this version, and the version in which to encode it.

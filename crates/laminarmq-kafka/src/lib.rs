@@ -27,8 +27,6 @@ pub mod primitives;
 pub mod schema;
 pub mod single_produce;
 
-#[allow(deprecated, reason = "the former name is still available")]
-pub use api::served;
 pub use api::{AnyRequest, AnyResponse, ApiRange, supported_apis};
 pub use api_key::ApiKey;
 pub use error_code::ErrorCode;

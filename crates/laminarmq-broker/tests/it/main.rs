@@ -23,7 +23,6 @@ mod memory;
 mod metrics;
 mod produce_fetch;
 mod recover;
-mod released_names;
 mod retention;
 mod scrub;
 mod security;

@@ -4,8 +4,8 @@ mod nodes;
 
 use crate::common::{self, Client, batch, in_time, records, stop};
 use laminarmq::{Append, Log, poll_ready};
-use laminarmq_broker::limits::{RECOVERED_PRODUCER_IDS, RECOVERED_TERMS};
 use laminarmq_broker::{Broker, Env, NodeId, RecoverError, RecoveryPlan, RecoveryTarget};
+use laminarmq_broker_node::limits::{RECOVERED_PRODUCER_IDS, RECOVERED_TERMS};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use laminarmq_kafka::messages::{DeleteRecordsRequest, InitProducerIdRequest};

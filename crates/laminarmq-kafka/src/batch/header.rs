@@ -323,12 +323,6 @@ impl BatchHeader {
         });
     }
 
-    /// The former name of [`Self::set_log_append_time`].
-    #[deprecated(note = "use `set_log_append_time`")]
-    pub fn stamp_append_time(&mut self, now_ms: i64) {
-        self.set_log_append_time(now_ms);
-    }
-
     /// Sets the max timestamp and updates the CRC. The body is not read.
     pub(super) fn correct_max_timestamp(&mut self, max_timestamp: i64) {
         self.change_covered(|header| header.max_timestamp = max_timestamp);

@@ -288,12 +288,6 @@ impl CheckedBatch {
         self.header.set_log_append_time(now_ms);
         self.offset_delta_of_max_timestamp = 0;
     }
-
-    /// The former name of [`Self::set_log_append_time`].
-    #[deprecated(note = "use `set_log_append_time`")]
-    pub fn stamp_append_time(&mut self, now_ms: i64) {
-        self.set_log_append_time(now_ms);
-    }
 }
 
 /// Validates a batch from a client; see the module documentation.

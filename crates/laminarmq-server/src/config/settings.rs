@@ -5,8 +5,7 @@
 use std::path::PathBuf;
 use std::sync::LazyLock;
 
-use laminarmq_broker::limits::{self, Limits};
-use laminarmq_broker::{AclMode, BrokerConfig, BuildInfo, FlushMode, HostPort};
+use laminarmq_broker::{AclMode, BrokerConfig, BuildInfo, FlushMode, HostPort, Limits, limits};
 use laminarmq_cli::memory;
 use laminarmq_cli::values::quantity;
 

@@ -1,4 +1,4 @@
-//! The limits that the decisions of shards, the metadata and the coordinators depend on. `laminarmq_broker::limits` has all limits.
+//! The limits that the decisions of shards, the metadata and the coordinators depend on. `laminarmq_broker_node::limits` has all limits.
 
 use std::time::Duration;
 

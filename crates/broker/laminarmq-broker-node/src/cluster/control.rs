@@ -1,10 +1,8 @@
-//! Sends and reads [control requests](laminarmq_control::messages). This module is no part of the stable interface.
+//! Sends and reads [control requests](laminarmq_control::messages).
 
 use crate::config::HostPort;
 use crate::limits::{CONTROL_RESPONSE_BYTES_MAX, CONTROL_WAIT_MAX, PEER_CONNECT_WAIT_MAX};
 use crate::net::{HOW_TO_OPEN, resolve};
-#[deprecated(note = "renamed to `backup`")]
-pub use laminarmq_control::backup as backups;
 pub use laminarmq_control::messages::*;
 pub use laminarmq_control::queues::{self, shares};
 pub use laminarmq_control::{

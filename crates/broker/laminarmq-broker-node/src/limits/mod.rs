@@ -18,7 +18,6 @@ mod recovery;
 mod requests;
 mod resources;
 pub mod security;
-mod shared;
 mod topics;
 
 pub use background::*;
@@ -28,12 +27,12 @@ pub use cluster::*;
 pub use disks::*;
 pub use groups::*;
 pub use http::*;
+pub use laminarmq_types::limits::*;
 pub use monitoring::*;
 pub use peers::*;
 pub use recovery::*;
 pub use requests::*;
 pub use resources::*;
-pub use shared::*;
 pub use topics::*;
 
 use std::time::Duration;

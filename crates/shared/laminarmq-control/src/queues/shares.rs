@@ -129,12 +129,6 @@ pub enum LeaderError {
     Refused(String),
 }
 
-#[deprecated(note = "use `LeaseOutcome`")]
-pub type Acknowledgement = LeaseOutcome;
-
-#[deprecated(note = "use `RefusedOutcome`")]
-pub type Stale = RefusedOutcome;
-
 impl From<LeaderError> for QueueError {
     fn from(error: LeaderError) -> Self {
         let reason = error.to_string();
