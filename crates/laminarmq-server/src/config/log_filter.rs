@@ -3,7 +3,7 @@
 //! ```text
 //! info
 //! warn,laminarmq_broker=debug
-//! off,laminarmq_broker::kafka=trace
+//! off,laminarmq_broker_kafka=trace
 //! ```
 
 use std::collections::BTreeMap;
@@ -150,96 +150,31 @@ mod tests {
     }
 
     #[test]
-    fn a_module_can_be_named_with_and_without_its_layer() {
-        for (name, module) in [
-            ("controller", "laminarmq_broker_engine::controller::service"),
-            ("groups", "laminarmq_coordinator::groups::coordinator"),
-            ("engine::groups", "laminarmq_coordinator::queues::step"),
-            (
-                "net::listener",
-                "laminarmq_broker_kafka::connections::listener",
-            ),
-            ("broker", "laminarmq_broker::startup::running"),
-            ("peer", "laminarmq_broker_node::cluster::peer::dial"),
-            ("kafka", "laminarmq_broker_kafka::handlers::produce"),
-            ("disk", "laminarmq_broker_recover::write"),
-            (
-                "tasks::queues::checks",
-                "laminarmq_broker_services::queues::tasks::checks",
-            ),
-            (
-                "compaction",
-                "laminarmq_broker_services::compaction::partition",
-            ),
-        ] {
-            let filter = LogFilter::parse(&format!("off,laminarmq_broker::{name}=info"));
-            let targets = filter.expect("a good filter").targets();
-            assert!(targets.would_enable(module, &Level::INFO), "{name}");
-            assert!(!targets.would_enable("laminarmq_broker_services::disks::scrub", &Level::INFO));
-        }
-    }
-
-    #[test]
-    fn present_names_refine_former_ones() {
-        let text = "off,laminarmq_broker::services=warn,laminarmq_broker_services::queues=debug,\
-                    laminarmq_core=warn,laminarmq_shard::queues=debug,\
-                    laminarmq_backup=warn,laminarmq_backup::tiering=debug";
-        let targets = LogFilter::parse(text).expect("a good filter").targets();
-        assert!(targets.would_enable("laminarmq_broker_services::queues::groups", &Level::DEBUG));
-        assert!(!targets.would_enable("laminarmq_broker_services::backup", &Level::INFO));
-        assert!(targets.would_enable("laminarmq_shard::queues::share_groups", &Level::DEBUG));
-        assert!(!targets.would_enable("laminarmq_shard::partition", &Level::INFO));
-        assert!(targets.would_enable("laminarmq_backup::tiering::node::round", &Level::DEBUG));
-    }
-
-    #[test]
-    fn former_names_reach_modules_that_have_moved() {
-        for (name, module) in [
+    fn a_logger_reaches_its_modules_and_no_others() {
+        for (logger, module) in [
             ("laminarmq_broker", "laminarmq_shard::partition::members"),
             (
-                "laminarmq_broker::cluster",
-                "laminarmq_metadata::cluster::bootstrap",
-            ),
-            ("laminarmq_core", "laminarmq_coordinator::life_cycle"),
-            (
-                "laminarmq_core::shard",
-                "laminarmq_shard::tiering::partition",
+                "laminarmq_broker::groups",
+                "laminarmq_coordinator::groups::coordinator",
             ),
             (
-                "laminarmq_core::shard::partition",
-                "laminarmq_shard::tiering::partition",
-            ),
-            (
-                "laminarmq_core::transactions",
-                "laminarmq_coordinator::transactions::coordinator",
-            ),
-            (
-                "laminarmq_backup::node::tier",
-                "laminarmq_backup::tiering::node::upload",
-            ),
-            (
-                "laminarmq_backup::node",
-                "laminarmq_backup::tiering::node::round",
+                "laminarmq_broker::peer",
+                "laminarmq_broker_node::cluster::peer::dial",
             ),
         ] {
-            let filter = LogFilter::parse(&format!("off,{name}=info"));
+            let filter = LogFilter::parse(&format!("off,{logger}=info"));
             let targets = filter.expect("a good filter").targets();
-            assert!(targets.would_enable(module, &Level::INFO), "{name}");
-            assert!(
-                !targets.would_enable("laminarmq_backup::history", &Level::INFO),
-                "{name}"
-            );
+            assert!(targets.would_enable(module, &Level::INFO), "{logger}");
+            assert!(!targets.would_enable("laminarmq_backup::history", &Level::INFO));
         }
     }
 
     #[test]
-    fn former_names_do_not_reach_the_new_neighbours_of_their_modules() {
-        let text = "info,laminarmq_core::queues=off,laminarmq_core::groups::share::step=off";
+    fn a_module_refines_its_logger() {
+        let text = "laminarmq_broker=debug,laminarmq_shard=warn";
         let targets = LogFilter::parse(text).expect("a good filter").targets();
-        assert!(!targets.would_enable("laminarmq_shard::queues::dispatcher::intake", &Level::WARN));
-        assert!(!targets.would_enable("laminarmq_coordinator::queues::step", &Level::WARN));
-        assert!(targets.would_enable("laminarmq_shard::queues::share_groups", &Level::INFO));
-        assert!(targets.would_enable("laminarmq_coordinator::queues::coordinator", &Level::INFO));
+        assert!(targets.would_enable("laminarmq_metadata::cluster", &Level::DEBUG));
+        assert!(!targets.would_enable("laminarmq_shard::partition", &Level::INFO));
     }
 
     #[test]

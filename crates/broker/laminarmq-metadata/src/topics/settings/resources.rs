@@ -165,6 +165,7 @@ const fn logger(name: &'static str, documentation: &'static str) -> Setting {
     stored(name, "", ValueType::String, "INFO", check, documentation)
 }
 
+/// These names are stored. `log_names.rs` of `laminarmq-server` has the modules that each stands for.
 static LOGGERS: [Setting; 11] = [
     logger(ROOT_LOGGER, "Log level of all modules without their own."),
     logger("laminarmq::log", "Log level of the storage engine."),
