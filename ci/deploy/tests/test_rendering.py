@@ -12,12 +12,6 @@ from kubelet import expand
 from tools import CHART, PACKAGE, PACKAGING, ROOT, Failed, container_of, helm, only, render, run
 
 
-def releases_with_chart():
-    versions = re.findall(r"^\| (\d+\.\d+\.\d+)\b", (ROOT / "docs/reference/releases.md").read_text(), re.MULTILINE)
-    # The table begins with the newest release, and 0.2.0 was the first with a chart.
-    return versions[: versions.index("0.2.0") + 1]
-
-
 def test_chart_passes_lint():
     assert "0 chart(s) failed" in helm("lint", "--strict", CHART, values=EVERYTHING)
 
@@ -50,11 +44,11 @@ def test_rendering_is_repeatable_and_has_no_secret():
     assert "Secret" not in [item["kind"] for item in objects]
 
 
-@pytest.mark.parametrize("version", releases_with_chart())
-def test_values_of_each_release_can_be_reused(version, tmp_path):
+def test_values_of_the_previous_release_can_be_reused(tmp_path):
     """`helm upgrade --reuse-values` puts the values of the installed chart in place of values.yaml."""
     chart = shutil.copytree(CHART, tmp_path / "chart")
-    # Each release adds a copy of its values.yaml there, because a shallow clone lacks the commits of the releases.
+    # The table begins with the newest release, which puts a copy of its values.yaml there, because a shallow clone lacks its commit.
+    version = re.findall(r"^\| (\d+\.\d+\.\d+)\b", (ROOT / "docs/reference/releases.md").read_text(), re.MULTILINE)[0]
     shutil.copy(ROOT / f"ci/deploy/released-values/{version}.yaml", chart / "values.yaml")
     mirror = {"mirror": {"enabled": True, "source": "kafka:9092"}}
     restore = SECURED | {"replicas": 1, "restore": {"enabled": True}}

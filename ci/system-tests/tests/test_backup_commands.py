@@ -55,7 +55,7 @@ def allow_describing(node):
     node.call("POST", "acls", rule)
 
 
-def test_check_also_verifies_as_in_version_0_2(tmp_path):
+def test_check_verifies_the_newest_point(tmp_path):
     backup = Backup(tmp_path)
     assert "no restore point" in backup.run("backup", "check").stderr
     with cluster(tmp_path, flags=backup.flags()) as [node]:
@@ -63,8 +63,7 @@ def test_check_also_verifies_as_in_version_0_2(tmp_path):
         node.run("backup", "now")
         assert "verified point" in node.run("backup", "check").stdout
     checked = result(backup, "check")
-    assert checked["ok"] and checked["checks"] and result(backup, "verify").items() < checked.items()
-    assert result(backup, "check", "--point", checked["point"])["entries"] == checked["entries"]
+    assert checked["ok"] and checked["checks"] and checked["verified"] == [result(backup, "verify")]
     for folder in ["data", "points"]:
         for file in backup.objects(folder):
             file.write_text("damaged")

@@ -15,26 +15,25 @@ pub(super) fn expand(typed: &Path) -> Result<Expanded, String> {
     expand_in(typed, Path::new("."), std::env::home_dir().as_deref())
 }
 
-/// A path that exists below `working` as it was typed is kept: it may hold the data of a broker, which would
-/// otherwise start empty.
+/// Fails if the path exists below `working` as it was typed: that may be the data of a broker, which would otherwise start empty.
 fn expand_in(typed: &Path, working: &Path, home: Option<&Path>) -> Result<Expanded, String> {
     let shown = typed.display();
-    let as_typed = |warning| Expanded {
-        path: typed.to_owned(),
-        warning,
-    };
     let Ok(below) = typed.strip_prefix("~") else {
         let text = typed.to_string_lossy();
         let needs_shell = text.starts_with(['~', '$']) || text.contains("${");
-        return Ok(as_typed(needs_shell.then(|| {
+        let warning = needs_shell.then(|| {
             format!("`{shown}` is used as it is written, because only `~/` is expanded; write the full path")
-        })));
+        });
+        return Ok(Expanded {
+            path: typed.to_owned(),
+            warning,
+        });
     };
     if working.join(typed).exists() {
-        return Ok(as_typed(Some(format!(
-            "`./{shown}` exists in the working directory, and is used instead of `{shown}` in the home directory; \
-             write `./{shown}` to keep it, or move it there"
-        ))));
+        return Err(format!(
+            "`{shown}` means the home directory, but `./{shown}` exists in the working directory; \
+             write `./{shown}` to use that, or move it to the home directory"
+        ));
     }
     let home = home.filter(|home| home.is_absolute()).ok_or_else(|| {
         format!("`{shown}` needs a home directory, and there is none; write the full path")
@@ -74,11 +73,12 @@ mod tests {
     }
 
     #[test]
-    fn an_existing_directory_below_a_literal_tilde_is_kept() {
+    fn an_existing_directory_below_a_literal_tilde_is_an_error() {
         let working = tempfile::tempdir().expect("a directory");
         std::fs::create_dir_all(working.path().join("~/queue")).expect("created");
-        let kept = expanded("~/queue", working.path());
-        assert_eq!(kept, (String::from("~/queue"), true));
+        let home = Some(Path::new("/home/ada"));
+        let error = expand_in(Path::new("~/queue"), working.path(), home).expect_err("it exists");
+        assert!(error.contains("`./~/queue` exists"), "{error}");
         let other = expanded("~/other", working.path());
         assert_eq!(other, (String::from("/home/ada/other"), false));
     }

@@ -16,7 +16,7 @@ fn serve(working: &Path, home: &Path) -> String {
 }
 
 #[test]
-fn serve_warns_about_bare_numbers_and_keeps_a_directory_below_a_literal_tilde() {
+fn serve_warns_about_bare_numbers_and_expands_a_tilde() {
     let [working, home] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
     let (working, home) = (working.path(), home.path());
     let log = serve(working, home);
@@ -25,12 +25,6 @@ fn serve_warns_about_bare_numbers_and_keeps_a_directory_below_a_literal_tilde() 
         "{log}"
     );
     assert!(home.join("queue").is_dir() && !working.join("~").exists());
-
-    std::fs::create_dir(working.join("~")).expect("created");
-    std::fs::rename(home.join("queue"), working.join("~/queue")).expect("moved");
-    let log = serve(working, home);
-    assert!(log.contains("`./~/queue` exists"), "{log}");
-    assert!(!home.join("queue").exists());
 }
 
 #[test]

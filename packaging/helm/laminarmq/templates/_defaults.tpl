@@ -1,19 +1,7 @@
 {{/*
 `helm upgrade --reuse-values` ignores the values.yaml of this chart, and takes that of the installed one. So each value that was
-added after 0.2.0, the first release with a chart, repeats its default here.
+added after the previous release repeats its default here.
 */}}
-
-{{/* The value "mirror" as a YAML map. `merge` would also replace what the user has left empty on purpose. */}}
-{{- define "laminarmq.mirrorValues" -}}
-  {{- $values := dict
-    "enabled" false "source" "" "secret" "" "args" list
-    "resources" (dict "requests" (dict "cpu" "100m" "memory" "128Mi"))
-  -}}
-  {{- range $name, $value := .Values.mirror -}}
-    {{- $_ := set $values $name $value -}}
-  {{- end -}}
-  {{- toYaml $values -}}
-{{- end }}
 
 {{/* The value "networkPolicy" as a YAML map. */}}
 {{- define "laminarmq.networkPolicyValues" -}}

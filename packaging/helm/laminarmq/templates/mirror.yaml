@@ -1,4 +1,4 @@
-{{- $mirror := include "laminarmq.mirrorValues" . | fromYaml }}
+{{- $mirror := .Values.mirror }}
 {{- if and $mirror.enabled (not .Values.restore.enabled) }}
 {{- $selector := set (include "laminarmq.selector" . | fromYaml) "app.kubernetes.io/component" "mirror" }}
 apiVersion: apps/v1

@@ -22,14 +22,7 @@ one of each history, as `laminarmq backup verify` does. A store that denies writ
 warning if that finds an intact point.";
 
 #[derive(Debug, Args)]
-#[command(mut_args = |flag| match ["history", "at", "point", "allow_partial"].contains(&flag.get_id().as_str()) {
-    true => flag.hide(true),
-    false => flag,
-})]
 pub(crate) struct CheckArgs {
-    // In version 0.2.0, this was another name of `verify`.
-    #[command(flatten)]
-    point: PointArgs,
     #[command(flatten)]
     store: StoreArgs,
     #[command(flatten)]
@@ -38,17 +31,13 @@ pub(crate) struct CheckArgs {
 
 type Results = [(Requirement, Result<(), CheckError>)];
 
-pub(super) async fn run(CheckArgs { point, store, json }: CheckArgs) -> Result<(), Failure> {
+pub(super) async fn run(CheckArgs { store, json }: CheckArgs) -> Result<(), Failure> {
     let args = VerifyArgs {
-        point,
+        point: PointArgs::default(),
         repair: false,
         store,
         json,
     };
-    if args.point != PointArgs::default() {
-        output::warn("`backup check` with a point is deprecated; use `laminarmq backup verify`");
-        return verify::run(&args).await;
-    }
     let source = args.store.open_any().await?;
     let location = &source.location;
     let results = source
@@ -71,17 +60,13 @@ pub(super) async fn run(CheckArgs { point, store, json }: CheckArgs) -> Result<(
     // Without a point, a read-only store serves neither a broker nor a restore.
     let is_sufficient = is_usable || (is_read_only && !points.is_empty());
     if json.json {
-        // Scripts for version 0.2.0 read the fields of the point.
-        let mut report = match &points[..] {
-            [point] => point.json.clone(),
-            _ => json!({}),
-        };
-        report["verified"] = points.iter().map(|point| point.json.clone()).collect();
-        report["location"] = json!(location.to_string());
-        report["ok"] = json!(is_sufficient && verified.is_ok());
-        report["read_only"] = json!(is_read_only);
-        report["checks"] = checks_json(&results);
-        out.json(&report)?;
+        out.json(&json!({
+            "verified": points.iter().map(|point| &point.json).collect::<Vec<_>>(),
+            "location": location.to_string(),
+            "ok": is_sufficient && verified.is_ok(),
+            "read_only": is_read_only,
+            "checks": checks_json(&results),
+        }))?;
     } else {
         for point in &points {
             out.line(&point.text)?;

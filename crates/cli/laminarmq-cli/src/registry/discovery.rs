@@ -98,7 +98,7 @@ async fn candidates(
             return Err(Failure::failed(message)
                 .hint("start it with an HTTP port and --http-api true, or use --registry URL"));
         }
-        // An earlier version, or another product.
+        // Another product.
         Err(_) => return Ok(vec![with_port(DEFAULT_PORT)]),
     };
     let mut candidates = vec![with_port(bound.port())];
@@ -116,22 +116,12 @@ async fn candidates(
 }
 
 fn cluster_id(registry: &Registry) -> Result<Option<String>, RegistryError> {
-    // Earlier versions have only the second route.
-    let places = [
-        ("v1/metadata/id", "/scope/clusters/kafka-cluster"),
-        ("v1/cluster", "/cluster_id"),
-    ];
-    for (path, pointer) in places {
-        match registry.get::<Value>(path) {
-            Ok(body) => {
-                return Ok(body
-                    .pointer(pointer)
-                    .and_then(Value::as_str)
-                    .map(str::to_owned));
-            }
-            Err(error) if matches!(error.status, Some(403 | 404)) && error.code.is_none() => {}
-            Err(error) => return Err(error),
+    match registry.get::<Value>("v1/metadata/id") {
+        Ok(body) => {
+            let id = body.pointer("/scope/clusters/kafka-cluster");
+            Ok(id.and_then(Value::as_str).map(str::to_owned))
         }
+        Err(error) if matches!(error.status, Some(403 | 404)) && error.code.is_none() => Ok(None),
+        Err(error) => Err(error),
     }
-    Ok(None)
 }
