@@ -12,6 +12,7 @@ mod common;
 
 use bytes::Bytes;
 use common::{Client, Fixture, create_request, fixture_with, in_time, stop};
+use laminarmq_broker_node::limits::SHARE_OUTCOMES_MAX;
 use laminarmq_kafka::generate::{self, LongList, Source};
 use laminarmq_kafka::messages::ApiVersionsRequest;
 use laminarmq_kafka::{
@@ -23,6 +24,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// The prices in `docs/reference/limits.md`.
 const ENTRY_BYTES: usize = 512;
+const OUTCOME_BYTES: usize = 80;
 const TEXT_COPIES: usize = 6;
 
 /// For a connection, and for what the node does in the background.
@@ -142,7 +144,11 @@ fn price(frame: &Bytes) -> usize {
     let header = RequestHeader::decode(&mut reader).unwrap();
     // The decoder has a limit of its own, which the longest lists exceed.
     AnyRequest::measure(&header, &reader).map_or(usize::MAX, |extent| {
-        extent.elements * ENTRY_BYTES + extent.text_bytes * TEXT_COPIES
+        let outcomes = extent.byte_elements.min(SHARE_OUTCOMES_MAX);
+        extent.elements * ENTRY_BYTES
+            + extent.byte_elements
+            + outcomes * OUTCOME_BYTES
+            + extent.text_bytes * TEXT_COPIES
     })
 }
 

@@ -100,8 +100,10 @@ impl DecodeError {
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Extent {
-    /// Number of elements in all arrays, at any depth.
+    /// Number of elements in all arrays, at any depth, without `byte_elements`.
     pub elements: usize,
+    /// Number of elements that are a single byte, such as the types of acknowledgements.
+    pub byte_elements: usize,
     /// Length of all strings, in bytes.
     pub text_bytes: usize,
 }
@@ -362,7 +364,11 @@ impl Reader {
             .and_then(|bytes| self.budget_left.checked_sub(bytes))
             .ok_or_else(|| self.error(over))?;
         if let Some(extent) = &mut self.measured {
-            extent.elements += count;
+            if size_of::<T>() == 1 {
+                extent.byte_elements += count;
+            } else {
+                extent.elements += count;
+            }
         }
         Ok(count)
     }

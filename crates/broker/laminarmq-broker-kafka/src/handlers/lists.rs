@@ -6,11 +6,20 @@
 
 use super::FrameMemory;
 use laminarmq_broker_node::base::budget::Account;
+use laminarmq_broker_node::limits::SHARE_OUTCOMES_MAX;
 use laminarmq_broker_services::NodeContext;
 use laminarmq_kafka::{AnyRequest, ApiKey, DecodeError, Extent, Reader, RequestHeader};
+use laminarmq_shard::queues::Acknowledgement;
 
 /// Memory for an element of a list, in bytes: the element, the state of its handler, and its result before and after encoding.
+/// Numbers wider than a byte cost as much, because most are partitions, of which each gets a result.
 const ELEMENT_BYTES: usize = 512;
+
+/// Memory that an element of one byte can cause beside itself, in bytes. None has a result in the response, but each type of an
+/// acknowledgement can begin a range with its own outcome. A request with more than [`SHARE_OUTCOMES_MAX`] ranges is rejected
+/// before they are built.
+const OUTCOME_BYTES: usize = 80;
+const _: () = assert!(size_of::<Acknowledgement>() < OUTCOME_BYTES);
 
 /// The number of copies of a string: in the request, in its handler, in the result, and in a buffer that grows by doubling.
 const TEXT_COPIES: usize = 6;
@@ -31,7 +40,7 @@ pub(crate) enum RequestError {
     Invalid(#[from] DecodeError),
     #[error(
         "the lists of a request ({api}) have {} entries and {} bytes of text, which need {bytes} bytes of memory, more than the maximum of {max}; send fewer entries in each request, or raise --memory",
-        extent.elements,
+        extent.elements + extent.byte_elements,
         extent.text_bytes
     )]
     TooLong {
@@ -40,6 +49,15 @@ pub(crate) enum RequestError {
         bytes: usize,
         max: usize,
     },
+}
+
+fn memory_for(extent: Extent) -> usize {
+    let of_elements = extent.elements.saturating_mul(ELEMENT_BYTES);
+    let of_outcomes = extent.byte_elements.min(SHARE_OUTCOMES_MAX) * OUTCOME_BYTES;
+    let of_text = extent.text_bytes.saturating_mul(TEXT_COPIES);
+    of_elements
+        .saturating_add(extent.byte_elements + of_outcomes)
+        .saturating_add(of_text)
 }
 
 /// Decodes the body after this header, and adds the memory for its lists to that of its frame.
@@ -51,8 +69,7 @@ pub(crate) async fn decode(
     responses: &Account,
 ) -> Result<AnyRequest, RequestError> {
     let extent = AnyRequest::measure(header, body)?;
-    let of_elements = extent.elements.saturating_mul(ELEMENT_BYTES);
-    let bytes = of_elements.saturating_add(extent.text_bytes.saturating_mul(TEXT_COPIES));
+    let bytes = memory_for(extent);
     let max = node.config.limits.bytes_in_flight as usize;
     if bytes > max {
         return Err(RequestError::TooLong {

@@ -47,10 +47,7 @@ impl Named {
         let mut named = BTreeMap::<_, Vec<_>>::new();
         let mut outcomes = 0;
         for (key, batches) in partitions {
-            outcomes += batches
-                .iter()
-                .flat_map(|it| it.acknowledge_types.chunk_by(i8::eq))
-                .count();
+            outcomes += count_outcomes(&batches);
             named.entry(key).or_default().extend(batches);
             if named.len() > SHARE_PARTITIONS_MAX || outcomes > SHARE_OUTCOMES_MAX {
                 return Err(RequestError::TooLarge);
@@ -146,12 +143,21 @@ async fn committed(sent: Sent) -> Result<(), PartitionError> {
     Ok(results.into_iter().collect::<Result<(), _>>()?)
 }
 
+/// The number of ranges of offsets with one outcome.
+fn count_outcomes(batches: &[AcknowledgementBatch]) -> usize {
+    batches
+        .iter()
+        .flat_map(|batch| batch.acknowledge_types.chunk_by(i8::eq))
+        .count()
+}
+
 fn parse(
     batches: &[AcknowledgementBatch],
     holder: Holder,
     renewal: Renewal,
 ) -> Result<Vec<Acknowledgement>, PartitionError> {
-    let mut parsed = Vec::new();
+    // The price of the request has no space for a list that grows by doubling.
+    let mut parsed = Vec::with_capacity(count_outcomes(batches));
     let mut previous = -1;
     for batch in batches {
         if batch.first_offset <= previous || batch.last_offset < batch.first_offset {
