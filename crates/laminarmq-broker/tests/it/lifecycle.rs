@@ -316,3 +316,6 @@ async fn a_panic_in_a_background_task_stops_the_node() {
     }
     assert_eq!(get(http, "/livez").await.status, 503);
 }
+
+/// Compiles only while a program can move the shutdown to another thread.
+const _: fn(laminarmq_broker::Running) -> Box<dyn Send> = |running| Box::new(running.shutdown());
