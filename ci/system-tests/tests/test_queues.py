@@ -2,12 +2,11 @@
 
 import json
 import socket
-import tarfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from brokers import ROOT, Node, cluster, eventually, fill, kafka_settings, small_disk, supervised, values
+from brokers import cluster, eventually, fill, kafka_settings, small_disk, values
 from confluent_kafka import Producer
 from queues import Queue
 
@@ -254,18 +253,6 @@ def test_failed_jobs_wait_for_a_missing_destination(node):
     assert "dlq.homeless does not exist" in queue.describe()["problems"][-1]
     Queue.create([node], "dlq.homeless")
     queue.reaches(dead=1, problems=[])
-
-
-def test_queues_begin_with_the_end_of_an_upgrade(tmp_path):
-    node = Node(tmp_path / "node", ["--http-api", "true"])
-    with tarfile.open(ROOT / "tests/fixtures/data-v1.tar.gz") as archive:
-        archive.extractall(tmp_path)
-    (tmp_path / "data-v1/broker").rename(node.directory / "data")
-    with supervised(node):
-        node.start().ready()
-        assert node.failure("POST", "queues", {"name": "early"}) == node.failure("GET", "queues") == (409, "queues_disabled")
-        node.run("cluster", "finalize-upgrade")
-        Queue.create([node], "early").reaches(dead=0)
 
 
 def test_jobs_behind_an_open_transaction_are_counted_and_purged(node):

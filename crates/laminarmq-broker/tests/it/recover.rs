@@ -277,7 +277,8 @@ async fn log_start_is_kept_and_terms_and_producer_ids_are_new() {
 /// The log may contain changes that add replicas on lost nodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn membership_changes_of_the_old_cluster_have_no_effect() {
-    let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let old = tempfile::tempdir().unwrap();
+    let new = tempfile::tempdir().unwrap();
     one_record(old.path()).await;
     let mut log = Log::open(old.path().join("topics/t-0")).unwrap();
     let lost = MemberStep::Voter(ReplicaId(7));

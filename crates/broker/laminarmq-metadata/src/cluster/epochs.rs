@@ -179,7 +179,7 @@ mod tests {
 
     /// Otherwise the other node would make the copy look older at each start.
     #[test]
-    fn continued_copy_has_reported_what_the_other_node_has_received() {
+    fn continued_copy_adopts_the_epoch_that_the_other_node_has_received() {
         let other = NodeId::new(2).unwrap();
         let received = DirectoryEpoch {
             incarnation: 0,
