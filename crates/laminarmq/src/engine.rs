@@ -61,6 +61,8 @@ pub use crate::env::{
 };
 #[cfg(all(feature = "io_uring", target_os = "linux"))]
 pub use crate::env::{Uring, UringEnv};
+#[doc(hidden)]
+pub use crate::error::FailedSync;
 pub use crate::error::{
     AppendError, Damage, OpenError, OptionsError, OutOfBounds, Poisoned, ReadError, SyncError,
     TruncateError, is_out_of_room,

@@ -62,6 +62,20 @@ pub(crate) fn shows_damage(error: &io::Error) -> bool {
         .is_some_and(|code| CODES.contains(&code))
 }
 
+/// The payload of an [`io::Error`] that a sync has returned. It stays in the chain of sources, whatever operation the sync was a part of.
+#[doc(hidden)]
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct FailedSync(#[source] io::Error);
+
+impl FailedSync {
+    /// Marks the error of a sync. Its kind and its message stay the same.
+    #[must_use]
+    pub fn mark(error: io::Error) -> io::Error {
+        io::Error::new(error.kind(), Self(error))
+    }
+}
+
 /// The error of a failed sync. It is wrapped, so that it is not mistaken for a temporary lack of space.
 pub(crate) fn sync_failed(error: io::Error) -> io::Error {
     if is_out_of_room(&error) {

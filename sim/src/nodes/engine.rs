@@ -442,7 +442,7 @@ impl World {
                     Requester::Administrator,
                 );
             }
-            Output::Failed { reason } => self.failed(id, &reason)?,
+            Output::Failed(failure) => self.failed(id, &failure.to_string())?,
             // Clients retry after errors, as they do after timeouts.
             _ => {}
         }

@@ -133,7 +133,7 @@ mod tests {
         stopping.enter(Phase::Serving);
         assert_eq!(why(&health), Err(String::from("stopping")));
         assert_eq!(health.live(), Ok(()));
-        failure.set("the disk is gone");
+        failure.set_other("the disk is gone");
         let failed = Err(NotReady::Failed(String::from("the disk is gone")));
         assert_eq!((health.live(), health.ready()), (failed.clone(), failed));
     }

@@ -364,7 +364,7 @@ mod tests {
     async fn only_the_probes_answer_without_a_login_and_they_name_nothing() {
         let failure = FailStop::new();
         let server = server_with(&with_logins(), failure.clone()).await;
-        failure.set("cannot sync /data/topics/payroll-0");
+        failure.set_other("cannot sync /data/topics/payroll-0");
         let others = [
             "/nothing",
             "/metrics/",

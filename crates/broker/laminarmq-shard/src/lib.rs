@@ -67,7 +67,7 @@ mod write_behind_tests;
 pub use caches::CacheLimits;
 use laminarmq_types::ShardError;
 use laminarmq_types::retention::Retention;
-pub use output::{Output, QueueOutput};
+pub use output::{Output, QueueOutput, ShardFailure};
 pub use producer_share::{ProducerShare, ProducerUsage};
 pub use reclaim::{Scarcity, TrimPreviewReply, TrimmedSegment};
 pub use replica_replacement::next_step as next_membership_change;

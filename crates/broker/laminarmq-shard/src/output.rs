@@ -8,9 +8,9 @@ use super::{
 use crate::envelope::Envelope;
 use crate::queues::{Answer, ReadJob};
 use bytes::Bytes;
-use laminarmq::PrefixRemoval;
+use laminarmq::{PrefixRemoval, SyncError};
 use laminarmq_replica::{
-    DiskJob, FetchPlan, GroupId, GroupState, LogIndex, Offset, OffsetAnswer, PersistJob,
+    DiskJob, Fatal, FetchPlan, GroupId, GroupState, LogIndex, Offset, OffsetAnswer, PersistJob,
     ReplicaDescription, ReplicaId, Term,
 };
 use laminarmq_types::ShardError;
@@ -202,10 +202,24 @@ pub enum Output<O: ShardTypeConfig> {
     /// At that tick, a partition had work that needs further ticks even without other nodes.
     NeedsTicks,
     /// The data directory failed and must not be used any longer.
-    Failed {
-        /// Human-readable reason.
-        reason: String,
-    },
+    Failed(Box<ShardFailure>),
+}
+
+/// Why a shard has stopped.
+#[derive(Debug, thiserror::Error)]
+pub enum ShardFailure {
+    /// A replica cannot continue.
+    #[error("partition group {0}: {1}")]
+    Replica(GroupId, #[source] Fatal),
+    /// A log could not be closed.
+    #[error("closing group {0}: {1}")]
+    Close(GroupId, #[source] SyncError),
+    /// No replica of the metadata is intact.
+    #[error(
+        "the log of the metadata is corrupt, and no other node has it: find the corrupt segment in \
+         topics/__cluster_metadata-0 with `laminarmq log verify`, and restore its files from a backup"
+    )]
+    LostMetadata,
 }
 
 /// See [`QueueInput`](super::QueueInput).

@@ -9,6 +9,7 @@ use super::{
     TransactionInput,
 };
 use crate::backup::step::Pause;
+use crate::output::ShardFailure;
 use crate::queues::share_groups::{Outbox, QueueResources};
 use crate::queues::{QueueBudget, QueueLimits};
 use crate::space::{DiskSpace, FixedSpace};
@@ -254,7 +255,7 @@ impl<O: ShardTypeConfig> Shard<O> {
                     return;
                 };
                 if let Err(fatal) = partition.sealed_synced(done) {
-                    self.fail_of(group, &fatal, out);
+                    self.fail_of(group, fatal, out);
                 }
             }
             Input::InstallCompacted {
@@ -268,7 +269,7 @@ impl<O: ShardTypeConfig> Shard<O> {
                 let result = match installed {
                     Ok(Ok(is_installed)) => Ok(is_installed),
                     Ok(Err(fatal)) => {
-                        self.fail_of(group, &fatal, out);
+                        self.fail_of(group, fatal, out);
                         Err(ShardError::Failed)
                     }
                     Err(error) => Err(error),
@@ -368,7 +369,7 @@ impl<O: ShardTypeConfig> Shard<O> {
                 if let Ok((partition, _)) = self.partition(group)
                     && let Err(fatal) = partition.job_done(done)
                 {
-                    self.fail_of(group, &fatal, out);
+                    self.fail_of(group, fatal, out);
                 }
             }
             Input::DiscardLost {
@@ -469,7 +470,7 @@ impl<O: ShardTypeConfig> Shard<O> {
         match self.partition(group) {
             Ok((partition, token)) => {
                 if let Err(fatal) = partition.append(append, token, out) {
-                    self.fail_of(group, &fatal, out);
+                    self.fail_of(group, fatal, out);
                 }
             }
             Err(error) => {
@@ -485,7 +486,7 @@ impl<O: ShardTypeConfig> Shard<O> {
         match (self.partition(group), input) {
             (Ok((partition, token)), input) => {
                 if let Err(fatal) = partition.take_part(input, token, out) {
-                    self.fail_of(group, &fatal, out);
+                    self.fail_of(group, fatal, out);
                 }
             }
             (
@@ -504,7 +505,7 @@ impl<O: ShardTypeConfig> Shard<O> {
         match (self.partition(group), input) {
             (Ok((partition, token)), input) => {
                 if let Err(fatal) = partition.take_queue_input(input, token, out) {
-                    self.fail_of(group, &fatal, out);
+                    self.fail_of(group, fatal, out);
                 }
             }
             (
@@ -534,7 +535,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             Ok(()) => {
                 self.dirty.insert(group);
             }
-            Err(fatal) => self.fail_of(group, &fatal, out),
+            Err(fatal) => self.fail_of(group, fatal, out),
         }
     }
 
@@ -634,15 +635,11 @@ impl<O: ShardTypeConfig> Shard<O> {
         let settled = partition.settle(&mut self.token, out);
         partition.update_caches(&mut self.caches);
         if let Err(fatal) = settled {
-            self.fail_of(group, &fatal, out);
+            self.fail_of(group, fatal, out);
         } else if partition.must_reopen() {
             self.reopen(group, out);
         } else if partition.has_lost_metadata() {
-            let reason = "the log of the metadata is corrupt, and no other node has it: find the corrupt segment in \
-                topics/__cluster_metadata-0 with `laminarmq log verify`, and restore its files from a backup";
-            out.push(Output::Failed {
-                reason: reason.to_owned(),
-            });
+            out.push(Output::Failed(Box::new(ShardFailure::LostMetadata)));
             self.fail(out);
         }
     }
@@ -655,14 +652,13 @@ impl<O: ShardTypeConfig> Shard<O> {
                 self.partitions.insert(group, Box::new(partition));
                 self.dirty.insert(group);
             }
-            Err(fatal) => self.fail_of(group, &fatal, out),
+            Err(fatal) => self.fail_of(group, fatal, out),
         }
     }
 
-    fn fail_of(&mut self, group: GroupId, fatal: &Fatal, out: &mut Vec<Output<O>>) {
-        out.push(Output::Failed {
-            reason: format!("partition group {group}: {fatal}"),
-        });
+    fn fail_of(&mut self, group: GroupId, fatal: Fatal, out: &mut Vec<Output<O>>) {
+        let failure = ShardFailure::Replica(group, fatal);
+        out.push(Output::Failed(Box::new(failure)));
         self.fail(out);
     }
 
@@ -704,9 +700,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             match poll_ready(log.close()) {
                 Ok(()) => out.push(Output::Final { state }),
                 Err(error) => {
-                    out.push(Output::Failed {
-                        reason: format!("closing group {group}: {error}"),
-                    });
+                    out.push(Output::Failed(Box::new(ShardFailure::Close(group, error))));
                     result = Err(ShardError::Failed);
                 }
             }

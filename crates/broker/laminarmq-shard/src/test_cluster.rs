@@ -221,7 +221,7 @@ impl TestCluster {
                     QueueOutput::ClockAt(_) | QueueOutput::Failed(_) => {}
                 },
                 Output::Misbehaved { what, .. } => panic!("{what}"),
-                Output::Failed { reason } => panic!("{reason}"),
+                Output::Failed(failure) => panic!("{failure}"),
                 _ => {}
             }
         }

@@ -214,7 +214,7 @@ impl Bench {
             Output::LeadershipChanged { leads, .. } => Seen::LeadershipChanged(leads),
             Output::Final { state } => Seen::Final(state.group),
             Output::Changed { reply, result } => Seen::Changed(reply, result),
-            Output::Failed { .. } => Seen::Failed,
+            Output::Failed(_) => Seen::Failed,
         }
     }
 

@@ -204,6 +204,6 @@ async fn mark_recovered(dir: Arc<DataDir>, node: Arc<NodeContext>, groups: InDou
     power_loss::wait_until_settled(&node).await;
     groups.mark_recovered();
     if let Err(error) = dir.mark_recovered().await {
-        node.failure.set(&error.to_string());
+        node.failure.set(&error);
     }
 }

@@ -1,7 +1,7 @@
 //! Why a broker cannot start.
 
 use laminarmq_broker_engine::controller::ControllerError;
-use laminarmq_broker_node::base::failure::{BrokerFailure, names_failed_sync};
+use laminarmq_broker_node::base::failure::BrokerFailure;
 use laminarmq_broker_node::cluster::BootstrapError;
 use laminarmq_broker_node::config::ConfigError;
 use laminarmq_broker_node::disk::data_dir::DataDirError;
@@ -81,6 +81,9 @@ impl StartError {
     /// See [`BrokerFailure::is_failed_sync`].
     #[must_use]
     pub fn is_failed_sync(&self) -> bool {
-        names_failed_sync(&self.to_string())
+        match self {
+            Self::Failed(failure) => failure.is_failed_sync(),
+            _ => BrokerFailure::of(self).is_failed_sync(),
+        }
     }
 }

@@ -1,6 +1,5 @@
 //! A node that serves, and its shutdown.
 
-use super::StartError;
 use super::threads::Engine;
 use futures_util::future::BoxFuture;
 use laminarmq_broker_http::{Health, HttpServer, Phase};
@@ -168,13 +167,11 @@ impl Running {
             if let Err(error) = dir.save_time() {
                 tracing::debug!(%error, "cannot save the time");
             }
-            dir.close()
-                .map_err(|error| StartError::from(error).to_string())
+            dir.close().map_err(|error| BrokerFailure::of(&error))
         });
-        let closed = closed
+        closed
             .await
-            .unwrap_or_else(|| Err("the runtime ended".to_owned()));
-        closed.map_err(BrokerFailure::new)
+            .unwrap_or_else(|| Err(BrokerFailure::new("the runtime ended")))
     }
 }
 

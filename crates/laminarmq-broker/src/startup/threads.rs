@@ -402,12 +402,7 @@ fn tend_files(
             .await
             .is_err()
         {
-            let tend = || {
-                files
-                    .tend()
-                    .err()
-                    .map(|error| BrokerFailure::new(error.to_string()))
-            };
+            let tend = || files.tend().err().map(|error| BrokerFailure::of(&error));
             if let Some(cause) = probe.during(|| watched.check().or_else(tend)) {
                 return failure.stop(&cause);
             }

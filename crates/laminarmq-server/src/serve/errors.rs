@@ -238,13 +238,17 @@ mod tests {
     #[test]
     fn exit_codes_tell_whether_a_restart_helps() {
         let code = |error| explain(&error, &BrokerConfig::default()).exit_code();
-        let data_dir = |what| {
-            let (path, source) = ("/data".into(), ErrorKind::Other.into());
-            StartError::DataDir(DataDirError::Io { what, path, source })
+        let data_dir = |source| {
+            StartError::DataDir(DataDirError::Io {
+                what: "write",
+                path: "/data".into(),
+                source,
+            })
         };
-        assert_eq!(code(data_dir("sync")), 74);
-        assert_eq!(code(data_dir("sync the directory")), 74);
-        assert_eq!(code(data_dir("read")), 1);
+        let failed_sync = || laminarmq::FailedSync::mark(ErrorKind::Other.into());
+        assert_eq!(code(data_dir(failed_sync())), 74);
+        assert_eq!(code(BrokerFailure::of(&failed_sync()).into()), 74);
+        assert_eq!(code(data_dir(ErrorKind::Other.into())), 1);
         let reason = "the task `ticks` panicked".to_owned();
         assert_eq!(code(BrokerFailure::new(reason).into()), 1);
         assert_eq!(code(ConfigError::Cluster(String::new()).into()), 2);
@@ -257,12 +261,8 @@ mod tests {
                 during: "a sync",
                 kind: error.kind(),
             };
-            [
-                format!("appending to the log: {error}"),
-                format!("syncing the log: {later}"),
-            ]
-            .map(|reason| {
-                let failure = explain_failure(&BrokerFailure::new(reason));
+            [BrokerFailure::of(&error), BrokerFailure::of(&later)].map(|failure| {
+                let failure = explain_failure(&failure);
                 failure.render(false).expect("a failure has a text")
             })
         };

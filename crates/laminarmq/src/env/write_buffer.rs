@@ -206,7 +206,7 @@ struct Pieces {
     /// The length of the piece that was written last.
     previous_length: usize,
     /// Why the write of `in_writing` has failed. It is not repeated, because its records have been acknowledged.
-    failure: Option<Box<str>>,
+    failure: Option<(io::ErrorKind, Box<str>)>,
 }
 
 impl Pieces {
@@ -297,9 +297,10 @@ impl WriteBuffer {
         let written = piece.write(write_at);
         let mut pieces = self.lock();
         if let Err(error) = written {
-            let failure = format!("cannot write buffered records: {error}");
-            pieces.failure = Some(failure.as_str().into());
-            return Err(io::Error::other(failure));
+            let message = format!("cannot write buffered records: {error}");
+            pieces.failure = Some((error.kind(), message.as_str().into()));
+            // The outer kind says that more space does not help.
+            return Err(io::Error::other(io::Error::new(error.kind(), message)));
         }
         pieces.in_writing = None;
         let start = pieces.open.as_ref().map_or(Self::ALL, |open| open.position);
@@ -309,8 +310,8 @@ impl WriteBuffer {
 
     fn begin_write(&self, end: u64) -> io::Result<Option<Arc<Piece>>> {
         let mut pieces = self.lock();
-        if let Some(failure) = &pieces.failure {
-            return Err(io::Error::other(&**failure));
+        if let Some((kind, message)) = &pieces.failure {
+            return Err(io::Error::other(io::Error::new(*kind, &**message)));
         }
         let piece = pieces.open.take_if(|it| it.position < end).map(Arc::new);
         if let Some(piece) = &piece {

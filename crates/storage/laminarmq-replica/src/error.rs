@@ -71,10 +71,10 @@ pub enum OpenError {
     Truncate(#[from] TruncateError),
     /// The entries that skip lost offsets cannot be written.
     #[error("skipping the lost offsets: {0}")]
-    Skip(AppendError),
+    Skip(#[source] AppendError),
     /// The write segment is corrupt. It is inspected only once another segment follows it.
     #[error("creating a segment after the corrupt last one: {0}")]
-    Seal(AppendError),
+    Seal(#[source] AppendError),
     /// The Raft module rejected the state.
     #[error("{0}")]
     Consensus(String),
@@ -283,7 +283,7 @@ pub enum Fatal {
     Reopen(#[from] OpenError),
     /// A sync of a repaired segment failed, or it could not be put in place.
     #[error("repairing the log: {0}")]
-    Repair(RewriteError),
+    Repair(#[source] RewriteError),
     /// This replica has stopped before.
     #[error("the replica has stopped after a fatal error")]
     Ended,

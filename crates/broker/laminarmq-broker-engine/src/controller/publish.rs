@@ -72,9 +72,7 @@ impl Controller {
     pub(super) async fn replace_lost(&mut self) {
         let cluster = &self.wiring.cluster;
         if self.is_replaced() {
-            self.wiring
-                .failure
-                .set(&ControllerError::Replaced.to_string());
+            self.wiring.failure.set(&ControllerError::Replaced);
             return;
         }
         cluster
@@ -92,7 +90,7 @@ impl Controller {
         match resolved.collect::<Result<Vec<_>, _>>() {
             Ok(images) => images,
             Err(error) => {
-                self.wiring.failure.set(&error.to_string());
+                self.wiring.failure.set(&error);
                 Vec::new()
             }
         }

@@ -209,7 +209,7 @@ impl Controller {
         let mut next = Some(first);
         while let Some(committed) = next {
             if let Err(error) = self.apply(committed) {
-                self.wiring.failure.set(&error.to_string());
+                self.wiring.failure.set(&error);
                 return;
             }
             next = self.wiring.events.try_next();
@@ -504,7 +504,7 @@ impl Controller {
                 Ok(_) if at >= index => return Err(ShardError::Unconfirmed),
                 Ok(_) => {}
                 Err(error) => {
-                    self.wiring.failure.set(&error.to_string());
+                    self.wiring.failure.set(&error);
                     return Err(ShardError::Failed);
                 }
             }

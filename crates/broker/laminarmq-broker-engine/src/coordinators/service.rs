@@ -161,7 +161,7 @@ impl CoordinatorService {
             return;
         };
         if let Err(reason) = self.kinds.get(kind).on_event(event, now, &mut self.outbox) {
-            self.wiring.failure.set(&format!(
+            self.wiring.failure.set_other(&format!(
                 "cannot apply a command of the {kind} in partition group {group}: {reason}"
             ));
         }

@@ -73,7 +73,7 @@ impl Writer<'_> {
     ) -> T {
         let written = self.probe.during(|| work(&mut self.journal));
         written
-            .inspect_err(|error| self.shared.failure.set(&error.to_string()))
+            .inspect_err(|error| self.shared.failure.set(error))
             .unwrap_or_default()
     }
 

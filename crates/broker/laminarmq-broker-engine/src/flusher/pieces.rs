@@ -18,7 +18,7 @@ pub(super) fn write(shared: &Shared, schedule: &PieceSchedule, memory: &WriteBeh
             Some(Ok(Some(stores))) if shared.write_backs.len() < WRITE_BACKS_LEN => {
                 shared.write_backs.push(stores);
             }
-            Some(Err(error)) => shared.failure.set(&error.to_string()),
+            Some(Err(error)) => shared.failure.set(&error),
             Some(Ok(_)) | None => {}
         }
         shared.metrics.flush.set_buffered_bytes(memory.bytes());

@@ -255,7 +255,7 @@ impl Runner {
             Output::Ticked => cluster.liveness.record_tick(self.wiring.number),
             Output::NeedsTicks => cluster.liveness.record_demand(),
             Output::Final { state } => self.wiring.flusher.save_last(state),
-            Output::Failed { reason } => self.wiring.failure.set(&reason),
+            Output::Failed(failure) => self.wiring.failure.set(&*failure),
         }
     }
 }

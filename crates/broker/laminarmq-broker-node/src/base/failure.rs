@@ -1,9 +1,14 @@
 //! Stops the broker on the first fatal error, such as a failed data directory. This cannot be undone.
+//!
+//! The [`FailureKind`] follows from the types in the error's chain of sources. So an error that can hold one of the disk must keep it as its
+//! `source`, and a call that syncs a file must mark its error with [`FailedSync::mark`].
 
 use tokio::sync::watch;
 
-use rustix::io::Errno;
-use std::io::ErrorKind;
+use laminarmq::{AppendError, FailedSync, Poisoned, RewriteError, SyncError, TruncateError};
+use std::error::Error;
+use std::io::{self, ErrorKind};
+use std::iter::successors;
 use std::sync::Arc;
 
 #[derive(Debug, Clone)]
@@ -20,8 +25,13 @@ impl FailStop {
         Self(Arc::new(watch::Sender::new(None)))
     }
 
-    /// Records a fatal error. Only the first reason is kept.
-    pub fn set(&self, reason: &str) {
+    /// Records a fatal error. Only the first one is kept.
+    pub fn set(&self, error: &(dyn Error + 'static)) {
+        self.stop(&BrokerFailure::of(error));
+    }
+
+    /// As [`Self::set`], for a failure that no error of the disk has caused.
+    pub fn set_other(&self, reason: &str) {
         self.stop(&BrokerFailure::new(reason));
     }
 
@@ -94,19 +104,13 @@ pub enum FailureKind {
 }
 
 impl FailureKind {
-    /// Errors of the disk cross threads and crates as text. It has the system's error number, or the kind of the error if a log has
-    /// returned it again later.
-    fn of_message(message: &str) -> Self {
-        let has_errno =
-            |errno: Errno| message.contains(&format!("(os error {})", errno.raw_os_error()));
-        let has_kind = |kind: ErrorKind| message.contains(&format!("({kind})"));
-        let is_disk_full = [Errno::NOSPC, Errno::DQUOT].into_iter().any(has_errno)
-            || [ErrorKind::StorageFull, ErrorKind::QuotaExceeded]
-                .into_iter()
-                .any(has_kind);
-        if names_failed_sync(message) {
+    fn of(error: &(dyn Error + 'static)) -> Self {
+        let kinds: Vec<_> = causes(error).filter_map(io_kind).collect();
+        let is_disk_full =
+            kinds.contains(&ErrorKind::StorageFull) || kinds.contains(&ErrorKind::QuotaExceeded);
+        if causes(error).any(leaves_disk_unknown) {
             Self::FailedSync { is_disk_full }
-        } else if has_errno(Errno::NOENT) {
+        } else if kinds.contains(&ErrorKind::NotFound) {
             Self::LostFile
         } else if is_disk_full {
             Self::FullDisk
@@ -117,12 +121,22 @@ impl FailureKind {
 }
 
 impl BrokerFailure {
-    /// A failure with the message of any error, from which its kind follows.
+    /// A failure that no error of the disk has caused.
     #[doc(hidden)]
     pub fn new(reason: impl Into<String>) -> Self {
-        let reason = reason.into();
-        let kind = FailureKind::of_message(&reason);
-        Self { reason, kind }
+        Self {
+            reason: reason.into(),
+            kind: FailureKind::Other,
+        }
+    }
+
+    /// A failure whose kind follows from the error and its sources.
+    #[doc(hidden)]
+    pub fn of(error: &(dyn Error + 'static)) -> Self {
+        Self {
+            reason: error.to_string(),
+            kind: FailureKind::of(error),
+        }
     }
 
     /// Whether a sync failed, so that the state of the disk is unknown. It should be checked before the broker starts again.
@@ -144,70 +158,152 @@ impl BrokerFailure {
     }
 }
 
-/// Whether an error message is that of a failed sync, or of a log that stopped in an unknown state, which can hide one. The test
-/// below ties these phrases to the errors.
-pub fn names_failed_sync(message: &str) -> bool {
-    const PHRASES: [&str; 6] = [
-        "cannot sync ",
-        "the log stopped",
-        "raft-state: syncing ",
-        "journal: syncing ",
-        "an earlier sync of this file failed",
-        "cannot store the new start of the log",
-    ];
-    PHRASES.iter().any(|it| message.contains(it))
+/// The error and its sources, including the payloads of I/O errors, which `source` skips.
+fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+    successors(Some(error), |&cause| {
+        match cause.downcast_ref::<io::Error>() {
+            Some(outer) => outer.get_ref().map(|inner| inner as &(dyn Error + 'static)),
+            None => cause.source(),
+        }
+    })
+}
+
+/// Whether a sync has failed, or a log has stopped in an unknown state, which can hide a failed sync.
+fn leaves_disk_unknown(cause: &(dyn Error + 'static)) -> bool {
+    cause.is::<FailedSync>()
+        || cause.is::<SyncError>()
+        || poisoned(cause).is_some()
+        || matches!(
+            cause.downcast_ref::<RewriteError>(),
+            Some(RewriteError::Sync { .. })
+        )
+        || matches!(
+            cause.downcast_ref::<TruncateError>(),
+            Some(TruncateError::Io { .. } | TruncateError::StartFile { .. })
+        )
+}
+
+/// The errors of a log hold [`Poisoned`] transparently, so it is not among their sources.
+fn poisoned(cause: &(dyn Error + 'static)) -> Option<Poisoned> {
+    if let Some(AppendError::Poisoned(poisoned)) = cause.downcast_ref::<AppendError>() {
+        Some(*poisoned)
+    } else if let Some(SyncError::Poisoned(poisoned)) = cause.downcast_ref::<SyncError>() {
+        Some(*poisoned)
+    } else if let Some(TruncateError::Poisoned(poisoned)) = cause.downcast_ref::<TruncateError>() {
+        Some(*poisoned)
+    } else if let Some(RewriteError::Poisoned(poisoned)) = cause.downcast_ref::<RewriteError>() {
+        Some(*poisoned)
+    } else {
+        cause.downcast_ref::<Poisoned>().copied()
+    }
+}
+
+fn io_kind(cause: &(dyn Error + 'static)) -> Option<ErrorKind> {
+    match cause.downcast_ref::<io::Error>() {
+        Some(error) => Some(error.kind()),
+        None => poisoned(cause).map(|poisoned| poisoned.kind),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use laminarmq::{AppendError, Poisoned, RewriteError, SyncError, TruncateError};
-    use laminarmq_replica::{Fatal, StateWriteError};
-    use std::io::{self, ErrorKind};
+    use crate::disk::data_dir::DataDirError;
+    use laminarmq_replica::{Fatal, OpenError, StateError, StateWriteError};
+    use laminarmq_shard::ShardFailure;
+    use laminarmq_types::ids::METADATA_GROUP;
+    use std::path::Path;
+
+    /// What a shard reports after a sync has failed with `kind`.
+    fn failed_syncs_of_replicas(kind: ErrorKind) -> Vec<Fatal> {
+        let segment = 0;
+        let source = || io::Error::from(kind);
+        let during = "syncing";
+        let poisoned = Poisoned { during, kind };
+        vec![
+            Fatal::Sync(poisoned),
+            Fatal::Append(poisoned.into()),
+            Fatal::Truncate(poisoned.into()),
+            Fatal::Truncate(TruncateError::Io {
+                segment,
+                source: source(),
+            }),
+            Fatal::Truncate(TruncateError::StartFile { source: source() }),
+            Fatal::Repair(poisoned.into()),
+            Fatal::Repair(RewriteError::Sync {
+                segment,
+                source: source(),
+            }),
+            Fatal::State(StateWriteError::new(during, FailedSync::mark(source()))),
+            Fatal::Reopen(OpenError::Sync(poisoned.into())),
+            Fatal::Reopen(OpenError::Sync(SyncError::Io {
+                segment,
+                source: source(),
+            })),
+            Fatal::Reopen(OpenError::Skip(poisoned.into())),
+            Fatal::Reopen(OpenError::Seal(poisoned.into())),
+        ]
+    }
+
+    /// What a start, a shutdown and the threads of the disk report after a sync has failed with `kind`.
+    fn other_failed_syncs(kind: ErrorKind) -> Vec<Box<dyn Error>> {
+        let marked = || FailedSync::mark(kind.into());
+        let of_state = || StateWriteError::new("syncing", marked());
+        let of_data_dir = |source| DataDirError::io("write", Path::new("/data"), source);
+        let of_log = SyncError::Io {
+            segment: 0,
+            source: kind.into(),
+        };
+        vec![
+            Box::new(ShardFailure::Close(METADATA_GROUP, of_log)),
+            Box::new(of_state()),
+            Box::new(StateError::Write(of_state())),
+            Box::new(io::Error::other(marked())),
+            Box::new(of_data_dir(marked())),
+            Box::new(of_data_dir(io::Error::other(of_state()))),
+            Box::new(laminarmq::OpenError::Io {
+                what: "open".to_owned(),
+                source: marked(),
+            }),
+        ]
+    }
 
     #[test]
-    fn only_errors_of_syncs_count_as_failed_syncs() {
-        let (segment, source) = (0, || io::Error::from(ErrorKind::Other));
-        let poisoned = Poisoned {
-            during: "syncing",
-            kind: ErrorKind::StorageFull,
-        };
-        let state = |action| Fatal::State(StateWriteError::new(action, source())).to_string();
-        for reason in [
-            Fatal::Sync(poisoned).to_string(),
-            Fatal::Append(poisoned.into()).to_string(),
-            state("syncing"),
-            state("syncing the directory"),
-            SyncError::Io {
-                segment,
-                source: source(),
-            }
-            .to_string(),
-            RewriteError::Sync {
-                segment,
-                source: source(),
-            }
-            .to_string(),
-            TruncateError::Io {
-                segment,
-                source: source(),
-            }
-            .to_string(),
-            TruncateError::StartFile { source: source() }.to_string(),
+    fn failed_sync_is_recognized_in_each_error_that_holds_it() {
+        for (kind, is_disk_full) in [
+            (ErrorKind::Other, false),
+            (ErrorKind::NotFound, false),
+            (ErrorKind::StorageFull, true),
+            (ErrorKind::QuotaExceeded, true),
         ] {
-            assert!(names_failed_sync(&reason), "{reason}");
+            let mut errors = other_failed_syncs(kind);
+            for fatal in failed_syncs_of_replicas(kind) {
+                errors.push(Box::new(ShardFailure::Replica(METADATA_GROUP, fatal)));
+            }
+            for error in errors {
+                let expected = FailureKind::FailedSync { is_disk_full };
+                assert_eq!(FailureKind::of(&*error), expected, "{error:?}");
+            }
         }
-        for reason in [
-            AppendError::Io {
-                segment,
-                source: source(),
-            }
-            .to_string(),
-            state("appending"),
-            "the task `ticks` panicked: a sync makes everything durable".to_owned(),
-            "cannot open topics/sync-0".to_owned(),
+    }
+
+    #[test]
+    fn failed_write_is_no_failed_sync_whatever_its_message() {
+        for (kind, expected) in [
+            (ErrorKind::Other, FailureKind::Other),
+            (ErrorKind::NotFound, FailureKind::LostFile),
+            (ErrorKind::StorageFull, FailureKind::FullDisk),
         ] {
-            assert!(!names_failed_sync(&reason), "{reason}");
+            let source = || io::Error::new(kind, "topics/cannot sync the log stopped");
+            for fatal in [
+                Fatal::Append(AppendError::Io {
+                    segment: 0,
+                    source: source(),
+                }),
+                Fatal::State(StateWriteError::new("appending", source())),
+            ] {
+                assert_eq!(FailureKind::of(&fatal), expected, "{fatal}");
+            }
         }
     }
 }

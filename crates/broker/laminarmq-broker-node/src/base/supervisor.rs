@@ -164,7 +164,7 @@ pub fn spawn_thread(
 fn report(name: &str, failure: &FailStop, panic: &(dyn Any + Send)) {
     let formatted = panic.downcast_ref::<String>().map(String::as_str);
     let message = formatted.or_else(|| panic.downcast_ref::<&str>().copied());
-    failure.set(&format!(
+    failure.set_other(&format!(
         "the task `{name}` panicked: {}; this is a bug, please report it with the log",
         message.unwrap_or("no message")
     ));

@@ -103,7 +103,7 @@ pub async fn run(cluster: Cluster, failure: FailStop) {
         let rejections = cluster.peers.rejections();
         let is_second = |it: &&Rejection| !it.was_accepted && it.lasted >= REJECTED_WAIT_MAX;
         if let Some(rejection) = rejections.iter().find(is_second) {
-            failure.set(&error(&cluster, rejection).to_string());
+            failure.set(&error(&cluster, rejection));
             return;
         }
     }

@@ -33,7 +33,7 @@ pub(super) enum CompactError {
     #[error("a segment could not be replaced")]
     NotInstalled,
     #[error("cannot sync the directory {}: {}", .0.display(), .1)]
-    Sync(PathBuf, io::Error),
+    Sync(PathBuf, #[source] io::Error),
     /// The partition was deleted, or the broker stops.
     #[error(transparent)]
     Shard(#[from] ShardError),
@@ -212,10 +212,10 @@ impl Compactor {
             self.context.router.report_unreadable(local.group, error);
         }
         match error {
-            CompactError::Pass(PassError::Rewrite(RewriteError::Sync { .. }))
-            | CompactError::Sync(..) => {
-                self.context.failure.set(&error.to_string());
+            CompactError::Pass(PassError::Rewrite(cause @ RewriteError::Sync { .. })) => {
+                self.context.failure.set(cause);
             }
+            CompactError::Sync(..) => self.context.failure.set(error),
             _ if is_gone => {}
             CompactError::Pass(
                 PassError::Stopped | PassError::Rewrite(RewriteError::Outdated { .. }),

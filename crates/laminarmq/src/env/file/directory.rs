@@ -6,6 +6,8 @@ use std::sync::Once;
 
 use rustix::io::Errno;
 
+use crate::error::FailedSync;
+
 /// Errors that mean that the file system cannot sync directories. Any other error is a failed sync.
 const UNSUPPORTED: [Errno; 8] = [
     Errno::INVAL,
@@ -38,7 +40,7 @@ pub fn sync_directory(directory: &File) -> io::Result<()> {
             });
             Ok(())
         }
-        result => result,
+        result => result.map_err(FailedSync::mark),
     }
 }
 

@@ -39,7 +39,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{InstallError, LogEnv, NewFile, Part, Remover, SegmentEnv, SegmentFiles};
-use crate::error::sync_failed;
+use crate::error::{FailedSync, sync_failed};
 
 pub use calls::{Calls, Direct};
 pub use directory::sync_directory;
@@ -202,7 +202,9 @@ fn copy_start(from: &Path, to: &Path, length: u64) -> io::Result<()> {
     if copied != length {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
-    copy.sync_all().map_err(sync_failed)
+    copy.sync_all()
+        .map_err(FailedSync::mark)
+        .map_err(sync_failed)
 }
 
 /// As [`system_now_ms`], with a resolution of a few milliseconds if the system has such a clock, which is several

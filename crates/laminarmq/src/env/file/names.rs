@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::directory::sync_directory;
 use crate::env::Part;
+use crate::error::FailedSync;
 
 const STORE_EXTENSION: &str = "log";
 const INDEX_EXTENSION: &str = "index";
@@ -133,7 +134,7 @@ pub(crate) fn write_start(dir: &Path, bytes: &[u8]) -> io::Result<()> {
     let new = dir.join(START_FILE_NEW);
     let mut file = File::create(&new)?;
     file.write_all(bytes)?;
-    file.sync_all()?;
+    file.sync_all().map_err(FailedSync::mark)?;
     std::fs::rename(new, dir.join(START_FILE))
 }
 

@@ -23,7 +23,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, Weak};
 use super::last_stores::{LastStores, StoreLoss};
 use super::lost_file::LostFile;
 use super::slot::{Kind, Pin, Slot};
-use crate::error::is_out_of_descriptors;
+use crate::error::{FailedSync, is_out_of_descriptors};
 use crate::limits::{
     DESCRIPTOR_WAIT, DESCRIPTOR_WAITS_MAX, FILES_SEARCHED_MAX, FILES_SHED, HELD_FILES_PART,
     OPEN_FILES_DEFAULT,
@@ -68,7 +68,7 @@ struct Shared {
     /// Only with [`OpenFiles::within`].
     last_stores: LastStores,
     /// The first failed sync of [`OpenFiles::tend`], or of a file that had to be closed because of the limit.
-    failure: Mutex<Option<String>>,
+    failure: Mutex<Option<(io::ErrorKind, String)>>,
 }
 
 impl Default for OpenFiles {
@@ -179,7 +179,11 @@ impl OpenFiles {
             }
         }
         match &*lock(&self.shared.failure) {
-            Some(failure) => Err(io::Error::other(failure.clone())),
+            Some((kind, message)) => {
+                let error = FailedSync::mark(io::Error::new(*kind, message.clone()));
+                // The outer kind says that more space does not help.
+                Err(io::Error::other(error))
+            }
             None => Ok(()),
         }
     }
@@ -366,7 +370,12 @@ impl OpenFiles {
 
     /// Records a failed sync.
     pub(super) fn failed(&self, path: &Path, error: &io::Error) {
-        let failure = || format!("cannot sync {}: {error}", path.display());
+        let failure = || {
+            (
+                error.kind(),
+                format!("cannot sync {}: {error}", path.display()),
+            )
+        };
         lock(&self.shared.failure).get_or_insert_with(failure);
     }
 

@@ -19,6 +19,7 @@ use super::open_files::{Held, OpenFiles, lock};
 use super::read_ahead::Window;
 use super::written_part::WrittenPart;
 use crate::env::write_buffer::{BufferedFile, WriteBuffer};
+use crate::error::FailedSync;
 use crate::limits::{CLOSED_AFTER_ROUNDS, SEALED_SYNC_ROUNDS, UNSYNCED_CLOSED_AFTER_ROUNDS};
 
 /// The kind of a slot, which determines how it is opened and synced.
@@ -284,7 +285,8 @@ impl Slot {
     ) -> io::Result<()> {
         let _alone = lock(&self.syncing);
         if self.failed.load(Ordering::Acquire) {
-            return Err(io::Error::other("an earlier sync of this file failed"));
+            let error = io::Error::other("an earlier sync of this file failed");
+            return Err(FailedSync::mark(error));
         }
         let writes = self.writes.load(Ordering::Acquire);
         // Always false before the first sync, because another process may have written to the file and been killed.
@@ -294,7 +296,9 @@ impl Slot {
         }
         let synced = match self.get() {
             Ok(file) if self.kind == Kind::Directory => sync_directory(&file),
-            Ok(file) => sync(&file).inspect_err(|_| super::write_back::forget_pages(&file)),
+            Ok(file) => sync(&file)
+                .map_err(FailedSync::mark)
+                .inspect_err(|_| super::write_back::forget_pages(&file)),
             // This process never wrote to it, or it would still be open; and it has been removed since.
             Err(error) if writes == 0 && error.kind() == io::ErrorKind::NotFound => return Ok(()),
             Err(error) => return Err(error),

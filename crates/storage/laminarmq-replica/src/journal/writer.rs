@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
-use laminarmq::{DeferredSync, LogEnv};
+use laminarmq::{DeferredSync, FailedSync, LogEnv};
 
 use super::format::{
     COPY_HEADER_BYTES, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, Header, REVOCATION_BYTES, SECTOR,
@@ -143,7 +143,9 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
     /// Ends the checkpoint with the result of its last step.
     pub fn release(&mut self, synced: io::Result<()>) -> Written {
         self.unless_failed(|journal| {
-            synced.map_err(failed("syncing the segments of a checkpoint"))?;
+            synced
+                .map_err(FailedSync::mark)
+                .map_err(failed("syncing the segments of a checkpoint"))?;
             journal.running_checkpoint = None;
             journal.release_closed_part()
         })
@@ -223,6 +225,7 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
             let mut checkpoint = checkpoint.expect("a closed part has a checkpoint");
             checkpoint
                 .step(usize::MAX)
+                .map_err(FailedSync::mark)
                 .map_err(failed("syncing the segments on a full disk"))?;
             self.release_closed_part()?;
         }

@@ -5,6 +5,8 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use laminarmq::FailedSync;
+
 /// Other users may search the data directory, so a file in it must give them no rights.
 const FILE_MODE: u32 = 0o660;
 
@@ -83,7 +85,7 @@ impl StateFs for StateDir {
     }
 
     fn sync(&mut self, name: &str) -> io::Result<()> {
-        self.open(name)?.sync_data()
+        self.open(name)?.sync_data().map_err(FailedSync::mark)
     }
 
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {

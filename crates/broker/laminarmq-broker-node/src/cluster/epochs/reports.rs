@@ -82,7 +82,7 @@ impl Report for Epoch {
             if let Err(error) = cluster.epochs.epochs.set_older_copy() {
                 warn_unsaved(&error);
             }
-            self.failure.set(OLDER);
+            self.failure.set_other(OLDER);
             return Next::AtChange;
         }
         Next::Within(if cluster.epochs.is_confirmed(*node) {

@@ -1,4 +1,5 @@
 use crate::disk::space::lacks_inodes;
+use laminarmq::FailedSync;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -184,8 +185,10 @@ pub enum DataDirError {
 impl DataDirError {
     #[doc(hidden)]
     pub fn io(what: &'static str, path: &Path, source: io::Error) -> Self {
-        // The system has one error for blocks and for inodes.
+        let is_of_sync = matches!(source.get_ref(), Some(inner) if inner.is::<FailedSync>());
+        // The system has one error for blocks and for inodes. A sync needs no inode, and must keep its mark.
         let has_no_inodes = source.kind() == io::ErrorKind::StorageFull
+            && !is_of_sync
             && path
                 .ancestors()
                 .find(|path| path.exists())

@@ -2,6 +2,7 @@
 
 use super::error::DataDirError;
 use crate::base::disk_watch::on_path;
+use laminarmq::FailedSync;
 use laminarmq_security::permissions::FILE_MODE;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
@@ -43,7 +44,9 @@ pub(super) fn write_whole_with<C: AsRef<[u8]>>(
         let mut file = options.mode(FILE_MODE).open(&aside)?;
         let content = content(&file)?;
         file.write_all(content.as_ref())?;
-        file.sync_all().inspect_err(|_| step = "sync")?;
+        file.sync_all()
+            .map_err(FailedSync::mark)
+            .inspect_err(|_| step = "sync")?;
         fs::rename(&aside, &path)
     };
     write().map_err(|error| {

@@ -9,7 +9,7 @@ use super::{DataDir, DataDirError, PartitionName};
 use crate::base::parallel::in_parallel;
 use crate::disk::space::Space;
 use bytes::Bytes;
-use laminarmq::{ReadAt, is_out_of_room, sync_directory};
+use laminarmq::{FailedSync, ReadAt, is_out_of_room, sync_directory};
 use laminarmq_replica::journal::{
     JOURNAL_FILES, JournalContents, JournalFile, JournalFs, JournaledLog, Replayed,
 };
@@ -129,7 +129,8 @@ fn with_reserve(
 
 #[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
 fn not_synced(error: io::Error) -> io::Error {
-    io::Error::new(error.kind(), format!("cannot sync the file: {error}"))
+    let message = format!("cannot sync the file: {error}");
+    FailedSync::mark(io::Error::new(error.kind(), message))
 }
 
 impl JournalFs for JournalDir {

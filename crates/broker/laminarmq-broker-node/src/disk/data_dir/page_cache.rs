@@ -10,6 +10,7 @@
 use super::error::DataDirError;
 use super::names::TOPICS;
 use crate::base::parallel::in_parallel;
+use laminarmq::FailedSync;
 use laminarmq_replica::journal::JOURNAL_FILES;
 use std::fs::{self, File};
 use std::io;
@@ -73,7 +74,7 @@ fn drop_file(path: &Path) -> Result<(), DataDirError> {
         return Ok(());
     };
     // Dirty pages cannot be dropped, and have records of topics with `flush=os`.
-    let synced = file.sync_data();
+    let synced = file.sync_data().map_err(FailedSync::mark);
     let dropped = drop_clean_pages(&file);
     synced.map_err(|error| DataDirError::io("sync", path, error))?;
     dropped.map_err(|error| DataDirError::io("drop the cached pages of", path, error))

@@ -21,7 +21,7 @@ use tokio::sync::watch;
 
 #[derive(Debug, thiserror::Error)]
 #[error("partition group {0}: {1}")]
-struct TrimFailed(GroupId, TruncateError);
+struct TrimFailed(GroupId, #[source] TruncateError);
 
 impl Removals {
     /// Runs until the broker stops. Blocks, so it needs a thread of its own.
@@ -31,7 +31,7 @@ impl Removals {
             let began = self.budget.now();
             let urgency = worker.urgency();
             match worker.step(urgency) {
-                Err(error) => return failure.set(&error.to_string()),
+                Err(error) => return failure.set(&error),
                 Ok(true) => self.budget.pause_after(began, urgency),
                 Ok(false) => {
                     let has_files = !self.pending().files.is_empty();

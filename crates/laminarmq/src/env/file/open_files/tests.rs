@@ -122,6 +122,10 @@ fn unused_files_are_closed_after_a_while() {
     assert_eq!(files.open_now(), 1);
 }
 
+fn is_marked(error: &std::io::Error) -> bool {
+    matches!(error.get_ref(), Some(inner) if inner.is::<crate::error::FailedSync>())
+}
+
 #[test]
 fn after_a_failed_sync_the_file_stays_open_and_no_later_one_succeeds() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -136,8 +140,10 @@ fn after_a_failed_sync_the_file_stays_open_and_no_later_one_succeeds() {
     let mut rounds = (0..10).map(|_| files.tend());
     let error = rounds.find_map(Result::err).expect("the sync failed");
     assert!(error.to_string().contains("cannot sync"), "{error}");
+    let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
+    assert!(is_marked(inner.expect("it wraps an error")));
     assert!(slot.is_open() && slot.is_busy());
-    slot.sync(|_| Ok(())).expect_err("it is lost");
+    assert!(is_marked(&slot.sync(|_| Ok(())).expect_err("it is lost")));
     files.tend().expect_err("the error is returned again");
 }
 
