@@ -5,11 +5,12 @@ import { capitalized } from "./format.js";
 export class Problem extends Error {
   /**
    * @param {number} status
-   * @param {string} detail
+   * @param {string} [detail] A response of a proxy has none.
    */
   constructor(status, detail) {
-    super(capitalized(detail));
+    super(capitalized(detail ?? `the request has failed with status ${status}`));
     this.status = status;
+    this.hasDetail = Boolean(detail);
   }
 }
 
@@ -81,8 +82,7 @@ export async function responseTo(target, options) {
   if (response.ok) return response;
   if (response.status === 401) credentials.onRejected();
   const { detail, message } = await response.json().catch(() => ({}));
-  const fallback = `the request has failed with status ${response.status}`;
-  throw new Problem(response.status, detail ?? message ?? fallback);
+  throw new Problem(response.status, detail ?? message);
 }
 
 /**

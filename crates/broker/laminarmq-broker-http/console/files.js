@@ -1,6 +1,6 @@
 // Has the broker read the files that users choose, with the code of `laminarmq produce`.
 
-import { hasStatus, isTemporary, path, request, withQuery } from "./api.js";
+import { Problem, hasStatus, isTemporary, path, request, withQuery } from "./api.js";
 import { sleep } from "./dom.js";
 import { bytes } from "./format.js";
 
@@ -68,7 +68,7 @@ const bytesOf = (part) =>
  * @param {number} size
  */
 function explainSize(error, size) {
-  if (!error.message.endsWith("status 413")) return error;
+  if (!(error instanceof Problem) || error.status !== 413 || error.hasDetail) return error;
   return new Error(
     `A proxy has rejected a request of ${bytes(size)}. Decompress the file if it is compressed, ` +
       "raise the limit of the proxy (client_max_body_size in nginx), or use `laminarmq produce`.",

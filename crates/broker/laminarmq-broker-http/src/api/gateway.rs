@@ -33,7 +33,7 @@ pub(super) trait LeaderQuery: Sync {
 
     fn request(&self, topic: &TopicImage, partitions: &[i32]) -> Self::Request;
 
-    fn results(response: <Self::Request as Request>::Response) -> ByPartition<Self::Result>;
+    fn results(&self, response: <Self::Request as Request>::Response) -> ByPartition<Self::Result>;
 }
 
 /// The only element of a response about one thing.
@@ -229,7 +229,7 @@ impl Call {
             None => Err(Problem::kafka(ErrorCode::LEADER_NOT_AVAILABLE, None)),
         };
         let (mut results, missing) = match response {
-            Ok(response) => (Q::results(response), None),
+            Ok(response) => (query.results(response), None),
             Err(problem) => (ByPartition::new(), Some(problem)),
         };
         for partition in partitions {

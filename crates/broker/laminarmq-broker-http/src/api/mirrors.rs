@@ -72,7 +72,7 @@ struct MirrorRemark {
 }
 
 impl From<Remark> for MirrorRemark {
-    fn from(Remark { severity, text }: Remark) -> Self {
+    fn from(Remark { severity, text, .. }: Remark) -> Self {
         Self { severity, text }
     }
 }

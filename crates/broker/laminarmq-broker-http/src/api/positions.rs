@@ -90,7 +90,7 @@ impl LeaderQuery for OffsetAt {
         }
     }
 
-    fn results(response: ListOffsetsResponse) -> ByPartition<i64> {
+    fn results(&self, response: ListOffsetsResponse) -> ByPartition<i64> {
         let partitions = response
             .topics
             .into_iter()

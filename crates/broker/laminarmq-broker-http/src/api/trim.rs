@@ -106,7 +106,7 @@ impl LeaderQuery for DeleteBefore {
         }
     }
 
-    fn results(response: DeleteRecordsResponse) -> ByPartition<i64> {
+    fn results(&self, response: DeleteRecordsResponse) -> ByPartition<i64> {
         let explain = |code| {
             (code == laminarmq_kafka::ErrorCode::POLICY_VIOLATION).then(|| {
                 "the topic has cleanup.policy=compact; add `delete` to it first".to_owned()

@@ -23,7 +23,7 @@ pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {
     match error {
         ShardError::InternalTopic => ErrorCode::INVALID_TOPIC_EXCEPTION,
         ShardError::NoPartition => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-        // The client refreshes its metadata and finds the new leader.
+        // Nothing was written, or the error would be `Unconfirmed`. The client refreshes its metadata and finds the new leader.
         ShardError::NotLeader | ShardError::Closing => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         ShardError::Unconfirmed => ErrorCode::REQUEST_TIMED_OUT,
         ShardError::NotEnoughReplicas { .. }

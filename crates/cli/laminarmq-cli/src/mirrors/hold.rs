@@ -2,7 +2,7 @@
 
 use laminarmq_client::ClientError;
 use laminarmq_control::messages::ControlError;
-use laminarmq_control::mirrors::{MirrorSource, Remark};
+use laminarmq_control::mirrors::{MirrorSource, Remark, Severity};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::BatchError;
 use laminarmq_text::failure::Failure;
@@ -11,7 +11,6 @@ use super::limits::{BACKOFF_MAX_MS, BACKOFF_MIN_MS, DELAY_MAX_MS, DELAY_NOTED_MS
 use crate::registry::RegistryError;
 
 pub(super) const UNLISTED: &str = "the source does not list the topic";
-const HELD_UP: &str = " is held up: ";
 const COPY_AGAIN: &str = "run `laminarmq topic delete TOPIC` in the target to copy it again, or keep it with \
                           `laminarmq mirror promote --force --topics TOPIC`";
 
@@ -145,11 +144,6 @@ impl From<Hold> for Failure {
     }
 }
 
-/// Whether it only says that a cluster has not responded.
-pub(super) fn is_about_outage(remark: &Remark) -> bool {
-    remark.text.contains(HELD_UP)
-}
-
 /// The failures since the last success.
 #[derive(Debug, Clone)]
 pub(super) struct Trouble {
@@ -172,12 +166,17 @@ impl Trouble {
     /// `None` while it may be a change of leader.
     pub(super) fn remark(&self, subject: &str, now_ms: i64) -> Option<Remark> {
         let hold = &self.hold;
+        let outage = |severity| Remark {
+            severity,
+            text: format!("{subject} is held up: {hold}"),
+            is_outage: true,
+        };
         match now_ms - self.since_ms {
             _ if !hold.is_transient() => {
                 Some(Remark::problem(format!("{subject} has stopped: {hold}")))
             }
-            DELAY_MAX_MS.. => Some(Remark::problem(format!("{subject}{HELD_UP}{hold}"))),
-            DELAY_NOTED_MS.. => Some(Remark::note(format!("{subject}{HELD_UP}{hold}"))),
+            DELAY_MAX_MS.. => Some(outage(Severity::Problem)),
+            DELAY_NOTED_MS.. => Some(outage(Severity::Note)),
             _ => None,
         }
     }

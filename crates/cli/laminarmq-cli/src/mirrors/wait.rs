@@ -40,6 +40,7 @@ pub(super) async fn await_records<'a>(
                 text: format!(
                     "the {state} wait for the records of {name}, which holds back {groups}"
                 ),
+                is_outage: false,
             });
         mirror.duties.borrow_mut().set_wait(duty, remark);
         if is_done {

@@ -210,7 +210,8 @@ impl BlockDecoder for WholeFrame<'_> {
     }
 }
 
-/// zstd identifies this error only by its name.
+/// zstd returns the negated number of an error. That of `dstSize_tooSmall` is a part of its stable interface.
 fn is_out_of_room(code: zstd_safe::ErrorCode) -> bool {
-    zstd_safe::get_error_name(code) == "Destination buffer is too small"
+    const DESTINATION_TOO_SMALL: usize = 70;
+    code.wrapping_neg() == DESTINATION_TOO_SMALL
 }

@@ -152,6 +152,9 @@ pub struct TopicReport {
 pub struct Remark {
     pub severity: Severity,
     pub text: String,
+    /// Whether it only says that a cluster has not responded. The previous release drops this field, and the remark is then shown.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_outage: bool,
 }
 
 /// The most severe is the first.
@@ -168,6 +171,7 @@ impl Remark {
         Self {
             severity: Severity::Problem,
             text,
+            is_outage: false,
         }
     }
 
@@ -175,6 +179,7 @@ impl Remark {
         Self {
             severity: Severity::Note,
             text,
+            is_outage: false,
         }
     }
 

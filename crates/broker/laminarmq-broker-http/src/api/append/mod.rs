@@ -264,9 +264,12 @@ async fn store(
     body.reserve(batch_bytes).await?;
     call.quota(QuotaKey::Produce).charge(added_bytes);
     let partitions = batches.keys().copied().collect();
-    let results = call
-        .ask_leaders(topic, partitions, &Append { batches, retries })
-        .await;
+    let append = Append {
+        batches,
+        retries,
+        is_read_only: topic.settings.is_mirror() || topic.settings.restore.is_some(),
+    };
+    let results = call.ask_leaders(topic, partitions, &append).await;
     stored_places(&places, &results)
 }
 

@@ -7,7 +7,6 @@ use laminarmq_control::queues::QueueError;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::{ProduceRequest, ProduceResponse};
 use laminarmq_metadata::TopicImage;
-use laminarmq_types::ShardError;
 
 use crate::api::gateway::{ByPartition, LeaderQuery};
 use crate::api::problem::{Problem, Retry};
@@ -17,6 +16,8 @@ use laminarmq_broker_services::client::produce::{self, Rejection, Stored};
 pub(super) struct Append {
     pub(super) batches: BTreeMap<i32, Bytes>,
     pub(super) retries: Retry,
+    /// The topic is a mirror, or is being restored. Kafka's protocol has one code for that and for a full queue.
+    pub(super) is_read_only: bool,
 }
 
 impl LeaderQuery for Append {
@@ -38,21 +39,18 @@ impl LeaderQuery for Append {
         append.into_request()
     }
 
-    fn results(response: ProduceResponse) -> ByPartition<Stored> {
+    fn results(&self, response: ProduceResponse) -> ByPartition<Stored> {
+        let explain = |rejection| problem(rejection, self.is_read_only);
         produce::results(response)
-            .map(|(partition, result)| (partition, result.map_err(problem)))
+            .map(|(partition, result)| (partition, result.map_err(explain)))
             .collect()
     }
 }
 
-fn problem(rejection: Rejection) -> Problem {
+/// A leader that stops returns `REQUEST_TIMED_OUT` for each batch that it may have appended, so `NOT_LEADER_OR_FOLLOWER` is safe to retry.
+fn problem(rejection: Rejection, is_read_only: bool) -> Problem {
     let explained = |text: &str| Some(text.to_owned());
     let (code, message) = match (rejection.code, rejection.message) {
-        // Kafka's protocol has one code for a node that does not lead, and for one that has stopped during the append.
-        (_, Some(why)) if why == ShardError::Closing.to_string() => (
-            ErrorCode::REQUEST_TIMED_OUT,
-            explained("the leader has stopped; the records may still be stored"),
-        ),
         (code @ ErrorCode::INVALID_PRODUCER_EPOCH, _) => (
             code,
             explained(
@@ -63,13 +61,9 @@ fn problem(rejection: Rejection) -> Problem {
             code,
             explained("this sequence is stored with other records; continue with a higher one"),
         ),
-        (code, Some(why))
-            if why == ShardError::RestoreInProgress.to_string()
-                || why == ShardError::Mirror.to_string() =>
-        {
-            (code, Some(why))
+        (ErrorCode::POLICY_VIOLATION, Some(why)) if !is_read_only => {
+            return QueueError::Full(why).into();
         }
-        (ErrorCode::POLICY_VIOLATION, Some(why)) => return QueueError::Full(why).into(),
         other => other,
     };
     Problem::kafka(code, message)

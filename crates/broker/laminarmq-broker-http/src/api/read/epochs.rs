@@ -67,7 +67,7 @@ impl LeaderQuery for CurrentEpoch {
         OffsetAt::END.request(topic, partitions)
     }
 
-    fn results(response: ListOffsetsResponse) -> ByPartition<i32> {
+    fn results(&self, response: ListOffsetsResponse) -> ByPartition<i32> {
         let partitions = response.topics.into_iter().flat_map(|it| it.partitions);
         partitions
             .map(|result| {
@@ -101,7 +101,7 @@ impl LeaderQuery for EndOfEpoch<'_> {
         }
     }
 
-    fn results(response: OffsetForLeaderEpochResponse) -> ByPartition<Option<i64>> {
+    fn results(&self, response: OffsetForLeaderEpochResponse) -> ByPartition<Option<i64>> {
         let partitions = response.topics.into_iter().flat_map(|it| it.partitions);
         partitions
             .map(|result| {

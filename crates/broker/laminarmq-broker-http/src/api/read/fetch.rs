@@ -210,7 +210,7 @@ impl LeaderQuery for Fetch {
         }
     }
 
-    fn results(response: FetchResponse) -> ByPartition<PartitionData> {
+    fn results(&self, response: FetchResponse) -> ByPartition<PartitionData> {
         let partitions = response
             .responses
             .into_iter()

@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 use std::io;
 use std::net::IpAddr;
 use std::num::NonZeroU32;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -247,10 +248,14 @@ impl Trust {
 
 /// Whether a port that has closed a TLS connection without a word is one for clients without TLS.
 async fn is_for_clients(address: &HostPort) -> bool {
-    let probe = control::call::<serde_json::Value>(address, &Request::Locate);
-    match timeout(PEER_HELLO_WAIT_MAX, probe).await {
-        Ok(Ok(_) | Err(ControlError::Refused(_))) => true,
-        Ok(Err(ControlError::Denied(reason))) => reason != ONLY_WITH_KEY,
-        Ok(Err(ControlError::Unavailable(_))) | Err(_) => false,
-    }
+    /// The length, then `ApiVersions` in version 0, which needs no login, with a correlation id and no client id.
+    const REQUEST: &[u8] = b"\0\0\0\x0a\0\x12\0\0port\xff\xff";
+    let probe = async {
+        let mut socket = control::connect(address).await?;
+        socket.write_all(REQUEST).await?;
+        let mut start = [0; 8];
+        socket.read_exact(&mut start).await?;
+        io::Result::Ok(start.ends_with(b"port"))
+    };
+    matches!(timeout(PEER_HELLO_WAIT_MAX, probe).await, Ok(Ok(true)))
 }

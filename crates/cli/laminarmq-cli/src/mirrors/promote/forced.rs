@@ -10,7 +10,7 @@ use laminarmq_text::failure::Failure;
 use super::steps::{self, incomplete};
 use super::{PromoteArgs, confirm_and_run};
 use crate::mirrors::bookmark::{Bookmark, History};
-use crate::mirrors::hold::{Hold, is_about_outage};
+use crate::mirrors::hold::Hold;
 use crate::mirrors::nodes::{Nodes, patiently};
 use crate::mirrors::partition::{Position, Stage};
 use crate::mirrors::selection::no_mirrors;
@@ -113,7 +113,7 @@ fn general_warnings(args: &PromoteArgs, views: &[MirrorView]) -> Vec<String> {
     warnings.extend(
         remarks
             .into_iter()
-            .filter(|remark| !is_about_outage(remark))
+            .filter(|remark| !remark.is_outage)
             .map(|remark| remark.text.clone()),
     );
     warnings
