@@ -68,3 +68,27 @@ fn problem(rejection: Rejection, is_read_only: bool) -> Problem {
     };
     Problem::kafka(code, message)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn problem_of(code: ErrorCode, is_read_only: bool) -> Problem {
+        let message = Some("any text".to_owned());
+        problem(Rejection { code, message }, is_read_only)
+    }
+
+    #[test]
+    fn code_decides_whether_records_may_be_stored() {
+        let retry = |code| problem_of(code, false).retry;
+        assert_eq!(retry(ErrorCode::NOT_LEADER_OR_FOLLOWER), Retry::Always);
+        assert_eq!(retry(ErrorCode::REQUEST_TIMED_OUT), Retry::IfIdempotent);
+    }
+
+    #[test]
+    fn read_only_topic_is_no_full_queue() {
+        let status = |is_read_only| problem_of(ErrorCode::POLICY_VIOLATION, is_read_only).status();
+        assert_eq!(status(false).as_u16(), 507);
+        assert_eq!(status(true).as_u16(), 422);
+    }
+}
