@@ -9,7 +9,7 @@ use laminarmq::{Rewrite, RewriteError, RewrittenSegment, SegmentRewrite};
 use laminarmq_kafka::batch::{BatchLimits, retain_records};
 use laminarmq_replica::Replica;
 use laminarmq_replica::compaction::{
-    Backlog, CompactionPolicy, EmptyBatches, Pass, PassError, PassRules, Tombstones, merge_small,
+    Backlog, CompactionPolicy, Pass, PassError, PassRules, Tombstones, merge_small,
 };
 use laminarmq_shard::CompactableSegments;
 
@@ -74,9 +74,7 @@ impl Compacting {
             now_ms: 0,
             delete_retention_ms: 0,
             compacted_by_all: offered.compacted_by_all,
-            empty_batches: EmptyBatches::Merge {
-                checkpoint: offered.checkpoint,
-            },
+            checkpoint: offered.checkpoint,
             limits: BatchLimits::default(),
             memory: 1 << 20,
             secret: [1, 2],

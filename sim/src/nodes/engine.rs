@@ -511,7 +511,6 @@ impl World {
         let (engine, mut outputs) = (self.running(id), Vec::new());
         let coordinator = engine.coordinators.get_mut(&group);
         let coordinator = coordinator.expect("it is opened with its partition");
-        coordinator.set_level(engine.metadata.state().level());
         let result = work(coordinator, now, &mut outputs);
         let inquiries = coordinator.take_inquiries();
         for (reply, answer) in engine.submit(group, outputs) {

@@ -8,7 +8,7 @@ use laminarmq_metadata::Command;
 use laminarmq_metadata::balance::{
     BalanceSettings, Balancer, ClusterView, Condition, Replication, Tiers,
 };
-use laminarmq_types::features::Feature;
+use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use laminarmq_types::registry::{NodeProfile, Registry};
 
@@ -118,7 +118,7 @@ impl World {
         let leader = engine
             .shard
             .replica(METADATA_GROUP)
-            .filter(|it| it.is_leader() && state.level().has(Feature::Membership));
+            .filter(|it| it.is_leader() && state.level() >= FeatureLevel::PREVIOUS);
         let commands = match (state.registry().describe(id, &profile), leader) {
             (Some(command), _) => vec![Command::Nodes(command)],
             (None, None) => return,
@@ -157,8 +157,7 @@ impl World {
     }
 
     pub(super) fn request(&mut self, id: NodeId, command: &Command) {
-        let level = self.running(id).metadata.state().level();
-        let command = command.clone().guarded(level);
+        let command = command.clone().guarded();
         self.note(format_args!("{id} proposes {command:?}"));
         self.propose(id, &command.encode().into(), Requester::Administrator);
     }

@@ -10,7 +10,7 @@ use crate::tiering::plan;
 use crate::topics::settings::replace::{is_own, replace_pairs};
 use crate::topics::settings::retention_origin::RetentionOrigin;
 use crate::topics::settings::{RESTORE_SOURCE, RETENTION_MS};
-use crate::topics::{Edit, Operation, SettingError, TopicSettings, edit_pairs, fit_to_level};
+use crate::topics::{Edit, Operation, SettingError, TopicSettings, edit_pairs};
 use laminarmq_types::ShardError;
 use laminarmq_types::limits::{COMMAND_BYTES_MAX, REPLICAS_MAX, TOPIC_PARTITIONS_MAX};
 use laminarmq_types::queues::Order;
@@ -172,7 +172,6 @@ pub fn plan_alter(
     if !pairs.contains_key("cleanup.policy") && !topic.settings.contains_key("cleanup.policy") {
         settings.check_cleanup_of(&dynamic.resolve(&topic.settings, policy.defaults)?)?;
     }
-    fit_to_level(&mut pairs, state.level())?;
     plan::check_topic(policy, &dynamic, &topic.settings, &pairs)?;
     let command = Command::AlterTopic {
         topic_id: topic.id,
@@ -379,9 +378,6 @@ mod tests {
         let wrong = |name: &str, value: &str| {
             SettingsChange::Replace(vec![(name.to_owned(), Some(value.to_owned()))])
         };
-        // The state has the first feature level.
-        let error = alter("t", wrong("cleanup.policy", "compact")).unwrap_err();
-        assert!(error.to_string().contains("finalize-upgrade"), "{error}");
         for (name, value) in [("cleanup.policy", "compress"), ("retention.ms", "-2")] {
             assert!(matches!(
                 alter("t", wrong(name, value)),

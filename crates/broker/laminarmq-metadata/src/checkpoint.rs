@@ -4,15 +4,15 @@
 use super::backup;
 use super::codec::{CommandError, Decoder, Encoder, VERSION};
 use super::command::Command;
-use super::partition::TopicPartition;
-use super::security::SecurityState;
+use super::partition::{TopicPartition, VOTING_LEVEL};
+use super::security::{SECURITY_LEVEL, SecurityState};
 use super::state::{ClientAddress, MetadataState, Replacement, Topic};
 use crate::host::{CheckpointMode, CheckpointPart, StateMachine};
 use bytes::Bytes;
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::wire::Decode;
 use laminarmq_replica::{GroupId, ReplicaId};
-use laminarmq_types::features::{Feature, FeatureLevel};
+use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::Incarnations;
 use laminarmq_types::limits::COMMAND_BYTES_MAX;
 use std::sync::Arc;
@@ -20,6 +20,14 @@ use std::sync::Arc;
 const BEGIN: u8 = 12;
 const CHUNK: u8 = 13;
 const END: u8 = 14;
+
+/// From this level on, a checkpoint has the registry of nodes, and partitions with their members and moves.
+const MEMBERSHIP_LEVEL: FeatureLevel = FeatureLevel(5);
+/// From this level on, a checkpoint has the claims of the backup.
+const BACKUP_LEVEL: FeatureLevel = FeatureLevel(18);
+
+/// Bytes of a partition with three replicas in a checkpoint.
+const PARTITION_BYTES: usize = 147;
 
 /// Bytes of the state per command.
 const CHUNK_BYTES: usize = COMMAND_BYTES_MAX / 4;
@@ -75,22 +83,18 @@ impl StateMachine for MetadataState {
     /// The rest of the encoded state. It is a copy, because other nodes keep proposing changes.
     type Cursor = Bytes;
 
+    const CHECKPOINT_MODE: CheckpointMode = CheckpointMode::Exclusive;
+
     fn encode(change: Command) -> (Vec<u8>, Option<String>) {
         (change.encode(), None)
     }
 
     fn checkpoint_bytes(&self) -> u64 {
-        // With three replicas per partition.
-        let partition = if self.level.has(Feature::Membership) {
-            147
-        } else {
-            52
-        };
         let security = self.security.acls.count() * 64 + self.security.users.iter().len() * 300;
-        (self.partitions() * partition + self.deleted.len() * 24 + security) as u64
+        (self.partitions() * PARTITION_BYTES + self.deleted.len() * 24 + security) as u64
     }
 
-    fn checkpoint_begin(id: u64, _: CheckpointMode) -> Vec<u8> {
+    fn checkpoint_begin(id: u64) -> Vec<u8> {
         [&[VERSION, BEGIN][..], &id.to_le_bytes()].concat()
     }
 
@@ -122,6 +126,7 @@ impl StateMachine for MetadataState {
 }
 
 pub(super) fn encode_state(state: &MetadataState) -> Vec<u8> {
+    assert!(state.level >= BACKUP_LEVEL, "no node could decode it");
     let mut out = Encoder(state.level.0.to_le_bytes().to_vec());
     out.u64(state.next_group);
     out.u64(state.next_producer_id);
@@ -148,7 +153,6 @@ pub(super) fn encode_state(state: &MetadataState) -> Vec<u8> {
         out.u64(group.0);
         out.0.extend_from_slice(&topic.0);
     }
-    let has_membership = state.level.has(Feature::Membership);
     out.count(state.topics().count());
     for topic in state.topics() {
         out.0.extend_from_slice(&topic.id.0);
@@ -156,36 +160,17 @@ pub(super) fn encode_state(state: &MetadataState) -> Vec<u8> {
         out.settings(&topic.settings);
         out.count(topic.partitions.len());
         for partition in &topic.partitions {
-            if has_membership {
-                out.partition(partition);
-            } else {
-                encode_unmoved(partition, &mut out);
-            }
-            if state.level.has(Feature::NonVotingReplicas) {
-                out.voting(partition);
-            }
+            out.partition(partition);
+            out.voting(partition);
         }
     }
-    if has_membership {
-        out.registry(&state.registry);
-    }
-    if state.level.has(Feature::Security) {
-        state.security.encode(&mut out);
-    }
-    if state.level.has(Feature::Backups) {
-        backup::codec::encode_claims(&state.backup, &mut out);
-    }
+    out.registry(&state.registry);
+    state.security.encode(&mut out);
+    backup::codec::encode_claims(&state.backup, &mut out);
     out.0
 }
 
-/// Without [`Feature::Membership`], the replicas of a partition follow from its first members and the incarnations of their nodes.
-fn encode_unmoved(partition: &TopicPartition, out: &mut Encoder) {
-    out.u64(partition.group.0);
-    out.numbers(&partition.nodes);
-    out.count(partition.replicas.len());
-    partition.replicas.iter().for_each(|it| out.u64(it.first.0));
-}
-
+/// Below [`MEMBERSHIP_LEVEL`], the replicas of a partition follow from its first members and the incarnations of their nodes.
 fn decode_unmoved(
     input: &mut Decoder<'_>,
     incarnations: &Incarnations,
@@ -206,11 +191,11 @@ fn decode_partition(
     level: FeatureLevel,
     incarnations: &Incarnations,
 ) -> Result<TopicPartition, CommandError> {
-    if !level.has(Feature::Membership) {
+    if level < MEMBERSHIP_LEVEL {
         return decode_unmoved(input, incarnations);
     }
     let mut partition = input.partition()?;
-    if level.has(Feature::NonVotingReplicas) {
+    if level >= VOTING_LEVEL {
         input.voting(&mut partition)?;
     }
     Ok(partition)
@@ -260,13 +245,13 @@ pub(super) fn decode_state(bytes: &[u8]) -> Result<MetadataState, CommandError> 
             partitions: input.list(|it| decode_partition(it, level, &incarnations))?,
         }));
     }
-    if level.has(Feature::Membership) {
+    if level >= MEMBERSHIP_LEVEL {
         state.registry = Arc::new(input.registry()?);
     }
-    if level.has(Feature::Security) {
+    if level >= SECURITY_LEVEL {
         state.security = SecurityState::decode(&mut input)?;
     }
-    if level.has(Feature::Backups) {
+    if level >= BACKUP_LEVEL {
         state.backup = backup::codec::decode_claims(&mut input)?;
     }
     match input.0.len() {

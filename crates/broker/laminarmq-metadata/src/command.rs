@@ -19,7 +19,6 @@ use crate::topics::Resource;
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::wire::Decode;
 use laminarmq_types::backup::BackupCommand;
-use laminarmq_types::features::{Feature, FeatureLevel};
 use laminarmq_types::limits::MOVES_PER_COMMAND_MAX;
 use laminarmq_types::moves::MoveCommand;
 use laminarmq_types::registry::NodeCommand;
@@ -50,7 +49,7 @@ pub enum Command {
     DeleteTopic { topic_id: Uuid },
     /// Allocates the next `count` producer ids to `node`.
     AllocateProducerIds { node: u32, count: u64 },
-    /// Allocates the next `count` producer ids that are at least `floor`. It needs [`Feature::Restores`].
+    /// Allocates the next `count` producer ids that are at least `floor`.
     AllocateProducerIdsFrom { floor: u64, count: u64 },
     /// Replaces all configs of the topic with this id.
     AlterTopic {
@@ -58,7 +57,7 @@ pub enum Command {
         /// As given in the request. Configs that are missing here are reset to their defaults.
         settings: BTreeMap<String, String>,
     },
-    /// Sets some configs of the topic with this id, unless one of them differs from `expected`. It needs [`Feature::JobControl`].
+    /// Sets some configs of the topic with this id, unless one of them differs from `expected`.
     SwapTopicConfigs {
         topic_id: Uuid,
         /// Lacks the configs that must not be set yet.
@@ -95,9 +94,9 @@ pub enum Command {
     Security(SecurityCommand),
     /// Begins a history of backups, or claims a point in it.
     Backup(BackupCommand),
-    /// Finalizes a feature level. Programs that support only level 1 do not know this command.
+    /// Finalizes a feature level.
     FinalizeLevel { level: u16 },
-    /// Replaces the dynamic configs of a resource. See [`Resource::feature`].
+    /// Replaces the dynamic configs of a resource.
     AlterResource {
         resource: Resource,
         settings: BTreeMap<String, String>,
@@ -123,10 +122,10 @@ impl Command {
             .map(|it| Self::Moves(it.to_vec()))
     }
 
-    /// Returns the form in which a cluster at this level proposes the command.
+    /// Returns the form in which the command is proposed: with its guard, if it has one.
     #[must_use]
-    pub fn guarded(self, level: FeatureLevel) -> Self {
-        if level.has(Feature::GuardedMembership) && self.has_guard() {
+    pub fn guarded(self) -> Self {
+        if self.has_guard() {
             Self::Guarded(Box::new(self))
         } else {
             self
@@ -429,14 +428,13 @@ mod tests {
     }
 
     #[test]
-    fn commands_are_guarded_from_level_6_and_only_once() {
-        assert_eq!(topic().guarded(FeatureLevel(5)), topic());
-        assert_eq!(alteration().guarded(FeatureLevel(6)), alteration());
-        let guarded = topic().guarded(FeatureLevel(6));
+    fn commands_are_guarded_only_once() {
+        assert_eq!(alteration().guarded(), alteration());
+        let guarded = topic().guarded();
         let bytes = guarded.encode();
         assert_eq!(bytes, [&[1, 17], &topic().encode()[1..]].concat());
         assert_eq!(Command::decode(&bytes).as_ref(), Ok(&guarded));
-        assert_eq!(guarded.clone().guarded(FeatureLevel(6)), guarded);
+        assert_eq!(guarded.clone().guarded(), guarded);
         for inner in [bytes, registration().encode()] {
             assert!(Command::decode(&[&[1, 17], &inner[1..]].concat()).is_err());
         }

@@ -12,11 +12,9 @@ use crate::topics::settings::retention_origin::RetentionOrigin;
 use crate::topics::settings::{RESTORE_SOURCE, RestoreSource};
 use crate::topics::{
     DynamicConfigs, ReplicationOrigin, SettingError, TopicDefaults, TopicSettings, collect_pairs,
-    fit_to_level,
 };
 use laminarmq_kafka::Uuid;
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::{NodeId, REPLICAS_TO_REPLACE};
 use laminarmq_types::limits::{COMMAND_BYTES_MAX, REPLICAS_MAX, TOPIC_PARTITIONS_MAX};
 use laminarmq_types::registry::{NodeState, Registry};
@@ -40,7 +38,6 @@ pub struct NewTopic {
     pub settings: Vec<(String, Option<String>)>,
     /// An internal topic that the broker creates itself. Limits for clients do not apply.
     pub internal: bool,
-    /// It needs [`Feature::Backups`].
     pub restore: Option<RestoreSource>,
 }
 
@@ -184,9 +181,7 @@ pub fn plan_create(
     let is_restored = requested.restore.is_some();
     let origin = RetentionOrigin::of_new_topic(&mut requested.settings, is_restored);
     let mut pairs = collect_pairs(requested.settings.into_iter())?;
-    if let Some(source) = &requested.restore
-        && state.level().has(Feature::JobControl)
-    {
+    if let Some(source) = &requested.restore {
         note_rename(&mut pairs, &source.topic, &requested.name);
     }
     pairs.extend(
@@ -202,7 +197,6 @@ pub fn plan_create(
     let settings = dynamic.resolve(&pairs, policy.defaults)?;
     dynamic.fix_cleanup(&settings, &mut pairs);
     settings.check_queue_name(&requested.name)?;
-    fit_to_level(&mut pairs, state.level())?;
     if !requested.internal {
         replication_origin.store(&mut pairs, state.level());
     }
@@ -214,7 +208,7 @@ pub fn plan_create(
         settings: pairs,
     };
     if Command::CreateTopic(command.clone())
-        .guarded(state.level())
+        .guarded()
         .encode()
         .len()
         > COMMAND_BYTES_MAX
@@ -238,10 +232,9 @@ fn origin_of_replication(policy: &CreatePolicy, requested: &NewTopic) -> Replica
 /// balancer adds the copy there.
 fn first_node_of_internal(state: &MetadataState) -> Option<NodeId> {
     let registry = state.registry();
-    registry.sole_voter().filter(|node| {
-        state.level().has(Feature::NonVotingReplicas)
-            && registry.state_of(node.number()) == Some(NodeState::Active)
-    })
+    registry
+        .sole_voter()
+        .filter(|node| registry.state_of(node.number()) == Some(NodeState::Active))
 }
 
 /// Returns the nodes of each partition.

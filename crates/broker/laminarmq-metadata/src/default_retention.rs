@@ -6,9 +6,9 @@
 
 use crate::command::Command;
 use crate::state::{MetadataState, Topic};
+use crate::topics::settings::RETENTION_MS;
 use crate::topics::settings::retention_origin::{RETENTION_ORIGIN, RetentionOrigin};
 use crate::topics::settings::values::bound_text;
-use crate::topics::settings::{RESTORE_SOURCE, RETENTION_MS};
 use crate::topics::{TopicDefaults, TopicSettings};
 use laminarmq_types::features::{Feature, FeatureLevel};
 use std::collections::{BTreeMap, BTreeSet};
@@ -103,24 +103,15 @@ fn set_retention(
     if wanted == Some(stored) && !lacks_origin {
         return None;
     }
-    let topic_id = topic.id;
     let mut settings = BTreeMap::from([(RETENTION_MS.to_owned(), bound_text(wanted))]);
     RetentionOrigin::store(Some(RetentionOrigin::Default), &mut settings, level);
-    let mut present = topic.settings.clone();
-    if level.has(Feature::JobControl) {
-        // A client may choose a retention before this command is committed.
-        present.retain(|name, _| [RETENTION_MS, RETENTION_ORIGIN].contains(&name.as_str()));
-        return Some(Command::SwapTopicConfigs {
-            topic_id,
-            expected: present,
-            settings,
-        });
-    }
-    present.extend(settings);
-    // A command with all configs would start a restore again that has just ended.
-    (!present.contains_key(RESTORE_SOURCE)).then_some(Command::AlterTopic {
-        topic_id,
-        settings: present,
+    // A client may choose a retention before this command is committed.
+    let mut expected = topic.settings.clone();
+    expected.retain(|name, _| [RETENTION_MS, RETENTION_ORIGIN].contains(&name.as_str()));
+    Some(Command::SwapTopicConfigs {
+        topic_id: topic.id,
+        expected,
+        settings,
     })
 }
 

@@ -155,8 +155,6 @@ impl Image {
     pub fn share_policy(&self, topic: &TopicImage, group: &str) -> Policy {
         let mut policy = self.share_configs(Some(topic), group).policy();
         if policy.kind == Kind::Queue {
-            policy.has_job_control = self.level().has(Feature::JobControl);
-            policy.notes_removals = self.level().has(Feature::FreeIds);
             policy.takes_late_outcomes = self.level().has(Feature::LateOutcomes);
             policy.bytes_max = topic.settings.retention.bytes;
             if let held_max @ 1.. = topic.settings.queue.held_max {

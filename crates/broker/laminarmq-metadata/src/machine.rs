@@ -11,7 +11,7 @@ use super::local_changes::differences;
 use super::state::{Applied, MetadataState};
 use crate::host::{Host, LogEvent, Output, Random};
 use laminarmq_replica::LogIndex;
-use laminarmq_types::features::{Feature, FeatureLevel};
+use laminarmq_types::features::FeatureLevel;
 
 /// See the module's documentation.
 pub struct MetadataMachine {
@@ -127,8 +127,9 @@ impl MetadataMachine {
                 self.host.committed(token, out);
             }
         }
-        if self.leads && self.is_complete() && self.state.level().has(Feature::MetadataCheckpoints)
-        {
+        // Checkpoints are written only in the form of these levels. An older log has a leader before it is migrated.
+        let is_migrated = self.state.level() >= FeatureLevel::PREVIOUS;
+        if self.leads && self.is_complete() && is_migrated {
             self.host.advance(&self.state, &mut self.random, out);
         }
         Ok(outcome)

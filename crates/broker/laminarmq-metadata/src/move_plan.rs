@@ -26,9 +26,7 @@ pub enum MoveError {
          `laminarmq cluster info`"
     )]
     TooFewNodes { replicas: usize, nodes: usize },
-    #[error(
-        "partitions move only in a cluster whose upgrade is finalized; see `laminarmq cluster info`"
-    )]
+    #[error("partitions move only between the nodes of a cluster; see `laminarmq cluster info`")]
     NoRegistry,
     #[error("the partition was changed at the same time; try again")]
     Conflict,

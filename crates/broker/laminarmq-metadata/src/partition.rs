@@ -1,11 +1,15 @@
 //! The replicas of a partition, and how moves and lost data directories change them.
 
 use laminarmq_replica::{GroupId, LogIndex, Membership, MembershipAt, ReplicaId, Term};
+use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::{Incarnations, NodeId, REPLICAS_TO_REPLACE, generation};
 use laminarmq_types::limits::REPLICAS_MAX;
 use laminarmq_types::moves::{
     Goal, LeaderReport, MoveStep, PartitionRevision, Placement, Target, Voting,
 };
+
+/// From this level on, a checkpoint says which replicas vote.
+pub(super) const VOTING_LEVEL: FeatureLevel = FeatureLevel(6);
 
 /// A partition of a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]

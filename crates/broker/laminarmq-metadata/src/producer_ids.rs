@@ -2,7 +2,6 @@
 //! time, so they also depend on the clock (`docs/adr/0039-restores.md`).
 
 use crate::{Command, MetadataState};
-use laminarmq_types::features::Feature;
 use laminarmq_types::limits::{PRODUCER_ID_BLOCK, RECOVERED_PRODUCER_IDS};
 use laminarmq_types::restore::{SPAN_MS, elapsed_ms};
 use std::ops::Range;
@@ -40,22 +39,13 @@ impl ProducerIdAllocator {
             by_clock if by_clock > next => by_clock,
             _ => next + jump,
         };
-        if state.level().has(Feature::Restores) {
-            Command::AllocateProducerIdsFrom { floor, count }
-        } else {
-            // Nodes that do this at the same time each skip the whole distance, which puts the counter ahead of the clock.
-            Command::AllocateProducerIds {
-                node,
-                count: floor - next + count,
-            }
-        }
+        Command::AllocateProducerIdsFrom { floor, count }
     }
 
-    /// The ids to use of those that were allocated.
+    /// Notes that the allocation has succeeded, and returns its ids.
     pub fn block_of(&mut self, allocated: Range<u64>) -> Range<u64> {
         self.jump = None;
-        let first = allocated.end.saturating_sub(PRODUCER_ID_BLOCK);
-        first.max(allocated.start)..allocated.end
+        allocated
     }
 }
 
@@ -63,14 +53,12 @@ impl ProducerIdAllocator {
 mod tests {
     use super::*;
     use crate::Applied;
-    use laminarmq_types::features::FeatureLevel;
     use laminarmq_types::restore::ORIGIN_MS;
 
     const NOW_MS: i64 = ORIGIN_MS + 400 * 86_400_000;
 
-    fn backup(level: FeatureLevel, count: u64) -> MetadataState {
+    fn backup(count: u64) -> MetadataState {
         let mut state = MetadataState::new();
-        state.apply(Command::FinalizeLevel { level: level.0 });
         state.apply(Command::AllocateProducerIds { node: 1, count });
         state
     }
@@ -89,20 +77,18 @@ mod tests {
 
     #[test]
     fn a_restore_continues_above_the_producer_ids_of_the_lost_time() {
-        for level in [FeatureLevel::FIRST, FeatureLevel::SUPPORTED] {
-            let lost = run(backup(level, 5000), NOW_MS, 7);
-            let restored = run(backup(level, 5000), NOW_MS + 10, 7);
-            assert!(lost[2].end <= restored[0].start, "{lost:?} {restored:?}");
-            assert_eq!(restored[0].end - restored[0].start, PRODUCER_ID_BLOCK);
-        }
+        let lost = run(backup(5000), NOW_MS, 7);
+        let restored = run(backup(5000), NOW_MS + 10, 7);
+        assert!(lost[2].end <= restored[0].start, "{lost:?} {restored:?}");
+        assert_eq!(restored[0].end - restored[0].start, PRODUCER_ID_BLOCK);
     }
 
     #[test]
     fn producer_ids_differ_and_stay_in_range_with_any_wrong_clock() {
         let used = 1 << 50;
         for wall_ms in [i64::MIN, 0, NOW_MS, 4 * ORIGIN_MS, i64::MAX] {
-            let [lost, restored] = [1 << 20, u64::MAX]
-                .map(|random| run(backup(FeatureLevel::SUPPORTED, used), wall_ms, random));
+            let [lost, restored] =
+                [1 << 20, u64::MAX].map(|random| run(backup(used), wall_ms, random));
             assert!(used <= lost[0].start && lost[2].end <= restored[0].start);
             assert!(restored[2].end < 1 << 53);
         }

@@ -13,11 +13,11 @@ pub struct ResourceAlteration {
     pub change: SettingsChange,
 }
 
-/// Validates a change. Returns no command if the cluster cannot have such configs yet, and none is to be set.
+/// Validates a change.
 pub fn plan_resource(
     state: &MetadataState,
     requested: ResourceAlteration,
-) -> Result<Option<Command>, SettingError> {
+) -> Result<Command, SettingError> {
     let ResourceAlteration { resource, change } = requested;
     let before = state.configs_of(&resource);
     let settings = match change {
@@ -35,52 +35,10 @@ pub fn plan_resource(
     if is_new_group && groups.count() >= GROUPS_WITH_CONFIGS_MAX {
         return Err(SettingError::TooManyGroups);
     }
-    let level = state.level();
     for (name, value) in &settings {
         if before.get(name) != Some(value) {
             resource.check_new(name, value)?;
         }
-        let feature = resource.feature_of(name);
-        if !level.has(feature) {
-            return Err(SettingError::Level {
-                name: name.clone(),
-                value: value.clone(),
-                needed: feature.level(),
-                level,
-            });
-        }
     }
-    Ok(level
-        .has(resource.feature())
-        .then_some(Command::AlterResource { resource, settings }))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn plan_at(level: u16, name: &str) -> Result<Option<Command>, SettingError> {
-        let mut state = MetadataState::new();
-        state.apply(Command::FinalizeLevel { level });
-        let requested = ResourceAlteration {
-            resource: Resource::Broker(None),
-            change: SettingsChange::Replace(vec![(name.to_owned(), Some("8".to_owned()))]),
-        };
-        plan_resource(&state, requested)
-    }
-
-    #[test]
-    fn broker_config_is_stored_from_the_level_that_knows_it() {
-        for (name, first) in [
-            ("num.io.threads", 3),
-            ("leader.replication.throttled.rate", 5),
-        ] {
-            let refused = plan_at(first - 1, name);
-            assert!(
-                matches!(refused, Err(SettingError::Level { needed, .. }) if needed.0 == first),
-                "{name}: {refused:?}"
-            );
-            assert!(matches!(plan_at(first, name), Ok(Some(_))), "{name}");
-        }
-    }
+    Ok(Command::AlterResource { resource, settings })
 }

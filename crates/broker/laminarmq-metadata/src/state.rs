@@ -356,7 +356,7 @@ impl MetadataState {
 
     fn change_security(&mut self, command: SecurityCommand) -> Result<(), SecurityRejection> {
         // A checkpoint of an earlier level could not store the result.
-        if !self.level.has(command.feature()) {
+        if self.level < command.level() {
             return Err(SecurityRejection::Level);
         }
         if let SecurityCommand::NodeKeys(it) = &command {

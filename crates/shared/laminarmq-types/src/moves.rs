@@ -27,7 +27,7 @@ pub struct MoveCommand {
 pub enum MoveStep {
     /// Sets the nodes, preferred leader first. Replaces a move in progress.
     Request { to: Vec<u32>, placement: Placement },
-    /// As `Request`, and only the first node votes. It belongs to [`Feature::NonVotingReplicas`](crate::features::Feature).
+    /// As `Request`, and only the first node votes.
     RequestOneVoter { to: Vec<u32>, placement: Placement },
     /// A leader asks to carry the move out. Leaders of earlier terms may not afterwards.
     Claim(LeaderReport),

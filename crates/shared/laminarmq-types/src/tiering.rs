@@ -32,10 +32,8 @@ pub struct SecuredTier {
     generation: Option<u64>,
     end: Offset,
     /// See [`Tier::loss_end`].
-    #[serde(default)]
     loss_end: Offset,
     /// The point has the records from the end of the tier up to here in its copy of the log.
-    #[serde(default)]
     log_end: Offset,
 }
 
@@ -163,7 +161,7 @@ pub enum Eviction {
     /// Each partition evicts the oldest quarter of its evictable segments.
     Oldest,
     All,
-    /// Each partition evicts its oldest segments until they have this size. It needs feature level 25.
+    /// Each partition evicts its oldest segments until they have this size.
     Bytes(u64),
 }
 
@@ -186,7 +184,6 @@ pub struct TierReport {
     /// Whether the replica knows a leader. Without one, nothing can be evicted.
     pub has_leader: bool,
     /// The first offset on the disk.
-    #[serde(default)]
     pub local_start: Offset,
     /// The first offset that the tier lacks.
     pub next_offset: Offset,
@@ -200,13 +197,10 @@ pub struct TierReport {
     /// The size of the others.
     pub pinned_bytes: u64,
     /// Whether the [`TierCheck`] allows no eviction.
-    #[serde(default)]
     pub has_only_copy: bool,
     /// Whether consumers wait for the tier of the last point.
-    #[serde(default)]
     pub awaits_tier: bool,
     /// Whether it is a mirror that cannot tell if the last point has later records, for example because its log is empty.
-    #[serde(default)]
     pub has_unknown_end: bool,
 }
 

@@ -111,7 +111,7 @@ pub enum PeerBody {
         nonce: u64,
         /// The sender's last entry; index 0 if its log is empty.
         last: LogPoint,
-        /// Whether its last segment was missing. Only a tiered partition sets it, so all members have the feature level for that.
+        /// Whether its last segment was missing. Only a tiered partition sets it.
         has_lost_files: bool,
     },
     /// The reply to [`PeerBody::LogStatusRequest`]: the status of the sender's log.

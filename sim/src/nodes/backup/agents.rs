@@ -13,7 +13,7 @@ use laminarmq_replica::{GroupId, LogIndex};
 use laminarmq_shard::Input;
 use laminarmq_shard::backup::BackupInput;
 use laminarmq_types::backup::ShardRequest;
-use laminarmq_types::features::Feature;
+use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use laminarmq_types::time::millis;
 use tokio::sync::oneshot::Sender;
@@ -181,7 +181,7 @@ impl World {
         for id in self.ids.clone() {
             if self
                 .state_of(id)
-                .is_some_and(|it| it.level().has(Feature::Backups))
+                .is_some_and(|it| it.level() >= FeatureLevel::PREVIOUS)
             {
                 self.run_agent(id);
             }

@@ -23,7 +23,6 @@ use laminarmq_types::ShardError;
 use laminarmq_types::backup::{
     BackupClaims, BackupCommand, Export, Exported, ShardAnswer, ShardRequest,
 };
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::time::Now;
 use laminarmq_types::transactions::SavedDecisions;
@@ -314,10 +313,6 @@ impl Host for SimulatedHost {
                 usize::MAX
             },
         }
-    }
-
-    fn has_feature(&self, _: Feature) -> bool {
-        true
     }
 
     fn is_short_of_space(&self) -> bool {

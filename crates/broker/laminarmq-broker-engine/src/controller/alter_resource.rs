@@ -11,11 +11,10 @@ impl Controller {
         requested: ResourceAlteration,
         validate_only: bool,
     ) -> Result<(), AlterError> {
-        let Some(command) =
-            plan_resource(self.metadata.state(), requested)?.filter(|_| !validate_only)
-        else {
+        let command = plan_resource(self.metadata.state(), requested)?;
+        if validate_only {
             return Ok(());
-        };
+        }
         let outcome = self.propose(vec![command]).await.pop();
         self.publish_changes().await;
         match outcome.expect("one per command")? {

@@ -460,7 +460,7 @@ impl Controller {
         };
         let mut proposed = Vec::with_capacity(commands.len());
         for command in commands {
-            let command = command.guarded(self.metadata.state().level());
+            let command = command.guarded();
             proposed.push(
                 self.wiring
                     .events

@@ -170,7 +170,6 @@ impl Coordinators for GroupCoordinators {
         }
         for group in self.partitions.clone() {
             self.coordinate(group, outbox, |coordinator, out| {
-                coordinator.set_level(image.level());
                 coordinator.set_catalog(Arc::<Image>::clone(image), out);
             });
         }

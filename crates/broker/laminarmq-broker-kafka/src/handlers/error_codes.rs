@@ -211,7 +211,6 @@ fn alter_code(error: &AlterError) -> ErrorCode {
             | SettingError::NotListed { .. }
             | SettingError::Invalid { .. }
             | SettingError::TooLong { .. }
-            | SettingError::Level { .. }
             | SettingError::NotAList { .. },
         ) => ErrorCode::INVALID_CONFIG,
         AlterError::Internal | AlterError::Twice | AlterError::Setting(_) => {
@@ -274,7 +273,6 @@ pub(super) fn group_code(error: &GroupError) -> ErrorCode {
         // The group leader treats this error as fatal and reports it to the user.
         GroupError::AssignmentTooLarge => ErrorCode::UNKNOWN_SERVER_ERROR,
         GroupError::Invalid | GroupError::InvalidHeartbeat(_) => ErrorCode::INVALID_REQUEST,
-        GroupError::Disabled | GroupError::SharesDisabled => ErrorCode::UNSUPPORTED_VERSION,
         GroupError::Pattern(_) => ErrorCode::INVALID_REGULAR_EXPRESSION,
         GroupError::FencedEpoch => ErrorCode::FENCED_MEMBER_EPOCH,
         GroupError::StaleEpoch => ErrorCode::STALE_MEMBER_EPOCH,

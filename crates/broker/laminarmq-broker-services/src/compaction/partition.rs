@@ -10,13 +10,12 @@ use laminarmq_broker_node::limits::{
 use laminarmq_kafka::batch::BatchLimits;
 use laminarmq_metadata::topics::TopicSettings;
 use laminarmq_replica::compaction::{
-    Backlog, EmptyBatches, Pass, PassError, PassRules, ResumePoint, merge_small,
+    Backlog, Pass, PassError, PassRules, ResumePoint, merge_small,
 };
 use laminarmq_replica::{FetchError, LogIndex};
 use laminarmq_shard::Input;
 use laminarmq_shard::space::CopyRoom;
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use laminarmq_types::time::millis;
 use std::fs::File;
 use std::io;
@@ -84,13 +83,7 @@ impl Compactor {
             delete_retention_ms: (settings.compaction.delete_retention_ms)
                 .saturating_add(times.stamp_ms.abs_diff(now_ms)),
             compacted_by_all: compacted_by_all.unwrap_or(LogIndex(0)),
-            empty_batches: if image.level().has(Feature::SparseSegments) {
-                EmptyBatches::Merge {
-                    checkpoint: compactable.checkpoint,
-                }
-            } else {
-                EmptyBatches::Keep
-            },
+            checkpoint: compactable.checkpoint,
             limits: BatchLimits {
                 batch_bytes_max: BATCH_BYTES_MAX as usize,
                 decompressed_bytes_max: LOOKUP_INFLATION_BYTES_MAX,

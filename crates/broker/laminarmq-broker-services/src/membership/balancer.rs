@@ -18,7 +18,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 /// Bypasses the controller, which must go on with other requests while there is no quorum.
 async fn propose(context: &NodeContext, command: Command) {
-    let command = command.guarded(context.image().level());
+    let command = command.guarded();
     let proposer = Proposer {
         router: &context.router,
         cluster: &context.cluster,

@@ -98,7 +98,7 @@ pub(super) async fn commit(
     command: SecurityCommand,
 ) -> Result<(), AdminError> {
     // A node of an earlier version would stop at the command.
-    if !context.node.image().level().has(command.feature()) {
+    if context.node.image().level() < command.level() {
         return Err(SecurityRejection::Level.into());
     }
     let proposal = context.node.controller.propose(Command::Security(command));

@@ -116,7 +116,7 @@ pub(crate) enum Change {
     },
 }
 
-/// The command that ends a recovered log. It needs [`Feature::ConsumerProtocol`](laminarmq_types::features::Feature).
+/// The command that ends a recovered log.
 pub fn recovered_command(now_ms: i64) -> Vec<u8> {
     Command::from(Change::Recovered { now_ms }).encode()
 }

@@ -29,6 +29,8 @@ impl StateMachine for State {
     type Answer = Answer;
     type Cursor = Cursor;
 
+    const CHECKPOINT_MODE: CheckpointMode = CheckpointMode::Interleaved;
+
     fn encode(change: Change) -> (Vec<u8>, Option<String>) {
         let group = change.group().map(str::to_owned);
         (Command::from(change).encode(), group)
@@ -38,7 +40,8 @@ impl StateMachine for State {
         self.bytes()
     }
 
-    fn checkpoint_begin(id: u64, mode: CheckpointMode) -> Vec<u8> {
+    fn checkpoint_begin(id: u64) -> Vec<u8> {
+        let mode = Self::CHECKPOINT_MODE;
         Command::CheckpointBegin { id, mode }.encode()
     }
 

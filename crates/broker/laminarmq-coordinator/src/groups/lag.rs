@@ -29,7 +29,6 @@ pub struct PartitionLag {
 
 impl PartitionLag {
     fn new(committed: Option<u64>, [start, end]: [Option<Offset>; 2]) -> Self {
-        // An earlier version does not report its start.
         let start = start.map_or(0, Offset::get);
         let end = end.map(Offset::get);
         Self {

@@ -138,10 +138,6 @@ pub enum GroupError {
     NotFound,
     #[error("members of the group are subscribed to the topic")]
     Subscribed,
-    #[error(
-        "the consumer protocol needs a later feature level; see `laminarmq cluster finalize-upgrade`"
-    )]
-    Disabled,
     #[error("invalid heartbeat: {0}")]
     InvalidHeartbeat(&'static str),
     #[error("invalid regular expression: {0}")]
@@ -162,8 +158,6 @@ pub enum GroupError {
         "the group cannot change to the consumer protocol while it has members, because {0}; stop them first"
     )]
     NotMigratable(&'static str),
-    #[error("share groups need a later feature level; see `laminarmq cluster finalize-upgrade`")]
-    SharesDisabled,
     #[error("the id of a share group must have 1 to {max} bytes", max = laminarmq_types::queues::limits::GROUP_NAME_BYTES_MAX)]
     ShareGroupId,
     #[error("the group is a share group; use a share consumer, or another group id")]

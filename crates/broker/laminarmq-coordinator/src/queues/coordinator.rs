@@ -13,7 +13,6 @@ use crate::queues::record::ShareRecord;
 use crate::queues::request::ShareRequest;
 use crate::queues::step::ShareStep;
 use laminarmq_kafka::Uuid;
-use laminarmq_types::features::Feature;
 use laminarmq_types::limits::GROUPS_PER_PARTITION_MAX;
 use laminarmq_types::queues::limits::GROUP_NAME_BYTES_MAX;
 use laminarmq_types::time::Now;
@@ -75,9 +74,6 @@ impl<R> Coordinator<R> {
     }
 
     fn check_share(&self, name: &str, request: &ShareRequest) -> Result<(), GroupError> {
-        if !self.level.has(Feature::Queues) {
-            return Err(GroupError::SharesDisabled);
-        }
         if let ShareRequest::Heartbeat(beat) = request {
             beat.check()?;
         }

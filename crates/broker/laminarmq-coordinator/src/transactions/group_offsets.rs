@@ -16,7 +16,6 @@ pub(super) use crate::groups::request::{Answer, Commit, GroupError};
 use crate::life_cycle::LifeCycle;
 use crate::transactions::pending_offsets::pending_size;
 use laminarmq_metadata::host::ProposalToken;
-use laminarmq_types::features::Feature;
 use laminarmq_types::limits::{TRANSACTION_SWEEP, TRANSACTION_SWEEPS_MAX};
 use laminarmq_types::time::Now;
 use laminarmq_types::transactions::{
@@ -199,8 +198,7 @@ impl<R> Coordinator<R> {
 
     /// Keeps open transactions from bringing back offsets that are deleted.
     pub(crate) fn delete_pending(&mut self, group: &str, keys: &[OffsetKey]) {
-        if self.participation.pending.has_group(group) && self.level.has(Feature::PendingDeletions)
-        {
+        if self.participation.pending.has_group(group) {
             self.participation.pending.delete(group, keys);
             self.host.propose(Change::DeletePending {
                 group: group.to_owned(),

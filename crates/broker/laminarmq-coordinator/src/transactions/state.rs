@@ -265,6 +265,8 @@ impl StateMachine for State {
     /// The last id that is written.
     type Cursor = Option<Arc<str>>;
 
+    const CHECKPOINT_MODE: CheckpointMode = CheckpointMode::Interleaved;
+
     fn encode(change: Change) -> (Vec<u8>, Option<String>) {
         let subject = match &change {
             Change::Put { id, .. } | Change::Remove { id } => Some(id.clone()),
@@ -281,7 +283,7 @@ impl StateMachine for State {
     }
 
     /// Every checkpoint of transactions may have other commands between its chunks.
-    fn checkpoint_begin(id: u64, _: CheckpointMode) -> Vec<u8> {
+    fn checkpoint_begin(id: u64) -> Vec<u8> {
         Command::CheckpointBegin { id }.encode()
     }
 

@@ -8,7 +8,7 @@ use crate::{
 use laminarmq_types::access::{
     Denied, Operation, PatternType, Permission, Principal, ResourceType,
 };
-use laminarmq_types::features::Feature;
+use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::NodeId;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -71,7 +71,7 @@ fn any_acl() -> impl Strategy<Value = Acl> {
 
 pub(super) fn image_after(commands: impl IntoIterator<Item = AclCommand>) -> Image {
     let (mut state, mut image) = (MetadataState::new(), Image::default());
-    let level = Feature::Security.level().0;
+    let level = FeatureLevel::SUPPORTED.0;
     state.apply(Command::FinalizeLevel { level });
     for command in commands {
         let applied = state.apply(Command::Security(SecurityCommand::Acls(command)));

@@ -4,7 +4,6 @@ use super::layout::{Layout, Role};
 use super::view::{ClusterView, Condition};
 use crate::TopicPartition;
 use laminarmq_kafka::Uuid;
-use laminarmq_types::features::Feature;
 use laminarmq_types::limits::{MOVES_PER_NODE_MAX, REPLICATION_DEFAULT};
 use laminarmq_types::moves::{MoveCommand, MoveStep, PartitionRevision, Placement, Voting};
 use laminarmq_types::registry::NodeState;
@@ -149,8 +148,7 @@ impl Layout<'_> {
     /// would stop with either node.
     fn adapt_internal(&mut self, at: usize, replicas: usize, scope: Scope) {
         let registry = self.view.registry;
-        let has_one_voter =
-            self.view.level.has(Feature::NonVotingReplicas) && registry.voters_wanted() == 1;
+        let has_one_voter = registry.voters_wanted() == 1;
         let voter = registry.sole_voter().filter(|_| has_one_voter);
         if has_one_voter && voter.is_none() {
             // The voter of the metadata is being chosen, and the partition would have to move again.

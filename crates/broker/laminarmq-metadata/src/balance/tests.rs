@@ -11,7 +11,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 struct Cluster {
-    level: FeatureLevel,
     registry: Registry,
     topic: Topic,
     conditions: BTreeMap<u32, Condition>,
@@ -48,7 +47,6 @@ impl Cluster {
             settings: BTreeMap::new(),
         };
         Self {
-            level: FeatureLevel::SUPPORTED,
             registry,
             topic,
             conditions: BTreeMap::new(),
@@ -62,7 +60,7 @@ impl Cluster {
 
     fn view(&self) -> ClusterView<'_> {
         ClusterView {
-            level: self.level,
+            level: FeatureLevel::SUPPORTED,
             registry: &self.registry,
             topics: vec![&self.topic],
             conditions: self.conditions.clone(),
@@ -239,9 +237,6 @@ fn internal_topics_of_two_nodes_vote_with_the_metadata() {
     let mut cluster = Cluster::new(3, 3);
     cluster.topic.name = GROUPS_TOPIC.to_owned();
     cluster.node(3).state = NodeState::Leaving;
-    cluster.level = FeatureLevel(5);
-    assert_eq!(cluster.settle(&[2]), (vec![1, 2], Voting::All));
-    cluster.level = FeatureLevel(6);
     assert_eq!(cluster.settle(&[2]), (vec![2, 1], Voting::First));
     cluster.conditions.insert(1, Condition::Down);
     assert!(cluster.view().is_available(&cluster.topic.partitions[0]));

@@ -27,7 +27,7 @@ fn state_at(level: u16) -> MetadataState {
 }
 
 #[test]
-fn checkpoint_of_level_4_keeps_its_format() {
+fn checkpoint_of_level_4_is_decoded() {
     let lines = [
         "0400 0300000000000000 0000000000000000 0000000000000000",
         // No addresses, one replaced node, no configs, no deleted partitions.
@@ -42,34 +42,49 @@ fn checkpoint_of_level_4_keeps_its_format() {
     let byte = |at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap();
     let bytes: Vec<_> = (0..digits.len()).step_by(2).map(byte).collect();
 
-    let state = state_at(4);
-    assert_eq!(encode_state(&state), bytes);
-    assert!(decode_state(&bytes) == Ok(state));
+    assert!(decode_state(&bytes) == Ok(state_at(4)));
 }
 
-#[test]
-fn checkpoint_has_the_registry_and_the_moves() {
-    let (to, placement) = (vec![4, 3, 1], Placement::Pinned);
-    let at_5 = check_moving(5, MoveStep::request(to.clone(), placement, Voting::All));
-    let at_6 = check_moving(6, MoveStep::request(to, placement, Voting::First));
-    // Level 6 adds a byte per partition and per move; level 5 has none of them.
-    assert_eq!([at_5.len(), at_6.len()], [LEVEL_5_BYTES, LEVEL_5_BYTES + 3]);
-}
-
-/// The header and the replaced node, the topic, its two partitions, the move, and the registry of four nodes.
-const LEVEL_5_BYTES: usize = 53 + 31 + (147 + 115) + 36 + (56 + 4 * 20);
-
-/// Returns the checkpoint of a state with a move.
-fn check_moving(level: u16, step: MoveStep) -> Vec<u8> {
+/// A state with a registry, in which the first partition moves.
+fn moving_at(level: u16, voting: Voting) -> MetadataState {
     let mut state = state_at(level);
     let nodes = (1..=4).map(|it| (NodeId::new(it).unwrap(), it.to_string()));
     state.apply(Command::Nodes(NodeCommand::Found(nodes.collect())));
     let (of, _) = state.topic("t").unwrap().revisions().next().unwrap();
+    let step = MoveStep::request(vec![4, 3, 1], Placement::Pinned, voting);
     state.apply(Command::Moves(vec![MoveCommand { of, step }]));
     assert!(state.topic("t").unwrap().partitions[0].moving.is_some());
+    state
+}
 
+#[test]
+fn checkpoint_has_the_registry_and_the_moves() {
+    let state = moving_at(FeatureLevel::PREVIOUS.0, Voting::First);
     let bytes = encode_state(&state);
     assert!(decode_state(&bytes) == Ok(state));
     assert!((0..bytes.len()).all(|length| decode_state(&bytes[..length]).is_err()));
-    bytes
+}
+
+#[test]
+fn checkpoints_of_earlier_levels_are_decoded_without_the_later_parts() {
+    let bytes = encode_state(&moving_at(FeatureLevel::PREVIOUS.0, Voting::All));
+    // The header and the replaced node, the topic, its first partition, and the move.
+    let (first, rest) = bytes[2..].split_at(51 + 31 + 147 + 36);
+    let (first_voting, rest) = rest.split_at(2);
+    let (second, rest) = rest.split_at(115);
+    let (second_voting, rest) = rest.split_at(1);
+    let (registry, rest) = rest.split_at(56 + 4 * 20);
+    let (security, claims) = rest.split_at(4);
+    let topics = [first, first_voting, second, second_voting].concat();
+    for (level, parts) in [
+        (5_u16, vec![first, second, registry]),
+        (6, vec![&topics[..], registry]),
+        (7, vec![&topics[..], registry, security]),
+        (17, vec![&topics[..], registry, security]),
+        (18, vec![&topics[..], registry, security, claims]),
+    ] {
+        let stored = [&level.to_le_bytes()[..], &parts.concat()].concat();
+        let expected = moving_at(level, Voting::All);
+        assert!(decode_state(&stored) == Ok(expected), "level {level}");
+    }
 }

@@ -128,25 +128,23 @@ fn topic_from_a_point_without_origins_follows_if_it_has_the_built_in_default() {
 
 #[test]
 fn former_default_identifies_topics_without_an_origin() {
-    for level in [FeatureLevel(1), level_without_origins()] {
-        let mut node = Node::at(level);
-        node.create("a", None);
-        node.create("b", Some(2 * DAY));
-        node.follow(Some(DAY));
-        node.create("c", None);
-        node.follow(Some(MONTH));
-        assert_eq!(node.stored(), [Some(MONTH), Some(2 * DAY), Some(MONTH)]);
-        // Nodes of an earlier release stop at a config that they do not know.
-        assert!(node.state.topics().all(|topic| topic.settings.len() == 1));
+    let mut node = Node::at(level_without_origins());
+    node.create("a", None);
+    node.create("b", Some(2 * DAY));
+    node.follow(Some(DAY));
+    node.create("c", None);
+    node.follow(Some(MONTH));
+    assert_eq!(node.stored(), [Some(MONTH), Some(2 * DAY), Some(MONTH)]);
+    // Nodes of an earlier release stop at a config that they do not know.
+    assert!(node.state.topics().all(|topic| topic.settings.len() == 1));
 
-        node.choose("c", Some(WEEK));
-        let level = FeatureLevel::SUPPORTED.0;
-        node.state.apply(Command::FinalizeLevel { level });
-        node.follow(Some(MONTH));
-        node.defaults = RetentionDefaults::default();
-        node.follow(None);
-        assert_eq!(node.stored(), [None, Some(2 * DAY), Some(WEEK)]);
-    }
+    node.choose("c", Some(WEEK));
+    let level = FeatureLevel::SUPPORTED.0;
+    node.state.apply(Command::FinalizeLevel { level });
+    node.follow(Some(MONTH));
+    node.defaults = RetentionDefaults::default();
+    node.follow(None);
+    assert_eq!(node.stored(), [None, Some(2 * DAY), Some(WEEK)]);
 }
 
 #[test]

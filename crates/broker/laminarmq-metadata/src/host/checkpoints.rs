@@ -7,8 +7,6 @@ use super::machine::{CheckpointMode, CheckpointPart, ProposalToken, StateMachine
 use laminarmq_replica::LogIndex;
 
 pub(super) struct Checkpoints<M: StateMachine> {
-    /// The mode of the next checkpoint.
-    pub(super) mode: CheckpointMode,
     /// Minimum of `bytes` for a checkpoint.
     bytes_min: u64,
     /// Bytes of commands since the start of the last checkpoint.
@@ -28,7 +26,6 @@ pub(super) struct Checkpoints<M: StateMachine> {
 /// A checkpoint that this host writes.
 pub(super) struct Pass<M: StateMachine> {
     pub(super) id: u64,
-    pub(super) mode: CheckpointMode,
     /// Set once the first command is applied.
     pub(super) cursor: Option<M::Cursor>,
     pub(super) chunks: u32,
@@ -43,7 +40,6 @@ pub(super) struct Pass<M: StateMachine> {
 impl<M: StateMachine> Checkpoints<M> {
     pub(super) fn new(bytes_min: u64) -> Self {
         Self {
-            mode: CheckpointMode::Exclusive,
             bytes_min,
             bytes: 0,
             own_bytes: 0,
@@ -91,14 +87,14 @@ impl<M: StateMachine> Checkpoints<M> {
     /// keep what they have read of that in memory until the next one.
     pub(super) fn is_due(&self, state: &M) -> bool {
         let size = state.checkpoint_bytes().max(self.own_bytes);
-        let is_abandoned = self.mode == CheckpointMode::Interleaved && self.unfinished.is_some();
+        let is_abandoned =
+            M::CHECKPOINT_MODE == CheckpointMode::Interleaved && self.unfinished.is_some();
         !self.is_postponed && (is_abandoned || self.bytes > self.bytes_min.max(2 * size))
     }
 
     pub(super) fn begin(&mut self, id: u64) {
         self.under_way = Some(Pass {
             id,
-            mode: self.mode,
             cursor: None,
             chunks: 0,
             last_chunk: None,

@@ -20,6 +20,8 @@ pub trait StateMachine {
     /// The position of a checkpoint that is being written.
     type Cursor;
 
+    const CHECKPOINT_MODE: CheckpointMode;
+
     /// Returns the command, and the name of the part of the state that it changes, if it is a single one.
     fn encode(change: Self::Change) -> (Vec<u8>, Option<String>);
 
@@ -27,7 +29,7 @@ pub trait StateMachine {
     fn checkpoint_bytes(&self) -> u64;
 
     /// The first command of a checkpoint.
-    fn checkpoint_begin(id: u64, mode: CheckpointMode) -> Vec<u8>;
+    fn checkpoint_begin(id: u64) -> Vec<u8>;
 
     /// Called when the first command is applied. If commands have other sources than this host, the cursor must hold a copy of
     /// the state.

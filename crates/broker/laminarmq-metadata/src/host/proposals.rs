@@ -84,15 +84,10 @@ impl<M: StateMachine, R> Host<M, R> {
         self.checkpoints.applied(state, index, part, length as u64)
     }
 
-    /// Sets the mode of the checkpoints that begin from now on. At first it is [`CheckpointMode::Exclusive`].
-    pub fn set_checkpoint_mode(&mut self, mode: CheckpointMode) {
-        self.checkpoints.mode = mode;
-    }
-
     /// As leader: submits queued proposals, and the commands of a checkpoint. A checkpoint starts when no proposal is in flight.
     pub fn advance(&mut self, state: &M, random: &mut Random, out: &mut Vec<Output<R, M::Answer>>) {
         let under_way = self.checkpoints.under_way.as_ref();
-        match under_way.map(|pass| (pass.mode, pass.is_exhausted)) {
+        match under_way.map(|pass| (M::CHECKPOINT_MODE, pass.is_exhausted)) {
             Some((CheckpointMode::Exclusive, _)) => self.continue_exclusive(state, out),
             Some((CheckpointMode::Interleaved, false)) => self.continue_interleaved(state, out),
             Some((CheckpointMode::Interleaved, true)) => self.end_interleaved(out),
@@ -106,10 +101,9 @@ impl<M: StateMachine, R> Host<M, R> {
         let [bytes @ .., _, _, _, _, _, _, _, _] = random();
         let id = u64::from_le_bytes(bytes);
         let token = self.next();
-        let mode = self.checkpoints.mode;
         self.checkpoints.begin(id);
-        self.submit_proposal(token, M::checkpoint_begin(id, mode).into(), out);
-        if mode == CheckpointMode::Interleaved {
+        self.submit_proposal(token, M::checkpoint_begin(id).into(), out);
+        if M::CHECKPOINT_MODE == CheckpointMode::Interleaved {
             self.flush(out);
         }
     }

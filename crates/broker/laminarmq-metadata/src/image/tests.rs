@@ -5,7 +5,6 @@ use crate::queues::settings::*;
 use crate::queues::share_settings::*;
 use crate::topics::OffsetReset;
 use crate::*;
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::queues::dead_letter::Content;
 use laminarmq_types::queues::limits::{DELIVERIES_MAX, HELD_MAX};
@@ -44,10 +43,7 @@ fn assert_refused(result: Changed, part: &str) {
 
 impl Node {
     fn new() -> Self {
-        Self::at(Feature::LateOutcomes.level().0)
-    }
-
-    fn at(level: u16) -> Self {
+        let level = FeatureLevel::SUPPORTED.0;
         let mut state = MetadataState::new();
         state.apply(Command::FinalizeLevel { level });
         let policy = CreatePolicy {
@@ -87,7 +83,7 @@ impl Node {
     fn configure(&mut self, resource: Resource, pairs: Pairs<'_>) -> Changed {
         let change = SettingsChange::Replace(requested(pairs));
         let command = plan_resource(&self.state, ResourceAlteration { resource, change })?;
-        self.state.apply(command.unwrap());
+        self.state.apply(command);
         Ok(())
     }
 
@@ -281,29 +277,11 @@ fn values_of_earlier_versions_stay_and_are_clamped() {
     assert_eq!(node.described("g", LOCK_DURATION), "1000");
 }
 
-#[test]
-fn new_configs_need_their_level() {
-    let mut node = Node::at(Feature::Queues.level().0 - 1);
-    for pair in [QUEUE, DELAYS, DESTINATION] {
-        assert_refused(node.create("q", &[pair]), "finalize-upgrade");
-    }
-    for pair in [
-        (BACKOFF, "1"),
-        (BACKOFF_MAX, "1"),
-        (DEAD_LETTER_TOPIC, ""),
-        (DEAD_LETTER_COPY, "false"),
-    ] {
-        assert_refused(node.configure(group("g"), &[pair]), "finalize-upgrade");
-    }
-    node.configure(group("g"), &[(DELIVERY_LIMIT, "3")])
-        .unwrap();
-}
-
 const TIERED: (&str, &str) = ("remote.storage.enable", "true");
 
 #[test]
 fn tiering_begins_only_with_a_backup_and_ends_only_with_consent() {
-    let mut node = Node::at(Feature::Tiering.level().0);
+    let mut node = Node::new();
     node.create("t", &[TIERED]).unwrap();
     node.create("local", &[]).unwrap();
     node.policy.has_backup = false;
@@ -318,7 +296,7 @@ fn tiering_begins_only_with_a_backup_and_ends_only_with_consent() {
 
 #[test]
 fn change_that_was_planned_before_tiering_began_does_not_end_it() {
-    let mut node = Node::at(Feature::Tiering.level().0);
+    let mut node = Node::new();
     node.create("t", &[]).unwrap();
     let alteration = Alteration {
         topic: "t".to_owned(),
@@ -332,7 +310,7 @@ fn change_that_was_planned_before_tiering_began_does_not_end_it() {
 
 #[test]
 fn no_default_compacts_a_tiered_topic() {
-    let mut node = Node::at(Feature::Tiering.level().0);
+    let mut node = Node::new();
     let (compact, own_policy) = (
         ("log.cleanup.policy", "compact"),
         ("cleanup.policy", "delete"),

@@ -109,14 +109,8 @@ fn written(level: u16) -> (MetadataMachine, Vec<Bytes>, Vec<u64>) {
 
 #[test]
 fn a_node_that_skips_trimmed_commands_gets_the_same_state_and_topics() {
-    skip_trimmed_commands(4, 2);
-    // These checkpoints are larger, and so less frequent.
-    skip_trimmed_commands(5, 1);
-}
-
-fn skip_trimmed_commands(level: u16, checkpoints_min: usize) {
-    let (leader, log, trims) = written(level);
-    assert!(trims.len() >= checkpoints_min, "{trims:?}");
+    let (leader, log, trims) = written(FeatureLevel::PREVIOUS.0);
+    assert!(!trims.is_empty());
     for start in 2..=trims[trims.len() - 1] {
         let (mut node, mut topics) = (machine(1), BTreeMap::new());
         for (index, command) in (1..)
@@ -152,8 +146,8 @@ fn skip_trimmed_commands(level: u16, checkpoints_min: usize) {
 }
 
 #[test]
-fn no_checkpoint_is_written_before_the_upgrade() {
-    assert_eq!(written(3).1.len(), 251);
+fn no_checkpoint_is_written_before_the_migration() {
+    assert_eq!(written(FeatureLevel::PREVIOUS.0 - 1).1.len(), 251);
 }
 
 #[test]

@@ -20,9 +20,12 @@ pub use users::*;
 
 use super::codec::{CommandError, Decoder, Encoder};
 use laminarmq_replica::wire::Decode;
-use laminarmq_types::features::Feature;
+use laminarmq_types::features::{Feature, FeatureLevel};
 use laminarmq_types::ids::NodeId;
 use std::sync::Arc;
+
+/// From this level on, a checkpoint has users, ACLs, quotas and keys.
+pub(super) const SECURITY_LEVEL: FeatureLevel = FeatureLevel(7);
 
 const USERS: u8 = 1;
 const ACLS: u8 = 2;
@@ -120,11 +123,11 @@ impl SecurityState {
 }
 
 impl SecurityCommand {
-    /// What the finalized level must have before the command is proposed.
-    pub fn feature(&self) -> Feature {
+    /// The finalized level below which the command has no effect.
+    pub fn level(&self) -> FeatureLevel {
         match self {
-            Self::Logout(_) => Feature::StoredLogouts,
-            _ => Feature::Security,
+            Self::Logout(_) => Feature::StoredLogouts.level(),
+            _ => SECURITY_LEVEL,
         }
     }
 

@@ -2,6 +2,7 @@
 
 use super::{Applied, MetadataState};
 use crate::Topic;
+use crate::partition::VOTING_LEVEL;
 use crate::topics::ReplicationOrigin;
 use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;
@@ -96,8 +97,8 @@ impl MetadataState {
                 Some(command).filter(|command| is_allowed(self, command))?;
             let requested = step.requested_nodes().unwrap_or_default();
             // A checkpoint of an earlier level could not store the result.
-            let is_early = matches!(step, MoveStep::RequestOneVoter { .. })
-                && !self.level.has(Feature::NonVotingReplicas);
+            let is_early =
+                matches!(step, MoveStep::RequestOneVoter { .. }) && self.level < VOTING_LEVEL;
             if is_early || requested.iter().any(|node| self.was_removed(*node)) {
                 return None;
             }

@@ -7,5 +7,5 @@ pub use settings::{
     ReplicationOrigin, Resource, SchemaValidation, SettingError, ShareConfigs, ShareSettings,
     TimestampType, TopicDefaults, TopicSettings, ValueType, collect_pairs,
     default_dead_letter_topic, describe_group, describe_loggers, edit_dynamic, edit_pairs,
-    find_dynamic, fit_to_level,
+    find_dynamic,
 };

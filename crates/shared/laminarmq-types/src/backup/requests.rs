@@ -32,7 +32,7 @@ pub enum ShardRequest {
     Hold(BTreeMap<GroupId, LogIndex>),
     /// Ends the holds.
     Release,
-    /// Returns the tiers of these groups, and all others that have records. This and the following requests need feature level 23.
+    /// Returns the tiers of these groups, and all others that have records.
     Tiers(BTreeSet<GroupId>),
     /// Has the leaders propose these changes, one after the other.
     ChangeTiers(Vec<(GroupId, TierChange)>),
@@ -79,7 +79,6 @@ pub struct Bounds {
     /// The size of its segments.
     pub bytes: u64,
     /// A checkpoint that has the tier, without which a copy is of no use; 0 if the partition has never had one.
-    #[serde(default)]
     pub tier_checkpoint: LogIndex,
 }
 

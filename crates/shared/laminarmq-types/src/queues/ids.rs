@@ -34,10 +34,6 @@ pub enum InvalidId {
         "a job in a transaction cannot have the header {ID_HEADER}; send it without one of them"
     )]
     InTransaction,
-    #[error(
-        "ids of jobs need a later feature level; upgrade all nodes, then run `laminarmq cluster finalize-upgrade`"
-    )]
-    Disabled,
 }
 
 pub fn id_of(record: &Record) -> Result<Option<IdHash>, InvalidId> {

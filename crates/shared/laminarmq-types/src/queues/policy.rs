@@ -55,10 +55,6 @@ pub struct Policy {
     /// Maximum number of jobs of the partition that workers hold.
     pub held_max: usize,
     pub is_paused: bool,
-    /// Whether the ledger may have notes and parked jobs. Only a queue has them, from feature level 21.
-    pub has_job_control: bool,
-    /// Whether an id may say that its job was removed. Only a queue notes that, from feature level 25.
-    pub notes_removals: bool,
     /// Whether a new leader extends leases, and an outcome counts after the end of its lease. Only in a queue, from feature level 26.
     pub takes_late_outcomes: bool,
     /// For how long a queue remembers the id of a job.
@@ -83,8 +79,6 @@ impl Policy {
         lock_duration: Duration::from_secs(30),
         held_max: 2000,
         is_paused: false,
-        has_job_control: false,
-        notes_removals: false,
         takes_late_outcomes: false,
         id_window: super::ids::WINDOW_DEFAULT,
         bytes_max: None,
@@ -95,8 +89,6 @@ impl Policy {
         kind: Kind::Queue,
         isolation: Isolation::ReadCommitted,
         has_delays: true,
-        has_job_control: true,
-        notes_removals: true,
         takes_late_outcomes: true,
         on_failure: OnFailure::DeadLetter,
         backoff: Backoff {
@@ -106,6 +98,11 @@ impl Policy {
         held_max: super::limits::HELD_MAX,
         ..Self::PLAIN
     };
+
+    /// Only a queue has notes, parked jobs and ids.
+    pub fn is_queue(&self) -> bool {
+        self.kind == Kind::Queue
+    }
 }
 
 impl Backoff {

@@ -105,7 +105,7 @@ pub(crate) struct Changes {
     /// `None`: they are the same.
     pub(crate) attachments: Option<BTreeMap<String, String>>,
     pub(crate) packs: Vec<Pack>,
-    /// The tiers that have taken a slice while their logs have no change. They become detached. It needs feature level 25.
+    /// The tiers that have taken a slice while their logs have no change. They become detached.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) growing_tiers: BTreeMap<GroupId, Arc<Tier>>,
 }

@@ -19,7 +19,6 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use laminarmq_replica::{GroupId, LogIndex, Offset};
 use laminarmq_types::backup::{BackupCommand, ShardRequest};
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::tiering::{SecuredTier, StoreState};
 use laminarmq_types::topic_names::is_internal;
@@ -132,7 +131,6 @@ impl Demands {
 }
 
 impl Agent {
-    /// Use it only once the cluster has the feature level of backups.
     pub fn new(host: Arc<dyn Host>, bucket: Bucket, config: Config) -> Self {
         assert!(config.block_bytes <= BLOCK_BYTES_MAX && config.concurrent_writes > 0);
         let heard = Heard {
@@ -178,18 +176,14 @@ impl Agent {
 
     /// As [`Self::request_point`], but any round will do whose cut follows the call. It ends the upload of the tiers early.
     pub async fn request_point_before_deletion(&self) -> Result<Summary, String> {
-        if self.host.has_feature(Feature::TierSlices) {
-            self.request_round(&Request::DemandBeforeDeletion).await
-        } else {
-            self.request_point().await
-        }
+        self.request_round(&Request::DemandBeforeDeletion).await
     }
 
     /// Whether this point, or a later one, has all that the restore of a topic needs.
     pub fn has_topic_in(&self, point: &Summary, topic: &str) -> bool {
         let heard = self.heard.borrow();
-        let is_known = self.host.has_feature(Feature::TierSlices)
-            && (heard.status.last_point.as_ref()).is_some_and(|last| last.number >= point.number);
+        let is_known =
+            (heard.status.last_point.as_ref()).is_some_and(|last| last.number >= point.number);
         let needed = || {
             self.host
                 .layout()

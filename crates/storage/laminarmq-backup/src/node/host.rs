@@ -9,7 +9,6 @@ use laminarmq_types::ShardError;
 use laminarmq_types::backup::{
     BackupClaims, BackupCommand, Export, Exported, ShardAnswer, ShardRequest, TopicLayout,
 };
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::retention::Retention;
 use laminarmq_types::time::Now;
@@ -94,7 +93,6 @@ pub trait Host: Send + Sync {
     fn commit(&self, command: BackupCommand) -> BoxFuture<'_, Result<(), ShardError>>;
     fn layout(&self) -> Layout;
     fn claims(&self) -> BackupClaims;
-    fn has_feature(&self, feature: Feature) -> bool;
     fn attachments(&self) -> BoxFuture<'_, Result<AttachedFiles, AttachmentError>>;
 
     /// Asks every shard that is not blocked.

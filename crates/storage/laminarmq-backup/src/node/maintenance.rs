@@ -433,7 +433,6 @@ impl Check<'_> {
         let news = self
             .tier_check
             .and_then(|begun| self.tier_trust.end_check(begun, tiers));
-        // A cluster with tiered topics has the feature level of this request.
         if let Some(check) = news.filter(|_| self.agent.host.has_tiered_topics()) {
             let request = Request::AnnounceTierCheck(check);
             self.agent

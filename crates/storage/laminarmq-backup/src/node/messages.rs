@@ -1,6 +1,6 @@
 //! The requests between the agents of a cluster. Each request and response is one [document](crate::format::document).
 //!
-//! Errors travel as texts for the operator. Version 0.2.0 neither sends nor reads the fields that have a default.
+//! Errors travel as texts for the operator.
 
 use crate::format::catalog::{LogChange, LogHead, Pack};
 use crate::format::names::HistoryId;
@@ -22,7 +22,7 @@ pub(crate) enum Request {
     Shards(ShardRequest),
     /// Replaces the upload in progress, if this process has taken part in the round. Returns nothing.
     Upload(Upload),
-    /// Replaces the upload in progress by that of the tiers. Returns nothing. It needs feature level 23.
+    /// Replaces the upload in progress by that of the tiers. Returns nothing.
     UploadTiers(Upload),
     /// Returns the [`Progress`] of an upload, with what was [`Uploaded`].
     AwaitUpload { round: u64 },
@@ -32,11 +32,11 @@ pub(crate) enum Request {
     Demand,
     /// Returns the [`Progress`] of that round, with its [`Summary`].
     AwaitPoint(Ticket),
-    /// Asks the leader of the metadata for a run of the maintenance. Returns nothing. This and the next request need feature level 23.
+    /// Asks the leader of the metadata for a run of the maintenance. Returns nothing.
     CheckTiers,
     /// The result of such a run, which must not wait for the end of a round. Returns nothing.
     AnnounceTierCheck(TierCheck),
-    /// As [`Self::Demand`], for a round that is as short as possible. This and the following requests need feature level 25.
+    /// As [`Self::Demand`], for a round that is as short as possible.
     DemandBeforeDeletion,
     /// Tells the leader of the metadata that a nearly full disk waits for the next point. Returns nothing.
     ReportShortage,
@@ -70,7 +70,6 @@ pub(crate) struct Upload {
     pub(crate) time_ms: i64,
     pub(crate) orders: Vec<Order>,
     /// Whether a command waits for the point. Its operator may have added space, so no needed upload is postponed.
-    #[serde(default)]
     pub(crate) is_demanded: bool,
     /// Set for the upload of the tiers, which has no orders: those of the last point.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -109,19 +108,14 @@ pub(crate) struct Uploaded {
     /// The first log that is incomplete because of an error, and that error.
     pub(crate) failure: Option<(GroupId, String)>,
     /// It has ended the upload. The other fields have what was stored before.
-    #[serde(default)]
     pub(crate) store_error: Option<StoreError>,
     /// The tiers that have taken all records that they should.
-    #[serde(default)]
     pub(crate) current_tiers: BTreeSet<GroupId>,
     /// Those that would have taken more if the upload had continued.
-    #[serde(default)]
     pub(crate) growing_tiers: BTreeSet<GroupId>,
     /// Why the retention of a tier has failed.
-    #[serde(default)]
     pub(crate) retention_error: Option<String>,
     /// Set for the upload of the tiers if the store responds to this node, but lacks the history or rejects it. `store_error` says which.
-    #[serde(default)]
     pub(crate) lacks_history: bool,
 }
 
@@ -132,10 +126,8 @@ pub(crate) struct Announcement {
     /// The ends of all logs in the new point, if there is one.
     pub(super) ends: Option<BTreeMap<GroupId, (LogIndex, Offset)>>,
     /// Its tiers.
-    #[serde(default)]
     pub(super) tiers: BTreeMap<GroupId, SecuredTier>,
     /// The logs that lack entries in it.
-    #[serde(default)]
     pub(super) incomplete: BTreeSet<GroupId>,
     /// Whether any node is. Only leaders trim, also for the disks of their followers.
     pub(super) is_short_of_space: bool,
@@ -150,7 +142,6 @@ pub struct Status {
     pub last_complete_ms: Option<i64>,
     /// Why the last round has written no point, or a partial one.
     pub error: Option<String>,
-    #[serde(default)]
     pub error_subject: ErrorSubject,
     /// Since when all rounds have ended so, in milliseconds since 1970.
     pub failing_since_ms: Option<i64>,
@@ -160,17 +151,13 @@ pub struct Status {
     #[serde(rename = "upkeep_error")]
     pub maintenance_error: Option<String>,
     /// Points that lack an object, and that cannot be pruned because intact ones build on them.
-    #[serde(default)]
     pub superseded_damage: Option<String>,
     /// The size of the history, as of the last maintenance and the uploads since.
-    #[serde(default)]
     pub stored_bytes: Option<u64>,
     /// The last period in which records were deleted that no point has.
     pub unprotected: Option<Period>,
-    #[serde(default)]
     pub tier_check: TierCheck,
     /// As of the last maintenance.
-    #[serde(default)]
     pub other_histories: Vec<OtherHistory>,
 }
 

@@ -5,7 +5,6 @@
 use super::agent::Agent;
 use super::messages::Request;
 use crate::limits::{CHECK_INTERVAL, PROBE_DELAY, PROBE_WAIT_MAX};
-use laminarmq_types::features::Feature;
 use std::convert::Infallible;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,8 +29,7 @@ pub async fn run_reach(agent: &Agent) -> Infallible {
         if now < confirmed_at + PROBE_DELAY {
             continue;
         }
-        let is_needed = host.has_feature(Feature::TierSlices) && host.has_tiered_topics();
-        let found = if is_needed {
+        let found = if host.has_tiered_topics() {
             examine(agent).await
         } else {
             Reach::Works

@@ -6,7 +6,6 @@ use super::messages::Request;
 use crate::limits::{
     DELETION_SLICE_TIME, FLUSH_SLICE_TIME_MIN, RETRY_PAUSE, SHORTAGE_NOTICE_TIME, SLICE_TIME_MIN,
 };
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;
 use std::future::pending;
 use std::time::Duration;
@@ -29,7 +28,7 @@ pub(crate) async fn limit<T>(
     let host = &agent.host;
     let began = host.now().mono;
     let ending = async {
-        if !host.has_feature(Feature::TierSlices) || !host.has_tiered_topics() {
+        if !host.has_tiered_topics() {
             pending::<()>().await;
         }
         loop {

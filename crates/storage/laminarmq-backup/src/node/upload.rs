@@ -144,9 +144,7 @@ impl Uploader<'_, '_> {
             self.setbacks.postpone_all_replacements();
         }
         uploaded.packs = stored.packs;
-        if let Some((error, last)) = stored.error.zip(self.upload.orders.last()) {
-            // For a leader of version 0.2.0.
-            uploaded.failure = Some((last.group, error.to_string()));
+        if let Some(error) = stored.error {
             uploaded.store_error = Some(StoreError::of_upload(error));
         }
         uploaded

@@ -20,7 +20,6 @@ use crate::tiering::node::origins::TierOrigins;
 use crate::tiering::node::round as tier_round;
 use laminarmq_replica::{GroupId, PointRef, Tier};
 use laminarmq_types::backup::{BackupClaims, BackupCommand, Bounds};
-use laminarmq_types::features::Feature;
 use laminarmq_types::tiering::SecuredTier;
 use laminarmq_types::time::millis;
 use laminarmq_types::topic_names::is_internal;
@@ -153,7 +152,6 @@ impl<'a> Writer<'a> {
                 .map(|tier| SecuredTier::of_origin(tier))
         });
         let log = self.catalog.logs.get(&group);
-        let log = log.filter(|_| self.agent.host.has_feature(Feature::TierSlices));
         tier.unwrap_or_default()
             .with_log_end(log.map(|log| log.head.end.offset).unwrap_or_default())
     }

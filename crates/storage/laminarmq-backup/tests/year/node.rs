@@ -19,7 +19,6 @@ use laminarmq_types::backup::{
     BackupClaims, BackupCommand, Bounds, Export, Exported, LeaderReport, Rewrites, ShardAnswer,
     ShardRequest,
 };
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use laminarmq_types::time::{Now, millis};
 use laminarmq_types::transactions::SavedDecisions;
@@ -347,10 +346,6 @@ impl Host for Node {
             total: u64::MAX,
             evictions_max: usize::MAX,
         }
-    }
-
-    fn has_feature(&self, _: Feature) -> bool {
-        true
     }
 
     fn is_short_of_space(&self) -> bool {

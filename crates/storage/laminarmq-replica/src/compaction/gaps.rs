@@ -11,21 +11,8 @@ use laminarmq::{LogEnv, ReadError, RecordRef, SegmentRewrite};
 use crate::kind::Compaction;
 use crate::{EntryKind, FLAG_MARKER, FLAG_PRODUCER, FLAG_ROLL, LogIndex};
 
-/// What becomes of batches of which no record remains.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum EmptyBatches {
-    /// Each keeps its header, so that earlier versions can read the log.
-    Keep,
-    /// They become fillers, and neighbours take the space of one.
-    Merge {
-        /// See [`Replica::durable_checkpoint`](crate::Replica::durable_checkpoint). Batches of idempotent producers after it
-        /// keep their headers; checkpoints, begins and outcomes before it become fillers, too.
-        checkpoint: LogIndex,
-    },
-}
-
 /// The entries of one segment that may become fillers.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Removable {
     /// In order. Each ends at a batch.
     ranges: Vec<Range<u64>>,
@@ -37,11 +24,8 @@ pub(super) struct Removable {
 impl Removable {
     pub(super) fn of<E: LogEnv>(
         segment: &SegmentRewrite<E>,
-        rule: EmptyBatches,
+        checkpoint: LogIndex,
     ) -> Result<Self, ReadError> {
-        let EmptyBatches::Merge { checkpoint } = rule else {
-            return Ok(Self::default());
-        };
         let checkpoint = checkpoint.get();
         let mut ranges: Vec<Range<u64>> = Vec::new();
         let base = segment.info().base_index;

@@ -7,7 +7,7 @@
 //! pass.rewrite(segment)       for each segment, oldest first; the caller installs the result before the next one
 //! ```
 //!
-//! - Offsets never change. A batch of which no record remains becomes a filler or keeps its header; see [`EmptyBatches`].
+//! - Offsets never change. A batch of which no record remains becomes a filler or keeps its header.
 //! - A record is removed only if a later one with the same key is in a segment that may be compacted, too: committed, applied
 //!   and durable. Records without a key are retained.
 //! - A segment is marked as compacted once its records have superseded those in all earlier segments. So after a crash or an
@@ -31,7 +31,6 @@ mod merge;
 mod pass;
 
 pub use backlog::{Backlog, CompactionPolicy};
-pub use gaps::EmptyBatches;
 pub use key_map::KeyMap;
 pub use merge::merge_small;
 pub use pass::{Pass, PassError, PassRules, ResumePoint, Rewritten, Tombstones};

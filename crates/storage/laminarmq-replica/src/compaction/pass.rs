@@ -12,7 +12,7 @@ use laminarmq_kafka::batch::{
 use super::aborted::AbortedBatches;
 use super::gaps::Removable;
 use super::key_map::{KeyHash, Survivors};
-use super::{Backlog, EmptyBatches, KeyMap};
+use super::{Backlog, KeyMap};
 use crate::kind::Compaction;
 use crate::{AbortSearch, EntryKind, FLAG_MARKER, FetchError, LogIndex, Offset};
 
@@ -25,8 +25,9 @@ pub struct PassRules {
     pub delete_retention_ms: u64,
     /// See [`Replica::compacted_by_all`](crate::Replica::compacted_by_all). Tombstones from this entry on are retained.
     pub compacted_by_all: LogIndex,
-    /// What becomes of batches without records.
-    pub empty_batches: EmptyBatches,
+    /// See [`Replica::durable_checkpoint`](crate::Replica::durable_checkpoint). Empty batches of idempotent producers after it
+    /// keep their headers; checkpoints, begins and outcomes before it become fillers.
+    pub checkpoint: LogIndex,
     /// Limits of a batch, before and after the pass. Batches that exceed them are retained as they are.
     pub limits: BatchLimits,
     /// Memory of the key map in bytes.
@@ -339,7 +340,7 @@ impl Pass {
     ) -> Result<Option<Rewritten>, PassError> {
         let info = *segment.info();
         let is_complete = info.end_index <= self.complete_to;
-        let removable = Removable::of(&segment, self.rules.empty_batches)?;
+        let removable = Removable::of(&segment, self.rules.checkpoint)?;
         if info.is_compacted
             && !segment.is_merge()
             && !self.would_change(&segment, &removable, pace)?
@@ -347,13 +348,9 @@ impl Pass {
             segment.skip();
             return Ok(None);
         }
-        let segment = match self.rules.empty_batches {
-            EmptyBatches::Keep => segment,
-            EmptyBatches::Merge { .. } => segment.sparse(),
-        };
         let mut removed = 0;
         let mut failure = None;
-        let segment = segment.run(is_complete, |record| {
+        let segment = segment.sparse().run(is_complete, |record| {
             if !pace(record.value.len()) {
                 return Rewrite::Stop;
             }

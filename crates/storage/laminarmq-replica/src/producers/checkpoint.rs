@@ -26,12 +26,12 @@ use crate::wire::{Cursor, Decode, Short};
 use crate::{LogIndex, Offset};
 
 const VERSION: u8 = 1;
-/// Written once the log has had a transaction, which needs feature level 9.
+/// Written once the log has had a transaction.
 const VERSION_WITH_TRANSACTIONS: u8 = 2;
-/// Written while the log has outcomes, which need feature level 17.
+/// Written while the log has outcomes.
 const VERSION_WITH_OUTCOMES: u8 = 3;
 const VERSION_WITH_BOTH: u8 = 4;
-/// Added to the version once the log has had a tier, which needs feature level 23.
+/// Added to the version once the log has had a tier.
 const WITH_TIER: u8 = 4;
 pub(super) const HEADER_BYTES: usize = 1 + 4;
 const BATCH_BYTES: usize = 8 + 8 + 4 + 4 + 8;

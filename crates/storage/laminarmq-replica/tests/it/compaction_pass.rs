@@ -8,7 +8,7 @@ use laminarmq_kafka::batch::{
 };
 use laminarmq_replica::AbortSearch;
 use laminarmq_replica::compaction::{
-    Backlog, CompactionPolicy, EmptyBatches, Pass, PassError, PassRules, ResumePoint,
+    Backlog, CompactionPolicy, Pass, PassError, PassRules, ResumePoint,
 };
 use laminarmq_replica::{EntryKind, LogIndex};
 use std::collections::BTreeMap;
@@ -23,7 +23,7 @@ const RULES: PassRules = PassRules {
     now_ms: 1_000,
     delete_retention_ms: 500,
     compacted_by_all: LogIndex(u64::MAX),
-    empty_batches: EmptyBatches::Keep,
+    checkpoint: LogIndex(0),
     limits: BatchLimits {
         batch_bytes_max: 1 << 20,
         decompressed_bytes_max: 1 << 20,
@@ -215,7 +215,7 @@ fn keys_that_do_not_fit_into_memory_take_several_passes() {
         }
     }
     partition.seal();
-    let (before, ranges) = partition.read();
+    let (before, _) = partition.read();
     // Room for 28 keys.
     let rules = PassRules {
         memory: 32 * 40,
@@ -227,7 +227,7 @@ fn keys_that_do_not_fit_into_memory_take_several_passes() {
         passes += 1;
         assert!(passes < 20, "it makes progress");
     }
-    assert_eq!(partition.read(), (newest(&before, 400), ranges));
+    assert_eq!(partition.read().0, newest(&before, 400));
 }
 
 #[test]

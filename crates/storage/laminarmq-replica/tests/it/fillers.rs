@@ -5,9 +5,7 @@ use laminarmq::SegmentRewrite;
 use laminarmq_kafka::batch::{
     BatchBuilder, BatchLimits, CheckedBatch, Compression, NewRecord, ProducerStamp,
 };
-use laminarmq_replica::compaction::{
-    Backlog, CompactionPolicy, EmptyBatches, Pass, PassRules, merge_small,
-};
+use laminarmq_replica::compaction::{Backlog, CompactionPolicy, Pass, PassRules, merge_small};
 use laminarmq_replica::queues::{Change, Update};
 use laminarmq_replica::{
     LogIndex, Offset, PeerBody, Piece, Proposed, ReplicaConfig, ReplicaId, Token, TrimTo,
@@ -64,9 +62,7 @@ pub(crate) fn compact(node: &mut Node) {
         now_ms: 0,
         delete_retention_ms: 0,
         compacted_by_all: replica.compacted_by_all(),
-        empty_batches: EmptyBatches::Merge {
-            checkpoint: replica.durable_checkpoint(),
-        },
+        checkpoint: replica.durable_checkpoint(),
         limits: BatchLimits::default(),
         memory: 1 << 16,
         secret: [1, 2],

@@ -24,7 +24,6 @@ use laminarmq_types::ShardError;
 use laminarmq_types::backup::{
     BackupClaims, BackupCommand, Export, Exported, ShardAnswer, ShardRequest,
 };
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use laminarmq_types::time::Now;
 use laminarmq_types::transactions::SavedDecisions;
@@ -189,10 +188,6 @@ impl Host for NodeHost {
 
     fn claims(&self) -> BackupClaims {
         self.node.image().backup().clone()
-    }
-
-    fn has_feature(&self, feature: Feature) -> bool {
-        self.node.image().level().has(feature)
     }
 
     fn attachments(&self) -> BoxFuture<'_, Result<AttachedFiles, AttachmentError>> {

@@ -25,13 +25,7 @@ pub async fn acknowledge(
         )));
     }
     let by_partition = by_partition(queue, outcomes)?;
-    let reason = |index: &usize| {
-        let reason = outcomes[*index]
-            .reason
-            .as_deref()
-            .filter(|_| queue.policy.has_job_control)?;
-        Some(shorten(reason).to_owned())
-    };
+    let reason = |index: &usize| Some(shorten(outcomes[*index].reason.as_deref()?).to_owned());
     let per_request = if outcomes.iter().any(|verdict| verdict.reason.is_some()) {
         REASONS_PER_REQUEST
     } else {
@@ -112,7 +106,6 @@ fn record_for_connection(
 fn check(queue: &Queue<'_, op::Read>, outcome: Outcome) -> Result<(), QueueError> {
     match outcome {
         Outcome::Extend { lease_ms } => queue.lease(lease_ms).map(drop),
-        Outcome::Postpone { .. } if !queue.policy.has_job_control => Err(QueueError::NoJobControl),
         Outcome::Release { delay_ms } | Outcome::Postpone { delay_ms } => {
             match delay_ms.map(Duration::from_millis) {
                 Some(delay) if delay > RETRY_DELAY_MAX => Err(QueueError::Invalid(format!(

@@ -189,7 +189,8 @@ fn policy(queue: &Queue<'_, op::Describe>) -> QueuePolicy {
         order: policy.order,
         held_max: (topic.settings.queue.held_max > 0)
             .then(|| (policy.held_max * topic.topic.partitions.len()) as u64),
-        id_window_ms: (policy.has_job_control && dead_letter_topic.is_some())
+        id_window_ms: dead_letter_topic
+            .is_some()
             .then(|| millis(policy.id_window)),
         partitioner: Knowledge::of(&topic.topic.settings).map(|known| {
             known

@@ -14,7 +14,7 @@ use crate::topics::{self, Deletion};
 use crate::{Caller, ChangeError, NodeContext, RequestContext};
 use laminarmq_broker_node::limits::BATCH_BYTES_MAX;
 use laminarmq_broker_node::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX};
-use laminarmq_control::queues::shares::{Change, Position};
+use laminarmq_control::queues::shares::Change;
 use laminarmq_control::queues::{
     DeadLetters, NewQueue, Order, Purged, QueueError, QueueOptions, RemovedIds,
 };
@@ -400,7 +400,6 @@ pub async fn purge(
     let queue = &Queue::open(context, op::Read, name)?;
     context.permit(op::DeleteRecords, Topic(name))?;
     queue.check_not_mirror()?;
-    queue.check_removed_ids(ids)?;
     let clock = &context.node.env;
     let reports = progress(queue, clock.monotonic() + NODE_WAIT_MAX).await;
     let counts = total(&reports)
@@ -418,9 +417,7 @@ pub async fn purge(
     let requests = Vec::from_iter(ends.map(|(partition, end)| async move {
         let change = match ids {
             RemovedIds::Free => Change::PurgeAndFreeIds(end),
-            RemovedIds::Keep if queue.policy.has_job_control => Change::Purge(end),
-            // A leader of an earlier version can only start the group again, which repeats later jobs that are finished.
-            RemovedIds::Keep => Change::Reset(Position::At(end)),
+            RemovedIds::Keep => Change::Purge(end),
         };
         let result = queue
             .partition(partition, deadline)

@@ -5,8 +5,8 @@ use crate::queues::limits::LEASE_MIN;
 use crate::security::access::{Group, Topic};
 use crate::{NodeContext, RequestContext};
 use laminarmq_broker_node::net::HeldJobs;
+use laminarmq_control::queues::QueueError;
 use laminarmq_control::queues::shares::{ShareAction, ShareRequest};
-use laminarmq_control::queues::{QueueError, RemovedIds};
 use laminarmq_kafka::Uuid;
 use laminarmq_metadata::access::Op;
 use laminarmq_metadata::{Image, TopicImage};
@@ -90,20 +90,6 @@ impl<'a, O: Op> Queue<'a, O> {
             group: self.name().to_owned(),
             action,
         }
-    }
-
-    pub(super) fn check_job_control(&self) -> Result<(), QueueError> {
-        self.policy
-            .has_job_control
-            .then_some(())
-            .ok_or(QueueError::NoJobControl)
-    }
-
-    pub(super) fn check_removed_ids(&self, ids: RemovedIds) -> Result<(), QueueError> {
-        if ids == RemovedIds::Free && !self.policy.notes_removals {
-            return Err(QueueError::no_free_ids());
-        }
-        Ok(())
     }
 
     /// A mirror cannot copy jobs again that were removed here, so its promotion would lose them.

@@ -14,9 +14,7 @@ use crate::queues::limits::{FIRST_LEASE_MAX, JOBS_MAX, REDRIVE_STEP};
 use crate::security::access::{Topic, op};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::queues::shares::LeaderError;
-use laminarmq_control::queues::{
-    JobAction, JobId, JobRefusal, JobState, Outcome, QueueError, RedriveStep,
-};
+use laminarmq_control::queues::{JobAction, JobId, JobRefusal, JobState, QueueError, RedriveStep};
 use laminarmq_metadata::TopicImage;
 use laminarmq_types::queues::redrive::{Home, Round};
 use std::sync::Arc;
@@ -90,7 +88,6 @@ pub async fn redrive_letter(
     letter: JobId,
 ) -> Result<RedriveStep, QueueError> {
     let mut redrive = Redrive::open(context, name)?;
-    redrive.source.check_job_control()?;
     if redrive
         .source
         .topic
@@ -221,15 +218,14 @@ impl<'a> Redrive<'a> {
 
     /// Returns whether it could lease one of the remaining letters.
     async fn move_leased(&mut self, rest: &mut Rest, jobs_max: usize) -> Result<bool, QueueError> {
-        let has_job_control = self.source.policy.has_job_control;
         let mut wanted = new_lease(&self.source, jobs_max, FIRST_LEASE_MAX);
-        wanted.from = has_job_control.then_some(rest.next_offset);
+        wanted.from = Some(rest.next_offset);
         let letters = match lease(&self.source, &[rest.partition], wanted).await {
             Err(LeaderError::JobTooLarge { offset, .. }) if offset >= rest.end_offset => {
                 return Ok(false);
             }
             Err(error @ LeaderError::JobTooLarge { offset, .. }) => {
-                rest.next_offset = if has_job_control { offset + 1 } else { 0 };
+                rest.next_offset = offset + 1;
                 self.count_skipped(error.to_string());
                 rest.letters -= 1;
                 return Ok(true);
@@ -240,15 +236,9 @@ impl<'a> Redrive<'a> {
         let mut round = Round::new(&self.home, records, rest.end_offset);
         let sent = self.send(&mut round).await;
         rest.letters = rest.letters.saturating_sub(round.moved + round.skipped);
-        rest.next_offset = round
-            .next_offset()
-            .filter(|_| has_job_control)
-            .unwrap_or(rest.next_offset);
+        rest.next_offset = round.next_offset().unwrap_or(rest.next_offset);
         let verdicts = Vec::from_iter(letters.iter().map(|letter| {
-            let outcome = match round.outcomes[&letter.job.record.offset] {
-                Outcome::Postpone { delay_ms } if !has_job_control => Outcome::Release { delay_ms },
-                outcome => outcome,
-            };
+            let outcome = round.outcomes[&letter.job.record.offset];
             (letter.receipt.clone(), outcome).into()
         }));
         let acknowledged = acknowledge(&self.source, &verdicts).await?;

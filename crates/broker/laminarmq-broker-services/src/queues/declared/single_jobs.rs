@@ -44,13 +44,10 @@ pub async fn act_on_job(
 }
 
 fn check(queue: &Queue<'_, op::Read>, action: JobAction) -> Result<(), QueueError> {
-    queue.check_job_control()?;
     if action != JobAction::Show {
         queue.check_not_mirror()?;
     }
-    action
-        .removed_ids()
-        .map_or(Ok(()), |ids| queue.check_removed_ids(ids))
+    Ok(())
 }
 
 pub(super) async fn act(
@@ -86,9 +83,6 @@ pub async fn find_sent(
 async fn one_with(queue: &Queue<'_, op::Read>, id: &str) -> Result<JobId, QueueError> {
     let began = queue.node.env.monotonic();
     let recent = id_search::recent(queue, queue.partitions(), id).await?;
-    if !queue.policy.notes_removals {
-        return recent.only();
-    }
     if let [job] = Vec::from_iter(&recent.jobs)[..]
         && act(queue, *job, JobAction::Show).await?.job.state != JobState::Finished
     {
@@ -125,10 +119,8 @@ async fn cancel_all(
     if action.removed_ids() == Some(RemovedIds::Free) {
         cancelling.all.id_kept_by = cancelling.finished;
     }
-    if queue.policy.notes_removals {
-        let older = id_search::unfinished(queue, id, began).await;
-        cancelling.cancel(queue, older, &record_change).await;
-    }
+    let older = id_search::unfinished(queue, id, began).await;
+    cancelling.cancel(queue, older, &record_change).await;
     cancelling.report()
 }
 

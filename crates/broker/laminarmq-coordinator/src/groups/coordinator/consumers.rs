@@ -12,7 +12,6 @@ use crate::groups::request::{Answer, GroupError, GroupStateName, Request};
 use crate::groups::state_machine::consumer::ConsumerStep;
 use crate::groups::timers::Timer;
 use crate::groups::{Output, Outputs, migration};
-use laminarmq_types::features::Feature;
 use laminarmq_types::time::Now;
 use std::sync::Arc;
 
@@ -24,14 +23,6 @@ impl<R> Coordinator<R> {
                 .is_some_and(|stored| stored.consumers.is_some())
         };
         self.consumers.contains_key(name) || !self.groups.contains_key(name) && is_stored()
-    }
-
-    pub(super) fn check_heartbeat(&self, beat: &ConsumerHeartbeat) -> Result<(), GroupError> {
-        if self.level.has(Feature::ConsumerProtocol) {
-            beat.check()
-        } else {
-            Err(GroupError::Disabled)
-        }
     }
 
     pub(super) fn consumer_heartbeat(

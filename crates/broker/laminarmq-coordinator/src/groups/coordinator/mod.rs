@@ -26,8 +26,7 @@ use crate::queues::group::ShareGroup;
 use crate::transactions::participation::Participation;
 use laminarmq_kafka::Uuid;
 use laminarmq_metadata::Image;
-use laminarmq_metadata::host::{CheckpointMode, LogEvent, ProposalToken, Random};
-use laminarmq_types::features::{Feature, FeatureLevel};
+use laminarmq_metadata::host::{LogEvent, ProposalToken, Random};
 use laminarmq_types::limits::{
     GROUP_EXPIRY_INTERVAL, GROUP_ID_BYTES_MAX, GROUP_NAME_BYTES_MAX, GROUP_PROTOCOLS_MAX,
     GROUPS_PER_PARTITION_MAX,
@@ -53,7 +52,6 @@ pub struct Coordinator<R> {
     pub(crate) catalog: Arc<dyn Catalog>,
     /// Number of catalogs so far.
     pub(crate) catalog_version: u64,
-    pub(crate) level: FeatureLevel,
     /// The topics with offsets that the catalog did not have at the last sweep.
     unknown_topics: BTreeSet<Uuid>,
     /// Total size of the members in `groups`, `consumers` and `shares`.
@@ -84,7 +82,6 @@ impl<R> Coordinator<R> {
             shares: BTreeMap::new(),
             catalog: Arc::new(Image::default()),
             catalog_version: 0,
-            level: FeatureLevel::FIRST,
             unknown_topics: BTreeSet::new(),
             member_bytes: 0,
             timers: Timers::default(),
@@ -116,14 +113,6 @@ impl<R> Coordinator<R> {
     /// coordinator.
     pub fn close(&mut self, out: &mut Outputs<R>) {
         self.on_resigned(out);
-    }
-
-    /// Sets the finalized feature level, which determines what may be written.
-    pub fn set_level(&mut self, level: FeatureLevel) {
-        self.level = level;
-        if level.has(Feature::InterleavedCheckpoints) {
-            self.host.set_checkpoint_mode(CheckpointMode::Interleaved);
-        }
     }
 
     /// Replaces the topics and group configs, and removes the offsets of the topics that were deleted. A topic that was missing before
@@ -251,7 +240,7 @@ impl<R> Coordinator<R> {
                 }
             }
             Request::ConsumerHeartbeat(beat) => {
-                self.check_heartbeat(beat)?;
+                beat.check()?;
                 if !known && groups >= GROUPS_PER_PARTITION_MAX {
                     return Err(GroupError::Full);
                 }

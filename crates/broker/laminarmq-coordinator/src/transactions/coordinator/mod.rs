@@ -15,7 +15,7 @@ use super::request::{Output, Request, Response};
 use super::rules::Operation;
 use super::state::{State, id_bytes};
 use crate::life_cycle::{LifeCycle, Phase, Progress};
-use laminarmq_metadata::host::{CheckpointMode, Host, LogEvent, ProposalToken, Random};
+use laminarmq_metadata::host::{Host, LogEvent, ProposalToken, Random};
 use laminarmq_types::limits::{
     GROUP_CHECKPOINT_BYTES_MIN, PRODUCER_EPOCH_MAX, TRANSACTION_REQUESTS_MAX,
     TRANSACTION_STATE_BYTES_MAX, TRANSACTION_TIMEOUT_MAX, TRANSACTIONAL_ID_BYTES_MAX,
@@ -86,14 +86,12 @@ pub struct Coordinator<R> {
 
 impl<R> Coordinator<R> {
     pub fn new(config: CoordinatorConfig, random: Random) -> Self {
-        let mut host = Host::new(config.checkpoint_bytes);
-        host.set_checkpoint_mode(CheckpointMode::Interleaved);
         Self {
+            host: Host::new(config.checkpoint_bytes),
             config,
             random,
             progress: Progress::default(),
             state: State::default(),
-            host,
             activities: BTreeMap::new(),
             waiting: 0,
             markers: Vec::new(),

@@ -38,7 +38,7 @@ impl Cluster {
     }
 
     fn apply(&mut self, command: Command) -> Applied {
-        let bytes = command.guarded(self.state.level()).encode();
+        let bytes = command.guarded().encode();
         self.state.apply(Command::decode(&bytes).unwrap())
     }
 

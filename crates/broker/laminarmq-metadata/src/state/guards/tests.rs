@@ -5,8 +5,6 @@ use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::moves::{MoveStep, Placement};
 use std::collections::BTreeMap;
 
-const LEVEL: FeatureLevel = FeatureLevel(6);
-
 fn node(number: u32) -> NodeId {
     NodeId::from_number(number).unwrap()
 }
@@ -28,7 +26,9 @@ fn set(number: u32, state: NodeState) -> Command {
 fn cluster() -> MetadataState {
     let mut state = MetadataState::new();
     let nodes = (1..=4).map(|it| (node(it), it.to_string()));
-    state.apply(Command::FinalizeLevel { level: LEVEL.0 });
+    state.apply(Command::FinalizeLevel {
+        level: FeatureLevel::PREVIOUS.0,
+    });
     state.apply(Command::Nodes(NodeCommand::Found(nodes.collect())));
     state.apply(create("t", &[1, 2, 3]));
     state
@@ -45,7 +45,7 @@ fn move_to(state: &MetadataState, to: &[u32]) -> Command {
 
 /// Whether a guarded command changes the state.
 fn takes_effect(state: &mut MetadataState, command: &Command) -> bool {
-    let encoded = command.clone().guarded(LEVEL).encode();
+    let encoded = command.clone().guarded().encode();
     match state.apply(Command::decode(&encoded).unwrap()) {
         Applied::Rejected(_) => false,
         Applied::Reassigned(moved) => !moved.is_empty(),
@@ -84,7 +84,7 @@ fn second_of_two_conflicting_commands_has_no_effect() {
 }
 
 #[test]
-fn unguarded_commands_apply_as_at_level_5() {
+fn stored_commands_without_a_guard_keep_their_effect() {
     let mut state = cluster();
     for number in [3, 4] {
         assert_eq!(state.apply(set(number, Leaving)), Applied::NodesChanged);

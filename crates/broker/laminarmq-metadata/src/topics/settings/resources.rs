@@ -1,12 +1,11 @@
 //! Dynamic configs of other resources than topics: brokers, their loggers, and groups.
 
 use super::describe::{Described, Source, Synonym};
-use super::dynamic::{THROTTLE_CONFIGS, find_dynamic};
+use super::dynamic::find_dynamic;
 use super::setting::{Setting, stored};
 use super::values::{boolean, int};
 use super::{SettingError, TopicDefaults, TopicSettings, ValueType, check_dynamic};
 use crate::queues::share_settings::{self, ShareConfigs};
-use laminarmq_types::features::Feature;
 use std::collections::BTreeMap;
 
 /// A resource whose configs clients can change.
@@ -144,14 +143,6 @@ static GROUP_CONFIGS: [Setting; 21] = [
     ),
 ];
 
-/// The group configs that versions without [`Feature::Queues`] do not know.
-const ADDED_WITH_QUEUES: [&str; 4] = [
-    share_settings::BACKOFF,
-    share_settings::BACKOFF_MAX,
-    share_settings::DEAD_LETTER_COPY,
-    share_settings::DEAD_LETTER_TOPIC,
-];
-
 /// The logger whose level applies to all modules without one of their own.
 pub(super) const ROOT_LOGGER: &str = "root";
 
@@ -207,25 +198,6 @@ fn offset_reset(value: &str) -> Result<(), String> {
 }
 
 impl Resource {
-    /// The feature without which its configs cannot be stored.
-    pub fn feature(&self) -> Feature {
-        match self {
-            Self::Broker(_) => Feature::DynamicConfigs,
-            Self::Loggers(_) | Self::Group(_) => Feature::GroupAndLoggerConfigs,
-        }
-    }
-
-    /// The feature without which this one of its configs cannot be stored.
-    pub fn feature_of(&self, name: &str) -> Feature {
-        match self {
-            Self::Broker(_) if THROTTLE_CONFIGS.iter().any(|it| it.node_name == name) => {
-                Feature::Membership
-            }
-            Self::Group(_) if ADDED_WITH_QUEUES.contains(&name) => Feature::Queues,
-            _ => self.feature(),
-        }
-    }
-
     pub(super) fn find(&self, name: &str) -> Result<&'static Setting, SettingError> {
         let (table, what): (&'static [Setting], _) = match self {
             Self::Broker(_) => {

@@ -1,6 +1,4 @@
-use super::levels::{ADDED, ONLY_VALUES};
 use super::*;
-use laminarmq_types::features::FeatureLevel;
 
 fn resolve(pairs: &[(&str, &str)]) -> Result<TopicSettings, SettingError> {
     let pairs = pairs
@@ -175,24 +173,6 @@ fn cleanup_policy_determines_the_retention() {
     ]);
     let error = error.unwrap_err().to_string();
     assert!(error.contains("at most max.compaction.lag.ms"), "{error}");
-}
-
-#[test]
-fn earlier_feature_levels_have_only_the_defaults() {
-    for (name, value, feature) in ONLY_VALUES {
-        assert_eq!(is_stored(name, value, FeatureLevel::FIRST), Ok(true));
-        assert_eq!(is_stored(name, "1", feature.level()), Ok(true));
-        let error = is_stored(name, "1", FeatureLevel(feature.level().0 - 1)).unwrap_err();
-        let command = "laminarmq cluster finalize-upgrade";
-        assert!(error.contains(name) && error.contains(command), "{error}");
-    }
-    assert_eq!(is_stored("segment.ms", "1", FeatureLevel::FIRST), Ok(true));
-}
-
-fn is_stored(name: &str, value: &str, level: FeatureLevel) -> Result<bool, String> {
-    let mut pairs = BTreeMap::from([(name.to_owned(), value.to_owned())]);
-    fit_to_level(&mut pairs, level).map_err(|error| error.to_string())?;
-    Ok(!pairs.is_empty())
 }
 
 #[test]
@@ -385,35 +365,8 @@ fn min_insync_replicas_above_replicas_means_all() {
     assert_eq!([1, 2, 3, 4].map(|n| settings.min_in_sync(n)), [1, 2, 3, 3]);
 }
 
-/// The configs that nodes of the first release know. They stop when they read another one.
-const KNOWN_TO_ALL: [&str; 23] = [
-    "cleanup.policy",
-    "compression.type",
-    "delete.retention.ms",
-    "flush",
-    "flush.messages",
-    "flush.ms",
-    "max.compaction.lag.ms",
-    "max.message.bytes",
-    "message.timestamp.after.max.ms",
-    "message.timestamp.before.max.ms",
-    "message.timestamp.difference.max.ms",
-    "message.timestamp.type",
-    "min.cleanable.dirty.ratio",
-    "min.compaction.lag.ms",
-    "min.insync.replicas",
-    "preallocate",
-    "remote.storage.enable",
-    "retention.bytes",
-    "retention.ms",
-    "segment.bytes",
-    "segment.jitter.ms",
-    "segment.ms",
-    "unclean.leader.election.enable",
-];
-
 #[test]
-fn defaults_are_accepted_and_unknown_configs_not_stored() {
+fn defaults_are_accepted() {
     let defaults = TopicDefaults::default();
     let described = TopicSettings::of_defaults(defaults).describe(
         &BTreeMap::new(),
@@ -425,26 +378,7 @@ fn defaults_are_accepted_and_unknown_configs_not_stored() {
             resolve(&[(name, &value)]),
             Ok(TopicSettings::of_defaults(defaults))
         );
-        assert_eq!(
-            is_stored(name, &value, FeatureLevel(3)),
-            Ok(ADDED.iter().all(|(added, ..)| *added != name))
-        );
-        // The first release had another default of this one.
-        let is_known = KNOWN_TO_ALL.contains(&name) && name != "message.timestamp.after.max.ms";
-        for level in [1, 2].map(FeatureLevel) {
-            assert_eq!(is_stored(name, &value, level), Ok(is_known), "{name}");
-            assert!(is_known || is_stored(name, "5", level).is_err(), "{name}");
-        }
     }
-}
-
-#[test]
-fn schema_validation_is_stored_only_from_its_level_on() {
-    assert!(is_stored("schema.validation", "value", FeatureLevel(11)).is_err());
-    assert_eq!(
-        is_stored("schema.validation", "value", FeatureLevel(12)),
-        Ok(true)
-    );
 }
 
 #[test]
@@ -453,20 +387,41 @@ fn all_kafka_topic_configs_are_described() {
         TopicSettings::describe_node(TopicDefaults::default(), &DynamicConfigs::default());
     assert!(described.iter().all(|described| !described.name.is_empty()));
     let of_kafka = [
+        "cleanup.policy",
         "compression.gzip.level",
-        "compression.lz4.level",
+        "compression.type",
         "compression.zstd.level",
+        "delete.retention.ms",
         "file.delete.delay.ms",
+        "flush.messages",
+        "flush.ms",
         "follower.replication.throttled.replicas",
         "index.interval.bytes",
         "leader.replication.throttled.replicas",
         "local.retention.bytes",
         "local.retention.ms",
+        "max.compaction.lag.ms",
+        "max.message.bytes",
+        "message.timestamp.after.max.ms",
+        "message.timestamp.before.max.ms",
+        "message.timestamp.difference.max.ms",
+        "message.timestamp.type",
+        "min.cleanable.dirty.ratio",
+        "min.compaction.lag.ms",
+        "min.insync.replicas",
+        "preallocate",
         "remote.log.copy.disable",
         "remote.log.delete.on.disable",
+        "remote.storage.enable",
+        "retention.bytes",
+        "retention.ms",
+        "segment.bytes",
         "segment.index.bytes",
+        "segment.jitter.ms",
+        "segment.ms",
+        "unclean.leader.election.enable",
     ];
-    for name in KNOWN_TO_ALL.iter().chain(&of_kafka) {
+    for name in of_kafka {
         assert!(find(name).is_some(), "{name}");
     }
 }

@@ -6,7 +6,6 @@ use super::restore::RestoreSource;
 use crate::queues::settings::QueueSettings;
 use crate::tiering::settings::TieringSettings;
 use laminarmq_replica::Flush;
-use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::limits;
 use laminarmq_types::mirrors::MirrorSource;
 use laminarmq_types::retention::Retention;
@@ -120,16 +119,6 @@ pub enum SettingError {
         name: String,
         value: String,
         want: String,
-    },
-    #[error(
-        "{name}={value} needs feature level {needed}, but the cluster has level {level}: upgrade all nodes, then run `laminarmq \
-         cluster finalize-upgrade`"
-    )]
-    Level {
-        name: String,
-        value: String,
-        needed: FeatureLevel,
-        level: FeatureLevel,
     },
     #[error("{name} is not a list: set its value instead of appending or subtracting")]
     NotAList { name: String },

@@ -94,11 +94,7 @@ impl Dispatcher {
     /// which crashes its workers does not take others with it.
     fn candidates(&self) -> impl Iterator<Item = Offset> {
         // As in Kafka, one failure does not count as repeated for a plain group.
-        let least = if self.policy.kind == Kind::Queue {
-            1
-        } else {
-            2
-        };
+        let least = if self.policy.is_queue() { 1 } else { 2 };
         let goes_alone = move |offset: &Offset| {
             self.policy.on_failure != OnFailure::Retry
                 && self.job(*offset).deliveries

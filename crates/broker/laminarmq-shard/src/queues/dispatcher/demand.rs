@@ -3,7 +3,6 @@
 use super::Dispatcher;
 use crate::queues::limits::{IDLE_TIMEOUT, READ_AHEAD_BYTES_MAX};
 use crate::queues::request::{Listing, Request};
-use laminarmq_types::queues::Kind;
 
 /// `None`: the request does not ask for jobs.
 fn jobs_wanted(request: &Request) -> Option<usize> {
@@ -21,7 +20,7 @@ impl Dispatcher {
         if let Some(wanted) = jobs_wanted(request) {
             self.demand.largest_request = self.demand.largest_request.max(Some(wanted));
             self.demand.requested_at = self.now.steady;
-        } else if matches!(request, Request::Describe) && self.policy.kind == Kind::Queue {
+        } else if matches!(request, Request::Describe) && self.policy.is_queue() {
             self.census.allow_reads();
         }
     }
@@ -42,7 +41,7 @@ impl Dispatcher {
     pub(super) fn refill_level(&self) -> usize {
         let wanted = match self.demand.largest_request {
             Some(jobs) => jobs.saturating_mul(2).max(self.limits.jobs_guaranteed),
-            None if self.policy.kind == Kind::Queue => self.limits.jobs_guaranteed / 2,
+            None if self.policy.is_queue() => self.limits.jobs_guaranteed / 2,
             None => 0,
         };
         let cacheable = READ_AHEAD_BYTES_MAX.div_ceil(self.demand.bytes_per_job.max(1));

@@ -30,7 +30,7 @@ use crate::queues::limits::ID_SWEEP_MS;
 use laminarmq::LogEnv;
 use laminarmq_replica::queues::{Amendment, Change, DueJob, Job, Ledger, Stage, Timetable, Update};
 use laminarmq_replica::{FetchError, LogIndex, Offset, ProposeError, Replica};
-use laminarmq_types::queues::{Kind, Policy, ids};
+use laminarmq_types::queues::{Policy, ids};
 pub(crate) use lookup::Step;
 use read_state::{Census, Demand, Intake, Lookup};
 use std::sync::Arc;
@@ -197,7 +197,7 @@ impl Dispatcher {
         Ok(match request {
             Request::Acquire(acquire) => {
                 // The commit also proves that this is still the leader, so a job that was accepted elsewhere does not return.
-                let is_stored = self.policy.kind == Kind::Queue || acquire.hold != Hold::Lock;
+                let is_stored = self.policy.is_queue() || acquire.hold != Hold::Lock;
                 match self.acquire(acquire, replica)? {
                     jobs if is_stored && !jobs.runs.is_empty() => AfterCommit(Answer::Jobs(jobs)),
                     jobs => Now(Answer::Jobs(jobs)),

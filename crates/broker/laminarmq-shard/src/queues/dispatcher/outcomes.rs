@@ -126,8 +126,8 @@ impl Dispatcher {
             .get(&offset)
             .map(|tracked| tracked.job.stage)
         {
-            Some(Stage::Failed(_)) if self.policy.has_job_control => REASONS_MAX,
-            Some(_) if self.policy.has_job_control => RETRY_REASONS_MAX,
+            Some(Stage::Failed(_)) if self.policy.is_queue() => REASONS_MAX,
+            Some(_) if self.policy.is_queue() => RETRY_REASONS_MAX,
             _ => 0,
         };
         self.notes.set_reason(offset, reason, reasons_max);

@@ -56,7 +56,7 @@ impl Dispatcher {
     /// The jobs of a busy key move only if they keep workers from the unread jobs, which may have other keys.
     fn jobs_to_park(&mut self, room: Room) -> Option<Vec<DueJob>> {
         let is_needed = self.policy.order == Order::Key
-            && self.policy.has_job_control
+            && self.policy.is_queue()
             && self.is_nearly_full(room)
             && self.jobs.deliverable().is_empty()
             && !self.demand.is_idle()

@@ -56,7 +56,7 @@ impl Dispatcher {
             is_full: self.policy.bytes_max.is_some_and(|max| {
                 backlog::bytes(replica.ledgers().get(&self.group), replica, max) >= max.max(1)
             }),
-            is_out_of_ids: self.policy.kind == Kind::Queue
+            is_out_of_ids: self.policy.is_queue()
                 && replica.ids_rejected_ms().is_some_and(|rejected_ms| {
                     rejected_ms.abs_diff(self.now.wall_ms) < ID_REJECTION_REPORT_MS
                 }),

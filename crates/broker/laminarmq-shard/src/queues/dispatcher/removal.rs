@@ -38,10 +38,7 @@ impl Dispatcher {
             })
             .map_err(Step::Lost)?;
         // Only the list of a timetable says which of the ids in its range are of its jobs.
-        let first_id = replica
-            .job_ids()
-            .start()
-            .filter(|_| self.policy.notes_removals);
+        let first_id = replica.job_ids().start().filter(|_| self.policy.is_queue());
         self.lookup.job_count +=
             self.remove_before(end, first_id.map_or(end, |first| first.min(end)));
         while let Some(index) = self.timetable_with_jobs_before(end) {
@@ -67,7 +64,7 @@ impl Dispatcher {
         to: TrimTo,
         replica: &mut Replica<E>,
     ) -> Result<Served<E>, Step<E>> {
-        let has_ids = self.policy.notes_removals && replica.job_ids().count() > 0;
+        let has_ids = self.policy.is_queue() && replica.job_ids().count() > 0;
         let Some((_, end)) = replica.start_after(to).ok().filter(|_| has_ids) else {
             return Ok(Served::Now(Answer::Purged(0)));
         };
@@ -83,7 +80,7 @@ impl Dispatcher {
         replica: &mut Replica<E>,
         is_removed: impl Fn(&StoredId) -> bool,
     ) -> Result<u64, ProposeError> {
-        if !self.policy.notes_removals {
+        if !self.policy.is_queue() {
             return Ok(0);
         }
         replica.propose_removal(removal, self.id_horizon_ms(), is_removed)

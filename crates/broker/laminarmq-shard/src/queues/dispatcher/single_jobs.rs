@@ -211,7 +211,7 @@ impl Dispatcher {
     }
 
     fn mark_unread(&mut self, offset: Offset, note: Note) -> Result<(), JobRefusal> {
-        let is_noted = self.policy.has_job_control && self.notes.mark_unread(offset, note);
+        let is_noted = self.policy.is_queue() && self.notes.mark_unread(offset, note);
         is_noted.then_some(()).ok_or(JobRefusal::NoRoom)
     }
 }

@@ -13,7 +13,6 @@ use crate::tiering::reader::TierReader;
 use futures_util::future::join_all;
 use laminarmq_replica::{GroupId, Offset, Tier, TierChange, TierRecovery};
 use laminarmq_types::backup::{LeaderReport, ShardAnswer, ShardRequest};
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::restore::offset_after_loss;
 use laminarmq_types::tiering::{SecuredTier, TierReport};
@@ -211,7 +210,6 @@ impl TierUploads {
     ) -> Postponed {
         let mut postponed = Postponed::default();
         let behind = self.behind(agent, writer, cut);
-        let names_slices = agent.host.has_feature(Feature::TierSlices);
         for (group, (node, report)) in &cut.reports {
             let known = writer.known_tier(*group);
             let is_tiered = cut.layout.tiers.contains_key(group);
@@ -221,10 +219,7 @@ impl TierUploads {
                     Shortfall::TierUnderRepair
                 }
                 _ if behind.contains(group) => {
-                    let grown = report
-                        .tier
-                        .clone()
-                        .filter(|tier| names_slices && known != Some(tier));
+                    let grown = report.tier.clone().filter(|tier| known != Some(tier));
                     postponed.tiers.extend(grown.map(|tier| (*group, tier)));
                     Shortfall::TierBehind
                 }

@@ -9,7 +9,6 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use laminarmq_replica::{GroupId, TierChange};
 use laminarmq_types::backup::{BackupCommand, ShardRequest};
-use laminarmq_types::features::Feature;
 use laminarmq_types::tiering::{Eviction, TierReport};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -55,7 +54,6 @@ pub async fn run_tiers(agent: &Agent) -> Infallible {
             continue;
         }
         if missing_bytes(space) > 0
-            && agent.host.has_feature(Feature::TierSlices)
             && let Some(leader) = agent.host.metadata_leader()
         {
             agent.ask::<()>(leader, &Request::ReportShortage).await;
@@ -104,7 +102,7 @@ async fn make_room(agent: &Agent, reports: &Reports, space: FreeSpace) {
             return;
         }
         (Eviction::Oldest, usize::MAX)
-    } else if is_failing && agent.host.has_feature(Feature::TierSlices) {
+    } else if is_failing {
         let count = partitions_for(missing, reports);
         (Eviction::Bytes(missing.div_ceil(count as u64)), count)
     } else {

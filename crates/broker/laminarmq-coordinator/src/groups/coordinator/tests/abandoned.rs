@@ -24,7 +24,6 @@ fn with_old_offsets(left_topic: &'static str) -> Bench {
         offsets_retention: RETENTION,
         ..config()
     });
-    bench.finalize(FeatureLevel::SUPPORTED);
     bench.know(catalog(left_topic));
     let commit = commit_of(-1, member(""), &[(key(1, 0), 5), (key(2, 0), 7)]);
     bench.ask("g", Request::Commit(commit));

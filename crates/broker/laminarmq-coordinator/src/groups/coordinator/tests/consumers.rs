@@ -45,7 +45,6 @@ impl Bench {
     /// With the topic `t` of four partitions.
     pub(super) fn with_topic() -> Self {
         let mut bench = Self::new();
-        bench.finalize(FeatureLevel::SUPPORTED);
         bench.know(TestCatalog::of(&[("t", 4)]));
         bench
     }
@@ -395,11 +394,7 @@ fn most_members_choose_the_assignor() {
 }
 
 #[test]
-fn requests_beyond_the_limits_and_before_the_feature_level_are_rejected() {
-    assert_eq!(
-        Bench::new().heartbeat(joining("a")),
-        Err(GroupError::Disabled)
-    );
+fn requests_beyond_the_limits_are_rejected() {
     let mut bench = Bench::with_topic();
     assert_eq!(
         bench.heartbeat(beating("a", 1)),
@@ -440,7 +435,6 @@ fn checkpoints_have_the_members() {
         checkpoint_bytes: 1,
         ..config()
     });
-    bench.finalize(FeatureLevel::SUPPORTED);
     bench.know(TestCatalog::of(&[("t", 4)]));
     bench.told(joining("a"));
     for round in 0..60 {

@@ -9,7 +9,6 @@ use proptest::prelude::*;
 /// A coordinator with a state of about `chunks` chunks, which has just proposed the begin of a checkpoint.
 fn beginning(chunks: usize) -> Bench {
     let mut bench = Bench::new();
-    bench.finalize(FeatureLevel::SUPPORTED);
     bench.commits = false;
     for n in 0.. {
         bench.send(&format!("g{}", n % chunks), long_commit(60, 4000));

@@ -58,7 +58,6 @@ pub(super) struct Bench {
     next_index: u64,
     /// Whether proposals are committed immediately.
     pub(super) commits: bool,
-    level: FeatureLevel,
 }
 
 /// Unique numbers, also across crashes.
@@ -95,15 +94,9 @@ impl Bench {
             next_reply: 0,
             next_index: 1,
             commits: true,
-            level: FeatureLevel::FIRST,
         };
         bench.call(|coordinator, now, out| coordinator.on_elected(now, out));
         bench
-    }
-
-    pub(super) fn finalize(&mut self, level: FeatureLevel) {
-        self.level = level;
-        self.coordinator.set_level(level);
     }
 
     pub(super) fn call(
@@ -208,7 +201,6 @@ impl Bench {
     pub(super) fn replayed(&self) -> Coordinator<u32> {
         let mut coordinator =
             Coordinator::new(self.coordinator.config.clone(), random(&self.numbers));
-        coordinator.set_level(self.level);
         let start = self.trims.last().copied().unwrap_or(LogIndex(0));
         for (index, command) in self.log.iter().filter(|(index, _)| *index >= start) {
             coordinator.apply(*index, command).unwrap();

@@ -78,7 +78,6 @@ impl Bench {
 fn assert_result(steps: &[Step], expected: Option<i64>) {
     for crashes in [true, false] {
         let mut bench = Bench::new();
-        bench.finalize(FeatureLevel::SUPPORTED);
         for step in steps {
             bench.perform(*step);
             bench.now.wall_ms -= 10;

@@ -97,7 +97,6 @@ impl World {
             checkpoint_bytes: 512,
             ..config()
         });
-        bench.finalize(FeatureLevel::SUPPORTED);
         bench.commits = false;
         let client = |number| Client {
             number,

@@ -291,17 +291,11 @@ fn a_declared_queue_reserves_its_name_and_needs_no_start() {
 }
 
 #[test]
-fn share_groups_need_their_level_and_memory() {
+fn share_groups_need_a_short_id_and_memory() {
     let mut bench = Bench::with(CoordinatorConfig {
         state_bytes: 4096,
         ..config()
     });
-    bench.finalize(FeatureLevel(Feature::Queues.level().0 - 1));
-    assert_eq!(
-        bench.share_beat("g", joining("a", "t")),
-        Err(GroupError::SharesDisabled)
-    );
-    bench.finalize(Feature::Queues.level());
     assert_eq!(
         bench.share_beat(&"g".repeat(256), joining("a", "t")),
         Err(GroupError::ShareGroupId)
