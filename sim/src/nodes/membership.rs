@@ -97,18 +97,38 @@ impl World {
         self.ids.retain(|it| *it != id);
     }
 
-    pub(super) fn balance(&mut self, id: NodeId, ticks: u64) {
-        if self.changes == Changes::None
-            || !ticks.is_multiple_of(BALANCE_TICKS)
-            || !self.running(id).is_ready
+    /// The command with which the leader of the metadata founds the registry, once the cluster has its level.
+    fn founding(&self, id: NodeId) -> Option<Command> {
+        let (node, engine) = (&self.nodes[&id], self.engine(id)?);
+        let state = engine.metadata.state();
+        let stays_alone = self.changes == Changes::None && self.ids.len() == 1;
+        if stays_alone
+            || state.registry().is_founded()
+            || state.level() < FeatureLevel::PREVIOUS
+            || !engine.shard.replica(METADATA_GROUP)?.is_leader()
         {
+            return None;
+        }
+        let directories = node.known.as_ref()?;
+        let registry = &node.directory.book.registry;
+        Some(Command::Nodes(directories.found(id, registry)))
+    }
+
+    pub(super) fn balance(&mut self, id: NodeId, ticks: u64) {
+        if !ticks.is_multiple_of(BALANCE_TICKS) || !self.running(id).is_ready {
+            return;
+        }
+        if let Some(command) = self.founding(id) {
+            return self.request(id, &command);
+        }
+        if self.changes == Changes::None {
             return;
         }
         if !self.is_calm() && self.random.per_mille(15) {
             self.running(id).busy_until = ticks + self.random.below(50);
         }
         let mut balancer = self.running(id).balancer.take();
-        let (node, engine) = (&self.nodes[&id], self.engine(id).expect("it runs"));
+        let engine = self.engine(id).expect("it runs");
         let state = engine.metadata.state();
         let profile = NodeProfile {
             address: id.to_string(),
@@ -118,18 +138,10 @@ impl World {
         let leader = engine
             .shard
             .replica(METADATA_GROUP)
-            .filter(|it| it.is_leader() && state.level() >= FeatureLevel::PREVIOUS);
+            .filter(|it| it.is_leader() && state.registry().is_founded());
         let commands = match (state.registry().describe(id, &profile), leader) {
             (Some(command), _) => vec![Command::Nodes(command)],
             (None, None) => return,
-            _ if !state.registry().is_founded() => {
-                vec![Command::Nodes(
-                    node.known
-                        .as_ref()
-                        .expect("it runs")
-                        .found(id, &node.directory.book.registry),
-                )]
-            }
             (None, Some(leader)) => {
                 let members = leader.may_change_members().then(|| leader.members());
                 let delay = SETTINGS.delay.filter(|_| self.changes != Changes::Pair);

@@ -97,7 +97,7 @@ pub(super) enum Local {
 /// How the nodes and the assignments may change.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Changes {
-    /// As before the feature level that has moves.
+    /// No operator and no balancer changes them.
     None,
     /// Down to one node and one replica. No directory or node is lost.
     Any,
