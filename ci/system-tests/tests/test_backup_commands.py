@@ -260,20 +260,6 @@ def test_a_stalled_upload_is_reported_and_awaited_longer_than_a_request_lasts(tm
                 assert waiting.wait(60) == 0
 
 
-@pytest.mark.slow
-def test_an_upgrade_that_is_not_finalized_is_reported(tmp_path):
-    # A single node would begin at the highest level.
-    flags = [*Backup(tmp_path).flags(), "--finalize-upgrade-delay", "none"]
-    with cluster(tmp_path, 2, flags, is_awaited=False) as nodes:
-        first, second = nodes
-        for node in nodes:
-            assert "not finalized" in node.run("cluster", "health", status=1).stdout
-            assert metric(node, "failing") == 1
-        eventually("the new level", lambda: first.run("cluster", "finalize-upgrade", status=None).returncode == 0)
-        second.run("backup", "now")
-        healthy(nodes)
-
-
 def test_health_reminds_of_suspended_expiry_until_it_is_resumed(tmp_path):
     with cluster(tmp_path) as [node]:
         for name, configs in [("a", {**SUSPENDED, "retention.ms": "7200000"}), ("b", SUSPENDED), ("c", {})]:

@@ -79,7 +79,6 @@ def test_health_names_the_topics_that_wait_for_space(tmp_path):
 def test_a_removal_lowers_only_unchosen_factors_after_a_confirmation(tmp_path):
     with cluster(tmp_path, 3) as nodes:
         first = nodes[0]
-        eventually("the feature level", lambda: first.run("cluster", "finalize-upgrade", status=None).returncode == 0)
         first.create("default", 2, configs={"min.insync.replicas": "3"})
         first.run("queue", "create", "mails", "-r", "3")
         assert "alter-replication mails -r 2" in first.run("cluster", "remove", "3", "--yes", status=1).stderr
@@ -123,7 +122,6 @@ def test_a_reminder_has_the_command_for_older_topics(tmp_path):
 @pytest.mark.slow
 def test_a_queue_leaves_the_chosen_factor_of_its_dead_letters(tmp_path):
     with cluster(tmp_path, 3) as [first, *_]:
-        eventually("the feature level", lambda: first.run("cluster", "finalize-upgrade", status=None).returncode == 0)
         first.run("queue", "create", "mails")
         first.run("topic", "alter-replication", "dlq.mails", "-r", "3")
         first.run("topic", "alter-replication", "mails", "-r", "1")

@@ -2,7 +2,7 @@
 
 use clap::{Args, ValueEnum};
 use laminarmq_control::authorities::{AuthorityRequest, AuthorityState, ListedAuthority};
-use laminarmq_control::messages::{Request, SECURITY_LEVEL};
+use laminarmq_control::messages::Request;
 use laminarmq_security::tls::utc;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
@@ -64,11 +64,6 @@ pub(super) async fn run(args: AuthorityArgs) -> Result<(), Failure> {
         return Err(Failure::usage("--replace belongs to `cluster ca rotate`"));
     }
     let client = args.brokers.connect().await?;
-    let levels = client.feature_levels().await?;
-    if levels.is_none_or(|it| it.supported < SECURITY_LEVEL) {
-        let hint = "only laminarmq has one, in this version and with `serve --secure`";
-        return Err(Failure::failed("the broker has no certificate authority").hint(hint));
-    }
     let mut control = Control::open(&client).await?;
     let mut all: Vec<ListedAuthority> = control
         .call(Request::Authority(AuthorityRequest::List))

@@ -34,8 +34,6 @@ enum ListError {
     Denied(String),
     #[error("no response within {} s", .0.as_secs())]
     Timeout(Duration),
-    #[error("its version cannot list connections")]
-    TooOld,
     #[error("its address leads to node {0}")]
     OtherNode(i32),
 }
@@ -43,35 +41,30 @@ enum ListError {
 impl From<ControlError> for ListError {
     fn from(error: ControlError) -> Self {
         match error {
-            ControlError::Unavailable(reason) => Self::Unavailable(reason),
+            ControlError::Unavailable(reason) | ControlError::Refused(reason) => {
+                Self::Unavailable(reason)
+            }
             ControlError::Denied(reason) => Self::Denied(reason),
-            // Only nodes that do not know the request reject it.
-            ControlError::Refused(_) => Self::TooOld,
         }
     }
 }
 
 pub(super) async fn run(brokers: &BrokerArgs, format: JsonArgs) -> Result<(), Failure> {
     let client = brokers.connect().await?;
-    // Kafka has no levels, and would log the request as an error.
-    if client.feature_levels().await?.is_none() {
-        let what = "the broker cannot list connections: it is not laminarmq, or an early version";
+    if !control::is_laminarmq(&client).await? {
+        let what = "the broker cannot list connections: it is not laminarmq";
         return Err(Failure::failed(what)
             .hint("`laminarmq group describe GROUP` lists the members of a group"));
     }
     let nodes = client.cluster().await?.nodes;
     let mut connections = Vec::new();
     let mut gaps = Gaps::default();
-    let mut needs_upgrade = false;
     for (node, listed) in list_all(nodes, client.options()).await {
         match listed {
             Ok(listed) => connections.extend(listed.into_iter().map(|it| (node, it))),
             // All nodes have the same users and ACLs.
             Err(ListError::Denied(reason)) => return Err(Failure::failed(reason)),
-            Err(error) => {
-                needs_upgrade |= matches!(error, ListError::TooOld);
-                gaps.node(node, &error);
-            }
+            Err(error) => gaps.node(node, &error),
         }
     }
     let mut out = Out::stdout();
@@ -81,13 +74,7 @@ pub(super) async fn run(brokers: &BrokerArgs, format: JsonArgs) -> Result<(), Fa
         out.table(&table(&connections))?;
     }
     out.flush()?;
-    gaps.report("the list is incomplete").map_err(|failure| {
-        if needs_upgrade {
-            failure.hint("upgrade the nodes with an earlier version")
-        } else {
-            failure
-        }
-    })
+    gaps.report("the list is incomplete")
 }
 
 /// Asks all nodes concurrently, each for at most the timeout of a query.
@@ -237,12 +224,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn earlier_versions_and_wrong_addresses_are_named() {
-        let rejection = r#"{"Err":{"Refused":"the node does not understand the request"}}"#;
-        assert_eq!(
-            error_for(rejection).await,
-            "its version cannot list connections"
-        );
+    async fn a_wrong_address_is_named() {
         let page = r#"{"Ok":{"node":2,"connections":[],"next":null}}"#;
         assert_eq!(error_for(page).await, "its address leads to node 2");
     }

@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 
 use super::brokers::control;
 
-/// The response of each node. A node of an earlier version rejects the request.
+/// The response of each node.
 pub(super) type Reports = BTreeMap<i32, Result<DiskReport, ControlError>>;
 
 pub(super) async fn reports(client: &Client, nodes: &[Node]) -> Reports {
@@ -45,12 +45,7 @@ pub(super) async fn permitted_reports(
     client: &Client,
     subject: &str,
 ) -> Result<(Vec<(Node, DiskReport)>, Gaps), Failure> {
-    // Kafka has no levels, and would log the request as an error.
-    if client.feature_levels().await?.is_none() {
-        return Err(Failure::failed(format_args!(
-            "the broker does not report {subject}: it is not laminarmq, or an early version"
-        )));
-    }
+    control::require(client, &format!("report {subject}")).await?;
     let nodes = client.cluster().await?.nodes;
     let mut results = reports(client, &nodes).await;
     let mut found = Vec::new();

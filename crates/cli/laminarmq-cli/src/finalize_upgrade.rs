@@ -29,7 +29,7 @@ pub(super) struct FinalizeArgs {
 pub(super) async fn run(args: &FinalizeArgs) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
     let Some(levels) = client.feature_levels().await? else {
-        let hint = "upgrade all nodes first";
+        let hint = "check that the address is that of laminarmq, and not of Kafka";
         return Err(Failure::failed("the broker has no feature levels").hint(hint));
     };
     let before = levels.finalized;

@@ -1,13 +1,13 @@
 //! Asks the nodes how many records a command would delete.
 //!
-//! It never makes the command fail: the broker may be a Kafka or an earlier version, and deletions are how an operator frees a full disk.
+//! It never makes the command fail: the broker may be a Kafka, and deletions are how an operator frees a full disk.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use laminarmq_client::{Client, Node, SettingChange};
 use laminarmq_control::losses::{
-    ConfigChange, ConfigLoss, ConfigLosses, ConfigTarget, LOSSES_LEVEL, LossCause, OffsetGaps,
+    ConfigChange, ConfigLoss, ConfigLosses, ConfigTarget, LossCause, OffsetGaps,
 };
 use laminarmq_control::messages::{ControlError, Request};
 use laminarmq_control::usage::UsageRequest;
@@ -118,11 +118,12 @@ impl GapsByPartition {
     }
 }
 
-/// Empty unless the brokers know the requests. Kafka would log them as errors.
+/// Empty unless the brokers know the requests.
 async fn counting_nodes(client: &Client) -> Vec<Node> {
     let asking = async {
-        let levels = client.feature_levels().await.ok()?;
-        levels.filter(|levels| levels.supported >= LOSSES_LEVEL)?;
+        if !control::is_available(client).await.ok()? {
+            return None;
+        }
         Some(client.cluster().await.ok()?.nodes)
     };
     let nodes = timeout(WAIT_MAX, asking).await;

@@ -7,7 +7,7 @@ use laminarmq_client::BrokerAddress;
 use laminarmq_client::Client;
 use laminarmq_client::clock;
 use laminarmq_control::messages::{
-    ControlError, Description, LEVEL, PartitionMove, Remaining, Request, Subject,
+    ControlError, Description, PartitionMove, Remaining, Request, Subject,
 };
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::progress::{Progress, Unit};
@@ -44,26 +44,15 @@ pub(super) struct Control {
 
 /// Describes the nodes, if the broker is a part of a cluster that has a registry.
 pub(super) async fn describe(client: &Client) -> Option<Description> {
-    client
-        .feature_levels()
-        .await
-        .ok()?
-        .filter(|it| it.finalized >= LEVEL)?;
+    if !control::is_available(client).await.ok()? {
+        return None;
+    }
     control::ask(client, &Request::Describe).await.ok()
 }
 
 impl Control {
     pub(super) async fn open(client: &Client) -> Result<Self, Failure> {
-        if client
-            .feature_levels()
-            .await?
-            .is_none_or(|it| it.supported < LEVEL)
-        {
-            return Err(
-                Failure::failed("the broker cannot move partitions with this command")
-                    .hint("upgrade all nodes first"),
-            );
-        }
+        control::require(client, "run this command").await?;
         let mut addresses = vec![client.any().await?.broker().clone()];
         addresses.extend(
             client

@@ -149,11 +149,6 @@ fn cluster_discards_only_once_all_replicas_have_no_copy() {
     let nodes = start(3);
     let config = ["-c", "segment.bytes=1048576", "-c", "min.insync.replicas=3"];
     nodes[0].ok(&[&["topic", "create", "t", "-r", "3"], &config[..]].concat());
-    eventually("the feature level", Deadline::seconds(60), || {
-        said(&mut nodes[0].command(&["topic", "discard-corrupt", "t"]))
-            .code
-            .filter(|it| *it == 0)
-    });
     fill(&nodes[0]);
     nodes.into_iter().for_each(Broker::stop);
     directories

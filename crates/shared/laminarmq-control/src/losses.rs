@@ -1,12 +1,8 @@
 //! Counts the records that a deletion or a change of configs would delete. Each node counts those of the partitions that it leads.
 
-use laminarmq_types::features::Feature;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-
-/// The first feature level whose nodes count losses.
-pub const LOSSES_LEVEL: i16 = Feature::Standby.level().0.cast_signed();
 
 /// A change that is not made yet.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -15,7 +15,7 @@ use crate::queues::{self, shares};
 use crate::{authorities, backup, explain, mirrors, restores, tokens, usage};
 use bytes::Bytes;
 use laminarmq_types::access::Denied;
-use laminarmq_types::features::Feature;
+use laminarmq_types::features::{Feature, FeatureLevel};
 pub use laminarmq_types::ids::{InvalidNodeId, NodeId};
 pub use laminarmq_types::loss::Loss;
 pub use laminarmq_types::registry::{NodeState, Registry};
@@ -26,17 +26,8 @@ use std::fmt::Display;
 use std::net::SocketAddr;
 use std::ops::Range;
 
-/// The first feature level whose nodes know these requests.
-pub const LEVEL: i16 = Feature::Membership.level().0.cast_signed();
-
-/// The first feature level whose nodes know [`Request::Disk`] and [`Request::Discard`].
-pub const DISK_LEVEL: i16 = Feature::Repair.level().0.cast_signed();
-
-/// The first feature level with users, ACLs, quotas and join tokens.
-pub const SECURITY_LEVEL: i16 = Feature::Security.level().0.cast_signed();
-
-/// The first feature level whose nodes know [`Request::Backup`].
-pub const BACKUP_LEVEL: i16 = Feature::Backups.level().0.cast_signed();
+/// The lowest finalized feature level of a cluster to which these requests are sent.
+pub const LEVEL_MIN: i16 = FeatureLevel::PREVIOUS.0.cast_signed();
 
 /// The first feature level whose nodes know [`Request::Shrink`].
 pub const SHRINK_LEVEL: i16 = Feature::FollowedDefaults.level().0.cast_signed();
@@ -108,7 +99,7 @@ pub enum Request {
     },
     /// Lets records expire by the wall clock of the node that responds. Returns nothing.
     ConfirmTime,
-    /// Returns a [`ConnectionPage`] of the node that responds, at any feature level. A single node responds too.
+    /// Returns a [`ConnectionPage`] of the node that responds. A single node responds too.
     Connections {
         /// [`ConnectionPage::next`] of the previous page.
         before: Option<u64>,
@@ -152,71 +143,51 @@ pub struct ClientConnection {
     pub requests: u64,
     pub bytes_in: u64,
     pub bytes_out: u64,
-    /// Such as `User:shop`. Missing before a login, and in the responses of earlier versions.
-    #[serde(default)]
+    /// Such as `User:shop`. Missing before a login.
     pub principal: Option<String>,
-    /// Kafka's `security.protocol` of the listener. Missing in the responses of earlier versions.
-    #[serde(default)]
-    pub protocol: Option<String>,
+    /// Kafka's `security.protocol` of the listener.
+    pub protocol: String,
 }
 
-/// What is wrong on a node. Earlier versions report only `slow` and `corrupt`.
+/// What is wrong on a node.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct DiskReport {
     pub node: i32,
     pub slow: Option<SlowDisk>,
     pub corrupt: Vec<CorruptReplica>,
-    #[serde(default)]
     pub lost: Vec<LostPartitions>,
     /// Whether the file system has too few inodes for an internal topic.
-    #[serde(default)]
     pub lacks_inodes: bool,
     /// The `min.insync.replicas` of the topics that the caller may describe, where it is more than a majority of three.
-    #[serde(default)]
     pub min_in_sync: BTreeMap<String, u32>,
     /// Partitions as `topic/number` whose replica here knows no leader. Other nodes may still name this one.
-    #[serde(default)]
     pub leaderless: BTreeSet<String>,
-    /// The nodes from which it receives no heartbeats. `None` from earlier versions.
-    #[serde(default)]
-    pub unreachable: Option<BTreeSet<i32>>,
+    /// The nodes from which it receives no heartbeats.
+    pub unreachable: BTreeSet<i32>,
     /// Its limit, while clients wait for a connection.
-    #[serde(default)]
     pub connection_limit: Option<ConnectionLimit>,
-    #[serde(default)]
     pub long_waits: Vec<LongWait>,
     #[serde(default)]
     pub second_cluster: Option<SecondCluster>,
     #[serde(default)]
     pub compactions: Vec<FailedCompaction>,
-    #[serde(default)]
     pub clock: Option<ClockReport>,
     #[serde(default)]
     pub certificates: Vec<ExpiringCertificate>,
-    #[serde(default)]
     pub growth: Option<Growth>,
-    #[serde(default)]
     pub full_shares: Vec<Share>,
-    #[serde(default)]
     pub hidden: Hidden,
-    #[serde(default)]
     pub queues: Vec<QueueTrouble>,
     /// The problems of mirrors.
-    #[serde(default)]
     pub mirrors: BTreeSet<String>,
-    #[serde(default)]
     pub backup: Option<backup::BackupReport>,
     /// The location of the cluster's backup, if this node lacks the setting.
-    #[serde(default)]
     pub abandoned_backup: Option<String>,
-    #[serde(default)]
     pub restored: backup::RestoredTopics,
-    #[serde(default)]
     pub tiers: Vec<TierTrouble>,
     #[serde(default)]
     pub replication: ReplicationReport,
     /// The values of the settings that should be the same on all nodes.
-    #[serde(default)]
     pub settings: BTreeMap<String, String>,
 }
 
@@ -326,7 +297,6 @@ pub struct Growth {
     /// The topics that take most of the space until then, the largest first. Only those that the caller may describe.
     pub topics: Vec<String>,
     /// Whether tiered topics are among the largest, because their uploads are stalled or slower than their producers.
-    #[serde(default)]
     pub awaits_uploads: bool,
 }
 
@@ -398,7 +368,6 @@ pub struct CorruptReplica {
     /// Whether it cannot lead until it is repaired.
     pub is_stalled: bool,
     /// The transactions whose outcome is lost, and which a discard aborts.
-    #[serde(default)]
     pub undecided_transactions: u32,
 }
 
@@ -419,8 +388,6 @@ pub struct Description {
     pub registry: Registry,
     /// The in-sync voters of the metadata group.
     pub voters_in_sync: Vec<NodeId>,
-    /// Missing in the responses of earlier versions.
-    #[serde(default)]
     pub blocked: Vec<BlockedNode>,
 }
 

@@ -73,7 +73,6 @@ pub struct RestorePlan {
     /// About the size of one replica of each partition.
     pub bytes: u64,
     /// The size of the records that stay in the bucket, because they are in tiers.
-    #[serde(default)]
     pub tier_bytes: u64,
     /// The number of versions that the schema registry gets.
     pub schemas: usize,

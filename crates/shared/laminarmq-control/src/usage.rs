@@ -1,17 +1,10 @@
-//! Asks a node for the sizes and rates of what it leads and coordinates. Nodes know it from feature level 11.
+//! Asks a node for the sizes and rates of what it leads and coordinates.
 
 use crate::losses::ConfigChange;
-use laminarmq_types::features::Feature;
 pub use laminarmq_types::lag::read_position;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-
-/// The first feature level whose nodes know [`UsageRequest::FreedBy`].
-pub const FREED_SPACE_LEVEL: i16 = Feature::Detours.level().0.cast_signed();
-
-/// The first feature level with tiered topics.
-pub const TIERING_LEVEL: i16 = Feature::Tiering.level().0.cast_signed();
 
 /// The responses leave out the topics and groups that the caller may not describe.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -32,24 +25,24 @@ pub enum UsageRequest {
         search: String,
         limit: usize,
     },
-    /// Returns the [`GroupUsage`]s of the groups that read a topic, with their lag in it. From level 15.
+    /// Returns the [`GroupUsage`]s of the groups that read a topic, with their lag in it.
     GroupsOfTopic(String),
-    /// Returns the [`FreedSpace`] that these deletions would have on this node, by topic. It deletes nothing. From level 20.
+    /// Returns the [`FreedSpace`] that these deletions would have on this node, by topic. It deletes nothing.
     FreedBy(Vec<Deletion>),
-    /// Returns the [`Recording`] of a subject. From level 24.
+    /// Returns the [`Recording`] of a subject.
     Recording(HistorySubject, HistoryRange),
-    /// Returns a [`GroupReport`]. From level 24.
+    /// Returns a [`GroupReport`].
     SortedGroups(GroupQuery),
-    /// Returns the [`GroupStalls`] of a group that the node coordinates. From level 24.
+    /// Returns the [`GroupStalls`] of a group that the node coordinates.
     Stalls(String),
-    /// Returns the [`Resources`] of the node. From level 24.
+    /// Returns the [`Resources`] of the node.
     Resources,
-    /// Returns the first [`ReplicaUsage`]s of the node that match. From level 24.
+    /// Returns the first [`ReplicaUsage`]s of the node that match.
     Replicas(ReplicaQuery),
     /// Returns the [`ConfigLosses`](crate::losses::ConfigLosses) of the topics whose configs the caller may describe. It changes
-    /// nothing. From level 25.
+    /// nothing.
     LostBy(ConfigChange),
-    /// Returns the [`OffsetGaps`](crate::losses::OffsetGaps) of the partitions of a topic, by their numbers. From level 25.
+    /// Returns the [`OffsetGaps`](crate::losses::OffsetGaps) of the partitions of a topic, by their numbers.
     Gaps(String),
     /// Returns the [`ReadPositions`] of the consumer groups that the node coordinates. From level 26.
     ReadPositions,
@@ -90,7 +83,6 @@ pub struct FreedSpace {
     /// They share a segment with other records, which are not copied while a transaction is open.
     pub unstable_bytes: u64,
     /// The number of deleted offsets that are in a tier. Their objects stay until the restore points with them expire.
-    #[serde(default)]
     pub remote_records: u64,
 }
 
@@ -125,23 +117,19 @@ pub struct LogUsage {
     pub bytes: u64,
     pub records_per_second: f64,
     /// The size of the tier. Its newest records may be on the disk too.
-    #[serde(default)]
     pub remote_bytes: u64,
     /// The part of `records` that only the tier has.
-    #[serde(default)]
     pub evicted_records: u64,
     /// The part of `remote_bytes` that these records have, by their share of the offsets of the tier.
-    #[serde(default)]
     pub evicted_bytes: u64,
-    /// The first offset on the disk of the leader. `None` in a sum, and from earlier versions.
-    #[serde(default)]
+    /// The first offset on the disk of the leader. `None` in a sum.
     pub local_start_offset: Option<u64>,
 }
 
 impl LogUsage {
     /// The size of all records. Those that are both on the disk and in the tier count once.
     pub fn total_bytes(&self) -> u64 {
-        // Earlier versions report no evicted bytes.
+        // The evicted bytes are an estimate, and all records take at least as much as the tier.
         (self.bytes.saturating_add(self.evicted_bytes)).max(self.remote_bytes)
     }
 }
@@ -166,14 +154,11 @@ pub struct GroupUsage {
     pub members: usize,
     /// `None` if an end offset is unknown.
     pub lag: Option<u64>,
-    /// Also in the partitions without a committed offset. Missing in the responses of earlier versions.
-    #[serde(default)]
+    /// Also in the partitions without a committed offset.
     pub unread: Option<u64>,
-    /// The longest [`StalledPartition::seconds`]. `None` if no partition is stalled, and from earlier versions.
-    #[serde(default)]
+    /// The longest [`StalledPartition::seconds`]. `None` if no partition is stalled.
     pub stalled_seconds: Option<u64>,
-    /// See [`GroupStalls::is_complete`]. False from earlier versions.
-    #[serde(default)]
+    /// See [`GroupStalls::is_complete`].
     pub is_progress_known: bool,
 }
 

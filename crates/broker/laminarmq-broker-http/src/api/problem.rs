@@ -283,9 +283,6 @@ impl Problem {
             QueueError::Job(JobRefusal::Finished) => (StatusCode::CONFLICT, "job_finished"),
             QueueError::Job(JobRefusal::Held) => (StatusCode::CONFLICT, "job_held"),
             QueueError::Job(JobRefusal::Failed) => (StatusCode::CONFLICT, "job_failed"),
-            QueueError::Disabled | QueueError::NoJobControl => {
-                (StatusCode::CONFLICT, "queues_disabled")
-            }
             QueueError::Stale(_) => (StatusCode::CONFLICT, "stale_receipt"),
             QueueError::InvalidReceipt => (StatusCode::UNPROCESSABLE_ENTITY, "invalid_receipt"),
             QueueError::Full(_) | QueueError::Job(JobRefusal::NoRoom) => {

@@ -14,9 +14,7 @@ pub fn write(report: Option<&BackupReport>, abandoned: Option<&str>, out: &mut E
     gauge(
         "laminarmq_backup_age_seconds",
         "Age of the last complete restore point; the time since the start if the node knows none.",
-        report
-            .filter(|it| !it.awaits_upgrade)
-            .map(|it| it.time_without_point().as_secs()),
+        report.map(|it| it.time_without_point().as_secs()),
     );
     gauge(
         "laminarmq_backup_age_seconds_max",
@@ -25,7 +23,7 @@ pub fn write(report: Option<&BackupReport>, abandoned: Option<&str>, out: &mut E
     );
     gauge(
         "laminarmq_backup_failing",
-        "1 while that point is too old, points or their expiry keep failing, the node has lost the setting, or the upgrade is not finalized.",
+        "1 while that point is too old, points or their expiry keep failing, or the node has lost the setting.",
         report
             .map(|it| it.is_failing().into())
             .or(abandoned.map(|_| 1)),

@@ -21,7 +21,6 @@ use laminarmq_control::limits::SAMPLED_TOPICS_MAX;
 use laminarmq_metadata::{Command, TopicImage};
 use laminarmq_types::ShardError;
 use laminarmq_types::backup::BackupCommand;
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::METADATA_GROUP;
 use laminarmq_types::time::millis;
 use serde_json::{Value, json};
@@ -304,7 +303,7 @@ pub fn report(context: RequestContext<'_>) -> Option<BackupReport> {
         },
         is_leader: !has_lost_quorum
             && node.cluster.leaders.node(METADATA_GROUP) == Some(node.cluster.me),
-        awaits_upgrade: !node.image().level().has(Feature::Backups),
+        awaits_upgrade: false,
         has_sign_of_loss: status.tier_check.has_sign_of_loss(),
         is_cut_off: agent.as_ref().is_some_and(|it| it.is_cut_off()),
         other_histories: Vec::from_iter(

@@ -79,7 +79,7 @@ pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster
         lacks_inodes: matches!(timeout(DISK_REPORT_WAIT_MAX, inodes).await, Ok(Some(true))),
         min_in_sync: health::high_min_in_sync(context),
         leaderless: health::leaderless_replicas(context),
-        unreachable: Some(health::unreachable_peers(node)),
+        unreachable: health::unreachable_peers(node),
         connection_limit: health::reached_connection_limit(node),
         long_waits: crate::monitoring::waits::report(node),
         second_cluster: health::second_cluster(node),

@@ -50,7 +50,7 @@ fn describe(context: RequestContext<'_>, activity: &Activity) -> Option<ClientCo
         bytes_in: client.bytes_received(),
         bytes_out: client.bytes_sent(),
         principal: Some(principal.to_string()).filter(|_| is_known),
-        protocol: Some(protocol.to_string()),
+        protocol: protocol.to_string(),
     })
 }
 

@@ -42,6 +42,7 @@ pub(crate) struct ExplainArgs {
 pub(super) async fn run(args: &ExplainArgs) -> Result<(), Failure> {
     let questions = questions(&args.selection)?;
     let client = args.brokers.connect().await?;
+    control::require(&client, "explain its decisions").await?;
     let mut page = Page::default();
     let mut values = Vec::new();
     for question in questions {

@@ -1,10 +1,10 @@
-//! Asks the broker about denials that can never match. Kafka and earlier versions do not know, and then there are none to show.
+//! Asks the broker about denials that can never match. Kafka does not know, and then there are none to show.
 
 use std::collections::BTreeSet;
 
 use laminarmq_client::Client;
 use laminarmq_control::explain::{ExplainRequest, Rule};
-use laminarmq_control::messages::{Request, SECURITY_LEVEL};
+use laminarmq_control::messages::Request;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 use serde::de::DeserializeOwned;
@@ -13,8 +13,9 @@ use super::rule::{self, Acl};
 use crate::brokers::control;
 
 async fn ask<T: DeserializeOwned>(client: &Client, request: ExplainRequest) -> Option<T> {
-    let levels = client.feature_levels().await.ok()?;
-    levels.filter(|it| it.supported >= SECURITY_LEVEL)?;
+    if !control::is_available(client).await.ok()? {
+        return None;
+    }
     control::ask(client, &Request::Explain(request)).await.ok()
 }
 

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use laminarmq_client::{Client, clock};
-use laminarmq_control::backup::{BackupRequest, MISSED_POINTS_LEVEL};
+use laminarmq_control::backup::BackupRequest;
 use laminarmq_control::messages::Request;
 use laminarmq_text::output;
 use tokio::time::timeout;
 
+use crate::brokers::control;
 use crate::disks;
 
 /// A node that hangs delays the command by at most this time.
@@ -36,11 +37,12 @@ pub(crate) async fn watch<T>(
     result
 }
 
-/// `None`: the broker is a Kafka or an earlier version, or does not respond.
+/// `None`: the broker is a Kafka, or does not respond.
 async fn ask_nodes(client: &Client, duration: Duration) -> Option<BTreeSet<String>> {
     let began = clock::now();
-    let levels = client.feature_levels().await.ok()?;
-    levels.filter(|levels| levels.supported >= MISSED_POINTS_LEVEL)?;
+    if !control::is_available(client).await.ok()? {
+        return None;
+    }
     let nodes = client.cluster().await.ok()?.nodes;
     let within = duration + (clock::now() - began) + WAIT_MAX;
     let within_ms = u64::try_from(within.as_millis()).unwrap_or(u64::MAX);

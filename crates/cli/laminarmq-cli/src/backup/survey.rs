@@ -3,23 +3,16 @@
 use laminarmq_client::Client;
 use laminarmq_control::backup::BackupReport;
 use laminarmq_control::health::{Findings, Observation};
-use laminarmq_control::messages::BACKUP_LEVEL;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 
+use crate::brokers::control;
 use crate::{BrokerArgs, disks};
 
 /// Connects to a broker that knows backups.
 pub(super) async fn connect(brokers: &BrokerArgs) -> Result<Client, Failure> {
     let client = brokers.connect().await?;
-    if client
-        .feature_levels()
-        .await?
-        .is_none_or(|it| it.supported < BACKUP_LEVEL)
-    {
-        return Err(Failure::failed("the broker cannot write backups")
-            .hint("only laminarmq can, from this version on"));
-    }
+    control::require(&client, "write backups").await?;
     Ok(client)
 }
 

@@ -11,7 +11,7 @@ use laminarmq_text::output::Out;
 use crate::brokers::control;
 use crate::moves;
 
-/// `None`: a single node, or an earlier version.
+/// `None`: a single node, or Kafka.
 pub(super) struct Links(Option<Adoption>);
 
 impl Links {

@@ -1,13 +1,15 @@
-//! Asks a cluster for what its health depends on. Kafka and earlier versions answer only a part of it.
+//! Asks a cluster for what its health depends on. Kafka reports only a part of it.
 
 use std::collections::BTreeMap;
 
-use laminarmq_client::{Client, ClientError, Moves, Node, Topic};
+use laminarmq_client::{Client, Moves, Node, Topic};
 use laminarmq_control::health::{LONG_TRANSACTION, Observation, PartitionView};
-use laminarmq_control::messages::{ControlError, DISK_LEVEL, Description, LEVEL, Request};
+use laminarmq_control::messages::{ControlError, Description, Request};
 use laminarmq_control::usage::{NodeUsage, UsageRequest};
+use laminarmq_text::failure::Failure;
 
 use super::nodes::Links;
+use crate::brokers::control;
 use crate::disks::{self, Reports};
 use crate::moves;
 use crate::transactions::Open;
@@ -24,7 +26,8 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    pub(super) async fn take(client: &Client) -> Result<Self, ClientError> {
+    pub(super) async fn take(client: &Client) -> Result<Self, Failure> {
+        let is_laminarmq = control::is_laminarmq(client).await?;
         let cluster = client.cluster().await?;
         let silent = client.silent(&cluster.nodes).await;
         let up = Vec::from_iter(
@@ -37,7 +40,7 @@ impl Survey {
         // After the check of the nodes: one that has just failed may have been replaced as leader by now.
         let topics = client.topics().await?;
         let moving = client.moves().await?;
-        // A node that cannot list its transactions has an earlier version, or has just become their coordinator.
+        // A node that cannot list its transactions has just become their coordinator.
         let transactions = Open::all(
             client
                 .transactions(&up, Some(LONG_TRANSACTION))
@@ -63,8 +66,13 @@ impl Survey {
         if seen.members.is_some() {
             seen.responders = who_responds(client, &up).await;
         }
+        let denial = if is_laminarmq {
+            ask_nodes(client, &up, &mut seen).await
+        } else {
+            None
+        };
         Ok(Self {
-            denial: ask_nodes(client, &up, &mut seen).await?,
+            denial,
             links: Links::find(client, seen.members.is_some()).await,
             moving: moving
                 .keys()
@@ -115,17 +123,7 @@ async fn who_responds(client: &Client, nodes: &[Node]) -> BTreeMap<i32, i32> {
 }
 
 /// Adds the state of the disks and the memory. Returns the reason if the user may not see it.
-async fn ask_nodes(
-    client: &Client,
-    nodes: &[Node],
-    seen: &mut Observation,
-) -> Result<Option<String>, ClientError> {
-    // Kafka has no levels, and a node from before `LEVEL` closes the connection.
-    let levels = client.feature_levels().await?;
-    let Some(levels) = levels.filter(|it| it.finalized >= LEVEL || it.supported >= DISK_LEVEL)
-    else {
-        return Ok(None);
-    };
+async fn ask_nodes(client: &Client, nodes: &[Node], seen: &mut Observation) -> Option<String> {
     let request = Request::Usage(UsageRequest::Node);
     let (usages, reports) = tokio::join!(
         disks::ask_each::<NodeUsage>(client, nodes, &request),
@@ -135,20 +133,18 @@ async fn ask_nodes(
         .iter()
         .filter(|(_, usage)| usage.as_ref().is_ok_and(|usage| !usage.accepts_writes));
     seen.full_disks = full.map(|(node, _)| *node).collect();
-    Ok(add_reports(seen, reports, levels.finalized))
+    add_reports(seen, reports)
 }
 
-fn add_reports(seen: &mut Observation, reports: Reports, level: i16) -> Option<String> {
+fn add_reports(seen: &mut Observation, reports: Reports) -> Option<String> {
     let mut denial = None;
     for (node, report) in reports {
         match report {
             Ok(report) => drop(seen.reports.insert(node, Ok(report))),
-            Err(ControlError::Unavailable(reason)) if level >= LEVEL => {
+            Err(ControlError::Unavailable(reason) | ControlError::Refused(reason)) => {
                 drop(seen.reports.insert(node, Err(reason)));
             }
             Err(ControlError::Denied(reason)) => denial = Some(reason),
-            // An earlier version.
-            Err(_) => {}
         }
     }
     denial
@@ -160,16 +156,16 @@ mod tests {
     use laminarmq_control::health::Findings;
 
     #[test]
-    fn earlier_version_is_no_problem_but_a_missing_response_is() {
+    fn a_node_without_a_report_is_a_problem() {
         let is_healthy = |error| {
             let mut seen = Observation {
                 controller: Some(1),
                 ..Observation::default()
             };
-            add_reports(&mut seen, [(1, Err(error))].into(), LEVEL);
+            add_reports(&mut seen, [(1, Err(error))].into());
             Findings::of(&seen).problems().is_empty()
         };
-        assert!(is_healthy(ControlError::Refused(String::new())));
+        assert!(!is_healthy(ControlError::Refused(String::new())));
         assert!(!is_healthy(ControlError::Unavailable(String::new())));
     }
 }

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use laminarmq_client::{BrokerAddress, Client, ClientError, clock};
-use laminarmq_control::mirrors::{Direction, MirrorView, Remark, STANDBY_LEVEL};
+use laminarmq_client::{BrokerAddress, clock};
+use laminarmq_control::mirrors::{Direction, MirrorView, Remark};
 use laminarmq_text::failure::Failure;
 use tokio::sync::Notify;
 
@@ -61,42 +61,6 @@ pub(super) enum Role {
     Promoter,
 }
 
-/// The finalized feature levels of both clusters.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Levels {
-    /// `None`: it is not laminarmq.
-    pub(super) source: Option<i16>,
-    pub(super) target: i16,
-}
-
-impl Levels {
-    /// A node with outdated metadata does not lower them.
-    pub(super) async fn updated(
-        self,
-        source: &Client,
-        target: &Client,
-    ) -> Result<Self, ClientError> {
-        let of_source = source
-            .feature_levels()
-            .await?
-            .map(|levels| levels.finalized);
-        let of_target = target
-            .feature_levels()
-            .await?
-            .map_or(0, |levels| levels.finalized);
-        Ok(Self {
-            source: self.source.max(of_source),
-            target: self.target.max(of_target),
-        })
-    }
-
-    /// Otherwise, share groups have only their start offsets in the target.
-    pub(super) fn copies_jobs(self) -> bool {
-        self.source
-            .is_some_and(|source| source.min(self.target) >= STANDBY_LEVEL)
-    }
-}
-
 /// A topic whose records are copied.
 #[derive(Clone)]
 pub(super) struct Followed {
@@ -105,10 +69,8 @@ pub(super) struct Followed {
 }
 
 pub(super) struct Mirror {
-    /// It gets laminarmq's own requests only if it has a feature level.
     pub(super) source: Nodes,
     pub(super) target: Nodes,
-    pub(super) levels: Cell<Levels>,
     pub(super) role: Role,
     pub(super) topics: Selection,
     pub(super) groups: Selection,
@@ -140,8 +102,8 @@ impl Mirror {
         let follow_deletions = topic_patterns(&args.follow_deletions)?;
         let accept_gaps = topic_patterns(&args.accept_gaps)?;
         let target = args.clusters.connect_to_target().await?;
-        let source = args.clusters.source.connect().await?;
-        let of_source = source.cluster().await?;
+        let source = Nodes::new(args.clusters.source.connect().await?).await?;
+        let of_source = source.client.cluster().await?;
         let of_target = target.client.cluster().await?;
         let is_shared =
             |address: &BrokerAddress| of_target.nodes.iter().any(|node| node.address == *address);
@@ -155,9 +117,9 @@ impl Mirror {
         Ok(Self {
             schemas: args
                 .schemas
-                .connect(&args.clusters.source, &source, &target.client)
+                .connect(&args.clusters.source, &source.client, &target.client)
                 .await?,
-            source: Nodes::new(source),
+            source,
             target,
             role,
             topics,
@@ -173,9 +135,13 @@ impl Mirror {
             stale_routes: Notify::new(),
             throttled_until: Cell::new(clock::now()),
             duties: RefCell::default(),
-            levels: Cell::default(),
             started: (clock::now(), clock::wall_ms()),
         })
+    }
+
+    /// Otherwise, share groups have only their start offsets in the target.
+    pub(super) fn copies_jobs(&self) -> bool {
+        self.source.is_laminarmq
     }
 
     /// Milliseconds since the Unix epoch. A later change of the system's clock has no effect.

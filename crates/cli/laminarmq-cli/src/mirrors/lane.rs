@@ -236,7 +236,7 @@ impl Lane {
         }
         for some in steps.chunks(ITEMS_MAX) {
             let requested = some.iter().map(|step| Step {
-                follows_ids: mirror.levels.get().copies_jobs(),
+                follows_ids: mirror.copies_jobs(),
                 ..(step.wanted.partition).step(
                     &step.wanted.position,
                     &step.next,

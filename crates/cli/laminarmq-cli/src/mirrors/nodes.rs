@@ -8,7 +8,7 @@ use bytes::Bytes;
 use laminarmq_client::{BrokerAddress, Client, ClientError, FrameConnection, Missing, clock};
 use laminarmq_control::messages::{ControlError, Request};
 use laminarmq_control::mirrors::{
-    ITEMS_MAX, LEVEL, MirrorRequest, MirrorSource, MirrorView, PartitionId, PartitionState, Step,
+    ITEMS_MAX, MirrorRequest, MirrorSource, MirrorView, PartitionId, PartitionState, Step,
 };
 use laminarmq_text::failure::Failure;
 use serde::de::DeserializeOwned;
@@ -24,6 +24,8 @@ const IDLE_CONNECTIONS_MAX: usize = 256;
 
 pub(super) struct Nodes {
     pub(super) client: Client,
+    /// Otherwise it is a Kafka, which gets none of these requests.
+    pub(super) is_laminarmq: bool,
     /// The least recently used is the first.
     idle: RefCell<Vec<FrameConnection>>,
 }
@@ -36,28 +38,26 @@ pub(super) struct Described {
 }
 
 impl Nodes {
-    pub(super) fn new(client: Client) -> Self {
-        Self {
+    /// Fails for a laminarmq cluster whose level is too low: as a source, it would pass for a Kafka, and lose the state of its jobs.
+    pub(super) async fn new(client: Client) -> Result<Self, Failure> {
+        Ok(Self {
+            is_laminarmq: control::is_laminarmq(&client).await?,
             client,
             idle: RefCell::default(),
-        }
+        })
     }
 
     /// Fails unless the cluster can have mirrors.
     pub(super) async fn with_mirrors(client: Client) -> Result<Self, Failure> {
-        let address = &client.seeds()[0];
-        match client.feature_levels().await? {
-            Some(levels) if levels.finalized >= LEVEL => Ok(Self::new(client)),
-            Some(levels) => Err(Failure::failed(format_args!(
-                "mirrors need feature level {LEVEL}, but {address} has level {}",
-                levels.finalized
-            ))
-            .hint("upgrade all nodes, then run `laminarmq cluster finalize-upgrade`")),
-            None => Err(Failure::failed(format_args!(
-                "{address} cannot have mirrors: it is not a current laminarmq broker"
-            ))
-            .hint("`laminarmq topic copy` and `laminarmq group copy` also write to Kafka")),
+        let nodes = Self::new(client).await?;
+        if nodes.is_laminarmq {
+            return Ok(nodes);
         }
+        let address = &nodes.client.seeds()[0];
+        Err(Failure::failed(format_args!(
+            "{address} cannot have mirrors: it is not a laminarmq broker"
+        ))
+        .hint("`laminarmq topic copy` and `laminarmq group copy` also write to Kafka"))
     }
 
     pub(super) fn address(&self, node: i32) -> Result<BrokerAddress, Hold> {

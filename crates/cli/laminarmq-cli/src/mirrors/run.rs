@@ -137,7 +137,7 @@ async fn watch_promoted(
     first_work.retain(|id, _| promoted.iter().any(|view| view.topic_id == *id));
     for view in promoted
         .iter()
-        .filter(|view| view.is_queue && mirror.levels.get().copies_jobs())
+        .filter(|view| view.is_queue && mirror.copies_jobs())
     {
         // The source may have deleted the queue.
         let Ok(work) = shares::work_in(mirror, view).await else {

@@ -80,12 +80,6 @@ impl<'a> Scan<'a> {
         let reserved = Vec::from_iter(reserved.into_iter().filter(|name| mirror.topics.has(name)));
         let unselected = Vec::from_iter(others.into_iter().filter(|name| !mirror.topics.has(name)));
         sources.retain(|name, _| mirror.topics.has(name) && !is_reserved(name));
-        let levels = mirror
-            .levels
-            .get()
-            .updated(&mirror.source.client, &mirror.target.client)
-            .await?;
-        mirror.levels.set(levels);
         let targets = topics_by_name(&mirror.target.client).await?;
         Ok(Self {
             mirror,
@@ -173,7 +167,7 @@ impl<'a> Scan<'a> {
     }
 
     fn await_deletion(&self, topic: &MirroredTopic, loss: Option<&Hold>) -> Result<(), Hold> {
-        let is_unlisted = loss == Some(&Hold::Deleted) && self.mirror.levels.get().source.is_none();
+        let is_unlisted = loss == Some(&Hold::Deleted) && !self.mirror.source.is_laminarmq;
         let since_ms = is_unlisted.then(|| topic.unlisted_ms.get().unwrap_or(self.began_ms));
         topic.unlisted_ms.set(since_ms);
         match since_ms {

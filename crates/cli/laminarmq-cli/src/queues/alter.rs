@@ -93,9 +93,6 @@ async fn change(
     options: QueueOptions,
     verb: &str,
 ) -> Result<(), Failure> {
-    if options.needs_job_control() {
-        queue.client.check_job_control()?;
-    }
     let altered = queue.change::<()>(QueueAction::Alter(options)).await;
     queue.explain(altered).await?;
     let mut out = Out::stdout();

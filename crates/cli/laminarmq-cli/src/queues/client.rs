@@ -10,10 +10,7 @@ use bytes::Bytes;
 use laminarmq_client::{BrokerAddress, Client, ClientError, FrameConnection, clock};
 use laminarmq_control::limits::CONTROL_WAIT_MAX;
 use laminarmq_control::messages::{ControlError, Request};
-use laminarmq_control::queues::{
-    FREE_IDS_LEVEL, JOB_CONTROL_LEVEL, LEVEL, QueueDescription, QueueError, QueuePage,
-    QueueRequest, RemovedIds,
-};
+use laminarmq_control::queues::{QueueDescription, QueueError, QueuePage, QueueRequest};
 use laminarmq_text::failure::Failure;
 use serde::de::DeserializeOwned;
 
@@ -22,8 +19,6 @@ use crate::brokers::control;
 
 pub(super) struct QueueClient {
     pub(super) cluster: Client,
-    /// The feature level of the cluster when this client connected.
-    level: i16,
     /// Never locked across an await.
     routes: Mutex<Routes>,
 }
@@ -38,47 +33,17 @@ struct Routes {
 impl QueueClient {
     /// Fails if the cluster has no queues: its brokers would close the connection without a reason.
     pub(super) async fn new(cluster: Client) -> Result<Self, Failure> {
-        let level = match cluster.feature_levels().await? {
-            Some(levels) if levels.finalized >= LEVEL => levels.finalized,
-            Some(_) => return Err(Failure::failed(QueueError::Disabled)),
-            None => {
-                let hint =
-                    "check that the address is that of a current laminarmq, and not of Kafka";
-                return Err(Failure::failed("this broker has no declared queues").hint(hint));
-            }
-        };
+        control::require(&cluster, "serve declared queues").await?;
         let routes = Routes {
             nodes: VecDeque::from([cluster.any().await?.broker().clone()]),
             idle: Vec::new(),
         };
         let client = Self {
             cluster,
-            level,
             routes: Mutex::new(routes),
         };
         client.refresh_nodes().await;
         Ok(client)
-    }
-
-    pub(super) fn has_job_control(&self) -> bool {
-        self.level >= JOB_CONTROL_LEVEL
-    }
-
-    pub(super) fn has_free_ids(&self) -> bool {
-        self.level >= FREE_IDS_LEVEL
-    }
-
-    pub(super) fn check_removed_ids(&self, ids: RemovedIds) -> Result<(), Failure> {
-        if ids == RemovedIds::Free && !self.has_free_ids() {
-            return Err(Failure::failed(QueueError::no_free_ids()));
-        }
-        Ok(())
-    }
-
-    pub(super) fn check_job_control(&self) -> Result<(), Failure> {
-        self.has_job_control()
-            .then_some(())
-            .ok_or_else(|| Failure::failed(QueueError::NoJobControl))
     }
 
     /// Learns of new nodes, and forgets removed ones. If no node responds, the known ones stay.

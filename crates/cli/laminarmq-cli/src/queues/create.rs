@@ -56,9 +56,6 @@ fn parse_order(text: &str) -> Result<Order, String> {
 
 pub(super) async fn run(args: &CreateArgs) -> Result<(), Failure> {
     let queue = args.target.connect().await?;
-    if args.options.values().needs_job_control() {
-        queue.client.check_job_control()?;
-    }
     let partitioner = args
         .partitioner
         .clone()

@@ -56,10 +56,6 @@ pub(crate) struct CancelArgs {
 
 async fn act(args: &JobArgs, action: JobAction) -> Result<JobReport, Failure> {
     let queue = args.target.connect().await?;
-    queue.client.check_job_control()?;
-    if let Some(ids) = action.removed_ids() {
-        queue.client.check_removed_ids(ids)?;
-    }
     let job = args
         .job
         .map(JobSelector::At)
@@ -98,10 +94,11 @@ pub(super) async fn run_now(args: &JobArgs) -> Result<(), Failure> {
 
 pub(super) async fn cancel(CancelArgs { free_id, job: args }: &CancelArgs) -> Result<(), Failure> {
     let report = act(args, RemovedIds::free_if(*free_id).cancellation()).await?;
-    let cancellation = report.cancellation.clone().unwrap_or_else(|| Cancellation {
-        jobs: vec![report.job.id()],
-        ..Cancellation::default()
-    });
+    let Some(cancellation) = &report.cancellation else {
+        return Err(Failure::failed(
+            "the broker has not said which jobs it has cancelled",
+        ));
+    };
     let has_freed = *free_id && cancellation.has_id && cancellation.id_kept_by.is_none();
     let jobs = Vec::from_iter(cancellation.jobs.iter().map(JobId::to_string));
     let mut out = Out::stdout();
@@ -136,7 +133,7 @@ pub(super) async fn cancel(CancelArgs { free_id, job: args }: &CancelArgs) -> Re
     }
     // A closed pipe must not hide the failure.
     let flushed = out.flush();
-    check_complete(&cancellation).and(flushed)
+    check_complete(cancellation).and(flushed)
 }
 
 /// Fails unless a replacement of the job could follow.

@@ -39,7 +39,6 @@ pub(super) async fn run(RedriveArgs { target, letters }: &RedriveArgs) -> Result
     let ended = if letters.is_empty() {
         move_all(&queue, &mut total).await
     } else {
-        queue.client.check_job_control()?;
         move_selected(&queue, letters, &mut total).await
     };
     let ended = queue.explain(ended).await;

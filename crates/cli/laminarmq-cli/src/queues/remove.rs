@@ -61,7 +61,6 @@ pub(crate) struct DeleteArgs {
 pub(super) async fn purge(args: &PurgeArgs) -> Result<(), Failure> {
     let queue = args.target.connect().await?;
     let ids = RemovedIds::free_if(args.free_ids);
-    queue.client.check_removed_ids(ids)?;
     let described = queue.describe().await?;
     let name = &queue.name;
     let unfinished = described.counts.map(Counts::unfinished);
@@ -89,7 +88,7 @@ pub(super) async fn purge(args: &PurgeArgs) -> Result<(), Failure> {
         &mut out,
     )?;
     let purged = if decision.applies() && !has_nothing_to_do {
-        let purge = remove_jobs(&queue, ids);
+        let purge = queue.change::<Purged>(QueueAction::PurgeWith(ids));
         let purged = missed_points::watch(&queue.client.cluster, &[name], purge).await;
         queue.explain(purged).await?
     } else {
@@ -124,21 +123,6 @@ pub(super) async fn purge(args: &PurgeArgs) -> Result<(), Failure> {
         }
     }
     decision.finish("remove these jobs", &mut out)
-}
-
-async fn remove_jobs(queue: &Queue, ids: RemovedIds) -> Result<Purged, QueueError> {
-    if queue.client.has_free_ids() {
-        return queue.change(QueueAction::PurgeWith(ids)).await;
-    }
-    // It reports only their sum.
-    let ready = queue.change(QueueAction::Purge).await?;
-    Ok(Purged {
-        jobs: Counts {
-            ready,
-            ..Counts::default()
-        },
-        id_count: 0,
-    })
 }
 
 pub(super) async fn delete(args: &DeleteArgs) -> Result<(), Failure> {

@@ -71,24 +71,18 @@ pub(super) async fn run(mut args: SendArgs) -> Result<(), Failure> {
     if let Some(due) = due {
         check_delay(&queue.name, due, delay_max_ms)?;
     }
-    if args.id.is_some() {
-        queue.client.check_job_control()?;
-    }
-    if queue.client.has_job_control() {
-        let name: Option<String> = queue
-            .explain(queue.ask(QueueAction::Partitioner).await)
-            .await?;
-        args.produce
-            .conventions
-            .follow(name.as_deref().and_then(Partitioner::named));
-    }
+    let name: Option<String> = queue
+        .explain(queue.ask(QueueAction::Partitioner).await)
+        .await?;
+    args.produce
+        .conventions
+        .follow(name.as_deref().and_then(Partitioner::named));
     args.produce.job_id = args.id.clone();
-    args.produce.counts_duplicates =
-        args.id.is_some() && queue.client.has_free_ids() && args.produce.acks != Acks::None;
+    args.produce.counts_duplicates = args.id.is_some() && args.produce.acks != Acks::None;
     args.produce.destination = Destination::Queue(due);
     match args.id {
-        Some(IdSource::Fixed(id)) if !args.produce.quiet || args.produce.json.json => {
-            send_one(&queue, id, args.produce).await
+        Some(IdSource::Fixed(_)) if !args.produce.quiet || args.produce.json.json => {
+            send_one(&queue, args.produce).await
         }
         _ => {
             drop(queue);
@@ -106,12 +100,12 @@ pub(super) async fn run(mut args: SendArgs) -> Result<(), Failure> {
 }
 
 /// Reports the job that has the id, which for a duplicate is its original.
-async fn send_one(queue: &Queue, id: String, mut args: ProduceArgs) -> Result<(), Failure> {
+async fn send_one(queue: &Queue, mut args: ProduceArgs) -> Result<(), Failure> {
     let (outcome, is_file) = produce::write(&mut args).await?;
     let Some(written) = outcome.only_record() else {
         return outcome.report(&args, is_file);
     };
-    let Some((job, is_duplicate)) = job_with_id(queue, id, written).await else {
+    let Some((job, is_duplicate)) = job_with_id(written) else {
         return outcome.report(&args, is_file);
     };
     let mut out = Out::stdout();
@@ -138,19 +132,15 @@ async fn send_one(queue: &Queue, id: String, mut args: ProduceArgs) -> Result<()
 }
 
 /// Also returns whether that is an earlier job. `None`: it is unknown.
-async fn job_with_id(queue: &Queue, id: String, written: &Written) -> Option<(JobId, bool)> {
-    let partition = written.partition;
-    let (offset, _) = written.offsets?;
-    let job = if written.duplicates.count > 0 {
-        let offset = written.duplicates.first_original?;
-        JobId { partition, offset }
-    } else if queue.client.has_free_ids() {
-        JobId { partition, offset }
+fn job_with_id(written: &Written) -> Option<(JobId, bool)> {
+    let (written_offset, _) = written.offsets?;
+    let offset = if written.duplicates.count > 0 {
+        written.duplicates.first_original?
     } else {
-        // The leader may be of a version that reports no duplicates.
-        queue.ask(QueueAction::FindJob(partition, id)).await.ok()?
+        written_offset
     };
-    Some((job, job.offset < offset))
+    let partition = written.partition;
+    Some((JobId { partition, offset }, offset < written_offset))
 }
 
 fn check_delay(name: &str, due: Due, delay_max_ms: Option<u64>) -> Result<(), Failure> {

@@ -1,16 +1,17 @@
 //! The local and remote sizes of partitions, which Kafka's protocol does not tell.
 //!
-//! They never make a command fail: the broker may be a Kafka or an earlier version.
+//! They never make a command fail: the broker may be a Kafka.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use laminarmq_client::{Client, Setting};
 use laminarmq_control::messages::Request;
-use laminarmq_control::usage::{LogUsage, TIERING_LEVEL, UsageRequest};
+use laminarmq_control::usage::{LogUsage, UsageRequest};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
+use crate::brokers::control;
 use crate::disks;
 
 pub(crate) const ENABLE: &str = "remote.storage.enable";
@@ -51,8 +52,9 @@ where
     K: DeserializeOwned + Ord + Send + 'static,
 {
     let asking = async {
-        let levels = client.feature_levels().await.ok()?;
-        levels.filter(|levels| levels.finalized >= TIERING_LEVEL)?;
+        if !control::is_available(client).await.ok()? {
+            return None;
+        }
         let nodes = client.cluster().await.ok()?.nodes;
         let request = Request::Usage(request);
         let responses = disks::ask_each::<BTreeMap<K, LogUsage>>(client, &nodes, &request).await;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use laminarmq_client::{Client, Node, Topic, clock};
-use laminarmq_control::messages::{ControlError, CorruptReplica, DISK_LEVEL, Request, is_internal};
+use laminarmq_control::messages::{ControlError, CorruptReplica, Request, is_internal};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out, human};
 use serde_json::json;
@@ -70,7 +70,7 @@ pub(super) async fn run(args: &DiscardArgs) -> Result<(), Failure> {
         );
         return Err(Failure::failed(what).hint("restore its files from a backup"));
     }
-    check_level(&client).await?;
+    control::require(&client, "discard corrupt records").await?;
     let topic = existing::topic(&client, &args.name).await?;
     let subject = Subject::of(&client, &topic, &args.partition).await?;
     let listed = subject.list().await?;
@@ -117,17 +117,6 @@ pub(super) async fn run(args: &DiscardArgs) -> Result<(), Failure> {
         Err(Failure::failed("nothing was discarded")
             .hint("to discard the listed records permanently, repeat the command with --yes"))
     }
-}
-
-async fn check_level(client: &Client) -> Result<(), Failure> {
-    let hint = match client.feature_levels().await? {
-        Some(levels) if levels.finalized >= DISK_LEVEL => return Ok(()),
-        Some(levels) if levels.supported >= DISK_LEVEL => {
-            "run `laminarmq cluster finalize-upgrade` first"
-        }
-        _ => "upgrade all nodes to this version of laminarmq first",
-    };
-    Err(Failure::failed("the cluster cannot discard corrupt records").hint(hint))
 }
 
 fn lines(topic: &str, listed: &Listed) -> impl Iterator<Item = String> {

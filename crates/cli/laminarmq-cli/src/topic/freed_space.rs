@@ -1,17 +1,18 @@
 //! Reports the disk space that a deletion returns.
 //!
-//! It never makes the command fail: the broker may be a Kafka or an earlier version, and deletions are how an operator frees a full disk.
+//! It never makes the command fail: the broker may be a Kafka, and deletions are how an operator frees a full disk.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use laminarmq_client::Client;
 use laminarmq_control::messages::Request;
-use laminarmq_control::usage::{Deletion, FREED_SPACE_LEVEL, FreedSpace, UsageRequest};
+use laminarmq_control::usage::{Deletion, FreedSpace, UsageRequest};
 use laminarmq_text::output::{self, human};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
+use crate::brokers::control;
 use crate::disks;
 
 /// The part of a request that its deletions may take, in bytes.
@@ -35,8 +36,9 @@ impl FreedByTopic {
     }
 
     async fn ask_nodes(client: &Client, deletions: &[Deletion]) -> Option<Self> {
-        let levels = client.feature_levels().await.ok()?;
-        levels.filter(|levels| levels.supported >= FREED_SPACE_LEVEL)?;
+        if !control::is_available(client).await.ok()? {
+            return None;
+        }
         let nodes = client.cluster().await.ok()?.nodes;
         let mut sums = Self::default();
         let longest = deletions

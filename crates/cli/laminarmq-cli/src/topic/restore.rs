@@ -2,7 +2,7 @@
 
 use clap::Args;
 use laminarmq_client::clock;
-use laminarmq_control::messages::{BACKUP_LEVEL, Remaining, Request};
+use laminarmq_control::messages::{Remaining, Request};
 use laminarmq_control::restores::{NewRestore, RestorePlan, RestoreProgress, RestoreRequest};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, human};
@@ -77,15 +77,6 @@ impl RestoreArgs {
 
 pub(super) async fn run(args: &RestoreArgs) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
-    if client
-        .feature_levels()
-        .await?
-        .is_none_or(|it| it.supported < BACKUP_LEVEL)
-    {
-        return Err(
-            Failure::failed("the broker cannot restore topics").hint("upgrade all nodes first")
-        );
-    }
     let mut control = Control::open(&client).await?;
     let plan: RestorePlan = control.call(args.request()).await?;
     plan.warnings.iter().for_each(output::warn);

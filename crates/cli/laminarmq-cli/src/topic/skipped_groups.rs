@@ -77,7 +77,7 @@ impl SkippedGroups {
             human::plural(named.len() as u64, "group"),
             named.join(", ")
         ));
-        // A node of an earlier version does not say where the offsets are.
+        // A node of version 0.4.0 does not say where the offsets are.
         let commands = match Vec::from_iter(self.commands.iter().cloned()).join(" and ") {
             commands if commands.is_empty() => "`laminarmq group seek`".to_owned(),
             commands => commands,

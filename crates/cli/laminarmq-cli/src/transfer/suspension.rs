@@ -5,11 +5,11 @@
 
 use laminarmq_client::{Client, ClientError, Missing, SettingChange, Topic};
 use laminarmq_control::backup::EXPIRY_SUSPENDED;
-use laminarmq_control::messages::BACKUP_LEVEL;
 use laminarmq_query::quoting::shell_operand;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 
+use crate::brokers::control;
 use crate::topic_config::{RETENTION_MS, TopicConfig, default_retention, expiry_age_ms};
 
 /// In a request, the default number of partitions.
@@ -49,8 +49,7 @@ pub(crate) async fn find_or_create(
             None => return Ok((client.topic(name, Missing::Create).await?, None)),
         },
     };
-    let levels = client.feature_levels().await?;
-    let has_config = levels.is_some_and(|levels| levels.finalized >= BACKUP_LEVEL);
+    let has_config = control::is_available(client).await?;
     let mut limiting = config.configs.clone();
     if !has_config {
         // Kafka has neither, so the topic is created without them.

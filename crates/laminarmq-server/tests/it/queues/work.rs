@@ -12,7 +12,7 @@ use super::{Mails, words};
 use laminarmq_testkit::commands::broker::{Broker, Running};
 use laminarmq_testkit::commands::demo::Demo;
 use laminarmq_testkit::commands::{laminarmq, said};
-use laminarmq_testkit::{Deadline, eventually, free_port_block};
+use laminarmq_testkit::free_port_block;
 
 /// Prints its job, and ends when the file `go` exists, or the directory of the test is gone.
 const UNTIL_GO: &str = r#"echo "$(cat)"; while [ ! -e go ] && [ -e data ]; do sleep 0.05; done"#;
@@ -177,11 +177,7 @@ fn worker_continues_without_the_only_node_that_it_was_given() {
         let said = demo.run(dir.path(), &words(line));
         assert_eq!(said.code, Some(0), "{line}: {said:?}");
     };
-    // A new cluster gets its feature level a moment after its start.
-    eventually("the creation of the queue", Deadline::seconds(60), || {
-        let said = demo.run(dir.path(), &words("queue create mails -p 3 --lease 10m"));
-        said.code.filter(|code| *code == 0)
-    });
+    ok("queue create mails -p 3 --lease 10m");
     ok("queue send mails --value before");
     let (first, _) = demo.brokers.split_once(',').expect("three addresses");
     let work = format!("queue work mails -n 2 -b {first} -- awk 1");

@@ -148,37 +148,26 @@ fn a_given_password_counts_once_and_an_outdated_one_is_removed() {
 }
 
 #[test]
-fn an_upgrade_is_finalized_only_by_the_operator() {
+fn data_of_the_first_release_is_secured_at_its_first_start() {
     let machine = Machine::new();
     laminarmq_testkit::unpack_data_v1("broker", &machine.path().join("data"));
-    let refused = machine.refused(&["--secure"]);
-    assert!(
-        refused
-            .stderr
-            .contains("`laminarmq cluster finalize-upgrade`"),
-        "{refused:?}"
-    );
-    assert!(!machine.path().join("data/meta.copy.json").exists());
-    let node = machine.serve(&[]);
-    node.ok(&["cluster", "finalize-upgrade"]);
-    let node = node.stop().0.serve(&["--secure"]);
+    let node = machine.serve(&["--secure"]);
     node.ok(&["topic", "list"]);
     assert_eq!(mode(node.machine.path().join("data/topics")) & 0o007, 0);
 }
 
 #[test]
-fn a_new_cluster_that_did_not_finish_its_first_start_begins_at_the_next() {
+fn a_new_cluster_is_secured_without_its_highest_level() {
     let peer = free_addresses(1)[0].to_string();
-    let flags = ["--secure", "--cluster-listen", &peer];
-    let machine = Machine::new();
-    let refused = machine.refused(&[&flags[..], &["--finalize-upgrade-delay", "none"]].concat());
-    assert!(
-        refused.stderr.contains("--finalize-upgrade-delay none"),
-        "{refused:?}"
-    );
-    let node = machine.serve(&flags);
+    let flags = [
+        "--secure",
+        "--cluster-listen",
+        &peer,
+        "--finalize-upgrade-delay",
+        "none",
+    ];
+    let node = Machine::new().serve(&flags);
     node.ok(&["topic", "create", "orders"]);
-    assert!(!node.machine.security_file("first-start").exists());
 }
 
 #[test]

@@ -139,13 +139,6 @@ impl BackupReport {
     }
 
     fn missing_point(&self) -> Option<Trouble> {
-        if self.awaits_upgrade {
-            return Some((
-                "the backup has not begun, because the upgrade of the cluster is not finalized"
-                    .to_owned(),
-                "upgrade all nodes, and run `laminarmq cluster finalize-upgrade`",
-            ));
-        }
         let grace = Duration::from_millis(self.settings.interval_ms)
             .clamp(BACKUP_GRACE_MIN, BACKUP_GRACE_MAX);
         let is_overdue = self.time_without_point() > self.settings.age_max()

@@ -7,9 +7,6 @@ use std::fmt;
 
 pub use laminarmq_types::retention::EXPIRY_SUSPENDED;
 
-/// Brokers that support this level know [`BackupRequest::MissedPoints`].
-pub const MISSED_POINTS_LEVEL: i16 = 25;
-
 /// Any node serves them.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum BackupRequest {
@@ -70,7 +67,7 @@ pub struct BackupReport {
     pub settings: BackupSettings,
     /// Whether the node leads the metadata. The others know only what they have heard since their start.
     pub is_leader: bool,
-    /// Whether the cluster lacks the feature level.
+    /// Always false. Version 0.4.0 cannot decode a report without it.
     pub awaits_upgrade: bool,
     /// For how long the node has run.
     pub uptime_ms: u64,
@@ -83,27 +80,21 @@ pub struct BackupReport {
     /// For how long all rounds have ended so.
     pub failing_ms: u64,
     /// The size of the history in the store. It is measured with each expiry.
-    #[serde(default)]
     pub stored_bytes: Option<u64>,
     /// The size of the tiers of the partitions that the node leads. The size of a point leaves them out.
-    #[serde(default)]
     pub tier_bytes: u64,
     /// The error of the last expiry, or the missing or damaged object that it reported.
     pub upkeep_error: Option<String>,
     /// Points that lack an object, and that cannot be pruned because intact ones build on them.
-    #[serde(default)]
     pub superseded_damage: Option<String>,
     /// The start and the end of the last period in which records were deleted that no point has.
     pub unprotected: Option<(i64, i64)>,
     /// Those with `backup.enable=false`.
     pub excluded: TopicSample,
     /// Whether the node cannot reach the store, although another one can.
-    #[serde(default)]
     pub is_cut_off: bool,
     /// Whether the store responds, and has shown that it may lack objects.
-    #[serde(default)]
     pub has_sign_of_loss: bool,
-    #[serde(default)]
     pub other_histories: Vec<OtherHistory>,
 }
 

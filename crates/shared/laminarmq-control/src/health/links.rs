@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) fn find_broken(seen: &Observation) -> BTreeSet<(i32, i32)> {
     let reports = seen.reports.iter().filter_map(|(node, report)| {
         let report = report.as_ref().ok().filter(|report| report.node == *node)?;
-        Some((*node, report.unreachable.as_ref()?))
+        Some((*node, &report.unreachable))
     });
     let unreachable = BTreeMap::from_iter(reports);
     let mut broken = BTreeSet::new();
@@ -39,7 +39,7 @@ mod tests {
         let report = |(node, others): (i32, &[i32])| {
             let report = DiskReport {
                 node,
-                unreachable: Some(others.iter().copied().collect()),
+                unreachable: others.iter().copied().collect(),
                 ..DiskReport::default()
             };
             (node, Ok(report))

@@ -1,4 +1,4 @@
-//! What is known about a cluster. Kafka and earlier versions leave some of it empty.
+//! What is known about a cluster. Kafka leaves some of it empty.
 
 use crate::messages::{Description, DiskReport};
 use std::collections::BTreeMap;
@@ -32,12 +32,7 @@ impl Observation {
     /// Whether a node responds, or another one gets its heartbeats. It may only be at its limit of connections.
     pub(super) fn is_running(&self, node: i32) -> bool {
         let mut reports = self.reports.values().flatten();
-        let is_heard = |report: &DiskReport| {
-            report
-                .unreachable
-                .as_ref()
-                .is_some_and(|nodes| !nodes.contains(&node))
-        };
+        let is_heard = |report: &DiskReport| !report.unreachable.contains(&node);
         !self.silent.contains_key(&node) || reports.any(is_heard)
     }
 }

@@ -3,18 +3,11 @@
 
 pub mod shares;
 
-use laminarmq_types::features::Feature;
 pub use laminarmq_types::mirrors::{Direction, Freshness, MirrorSource, Phase};
 pub use laminarmq_types::topic_names::{GRANTS_TOPIC, SCHEMAS_TOPIC};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::time::Duration;
-
-/// The first feature level with mirrors.
-pub const LEVEL: i16 = Feature::Mirrors.level().0.cast_signed();
-
-/// The first feature level at which the jobs of share groups are mirrored, and the commits of transactions.
-pub const STANDBY_LEVEL: i16 = Feature::Standby.level().0.cast_signed();
 
 /// Commits of offsets with this client id are accepted only in [`Phase::Following`].
 pub const CLIENT_ID: &str = "laminarmq-mirror";
@@ -106,10 +99,8 @@ pub struct PartitionState {
     /// Whether the end and the mark are committed.
     pub is_committed: bool,
     /// After a loss, the partition has got back the records before this offset from its tier, but not their marks.
-    #[serde(default)]
     pub loss_end: i64,
     /// Whether it may still get such records back. It takes no others until then.
-    #[serde(default)]
     pub awaits_tier: bool,
 }
 

@@ -33,7 +33,6 @@ pub struct ShareState {
     /// The offset after the newest job with an id.
     pub ids_end: u64,
     /// It grows when the job of such an id is removed, or the id is freed.
-    #[serde(default)]
     pub id_removals: u64,
     /// Empty without details.
     pub ids: Encoded,

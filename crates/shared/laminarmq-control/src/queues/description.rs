@@ -49,7 +49,6 @@ pub struct QueuePolicy {
     pub id_window_ms: Option<u64>,
     /// The partitioner that senders must use.
     pub partitioner: Option<String>,
-    #[serde(default)]
     pub is_paused: bool,
 }
 
@@ -63,7 +62,6 @@ pub struct Counts {
     /// Their dead letters are not stored yet.
     pub failed: u64,
     /// Whether they include offsets that may be no jobs, or jobs in another state.
-    #[serde(default)]
     pub is_estimate: bool,
 }
 
@@ -97,7 +95,6 @@ pub struct PartitionProgress {
     pub leader_epoch: i32,
     pub counts: Counts,
     /// Whether the leader knows of a pause.
-    #[serde(default)]
     pub is_paused: bool,
     pub oldest_timestamp_ms: Option<i64>,
     pub problems: Vec<String>,

@@ -14,10 +14,6 @@ pub enum QueueError {
     NotAQueue,
     #[error("the queue exists already")]
     Exists,
-    #[error(
-        "queues need a later feature level; upgrade all nodes, then run `laminarmq cluster finalize-upgrade`"
-    )]
-    Disabled,
     #[error("the receipt is malformed, or belongs to another queue; send it as it was received")]
     InvalidReceipt,
     /// The lease of a receipt has ended.
@@ -36,10 +32,6 @@ pub enum QueueError {
     /// The request may have taken effect.
     #[error("{0}")]
     Unconfirmed(String),
-    #[error(
-        "this request needs a later feature level; upgrade all nodes, then run `laminarmq cluster finalize-upgrade`"
-    )]
-    NoJobControl,
     #[error(transparent)]
     Job(#[from] JobRefusal),
 }
@@ -54,14 +46,5 @@ impl QueueError {
 impl From<laminarmq_types::access::Denied> for QueueError {
     fn from(denied: laminarmq_types::access::Denied) -> Self {
         Self::Denied(denied.to_string())
-    }
-}
-
-impl QueueError {
-    /// For a cluster before [`FREE_IDS_LEVEL`](super::FREE_IDS_LEVEL). It is no variant, because earlier clients must decode it.
-    pub fn no_free_ids() -> Self {
-        Self::Invalid(
-            "freeing ids needs a later feature level; upgrade all nodes, then run `laminarmq cluster finalize-upgrade`".to_owned(),
-        )
     }
 }

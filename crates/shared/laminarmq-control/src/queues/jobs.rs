@@ -30,7 +30,7 @@ pub struct JobReport {
     pub job: Job,
     /// Otherwise only the offset of its record is set: the action needs no more, or the record is deleted or too large.
     pub has_record: bool,
-    /// Set after a cancellation, unless the leader is of an earlier version.
+    /// Set after a cancellation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cancellation: Option<Cancellation>,
 }
@@ -86,16 +86,6 @@ pub struct Verdict {
     pub outcome: Outcome,
     /// Why the job is released or rejected.
     pub reason: Option<String>,
-}
-
-impl From<(String, Outcome)> for Verdict {
-    fn from((receipt, outcome): (String, Outcome)) -> Self {
-        Self {
-            receipt,
-            outcome,
-            reason: None,
-        }
-    }
 }
 
 impl Job {

@@ -1,7 +1,7 @@
 //! What a client can ask of a queue.
 
 use super::{Counts, JobId, JobSelector, Verdict};
-use laminarmq_types::queues::{JobAction, Order, Outcome, RemovedIds};
+use laminarmq_types::queues::{JobAction, Order, RemovedIds};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -38,11 +38,11 @@ pub enum QueueAction {
         lease_ms: Option<u64>,
     },
     /// Takes at most [`JOBS_MAX`](crate::limits::JOBS_MAX) receipts. Returns a `Result<(), QueueError>` for each.
-    Acknowledge(Vec<(String, Outcome)>),
+    Report(Vec<Verdict>),
     /// Returns the oldest unfinished jobs as [`Peeked`](super::Peeked), and takes none.
     Peek { jobs_max: usize },
-    /// Removes all unfinished jobs, but no dead letters. Returns their number.
-    Purge,
+    /// Removes all unfinished jobs, but no dead letters. Returns what was [`Purged`].
+    PurgeWith(RemovedIds),
     /// Moves dead letters back into the queue, for a few seconds. Returns a [`RedriveStep`].
     Redrive {
         /// [`RedriveStep::next`] of the previous step.
@@ -50,18 +50,12 @@ pub enum QueueAction {
     },
     /// Returns nothing.
     Delete(DeadLetters),
-    /// As [`Self::Acknowledge`], with reasons. This action and the following ones need [`JOB_CONTROL_LEVEL`](super::JOB_CONTROL_LEVEL).
-    Report(Vec<Verdict>),
     /// Returns a [`JobReport`](super::JobReport).
     Job(JobSelector, JobAction),
-    /// Returns the [`JobId`] of the job in this partition that has this id of its sender. It needs the right to send.
-    FindJob(i32, String),
     /// Moves one dead letter back into the queue. Returns a [`RedriveStep`].
     RedriveLetter(JobId),
     /// Returns the name of the partitioner that senders must use, if the queue has one.
     Partitioner,
-    /// As [`Self::Purge`], but returns what was [`Purged`]. It needs [`FREE_IDS_LEVEL`](super::FREE_IDS_LEVEL).
-    PurgeWith(RemovedIds),
 }
 
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -114,11 +108,6 @@ impl QueueOptions {
             is_paused: Some(false),
             ..Self::default()
         }
-    }
-
-    /// Whether a broker before [`JOB_CONTROL_LEVEL`](super::JOB_CONTROL_LEVEL) would ignore one of them.
-    pub fn needs_job_control(&self) -> bool {
-        self.held_max.is_some() || self.id_window_ms.is_some() || self.is_paused.is_some()
     }
 }
 

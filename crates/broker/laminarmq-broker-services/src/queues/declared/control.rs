@@ -1,8 +1,8 @@
 //! The control requests of the command line about queues.
 
 use super::{
-    Queue, acknowledge, act_on_job, alter, create, delete, describe, find, find_sent, list, peek,
-    purge, receive, redrive, redrive_letter, wait,
+    Queue, acknowledge, act_on_job, alter, create, delete, describe, find, list, peek, purge,
+    receive, redrive, redrive_letter, wait,
 };
 use crate::RequestContext;
 use crate::partitions::learn_partitioner;
@@ -10,9 +10,7 @@ use crate::queues::limits::JOB_WAIT_MAX;
 use crate::security::access::{Topic, op};
 use crate::security::throttles::{Exceeded, Quota};
 use laminarmq_broker_node::cluster::control::ControlError;
-use laminarmq_control::queues::{
-    Job, JobAction, JobReport, QueueAction, QueueError, QueueRequest, RemovedIds, Verdict,
-};
+use laminarmq_control::queues::{Job, JobAction, JobReport, QueueAction, QueueError, QueueRequest};
 use laminarmq_kafka::partitioner::Partitioner;
 use laminarmq_metadata::QuotaKey;
 use laminarmq_types::queues::partitioning::partitioner_in;
@@ -35,10 +33,9 @@ pub(crate) fn name(request: &QueueRequest) -> &'static str {
         QueueAction::Job(_, JobAction::Show) => "DescribeJob",
         QueueAction::Job(_, JobAction::Cancel | JobAction::CancelAndFreeId) => "CancelJob",
         QueueAction::Job(_, JobAction::RunNow) => "RunJob",
-        QueueAction::FindJob(..) => "FindJob",
-        QueueAction::Acknowledge(_) | QueueAction::Report(_) => "AcknowledgeJobs",
+        QueueAction::Report(_) => "AcknowledgeJobs",
         QueueAction::Peek { .. } => "PeekJobs",
-        QueueAction::Purge | QueueAction::PurgeWith(_) => "PurgeQueue",
+        QueueAction::PurgeWith(_) => "PurgeQueue",
         QueueAction::Redrive { .. } | QueueAction::RedriveLetter(_) => "RedriveQueue",
         QueueAction::Delete(_) => "DeleteQueue",
     }
@@ -98,10 +95,6 @@ async fn act(
             );
             json!(received)
         }
-        QueueAction::Acknowledge(outcomes) => {
-            let verdicts = Vec::from_iter(outcomes.into_iter().map(Verdict::from));
-            json!(acknowledge(&as_worker()?, &verdicts).await?)
-        }
         QueueAction::Report(verdicts) => json!(acknowledge(&as_worker()?, &verdicts).await?),
         QueueAction::Job(job, action) => {
             quota.admit(0).await.map_err(throttled)?;
@@ -109,9 +102,6 @@ async fn act(
             quota.charge(report.job.json_bytes());
             check_not_refused(&report)?;
             json!(report)
-        }
-        QueueAction::FindJob(partition, id) => {
-            json!(find_sent(context, name, partition, &id).await?)
         }
         QueueAction::RedriveLetter(letter) => json!(redrive_letter(context, name, letter).await?),
         QueueAction::Partitioner => json!(partitioner(context, name).await?.map(Partitioner::name)),
@@ -121,12 +111,6 @@ async fn act(
             quota.charge(peeked.jobs.iter().map(Job::json_bytes).sum());
             json!(peeked)
         }
-        QueueAction::Purge => json!(
-            purge(context, name, RemovedIds::Keep)
-                .await?
-                .jobs
-                .unfinished()
-        ),
         QueueAction::PurgeWith(ids) => json!(purge(context, name, ids).await?),
         QueueAction::Redrive { cursor } => json!(redrive(context, name, cursor.as_deref()).await?),
         QueueAction::Delete(dead_letters) => json!(delete(context, name, dead_letters).await?),

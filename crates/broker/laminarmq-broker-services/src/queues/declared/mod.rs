@@ -24,5 +24,5 @@ pub use queue::{Queue, find};
 pub use receive::receive;
 pub(crate) use recent_keys::recent_keys;
 pub use redrive::{redrive, redrive_letter};
-pub use single_jobs::{act_on_job, find_sent};
+pub use single_jobs::act_on_job;
 pub use watch::wait;

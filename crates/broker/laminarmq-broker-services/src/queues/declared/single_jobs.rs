@@ -66,19 +66,6 @@ pub(super) async fn act(
         .await
 }
 
-/// Tells a sender which job has its id. From feature level 25, the response to its batch says that.
-pub async fn find_sent(
-    context: RequestContext<'_>,
-    name: &str,
-    partition: i32,
-    id: &str,
-) -> Result<JobId, QueueError> {
-    context.permit(op::Write, Topic(name))?;
-    let queue = Queue::<op::Write>::authorized(context.node, &context.node.image(), name)?;
-    queue.check_job_control()?;
-    id_search::recent(&queue, vec![partition], id).await?.only()
-}
-
 /// Prefers an unfinished job to a finished one, and among those the job that has the id now.
 async fn one_with(queue: &Queue<'_, op::Read>, id: &str) -> Result<JobId, QueueError> {
     let began = queue.node.env.monotonic();

@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use laminarmq_client::ClientError;
 use laminarmq_control::messages::ControlError;
 use laminarmq_control::mirrors::{
-    CommittedTransaction, ITEMS_MAX, MirrorRequest, MirrorView, Phase, STANDBY_LEVEL,
+    CommittedTransaction, ITEMS_MAX, MirrorRequest, MirrorView, Phase,
 };
 use laminarmq_text::output::{self, human};
 
@@ -115,11 +115,6 @@ async fn obstacle(
     scan: &Scan<'_>,
     earlier: &[MirrorView],
 ) -> Result<Option<String>, Hold> {
-    if mirror.levels.get().target < STANDBY_LEVEL {
-        return Ok(Some(
-            "the upgrade of the destination is not finalized".to_owned(),
-        ));
-    }
     let views = mirror.target.mirrors().await?;
     let mut promoted = earlier.to_vec();
     let mut others = Vec::from_iter(scan.sources.keys().filter(|name| {

@@ -44,7 +44,7 @@ pub(super) async fn plan_groups(mirror: &Mirror, state: &SourceState) -> Result<
         let usage = Usage::of(in_target.get(name));
         let due = match offsets {
             // Jobs are copied also while workers wait in the target.
-            Offsets::Share(_) if mirror.levels.get().copies_jobs() => continue,
+            Offsets::Share(_) if mirror.copies_jobs() => continue,
             Offsets::Share(_) => AnnotatedOffsets::new(),
             Offsets::Consumer(wanted) if usage == Usage::None => wanted.clone(),
             Offsets::Consumer(wanted) => {

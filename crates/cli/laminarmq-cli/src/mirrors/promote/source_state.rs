@@ -117,7 +117,7 @@ impl SourceState {
             state.warnings.extend(part.warnings);
         }
         state.skip_deleted_records();
-        if mirror.levels.get().copies_jobs() {
+        if mirror.copies_jobs() {
             for view in views {
                 state.add_work(mirror, view).await?;
             }
@@ -241,17 +241,7 @@ impl SourceState {
     ) -> Result<Option<Offsets>, ClientError> {
         let is_promoted = |topic: &str| topics.contains_key(&topic.to_owned());
         let offsets = shares::starts_of(&mirror.source.client, group, is_promoted).await?;
-        let has_jobs = offsets
-            .unfinished
-            .get(group)
-            .is_some_and(|counts| counts.values().any(|count| *count > 0));
-        if has_jobs
-            && topics.get(group).is_some_and(|view| view.is_queue)
-            && !mirror.levels.get().copies_jobs()
-        {
-            self.obstacles.insert(format!("the queue `{group}` has unfinished jobs, which need a finalized upgrade of both clusters"));
-        }
-        if !mirror.levels.get().copies_jobs() {
+        if !mirror.copies_jobs() {
             self.warnings
                 .extend(warning_of_repeats(&mirror.source.client, group, &offsets).await?);
         }

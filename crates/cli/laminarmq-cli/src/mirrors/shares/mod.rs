@@ -1,4 +1,4 @@
-//! Follows queues and share groups: all of their jobs between current laminarmq clusters, and otherwise their start offsets.
+//! Follows queues and share groups: all of their jobs between laminarmq clusters, and otherwise their start offsets.
 
 mod configs;
 mod ledgers;
@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use laminarmq_client::{Client, SHARE, TopicOffsets};
-use laminarmq_control::mirrors::{Remark, STANDBY_LEVEL};
+use laminarmq_control::mirrors::Remark;
 
 use super::context::Mirror;
 use super::groups;
@@ -127,24 +127,15 @@ async fn follow_scope(
     if scope.topics.is_empty() {
         return Ok(Vec::new());
     }
-    let (source, target, levels) = (
-        &mirror.source.client,
-        &mirror.target.client,
-        mirror.levels.get(),
-    );
-    if !levels.copies_jobs() {
+    let source = &mirror.source.client;
+    let target = &mirror.target.client;
+    if !mirror.copies_jobs() {
         let (present, wanted) = (
             scope.all_starts(target).await?,
             scope.all_starts(source).await?,
         );
         let mut remarks = starts::follow(mirror, &wanted, &present).await?;
         remarks.extend(starts::forget(mirror, scope, &mut known.starts, &wanted, &present).await?);
-        remarks.extend((!wanted.is_empty() && levels.source.is_some()).then(|| {
-            Remark::note(format!(
-                "queues and share groups have only their start offsets in the target, so finished and cancelled jobs may run there; \
-                 finalize feature level {STANDBY_LEVEL} in both clusters with `laminarmq cluster finalize-upgrade`"
-            ))
-        }));
         return Ok(remarks);
     }
     let (present, wanted) = (

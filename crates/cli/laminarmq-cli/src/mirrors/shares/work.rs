@@ -18,7 +18,7 @@ pub(in crate::mirrors) struct Work {
     pub(in crate::mirrors) has_workers: bool,
 }
 
-/// By the selected groups. The source must be a current laminarmq cluster.
+/// By the selected groups. The source must be a laminarmq cluster.
 pub(in crate::mirrors) async fn work_in(
     mirror: &Mirror,
     view: &MirrorView,

@@ -95,7 +95,8 @@ pub(super) async fn run(args: &VerifyArgs) -> Result<(), Failure> {
         .source
         .connect_with(Isolation::ReadCommitted)
         .await?;
-    let cluster_id = source.cluster().await?.id.unwrap_or_default();
+    let source = Nodes::new(source).await?;
+    let cluster_id = source.client.cluster().await?.id.unwrap_or_default();
     let mut views = target.mirrors().await?;
     views.retain(|view| topics.has(&view.topic) && view.source.cluster_id == cluster_id);
     if views.is_empty() {
@@ -106,19 +107,12 @@ pub(super) async fn run(args: &VerifyArgs) -> Result<(), Failure> {
         isolation: Isolation::ReadCommitted,
         ..target.client.options().clone()
     };
-    let target = Nodes::new(Client::connect(target.client.seeds(), options).await?);
+    let target = Nodes::new(Client::connect(target.client.seeds(), options).await?).await?;
     let mut verdicts = Vec::new();
     for view in &views {
-        verdicts.push(verify_topic(&source, &target, view).await?);
+        verdicts.push(verify_topic(&source.client, &target, view).await?);
     }
-    let mut findings = Box::pin(state::compare(
-        args,
-        &groups,
-        &Nodes::new(source),
-        &target,
-        &views,
-    ))
-    .await?;
+    let mut findings = Box::pin(state::compare(args, &groups, &source, &target, &views)).await?;
     findings.notes.extend(
         verdicts
             .iter()

@@ -10,7 +10,6 @@ use laminarmq_control::mirrors::{MirrorView, PartitionId, Phase};
 
 use super::VerifyArgs;
 use crate::acl::requests as acls;
-use crate::mirrors::context::Levels;
 use crate::mirrors::hold::Hold;
 use crate::mirrors::limits::SETTINGS_INTERVAL;
 use crate::mirrors::nodes::{Nodes, patiently};
@@ -43,7 +42,6 @@ struct Comparison<'a> {
     /// The source and the target.
     clusters: [&'a Nodes; 2],
     scope: Scope<'a>,
-    levels: Levels,
     schemas: Option<Schemas>,
 }
 
@@ -63,9 +61,6 @@ pub(super) async fn compare(
         args,
         clusters: [source, target],
         scope,
-        levels: Levels::default()
-            .updated(&source.client, &target.client)
-            .await?,
         schemas: schemas_of(args, &source.client, &target.client)
             .await
             .unwrap_or_else(|hold| {
@@ -199,7 +194,7 @@ impl Comparison<'_> {
             for group in consumers.keys() {
                 self.add_offsets(&nodes.client, group, facts).await?;
             }
-            if self.levels.copies_jobs() {
+            if self.clusters[0].is_laminarmq {
                 for topic in self.scope.topics_of(starts.values()) {
                     self.add_jobs(nodes, topic, &starts, facts).await?;
                 }

@@ -168,16 +168,11 @@ impl Delivery {
         outcome: Outcome,
         reason: Option<String>,
     ) -> Result<(), QueueError> {
-        let receipt = self.receipt.clone();
-        let action = if self.queue.client.has_job_control() {
-            QueueAction::Report(vec![Verdict {
-                receipt,
-                outcome,
-                reason,
-            }])
-        } else {
-            QueueAction::Acknowledge(vec![(receipt, outcome)])
-        };
+        let action = QueueAction::Report(vec![Verdict {
+            receipt: self.receipt.clone(),
+            outcome,
+            reason,
+        }]);
         let mut retries = Retries::begin();
         let mut outage_end = Duration::ZERO;
         loop {

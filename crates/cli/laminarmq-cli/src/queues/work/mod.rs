@@ -112,9 +112,6 @@ pub(super) async fn run(args: &WorkArgs) -> Result<(), Failure> {
     let queue = args.target.connect().await?;
     // The worker is patient with errors; a wrong name must fail at once.
     let policy = queue.describe().await?.policy;
-    if args.postpone.is_some() {
-        queue.client.check_job_control()?;
-    }
     if policy.is_paused {
         output::note(format_args!(
             "queue `{}` is paused; waiting for `laminarmq queue resume`",

@@ -8,7 +8,7 @@ use laminarmq_broker::control::explain::{ExplainRequest, Explanation, Question, 
 use laminarmq_broker::control::losses::{ConfigChange, ConfigTarget};
 use laminarmq_broker::control::mirrors::MirrorRequest;
 use laminarmq_broker::control::queues::{
-    DeadLetters, JobAction, JobSelector, NewQueue, QueueAction, QueueRequest,
+    DeadLetters, JobAction, JobSelector, NewQueue, QueueAction, QueueRequest, RemovedIds,
 };
 use laminarmq_broker::control::restores::RestoreRequest;
 use laminarmq_broker::control::shares::{ShareAction, ShareRequest};
@@ -69,17 +69,13 @@ fn needs(request: &Request) -> Needs {
                 (Describe, Topic)
             }
             QueueAction::Delete(_) => (Delete, Topic),
-            QueueAction::Redrive { .. }
-            | QueueAction::RedriveLetter(_)
-            | QueueAction::FindJob(..) => (Write, Topic),
+            QueueAction::Redrive { .. } | QueueAction::RedriveLetter(_) => (Write, Topic),
             QueueAction::Describe => return Needs::TopicAndGroup(Describe),
             QueueAction::Wait { .. }
             | QueueAction::Receive { .. }
-            | QueueAction::Acknowledge(_)
             | QueueAction::Peek { .. }
             | QueueAction::Report(_)
             | QueueAction::Job(..)
-            | QueueAction::Purge
             | QueueAction::PurgeWith(_) => return Needs::TopicAndGroup(Read),
         },
         Request::Discard { .. } => (Delete, Topic),
@@ -272,13 +268,11 @@ fn queue_requests() -> Vec<Request> {
             jobs_max: 1,
             lease_ms: None,
         },
-        QueueAction::Acknowledge(Vec::new()),
         QueueAction::Peek { jobs_max: 1 },
         QueueAction::Alter(Default::default()),
-        QueueAction::Purge,
+        QueueAction::PurgeWith(RemovedIds::Keep),
         QueueAction::Partitioner,
         QueueAction::Report(Vec::new()),
-        QueueAction::FindJob(0, "id".into()),
         QueueAction::RedriveLetter("0-0".parse().expect("a job")),
         QueueAction::Job(JobSelector::SentAs("id".into()), JobAction::Cancel),
         QueueAction::Redrive { cursor: None },

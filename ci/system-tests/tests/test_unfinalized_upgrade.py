@@ -1,0 +1,34 @@
+"""What the command line does with a cluster that has not finalized the level of the previous release.
+
+OLD_BIN names the binary of that release.
+"""
+
+import json
+from pathlib import Path
+
+import pytest
+from brokers import BINARY, OLD_BINARY, cluster, eventually, healthy
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(OLD_BINARY == BINARY, reason="this version serves no clients at such a level")
+def test_commands_name_the_step_until_the_upgrade_is_finalized(tmp_path: Path) -> None:
+    # A single node would begin at its highest level.
+    flags = ["--finalize-upgrade-delay", "none"]
+    with (
+        cluster(tmp_path / "old", 2, flags, binary=OLD_BINARY, is_awaited=False) as nodes,
+        cluster(tmp_path / "new") as [target],
+    ):
+        old = nodes[0]
+        eventually("a topic", lambda: old.run("topic", "create", "orders", "--if-not-exists", status=None).returncode == 0)
+        old.run("produce", "orders", input="one\n")
+        assert json.loads(old.run("cluster", "info", "--json").stdout)["feature_level"] == 1
+        for command in [("cluster", "health"), ("queue", "list"), ("mirror", "run", "--to-brokers", target.kafka)]:
+            assert "`laminarmq cluster finalize-upgrade`" in old.run(*command, status=1).stderr
+
+        old.run("topic", "copy", "orders", "orders", "--to-brokers", target.kafka)
+        assert target.run("consume", "orders", "-o", "start", "-e").stdout == "one\n"
+
+        eventually("the level", lambda: old.run("cluster", "finalize-upgrade", status=None).returncode == 0)
+        healthy(nodes)
+        old.run("queue", "list")
