@@ -9,7 +9,6 @@ use laminarmq_coordinator::groups::{
 use laminarmq_coordinator::transactions;
 use laminarmq_metadata::NewMetadata;
 use laminarmq_replica::FinalEntry;
-use laminarmq_types::features::Feature;
 use laminarmq_types::topic_names::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 use std::collections::BTreeMap;
 
@@ -44,9 +43,7 @@ pub(super) fn reconcile(
                     None => stored.lower(&ends),
                 };
                 all_lowered.extend(lowered);
-                if metadata.level().has(Feature::ConsumerProtocol) {
-                    commands.push(groups::recovered_command(now_ms));
-                }
+                commands.push(groups::recovered_command(now_ms));
                 commands
             }
             _ => Vec::new(),

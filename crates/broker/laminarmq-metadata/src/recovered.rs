@@ -10,7 +10,7 @@ use crate::topics::{ReplicationOrigin, Resource};
 use crate::{TopicPartition, spread};
 use laminarmq_replica::{GroupId, LogIndex};
 use laminarmq_types::backup::BackupCommand;
-use laminarmq_types::features::{Feature, FeatureLevel};
+use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::limits::{RECOVERED_PRODUCER_IDS, REPLICATION_DEFAULT};
 use laminarmq_types::moves::{MoveCommand, MoveStep};
@@ -34,8 +34,7 @@ pub struct NewMetadata {
 impl RecoveredMetadata {
     /// Prepares to read a log whose first entry is `start`.
     pub fn new(start: LogIndex) -> Self {
-        // It never leads, so it writes no checkpoints.
-        Self(MetadataMachine::new(start, u64::MAX, Box::new(|| [0; 16])))
+        Self(MetadataMachine::for_reading(start))
     }
 
     /// Applies the next command of the log. An error is human-readable.
@@ -109,7 +108,7 @@ impl RecoveredMetadata {
             .max(next_producer_id)
             .saturating_add(RECOVERED_PRODUCER_IDS);
         let mut commands = vec![allocate(used)];
-        let level = self.0.state().level();
+        let level = self.0.state().level().max(FeatureLevel::PREVIOUS);
         let was_single = self.0.state().registry().nodes.len() <= 1;
         for mut topic in topics {
             // A single node offers no choice of a replication factor.
@@ -124,9 +123,7 @@ impl RecoveredMetadata {
                 settings: topic.settings,
             }));
         }
-        if level > FeatureLevel::FIRST {
-            commands.push(Command::FinalizeLevel { level: level.0 });
-        }
+        commands.push(Command::FinalizeLevel { level: level.0 });
         for (resource, settings) in self.0.state().configs().iter() {
             if let Resource::Broker(Some(of)) | Resource::Loggers(of) = resource
                 && !nodes.iter().any(|node| node.get().unsigned_abs() == *of)
@@ -153,10 +150,6 @@ impl RecoveredMetadata {
 }
 
 impl NewMetadata {
-    pub fn level(&self) -> FeatureLevel {
-        self.state.level()
-    }
-
     pub fn security(&self) -> &super::SecurityState {
         self.state.security()
     }
@@ -164,9 +157,6 @@ impl NewMetadata {
     /// Records the last index of each recovered log, in the order of the topics and their partitions. Later replicas thus skip
     /// the membership changes of the old cluster.
     pub fn set_last_indexes(&mut self, last: impl Iterator<Item = u64>) {
-        if !self.state.level().has(Feature::Membership) {
-            return;
-        }
         let partitions = self.state.topics().flat_map(|it| it.revisions()).zip(last);
         let moves: Vec<_> = partitions
             .map(|((of, _), last)| MoveCommand {

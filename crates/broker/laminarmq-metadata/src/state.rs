@@ -242,9 +242,9 @@ impl MetadataState {
         self.next_producer_id
     }
 
-    /// Returns how often nodes were started.
-    pub fn registrations(&self) -> usize {
-        self.registrations
+    /// Whether the cluster has not begun: it has neither a finalized level nor a topic.
+    pub fn is_new(&self) -> bool {
+        self.level == FeatureLevel::FIRST && self.topics.is_empty()
     }
 
     /// Returns the nodes that lost their data directories, with their current ones.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! startup:   bind ports -> serve HTTP -> lock the data directory -> (connect to other nodes) -> start shards and
-//!            flusher -> replay metadata, open partitions -> listen, ready
+//!            flusher -> replay and migrate metadata -> open partitions -> listen, ready
 //! shutdown:  not ready -> accept no connections and requests -> complete pending requests -> stop groups ->
 //!            stop controller -> close the logs -> stop flusher -> disconnect from other nodes ->
 //!            unlock the data directory -> close the HTTP port

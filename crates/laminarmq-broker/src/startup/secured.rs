@@ -2,11 +2,10 @@
 
 use super::blocking::blocking;
 use crate::startup::StartError;
-use laminarmq_broker_node::base::supervisor::Supervisor;
 use laminarmq_broker_node::config::{
     AclMode, BrokerConfig, Certificates, ConfigError, SecurityConfig, SecurityProtocol,
 };
-use laminarmq_broker_node::disk::data_dir::{DataDir, DataDirError, FirstStart, Secured};
+use laminarmq_broker_node::disk::data_dir::{DataDir, DataDirError, Secured};
 use laminarmq_broker_services::NodeContext;
 use laminarmq_query::quoting::{shell_flag, shell_word};
 use laminarmq_security::Secret;
@@ -45,9 +44,6 @@ pub(super) async fn before_start(config: &BrokerConfig) -> Result<(), StartError
             (None, Some(path)) if !is_pipe(path) => drop(read_admin_password(path)?),
             (None, _) => {}
         }
-        if config.is_secured() {
-            FirstStart::mark_if_new(&config.data_dir)?;
-        }
         Ok(())
     })
     .await
@@ -67,12 +63,8 @@ pub(super) fn read_admin_password(path: &Path) -> Result<Secret, StartError> {
     })
 }
 
-/// The step after the feature level is known to suffice. Until then, the directory may return to an earlier version.
-pub(super) async fn prepare(
-    _tasks: &mut Supervisor,
-    node: &Arc<NodeContext>,
-    dir: &Arc<DataDir>,
-) -> Result<(), StartError> {
+/// The step after the metadata is replayed.
+pub(super) async fn prepare(node: &Arc<NodeContext>, dir: &Arc<DataDir>) -> Result<(), StartError> {
     let config = node.config.clone();
     let its_dir = Arc::clone(dir);
     let users = Arc::clone(&node.image().security().users);
@@ -85,8 +77,7 @@ pub(super) async fn prepare(
             check(&config, before)?;
             warn_about_changes(&config, before);
         }
-        remember(&config, before, root)?;
-        Ok(FirstStart::finish(root)?)
+        Ok(remember(&config, before, root)?)
     })
     .await
 }

@@ -29,6 +29,7 @@ use laminarmq_metadata::{CreatePolicy, Image, MetadataState};
 use laminarmq_replica::{RaftStateFile, StateDir};
 use laminarmq_shard::Input;
 use laminarmq_shard::queues::QueueBudget;
+use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::registry::Registry;
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -114,9 +115,9 @@ impl Engine {
                 node: policy.node,
                 replicas: Mutex::default(),
                 leaders: Arc::clone(&cluster.leaders),
-                image: image_sender.subscribe(),
             },
             policy,
+            first_level: first_level(config),
             env: env.clone(),
             events: applied,
             image: image_sender,
@@ -432,6 +433,14 @@ fn shard_count(config: &BrokerConfig) -> usize {
             .map_or(1, usize::from)
             .min(SHARDS_MAX),
         count => count,
+    }
+}
+
+/// The feature level of a new cluster.
+fn first_level(config: &BrokerConfig) -> FeatureLevel {
+    match config.finalize_upgrade_delay {
+        Some(_) => FeatureLevel::SUPPORTED,
+        None => FeatureLevel::PREVIOUS,
     }
 }
 

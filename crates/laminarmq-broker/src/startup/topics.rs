@@ -9,7 +9,6 @@ use laminarmq_broker_node::limits::{
 };
 use laminarmq_broker_services::NodeContext;
 use laminarmq_metadata::CreateError;
-use laminarmq_metadata::topics::SettingError;
 use laminarmq_types::ShardError;
 use std::sync::Arc;
 
@@ -95,12 +94,11 @@ async fn create(node: &NodeContext, topic: &InitialTopic) -> Result<(), CreateEr
     Ok(())
 }
 
-/// A new cluster has its feature level and its nodes only once all of them run.
+/// The other nodes of a cluster may still be starting.
 fn awaits_other_nodes(node: &NodeContext, error: &CreateError) -> bool {
     let may_pass = match error {
         CreateError::Refused(error) => *error != ShardError::NoRoom,
-        CreateError::ReplicationFactor { .. }
-        | CreateError::Setting(SettingError::Level { .. }) => true,
+        CreateError::ReplicationFactor { .. } => true,
         _ => false,
     };
     may_pass && node.config.cluster.is_some() && !node.failure.is_set()

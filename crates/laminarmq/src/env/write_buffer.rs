@@ -11,7 +11,7 @@
 use std::fmt;
 use std::io::{self, IoSlice};
 use std::ops::Range;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
@@ -26,7 +26,6 @@ use crate::limits::{
 pub struct WriteBehind(Arc<Limits>);
 
 struct Limits {
-    is_enabled: AtomicBool,
     bytes_max: usize,
     bytes: AtomicUsize,
     has_room: Box<dyn Fn(u64) -> bool + Send + Sync>,
@@ -48,7 +47,6 @@ impl WriteBehind {
         make_room: impl Fn() -> bool + Send + Sync + 'static,
     ) -> Self {
         Self(Arc::new(Limits {
-            is_enabled: AtomicBool::new(true),
             bytes_max,
             bytes: AtomicUsize::new(0),
             has_room: Box::new(has_room),
@@ -60,15 +58,6 @@ impl WriteBehind {
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.0.bytes.load(Ordering::Relaxed)
-    }
-
-    /// While it is off, further appends are written at once. It is on at first.
-    pub fn set_enabled(&self, is_enabled: bool) {
-        self.0.is_enabled.store(is_enabled, Ordering::Relaxed);
-    }
-
-    pub(crate) fn is_enabled(&self) -> bool {
-        self.0.is_enabled.load(Ordering::Relaxed)
     }
 
     pub(super) fn has_room(&self, bytes: u64) -> bool {

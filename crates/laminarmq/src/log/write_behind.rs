@@ -23,7 +23,7 @@ impl<E: SegmentEnv> Log<E> {
         records: &[Append<'_>],
         limits: &WriteBehind,
     ) -> Result<Range<u64>, AppendError> {
-        let behind = (self.journaling.is_in_use && limits.is_enabled()).then_some(limits);
+        let behind = self.journaling.is_in_use.then_some(limits);
         self.append_all(records, behind).await
     }
 

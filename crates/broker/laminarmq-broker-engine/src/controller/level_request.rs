@@ -10,8 +10,6 @@ pub enum LevelRequest {
     /// Only check whether it can be finalized.
     Validate(FeatureLevel),
     Finalize(FeatureLevel),
-    /// Finalize it if no node could have run an earlier version.
-    FinalizeIfNew(FeatureLevel),
 }
 
 /// Why a feature level was not finalized.

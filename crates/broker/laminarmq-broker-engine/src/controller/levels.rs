@@ -5,7 +5,7 @@ use super::service::Controller;
 use laminarmq_broker_node::cluster::common_level;
 use laminarmq_metadata::{Applied, Command};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::{Feature, FeatureLevel};
+use laminarmq_types::features::FeatureLevel;
 use std::sync::Arc;
 
 impl Controller {
@@ -14,9 +14,7 @@ impl Controller {
         &mut self,
         requested: LevelRequest,
     ) -> Result<FeatureLevel, LevelError> {
-        let (LevelRequest::Validate(wanted)
-        | LevelRequest::Finalize(wanted)
-        | LevelRequest::FinalizeIfNew(wanted)) = requested;
+        let (LevelRequest::Validate(wanted) | LevelRequest::Finalize(wanted)) = requested;
         let present = self.metadata.state().level();
         if wanted < present {
             return Err(LevelError::Lower(present));
@@ -26,12 +24,7 @@ impl Controller {
         if wanted > common {
             return Err(LevelError::TooHigh { wanted, common });
         }
-        let is_due = match requested {
-            LevelRequest::Validate(_) => false,
-            LevelRequest::Finalize(_) => true,
-            LevelRequest::FinalizeIfNew(_) => self.is_new(),
-        };
-        if wanted == present || !is_due {
+        if wanted == present || requested == LevelRequest::Validate(wanted) {
             return Ok(present);
         }
         let level = wanted.0;
@@ -44,35 +37,10 @@ impl Controller {
         }
     }
 
-    /// Whether every node runs for the first time, so that none has run an earlier version.
-    fn is_new(&self) -> bool {
-        let cluster = &self.wiring.cluster;
-        match cluster.others().len() {
-            // A single node may have run without a port for nodes, and has then not registered.
-            0 => self.wiring.local.opener.dir().is_new(),
-            others => self.metadata.state().registrations() <= others + 1,
-        }
-    }
-
     /// Publishes the finalized level: nodes that do not support it are disconnected.
     pub(super) fn publish_level(&self) {
         let level = self.metadata.state().level();
-        let cluster = &self.wiring.cluster;
-        cluster.peers.require_level(level.0);
-        if level.has(Feature::ForwardLane) {
-            cluster.peers.open_forward_lane();
-        }
-        if level.has(Feature::Repair)
-            && let Err(error) = self.wiring.local.opener.dir().protect_files()
-        {
-            tracing::warn!(%error, "cannot write a copy of meta.json; the next start tries again");
-        }
-        // Only then is a journal missed, which may have the only copy of a record that is written behind.
-        let write_behind = self.wiring.local.opener.write_behind();
-        write_behind.set_enabled(level.has(Feature::LostPartitions));
-        if level.has(Feature::Journal) {
-            self.wiring.local.flusher.enable_journal();
-        }
+        self.wiring.cluster.peers.require_level(level.0);
         let image = &self.wiring.image;
         image.send_modify(|image| Arc::make_mut(image).set_level(level));
     }

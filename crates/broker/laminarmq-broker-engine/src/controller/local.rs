@@ -9,9 +9,7 @@ use laminarmq_broker_node::base::routing::{CoordinatorKind, Router};
 use laminarmq_broker_node::cluster::LeaderCache;
 use laminarmq_broker_node::disk::data_dir::PartitionName;
 use laminarmq_broker_node::limits::LEADERS_WAIT_MAX;
-use laminarmq_metadata::{
-    Image, LostReplica, OnLoss, OpenReplicas, Reassignment, Topic, TopicImage,
-};
+use laminarmq_metadata::{LostReplica, OnLoss, OpenReplicas, Reassignment, Topic, TopicImage};
 use laminarmq_replica::{GroupId, Replica};
 use laminarmq_shard::{AssignedPartition, Input, Readiness};
 use laminarmq_types::ShardError;
@@ -19,7 +17,7 @@ use laminarmq_types::ids::NodeId;
 use laminarmq_types::moves::Target;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 /// Resolves once a shard has accepted a partition and it is ready, or has failed.
@@ -73,7 +71,6 @@ pub struct LocalPartitions {
     /// This node.
     pub node: NodeId,
     pub leaders: Arc<LeaderCache>,
-    pub image: watch::Receiver<Arc<Image>>,
 }
 
 impl LocalPartitions {

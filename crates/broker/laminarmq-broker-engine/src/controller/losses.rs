@@ -10,16 +10,14 @@ use super::service::Controller;
 use laminarmq::FileEnv;
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_broker_node::disk::data_dir::{MajorityLosses, RestoreEvidence, RestoreStep};
-use laminarmq_metadata::{Image, LostReplica, OnLoss, Topic};
+use laminarmq_metadata::{LostReplica, OnLoss, Topic};
 use laminarmq_replica::{DoubtOutcome, GroupId, GroupState, Replica};
 use laminarmq_shard::OnRecovered;
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use laminarmq_types::loss::Loss;
 use laminarmq_types::topic_names::{SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use tokio::sync::watch;
 
 impl LocalPartitions {
     /// Opens the replica of the metadata group, and saves it if that has lost entries.
@@ -43,16 +41,11 @@ impl LocalPartitions {
         let dir = self.opener.dir();
         let mut first_doubt = replica.is_in_doubt().then(|| dir.shutdown_state().doubt());
         let losses = Arc::clone(dir.majority_losses());
-        let image = self.image.clone();
         let runtime = tokio::runtime::Handle::current();
         Box::new(move |outcome| {
             let is_expected = first_doubt.is_some() && on_loss != OnLoss::StayOffline;
             if outcome == DoubtOutcome::Unproven && !is_expected {
-                runtime.spawn(record_majority_loss(
-                    group,
-                    Arc::clone(&losses),
-                    image.clone(),
-                ));
+                runtime.spawn(record_majority_loss(group, Arc::clone(&losses)));
             }
             if let Some(doubt) = first_doubt.take() {
                 doubt.mark_recovered();
@@ -82,36 +75,19 @@ impl LocalPartitions {
     }
 }
 
-async fn record_majority_loss(
-    group: GroupId,
-    losses: Arc<MajorityLosses>,
-    mut image: watch::Receiver<Arc<Image>>,
-) {
+async fn record_majority_loss(group: GroupId, losses: Arc<MajorityLosses>) {
     tracing::error!(
         %group,
         "a majority of the replicas has lost files, so the partition may lack its latest records; \
          `laminarmq cluster health` names it"
     );
-    // The doubt of the metadata ends before the feature level is known.
-    let has_level = image.wait_for(|image| image.level().has(Feature::LostPartitions));
-    if has_level.await.is_ok() {
-        losses.groups().insert(group);
-        blocking(move || losses.save()).await;
-    }
+    losses.groups().insert(group);
+    blocking(move || losses.save()).await;
 }
 
 impl Controller {
     /// What happens to the replicas that are found to be lost at the start.
     pub(super) fn on_loss(&self) -> OnLoss {
-        let has_level = self.metadata.state().level().has(Feature::LostPartitions);
-        match self.on_loss_at_latest_level() {
-            OnLoss::StayOffline if !has_level => OnLoss::RequireDirectory,
-            on_loss => on_loss,
-        }
-    }
-
-    /// As [`Self::on_loss`], before the metadata is read.
-    pub(super) fn on_loss_at_latest_level(&self) -> OnLoss {
         let restore = self.wiring.local.opener.dir().restore();
         let evidence = Some(restore.evidence);
         match evidence.filter(|_| restore.is_pending(RestoreStep::LowerOffsets)) {

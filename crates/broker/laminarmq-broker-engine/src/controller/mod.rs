@@ -19,6 +19,7 @@ mod level_request;
 mod levels;
 mod local;
 mod losses;
+mod migration;
 mod opener;
 mod producer_ids;
 mod proposer;

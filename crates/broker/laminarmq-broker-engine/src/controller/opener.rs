@@ -163,10 +163,6 @@ impl Opener {
         &self.dir
     }
 
-    pub(crate) fn write_behind(&self) -> &WriteBehind {
-        &self.write_behind
-    }
-
     pub(crate) fn tuning(&self, settings: &TopicSettings) -> Tuning {
         tuning(settings, self.dir.space().numbers().measure.total)
     }

@@ -3,7 +3,6 @@
 use super::default_retention::FollowedRetention;
 use super::error::ControllerError;
 use super::events::Events;
-use super::level_request::LevelRequest;
 use super::local::{LocalPartitions, ToOpen};
 use super::proposer::Proposer;
 use super::{ControllerHandle, Request};
@@ -39,6 +38,8 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 /// Dependencies of the controller.
 pub struct ControllerWiring {
     pub policy: CreatePolicy,
+    /// The feature level of a new cluster, if all of its nodes support that.
+    pub first_level: FeatureLevel,
     pub env: Env,
     pub local: LocalPartitions,
     pub events: Events,
@@ -68,7 +69,7 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// Opens the metadata group, replays its log, and opens this node's partitions.
+    /// Opens the metadata group, replays its log, migrates older data, and opens this node's partitions.
     ///
     /// In a cluster this waits until the metadata group has a leader.
     pub async fn open(wiring: ControllerWiring) -> Result<Self, ControllerError> {
@@ -102,7 +103,7 @@ impl Controller {
                         METADATA_GROUP,
                         metadata,
                         Readiness::Taken,
-                        controller.on_loss_at_latest_level(),
+                        controller.on_loss(),
                     )
                     .await?;
                 controller
@@ -119,13 +120,10 @@ impl Controller {
                 }
             }
         }
+        controller.check_replayed()?;
+        controller.migrate().await?;
         controller.is_up_to_date = true;
         controller.open_all().await?;
-        if !controller.wiring.cluster.has_port {
-            // Clients of a new broker can use all features from the start. If this fails, `features::run` retries it.
-            let requested = LevelRequest::FinalizeIfNew(FeatureLevel::SUPPORTED);
-            let _ = controller.finalize_level(requested).await;
-        }
         Ok(controller)
     }
 
@@ -285,6 +283,11 @@ impl Controller {
                 }
             }
         }
+        self.apply_received()
+    }
+
+    /// Applies the commands that have arrived during the start.
+    pub(super) fn apply_received(&mut self) -> Result<(), ControllerError> {
         while let Some(command) = self.wiring.events.try_next() {
             self.apply(command)?;
         }
@@ -336,8 +339,7 @@ impl Controller {
         }
     }
 
-    /// Opens the partitions of all topics, and then publishes the image.
-    async fn open_all(&mut self) -> Result<(), ControllerError> {
+    fn check_replayed(&self) -> Result<(), ControllerError> {
         if !self.metadata.is_complete() {
             return Err(ControllerError::Command {
                 index: self.metadata.applied_index().0,
@@ -348,6 +350,14 @@ impl Controller {
         }
         if self.is_replaced() {
             return Err(ControllerError::Replaced);
+        }
+        Ok(())
+    }
+
+    /// Opens the partitions of all topics, and then publishes the image.
+    async fn open_all(&mut self) -> Result<(), ControllerError> {
+        if let Err(error) = self.wiring.local.opener.dir().protect_files() {
+            tracing::warn!(%error, "cannot write a copy of meta.json; the next start tries again");
         }
         self.load_retention_defaults();
         let topics = self

@@ -36,7 +36,7 @@ use laminarmq_replica::{GroupId, GroupState, RaftStateFile, StateFs, StateWriteE
 use shared::Shared;
 use std::fmt;
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use tokio::sync::oneshot;
@@ -81,7 +81,6 @@ impl Flusher {
             earlier_pieces: Queue::new(1),
             write_backs: Queue::new(WRITE_BACKS_LEN),
             states: Queue::new(QUEUE_LEN),
-            has_journal: AtomicBool::new(false),
             busy_logs: Mutex::default(),
             pressure: AtomicU64::new(0),
             budget,
@@ -131,11 +130,6 @@ impl Flusher {
     ) -> io::Result<JoinHandle<()>> {
         let shared = Arc::clone(&self.0);
         spawn_blocking_thread(name.to_owned(), &self.0.failure, move || work(&shared))
-    }
-
-    /// Lets jobs use the journal from now on.
-    pub(crate) fn enable_journal(&self) {
-        self.0.has_journal.store(true, Relaxed);
     }
 
     /// Takes the jobs of one step of a shard. Their results are sent to its mailbox.

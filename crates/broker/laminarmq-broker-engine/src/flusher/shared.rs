@@ -13,7 +13,7 @@ use laminarmq_replica::PersistStep;
 use laminarmq_replica::journal::WriteBacks;
 use laminarmq_shard::Input;
 use laminarmq_shard::space::{DiskSpace, Level};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 pub(super) struct Shared {
@@ -24,8 +24,6 @@ pub(super) struct Shared {
     pub(super) earlier_pieces: Queue<()>,
     pub(super) write_backs: Queue<WriteBacks>,
     pub(super) states: Queue<StateJob>,
-    /// Whether the feature level of the journal is finalized.
-    pub(super) has_journal: AtomicBool,
     pub(super) busy_logs: Mutex<BusyLogs>,
     /// See [`Journal::pressure`](laminarmq_replica::journal::Journal::pressure).
     pub(super) pressure: AtomicU64,
@@ -40,9 +38,7 @@ impl Shared {
     pub(super) fn uses_journal(&self, jobs: &[FlushJob]) -> bool {
         let small = jobs.iter().filter(|it| it.small_copy().is_some());
         let mut logs = self.busy_logs.lock().expect("no holder panics");
-        logs.are_many(small.map(|it| it.job.group))
-            && self.has_journal.load(Relaxed)
-            && self.space.level() == Level::Open
+        logs.are_many(small.map(|it| it.job.group)) && self.space.level() == Level::Open
     }
 
     /// Hands jobs to the threads of their next steps, once per thread.

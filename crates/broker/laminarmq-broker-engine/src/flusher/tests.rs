@@ -227,11 +227,8 @@ fn forgotten_groups_are_removed_and_final_states_kept() {
 }
 
 /// Appends to new logs in one step, and returns whether that has used the journal.
-fn is_journaled(is_enabled: bool, logs: u64, sizes: &[usize]) -> bool {
+fn is_journaled(logs: u64, sizes: &[usize]) -> bool {
     let mut bench = Bench::new();
-    if is_enabled {
-        bench.flusher.enable_journal();
-    }
     let mut replicas: Vec<_> = (1..=logs)
         .map(|group| replica(bench.root.path(), group))
         .collect();
@@ -261,15 +258,14 @@ fn is_journaled(is_enabled: bool, logs: u64, sizes: &[usize]) -> bool {
 }
 
 #[test]
-fn only_small_appends_of_several_logs_use_the_journal_from_its_level_on() {
-    assert!(is_journaled(true, 5, &[100]));
-    assert!(!is_journaled(false, 5, &[100]));
-    assert!(!is_journaled(true, 1, &[100]));
-    assert!(!is_journaled(true, 5, &[ENTRY_BYTES_MAX]));
+fn only_small_appends_of_several_logs_use_the_journal() {
+    assert!(is_journaled(5, &[100]));
+    assert!(!is_journaled(1, &[100]));
+    assert!(!is_journaled(5, &[ENTRY_BYTES_MAX]));
 }
 
 #[test]
 fn backlog_of_small_appends_stays_in_the_journal() {
-    assert!(is_journaled(true, 5, &[16 << 10; 8]));
-    assert!(!is_journaled(true, 5, &[COPY_BYTES_MAX / 16; 16]));
+    assert!(is_journaled(5, &[16 << 10; 8]));
+    assert!(!is_journaled(5, &[COPY_BYTES_MAX / 16; 16]));
 }

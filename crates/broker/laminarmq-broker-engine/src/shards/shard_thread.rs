@@ -19,7 +19,6 @@ use laminarmq_replica::GroupId;
 use laminarmq_shard::envelope::Envelope;
 use laminarmq_shard::queues::QueueBudget;
 use laminarmq_shard::{CacheLimits, Output, QueueOutput, Shard};
-use laminarmq_types::features::{Feature, FeatureLevel};
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use std::io;
 use std::sync::Arc;
@@ -235,9 +234,7 @@ impl Runner {
             }
             Output::Send(envelope) => {
                 // The message is lost if the node is not connected. Raft tolerates that.
-                if let Some(node) = NodeId::of(envelope.to)
-                    && (!envelope.message.body.is_repair() || knows_repair(cluster, node))
-                {
+                if let Some(node) = NodeId::of(envelope.to) {
                     self.messages.push((node, envelope));
                 }
             }
@@ -258,10 +255,4 @@ impl Runner {
             Output::Failed(failure) => self.wiring.failure.set(&*failure),
         }
     }
-}
-
-/// Whether the program of a node knows the messages that repair a log. The finalized level may be in the log that needs the repair.
-fn knows_repair(cluster: &Cluster, node: NodeId) -> bool {
-    let level = cluster.peers.feature_level(node);
-    level.is_some_and(|level| FeatureLevel(level).has(Feature::Repair))
 }

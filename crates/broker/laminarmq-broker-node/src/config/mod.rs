@@ -145,8 +145,8 @@ pub struct BrokerConfig {
     /// Time for which the preferred replica of a partition must be in sync before this node returns the leadership to it.
     /// `None`: only on request.
     pub leader_rebalance_delay: Option<Duration>,
-    /// Time for which all nodes must support a feature level before this node finalizes it. `None`: only on request, also in a new
-    /// cluster.
+    /// Time for which all nodes must support a feature level before this node finalizes it. `None`: only on request, and a new
+    /// cluster begins at the level of the previous release.
     pub finalize_upgrade_delay: Option<Duration>,
     /// Pause between two background verifications of all segments. `None` disables them.
     pub scrub_interval: Option<Duration>,

@@ -56,7 +56,7 @@ pub fn describe(context: &NodeContext) -> Option<Command> {
 pub async fn run(node: Arc<NodeContext>) {
     let context = &*node;
     let cluster = &node.cluster;
-    // The registry of the nodes is founded once this node has an address for it.
+    // Such a node has no registry.
     if !cluster.has_port {
         return;
     }
@@ -80,16 +80,6 @@ pub async fn run(node: Arc<NodeContext>) {
             propose(context, command).await;
         } else if !leads {
             balancer = Balancer::new(settings);
-        } else if !image.registry().is_founded() {
-            propose(
-                context,
-                Command::Nodes(
-                    cluster
-                        .directories
-                        .found(cluster.me, &cluster.nodes.with(Clone::clone)),
-                ),
-            )
-            .await;
         } else if balancer.is_due(&image, now) {
             let sizes = cluster.replica_sizes(&context.router).await;
             let members = context

@@ -30,7 +30,7 @@ impl Upgrade {
     }
 }
 
-/// Finalizes the highest level some time after the last node was upgraded, and at once in a new cluster.
+/// Finalizes the highest level some time after the last node was upgraded.
 pub async fn run(context: Arc<NodeContext>) {
     let Some(delay) = context.config.finalize_upgrade_delay else {
         return;
@@ -42,12 +42,10 @@ pub async fn run(context: Arc<NodeContext>) {
         pace.tick().await;
         let common = common_level(&context.cluster).ok();
         let common = common.filter(|level| *level > context.image().level());
-        let due = upgrade.due(common, context.env.monotonic());
-        let Some(level) = common else { continue };
-        let requested = match due {
-            Some(_) => LevelRequest::Finalize(level),
-            None => LevelRequest::FinalizeIfNew(level),
+        let Some(level) = upgrade.due(common, context.env.monotonic()) else {
+            continue;
         };
+        let requested = LevelRequest::Finalize(level);
         if let Err(LevelError::Refused(error)) = context.controller.finalize_level(requested).await
         {
             tracing::debug!(%error, "cannot finalize the feature level yet");

@@ -7,6 +7,7 @@ mod address;
 mod contacts;
 mod missed;
 mod moved;
+mod older_programs;
 
 use crate::startup::blocking::blocking;
 use crate::startup::error::StartError;
@@ -189,6 +190,7 @@ impl Discovery {
             trust,
             is_member,
         };
+        discovery.check_other_programs(config, env).await?;
         if let Some(join) = config.join.clone() {
             discovery.describe(config, &join, wanted).await;
         }

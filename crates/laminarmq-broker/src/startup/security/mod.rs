@@ -3,11 +3,10 @@
 mod audit;
 mod certificates;
 mod first_users;
-mod level;
 mod logins;
 mod node_key;
 
-use super::StartError;
+use super::{StartError, secured};
 use laminarmq_broker_node::base::supervisor::Supervisor;
 use laminarmq_broker_node::disk::data_dir::DataDir;
 use laminarmq_broker_services::NodeContext;
@@ -20,7 +19,7 @@ pub(super) async fn prepare(
     dir: &Arc<DataDir>,
 ) -> Result<(), StartError> {
     audit::prepare(tasks, node, dir).await?;
-    level::prepare(tasks, node, dir).await?;
+    secured::prepare(node, dir).await?;
     node_key::prepare(tasks, node, dir).await?;
     certificates::prepare(tasks, node, dir).await?;
     first_users::prepare(tasks, node, dir).await?;

@@ -1,6 +1,5 @@
 //! A metadata log that starts with a checkpoint.
 
-use super::levels::until_highest_level;
 use super::{Trio, create};
 use crate::common::{segment_files, trim_metadata};
 use laminarmq_kafka::messages::DeleteTopicsRequest;
@@ -8,7 +7,6 @@ use laminarmq_kafka::messages::DeleteTopicsRequest;
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn nodes_load_the_metadata_from_a_checkpoint() {
     let mut trio = Trio::start().await;
-    until_highest_level(&trio).await;
     for topic in ["kept", "deleted"] {
         create(&mut trio.client(3).await, topic, 1, 3).await;
         trio.produce(1, topic, 0, &["a"]).await;

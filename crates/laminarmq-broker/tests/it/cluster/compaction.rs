@@ -1,6 +1,5 @@
 //! Compaction of a replicated partition.
 
-use super::levels::until_highest_level;
 use super::{Trio, free_addresses, pause};
 use crate::common::{Client, create_request, in_time, segment_files};
 use laminarmq_broker::BrokerConfig;
@@ -102,7 +101,6 @@ async fn until_removed(trio: &Trio, nodes: &[i32], text: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn tombstone_stays_until_every_replica_has_removed_its_key() {
     let mut trio = Trio::start_with(free_addresses(6), BTreeMap::new(), compact_often).await;
-    until_highest_level(&trio).await;
     create_compacted(&mut trio.client(1).await, 3).await;
     let before = async {
         produce(&trio, "kept-key", Some("kept-value")).await;

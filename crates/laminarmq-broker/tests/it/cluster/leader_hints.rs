@@ -60,7 +60,6 @@ async fn a_follower_names_the_leader_with_its_epoch_and_address() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_follower_names_the_leader_to_a_share_consumer() {
     let trio = Trio::start().await;
-    levels::until_highest_level(&trio).await;
     create(&mut trio.client(1).await, "t", 1, 3).await;
     let agreeing = async {
         loop {

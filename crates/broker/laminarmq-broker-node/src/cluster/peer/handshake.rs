@@ -35,7 +35,7 @@ pub(super) struct Identity {
     pub(super) node: NodeId,
     pub(super) cluster_id: String,
     pub(super) feature_level: u16,
-    /// The finalized feature level of the cluster, which each node must support.
+    /// What each node must support: the finalized feature level, and at least that of the previous release.
     pub(super) required_level: Arc<AtomicU16>,
     /// Its directory gets another id when the node rejoins.
     pub(super) process: Arc<Mutex<Process>>,
@@ -161,7 +161,7 @@ impl Hello {
             return refuse(
                 Reason::Version,
                 format!(
-                    "the cluster has feature level {required}, and the program of node {} supports levels up to {}: start a newer \
+                    "the cluster needs feature level {required}, and the program of node {} supports levels up to {}: start a newer \
                      version there",
                     self.node, self.feature_level
                 ),

@@ -37,6 +37,7 @@ mod incoming;
 mod messages;
 mod outgoing;
 mod peers;
+mod probe;
 mod queue;
 #[cfg(any(test, feature = "test-util"))]
 pub mod reencode;
@@ -54,6 +55,7 @@ pub(crate) use calls::CallError;
 pub(crate) use counters::PeerCounts;
 use laminarmq_shard::envelope::Envelope;
 pub(crate) use peers::Peers;
+pub use probe::program_level;
 pub use shared::PeerLimits;
 pub(crate) use shared::{PeerConfig, Rejection};
 

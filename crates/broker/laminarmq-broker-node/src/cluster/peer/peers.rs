@@ -12,6 +12,7 @@ use crate::config::HostPort;
 use crate::limits;
 use bytes::Bytes;
 use laminarmq_shard::envelope::{Envelope, Lane};
+use laminarmq_types::features::FeatureLevel;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
@@ -41,7 +42,7 @@ impl Peers {
                 node: config.node,
                 cluster_id: config.cluster_id,
                 feature_level: config.feature_level,
-                required_level: Arc::default(),
+                required_level: Arc::new(FeatureLevel::PREVIOUS.0.into()),
                 trust: config.trust,
                 process: Arc::new(Mutex::new(Process {
                     // Without a port, no other node will see it.

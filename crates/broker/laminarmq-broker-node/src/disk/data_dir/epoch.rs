@@ -45,7 +45,7 @@ impl DirectoryEpochs {
         let mut saved = read(root).unwrap_or_else(|| {
             let mut unknown = EpochState::default();
             // Otherwise the directory may be from a version without epochs.
-            unknown.lost.epochs = json::has_checksums(root);
+            unknown.lost.epochs = json::has_meta_copy(root);
             unknown
         });
         let mut origin = DirectoryOrigin::default();
@@ -187,7 +187,7 @@ impl DirectoryEpochs {
                 let metadata = self.keeps_inodes.then(|| file.metadata()).transpose()?;
                 next.file = metadata.as_ref().map(file_id);
             }
-            Ok(json::encode(&next, json::has_checksums(&self.root)))
+            Ok(json::encode(&next, true))
         })?;
         *self.lock() = next;
         Ok(())

@@ -1,7 +1,7 @@
 //! Notices files that another program removes or replaces while the node runs (`docs/adr/0044-lost-files.md`).
 
 use super::names::{RAFT_STATE, TOPICS};
-use super::{DataDir, DataDirError, PartitionMeta, json, meta};
+use super::{DataDir, DataDirError, PartitionMeta, meta};
 use crate::base::failure::{BrokerFailure, FailureKind};
 use laminarmq::{LostFile, OpenFiles, StoreLoss};
 use laminarmq_replica::journal::JOURNAL_FILES;
@@ -141,12 +141,7 @@ impl FileWatch {
         if !self.suspects.is_empty() || !is_missing(&path) {
             return;
         }
-        let written = if json::has_checksums(root) {
-            meta.write_twice(root).map(drop)
-        } else {
-            meta.write(root)
-        };
-        if written.is_ok() {
+        if meta.write(root).is_ok() {
             tracing::warn!(path = %path.display(), "another program has removed this file, and it was written again; keep that program out of the data directory");
         }
     }

@@ -5,7 +5,7 @@
 //! acknowledged records.
 
 use super::names::{TOPICS, segment_paths};
-use super::{DataDir, DataDirError, PartitionName};
+use super::{DataDir, DataDirError, PartitionName, outdated_level};
 use crate::base::parallel::in_parallel;
 use crate::disk::space::Space;
 use bytes::Bytes;
@@ -16,6 +16,7 @@ use laminarmq_replica::journal::{
 use laminarmq_replica::{RaftStateFile, StateDir};
 use laminarmq_security::permissions::FILE_MODE;
 use laminarmq_shard::space::DiskSpace;
+use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::METADATA_GROUP;
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
@@ -27,6 +28,9 @@ use std::sync::atomic::Ordering;
 
 /// The length of a blank file. One in use is longer, because a frame follows its header.
 const BLANK_BYTES: u64 = 512;
+
+/// Programs below this level created the files only when they needed them.
+const PERMANENT_FILES_LEVEL: FeatureLevel = FeatureLevel(19);
 
 /// The header and the first sector of a frame. If both are zeros, a replay ignores the file.
 const ERASED_BYTES: usize = 1024;
@@ -219,10 +223,11 @@ fn length(path: &Path) -> u64 {
     path.metadata().map_or(0, |file| file.len())
 }
 
-pub(super) fn is_missing(root: &Path) -> bool {
-    JOURNAL_FILES
-        .iter()
-        .any(|name| length(&root.join(name)) < BLANK_BYTES)
+/// Whether a file is missing that the last process had. The journal of a partial copy was left out, whatever its level is.
+pub(super) fn is_lost(root: &Path, is_partial_copy: bool) -> bool {
+    let is_missing = |name: &&str| length(&root.join(name)) < BLANK_BYTES;
+    let is_expected = || outdated_level(root).is_none_or(|level| level >= PERMANENT_FILES_LEVEL);
+    JOURNAL_FILES.iter().any(is_missing) && (is_partial_copy || is_expected())
 }
 
 /// Creates the files that are missing; the next sync of the directory covers them. A failure only causes a needless doubt after a crash.
@@ -285,7 +290,7 @@ impl DataDir {
             tracing::warn!(
                 path = %self.root.display(),
                 "journal-0 or journal-1 is missing after a crash, or was shortened: replicas copy their latest records from other nodes; partitions \
-                 without another replica may have lost them, unless an earlier version ran last; never remove or shorten these files"
+                 without another replica may have lost them; never remove or shorten these files"
             );
         }
         let is_damaged = is_lost || journal.corruption().is_some();

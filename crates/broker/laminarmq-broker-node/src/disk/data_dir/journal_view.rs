@@ -64,7 +64,7 @@ impl StoppedJournal {
         let has_crashed = ShutdownState::last_clean(root).is_none() && !is_partial_copy(root);
         Ok(Self {
             contents: journal::read(root)?,
-            is_lost: has_crashed && journal::is_missing(root),
+            is_lost: has_crashed && journal::is_lost(root, false),
         })
     }
 

@@ -1,7 +1,6 @@
 //! The small JSON files: their checksum, and the difference between a corrupt file and one of another version.
 //!
-//! The checksum is the last field, and covers the bytes before it. It is written once the directory has a copy of `meta.json`,
-//! which is from the feature level of [`Repair`](laminarmq_types::features::Feature::Repair) on. A file without it is valid.
+//! The checksum is the last field, and covers the bytes before it. A file without it is valid.
 
 use super::error::DataDirError;
 use super::files;
@@ -25,8 +24,8 @@ struct VersionOnly {
     version: u32,
 }
 
-/// Whether the files of this data directory are written with checksums.
-pub(super) fn has_checksums(root: &Path) -> bool {
+/// Whether the data directory keeps a copy of `meta.json`. Then it has the other files of feature level 6 too.
+pub(super) fn has_meta_copy(root: &Path) -> bool {
     root.join(META_COPY).exists()
 }
 
@@ -47,7 +46,7 @@ fn ending(fields: &[u8]) -> String {
 
 /// Replaces a file in the root of a data directory.
 pub(super) fn write(root: &Path, name: &str, value: &impl Serialize) -> Result<(), DataDirError> {
-    files::write_whole(root, name, &encode(value, has_checksums(root)))
+    files::write_whole(root, name, &encode(value, true))
 }
 
 /// Whether the content matches its checksum. `None`: it has none.

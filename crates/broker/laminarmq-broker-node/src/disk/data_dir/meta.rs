@@ -131,7 +131,7 @@ impl Meta {
     }
 
     pub(super) fn write(&self, root: &Path) -> Result<(), DataDirError> {
-        if json::has_checksums(root) {
+        if json::has_meta_copy(root) {
             self.write_twice(root).map(drop)
         } else {
             json::write(root, FILE, self)

@@ -41,6 +41,7 @@ mod scrub;
 mod secured;
 mod shutdown_state;
 mod stopped;
+mod stored_level;
 mod unfinished;
 
 pub use backup_hold::BackupHold;
@@ -63,10 +64,11 @@ pub use predecessor::{is_recovered, recovered_cluster_id};
 pub use restore::{Restore, RestoreEvidence, RestoreStep};
 pub use retention::SavedRetentions;
 pub use scrub::{ScrubPosition, ScrubProgress};
-pub use secured::{FirstStart, Secured};
+pub use secured::Secured;
 pub use shutdown_state::InDoubt;
 pub(crate) use shutdown_state::ShutdownState;
 pub use stopped::StoppedDir;
+pub use stored_level::outdated_level;
 pub use unfinished::UnfinishedDir;
 
 use crate::base::env::Env;
@@ -147,7 +149,7 @@ impl DataDir {
         let is_copied = !is_new && (lacks_files || epochs.origin().is_copied);
         // `boot.json` records no clean shutdown while a replica of a cluster is in doubt.
         let was_closed = was_clean || epochs.has_received() && epochs.origin().was_closed;
-        let lacks_journal = !(is_new || was_closed) && journal::is_missing(root);
+        let lacks_journal = !(is_new || was_closed) && journal::is_lost(root, lacks_files);
         let provenance = restore::Provenance::of(root, is_copied, was_closed);
         let evidence = RestoreEvidence::of(provenance, lacks_files, lacks_journal);
         let restore = Restore::open(root, provenance, evidence)?;
@@ -197,7 +199,7 @@ impl DataDir {
         epochs: &DirectoryEpochs,
         space: &Space,
     ) -> Result<(), DataDirError> {
-        if json::has_checksums(root) {
+        if json::has_meta_copy(root) {
             match meta.write_twice(root) {
                 Ok(false) => {}
                 Ok(true) => {
@@ -221,7 +223,7 @@ impl DataDir {
         raft_state::discard(&self.root, &self.epochs, reason)
     }
 
-    /// Keeps a copy of `meta.json` from now on, and writes the small files with checksums.
+    /// Keeps a copy of `meta.json` from now on. The first releases would not update it, so this follows the migration.
     pub fn protect_files(&self) -> Result<(), DataDirError> {
         self.meta.write_twice(&self.root).map(drop)
     }
@@ -240,7 +242,7 @@ impl DataDir {
         let topics = root.join(TOPICS);
         let name = PartitionName::metadata();
         contents::check_interrupted(root)?;
-        if json::has_checksums(root) {
+        if json::has_meta_copy(root) {
             files::remove(root, names::META_COPY)?;
         }
         let replica = PartitionMeta::metadata(owner.node.first_replica().get());
@@ -275,7 +277,7 @@ impl DataDir {
         self.root.join(names::HTTP_API).exists()
     }
 
-    /// Whether the directory was created when it was opened, so that no earlier version has used it.
+    /// Whether the directory was created when it was opened.
     pub fn is_new(&self) -> bool {
         self.is_new
     }

@@ -1,16 +1,14 @@
 //! What a data directory remembers about its security.
 
 use super::error::DataDirError;
-use super::meta::Meta;
 use super::names::SECURITY;
-use super::{contents, files, json, privacy};
+use super::{files, json, privacy};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::Path;
 
 const SECURED: &str = "secured.json";
-const FIRST_START: &str = "first-start";
 
 /// `security/secured.json`: the directory has been served with TLS or logins. It is never removed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,35 +68,5 @@ impl Secured {
         }
         privacy::create_searchable(&root.join(SECURITY))?;
         files::write_whole(&root.join(SECURITY), SECURED, &json::encode(self, true))
-    }
-}
-
-/// `security/first-start`: a secured start has created the directory, and no start has served clients from it yet. So no
-/// earlier version has used it, however often that start was interrupted.
-#[derive(Debug)]
-pub struct FirstStart;
-
-impl FirstStart {
-    /// Marks the directory if it is new. Rejects one with other files, before anything is written to it.
-    pub fn mark_if_new(root: &Path) -> Result<(), DataDirError> {
-        contents::check(root)?;
-        if Meta::read(root)?.is_some() {
-            return Ok(());
-        }
-        privacy::create_root(root)?;
-        privacy::create_searchable(&root.join(SECURITY))?;
-        files::write_whole(&root.join(SECURITY), FIRST_START, &[])
-    }
-
-    pub fn is_marked(root: &Path) -> bool {
-        root.join(SECURITY).join(FIRST_START).exists()
-    }
-
-    pub fn finish(root: &Path) -> Result<(), DataDirError> {
-        if Self::is_marked(root) {
-            files::remove(&root.join(SECURITY), FIRST_START)
-        } else {
-            Ok(())
-        }
     }
 }

@@ -150,7 +150,7 @@ impl ShutdownState {
             clean,
             mount: self.mount.clone(),
             raft_state_bytes: raft_state_bytes(&self.root)
-                .filter(|_| clean && json::has_checksums(&self.root)),
+                .filter(|_| clean && json::has_meta_copy(&self.root)),
         };
         json::write(&self.root, FILE, &record)
     }

@@ -1,0 +1,108 @@
+//! Gives a new cluster its feature level, raises older data to that of the previous release, and founds the registry of the nodes.
+//!
+//! Each step is one command of the metadata log, and follows from the state of that log alone. So any node may propose it, a repeated
+//! one has no effect, and an interrupted start continues where it was.
+
+use super::error::ControllerError;
+use super::service::Controller;
+use laminarmq_broker_node::base::env::pause;
+use laminarmq_broker_node::base::node_id;
+use laminarmq_broker_node::cluster::common_level;
+use laminarmq_broker_node::limits::{FEATURE_CHECK_EVERY, PROPOSE_RETRY_WAIT};
+use laminarmq_metadata::Command;
+use laminarmq_types::ShardError;
+use laminarmq_types::features::FeatureLevel;
+use laminarmq_types::ids::NodeId;
+use std::time::Duration;
+
+const REMINDER_INTERVAL: Duration = FEATURE_CHECK_EVERY.saturating_mul(10);
+
+enum Step {
+    Propose(Command),
+    WaitFor(NodeId),
+}
+
+impl Controller {
+    /// Returns once the node may open its partitions. The metadata log must have been replayed.
+    pub(super) async fn migrate(&mut self) -> Result<(), ControllerError> {
+        let mut remind_at = self.wiring.env.monotonic() + FEATURE_CHECK_EVERY;
+        while let Some(step) = self.next_step()? {
+            let now = self.wiring.env.monotonic();
+            let reminds = now >= remind_at;
+            if reminds {
+                remind_at = now + REMINDER_INTERVAL;
+            }
+            match step {
+                Step::Propose(command) => match self.propose(vec![command]).await.remove(0) {
+                    Ok(_) => continue,
+                    Err(error @ (ShardError::Closing | ShardError::Failed)) => {
+                        return Err(error.into());
+                    }
+                    Err(error) if reminds => {
+                        tracing::warn!(%error, "cannot prepare the cluster metadata for this version, retrying");
+                    }
+                    Err(_) => {}
+                },
+                Step::WaitFor(node) if reminds => self.remind_of(node),
+                Step::WaitFor(_) => {}
+            }
+            self.wiring.events.during(pause(PROPOSE_RETRY_WAIT)).await;
+            self.apply_received()?;
+            if self.wiring.failure.is_set() {
+                return Err(ShardError::Failed.into());
+            }
+        }
+        Ok(())
+    }
+
+    fn next_step(&self) -> Result<Option<Step>, ControllerError> {
+        let state = self.metadata.state();
+        let cluster = &self.wiring.cluster;
+        if state.level() >= FeatureLevel::PREVIOUS {
+            let found =
+                || (cluster.directories).found(cluster.me, &cluster.nodes.with(Clone::clone));
+            let is_due = cluster.has_port && !state.registry().is_founded();
+            return Ok(is_due.then(|| Step::Propose(Command::Nodes(found()))));
+        }
+        let wanted = if state.is_new() {
+            self.wiring.first_level
+        } else {
+            self.check_other_programs()?;
+            FeatureLevel::PREVIOUS
+        };
+        Ok(Some(match common_level(cluster) {
+            Ok(common) => Step::Propose(Command::FinalizeLevel {
+                level: wanted.min(common).0,
+            }),
+            Err(node) => Step::WaitFor(node),
+        }))
+    }
+
+    /// An earlier program is a sign that the operator upgrades node by node, and expects a way back.
+    fn check_other_programs(&self) -> Result<(), ControllerError> {
+        let cluster = &self.wiring.cluster;
+        let is_older = |node: &NodeId| {
+            let supported = cluster.peers.feature_level(*node);
+            supported.is_some_and(|supported| supported < FeatureLevel::SUPPORTED.0)
+        };
+        match cluster.others().find(is_older) {
+            Some(node) => Err(ControllerError::OlderProgram {
+                node: node_id::NodeId(node),
+                level: self.metadata.state().level().0,
+            }),
+            None => Ok(()),
+        }
+    }
+
+    fn remind_of(&self, node: NodeId) {
+        if self.metadata.state().is_new() {
+            tracing::info!(%node, "a new cluster begins once all of its nodes run; waiting for the node");
+        } else {
+            tracing::warn!(
+                %node,
+                "the data is from an earlier version, and is migrated once all nodes run this one; start the node with this version, \
+                 or, if it is lost, stop all nodes and use `laminarmq cluster recover`"
+            );
+        }
+    }
+}

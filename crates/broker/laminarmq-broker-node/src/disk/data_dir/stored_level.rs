@@ -1,0 +1,30 @@
+//! Recognizes data that a start has to migrate, without a change to any file.
+
+use super::PartitionName;
+use super::names::TOPICS;
+use laminarmq::StoredLog;
+use laminarmq_metadata::MetadataMachine;
+use laminarmq_replica::{EntryKind, LogIndex};
+use laminarmq_types::features::FeatureLevel;
+use std::path::Path;
+
+/// Returns the level of the metadata log, if that is below [`FeatureLevel::PREVIOUS`]. A new cluster has no such data, and a log that
+/// cannot be read is left to the start, which repairs or reports it.
+pub fn outdated_level(root: &Path) -> Option<FeatureLevel> {
+    let name = PartitionName::metadata().to_string();
+    let log = StoredLog::in_dir(root.join(TOPICS).join(name)).ok()?;
+    let mut records = log.records(0).ok()?.peekable();
+    let start = records.peek()?.as_ref().ok()?.index;
+    let mut metadata = MetadataMachine::for_reading(LogIndex(start));
+    for record in records {
+        let record = record.ok()?;
+        if record.kind == EntryKind::Command.as_u8() {
+            metadata.apply(LogIndex(record.index), &record.value).ok()?;
+        }
+        if metadata.state().level() >= FeatureLevel::PREVIOUS {
+            return None;
+        }
+    }
+    let state = metadata.state();
+    (metadata.is_complete() && !state.is_new()).then(|| state.level())
+}
