@@ -4,7 +4,6 @@ for a cluster of three. In between the disk is lost. All records and group offse
 import os
 import shutil
 import subprocess
-import threading
 
 import common
 from common import Failed, Node
@@ -12,10 +11,9 @@ from common import Failed, Node
 DATA, BACKUP = "/var/lib/laminarmq", "/backup"
 
 
-def run_page(title, nodes, directory, part=None):
-    """Runs each command of a section on all nodes before the next one. `part` selects one of several lists."""
-    lists = common.page_commands(title)
-    for command in lists[part] if part is not None else sum(lists, []):
+def run_page(title, nodes, directory):
+    """Runs each command of a section on all nodes before the next one."""
+    for command in sum(common.page_commands(title), []):
         for node in nodes:
             match command.split():
                 case ["systemctl", "stop", _]:
@@ -51,7 +49,7 @@ def stopped(nodes, directory):
     common.start_all(nodes)
     fill(brokers, len(nodes))
     before = records(brokers, ["orders", "events"]), common.offsets(brokers, "billing")
-    run_page("Copying the data directory", nodes, directory, part=0)
+    run_page("Copying the data directory", nodes, directory)
     common.write(brokers, "events", [(0, 0, None, b"after the backup", [])])
     for node in nodes:
         node.stop(common.signal.SIGKILL)
@@ -67,63 +65,7 @@ def stopped(nodes, directory):
         node.stop()
 
 
-def running(node, directory):
-    """A backup of a broker that is written to, with records deleted meanwhile: it has everything that was acknowledged
-    before, or is refused. Returns what happened."""
-    node.start()
-    common.run(node.address, "topic", "create", "load", "-c", "segment.bytes=64KiB")
-    client, acknowledged, ends = common.producer(node.address), [0], threading.Event()
-
-    def delivered(error, message):
-        if not error:
-            acknowledged[0] = message.offset() + 1
-
-    def load():
-        number = 0
-        while not ends.is_set():
-            client.produce("load", b"%d" % number + b"x" * 500, on_delivery=delivered)
-            client.poll(0.001 if number % 50 == 0 else 0)
-            number += 1
-        client.flush(common.WAIT)
-    writer = threading.Thread(target=load)
-    writer.start()
-    results = []
-    try:
-        for attempt in range(4):
-            before = common.eventually("records", lambda: acknowledged[0] > 2000 * (attempt + 1) and acknowledged[0])
-            # Records are deleted between two of the commands, or not at all.
-            copied = f"{directory}/attempt-{attempt}"
-            os.mkdir(copied)
-            for command in common.page_commands("Copying the data directory")[1]:
-                command = command.replace(DATA, node.data).replace(BACKUP, copied)
-                done = common.copy_running(command)
-                if attempt % 2:
-                    common.run(node.address, "topic", "trim", "load", "--to", "-10")
-            copy = Node(f"{copied}/laminarmq")
-            try:
-                copy.start()
-            except Failed:
-                if "error: cannot open" not in copy.log():
-                    raise
-                results.append("refused")
-                continue
-            offsets = [record[1] for record in common.read(copy.address, "load")]
-            copy.stop()
-            if not offsets or offsets[-1] + 1 < before or offsets != list(range(offsets[0], offsets[-1] + 1)):
-                raise Failed(f"{before} records were acknowledged, the copy has {len(offsets)} up to {offsets[-1:]}")
-            results.append("complete")
-            if attempt % 2 == 0 and done.returncode:
-                raise Failed(done.stderr)
-    finally:
-        ends.set()
-        writer.join()
-    node.stop()
-    return ", ".join(results)
-
-
 def main(directory):
-    one = Node(f"{directory}/one")
-    stopped([one], directory)
+    stopped([Node(f"{directory}/one")], directory)
     stopped(common.cluster(directory), directory)
-    copies = running(Node(f"{directory}/live"), directory)
-    return f"one broker and three are restored; copies of a running broker: {copies}"
+    return "one broker and three are restored"

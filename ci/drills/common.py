@@ -209,14 +209,13 @@ def commit(brokers, group, positions):
     consumer.close()
 
 
-def copy_running(command: str) -> subprocess.CompletedProcess[str]:
-    """Runs a command of the backup of a running broker, and repeats it as the page says."""
-    def attempt() -> subprocess.CompletedProcess[str] | None:
-        done = subprocess.run(["bash", "-c", command], env={**os.environ, "LC_ALL": "C"}, text=True, timeout=WAIT,
-                              capture_output=True, check=False)
-        return None if "replaced while being copied" in done.stderr else done
-    found: subprocess.CompletedProcess[str] = eventually(command, attempt)
-    return found
+def snapshot(node: Node, target: str) -> None:
+    """Copies the files of a frozen process, which are of one moment, like a snapshot of its file system."""
+    assert node.process
+    node.process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)
+    subprocess.run(["cp", "-a", node.data, target], check=True, timeout=WAIT)
+    node.process.send_signal(signal.SIGCONT)
 
 
 def page_commands(title, path="docs/operations/backup.md"):

@@ -1,4 +1,4 @@
-"""Backs up a broker whose journal is in use, as in docs/operations/backup.md, and kills one.
+"""Takes a snapshot of a broker whose journal is in use, and kills one.
 Everything acknowledged must be there.
 
 With OLD_BIN, a binary of an earlier version, that must refuse the directories of a killed broker and of a killed cluster."""
@@ -15,8 +15,6 @@ from common import Failed, Node
 from confluent_kafka import KafkaError, Message
 
 OLD = os.environ.get("OLD_BIN")
-# As in the commands of the page.
-DATA, BACKUP = "/var/lib/laminarmq", "/backup"
 TOPIC, PARTITIONS = "many", 24
 # The length of a file of the journal that is not in use.
 BLANK_BYTES = 512
@@ -71,14 +69,6 @@ def check(nodes: list[Node], acknowledged: list[int]) -> None:
         node.stop()
 
 
-def back_up(node: Node, directory: str) -> str:
-    for command in common.page_commands("Copying the data directory")[1]:
-        done = common.copy_running(command.replace(DATA, node.data).replace(BACKUP, directory))
-        if done.returncode:
-            raise Failed(done.stderr)
-    return f"{directory}/laminarmq"
-
-
 def refused_by(binary: str, nodes: list[Node]) -> None:
     recover = [binary, "cluster", "recover", "-y", "--data-dir", f"{nodes[0].data}-refused", *(node.data for node in nodes)]
     done = subprocess.run(recover, text=True, capture_output=True, timeout=common.WAIT, check=False)
@@ -119,7 +109,8 @@ def main(directory: str) -> str:
     node.start()
     writer = Writer([node])
     before = list(writer.acknowledged)
-    copy = back_up(node, directory)
+    copy = f"{directory}/snapshot"
+    common.snapshot(node, copy)
     kill([node], writer)
     common.run("", "cluster", "recover", "-y", "--data-dir", f"{directory}/recovered", copy)
     for data in (copy, f"{directory}/recovered"):

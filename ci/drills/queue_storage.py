@@ -92,7 +92,7 @@ def half_done(directory: str, nodes: list[Node]) -> Queue:
 
 
 def restore_cold_backup(directory: str, nodes: list[Node]) -> None:
-    backup.run_page("Copying the data directory", nodes, directory, part=0)
+    backup.run_page("Copying the data directory", nodes, directory)
     for node in nodes:
         node.stop(signal.SIGKILL)
         shutil.rmtree(node.data)

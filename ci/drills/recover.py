@@ -91,16 +91,12 @@ def backups(directory):
         load.more()
         acknowledged = sorted(load.acknowledged)
         copies.append(f"{node.data}-backup")
-        os.mkdir(copies[-1])
-        for command in common.page_commands("Copying the data directory")[1]:
-            command = command.replace("/var/lib/laminarmq", node.data).replace("/backup", copies[-1])
-            if (done := common.copy_running(command)).returncode:
-                raise Failed(f"{command}: {done.stderr}")
+        common.snapshot(node, copies[-1])
     load.more()
     load.stop()
     for node in nodes:
         node.stop(signal.SIGKILL)
-    recover(directory, [f"{copy}/laminarmq" for copy in copies], nodes)
+    recover(directory, copies, nodes)
     common.start_all(nodes)
     found = numbers(brokers)
     for partition, values in enumerate(found):

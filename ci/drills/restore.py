@@ -45,25 +45,9 @@ def cold_copy(nodes: list[Node]) -> None:
     common.start_all(nodes)
 
 
-def live_copy(nodes: list[Node]) -> None:
-    """Omits the file `http-api`, as the backup scripts of earlier versions do."""
-    for node in nodes:
-        os.mkdir(backup_of(node))
-        states = f"cp -a {node.data}/raft-state {node.data}/*.json {backup_of(node)}"
-        topics = f"cp -a {node.data}/topics {backup_of(node)}"
-        for command in (states, "sleep 2", topics):
-            if (done := common.copy_running(command)).returncode:
-                raise Failed(done.stderr)
-
-
 def snapshot(nodes: list[Node]) -> None:
-    """The files of a frozen process are of one moment, like a snapshot of its file system."""
     for node in nodes:
-        assert node.process
-        node.process.send_signal(signal.SIGSTOP)
-        os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)
-        copy(node.data, backup_of(node))
-        node.process.send_signal(signal.SIGCONT)
+        common.snapshot(node, backup_of(node))
 
 
 def copy_back(nodes: list[Node]) -> None:
@@ -99,14 +83,11 @@ class Method:
 
 METHODS = [
     Method(1, cold_copy, copy_back),
-    Method(1, live_copy, copy_back),
     Method(1, snapshot, copy_back),
     Method(3, cold_copy, copy_back),
-    Method(1, live_copy, recover),
-    Method(3, live_copy, recover),
     Method(1, snapshot, recover, restores=2),
     Method(3, snapshot, recover, restores=2),
-    Method(1, live_copy, copy_back, restores=2),
+    Method(1, snapshot, copy_back, restores=2),
     Method(3, cold_copy, copy_back, restores=2),
 ]
 

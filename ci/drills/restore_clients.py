@@ -161,7 +161,7 @@ class Member(Client):
             else:
                 self.received.add((message.value() or b"").decode())
         if messages:
-            # At once, so that a live copy is likely to have offsets of records that it lacks.
+            # At once, so that the snapshot of one node is likely to have offsets of records that are missing in the others.
             self.consumer.commit(asynchronous=False)
             self.successes += 1
 
