@@ -49,7 +49,7 @@ FILES = {
     "title.csv": (f"Stock;\r\nid;note\r\n{ROWS}".encode("utf-16"), "--input csv -k .id", {"key_field": "id"}),
     "mac.csv": (("id,note\r" + '1,"é\rb"\r' * 2000).encode("cp1252"), "--input csv --encoding cp1252", {"encoding": "cp1252"}),
     "array.json": (json.dumps(OBJECTS, ensure_ascii=False).encode(), "--input json-values", {}),
-    "indented.json": (json.dumps(OBJECTS, indent=1).encode("utf-16-be"), "--input json-values -k .id", {"key_field": "id"}),
+    "indented.json": (json.dumps(OBJECTS, indent=1).encode("utf-16"), "--input json-values -k .id", {"key_field": "id"}),
     "keys.jsonl": ("".join(json.dumps({"key": f"k{o['id']}", "value": o}) + "\n" for o in OBJECTS).encode(), "--input json", {}),
     "log.txt": (("one line\r\n\r\n" * 1500 + "last").encode("utf-8-sig"), "--skip-blank", {}),
     "long.csv.gz": (gzip.compress(("id,note\n" + f"1,{'x' * 5000}\n" * 500).encode()), "--input csv", {}),
@@ -104,10 +104,9 @@ def test_appended_text_in_utf_16_is_converted_or_rejected(node):
     path, text = node.create("import-utf-16"), '{"a":"ä"}\r\n{"a":"世"}\r\n'
     for encoding, content_type, query in [
         ("utf-16", "text/plain", {"format": "lines"}),
-        ("utf-16-be", "text/plain; charset=UTF-16", {"format": "lines"}),
-        ("utf-8", "text/plain; charset=UTF-16", {"format": "lines"}),
+        ("utf-16-be", "text/plain; charset=UTF-16BE", {"format": "lines"}),
         ("utf-8-sig", "text/plain", {"format": "lines"}),
-        ("utf-16-le", "application/json", {"format": "events"}),
+        ("utf-16-le", "application/json; charset=utf-16", {"format": "events"}),
         ("utf-16", LINES["Content-Type"], {}),
     ]:
         places = node.call("POST", path, text.encode(encoding), {"Content-Type": content_type}, **query)["records"]
@@ -115,7 +114,7 @@ def test_appended_text_in_utf_16_is_converted_or_rejected(node):
     for body, words in [
         (text.encode("utf-16-le"), "charset=utf-16le"),
         (text.encode("utf-32"), "UTF-32"),
-        (text.encode("utf-16")[:-1], "line 2 is not UTF-16LE"),
+        (text.encode("utf-16")[:-1], "not UTF-16LE in line 2"),
     ]:
         status, detail = error_of(node, path, body, format="lines")
         assert (status, words in detail) == (422, True), detail

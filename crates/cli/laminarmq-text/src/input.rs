@@ -10,6 +10,7 @@ use std::path::Path;
 
 use laminarmq_input::chunk::Chunk;
 use laminarmq_input::compressed;
+use laminarmq_input::encoding::HEAD_BYTES;
 use laminarmq_input::options::{InputOptions, Origin};
 use laminarmq_input::splitter::Line;
 use laminarmq_input::stream::read_all;
@@ -61,7 +62,7 @@ impl Input {
         if metadata.is_dir() {
             return Err(cannot(io::ErrorKind::IsADirectory.into()));
         }
-        let mut head = [0; compressed::HEAD_BYTES];
+        let mut head = [0; HEAD_BYTES];
         // A pipe has no positions, and the thread reports other errors.
         let count = file.read_at(&mut head, 0).unwrap_or(0);
         let origin = Origin {
@@ -80,7 +81,7 @@ impl Input {
         let file = stat.filter(|stat| FileType::from_raw_mode(stat.st_mode).is_file());
         // Another program may have read the first lines.
         let start = file.and_then(|_| rustix::fs::tell(io::stdin()).ok());
-        let mut head = [0; compressed::HEAD_BYTES];
+        let mut head = [0; HEAD_BYTES];
         let count = start.and_then(|start| rustix::io::pread(io::stdin(), &mut head, start).ok());
         let origin = Origin {
             name: String::from("standard input"),

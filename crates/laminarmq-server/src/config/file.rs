@@ -235,7 +235,6 @@ mod tests {
         for bytes in [
             [b"\xef\xbb\xbf", text.as_bytes()].concat(),
             [b"\xff\xfe", &utf16[..]].concat(),
-            utf16,
             text.replace('\n', "").into_bytes(),
         ] {
             let file = SettingsFile::decode(Path::new("x.toml"), &bytes).expect("a good file");

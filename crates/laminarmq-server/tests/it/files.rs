@@ -46,7 +46,7 @@ fn a_text_file_has_the_same_records_in_every_form() {
     broker.ok(&["produce", "raw", &path, "-q", "--raw"]);
     assert_eq!(broker.all("raw", "%s;"), "\u{feff}a\r;b;");
 
-    // Without a byte-order mark the encoding is a guess: nothing is written, and no topic is created.
+    // Without a byte-order mark the encoding is not known: nothing is written, and no topic is created.
     let path = write(dir.path(), "unmarked", &le);
     let refused = broker.fails(&["produce", "unmarked", &path]);
     assert!(refused.contains("--encoding utf-16le"), "{refused}");

@@ -1,19 +1,10 @@
-//! Recognizes compressed and other binary files by their first bytes, and decompresses gzip and zstd.
+//! Decompresses gzip and zstd, and names other binary formats. The crate `file-format` recognizes them by their first bytes.
 
 use std::io::{self, Read};
 
+use file_format::FileFormat;
 use flate2::read::MultiGzDecoder;
-
-/// The format of a file that is not text.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Binary {
-    Compressed(Codec),
-    /// A format that cannot be read, and the way to get records out of it.
-    Unsupported {
-        name: &'static str,
-        advice: &'static str,
-    },
-}
+use zstd::zstd_safe::MAGIC_SKIPPABLE_START;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Codec {
@@ -21,108 +12,49 @@ pub(super) enum Codec {
     Zstd,
 }
 
-const fn unsupported(name: &'static str, advice: &'static str) -> Binary {
-    Binary::Unsupported { name, advice }
-}
-
-const CONVERT: &str = "convert it to JSON Lines or CSV";
-
-/// The first bytes of each format; `?` stands for any byte. They are long enough that no text starts with them.
-const SIGNATURES: &[(&[u8], Binary)] = &[
-    (b"\x1f\x8b\x08", Binary::Compressed(Codec::Gzip)),
-    (b"\x28\xb5\x2f\xfd", Binary::Compressed(Codec::Zstd)),
-    // A skippable frame, with which `pzstd` starts a file.
-    (b"\x50\x2a\x4d\x18", Binary::Compressed(Codec::Zstd)),
-    (
-        b"PK\x03\x04",
-        unsupported(
-            "a ZIP archive or a spreadsheet (.xlsx, .ods)",
-            "save a spreadsheet as CSV, or pipe an archive through `unzip -p`",
-        ),
-    ),
-    (
-        b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1",
-        unsupported("an Office file (.xls)", "save it as CSV"),
-    ),
-    (
-        b"BZh?1AY&SY",
-        unsupported("compressed with bzip2", "pipe it through `bzip2 -dc`"),
-    ),
-    (
-        b"\xfd7zXZ\0",
-        unsupported("compressed with xz", "pipe it through `xz -dc`"),
-    ),
-    (
-        b"\x04\x22\x4d\x18",
-        unsupported("compressed with lz4", "pipe it through `lz4 -dc`"),
-    ),
-    (
-        b"7z\xbc\xaf\x27\x1c",
-        unsupported("a 7-Zip archive", "extract the file from it"),
-    ),
-    (b"PAR1\x15", unsupported("a Parquet file", CONVERT)),
-    (b"Obj\x01", unsupported("an Avro file", CONVERT)),
-    (b"ARROW1\0\0", unsupported("an Arrow file", CONVERT)),
-    (
-        b"SQLite format 3\0",
-        unsupported("an SQLite database", CONVERT),
-    ),
-];
-
-/// Number of bytes that are examined: the header of a tar archive.
-pub const HEAD_BYTES: usize = 512;
-
 /// Whether a file that starts with `head` is compressed with gzip or zstd.
 pub fn is_compressed(head: &[u8]) -> bool {
-    matches!(Binary::of(head), Some(Binary::Compressed(_)))
+    Codec::of(head).is_some()
 }
 
-/// Whether `head` and `signature` agree as far as both go.
-fn agree(head: &[u8], signature: &[u8]) -> bool {
-    let mut pairs = head.iter().zip(signature);
-    pairs.all(|(byte, wanted)| byte == wanted || *wanted == b'?')
-}
-
-impl Binary {
-    pub(super) fn of(head: &[u8]) -> Option<Self> {
-        if matches!(head.get(257..263), Some(b"ustar\0" | b"ustar ")) && head[..100].contains(&0) {
-            return Some(unsupported("a tar archive", "pipe it through `tar -xO`"));
-        }
-        let starts = |signature: &[u8]| head.len() >= signature.len() && agree(head, signature);
-        let found = SIGNATURES.iter().find(|(signature, _)| starts(signature));
-        found.map(|(_, binary)| *binary)
+/// The name of the binary format that starts with `head`, and the way to get records out of it.
+pub(super) fn unsupported(head: &[u8]) -> Option<(String, &'static str)> {
+    // Text can start with a signature too, such as `PAR1`.
+    let is_control = |byte: &u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();
+    if !head.iter().any(is_control) {
+        return None;
     }
-}
-
-/// Returns the format of `source`, and a reader of all its bytes.
-///
-/// It waits for more bytes only while they may complete a signature, so that a short line in a pipe is not delayed.
-pub(super) fn peek(
-    mut source: impl Read,
-    bytes_max: usize,
-) -> io::Result<(Option<Binary>, impl Read)> {
-    let mut head = vec![0; bytes_max];
-    let mut length = 0;
-    let is_at_end = loop {
-        match source.read(&mut head[length..]) {
-            Ok(0) => break true,
-            Ok(count) => length += count,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-            Err(error) => return Err(error),
+    let format = FileFormat::from_bytes(head);
+    let advice = match format {
+        FileFormat::Zip | FileFormat::OpendocumentSpreadsheet | FileFormat::CompoundFileBinary => {
+            "save a spreadsheet as CSV, or extract the file from an archive"
         }
-        let is_open =
-            |signature: &[u8]| length < signature.len() && agree(&head[..length], signature);
-        if !SIGNATURES.iter().any(|(signature, _)| is_open(signature)) {
-            break false;
-        }
+        FileFormat::SevenZip | FileFormat::TapeArchive => "extract the file from the archive",
+        FileFormat::Bzip2
+        | FileFormat::Gzip
+        | FileFormat::Lz4
+        | FileFormat::Xz
+        | FileFormat::Zstandard => "decompress it",
+        FileFormat::ApacheArrowColumnar
+        | FileFormat::ApacheAvro
+        | FileFormat::ApacheParquet
+        | FileFormat::Sqlite3 => "convert it to JSON Lines or CSV",
+        _ => return None,
     };
-    head.truncate(length);
-    // After Ctrl-D, another read of a terminal would wait again.
-    let rest = source.take(if is_at_end { 0 } else { u64::MAX });
-    Ok((Binary::of(&head), io::Cursor::new(head).chain(rest)))
+    Some((format.name().to_owned(), advice))
 }
 
 impl Codec {
+    pub(super) fn of(head: &[u8]) -> Option<Self> {
+        let magic = head.first_chunk()?;
+        match FileFormat::from_bytes(magic) {
+            FileFormat::Gzip => Some(Self::Gzip),
+            FileFormat::Zstandard => Some(Self::Zstd),
+            // `pzstd` starts a file with a skippable frame.
+            _ => (u32::from_le_bytes(*magic) == MAGIC_SKIPPABLE_START).then_some(Self::Zstd),
+        }
+    }
+
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Gzip => "gzip",

@@ -33,6 +33,8 @@ pub enum Syntax {
 pub struct InputOptions {
     /// The record delimiter. Empty: the whole input is one record.
     pub delimiter: Vec<u8>,
+    /// The delimiter of records or of keys has a zero byte, which text otherwise lacks.
+    pub has_zero_delimiter: bool,
     pub text: Text,
     pub syntax: Syntax,
     /// Decompress even if the records may be binary.

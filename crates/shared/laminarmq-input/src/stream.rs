@@ -5,10 +5,11 @@ use std::cell::Cell;
 use std::io::{self, Read};
 
 use super::chunk::{Chunk, Chunks};
-use super::compressed::{self, Binary, Codec};
+use super::compressed::{self, Codec};
+use super::encoding::{self, Encoding, HEAD_BYTES, NotText};
 use super::error::ReadError;
 use super::framer::Framer;
-use super::options::{InputOptions, Origin};
+use super::options::{InputOptions, Origin, Text};
 use super::transcoder::Transcoder;
 
 /// Maximum size of one read.
@@ -36,8 +37,11 @@ pub fn read_all(
 ) -> Result<(), ReadError> {
     let position = Cell::new(0);
     let counted = Counted(source, &position);
-    let (codec, mut source) = unpack(counted, &origin.name, options, WINDOW_LOG_MAX)?;
-    let mut transcoder = Transcoder::new(&origin.name, options);
+    let Unpacked {
+        codec,
+        mut transcoder,
+        mut source,
+    } = unpack(counted, &origin.name, options, WINDOW_LOG_MAX)?;
     let mut framer = Framer::new(origin, options);
     let mut chunks = Chunks::default();
     let mut buffer = vec![0; READ_BYTES];
@@ -60,54 +64,129 @@ pub fn read_all(
     }
 }
 
-/// Returns the content of `source`, and the codec with which it is decompressed.
-pub(super) fn unpack<'a>(
-    source: impl Read + 'a,
-    name: &str,
+/// An input after decompression.
+pub(super) struct Unpacked<'a, 'b> {
+    pub(super) codec: Option<Codec>,
+    pub(super) transcoder: Transcoder<'a>,
+    /// Its first read returns all of a byte-order mark.
+    pub(super) source: Box<dyn Read + 'b>,
+}
+
+/// Decompresses `source` if the options allow that, and rejects it if it must be text and is not.
+pub(super) fn unpack<'a, 'b>(
+    source: impl Read + 'b,
+    name: &'a str,
     options: &InputOptions,
     window_log_max: u32,
-) -> Result<(Option<Codec>, Box<dyn Read + 'a>), ReadError> {
-    let peeked = compressed::peek(source, READ_BYTES);
-    let (binary, source) = peeked.map_err(|error| unreadable(name, None, &error))?;
-    let is_decompressed = options.decompress || !options.allows_binary();
-    let (codec, binary, source): (_, _, Box<dyn Read>) = match binary {
-        Some(Binary::Compressed(codec)) if is_decompressed => {
-            let content = codec.decoder(source, window_log_max);
-            let peeked = content.and_then(|content| compressed::peek(content, READ_BYTES));
-            let (inner, content) = peeked.map_err(|error| unreadable(name, Some(codec), &error))?;
-            (Some(codec), inner, Box::new(content))
+) -> Result<Unpacked<'a, 'b>, ReadError> {
+    let peeked = peek(source, &options.delimiter);
+    let (mut head, mut source) = peeked.map_err(|error| unreadable(name, None, &error))?;
+    let found = Codec::of(&head);
+    let codec = found.filter(|_| options.decompress || !options.allows_binary());
+    if let Some(codec) = codec {
+        let content = codec.decoder(source, window_log_max);
+        let peeked = content.and_then(|content| peek(content, &options.delimiter));
+        (head, source) = peeked.map_err(|error| unreadable(name, Some(codec), &error))?;
+    } else if let Some(found) = found
+        && !options.delimiter.is_empty()
+    {
+        options.warnings.once(
+            "compressed",
+            format_args!(
+                "{name} is compressed with {}, and is split into records as it is: \
+             --decompress splits its content",
+                found.name()
+            ),
+        );
+        // Compressed bytes are no text.
+        head.clear();
+    }
+    if !options.allows_binary() {
+        reject_binary(&head, name, codec, options)?;
+    }
+    let (encoding, mark) = match options.text {
+        Text::Raw => (encoding_rs::UTF_8, 0),
+        Text::Marked => encoding_of(&head, None, name, options)?,
+        Text::In(given) => encoding_of(&head, Some(given), name, options)?,
+    };
+    Ok(Unpacked {
+        codec,
+        transcoder: Transcoder::new(name, encoding, mark),
+        source,
+    })
+}
+
+/// Returns the first bytes of `source`, and a reader of all its bytes. A short record in a pipe is not delayed.
+fn peek<'a>(
+    mut source: impl Read + 'a,
+    delimiter: &[u8],
+) -> io::Result<(Vec<u8>, Box<dyn Read + 'a>)> {
+    /// The length of a byte-order mark, and of the signature of a codec.
+    const BYTES_MIN: usize = 4;
+    let mut head = vec![0; READ_BYTES];
+    let mut length = 0;
+    let is_at_end = loop {
+        match source.read(&mut head[length..]) {
+            Ok(0) => break true,
+            Ok(count) => length += count,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+            Err(error) => return Err(error),
         }
-        _ => (None, binary, Box::new(source)),
-    };
-    let (what, advice) = match binary {
-        Some(Binary::Compressed(codec)) if !is_decompressed && !options.delimiter.is_empty() => {
-            options.warnings.once(
-                "compressed",
-                format_args!(
-                    "{name} is compressed with {}, and is split into records as it is: \
-                 --decompress splits its content",
-                    codec.name()
-                ),
-            );
-            return Ok((None, source));
+        if length >= BYTES_MIN
+            || delimiter
+                .last()
+                .is_some_and(|end| head[..length].contains(end))
+        {
+            break false;
         }
-        None => return Ok((codec, source)),
-        Some(_) if options.allows_binary() => return Ok((codec, source)),
-        Some(Binary::Compressed(_)) => ("compressed twice", "decompress it once"),
-        Some(Binary::Unsupported { name, advice }) => (name, advice),
     };
-    let failure = ReadError::new(format_args!("{name} is {what}, which cannot be read"));
-    let failure = match (codec, binary) {
-        (Some(codec), Some(Binary::Unsupported { .. })) => failure.hint(format_args!(
-            "decompress it (`{} -dc`), then {advice}",
-            codec.name()
-        )),
-        _ => failure.hint(advice),
+    head.truncate(length);
+    // After Ctrl-D, another read of a terminal would wait again.
+    let rest = source.take(if is_at_end { 0 } else { u64::MAX });
+    let start = head[..length.min(HEAD_BYTES)].to_vec();
+    Ok((start, Box::new(io::Cursor::new(head).chain(rest))))
+}
+
+fn reject_binary(
+    head: &[u8],
+    name: &str,
+    codec: Option<Codec>,
+    options: &InputOptions,
+) -> Result<(), ReadError> {
+    let Some((format, advice)) = compressed::unsupported(head) else {
+        return Ok(());
     };
+    let outer = codec.map_or(String::new(), |codec| format!(" inside {}", codec.name()));
+    let what = format_args!("{name} is a binary file ({format}{outer}), which cannot be read");
+    let failure = ReadError::new(what).hint(advice);
     Err(if options.is_structured() {
         failure
     } else {
         failure.also("--input whole writes it as one record")
+    })
+}
+
+/// The encoding of the text that starts with `head`, and the length of its byte-order mark.
+fn encoding_of(
+    head: &[u8],
+    given: Option<Encoding>,
+    name: &str,
+    options: &InputOptions,
+) -> Result<(Encoding, usize), ReadError> {
+    let why = match encoding::check_head(head, given) {
+        Err(NotText::Zeros) if options.has_zero_delimiter => None,
+        result => result.err(),
+    };
+    let Some(why) = why else {
+        return Ok(encoding::select(head, given));
+    };
+    let failure = ReadError::new(format_args!("{name} {why}")).hint(
+        "UTF-16 needs --encoding utf-16le or --encoding utf-16be, and `iconv` converts UTF-32",
+    );
+    Err(if options.is_structured() {
+        failure
+    } else {
+        failure.also("--raw writes its bytes as they are")
     })
 }
 

@@ -138,7 +138,9 @@ fn raw_bytes_stay() {
     read("--raw", b"\xef\xbb\xbfa\r\nb\r").is(&["1 \u{feff}a\r", "2 b\r"], "");
     read("-D \\0", b"a\0b\0c\0").is(&["1 a", "2 b", "3 c"], "");
     read("--input text", b"\xef").is(&["1 \u{fffd}"], "");
-    read("", b"PK").is(&["1 PK"], "");
+    read("-K \\0", b"k\0v").is(&["1 v"], "");
+    read("--raw", b"a\0").is(&["1 a\0"], "");
+    read("", b"PAR1,a").is(&["1 PAR1,a"], "");
     read("", b"").is(&[], "");
     read("", b"\xef\xbb\xbf").is(&[], "");
     let packed = gzip(b"a");
@@ -157,10 +159,10 @@ fn unreadable_input_is_rejected_with_advice() {
         (b"a\rb\r".to_vec(), "-D '\\r'"),
         (b"\xff\xfe\0\0a\0\0\0".to_vec(), "iconv"),
         (b"PK\x03\x04\n".to_vec(), "save a spreadsheet as CSV"),
-        (b"BZh91AY&SY\n".to_vec(), "bzip2 -dc"),
-        (b"\xfd7zXZ\0\n".to_vec(), "xz -dc"),
+        (b"BZh91AY&SY\x01\n".to_vec(), "bzip2"),
+        (b"\xfd7zXZ\0\n".to_vec(), "XZ"),
         (gzip(b"PAR1\x15\n"), "Parquet"),
-        (gzip(&zstd(b"a\n")), "compressed twice"),
+        (gzip(&zstd(b"a\n")), "Zstandard inside gzip"),
     ] {
         let got = read_whole("", &bytes);
         got.is(&["error: x "], "");
@@ -210,7 +212,6 @@ fn json_documents_are_found_in_every_layout() {
     read("--input json", "[1,\"a,\"][[2]]").is(&["1 1", "2 \"a,\"", "3 [2]"], "several arrays");
     read("--input json --from-line 3", "[1,2,3]").is(&["3 3"], "");
     read("--input json", r#"[{"key":"k","value":"v"}]"#).is(&["1 v"], "");
-    read_whole("--input json", utf16("[1]")).is(&["1 1"], "");
 }
 
 #[test]

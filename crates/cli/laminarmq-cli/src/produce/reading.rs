@@ -245,6 +245,8 @@ fn options(args: &ProduceArgs, form: Option<Form>, key: &Key, warnings: Warnings
         } else {
             args.delimiter.0.clone()
         },
+        has_zero_delimiter: args.delimiter.0.contains(&0)
+            || matches!(key, Key::Before(delimiter) if delimiter.contains(&0)),
         text: match args.encoding {
             Some(encoding) => Text::In(encoding),
             None if args.raw || is_whole => Text::Raw,
@@ -310,6 +312,7 @@ impl JsonInputArgs {
     pub(super) fn options(&self) -> InputOptions {
         InputOptions {
             delimiter: b"\n".to_vec(),
+            has_zero_delimiter: false,
             text: self.encoding.map_or(Text::Marked, Text::In),
             syntax: Syntax::Json,
             decompress: true,

@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
+use encoding_rs::UTF_8;
+
 use super::File;
 use crate::chunk::Chunks;
 use crate::documents::Documents;
-use crate::encoding::{Decoder, Start, detect};
 use crate::envelope::Envelope;
 use crate::guess::{Shape, has_extension, shape};
 use crate::json;
@@ -22,28 +23,18 @@ pub(super) fn form(origin: &Origin, file: &File, start: &[u8]) -> Form {
     if has_csv_option || has_extension(path, &["csv", "tsv"]) {
         return Form::Csv;
     }
-    let text = text_of(file, start);
+    // The reader reports malformed text.
+    let (text, ..) = file.encoding.unwrap_or(UTF_8).decode(start);
+    let text = text.as_bytes();
     let is_json = has_extension(path, &["json", "jsonl", "ndjson"])
         || shape(text.trim_ascii_start(), true, origin) != Some(Shape::Text);
     if !is_json {
         Form::Text
-    } else if starts_with_record(&text) {
+    } else if starts_with_record(text) {
         Form::Json
     } else {
         Form::JsonValues
     }
-}
-
-/// The text up to the first error, which the reader reports.
-fn text_of(file: &File, start: &[u8]) -> Vec<u8> {
-    let (encoding, mark) = match (detect(start, true), file.encoding) {
-        (Start::Marked { encoding, mark }, _) => (encoding, mark),
-        (_, Some(encoding)) | (Start::Likely(encoding), None) => (encoding, 0),
-        _ => return start.to_vec(),
-    };
-    let mut text = String::new();
-    let _ = Decoder::new(encoding).decode(&start[mark..], false, &mut text);
-    text.into_bytes()
 }
 
 fn starts_with_record(text: &[u8]) -> bool {

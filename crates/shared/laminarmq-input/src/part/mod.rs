@@ -20,6 +20,7 @@ use super::guess::Expected;
 use super::options::{InputOptions, Origin, Syntax, Text};
 use super::record::{Form, Key, Parsed, Parser};
 use super::splitter::Line;
+use super::stream::Unpacked;
 use super::transcoder::Transcoder;
 use super::warnings::Warnings;
 use super::{base64, stream};
@@ -35,8 +36,8 @@ const ROWS_BYTES_MAX: usize = 4 << 20;
 const CONTENT_BYTES: usize = 1 << 20;
 /// 8 MiB, which all levels of zstd up to 19 keep to.
 const WINDOW_LOG_MAX: u32 = 23;
-/// The reader gets this many bytes at a time. The encoding is detected from the first step.
-const STEP_BYTES: usize = encoding::WINDOW_BYTES;
+/// The reader gets this many bytes at a time.
+const STEP_BYTES: usize = encoding::HEAD_BYTES;
 
 /// A file, and the options with which it is read.
 #[derive(Debug)]
@@ -166,10 +167,10 @@ impl File {
             is_file: true,
         };
         let form = cursor.map(|cursor| cursor.form).or(self.form);
-        let content = self.content(bytes, cursor)?;
+        let (content, transcoder) = self.content(bytes, cursor)?;
         let form = form.unwrap_or_else(|| detection::form(&origin, self, &content.rest));
         let options = self.options(form);
-        let mut reader = Reader::new(self, form, limits, &origin, &options);
+        let mut reader = Reader::new(self, form, limits, transcoder, &origin, &options);
         if let Some(cursor) = cursor {
             reader.jump(&content.head, cursor.boundary)?;
         }
@@ -188,6 +189,7 @@ impl File {
     fn options(&self, form: Form) -> InputOptions {
         InputOptions {
             delimiter: b"\n".to_vec(),
+            has_zero_delimiter: false,
             text: self.encoding.map_or(Text::Marked, Text::In),
             syntax: match form {
                 Form::Json | Form::JsonValues => Syntax::Json,
@@ -202,7 +204,11 @@ impl File {
         }
     }
 
-    fn content(&self, bytes: &[u8], cursor: Option<Cursor>) -> Result<Content, ReadError> {
+    fn content(
+        &self,
+        bytes: &[u8],
+        cursor: Option<Cursor>,
+    ) -> Result<(Content, Transcoder<'_>), ReadError> {
         let name = &self.name;
         let (head, position) = cursor.map_or((0, 0), |cursor| (cursor.head, cursor.position));
         if self.size.max(position) > FILE_BYTES_MAX {
@@ -217,7 +223,11 @@ impl File {
         }
         // Binary formats are rejected whatever the form is.
         let options = self.options(Form::Json);
-        let (codec, mut source) = stream::unpack(bytes, name, &options, WINDOW_LOG_MAX)?;
+        let Unpacked {
+            codec,
+            transcoder,
+            mut source,
+        } = stream::unpack(bytes, name, &options, WINDOW_LOG_MAX)?;
         let unreadable = |error: io::Error| stream::unreadable(name, codec, &error);
         let mut take = |count: usize, out: &mut dyn io::Write| {
             io::copy(&mut source.by_ref().take(count as u64), out).map_err(unreadable)
@@ -234,11 +244,12 @@ impl File {
             take(bytes.len(), &mut rest)?;
             position + rest.len() >= self.size
         };
-        Ok(Content {
+        let content = Content {
             head: head_bytes,
             rest,
             is_last,
-        })
+        };
+        Ok((content, transcoder))
     }
 
     fn next(&self, bytes: &[u8], cursor: Cursor) -> Next {
@@ -281,6 +292,7 @@ impl<'a> Reader<'a> {
         file: &'a File,
         form: Form,
         limits: Limits,
+        transcoder: Transcoder<'a>,
         origin: &'a Origin,
         options: &'a InputOptions,
     ) -> Self {
@@ -288,7 +300,7 @@ impl<'a> Reader<'a> {
             file,
             form,
             limits,
-            transcoder: Transcoder::new(&origin.name, options),
+            transcoder,
             framer: Framer::new(origin, options),
             chunks: Chunks::bounded(limits.rows_bytes),
             parser: Parser::new(form, file.key.clone(), file.warnings.clone()),

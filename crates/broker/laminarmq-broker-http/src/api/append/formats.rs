@@ -8,7 +8,6 @@ use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer as _};
 use serde_json::value::RawValue;
 
-use super::charset::Syntax;
 use super::draft::{Common, Draft, Number, blame};
 use super::lines;
 use crate::api::body::Received;
@@ -74,13 +73,12 @@ impl Format {
     }
 }
 
-/// `None`: the body is one value, which may be any bytes.
-pub(super) fn syntax(format: Option<Format>, headers: &HeaderMap) -> Option<Syntax> {
+/// Whether the body must be text. A single value may be any bytes.
+pub(super) fn is_text(format: Option<Format>, headers: &HeaderMap) -> bool {
     match format {
-        Some(Format::Value) => None,
-        Some(Format::Lines) => Some(Syntax::Lines),
-        Some(Format::Records | Format::Events) => Some(Syntax::Json),
-        None => is_json_lines(headers).then_some(Syntax::Json),
+        Some(Format::Value) => false,
+        Some(Format::Lines | Format::Records | Format::Events) => true,
+        None => is_json_lines(headers),
     }
 }
 

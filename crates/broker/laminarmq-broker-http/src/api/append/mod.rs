@@ -204,8 +204,8 @@ pub(crate) async fn append(
     let name = &parameters.topic;
     call.context().permit(op::Write, Topic(name))?;
 
-    if let Some(syntax) = formats::syntax(parameters.format, &headers) {
-        charset::convert(&mut body, &headers, syntax).await?;
+    if formats::is_text(parameters.format, &headers) {
+        charset::convert(&mut body, &headers).await?;
     }
     let format = parameters
         .format
