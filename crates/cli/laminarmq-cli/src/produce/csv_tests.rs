@@ -43,6 +43,7 @@ fn every_form_of_a_table_has_the_same_record() {
         ("--csv-spaces trim", "id,name\n1 , Ann", 2, ""),
         ("--columns id,name", "1;Ann", 1, ""),
         ("-D \\r", "id,name\r1,Ann\r", 2, ""),
+        ("-D ~", "id,name~\r\n1,Ann~\r\n", 2, ""),
     ] {
         csv(flags, text).is(&[&format!("{line} {ANN}")], warning);
     }

@@ -1,12 +1,11 @@
-//! Joins lines into rows, which the crate `csv` splits into fields.
+//! Joins lines into rows, and splits them into fields with the crate `csv-core`.
 //!
-//! That crate accepts any input: it reads a quote that is never closed to the end of the file, and a quote after a space
-//! as text. So the quotes of each line are tracked here, which also tells the spaces inside them from those outside.
-
-use std::io::{Cursor, SeekFrom};
+//! That crate accepts any input, and would read a quote that is never closed to the end of the file. So it gets one line at a
+//! time, and each field is compared with the text from which it was read.
 
 use bytes::Bytes;
-use csv::{ByteRecord, Position, Reader, ReaderBuilder, Terminator};
+use csv::ByteRecord;
+use csv_core::{ReadFieldResult, Reader, ReaderBuilder, Terminator};
 
 use super::Spaces;
 
@@ -36,23 +35,17 @@ pub(super) trait Sink: FnMut(u64, Result<Row<'_>, &'static str>) {}
 
 impl<F: FnMut(u64, Result<Row<'_>, &'static str>)> Sink for F {}
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum State {
-    FieldStart,
-    Unquoted,
-    Quoted,
-    /// After a quote in a quoted field: its end, unless another quote follows.
-    Closed,
-    /// In spaces after the end of a quoted field.
-    AfterClosed,
-}
-
 #[derive(Debug)]
 pub(super) struct Rows {
     separator: u8,
     spaces: Spaces,
-    /// Its source is the text of the current row.
-    reader: Reader<Cursor<Vec<u8>>>,
+    reader: Reader,
+    /// The text of the current row, and the position of its current field.
+    text: Vec<u8>,
+    field_start: usize,
+    /// Its first `field_bytes` are the content of the current field.
+    field: Vec<u8>,
+    field_bytes: usize,
     fields: ByteRecord,
     flaws: Flaws,
     /// The numbered lines of a row that is still inside quotes.
@@ -61,18 +54,18 @@ pub(super) struct Rows {
 
 impl Rows {
     pub(super) fn new(separator: u8, spaces: Spaces) -> Self {
-        let mut reader = ReaderBuilder::new()
+        let reader = ReaderBuilder::new()
             .delimiter(separator)
             .terminator(Terminator::Any(b'\n'))
-            .has_headers(false)
-            .flexible(true)
-            .from_reader(Cursor::default());
-        // Otherwise the first seek reads a row as the header.
-        reader.set_byte_headers(ByteRecord::new());
+            .build();
         Self {
             separator,
             spaces,
             reader,
+            text: Vec::new(),
+            field_start: 0,
+            field: Vec::new(),
+            field_bytes: 0,
             fields: ByteRecord::new(),
             flaws: Flaws::default(),
             open: Vec::new(),
@@ -81,8 +74,8 @@ impl Rows {
 
     pub(super) fn push(&mut self, number: u64, line: &Bytes, sink: &mut impl Sink) {
         let first = self.open.first().map(|(first, _)| *first);
-        let is_open = self.scan(line);
-        let is_too_long = is_open && self.text().len() > ROW_BYTES_MAX;
+        let is_open = self.read(line);
+        let is_too_long = is_open && self.text.len() > ROW_BYTES_MAX;
         // In `1,"a` and `2,"b"`, the quote before `b` would close the first one.
         if first.is_some() && (self.flaws.has_stray_quote || is_too_long) {
             self.finish(sink);
@@ -91,17 +84,17 @@ impl Rows {
             self.open.push((number, line.clone()));
         } else {
             self.open.clear();
-            sink(first.unwrap_or(number), self.split());
+            sink(first.unwrap_or(number), self.row());
         }
     }
 
     /// Rejects the first line of an incomplete row, and reads each of its other lines as a row.
     pub(super) fn finish(&mut self, sink: &mut impl Sink) {
         for (at, (number, line)) in std::mem::take(&mut self.open).into_iter().enumerate() {
-            if at == 0 || self.scan(&line) {
+            if at == 0 || self.read(&line) {
                 sink(number, Err(NOT_CLOSED));
             } else {
-                sink(number, self.split());
+                sink(number, self.row());
             }
         }
     }
@@ -111,77 +104,88 @@ impl Rows {
         self.open.len()
     }
 
-    fn text(&mut self) -> &mut Vec<u8> {
-        self.reader.get_mut().get_mut()
-    }
-
-    /// Appends a line to the text of the row. Returns whether it ends inside quotes.
-    fn scan(&mut self, mut line: &[u8]) -> bool {
-        let separator = self.separator;
-        let trims = self.spaces == Spaces::Trim;
-        let text = self.reader.get_mut().get_mut();
-        let mut state = State::Quoted;
+    /// Adds the fields of a line to the row. Returns whether it ends inside quotes.
+    fn read(&mut self, mut line: &[u8]) -> bool {
         if self.open.is_empty() {
-            text.clear();
-            (state, self.flaws) = (State::FieldStart, Flaws::default());
+            self.reader.reset();
+            self.text.clear();
+            self.fields.clear();
+            self.flaws = Flaws::default();
+            self.field_start = 0;
+            self.field_bytes = 0;
             // Files that were concatenated each start with a byte-order mark.
-            line = line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(line);
+            line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line);
+            // If -D names another delimiter, a line end may follow it.
+            while let [b'\r' | b'\n', rest @ ..] = line {
+                line = rest;
+            }
         }
+        let mut at = self.text.len();
         // Python's writer ends lines in `\r\r\n` on Windows.
-        line = line.strip_suffix(b"\r").unwrap_or(line);
-        // Length of the text without the spaces that it ends with.
-        let mut content = text.len();
-        // A separator after the line ends its last field, and is then replaced.
-        for &byte in line.iter().chain([&separator]) {
-            let is_space = matches!(byte, b' ' | b'\t');
-            state = match (state, byte) {
-                (State::Quoted, b'"') => State::Closed,
-                (State::Quoted, _) | (State::FieldStart | State::Closed, b'"') => State::Quoted,
-                _ if byte == separator => {
-                    self.flaws.has_spaces |= content < text.len();
-                    text.truncate(if trims { content } else { text.len() });
-                    State::FieldStart
+        self.text
+            .extend_from_slice(line.strip_suffix(b"\r").unwrap_or(line));
+        self.text.push(b'\n');
+        self.field.resize(self.field.len().max(self.text.len()), 0);
+        loop {
+            if at == self.field_start {
+                let spaces = self.count_spaces(self.text[at..].iter());
+                self.flaws.has_spaces |= spaces > 0;
+                // The reader takes a quote after a space as text.
+                if self.spaces == Spaces::Trim {
+                    at += spaces;
+                    self.field_start = at;
                 }
-                (State::FieldStart, _) if is_space => {
-                    self.flaws.has_spaces = true;
-                    if trims {
-                        continue;
-                    }
-                    State::Unquoted
-                }
-                _ if is_space => {
-                    text.push(byte);
-                    if state == State::Closed {
-                        state = State::AfterClosed;
-                    }
-                    continue;
-                }
-                _ => {
-                    self.flaws.has_stray_quote |=
-                        matches!(state, State::Closed | State::AfterClosed);
-                    self.flaws.has_line_end |= byte == b'\n';
-                    State::Unquoted
-                }
+            }
+            let output = &mut self.field[self.field_bytes..];
+            let (result, read, written) = self.reader.read_field(&self.text[at..], output);
+            at += read;
+            self.field_bytes += written;
+            let ReadFieldResult::Field { record_end } = result else {
+                // The reader skips an empty line.
+                return self.field_bytes > 0;
             };
-            text.push(byte);
-            content = text.len();
+            self.add_field(at - 1);
+            if record_end {
+                self.flaws.has_line_end = !self.text[at..].trim_ascii().is_empty();
+                return false;
+            }
         }
-        text.pop();
-        text.push(b'\n');
-        state == State::Quoted
     }
 
-    fn split(&mut self) -> Result<Row<'_>, &'static str> {
-        let length = self.text().len();
-        // The line ends of the file are not part of the last row if -D names another delimiter.
-        if self.flaws.has_line_end && self.text()[..length - 1].trim_ascii().contains(&b'\n') {
+    /// Completes the current field, whose separator or line end is at `end`.
+    fn add_field(&mut self, end: usize) {
+        let source = &self.text[self.field_start..end];
+        let field = &self.field[..self.field_bytes];
+        let spaces = self.count_spaces(source.iter().rev());
+        let source = &source[..source.len() - spaces];
+        let trimmed = &field[..field.len() - spaces];
+        self.flaws.has_spaces |= spaces > 0;
+        if source.starts_with(b"\"") {
+            // A correct field has a quote at each end, and two for each one in its content.
+            let quotes = trimmed.split(|byte| *byte == b'"').count() - 1;
+            self.flaws.has_stray_quote |=
+                !source.ends_with(b"\"") || source.len() != trimmed.len() + quotes + 2;
+        }
+        self.fields.push_field(match self.spaces {
+            Spaces::Keep => field,
+            Spaces::Trim => trimmed,
+        });
+        self.field_start = end + 1;
+        self.field_bytes = 0;
+    }
+
+    /// Number of the spaces with which `bytes` start.
+    fn count_spaces<'a>(&self, bytes: impl Iterator<Item = &'a u8>) -> usize {
+        let is_space = |byte: &&u8| matches!(byte, b' ' | b'\t') && **byte != self.separator;
+        bytes.take_while(is_space).count()
+    }
+
+    fn row(&self) -> Result<Row<'_>, &'static str> {
+        if self.flaws.has_line_end {
             return Err(
                 "it has a line end outside quotes (-D separates rows, --csv-separator fields)",
             );
         }
-        let rewound = self.reader.seek_raw(SeekFrom::Start(0), Position::new());
-        let read = rewound.and_then(|()| self.reader.read_byte_record(&mut self.fields));
-        read.expect("a flexible reader of bytes in memory has no errors");
         Ok(Row {
             fields: &self.fields,
             flaws: self.flaws,
