@@ -4,9 +4,9 @@ use super::{NODES, Trio};
 use crate::common::{Client, config, in_time, start, stop};
 use laminarmq::{Append, Log, poll_ready};
 use laminarmq_broker::Broker;
+use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::update_features::FeatureUpdateKey;
 use laminarmq_kafka::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
-use laminarmq_kafka::ErrorCode;
 use laminarmq_replica::EntryKind;
 use laminarmq_types::features::FeatureLevel;
 

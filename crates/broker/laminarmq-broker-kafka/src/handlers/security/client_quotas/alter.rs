@@ -13,7 +13,7 @@ use laminarmq_kafka::messages::alter_client_quotas::{EntityData, EntryData, Entr
 use laminarmq_kafka::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 use laminarmq_metadata::{
     QUOTA_CHANGES_MAX, QUOTA_NAME_BYTES_MAX, QuotaChanges, QuotaEntity, QuotaKey, QuotaName,
-    QuotaValue, SecurityRejection,
+    QuotaValue,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::timeout;
@@ -96,7 +96,6 @@ async fn apply(
     };
     result.map_err(|error| {
         let code = match error {
-            QuotaError::Rejected(SecurityRejection::Level) => ErrorCode::UNSUPPORTED_VERSION,
             QuotaError::Rejected(_) => ErrorCode::POLICY_VIOLATION,
             QuotaError::Unconfirmed(_) => ErrorCode::REQUEST_TIMED_OUT,
         };
