@@ -25,7 +25,7 @@ mod wire;
 pub use binary::{binary, laminarmq, workspace_root};
 pub use broker::{BrokerBuilder, BrokerProcess};
 pub use client::{Client, StoredBatch, produce_request};
-pub use fixtures::unpack_data_v1;
+pub use fixtures::{unpack_data_v1, unpack_release};
 pub use journal::{Entry, JournalReader, JournalWriter};
 pub use kcat::kcat;
 pub use ports::{free_addresses, free_port_block};
