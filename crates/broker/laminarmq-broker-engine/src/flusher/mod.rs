@@ -36,7 +36,7 @@ use laminarmq_replica::{GroupId, GroupState, RaftStateFile, StateFs, StateWriteE
 use shared::Shared;
 use std::fmt;
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use tokio::sync::oneshot;

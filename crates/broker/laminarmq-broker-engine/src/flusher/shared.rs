@@ -13,7 +13,7 @@ use laminarmq_replica::PersistStep;
 use laminarmq_replica::journal::WriteBacks;
 use laminarmq_shard::Input;
 use laminarmq_shard::space::{DiskSpace, Level};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 
 pub(super) struct Shared {

@@ -13,7 +13,7 @@ use laminarmq_text::output::{self, Out, human};
 use serde_json::json;
 
 use super::describe;
-use super::target::{Queue, Target};
+use super::target::Target;
 use crate::backup::missed_points;
 use crate::confirm::ConfirmArgs;
 

@@ -4,18 +4,18 @@ use super::{Trio, free_addresses, pause};
 use crate::common::{Client, create_request, in_time, segment_files};
 use laminarmq_broker::BrokerConfig;
 use laminarmq_kafka::ErrorCode;
-use laminarmq_kafka::batch::{BatchBuilder, BatchLimits, Compression, NewRecord, batches};
+use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
 const TOPIC: &str = "compacted";
 
-pub(crate) fn compact_often(_node: i32, config: &mut BrokerConfig) {
+fn compact_often(_node: i32, config: &mut BrokerConfig) {
     config.retention_check = Duration::from_millis(20);
 }
 
-pub(crate) async fn create_compacted(client: &mut Client, replicas: i16) {
+async fn create_compacted(client: &mut Client, replicas: i16) {
     let settings = [
         ("cleanup.policy", "compact"),
         ("segment.bytes", "2048"),
@@ -31,7 +31,7 @@ pub(crate) async fn create_compacted(client: &mut Client, replicas: i16) {
 }
 
 /// Produces a record. Returns whether it was acknowledged.
-pub(crate) async fn write(client: &mut Client, key: &str, value: Option<&str>) -> bool {
+async fn write(client: &mut Client, key: &str, value: Option<&str>) -> bool {
     let mut builder = BatchBuilder::new(Compression::None);
     let record = NewRecord {
         key: Some(key.as_bytes()),
@@ -46,32 +46,13 @@ pub(crate) async fn write(client: &mut Client, key: &str, value: Option<&str>) -
         .is_none()
 }
 
-/// The keys of all records.
-pub(crate) async fn keys(client: &mut Client) -> Vec<bytes::Bytes> {
-    let (mut keys, mut next) = (Vec::new(), 0);
-    while next < client.offset(TOPIC, 0, -1).await.1 {
-        for batch in
-            batches(client.fetch(TOPIC, 0, next).await.records.into_bytes()).map(Result::unwrap)
-        {
-            next = batch.header().next_offset();
-            keys.extend(
-                batch
-                    .records(&BatchLimits::default())
-                    .unwrap()
-                    .map(|it| it.unwrap().key.unwrap()),
-            );
-        }
-    }
-    keys
-}
-
 fn segments(dir: &Path) -> impl Iterator<Item = Vec<u8>> {
     segment_files(dir, "compacted-0")
         .into_iter()
         .filter_map(|path| std::fs::read(path).ok())
 }
 
-pub(crate) fn has_sparse_segment(dir: &Path) -> bool {
+fn has_sparse_segment(dir: &Path) -> bool {
     segments(dir).any(|bytes| bytes.get(12).is_some_and(|required| required & 1 == 1))
 }
 

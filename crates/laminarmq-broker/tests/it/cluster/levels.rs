@@ -61,6 +61,8 @@ async fn older_data_gets_the_level_of_the_previous_release_until_it_is_finalized
     let broker = start(dir.path()).await;
     let mut client = Client::connect(broker.kafka_addr()).await;
     assert_eq!(finalized(&mut client).await, PREVIOUS);
+    let code = update(&mut client, HIGHEST + 1).await;
+    assert_eq!(code, ErrorCode::FEATURE_UPDATE_FAILED);
     assert_eq!(update(&mut client, HIGHEST).await, ErrorCode::NONE);
     assert_eq!(finalized(&mut client).await, HIGHEST);
     stop(broker).await;

@@ -88,6 +88,16 @@ pub struct Verdict {
     pub reason: Option<String>,
 }
 
+impl From<(String, Outcome)> for Verdict {
+    fn from((receipt, outcome): (String, Outcome)) -> Self {
+        Self {
+            receipt,
+            outcome,
+            reason: None,
+        }
+    }
+}
+
 impl Job {
     pub fn id(&self) -> JobId {
         JobId {

@@ -12,7 +12,7 @@ use crate::limits::{JOIN_RETRY_WAIT, PEER_ADDRESSES_MAX, PEER_CONNECT_WAIT_MAX};
 use crate::net::resolve;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::registry::is_node_text;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -149,6 +149,7 @@ pub(crate) async fn run(cluster: Cluster, contacts: Contacts) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeMap;
 
     fn response(address: &str, cluster_id: &str) -> (HostPort, Location) {
         let location = Location {

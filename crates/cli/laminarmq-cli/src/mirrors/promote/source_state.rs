@@ -236,7 +236,7 @@ impl SourceState {
     async fn share_offsets(
         &mut self,
         mirror: &Mirror,
-        group: &String,
+        group: &str,
         topics: &BTreeMap<&String, &MirrorView>,
     ) -> Result<Option<Offsets>, ClientError> {
         let is_promoted = |topic: &str| topics.contains_key(&topic.to_owned());

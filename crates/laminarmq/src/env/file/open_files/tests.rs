@@ -122,8 +122,8 @@ fn unused_files_are_closed_after_a_while() {
     assert_eq!(files.open_now(), 1);
 }
 
-fn is_marked(error: &std::io::Error) -> bool {
-    matches!(error.get_ref(), Some(inner) if inner.is::<crate::error::FailedSync>())
+fn is_marked(error: &io::Error) -> bool {
+    matches!(error.get_ref(), Some(inner) if inner.is::<FailedSync>())
 }
 
 #[test]
