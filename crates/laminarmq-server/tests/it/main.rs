@@ -25,6 +25,7 @@ mod other_history;
 mod other_tools;
 mod profiles;
 mod queues;
+mod releases;
 mod search;
 mod security;
 mod serve;

@@ -20,7 +20,6 @@ mod power_cut;
 mod rdkafka_roundtrip;
 mod real_text_roundtrip;
 mod reclaim;
-mod released_data;
 mod small_limits;
 mod start_without_room;
 mod sync_before_ack;
