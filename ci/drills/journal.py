@@ -1,7 +1,7 @@
 """Takes a snapshot of a broker whose journal is in use, and kills one.
 Everything acknowledged must be there.
 
-With OLD_BIN, a binary of an earlier version, that must refuse the directories of a killed broker and of a killed cluster."""
+With OLD_BIN, the binary of the previous release, that must refuse the directories of a killed broker and of a killed cluster."""
 # mypy: allow-untyped-calls, disable-error-code="import-not-found, import-untyped"
 
 import os

@@ -2,13 +2,13 @@
 single node too. Everything that was there before, and everything that is acknowledged meanwhile, must be there afterwards,
 once and in order.
 
-The data was written by the first released version (see crates/testing/laminarmq-e2e/tests/it/released_data.rs). With OLD_BIN, a
-binary of an earlier version, the nodes run it before the upgrade, return to it, and are upgraded again and finalized. With
-FINALIZE_OLD, they first finalize the feature level of that version, so that both versions use all that it has."""
+The data was written by the first release (`cluster` in tests/fixtures/data-v1.tar.gz). With OLD_BIN, the binary of the previous
+release, the nodes run that at its feature level, are upgraded, return to it, and are upgraded again and finalized."""
 import json
 import os
 import shutil
 import signal
+from pathlib import Path
 
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 
@@ -18,6 +18,7 @@ from load import Load, Reader
 
 OLD = os.environ.get("OLD_BIN")
 FIXTURE = f"{ROOT}/tests/fixtures/data-v1.tar.gz"
+PREVIOUS_LEVEL = 25
 TOPICS = ["orders", "trimmed", "settings", "again", "single"]
 
 
@@ -97,16 +98,52 @@ def single_node(directory):
     node.stop()
 
 
+def unfinalized_cluster(directory):
+    """A cluster below the level of the previous release rejects an upgrade node by node, and is migrated after a full stop."""
+    def files(node):
+        return {path: path.read_bytes() for path in Path(node.data).rglob("*") if path.is_file()}
+
+    os.mkdir(directory)
+    nodes = common.cluster(directory, binary=OLD, arguments=["--finalize-upgrade-delay", "none"])
+    brokers, first = common.addresses(nodes), nodes[0]
+    common.start_all(nodes)
+    load = Load(brokers, "-r", "3")
+    load.more()
+    first.stop()
+    before, log_length = files(first), len(first.log())
+    first.binary = BINARY
+    first.launch()
+    status, message = first.process.wait(common.WAIT), first.log()[log_length:]
+    if status == 0 or "finalize-upgrade" not in message or "stop all nodes" not in message:
+        raise Failed(f"a new node beside older ones ended with {status}: {message[-800:]}")
+    if changed := {str(path) for path, _ in before.items() ^ files(first).items()}:
+        raise Failed(f"a new node beside older ones has changed {sorted(changed)}")
+    first.binary = OLD
+    first.start()
+    load.more()
+    for node in nodes:
+        node.stop()
+        node.binary = BINARY
+    common.start_all(nodes)
+    if (level := json.loads(common.run(brokers, "cluster", "info", "--json"))["feature_level"]) != PREVIOUS_LEVEL:
+        raise Failed(f"the migrated cluster has the level {level}")
+    load.more()
+    load.finish(brokers)
+    for node in nodes:
+        node.stop()
+
+
 def main(directory):
     if OLD:
         single_node(directory)
+        unfinalized_cluster(f"{directory}/unfinalized")
     nodes = common.cluster(directory, binary=OLD or BINARY, arguments=["--cluster-id", "fixture"])
     shutil.unpack_archive(FIXTURE, f"{directory}/fixture")
     for number, node in enumerate(nodes, 1):
         shutil.copytree(f"{directory}/fixture/data-v1/cluster/node-{number}", node.data)
     brokers = common.addresses(nodes)
     common.start_all(nodes)
-    if os.environ.get("FINALIZE_OLD"):
+    if OLD:
         common.eventually("the finalized level", lambda: common.succeeds(brokers, "cluster", "finalize-upgrade"))
     before = content(brokers)
     counts = {topic: len(records) for topic, records in before[0].items()}

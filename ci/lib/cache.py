@@ -1,4 +1,4 @@
-"""The directory outside of the clone that keeps compiled crates, clients, jars and earlier releases between runs.
+"""The directory outside of the clone that keeps compiled crates, clients, jars and the previous release between runs.
 
 Cargo recognizes unchanged sources by their paths and modification times, and both are new in each clone. So the checks run in a
 copy of the clone that stays in the cache, and in which a file is written only if its content has changed.

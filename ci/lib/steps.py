@@ -88,33 +88,10 @@ GROUP_STRESS = f"""
 KAFKA_CLASSPATH=$(ci/ecosystem/run --classpath) ci/test {OTHER_PACKAGES} --test it -- --ignored --test-threads 1 group_stress::
 """
 
-FROM_BAB95BA = """
-old=$(ci/drills/build-release bab95ba)
-OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade journal
-OLD_BIN=$old ci/security/run adoption
-"""
-
-FROM_25664DB = """
-old=$(ci/drills/build-release 25664db)
-OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade
-OLD_BIN=$old ci/system-tests/run -k upgrade
-"""
-
-FROM_86932E4D = """
-old=$(ci/drills/build-release 86932e4d)
-OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade
-OLD_BIN=$old ci/system-tests/run -k "upgrade or earlier_release"
-"""
-
-FROM_B6999339 = """
-old=$(ci/drills/build-release b6999339)
-OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade
-OLD_BIN=$old ci/system-tests/run -k "upgrade or earlier_release or across_releases"
-"""
-
 FROM_9B54AEE8 = """
-old=$(ci/drills/build-release 9b54aee8)
-OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade
+old=$(ci/drills/build-release)
+OLD_BIN=$old ci/drills/run upgrade journal
+OLD_BIN=$old ci/security/run adoption
 OLD_BIN=$old ci/system-tests/run -k "upgrade or earlier_release or across_releases"
 OLD_BIN=$old ci/chaos/whole-system --kind newcomer
 """
@@ -212,12 +189,7 @@ _LONG = [
     computes("log-crashes", SEEDED_LOG_TESTS),
     computes("release-binary", "cargo build --locked --release"),
     waits("test-release", WITH_RELEASE_BINARY, "tools", "test-programs", weight=2),
-    computes("release-090c0b5", "ci/drills/build-release 090c0b5"),
-    computes("release-bab95ba", "ci/drills/build-release bab95ba"),
-    computes("release-25664db", "ci/drills/build-release 25664db"),
-    computes("release-86932e4d", "ci/drills/build-release 86932e4d"),
-    computes("release-b6999339", "ci/drills/build-release b6999339"),
-    computes("release-9b54aee8", "ci/drills/build-release 9b54aee8"),
+    computes("release-9b54aee8", "ci/drills/build-release"),
     computes("licences", "ci/audit licenses"),
     Step("advisories", "ci/audit advisories", Lane.WAITS, needs=("licences",), needs_internet=True),
     waits("ecosystem", "ci/ecosystem/run", "tools"),
@@ -259,16 +231,6 @@ _LONG = [
         " $(ci/clients/run --python) bench/delays --jobs 20000 --seconds 2",
         "tools",
     ),
-    waits(
-        "upgrade-090c0b5",
-        "old=$(ci/drills/build-release 090c0b5); OLD_BIN=$old ci/drills/run upgrade",
-        "tools",
-        "release-090c0b5",
-    ),
-    waits("upgrade-bab95ba", FROM_BAB95BA, "tools", "release-bab95ba"),
-    waits("upgrade-25664db", FROM_25664DB, "tools", "console", "release-25664db"),
-    waits("upgrade-86932e4d", FROM_86932E4D, "tools", "console", "release-86932e4d"),
-    waits("upgrade-b6999339", FROM_B6999339, "tools", "console", "release-b6999339"),
     waits("upgrade-9b54aee8", FROM_9B54AEE8, "tools", "console", "release-9b54aee8", weight=2),
     # Their tests have deadlines, and must run with the binaries of the mutants.
     for_hours(Step("mutants", "env -u LAMINARMQ_BIN ci/mutants/run", Lane.WAITS, weight=2, needs=("tools", "test-programs"))),

@@ -19,7 +19,7 @@ from urllib.parse import urlencode
 
 ROOT = Path(__file__).resolve().parents[3]
 BINARY = os.path.abspath(os.environ["LAMINARMQ_BIN"])
-# The binary of an earlier release, for the tests of upgrades. Without it, their nodes are only restarted.
+# The binary of the previous release, for the tests of upgrades. Without it, their nodes are only restarted.
 OLD_BINARY = os.path.abspath(os.environ.get("OLD_BIN", BINARY))
 ADMIN = ("admin", "the password of admin")
 LINES = {"Content-Type": "application/jsonl"}

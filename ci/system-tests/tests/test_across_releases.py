@@ -1,6 +1,6 @@
 """Tiers, mirrors and the ids of jobs survive an upgrade, and the way back.
 
-OLD_BIN names the binary of a release that has all three. Without it, the nodes are only restarted.
+OLD_BIN names the binary of the previous release. Without it, the nodes are only restarted.
 """
 
 import mirrors

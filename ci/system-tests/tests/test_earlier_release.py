@@ -1,6 +1,6 @@
 """Queues, backups and the journal survive an upgrade, and the way back.
 
-OLD_BIN names the binary of a release that has all three. Without it, the nodes are only restarted.
+OLD_BIN names the binary of the previous release. Without it, the nodes are only restarted.
 """
 
 import json
@@ -16,8 +16,6 @@ from queues import Queue
 
 DAY_SECONDS = 86_400
 PARTITIONS = 12
-# From this feature level on, segments are written later than the journal. Below it, they are written at once.
-WRITE_BEHIND_LEVEL = 19
 
 
 def recovered_queue(binary, backup, point, directory):
@@ -95,12 +93,10 @@ def test_either_version_replays_the_journal_of_the_other_after_sigkill(tmp_path,
     with cluster(tmp_path, size, binary=OLD_BINARY) as nodes:
         path, written = nodes[0].create("many", PARTITIONS), []
         known_to_all(nodes, "many")
-        level = json.loads(nodes[0].run("cluster", "info", "--json").stdout)["feature_level"]
         for binary in (BINARY, OLD_BINARY, BINARY):
             for _ in range(5):
                 append_to_each_partition(nodes[0], written)
-            if level >= WRITE_BEHIND_LEVEL:
-                eventually("a record that waits in memory", lambda: freeze_with_unwritten_records(nodes[0], written))
+            eventually("a record that waits in memory", lambda: freeze_with_unwritten_records(nodes[0], written))
             for node in nodes:
                 node.kill()
             for node in nodes:

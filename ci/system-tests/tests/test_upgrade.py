@@ -1,6 +1,6 @@
 """Logins, schemas, open transactions and offsets of the consumer protocol survive an upgrade, and the way back.
 
-OLD_BIN names the binary of a release that has all of these. Without it, the nodes are only restarted.
+OLD_BIN names the binary of the previous release. Without it, the nodes are only restarted.
 """
 
 import pytest
@@ -62,14 +62,10 @@ def test_state_survives_an_upgrade_and_the_way_back(tmp_path, size):
 
 
 @pytest.mark.long
-def test_schemas_keep_their_ids_and_new_syntax_waits_for_the_finalized_upgrade(tmp_path):
+def test_schemas_keep_their_ids_in_either_version(tmp_path):
     bodies = [body(schema, kind) for kind, rows in TABLES.items() for row in rows for schema in row[1:3]]
-    syntax = [
-        (row["verdict"], {"schemaType": kind, "schema": row["schema"]})
-        for kind, rows in table("syntax").items()
-        for row in rows.values()
-    ]
-    bodies += [body("int", metadata={"properties": {"a": "b"}}), *(content for _, content in syntax)]
+    bodies.append(body("int", metadata={"properties": {"a": "b"}}))
+    bodies += [{"schemaType": kind, "schema": row["schema"]} for kind, rows in table("syntax").items() for row in rows.values()]
     with cluster(tmp_path, binary=OLD_BINARY) as [node]:
 
         def register(prefix, contents):
@@ -84,6 +80,3 @@ def test_schemas_keep_their_ids_and_new_syntax_waits_for_the_finalized_upgrade(t
         assert register("old", bodies) == register("new", bodies) == ids
         node.restart(OLD_BINARY)
         assert register("new", bodies) == ids
-        node.restart(BINARY)
-        node.run("cluster", "finalize-upgrade")
-        assert all(register("later", [content for verdict, content in syntax if verdict == "extension"]))
