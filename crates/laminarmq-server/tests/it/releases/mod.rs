@@ -5,6 +5,7 @@
 
 mod checks;
 mod manifest;
+mod migration;
 mod requests;
 
 use std::fs;

@@ -15,6 +15,7 @@ mod journal;
 mod kcat_group;
 mod kill_under_load;
 mod lost_files;
+mod migration;
 mod node_identity;
 mod power_cut;
 mod rdkafka_roundtrip;
