@@ -44,7 +44,9 @@ pub fn check_head(bytes: &[u8], given: Option<Encoding>) -> Result<(), NotText> 
     const SWAPPED_LINE_END: char = '\u{a00}';
     let (encoding, mark) = select(bytes, given);
     let (text, ..) = encoding.decode(&bytes[..bytes.len().min(HEAD_BYTES)]);
-    if text.contains('\0') {
+    // A log line may have a stray zero. Wide text has one in each character of ASCII.
+    let zeros = text.matches('\0').count();
+    if zeros > text.len() / 4 || text.contains("\n\0") || text.contains("\0\n") {
         return Err(NotText::Zeros);
     }
     // Almost any bytes are valid UTF-16, but lines, JSON and CSV have ASCII characters.
@@ -111,6 +113,11 @@ mod tests {
                 assert_eq!(error, Err(NotText::NotUtf16(UTF_16BE)));
             }
         }
+    }
+
+    #[test]
+    fn a_stray_zero_in_a_line_is_text() {
+        assert_eq!(check_head(b"GET /\0 HTTP/1.1\nGET /\n", None), Ok(()));
     }
 
     #[test]

@@ -174,7 +174,7 @@ fn encoding_of(
     options: &InputOptions,
 ) -> Result<(Encoding, usize), ReadError> {
     let why = match encoding::check_head(head, given) {
-        Err(NotText::Zeros) if options.has_zero_delimiter => None,
+        Err(NotText::Zeros) if options.has_zero_delimiter || options.allows_binary() => None,
         result => result.err(),
     };
     let Some(why) = why else {

@@ -202,7 +202,7 @@ pub struct StoredEntry {
 }
 
 impl PeerBody {
-    /// Whether only programs of feature level 6 or later know this message.
+    /// Whether the message belongs to the repair of a corrupt log.
     #[must_use]
     pub fn is_repair(&self) -> bool {
         matches!(self, Self::RepairRequest(_) | Self::RepairReply(_))

@@ -11,7 +11,7 @@ use laminarmq_broker_node::cluster::common_level;
 use laminarmq_broker_node::limits::{FEATURE_CHECK_EVERY, PROPOSE_RETRY_WAIT};
 use laminarmq_metadata::Command;
 use laminarmq_types::ShardError;
-use laminarmq_types::features::FeatureLevel;
+use laminarmq_types::features::{FeatureLevel, PREVIOUS_RELEASE};
 use laminarmq_types::ids::NodeId;
 use std::time::Duration;
 
@@ -25,6 +25,9 @@ enum Step {
 impl Controller {
     /// Returns once the node may open its partitions. The metadata log must have been replayed.
     pub(super) async fn migrate(&mut self) -> Result<(), ControllerError> {
+        let state = self.metadata.state();
+        let older =
+            Some(state.level()).filter(|level| *level < FeatureLevel::PREVIOUS && !state.is_new());
         let mut remind_at = self.wiring.env.monotonic() + FEATURE_CHECK_EVERY;
         while let Some(step) = self.next_step()? {
             let now = self.wiring.env.monotonic();
@@ -51,6 +54,10 @@ impl Controller {
             if self.wiring.failure.is_set() {
                 return Err(ShardError::Failed.into());
             }
+        }
+        if let Some(from) = older {
+            let to = self.metadata.state().level();
+            tracing::info!(%from, %to, "migrated the data to a later feature level: versions before {PREVIOUS_RELEASE} cannot open it");
         }
         Ok(())
     }

@@ -28,7 +28,7 @@ fn start_majority(fixture: &Fixture) {
         .map(|(id, spec)| format!("{id}@{}", spec.peer));
     let members = Vec::from_iter(members).join(",");
     let start = |place: usize| {
-        let log = fixture.dir.join(format!("log-{place}"));
+        let log = fixture.dir.join(&format!("log-{place}"));
         let node = BrokerBuilder::new(&specs[place].data_dir).listen(specs[place].client);
         let node = node.args(&["--cluster", &members, "--node-id", &(place + 1).to_string()]);
         let mut command = node.args(&fixture.flags(&[])).command();

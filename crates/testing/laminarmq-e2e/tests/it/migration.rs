@@ -1,5 +1,8 @@
 //! Under strace: the start that migrates older data is killed at each of its syncs.
 
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+
 use laminarmq_testkit::{
     BrokerBuilder, Deadline, TestDir, eventually, laminarmq, run, unpack_release,
 };
@@ -18,6 +21,13 @@ const FILES: [&str; 3] = [
 fn unpacked() -> (TestDir, BrokerBuilder) {
     let dir = TestDir::in_memory("migration");
     unpack_release("bab95ba", "node-killed", dir.path());
+    // The start of a command that was being written.
+    let log = File::options()
+        .write(true)
+        .open(dir.join("node-1").join(FILES[2]))
+        .unwrap();
+    log.write_all_at(&[7; 20], log.metadata().unwrap().len())
+        .unwrap();
     let node = BrokerBuilder::new(&dir.join("node-1"));
     (dir, node)
 }

@@ -46,8 +46,8 @@ pub(crate) enum GreetingError {
     )]
     NotReady,
     #[error(
-        "it is not secured, and its cluster has no join token; to secure the cluster, run `laminarmq cluster finalize-upgrade` \
-         and `laminarmq cluster token`, and restart each node with --secure and --join-token-file; or start this node without security"
+        "it is not secured, and its cluster has no join token; to secure the cluster, run \
+         `laminarmq cluster token`, and restart each node with --secure and --join-token-file; or start this node without security"
     )]
     NotSecured,
     #[error("the cluster has deleted the key of this node")]

@@ -1,6 +1,6 @@
 //! The mark of a data directory that a version with the HTTP API has created. Without it, the API is off unless it has logins.
 //!
-//! The backup of a running node takes only the JSON files, so the mark has a twin among them.
+//! The partial copy of a running node takes only the JSON files, so the mark has a twin among them.
 
 use super::error::DataDirError;
 use super::names::{HTTP_API, HTTP_API_TWIN, TOPICS};

@@ -285,7 +285,7 @@ impl DataDir {
         }
         let is_cut_short = journal.is_cut_short() && !self.shutdown_state.was_unclean();
         let is_lost = is_cut_short || self.lacks_journal.load(Ordering::Relaxed);
-        // The backup of a running node has no journal.
+        // The partial copy of a running node has no journal.
         if is_lost && !self.is_partial_copy {
             tracing::warn!(
                 path = %self.root.display(),

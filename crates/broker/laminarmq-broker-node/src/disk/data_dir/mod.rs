@@ -95,7 +95,7 @@ pub struct DataDir {
     /// A file of the journal was missing after a crash, and the replicas are not in doubt yet.
     lacks_journal: AtomicBool,
     was_journal_damaged: AtomicBool,
-    /// It had only the files that the backup of a running node has.
+    /// It had only the files that the partial copy of a running node has.
     is_partial_copy: bool,
     space: Arc<Space>,
     budget: Arc<DiskBudget>,

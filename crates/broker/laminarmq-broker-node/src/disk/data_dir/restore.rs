@@ -103,7 +103,7 @@ fn is_marked(root: &Path) -> bool {
     !is_stale
 }
 
-/// Whether the directory lacks the files that the backup of a running node leaves out. Opening it creates them. An operator who
+/// Whether the directory lacks the files that the partial copy of a running node leaves out. Opening it creates them. An operator who
 /// has removed them from the original has restored nothing.
 pub(super) fn is_partial_copy(root: &Path) -> bool {
     ["LOCK", "reserve"]

@@ -8,16 +8,16 @@ use laminarmq_replica::{EntryKind, LogIndex};
 use laminarmq_types::features::FeatureLevel;
 use std::path::Path;
 
-/// Returns the level of the metadata log, if that is below [`FeatureLevel::PREVIOUS`]. A new cluster has no such data, and a log that
-/// cannot be read is left to the start, which repairs or reports it.
+/// Returns the level of the metadata log, if that is below [`FeatureLevel::PREVIOUS`]. A new cluster has no such data, and a log whose
+/// start cannot be read is left to the start, which repairs or reports it.
 pub fn outdated_level(root: &Path) -> Option<FeatureLevel> {
     let name = PartitionName::metadata().to_string();
     let log = StoredLog::in_dir(root.join(TOPICS).join(name)).ok()?;
-    let mut records = log.records(0).ok()?.peekable();
-    let start = records.peek()?.as_ref().ok()?.index;
+    // A partial write may follow the end.
+    let mut records = log.records(0).ok()?.map_while(Result::ok).peekable();
+    let start = records.peek()?.index;
     let mut metadata = MetadataMachine::for_reading(LogIndex(start));
     for record in records {
-        let record = record.ok()?;
         if record.kind == EntryKind::Command.as_u8() {
             metadata.apply(LogIndex(record.index), &record.value).ok()?;
         }

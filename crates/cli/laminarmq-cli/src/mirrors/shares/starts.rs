@@ -134,7 +134,7 @@ async fn set(
         !starts.is_empty()
     });
     await_records(mirror, Duty::Shares, due.keys()).await;
-    // A topic may have been promoted meanwhile, and version 0.3.0 does not reject the request then.
+    // A topic may have been promoted meanwhile.
     let live = Scope::of(mirror).topics;
     due.retain(|_, starts| {
         starts.retain(|topic, _| live.contains(topic));
