@@ -49,9 +49,11 @@ pub fn check_head(bytes: &[u8], given: Option<Encoding>) -> Result<(), NotText> 
     if zeros > text.len() / 4 || text.contains("\n\0") || text.contains("\0\n") {
         return Err(NotText::Zeros);
     }
-    // Almost any bytes are valid UTF-16, but lines, JSON and CSV have ASCII characters.
-    let lacks_ascii = !text.is_empty() && !text.bytes().any(|byte| byte.is_ascii());
-    if is_utf_16(encoding) && mark == 0 && (lacks_ascii || text.contains(SWAPPED_LINE_END)) {
+    // Almost any bytes are valid UTF-16, but a text in it with more than a few words has a line end or a space.
+    let is_short = bytes.len() <= 16 && !bytes.ends_with(b"\n");
+    let is_utf_8 =
+        || !is_short && !text.bytes().any(|byte| byte.is_ascii()) && !UTF_8.decode(bytes).2;
+    if is_utf_16(encoding) && mark == 0 && (is_utf_8() || text.contains(SWAPPED_LINE_END)) {
         return Err(NotText::NotUtf16(encoding));
     }
     Ok(())
@@ -104,7 +106,12 @@ mod tests {
 
     #[test]
     fn utf_16_without_a_mark_needs_its_name() {
-        for text in ["k=v", "\u{4e00}\u{4e16}\n"] {
+        let word = "\u{4f60}\u{597d}";
+        assert_eq!(
+            decode(&utf_16(word, u16::to_le_bytes), Some(UTF_16LE)).as_deref(),
+            Ok(word)
+        );
+        for text in ["k=v\n", "\u{4e00}\u{4e16}\n"] {
             let bytes = utf_16(text, u16::to_le_bytes);
             assert_eq!(decode(&bytes, Some(UTF_16LE)).as_deref(), Ok(text));
             assert_eq!(decode(&bytes, None), Err(NotText::Zeros));

@@ -1,12 +1,10 @@
 //! Errors of the controller.
 
 use super::opener::OpenError;
-use laminarmq_broker_node::base::node_id::NodeId;
-use laminarmq_broker_node::cluster::REPLACED;
+use laminarmq_broker_node::cluster::{BootstrapError, REPLACED};
 use laminarmq_broker_node::disk::data_dir::DataDirError;
 use laminarmq_replica::StateWriteError;
 use laminarmq_types::ShardError;
-use laminarmq_types::features::{FeatureLevel, PREVIOUS_RELEASE};
 
 /// Why the controller cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -32,19 +30,9 @@ pub enum ControllerError {
         /// The highest level that this program supports.
         supported: u16,
     },
-    /// The data needs a migration, and another node runs an earlier version.
-    #[error(
-        "the data has feature level {level}, and node {node} runs an earlier version; a cluster is upgraded node by node only from \
-         level {previous}: start this node with its previous version again, and run `laminarmq cluster finalize-upgrade` once all nodes \
-         have {PREVIOUS_RELEASE}, or stop all nodes and start them with this version",
-        previous = FeatureLevel::PREVIOUS
-    )]
-    OlderProgram {
-        /// The other node.
-        node: NodeId,
-        /// The level of the data.
-        level: u16,
-    },
+    /// The data needs a migration, and another node runs the previous release.
+    #[error(transparent)]
+    Migration(BootstrapError),
     /// The cluster has registered a newer data directory for this node.
     #[error("{REPLACED}")]
     Replaced,

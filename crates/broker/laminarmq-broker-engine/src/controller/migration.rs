@@ -7,7 +7,7 @@ use super::error::ControllerError;
 use super::service::Controller;
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::base::node_id;
-use laminarmq_broker_node::cluster::common_level;
+use laminarmq_broker_node::cluster::{BootstrapError, common_level};
 use laminarmq_broker_node::limits::{FEATURE_CHECK_EVERY, PROPOSE_RETRY_WAIT};
 use laminarmq_metadata::Command;
 use laminarmq_types::ShardError;
@@ -71,18 +71,19 @@ impl Controller {
             let is_due = cluster.has_port && !state.registry().is_founded();
             return Ok(is_due.then(|| Step::Propose(Command::Nodes(found()))));
         }
-        let wanted = if state.is_new() {
-            self.wiring.first_level
+        let level = if state.is_new() {
+            common_level(cluster).map(|common| common.min(self.wiring.first_level))
         } else {
             self.check_other_programs()?;
-            FeatureLevel::PREVIOUS
+            // A connection suffices: a node with a new disk sends no heartbeats before the others serve.
+            let absent = cluster
+                .others()
+                .find(|node| !cluster.peers.is_connected(*node));
+            absent.map_or(Ok(FeatureLevel::PREVIOUS), Err)
         };
-        Ok(Some(match common_level(cluster) {
-            Ok(common) => Step::Propose(Command::FinalizeLevel {
-                level: wanted.min(common).0,
-            }),
-            Err(node) => Step::WaitFor(node),
-        }))
+        let finalize =
+            |level: FeatureLevel| Step::Propose(Command::FinalizeLevel { level: level.0 });
+        Ok(Some(level.map_or_else(Step::WaitFor, finalize)))
     }
 
     /// An earlier program is a sign that the operator upgrades node by node, and expects a way back.
@@ -93,10 +94,9 @@ impl Controller {
             supported.is_some_and(|supported| supported < FeatureLevel::SUPPORTED.0)
         };
         match cluster.others().find(is_older) {
-            Some(node) => Err(ControllerError::OlderProgram {
+            Some(node) => Err(ControllerError::Migration(BootstrapError::OlderProgram {
                 node: node_id::NodeId(node),
-                level: self.metadata.state().level().0,
-            }),
+            })),
             None => Ok(()),
         }
     }
@@ -108,7 +108,7 @@ impl Controller {
             tracing::warn!(
                 %node,
                 "the data is from an earlier version, and is migrated once all nodes run this one; start the node with this version, \
-                 or, if it is lost, stop all nodes and use `laminarmq cluster recover`"
+                 or, if it or its disk is lost, stop all nodes and use `laminarmq cluster recover`"
             );
         }
     }

@@ -2,6 +2,7 @@
 
 use crate::base::node_id::NodeId;
 use crate::disk::data_dir::DataDirError;
+use laminarmq_types::features::{FeatureLevel, PREVIOUS_RELEASE};
 use std::net::IpAddr;
 
 /// Error of a node that was started with an outdated data directory.
@@ -11,9 +12,6 @@ pub const REPLACED: &str = "this data directory is outdated: the node has rejoin
 /// Why a node cannot join the cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum BootstrapError {
-    /// Not returned any more: a node registers a data directory that was replaced again.
-    #[error("{REPLACED}")]
-    Replaced,
     /// Another node rejects this one permanently.
     #[error("cannot start as node {node}: node {by} reports that {reason}")]
     Rejected {
@@ -23,6 +21,17 @@ pub enum BootstrapError {
         by: NodeId,
         /// Its message.
         reason: String,
+    },
+    /// The data of the cluster needs a migration, and another node runs an earlier version.
+    #[error(
+        "node {node} runs an earlier version, and the cluster is below feature level {previous}, so its versions cannot be mixed with this \
+         one; start this node with the version of the others, and run `laminarmq cluster finalize-upgrade` once all nodes have \
+         {PREVIOUS_RELEASE}, or stop all nodes and start them with this version",
+        previous = FeatureLevel::PREVIOUS
+    )]
+    OlderProgram {
+        /// The other node.
+        node: NodeId,
     },
     /// The nodes have the id of a recovered cluster, but not its data directories.
     #[error(

@@ -38,6 +38,8 @@ pub struct StartingNodes {
     pub contacts: Option<Contacts>,
     pub trust: Arc<Trust>,
     pub key_files: KeyFiles,
+    /// See [`stored_level`](crate::disk::data_dir::stored_level).
+    pub level: Option<FeatureLevel>,
 }
 
 impl StartingNodes {
@@ -49,6 +51,7 @@ impl StartingNodes {
             address: None,
             book: AddressBook::of_founders([NodeId::ALONE]),
             contacts: None,
+            level: None,
             key_files: KeyFiles::create(security_dir, dir.meta().cluster_id.clone(), &trust)?,
             trust,
         })
@@ -138,6 +141,9 @@ pub async fn join(
         node: me,
         cluster_id: dir.meta().cluster_id.clone(),
         feature_level: FeatureLevel::SUPPORTED.0,
+        stored_level: starting
+            .level
+            .map_or(0, |level| level.min(FeatureLevel::PREVIOUS).0),
         directory: dir.meta().directory_id.clone().unwrap_or_default(),
         listen: sockets,
         nodes: BTreeMap::new(),

@@ -54,8 +54,11 @@ pub fn foreign_nodes(cluster: &Cluster) -> Vec<ForeignNode> {
         .collect()
 }
 
-/// Fails if this node was removed, has begun a second cluster with the id of the first, or cannot register its key.
+/// Fails if this node was removed, has begun a second cluster with the id of the first, cannot register its key, or is too new for the others.
 pub fn check_membership(cluster: &Cluster) -> Result<(), BootstrapError> {
+    if let Some(node) = cluster.peers.older_node() {
+        return Err(BootstrapError::OlderProgram { node: NodeId(node) });
+    }
     if cluster.nodes.was_removed(cluster.me) || cluster.trust.standing() == Standing::Removed {
         return Err(BootstrapError::Removed {
             node: NodeId(cluster.me),

@@ -20,8 +20,10 @@ use laminarmq_broker_node::cluster::{BootstrapError, Contacts, StartingNodes, cl
 use laminarmq_broker_node::config::{BrokerConfig, ClusterConfig, HostPort, JoinConfig, Member};
 use laminarmq_broker_node::disk::data_dir::{
     DataDir, DataDirError, Owner, StoredCluster, cluster_id_of, is_recovered, save_nodes,
+    stored_level,
 };
 use laminarmq_metadata::cluster::AddressBook;
+use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::limits::REPLICATION_DEFAULT;
 pub(crate) use missed::ClusterSearch;
@@ -53,6 +55,8 @@ pub(crate) struct Discovery {
     trust: Arc<Trust>,
     /// Whether the data directory belongs to a cluster, or has the data of a single node.
     is_member: bool,
+    /// The feature level of that data.
+    level: Option<FeatureLevel>,
 }
 
 /// What `--cluster` and `--join` have in common.
@@ -172,7 +176,9 @@ impl Discovery {
         if let Some(keys) = contact.as_ref().and_then(|it| it.keys.as_ref()) {
             trust.adopt(keys);
         }
+        let root = config.data_dir.clone();
         let discovery = Self {
+            level: blocking(move || Ok(is_member.then(|| stored_level(&root)).flatten())).await?,
             node: given
                 .map(|it| it.0)
                 .or(meta.and_then(|it| NodeId::new(it.node_id))),
@@ -327,6 +333,7 @@ impl Discovery {
             contacts: self.contacts,
             trust: self.trust,
             key_files,
+            level: self.level,
         };
         Ok((dir, starting))
     }

@@ -183,11 +183,16 @@ fn parse_text(text: &str) -> Result<Items, &'static str> {
     const INCOMPLETE: &str =
         "is incomplete: a `-----BEGIN` line has no `-----END` line; copy it again";
     const CORRUPT: &str = "is corrupt: the text between `-----BEGIN` and `-----END` cannot be decoded; copy it again, \
-        without blank lines or escapes such as `\\n`";
+        without escapes such as `\\n`";
     if text.contains('\0') {
         return Err("has zero bytes, as if a part of it were UTF-16; save all of it as UTF-8");
     }
-    let blocks = pem::parse_many(text).map_err(|_| {
+    // The parser takes the text before a blank line for headers, which only an encrypted key has.
+    let is_kept = |line: &&str| !line.trim().is_empty() || text.contains("Proc-Type:");
+    let lines = Zeroizing::new(String::from_iter(
+        text.split_inclusive('\n').filter(is_kept),
+    ));
+    let blocks = pem::parse_many(&*lines).map_err(|_| {
         // In Java properties, the headers of an encrypted key are on the line of its data.
         if text.contains("Proc-Type:") {
             ENCRYPTED

@@ -16,10 +16,11 @@ use crate::cluster::trust::{ONLY_WITH_KEY, Trust};
 use bytes::{Buf, Bytes};
 use laminarmq_replica::codec::GatherWriter;
 use laminarmq_shard::envelope::Lane;
+use laminarmq_types::features::FeatureLevel;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 const MAGIC: &[u8; 8] = b"LMQ-PEER";
 
@@ -35,8 +36,10 @@ pub(super) struct Identity {
     pub(super) node: NodeId,
     pub(super) cluster_id: String,
     pub(super) feature_level: u16,
-    /// What each node must support: the finalized feature level, and at least that of the previous release.
+    /// The finalized feature level, as far as it is known. Each node must support it, and that of the previous release.
     pub(super) required_level: Arc<AtomicU16>,
+    /// A node with a program from before the previous release, which was met while the cluster may have been its own.
+    pub(super) older_node: Arc<OnceLock<NodeId>>,
     /// Its directory gets another id when the node rejoins.
     pub(super) process: Arc<Mutex<Process>>,
     pub(super) trust: Arc<Trust>,
@@ -157,11 +160,20 @@ impl Hello {
             );
         }
         let required = us.required_level.load(Ordering::Relaxed);
+        if self.feature_level.max(required) < FeatureLevel::PREVIOUS.0 {
+            us.older_node.get_or_init(|| self.node);
+            // The other reason would stop that node, and with it a cluster that works. This one stops instead.
+            let text = format!(
+                "the version of node {} cannot work with that of node {}",
+                us.node, self.node
+            );
+            return refuse(Reason::Busy, text);
+        }
         if self.feature_level < required {
             return refuse(
                 Reason::Version,
                 format!(
-                    "the cluster needs feature level {required}, and the program of node {} supports levels up to {}: start a newer \
+                    "the cluster has feature level {required}, and the program of node {} supports levels up to {}: start a newer \
                      version there",
                     self.node, self.feature_level
                 ),
@@ -196,7 +208,7 @@ pub(crate) enum Reason {
     Node = 4,
     /// Both nodes have the same node id.
     SameNode = 5,
-    /// The maximum number of connections is reached.
+    /// The maximum number of connections is reached, or the node is about to stop.
     Busy = 6,
     /// Another process with the same node id is running.
     Duplicate = 7,

@@ -55,7 +55,7 @@ pub(crate) use calls::CallError;
 pub(crate) use counters::PeerCounts;
 use laminarmq_shard::envelope::Envelope;
 pub(crate) use peers::Peers;
-pub use probe::program_level;
+pub use probe::runs_older_program;
 pub use shared::PeerLimits;
 pub(crate) use shared::{PeerConfig, Rejection};
 

@@ -42,7 +42,8 @@ impl Peers {
                 node: config.node,
                 cluster_id: config.cluster_id,
                 feature_level: config.feature_level,
-                required_level: Arc::new(FeatureLevel::PREVIOUS.0.into()),
+                required_level: Arc::new(config.stored_level.into()),
+                older_node: Arc::default(),
                 trust: config.trust,
                 process: Arc::new(Mutex::new(Process {
                     // Without a port, no other node will see it.
@@ -261,6 +262,13 @@ impl Peers {
     /// Returns the nodes that keep trying to connect to this one, and have another cluster id or no key of this cluster.
     pub(crate) fn strangers(&self) -> Vec<(NodeId, IpAddr)> {
         self.0.strangers.recent(self.0.env.monotonic())
+    }
+
+    /// Returns a node whose program is from before the previous release, unless the cluster is known to have left that behind.
+    pub(crate) fn older_node(&self) -> Option<NodeId> {
+        let us = &self.0.us;
+        let is_open = us.required_level.load(Ordering::Relaxed) < FeatureLevel::PREVIOUS.0;
+        us.older_node.get().copied().filter(|_| is_open)
     }
 
     /// Disconnects nodes that do not support this feature level, and rejects them from now on.

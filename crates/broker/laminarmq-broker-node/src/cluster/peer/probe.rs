@@ -1,4 +1,4 @@
-//! Asks another node for the feature level of its program, before this node has opened its data directory.
+//! Finds out whether another node runs an earlier version, before this node has opened its data directory.
 
 use super::NodeId;
 use super::addresses::Dialer;
@@ -11,19 +11,23 @@ use laminarmq_shard::envelope::Lane;
 use laminarmq_types::features::FeatureLevel;
 use std::sync::{Arc, Mutex};
 
-/// Performs only the handshake, which every version understands, as the node that owns `meta`. `None`: `node` does not respond, or
+/// Performs only the handshake, which every version understands, as the node that owns `meta`. False if `node` does not respond, or
 /// rejects this one.
-pub async fn program_level(
+pub async fn runs_older_program(
     meta: &Meta,
     trust: &Arc<Trust>,
     env: &Env,
     (node, address): (NodeId, &HostPort),
-) -> Option<FeatureLevel> {
+) -> bool {
+    let Some(me) = NodeId::new(meta.node_id) else {
+        return false;
+    };
     let us = Identity {
-        node: NodeId::new(meta.node_id)?,
+        node: me,
         cluster_id: meta.cluster_id.clone(),
         feature_level: FeatureLevel::SUPPORTED.0,
         required_level: Arc::default(),
+        older_node: Arc::default(),
         process: Arc::new(Mutex::new(Process {
             run: env.next_u64(),
             directory: meta.directory_id.clone().unwrap_or_default(),
@@ -31,5 +35,5 @@ pub async fn program_level(
         trust: Arc::clone(trust),
     };
     let link = Dialer::default().open(address, &us, node, Lane::Live).await;
-    Some(FeatureLevel(link.ok()?.feature_level))
+    us.older_node.get().is_some() || link.is_ok_and(|link| link.feature_level < us.feature_level)
 }

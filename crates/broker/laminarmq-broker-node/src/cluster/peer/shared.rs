@@ -31,6 +31,8 @@ pub struct PeerConfig {
     pub cluster_id: String,
     /// Highest feature level that this build supports.
     pub feature_level: u16,
+    /// The finalized level according to the data directory; 0 if it has none.
+    pub stored_level: u16,
     /// Id of this node's data directory.
     pub directory: String,
     /// Sockets that accept connections from other nodes.

@@ -5,7 +5,7 @@
 //! acknowledged records.
 
 use super::names::{TOPICS, segment_paths};
-use super::{DataDir, DataDirError, PartitionName, outdated_level};
+use super::{DataDir, DataDirError, PartitionName, stored_level};
 use crate::base::parallel::in_parallel;
 use crate::disk::space::Space;
 use bytes::Bytes;
@@ -226,7 +226,7 @@ fn length(path: &Path) -> u64 {
 /// Whether a file is missing that the last process had. The journal of a partial copy was left out, whatever its level is.
 pub(super) fn is_lost(root: &Path, is_partial_copy: bool) -> bool {
     let is_missing = |name: &&str| length(&root.join(name)) < BLANK_BYTES;
-    let is_expected = || outdated_level(root).is_none_or(|level| level >= PERMANENT_FILES_LEVEL);
+    let is_expected = || stored_level(root).is_none_or(|level| level >= PERMANENT_FILES_LEVEL);
     JOURNAL_FILES.iter().any(is_missing) && (is_partial_copy || is_expected())
 }
 

@@ -68,7 +68,7 @@ pub use secured::Secured;
 pub use shutdown_state::InDoubt;
 pub(crate) use shutdown_state::ShutdownState;
 pub use stopped::StoppedDir;
-pub use stored_level::outdated_level;
+pub use stored_level::stored_level;
 pub use unfinished::UnfinishedDir;
 
 use crate::base::env::Env;

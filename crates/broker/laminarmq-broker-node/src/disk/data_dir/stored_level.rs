@@ -8,9 +8,9 @@ use laminarmq_replica::{EntryKind, LogIndex};
 use laminarmq_types::features::FeatureLevel;
 use std::path::Path;
 
-/// Returns the level of the metadata log, if that is below [`FeatureLevel::PREVIOUS`]. A new cluster has no such data, and a log whose
-/// start cannot be read is left to the start, which repairs or reports it.
-pub fn outdated_level(root: &Path) -> Option<FeatureLevel> {
+/// Returns the level of the metadata log, which is read only until that is [`FeatureLevel::PREVIOUS`] or higher. `None`: the cluster is
+/// new, or the log cannot be read, which the start then repairs or reports.
+pub fn stored_level(root: &Path) -> Option<FeatureLevel> {
     let name = PartitionName::metadata().to_string();
     let log = StoredLog::in_dir(root.join(TOPICS).join(name)).ok()?;
     // A partial write may follow the end.
@@ -22,7 +22,7 @@ pub fn outdated_level(root: &Path) -> Option<FeatureLevel> {
             metadata.apply(LogIndex(record.index), &record.value).ok()?;
         }
         if metadata.state().level() >= FeatureLevel::PREVIOUS {
-            return None;
+            break;
         }
     }
     let state = metadata.state();

@@ -45,6 +45,7 @@ fn every_form_of_the_text_gives_the_same_identity() {
         format!("\u{feff}{both}\n\n"),
         both.replace('\n', "\n    "),
         both.replace('\n', " "),
+        both.replace('\n', "\n\n"),
         format!(
             "Bag Attributes\n  friendlyName: müller\n{}subject=CN = x\n{}",
             issued.cert, issued.key

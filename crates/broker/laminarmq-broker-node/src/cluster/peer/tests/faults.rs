@@ -103,6 +103,27 @@ async fn a_node_below_the_feature_level_of_the_cluster_is_rejected() {
     );
 }
 
+#[test]
+fn an_old_program_is_told_to_stop_only_by_a_node_that_knows_the_cluster_to_be_newer() {
+    let old = Identity {
+        feature_level: FeatureLevel::PREVIOUS.0 - 1,
+        ..identity(2, CLUSTER)
+    };
+    let hello = Hello::new(&old, id(1), Lane::Live);
+    for (level, reason, older) in [
+        (0, Reason::Busy, Some(&old.node)),
+        (old.feature_level, Reason::Busy, Some(&old.node)),
+        (FeatureLevel::PREVIOUS.0, Reason::Version, None),
+    ] {
+        let us = Identity {
+            required_level: Arc::new(level.into()),
+            ..identity(1, CLUSTER)
+        };
+        assert_eq!(hello.check(&us).unwrap_err().reason, reason);
+        assert_eq!(us.older_node.get(), older);
+    }
+}
+
 #[tokio::test]
 async fn connecting_node_verifies_node_id() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

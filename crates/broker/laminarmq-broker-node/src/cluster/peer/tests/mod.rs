@@ -150,6 +150,7 @@ async fn node_with(number: i32, port: u16, cluster: &str, limits: PeerLimits) ->
         node: id(number),
         cluster_id: cluster.to_owned(),
         feature_level: FeatureLevel::SUPPORTED.0,
+        stored_level: 0,
         directory: "registered".to_owned(),
         listen: listen.into(),
         nodes: BTreeMap::new(),
@@ -317,6 +318,7 @@ fn identity(number: i32, cluster: &str) -> Identity {
         cluster_id: cluster.to_owned(),
         feature_level: FeatureLevel::PREVIOUS.0,
         required_level: Arc::default(),
+        older_node: Arc::default(),
         trust: Arc::new(Trust::plain(Env::system())),
         process: Arc::new(Mutex::new(Process {
             run: 9,
