@@ -104,7 +104,7 @@ async fn a_node_below_the_feature_level_of_the_cluster_is_rejected() {
 }
 
 #[test]
-fn an_old_program_is_told_to_stop_only_by_a_node_that_knows_the_cluster_to_be_newer() {
+fn old_program_is_rejected_permanently_only_if_the_cluster_is_known_to_be_newer() {
     let old = Identity {
         feature_level: FeatureLevel::PREVIOUS.0 - 1,
         ..identity(2, CLUSTER)
