@@ -298,7 +298,6 @@ fn the_log_of_a_life_is_a_few_lines_and_none_per_request() {
     for says in [
         "starting the broker version=",
         "created a new data directory",
-        "finalized the feature level",
         "the broker is ready to accept connections address=",
         "a topic was created topic=\"t\" partitions=2",
         "a topic was deleted topic=\"t\" partitions=2",

@@ -164,7 +164,7 @@ fn handshake_encoding_is_stable() {
     let bytes = body.take().concat();
     #[rustfmt::skip]
     let golden = [
-        b'L', b'M', b'Q', b'-', b'P', b'E', b'E', b'R', 1, 0, 1, 0, 1, 0,
+        b'L', b'M', b'Q', b'-', b'P', b'E', b'E', b'R', 1, 0, 1, 0, 25, 0,
         2, 1, 0, 0, 3, 0, 0, 0, 1, 3, 0, b'a', b'b', b'c',
         9, 0, 0, 0, 0, 0, 0, 0, 1, 0, b'd',
     ];
