@@ -32,12 +32,15 @@ fn start_majority(fixture: &Fixture) {
         let node = BrokerBuilder::new(&specs[place].data_dir).listen(specs[place].client);
         let node = node.args(&["--cluster", &members, "--node-id", &(place + 1).to_string()]);
         let mut command = node.args(&fixture.flags(&[])).command();
-        let child = command.stderr(File::create(&log).unwrap()).spawn().unwrap();
+        let child = command
+            .stderr(File::create(&log).expect("a new file"))
+            .spawn()
+            .expect("the binary starts");
         (Killed(child), log, specs[place].client)
     };
     for (_process, log, address) in &[start(0), start(1)] {
         eventually("the advice", Deadline::seconds(WAIT_SECONDS), || {
-            let text = fs::read_to_string(log).unwrap();
+            let text = fs::read_to_string(log).expect("the log exists");
             let is_advice =
                 |line: &str| line.contains("cluster recover") && line.contains("node=3");
             text.lines().any(is_advice).then_some(())

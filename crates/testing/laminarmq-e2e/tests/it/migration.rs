@@ -25,9 +25,9 @@ fn unpacked() -> (TestDir, BrokerBuilder) {
     let log = File::options()
         .write(true)
         .open(dir.join("node-1").join(FILES[2]))
-        .unwrap();
-    log.write_all_at(&[7; 20], log.metadata().unwrap().len())
-        .unwrap();
+        .expect("the log exists");
+    log.write_all_at(&[7; 20], log.metadata().expect("a file").len())
+        .expect("the file is written");
     let node = BrokerBuilder::new(&dir.join("node-1"));
     (dir, node)
 }
@@ -43,8 +43,9 @@ fn contents(node: BrokerBuilder) -> (Value, Vec<String>) {
             .args(["--json", "--brokers", &address]);
         run(&mut command, Deadline::seconds(WAIT_SECONDS))
     };
-    let json =
-        |arguments| -> Value { serde_json::from_str(command(arguments).success().text()).unwrap() };
+    let json = |arguments| -> Value {
+        serde_json::from_str(command(arguments).success().text()).expect("JSON")
+    };
     eventually("health", Deadline::seconds(WAIT_SECONDS), || {
         command(&["cluster", "health"])
             .status
@@ -53,8 +54,8 @@ fn contents(node: BrokerBuilder) -> (Value, Vec<String>) {
     });
     let topics = json(&["topic", "list"]);
     let mut records = Vec::new();
-    for topic in topics.as_array().unwrap() {
-        let name = topic["topic"].as_str().unwrap();
+    for topic in topics.as_array().expect("a list") {
+        let name = topic["topic"].as_str().expect("a name");
         let read = command(&["consume", name, "-o", "start", "-e"]).success();
         records.extend(read.text().lines().map(str::to_owned));
     }
