@@ -55,7 +55,7 @@ def allow_describing(node):
     node.call("POST", "acls", rule)
 
 
-def test_check_also_verifies_as_in_version_0_2(tmp_path):
+def test_check_verifies_the_newest_point(tmp_path):
     backup = Backup(tmp_path)
     assert "no restore point" in backup.run("backup", "check").stderr
     with cluster(tmp_path, flags=backup.flags()) as [node]:
@@ -63,8 +63,7 @@ def test_check_also_verifies_as_in_version_0_2(tmp_path):
         node.run("backup", "now")
         assert "verified point" in node.run("backup", "check").stdout
     checked = result(backup, "check")
-    assert checked["ok"] and checked["checks"] and result(backup, "verify").items() < checked.items()
-    assert result(backup, "check", "--point", checked["point"])["entries"] == checked["entries"]
+    assert checked["ok"] and checked["checks"] and checked["verified"] == [result(backup, "verify")]
     for folder in ["data", "points"]:
         for file in backup.objects(folder):
             file.write_text("damaged")
@@ -259,20 +258,6 @@ def test_a_stalled_upload_is_reported_and_awaited_longer_than_a_request_lasts(tm
                 assert metric(node, "age_seconds") > metric(node, "age_seconds_max")
                 released.set()
                 assert waiting.wait(60) == 0
-
-
-@pytest.mark.slow
-def test_an_upgrade_that_is_not_finalized_is_reported(tmp_path):
-    # A single node would begin at the highest level.
-    flags = [*Backup(tmp_path).flags(), "--finalize-upgrade-delay", "none"]
-    with cluster(tmp_path, 2, flags, is_awaited=False) as nodes:
-        first, second = nodes
-        for node in nodes:
-            assert "not finalized" in node.run("cluster", "health", status=1).stdout
-            assert metric(node, "failing") == 1
-        eventually("the new level", lambda: first.run("cluster", "finalize-upgrade", status=None).returncode == 0)
-        second.run("backup", "now")
-        healthy(nodes)
 
 
 def test_health_reminds_of_suspended_expiry_until_it_is_resumed(tmp_path):

@@ -29,6 +29,7 @@ use laminarmq_metadata::{CreatePolicy, Image, MetadataState};
 use laminarmq_replica::{RaftStateFile, StateDir};
 use laminarmq_shard::Input;
 use laminarmq_shard::queues::QueueBudget;
+use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::registry::Registry;
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -114,9 +115,9 @@ impl Engine {
                 node: policy.node,
                 replicas: Mutex::default(),
                 leaders: Arc::clone(&cluster.leaders),
-                image: image_sender.subscribe(),
             },
             policy,
+            first_level: first_level(config),
             env: env.clone(),
             events: applied,
             image: image_sender,
@@ -402,12 +403,7 @@ fn tend_files(
             .await
             .is_err()
         {
-            let tend = || {
-                files
-                    .tend()
-                    .err()
-                    .map(|error| BrokerFailure::new(error.to_string()))
-            };
+            let tend = || files.tend().err().map(|error| BrokerFailure::of(&error));
             if let Some(cause) = probe.during(|| watched.check().or_else(tend)) {
                 return failure.stop(&cause);
             }
@@ -437,6 +433,14 @@ fn shard_count(config: &BrokerConfig) -> usize {
             .map_or(1, usize::from)
             .min(SHARDS_MAX),
         count => count,
+    }
+}
+
+/// The feature level of a new cluster.
+fn first_level(config: &BrokerConfig) -> FeatureLevel {
+    match config.finalize_upgrade_delay {
+        Some(_) => FeatureLevel::SUPPORTED,
+        None => FeatureLevel::PREVIOUS,
     }
 }
 

@@ -4,8 +4,8 @@ mod nodes;
 
 use crate::common::{self, Client, batch, in_time, records, stop};
 use laminarmq::{Append, Log, poll_ready};
-use laminarmq_broker::limits::{RECOVERED_PRODUCER_IDS, RECOVERED_TERMS};
 use laminarmq_broker::{Broker, Env, NodeId, RecoverError, RecoveryPlan, RecoveryTarget};
+use laminarmq_broker_node::limits::{RECOVERED_PRODUCER_IDS, RECOVERED_TERMS};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use laminarmq_kafka::messages::{DeleteRecordsRequest, InitProducerIdRequest};
@@ -278,17 +278,9 @@ async fn log_start_is_kept_and_terms_and_producer_ids_are_new() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn membership_changes_of_the_old_cluster_have_no_effect() {
     let old = tempfile::tempdir().unwrap();
-    recover_with_a_membership_change(&old.path().join("latest")).await;
-    // Below feature level 5, the metadata does not have the index up to which they are skipped.
-    let first = old.path().join("first");
-    laminarmq_testkit::unpack_data_v1("broker", &first);
-    recover_with_a_membership_change(&first).await;
-}
-
-async fn recover_with_a_membership_change(old: &Path) {
     let new = tempfile::tempdir().unwrap();
-    one_record(old).await;
-    let mut log = Log::open(old.join("topics/t-0")).unwrap();
+    one_record(old.path()).await;
+    let mut log = Log::open(old.path().join("topics/t-0")).unwrap();
     let lost = MemberStep::Voter(ReplicaId(7));
     let change = MembershipChange::Enter(vec![lost]).encode();
     let append = Append {
@@ -301,7 +293,7 @@ async fn recover_with_a_membership_change(old: &Path) {
     poll_ready(log.append(append)).unwrap();
     poll_ready(log.close()).unwrap();
 
-    recover(&[old], new.path(), &[]);
+    recover(&[old.path()], new.path(), &[]);
     let node = alone(new.path()).await;
     assert_eq!(node.produce("t", 0, "next").await, 1);
     node.stop().await;

@@ -11,7 +11,7 @@
 use std::fmt;
 use std::io::{self, IoSlice};
 use std::ops::Range;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
@@ -26,7 +26,6 @@ use crate::limits::{
 pub struct WriteBehind(Arc<Limits>);
 
 struct Limits {
-    is_enabled: AtomicBool,
     bytes_max: usize,
     bytes: AtomicUsize,
     has_room: Box<dyn Fn(u64) -> bool + Send + Sync>,
@@ -48,7 +47,6 @@ impl WriteBehind {
         make_room: impl Fn() -> bool + Send + Sync + 'static,
     ) -> Self {
         Self(Arc::new(Limits {
-            is_enabled: AtomicBool::new(true),
             bytes_max,
             bytes: AtomicUsize::new(0),
             has_room: Box::new(has_room),
@@ -60,15 +58,6 @@ impl WriteBehind {
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.0.bytes.load(Ordering::Relaxed)
-    }
-
-    /// While it is off, further appends are written at once. It is on at first.
-    pub fn set_enabled(&self, is_enabled: bool) {
-        self.0.is_enabled.store(is_enabled, Ordering::Relaxed);
-    }
-
-    pub(crate) fn is_enabled(&self) -> bool {
-        self.0.is_enabled.load(Ordering::Relaxed)
     }
 
     pub(super) fn has_room(&self, bytes: u64) -> bool {
@@ -206,7 +195,7 @@ struct Pieces {
     /// The length of the piece that was written last.
     previous_length: usize,
     /// Why the write of `in_writing` has failed. It is not repeated, because its records have been acknowledged.
-    failure: Option<Box<str>>,
+    failure: Option<(io::ErrorKind, Box<str>)>,
 }
 
 impl Pieces {
@@ -297,9 +286,10 @@ impl WriteBuffer {
         let written = piece.write(write_at);
         let mut pieces = self.lock();
         if let Err(error) = written {
-            let failure = format!("cannot write buffered records: {error}");
-            pieces.failure = Some(failure.as_str().into());
-            return Err(io::Error::other(failure));
+            let message = format!("cannot write buffered records: {error}");
+            pieces.failure = Some((error.kind(), message.as_str().into()));
+            // The outer kind says that more space does not help.
+            return Err(io::Error::other(io::Error::new(error.kind(), message)));
         }
         pieces.in_writing = None;
         let start = pieces.open.as_ref().map_or(Self::ALL, |open| open.position);
@@ -309,8 +299,8 @@ impl WriteBuffer {
 
     fn begin_write(&self, end: u64) -> io::Result<Option<Arc<Piece>>> {
         let mut pieces = self.lock();
-        if let Some(failure) = &pieces.failure {
-            return Err(io::Error::other(&**failure));
+        if let Some((kind, message)) = &pieces.failure {
+            return Err(io::Error::other(io::Error::new(*kind, &**message)));
         }
         let piece = pieces.open.take_if(|it| it.position < end).map(Arc::new);
         if let Some(piece) = &piece {

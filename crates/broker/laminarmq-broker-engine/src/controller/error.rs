@@ -1,7 +1,7 @@
 //! Errors of the controller.
 
 use super::opener::OpenError;
-use laminarmq_broker_node::cluster::REPLACED;
+use laminarmq_broker_node::cluster::{BootstrapError, REPLACED};
 use laminarmq_broker_node::disk::data_dir::DataDirError;
 use laminarmq_replica::StateWriteError;
 use laminarmq_types::ShardError;
@@ -30,6 +30,9 @@ pub enum ControllerError {
         /// The highest level that this program supports.
         supported: u16,
     },
+    /// The data needs a migration, and another node runs the previous release.
+    #[error(transparent)]
+    Migration(BootstrapError),
     /// The cluster has registered a newer data directory for this node.
     #[error("{REPLACED}")]
     Replaced,

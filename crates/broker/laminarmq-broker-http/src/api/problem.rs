@@ -283,9 +283,6 @@ impl Problem {
             QueueError::Job(JobRefusal::Finished) => (StatusCode::CONFLICT, "job_finished"),
             QueueError::Job(JobRefusal::Held) => (StatusCode::CONFLICT, "job_held"),
             QueueError::Job(JobRefusal::Failed) => (StatusCode::CONFLICT, "job_failed"),
-            QueueError::Disabled | QueueError::NoJobControl => {
-                (StatusCode::CONFLICT, "queues_disabled")
-            }
             QueueError::Stale(_) => (StatusCode::CONFLICT, "stale_receipt"),
             QueueError::InvalidReceipt => (StatusCode::UNPROCESSABLE_ENTITY, "invalid_receipt"),
             QueueError::Full(_) | QueueError::Job(JobRefusal::NoRoom) => {
@@ -319,7 +316,7 @@ impl From<RelayError> for Problem {
                 ),
             ),
             RelayError::Outdated => Self::unavailable(
-                "the node for this request has a version without the HTTP API; upgrade it",
+                "the node for this request runs a version that does not know it; upgrade that node",
             ),
             RelayError::TooLarge => Self::invalid(
                 "the response is too large to pass between nodes; ask for less, or ask the leader of the partition",

@@ -23,7 +23,7 @@ pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {
     match error {
         ShardError::InternalTopic => ErrorCode::INVALID_TOPIC_EXCEPTION,
         ShardError::NoPartition => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-        // The client refreshes its metadata and finds the new leader.
+        // Nothing was written, or the error would be `Unconfirmed`. The client refreshes its metadata and finds the new leader.
         ShardError::NotLeader | ShardError::Closing => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         ShardError::Unconfirmed => ErrorCode::REQUEST_TIMED_OUT,
         ShardError::NotEnoughReplicas { .. }
@@ -64,9 +64,7 @@ pub(super) fn produce_code(error: &ProduceError) -> ErrorCode {
         ProduceError::RequiredAcks(_) | ProduceError::TransactionAcks => {
             ErrorCode::INVALID_REQUIRED_ACKS
         }
-        ProduceError::TransactionDenied | ProduceError::TransactionsDisabled => {
-            ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-        }
+        ProduceError::TransactionDenied => ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
         ProduceError::NoRecords
         | ProduceError::TooManyHeaders(_)
         | ProduceError::Keys(_)
@@ -87,7 +85,6 @@ pub(super) fn produce_code(error: &ProduceError) -> ErrorCode {
 
 pub(super) fn share_request_code(error: &RequestError) -> ErrorCode {
     match error {
-        RequestError::Disabled => ErrorCode::UNSUPPORTED_VERSION,
         RequestError::Denied(it) => denied(it),
         RequestError::GroupId | RequestError::Invalid(_) | RequestError::TooLarge => {
             ErrorCode::INVALID_REQUEST
@@ -214,7 +211,6 @@ fn alter_code(error: &AlterError) -> ErrorCode {
             | SettingError::NotListed { .. }
             | SettingError::Invalid { .. }
             | SettingError::TooLong { .. }
-            | SettingError::Level { .. }
             | SettingError::NotAList { .. },
         ) => ErrorCode::INVALID_CONFIG,
         AlterError::Internal | AlterError::Twice | AlterError::Setting(_) => {
@@ -277,7 +273,6 @@ pub(super) fn group_code(error: &GroupError) -> ErrorCode {
         // The group leader treats this error as fatal and reports it to the user.
         GroupError::AssignmentTooLarge => ErrorCode::UNKNOWN_SERVER_ERROR,
         GroupError::Invalid | GroupError::InvalidHeartbeat(_) => ErrorCode::INVALID_REQUEST,
-        GroupError::Disabled | GroupError::SharesDisabled => ErrorCode::UNSUPPORTED_VERSION,
         GroupError::Pattern(_) => ErrorCode::INVALID_REGULAR_EXPRESSION,
         GroupError::FencedEpoch => ErrorCode::FENCED_MEMBER_EPOCH,
         GroupError::StaleEpoch => ErrorCode::STALE_MEMBER_EPOCH,

@@ -21,7 +21,6 @@ use laminarmq_control::limits::SAMPLED_TOPICS_MAX;
 use laminarmq_metadata::{Command, TopicImage};
 use laminarmq_types::ShardError;
 use laminarmq_types::backup::BackupCommand;
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::METADATA_GROUP;
 use laminarmq_types::time::millis;
 use serde_json::{Value, json};
@@ -89,14 +88,9 @@ fn backup_of(node: &NodeContext) -> Result<&Backup, ControlError> {
 }
 
 pub(crate) fn agent(node: &NodeContext) -> Result<Arc<Agent>, ControlError> {
-    // No refusal, because a new cluster gets its level a moment after its start.
-    backup_of(node)?.agent().ok_or_else(|| {
-        ControlError::unavailable(if node.image().level().has(Feature::Backups) {
-            "the node is starting or stopping"
-        } else {
-            "the upgrade of the cluster is not finalized; run `laminarmq cluster finalize-upgrade`"
-        })
-    })
+    backup_of(node)?
+        .agent()
+        .ok_or_else(|| ControlError::unavailable("the node is starting or stopping"))
 }
 
 async fn demand_point(
@@ -119,7 +113,7 @@ async fn await_point(
         Progress::Running => return Ok(PointProgress::Running),
         Progress::Unknown => return Ok(PointProgress::Forgotten),
         Progress::Ended(Err(error)) => {
-            // It has no subject of its own, and that of an earlier version may name a topic.
+            // The error has no subject of its own, and may name a topic.
             let status = Status {
                 error: Some(error),
                 ..agent.status()
@@ -309,7 +303,7 @@ pub fn report(context: RequestContext<'_>) -> Option<BackupReport> {
         },
         is_leader: !has_lost_quorum
             && node.cluster.leaders.node(METADATA_GROUP) == Some(node.cluster.me),
-        awaits_upgrade: !node.image().level().has(Feature::Backups),
+        awaits_upgrade: false,
         has_sign_of_loss: status.tier_check.has_sign_of_loss(),
         is_cut_off: agent.as_ref().is_some_and(|it| it.is_cut_off()),
         other_histories: Vec::from_iter(

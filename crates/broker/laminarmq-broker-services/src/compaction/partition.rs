@@ -10,13 +10,12 @@ use laminarmq_broker_node::limits::{
 use laminarmq_kafka::batch::BatchLimits;
 use laminarmq_metadata::topics::TopicSettings;
 use laminarmq_replica::compaction::{
-    Backlog, EmptyBatches, Pass, PassError, PassRules, ResumePoint, merge_small,
+    Backlog, Pass, PassError, PassRules, ResumePoint, merge_small,
 };
 use laminarmq_replica::{FetchError, LogIndex};
 use laminarmq_shard::Input;
 use laminarmq_shard::space::CopyRoom;
 use laminarmq_types::ShardError;
-use laminarmq_types::features::{Feature, FeatureLevel};
 use laminarmq_types::time::millis;
 use std::fs::File;
 use std::io;
@@ -33,17 +32,17 @@ pub(super) enum CompactError {
     #[error("a segment could not be replaced")]
     NotInstalled,
     #[error("cannot sync the directory {}: {}", .0.display(), .1)]
-    Sync(PathBuf, io::Error),
+    Sync(PathBuf, #[source] io::Error),
     /// The partition was deleted, or the broker stops.
     #[error(transparent)]
     Shard(#[from] ShardError),
 }
 
 /// The size up to which segments are merged; 0 if they are not.
-fn merged_bytes_max(settings: &TopicSettings, level: FeatureLevel) -> u64 {
+fn merged_bytes_max(settings: &TopicSettings) -> u64 {
     // A segment expires with its newest record, so one that keeps absorbing others would never expire.
     let expires = settings.retention_in_effect().age_ms.is_some();
-    if expires || !level.has(Feature::MergedSegments) {
+    if expires {
         return 0;
     }
     settings.segment_bytes.min(MERGED_SEGMENT_BYTES_MAX)
@@ -84,13 +83,7 @@ impl Compactor {
             delete_retention_ms: (settings.compaction.delete_retention_ms)
                 .saturating_add(times.stamp_ms.abs_diff(now_ms)),
             compacted_by_all: compacted_by_all.unwrap_or(LogIndex(0)),
-            empty_batches: if image.level().has(Feature::SparseSegments) {
-                EmptyBatches::Merge {
-                    checkpoint: compactable.checkpoint,
-                }
-            } else {
-                EmptyBatches::Keep
-            },
+            checkpoint: compactable.checkpoint,
             limits: BatchLimits {
                 batch_bytes_max: BATCH_BYTES_MAX as usize,
                 decompressed_bytes_max: LOOKUP_INFLATION_BYTES_MAX,
@@ -110,7 +103,7 @@ impl Compactor {
         let mut after = 0;
         let mut removed = 0;
         let segments = segments.into_iter().take(pass.segments());
-        for segment in merge_small(segments, merged_bytes_max(settings, image.level())) {
+        for segment in merge_small(segments, merged_bytes_max(settings)) {
             let base = segment.info().base_index;
             let old_bytes = segment.info().store_bytes;
             before += old_bytes;
@@ -212,10 +205,10 @@ impl Compactor {
             self.context.router.report_unreadable(local.group, error);
         }
         match error {
-            CompactError::Pass(PassError::Rewrite(RewriteError::Sync { .. }))
-            | CompactError::Sync(..) => {
-                self.context.failure.set(&error.to_string());
+            CompactError::Pass(PassError::Rewrite(cause @ RewriteError::Sync { .. })) => {
+                self.context.failure.set(cause);
             }
+            CompactError::Sync(..) => self.context.failure.set(error),
             _ if is_gone => {}
             CompactError::Pass(
                 PassError::Stopped | PassError::Rewrite(RewriteError::Outdated { .. }),

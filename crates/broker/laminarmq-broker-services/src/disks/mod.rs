@@ -23,15 +23,11 @@ use laminarmq_metadata::cluster::DiskState;
 use laminarmq_replica::{Damage, DiscardError, GroupId};
 use laminarmq_shard::Input;
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use laminarmq_types::topic_names::is_internal;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout, timeout_at};
-
-const NOT_FINALIZED: &str =
-    "the upgrade of the cluster is not finalized; run `laminarmq cluster finalize-upgrade`";
 
 /// Describes what is wrong on this node. It waits only briefly for shards and coordinators, which may be blocked.
 pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster>) -> DiskReport {
@@ -83,7 +79,7 @@ pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster
         lacks_inodes: matches!(timeout(DISK_REPORT_WAIT_MAX, inodes).await, Ok(Some(true))),
         min_in_sync: health::high_min_in_sync(context),
         leaderless: health::leaderless_replicas(context),
-        unreachable: Some(health::unreachable_peers(node)),
+        unreachable: health::unreachable_peers(node),
         connection_limit: health::reached_connection_limit(node),
         long_waits: crate::monitoring::waits::report(node),
         second_cluster: health::second_cluster(node),
@@ -133,9 +129,6 @@ pub(crate) async fn discard(
     let topic = permit.name();
     if is_internal(topic) {
         return Err(ControlError::refused(DiscardError::NotRecords));
-    }
-    if !image.level().has(Feature::Repair) {
-        return Err(ControlError::refused(NOT_FINALIZED));
     }
     let found = image.partition(topic, partition);
     let found = found.ok_or_else(|| ControlError::refused("there is no such partition"))?;

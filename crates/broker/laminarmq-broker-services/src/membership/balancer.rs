@@ -9,7 +9,6 @@ use laminarmq_broker_node::limits::{BALANCE_INTERVAL, MOVES_PER_COMMAND_MAX};
 use laminarmq_metadata::Command;
 use laminarmq_metadata::balance::{BalanceSettings, Balancer};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::METADATA_GROUP;
 use laminarmq_types::moves::MoveCommand;
 use laminarmq_types::registry::{NodeCommand, NodeProfile};
@@ -19,7 +18,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 /// Bypasses the controller, which must go on with other requests while there is no quorum.
 async fn propose(context: &NodeContext, command: Command) {
-    let command = command.guarded(context.image().level());
+    let command = command.guarded();
     let proposer = Proposer {
         router: &context.router,
         cluster: &context.cluster,
@@ -57,7 +56,7 @@ pub fn describe(context: &NodeContext) -> Option<Command> {
 pub async fn run(node: Arc<NodeContext>) {
     let context = &*node;
     let cluster = &node.cluster;
-    // The registry of the nodes is founded once this node has an address for it.
+    // Such a node has no registry.
     if !cluster.has_port {
         return;
     }
@@ -79,18 +78,8 @@ pub async fn run(node: Arc<NodeContext>) {
             .is_some_and(|it| it.watch.status().leads);
         if let Some(command) = describe(context) {
             propose(context, command).await;
-        } else if !leads || !image.level().has(Feature::Membership) {
+        } else if !leads {
             balancer = Balancer::new(settings);
-        } else if !image.registry().is_founded() {
-            propose(
-                context,
-                Command::Nodes(
-                    cluster
-                        .directories
-                        .found(cluster.me, &cluster.nodes.with(Clone::clone)),
-                ),
-            )
-            .await;
         } else if balancer.is_due(&image, now) {
             let sizes = cluster.replica_sizes(&context.router).await;
             let members = context

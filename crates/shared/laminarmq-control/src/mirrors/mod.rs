@@ -3,18 +3,11 @@
 
 pub mod shares;
 
-use laminarmq_types::features::Feature;
 pub use laminarmq_types::mirrors::{Direction, Freshness, MirrorSource, Phase};
 pub use laminarmq_types::topic_names::{GRANTS_TOPIC, SCHEMAS_TOPIC};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::time::Duration;
-
-/// The first feature level with mirrors.
-pub const LEVEL: i16 = Feature::Mirrors.level().0.cast_signed();
-
-/// The first feature level at which the jobs of share groups are mirrored, and the commits of transactions.
-pub const STANDBY_LEVEL: i16 = Feature::Standby.level().0.cast_signed();
 
 /// Commits of offsets with this client id are accepted only in [`Phase::Following`].
 pub const CLIENT_ID: &str = "laminarmq-mirror";
@@ -106,10 +99,8 @@ pub struct PartitionState {
     /// Whether the end and the mark are committed.
     pub is_committed: bool,
     /// After a loss, the partition has got back the records before this offset from its tier, but not their marks.
-    #[serde(default)]
     pub loss_end: i64,
     /// Whether it may still get such records back. It takes no others until then.
-    #[serde(default)]
     pub awaits_tier: bool,
 }
 
@@ -152,6 +143,9 @@ pub struct TopicReport {
 pub struct Remark {
     pub severity: Severity,
     pub text: String,
+    /// Whether it only says that a cluster has not responded. The previous release drops this field, and the remark is then shown.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_outage: bool,
 }
 
 /// The most severe is the first.
@@ -168,6 +162,7 @@ impl Remark {
         Self {
             severity: Severity::Problem,
             text,
+            is_outage: false,
         }
     }
 
@@ -175,6 +170,7 @@ impl Remark {
         Self {
             severity: Severity::Note,
             text,
+            is_outage: false,
         }
     }
 

@@ -30,7 +30,7 @@ pub struct JobReport {
     pub job: Job,
     /// Otherwise only the offset of its record is set: the action needs no more, or the record is deleted or too large.
     pub has_record: bool,
-    /// Set after a cancellation, unless the leader is of an earlier version.
+    /// Set after a cancellation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cancellation: Option<Cancellation>,
 }

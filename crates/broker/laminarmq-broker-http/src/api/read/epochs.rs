@@ -17,13 +17,7 @@ use laminarmq_kafka::messages::{
     OffsetForLeaderEpochResponse,
 };
 use laminarmq_metadata::TopicImage;
-use laminarmq_types::features::Feature;
 use std::collections::BTreeMap;
-
-/// Whether the cursors of this topic get epochs.
-pub(super) fn are_needed(call: &Call, topic: &TopicImage) -> bool {
-    topic.settings.may_lose_read_records() && call.node().image().level().has(Feature::CursorEpochs)
-}
 
 /// Moves these partitions to the epochs of their leaders, and their offsets back to the start of a loss. A partition whose leader does
 /// not respond keeps its epoch. Returns whether all have responded.
@@ -73,7 +67,7 @@ impl LeaderQuery for CurrentEpoch {
         OffsetAt::END.request(topic, partitions)
     }
 
-    fn results(response: ListOffsetsResponse) -> ByPartition<i32> {
+    fn results(&self, response: ListOffsetsResponse) -> ByPartition<i32> {
         let partitions = response.topics.into_iter().flat_map(|it| it.partitions);
         partitions
             .map(|result| {
@@ -107,7 +101,7 @@ impl LeaderQuery for EndOfEpoch<'_> {
         }
     }
 
-    fn results(response: OffsetForLeaderEpochResponse) -> ByPartition<Option<i64>> {
+    fn results(&self, response: OffsetForLeaderEpochResponse) -> ByPartition<Option<i64>> {
         let partitions = response.topics.into_iter().flat_map(|it| it.partitions);
         partitions
             .map(|result| {

@@ -12,6 +12,7 @@ use crate::config::HostPort;
 use crate::limits;
 use bytes::Bytes;
 use laminarmq_shard::envelope::{Envelope, Lane};
+use laminarmq_types::features::FeatureLevel;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
@@ -41,7 +42,8 @@ impl Peers {
                 node: config.node,
                 cluster_id: config.cluster_id,
                 feature_level: config.feature_level,
-                required_level: Arc::default(),
+                required_level: Arc::new(config.stored_level.into()),
+                older_node: Arc::default(),
                 trust: config.trust,
                 process: Arc::new(Mutex::new(Process {
                     // Without a port, no other node will see it.
@@ -60,7 +62,6 @@ impl Peers {
             strangers: Strangers::default(),
             nodes: RwLock::default(),
             counters: Mutex::default(),
-            has_forward_lane: watch::Sender::new(false),
             stopping: watch::Sender::new(false),
             tasks: Mutex::new(JoinSet::new()),
             failure: config.failure,
@@ -221,11 +222,6 @@ impl Peers {
         }
     }
 
-    /// Opens [`Lane::Forward`] to all nodes.
-    pub fn open_forward_lane(&self) {
-        self.0.has_forward_lane.send_replace(true);
-    }
-
     async fn call_on(
         &self,
         lane: Lane,
@@ -268,6 +264,13 @@ impl Peers {
         self.0.strangers.recent(self.0.env.monotonic())
     }
 
+    /// Returns a node whose program is from before the previous release, unless the cluster is known to have left that behind.
+    pub(crate) fn older_node(&self) -> Option<NodeId> {
+        let us = &self.0.us;
+        let is_open = us.required_level.load(Ordering::Relaxed) < FeatureLevel::PREVIOUS.0;
+        us.older_node.get().copied().filter(|_| is_open)
+    }
+
     /// Disconnects nodes that do not support this feature level, and rejects them from now on.
     pub fn require_level(&self, level: u16) {
         let required = &self.0.us.required_level;
@@ -299,6 +302,11 @@ impl Peers {
         nodes
             .values()
             .for_each(|node| node.plan.send_modify(|_| {}));
+    }
+
+    /// Whether the live lane to a node has a connection.
+    pub fn is_connected(&self, node: NodeId) -> bool {
+        self.feature_level(node).is_some()
     }
 
     /// Returns the highest feature level that a connected node supports.

@@ -31,6 +31,8 @@ pub struct PeerConfig {
     pub cluster_id: String,
     /// Highest feature level that this build supports.
     pub feature_level: u16,
+    /// The finalized level according to the data directory; 0 if it has none.
+    pub stored_level: u16,
     /// Id of this node's data directory.
     pub directory: String,
     /// Sockets that accept connections from other nodes.
@@ -218,8 +220,6 @@ pub(super) struct Shared {
     pub(super) nodes: RwLock<HashMap<NodeId, Arc<Node>>>,
     /// Counters of all nodes ever seen, at most [`COUNTED_NODES_MAX`].
     pub(super) counters: Mutex<BTreeMap<NodeId, Arc<Counters>>>,
-    /// Whether the finalized feature level has [`Lane::Forward`]. Earlier versions reject its hello.
-    pub(super) has_forward_lane: watch::Sender<bool>,
     pub(super) stopping: watch::Sender<bool>,
     pub(super) tasks: Mutex<JoinSet<()>>,
     pub(super) failure: FailStop,

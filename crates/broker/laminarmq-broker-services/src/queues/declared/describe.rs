@@ -1,6 +1,6 @@
 //! Shows queues and their jobs. A partition whose leader does not respond is reported, and never counted as empty.
 
-use super::queue::{Queue, check_level, destination};
+use super::queue::{Queue, destination};
 use crate::RequestContext;
 use crate::monitoring::search::matches;
 use crate::queues::leaders::concurrently;
@@ -27,7 +27,6 @@ pub async fn list(
     after: Option<&str>,
 ) -> Result<QueuePage, QueueError> {
     let image = context.node.image();
-    check_level(&image)?;
     let visible = |name: &str| Queue::if_visible(context, op::Describe, name);
     let is_part_of_other = |name: &str| {
         let owner = name
@@ -190,7 +189,8 @@ fn policy(queue: &Queue<'_, op::Describe>) -> QueuePolicy {
         order: policy.order,
         held_max: (topic.settings.queue.held_max > 0)
             .then(|| (policy.held_max * topic.topic.partitions.len()) as u64),
-        id_window_ms: (policy.has_job_control && dead_letter_topic.is_some())
+        id_window_ms: dead_letter_topic
+            .is_some()
             .then(|| millis(policy.id_window)),
         partitioner: Knowledge::of(&topic.topic.settings).map(|known| {
             known

@@ -5,7 +5,7 @@
 //! All rights and values are checked before the first change.
 
 use super::describe::{progress, total};
-use super::queue::{Queue, check_level, checked_lease, destination, find};
+use super::queue::{Queue, checked_lease, destination, find};
 use crate::configs::{self, ConfigChangeError, ConfigPermit, ConfigResource};
 use crate::queues::dead_letter_rights::DeadLetterDenial;
 use crate::queues::leaders::{concurrently, may_retry};
@@ -14,7 +14,7 @@ use crate::topics::{self, Deletion};
 use crate::{Caller, ChangeError, NodeContext, RequestContext};
 use laminarmq_broker_node::limits::BATCH_BYTES_MAX;
 use laminarmq_broker_node::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX};
-use laminarmq_control::queues::shares::{Change, Position};
+use laminarmq_control::queues::shares::Change;
 use laminarmq_control::queues::{
     DeadLetters, NewQueue, Order, Purged, QueueError, QueueOptions, RemovedIds,
 };
@@ -54,9 +54,7 @@ pub async fn create(
     new: &NewQueue,
 ) -> Result<(), QueueError> {
     let topic = context.permit(op::Create, Topic(new_topic(name, new)))?;
-    await_level(context.node).await;
     let image = context.node.image();
-    check_level(&image)?;
     let planned = create_topic(context, topic.clone(), Pass::Validate).await?;
     check_options(&planned, &new.options)?;
     let letters = plan_dead_letters(context, &image, &planned, new)?;
@@ -212,13 +210,6 @@ fn group_configs(options: &QueueOptions) -> [OptionConfig; 4] {
 
 fn group(name: &str) -> ConfigResource {
     ConfigResource::Other(Resource::Group(name.to_owned()))
-}
-
-/// A new cluster finalizes its level just after it has begun to serve clients.
-async fn await_level(node: &NodeContext) {
-    let mut images = node.image.clone();
-    let finalized = images.wait_for(|image| check_level(image).is_ok());
-    let _ = tokio::time::timeout(NODE_WAIT_MAX, finalized).await;
 }
 
 async fn check_group_name(node: &NodeContext, name: &str) -> Result<(), QueueError> {
@@ -409,7 +400,6 @@ pub async fn purge(
     let queue = &Queue::open(context, op::Read, name)?;
     context.permit(op::DeleteRecords, Topic(name))?;
     queue.check_not_mirror()?;
-    queue.check_removed_ids(ids)?;
     let clock = &context.node.env;
     let reports = progress(queue, clock.monotonic() + NODE_WAIT_MAX).await;
     let counts = total(&reports)
@@ -427,9 +417,7 @@ pub async fn purge(
     let requests = Vec::from_iter(ends.map(|(partition, end)| async move {
         let change = match ids {
             RemovedIds::Free => Change::PurgeAndFreeIds(end),
-            RemovedIds::Keep if queue.policy.has_job_control => Change::Purge(end),
-            // A leader of an earlier version can only start the group again, which repeats later jobs that are finished.
-            RemovedIds::Keep => Change::Reset(Position::At(end)),
+            RemovedIds::Keep => Change::Purge(end),
         };
         let result = queue
             .partition(partition, deadline)

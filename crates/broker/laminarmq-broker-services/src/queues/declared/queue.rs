@@ -5,13 +5,12 @@ use crate::queues::limits::LEASE_MIN;
 use crate::security::access::{Group, Topic};
 use crate::{NodeContext, RequestContext};
 use laminarmq_broker_node::net::HeldJobs;
+use laminarmq_control::queues::QueueError;
 use laminarmq_control::queues::shares::{ShareAction, ShareRequest};
-use laminarmq_control::queues::{QueueError, RemovedIds};
 use laminarmq_kafka::Uuid;
 use laminarmq_metadata::access::Op;
 use laminarmq_metadata::{Image, TopicImage};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use laminarmq_types::queues::Policy;
 use laminarmq_types::queues::limits::LEASE_MAX;
 use std::marker::PhantomData;
@@ -93,20 +92,6 @@ impl<'a, O: Op> Queue<'a, O> {
         }
     }
 
-    pub(super) fn check_job_control(&self) -> Result<(), QueueError> {
-        self.policy
-            .has_job_control
-            .then_some(())
-            .ok_or(QueueError::NoJobControl)
-    }
-
-    pub(super) fn check_removed_ids(&self, ids: RemovedIds) -> Result<(), QueueError> {
-        if ids == RemovedIds::Free && !self.policy.notes_removals {
-            return Err(QueueError::no_free_ids());
-        }
-        Ok(())
-    }
-
     /// A mirror cannot copy jobs again that were removed here, so its promotion would lose them.
     pub(super) fn check_not_mirror(&self) -> Result<(), QueueError> {
         if self.topic.settings.is_mirror() {
@@ -133,17 +118,8 @@ pub(super) fn checked_lease(lease_ms: u64) -> Result<Duration, QueueError> {
     )))
 }
 
-pub(super) fn check_level(image: &Image) -> Result<(), QueueError> {
-    if image.level().has(Feature::Queues) {
-        Ok(())
-    } else {
-        Err(QueueError::Disabled)
-    }
-}
-
 /// The topic of a queue. The caller must have a right on it.
 pub fn find(image: &Image, name: &str) -> Result<Arc<TopicImage>, QueueError> {
-    check_level(image)?;
     image.topic(name).ok_or(QueueError::Unknown)?;
     image.queue(name).cloned().ok_or(QueueError::NotAQueue)
 }

@@ -44,13 +44,10 @@ pub async fn act_on_job(
 }
 
 fn check(queue: &Queue<'_, op::Read>, action: JobAction) -> Result<(), QueueError> {
-    queue.check_job_control()?;
     if action != JobAction::Show {
         queue.check_not_mirror()?;
     }
-    action
-        .removed_ids()
-        .map_or(Ok(()), |ids| queue.check_removed_ids(ids))
+    Ok(())
 }
 
 pub(super) async fn act(
@@ -69,26 +66,10 @@ pub(super) async fn act(
         .await
 }
 
-/// Tells a sender which job has its id. From feature level 25, the response to its batch says that.
-pub async fn find_sent(
-    context: RequestContext<'_>,
-    name: &str,
-    partition: i32,
-    id: &str,
-) -> Result<JobId, QueueError> {
-    context.permit(op::Write, Topic(name))?;
-    let queue = Queue::<op::Write>::authorized(context.node, &context.node.image(), name)?;
-    queue.check_job_control()?;
-    id_search::recent(&queue, vec![partition], id).await?.only()
-}
-
 /// Prefers an unfinished job to a finished one, and among those the job that has the id now.
 async fn one_with(queue: &Queue<'_, op::Read>, id: &str) -> Result<JobId, QueueError> {
     let began = queue.node.env.monotonic();
     let recent = id_search::recent(queue, queue.partitions(), id).await?;
-    if !queue.policy.notes_removals {
-        return recent.only();
-    }
     if let [job] = Vec::from_iter(&recent.jobs)[..]
         && act(queue, *job, JobAction::Show).await?.job.state != JobState::Finished
     {
@@ -125,10 +106,8 @@ async fn cancel_all(
     if action.removed_ids() == Some(RemovedIds::Free) {
         cancelling.all.id_kept_by = cancelling.finished;
     }
-    if queue.policy.notes_removals {
-        let older = id_search::unfinished(queue, id, began).await;
-        cancelling.cancel(queue, older, &record_change).await;
-    }
+    let older = id_search::unfinished(queue, id, began).await;
+    cancelling.cancel(queue, older, &record_change).await;
     cancelling.report()
 }
 

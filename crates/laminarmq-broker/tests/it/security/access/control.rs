@@ -8,7 +8,7 @@ use laminarmq_broker::control::explain::{ExplainRequest, Explanation, Question, 
 use laminarmq_broker::control::losses::{ConfigChange, ConfigTarget};
 use laminarmq_broker::control::mirrors::MirrorRequest;
 use laminarmq_broker::control::queues::{
-    DeadLetters, JobAction, JobSelector, NewQueue, QueueAction, QueueRequest,
+    DeadLetters, JobAction, JobSelector, NewQueue, QueueAction, QueueRequest, RemovedIds,
 };
 use laminarmq_broker::control::restores::RestoreRequest;
 use laminarmq_broker::control::shares::{ShareAction, ShareRequest};
@@ -69,17 +69,13 @@ fn needs(request: &Request) -> Needs {
                 (Describe, Topic)
             }
             QueueAction::Delete(_) => (Delete, Topic),
-            QueueAction::Redrive { .. }
-            | QueueAction::RedriveLetter(_)
-            | QueueAction::FindJob(..) => (Write, Topic),
+            QueueAction::Redrive { .. } | QueueAction::RedriveLetter(_) => (Write, Topic),
             QueueAction::Describe => return Needs::TopicAndGroup(Describe),
             QueueAction::Wait { .. }
             | QueueAction::Receive { .. }
-            | QueueAction::Acknowledge(_)
             | QueueAction::Peek { .. }
             | QueueAction::Report(_)
             | QueueAction::Job(..)
-            | QueueAction::Purge
             | QueueAction::PurgeWith(_) => return Needs::TopicAndGroup(Read),
         },
         Request::Discard { .. } => (Delete, Topic),
@@ -102,7 +98,6 @@ fn needs(request: &Request) -> Needs {
 fn needs_for_usage(request: &UsageRequest) -> Needs {
     match request {
         UsageRequest::Node
-        | UsageRequest::History
         | UsageRequest::Resources
         | UsageRequest::ReadPositions
         | UsageRequest::Replicas(_)
@@ -112,9 +107,9 @@ fn needs_for_usage(request: &UsageRequest) -> Needs {
         | UsageRequest::Gaps(_)
         | UsageRequest::Recording(HistorySubject::Topic(_), _) => Needs::Right((Describe, Topic)),
         UsageRequest::Recording(HistorySubject::Queue(_), _) => Needs::TopicAndGroup(Describe),
-        UsageRequest::GroupHistory(_)
-        | UsageRequest::Stalls(_)
-        | UsageRequest::Recording(HistorySubject::Group(_), _) => Needs::Right((Describe, Group)),
+        UsageRequest::Stalls(_) | UsageRequest::Recording(HistorySubject::Group(_), _) => {
+            Needs::Right((Describe, Group))
+        }
         UsageRequest::Topics { .. }
         | UsageRequest::Groups { .. }
         | UsageRequest::SortedGroups(_)
@@ -189,7 +184,6 @@ fn requests() -> Vec<Request> {
         },
         Request::Connections { before: None },
         Request::Usage(UsageRequest::Node),
-        Request::Usage(UsageRequest::History),
         Request::Usage(UsageRequest::FreedBy(vec![
             laminarmq_broker::control::usage::Deletion::Topic(SECRET.to_owned()),
         ])),
@@ -204,7 +198,6 @@ fn requests() -> Vec<Request> {
             search: String::new(),
             limit: 9,
         }),
-        Request::Usage(UsageRequest::GroupHistory(SECRET.to_owned())),
         Request::Token(TokenRequest::Add {
             verifier,
             lifetime_ms: 60_000,
@@ -275,13 +268,11 @@ fn queue_requests() -> Vec<Request> {
             jobs_max: 1,
             lease_ms: None,
         },
-        QueueAction::Acknowledge(Vec::new()),
         QueueAction::Peek { jobs_max: 1 },
         QueueAction::Alter(Default::default()),
-        QueueAction::Purge,
+        QueueAction::PurgeWith(RemovedIds::Keep),
         QueueAction::Partitioner,
         QueueAction::Report(Vec::new()),
-        QueueAction::FindJob(0, "id".into()),
         QueueAction::RedriveLetter("0-0".parse().expect("a job")),
         QueueAction::Job(JobSelector::SentAs("id".into()), JobAction::Cancel),
         QueueAction::Redrive { cursor: None },

@@ -91,7 +91,7 @@ async fn a_node_below_the_feature_level_of_the_cluster_is_rejected() {
     a.peers.require_level(supported);
     a.peers.require_level(99);
     until(|| a.counts(b.id).dials_failed > 1).await;
-    assert_eq!(a.peers.feature_level(b.id), None);
+    until(|| !a.peers.is_connected(b.id)).await;
     b.peers.set_nodes([(a.id, a.address.clone())].into());
     until(|| !b.peers.rejections().is_empty()).await;
     let rejection = b.peers.rejections().remove(0);
@@ -101,6 +101,27 @@ async fn a_node_below_the_feature_level_of_the_cluster_is_rejected() {
         text.contains("level 99") && text.contains(&format!("up to {supported}")),
         "{text}"
     );
+}
+
+#[test]
+fn old_program_is_rejected_permanently_only_if_the_cluster_is_known_to_be_newer() {
+    let old = Identity {
+        feature_level: FeatureLevel::PREVIOUS.0 - 1,
+        ..identity(2, CLUSTER)
+    };
+    let hello = Hello::new(&old, id(1), Lane::Live);
+    for (level, reason, older) in [
+        (0, Reason::Busy, Some(&old.node)),
+        (old.feature_level, Reason::Busy, Some(&old.node)),
+        (FeatureLevel::PREVIOUS.0, Reason::Version, None),
+    ] {
+        let us = Identity {
+            required_level: Arc::new(level.into()),
+            ..identity(1, CLUSTER)
+        };
+        assert_eq!(hello.check(&us).unwrap_err().reason, reason);
+        assert_eq!(us.older_node.get(), older);
+    }
 }
 
 #[tokio::test]
@@ -143,7 +164,7 @@ fn handshake_encoding_is_stable() {
     let bytes = body.take().concat();
     #[rustfmt::skip]
     let golden = [
-        b'L', b'M', b'Q', b'-', b'P', b'E', b'E', b'R', 1, 0, 1, 0, 1, 0,
+        b'L', b'M', b'Q', b'-', b'P', b'E', b'E', b'R', 1, 0, 1, 0, 25, 0,
         2, 1, 0, 0, 3, 0, 0, 0, 1, 3, 0, b'a', b'b', b'c',
         9, 0, 0, 0, 0, 0, 0, 0, 1, 0, b'd',
     ];

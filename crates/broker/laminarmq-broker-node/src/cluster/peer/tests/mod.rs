@@ -150,6 +150,7 @@ async fn node_with(number: i32, port: u16, cluster: &str, limits: PeerLimits) ->
         node: id(number),
         cluster_id: cluster.to_owned(),
         feature_level: FeatureLevel::SUPPORTED.0,
+        stored_level: 0,
         directory: "registered".to_owned(),
         listen: listen.into(),
         nodes: BTreeMap::new(),
@@ -294,16 +295,20 @@ impl Raw {
         raw
     }
 
-    /// Accepts one connection and performs the handshake as node `number`.
+    /// Accepts the next live or bulk lane, and performs the handshake as node `number`. Closes forward lanes.
     async fn accept(listener: &TcpListener, number: i32) -> Self {
-        let accepted = timeout(Duration::from_secs(20), listener.accept());
-        let (stream, _) = accepted.await.expect("in time").unwrap();
-        let mut raw = Self::new(stream);
-        let hello = raw.next().await.expect("a hello");
-        let hello = Hello::decode(hello.body).unwrap();
-        let answer = Hello::new(&identity(number, CLUSTER), hello.node, hello.lane);
-        raw.write(&hello_frame(&answer)).await;
-        raw
+        loop {
+            let accepted = timeout(Duration::from_secs(20), listener.accept());
+            let (stream, _) = accepted.await.expect("in time").unwrap();
+            let mut raw = Self::new(stream);
+            let hello = raw.next().await.expect("a hello");
+            let hello = Hello::decode(hello.body).unwrap();
+            if hello.lane != Lane::Forward {
+                let answer = Hello::new(&identity(number, CLUSTER), hello.node, hello.lane);
+                raw.write(&hello_frame(&answer)).await;
+                return raw;
+            }
+        }
     }
 }
 
@@ -311,8 +316,9 @@ fn identity(number: i32, cluster: &str) -> Identity {
     Identity {
         node: id(number),
         cluster_id: cluster.to_owned(),
-        feature_level: 1,
+        feature_level: 25,
         required_level: Arc::default(),
+        older_node: Arc::default(),
         trust: Arc::new(Trust::plain(Env::system())),
         process: Arc::new(Mutex::new(Process {
             run: 9,
