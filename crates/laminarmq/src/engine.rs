@@ -54,10 +54,10 @@
 use crate::Log;
 pub use crate::checksum::{ChecksumKind, Crc32cHasher, ValueChecksum};
 pub use crate::env::{
-    BufferWriter, Calls, CrashPoint, DirEnv, Direct, FileEnv, FileSlice, InstallError, LocalFile,
-    LocalReader, LocalSync, LogEnv, LogFile, LostFile, MemEnv, MemFile, MemReader, MemSync,
-    NewFile, OpenFiles, Part, ReadAt, Remover, SegmentEnv, SegmentFiles, StoreLoss, SyncNow,
-    WriteBehind, create_dir_durably, poll_ready, sync_directory,
+    BufferWriter, Calls, CrashPoint, DirEnv, Direct, DirectFile, FileEnv, FileSlice, InstallError,
+    LocalFile, LocalReader, LocalSync, LogEnv, LogFile, LostFile, MemEnv, MemFile, MemReader,
+    MemSync, NewFile, OpenFiles, Part, ReadAt, Remover, SegmentEnv, SegmentFiles, StoreLoss,
+    SyncNow, WriteBehind, create_dir_durably, poll_ready, sync_directory,
 };
 #[cfg(all(feature = "io_uring", target_os = "linux"))]
 pub use crate::env::{Uring, UringEnv};

@@ -152,6 +152,22 @@ pub(crate) const BUFFERED_APPEND_BYTES_MAX: u64 = 256 << 10;
 /// Maximum size in bytes of the buffered appends of a store that wait for one write. At this size its owner writes them.
 pub(crate) const BUFFER_PIECE_BYTES_MAX: usize = 2 << 20;
 
+/// The same for a direct write, during which several large batches can arrive.
+pub(crate) const BUFFER_ALIGNED_PIECE_BYTES_MAX: usize = 16 << 20;
+const _: () = assert!(BUFFER_ALIGNED_PIECE_BYTES_MAX / BUFFER_BLOCK_BYTES_MAX <= PIECES_MAX);
+
+/// Shorter pieces go through the page cache, because each direct write is a request to the disk.
+pub(crate) const BUFFER_ALIGNED_PIECE_BYTES_MIN: usize = 64 << 10;
+
+/// The pool for direct writes grows by this many bytes: a huge page.
+pub(crate) const BUFFER_SLAB_BYTES: usize = 2 << 20;
+
+/// With less memory for all buffers, there is no pool.
+pub(crate) const BUFFER_POOL_BYTES_MIN: usize = 8 * BUFFER_SLAB_BYTES;
+
+/// The pool leaves this fraction (1/n) of that memory to the other pieces.
+pub(crate) const BUFFER_UNPOOLED_PART: usize = 8;
+
 /// Maximum number of logs whose last store one check looks up by its name.
 pub(crate) const STORES_CHECKED_MAX: usize = 1000;
 

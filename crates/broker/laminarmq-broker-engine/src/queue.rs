@@ -54,6 +54,15 @@ impl<T> Queue<T> {
         self.wake_one(inner);
     }
 
+    /// Adds an item that only wakes a thread, unless there is one.
+    pub(super) fn push_if_empty(&self, item: T) {
+        let mut inner = self.lock();
+        if inner.items.is_empty() {
+            inner.items.push_back(item);
+            self.wake_one(inner);
+        }
+    }
+
     /// Adds all items of the list, and wakes one thread. Panics like [`Self::push`].
     pub(super) fn push_all(&self, items: Vec<T>) {
         if items.is_empty() {

@@ -270,15 +270,11 @@ impl Storage {
             Arc::clone(&router),
             Arc::clone(dir.space()),
             Arc::clone(dir.budget()),
+            (shared.write_behind, files.clone()),
             Arc::clone(metrics),
             failure.clone(),
         );
-        let flush = flusher.start(
-            config.flush_threads,
-            shared.states,
-            shared.journal,
-            shared.write_behind,
-        )?;
+        let flush = flusher.start(config.flush_threads, shared.states, shared.journal)?;
         let (applied_sender, applied) = mpsc::channel(APPLIED_QUEUE_LEN);
         let (events_sender, events) = mpsc::channel(GROUP_EVENTS_LEN);
         let removals = Arc::clone(dir.removals());

@@ -34,8 +34,8 @@ use crate::error::sync_failed;
 pub(crate) use file::Mapped;
 pub(crate) use file::names::{self, bases_in, file_name};
 pub use file::{
-    Calls, DirEnv, Direct, FileEnv, FileSlice, LocalFile, LocalReader, LocalSync, LostFile,
-    OpenFiles, StoreLoss, create_dir_durably, sync_directory,
+    Calls, DirEnv, Direct, DirectFile, FileEnv, FileSlice, LocalFile, LocalReader, LocalSync,
+    LostFile, OpenFiles, StoreLoss, create_dir_durably, sync_directory,
 };
 pub(crate) use file::{
     FileLock, Lock, forget_pages, is_in_use, is_partition, system_about_now_ms, system_now_ms,

@@ -7,79 +7,30 @@
 //! file | the piece that is being written | the open piece, which takes appends
 //!      ^ start
 //! ```
+//!
+//! While [direct writes](WriteBehind::set_direct) are on, a store whose pieces are long gets *aligned* ones. Each repeats the incomplete last
+//! block of the one before it. They never extend the file: a concurrent read could otherwise cache its old end.
+
+mod memory;
+mod piece;
+mod slab;
 
 use std::fmt;
 use std::io::{self, IoSlice};
 use std::ops::Range;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 
+use super::DirectFile;
 use crate::error::is_out_of_room;
 use crate::limits::{
-    BUFFER_BLOCK_BYTES_MAX, BUFFER_BLOCK_BYTES_MIN, BUFFER_BLOCK_PART, BUFFER_PIECE_BYTES_MAX,
+    BUFFER_ALIGNED_PIECE_BYTES_MIN, BUFFER_BLOCK_BYTES_MAX, BUFFER_BLOCK_BYTES_MIN,
+    BUFFER_BLOCK_PART,
 };
-
-/// The memory and the disk space that [`Log::append_behind`](crate::Log::append_behind) may use. Clones share the same limits.
-#[derive(Clone)]
-pub struct WriteBehind(Arc<Limits>);
-
-struct Limits {
-    bytes_max: usize,
-    bytes: AtomicUsize,
-    has_room: Box<dyn Fn(u64) -> bool + Send + Sync>,
-    make_room: Box<dyn Fn() -> bool + Send + Sync>,
-}
-
-impl WriteBehind {
-    /// All buffers together take at most `bytes_max` of memory. Before a store allocates blocks for its next appends, it asks
-    /// `has_room` whether it may take that many bytes of the disk.
-    pub fn new(bytes_max: usize, has_room: impl Fn(u64) -> bool + Send + Sync + 'static) -> Self {
-        Self::with_reserve(bytes_max, has_room, || false)
-    }
-
-    /// As [`Self::new`]. A buffer can find the disk full although its store has the blocks, if a copy of the file shares them (a
-    /// reflink). Its write is then repeated each time that `make_room` has freed some space and returned true.
-    pub fn with_reserve(
-        bytes_max: usize,
-        has_room: impl Fn(u64) -> bool + Send + Sync + 'static,
-        make_room: impl Fn() -> bool + Send + Sync + 'static,
-    ) -> Self {
-        Self(Arc::new(Limits {
-            bytes_max,
-            bytes: AtomicUsize::new(0),
-            has_room: Box::new(has_room),
-            make_room: Box::new(make_room),
-        }))
-    }
-
-    /// The memory that the buffers take now, in bytes.
-    #[must_use]
-    pub fn bytes(&self) -> usize {
-        self.0.bytes.load(Ordering::Relaxed)
-    }
-
-    pub(super) fn has_room(&self, bytes: u64) -> bool {
-        (self.0.has_room)(bytes)
-    }
-
-    fn take_memory(&self, bytes: usize) -> bool {
-        let within = |used: usize| Some(used + bytes).filter(|sum| *sum <= self.0.bytes_max);
-        let used = &self.0.bytes;
-        used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, within)
-            .is_ok()
-    }
-}
-
-impl fmt::Debug for WriteBehind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("WriteBehind")
-            .field("bytes", &self.bytes())
-            .field("bytes_max", &self.0.bytes_max)
-            .finish_non_exhaustive()
-    }
-}
+pub use memory::WriteBehind;
+pub(super) use piece::Piece;
 
 /// Writes the buffer of one store, on any thread and any number of times.
 #[derive(Clone, Debug)]
@@ -90,6 +41,10 @@ pub(super) trait BufferedFile: fmt::Debug + Send + Sync {
     fn write_whole_buffer(self: Arc<Self>) -> io::Result<()>;
 
     fn start_write_back(&self) {}
+
+    fn is_direct(&self) -> bool {
+        false
+    }
 }
 
 impl BufferWriter {
@@ -102,89 +57,26 @@ impl BufferWriter {
         Arc::clone(&self.0).write_whole_buffer()
     }
 
+    /// Whether the next write bypasses the page cache, and so waits for the disk.
+    #[must_use]
+    pub fn is_direct(&self) -> bool {
+        self.0.is_direct()
+    }
+
     /// Starts to move the written bytes to the disk, so that the next sync has less to wait for.
     pub fn start_write_back(&self) {
         self.0.start_write_back();
     }
 }
 
-/// Consecutive bytes that are written with one call.
-struct Piece {
-    position: u64,
-    length: usize,
-    /// All but the last one are full.
-    blocks: Vec<Vec<u8>>,
-    block_bytes: usize,
-    limits: WriteBehind,
-}
-
-impl Piece {
-    fn end(&self) -> u64 {
-        self.position + self.length as u64
-    }
-
-    /// Returns false, without a change, if the piece would be too long or there is no memory for it.
-    fn extend(&mut self, slices: &[IoSlice<'_>]) -> bool {
-        let length = self.length + slices.iter().map(|slice| slice.len()).sum::<usize>();
-        let missing = length.div_ceil(self.block_bytes) - self.blocks.len();
-        if length > BUFFER_PIECE_BYTES_MAX
-            || missing > 0 && !self.limits.take_memory(missing * self.block_bytes)
-        {
-            return false;
-        }
-        slices.iter().for_each(|slice| self.copy(slice));
-        true
-    }
-
-    fn copy(&mut self, mut bytes: &[u8]) {
-        while !bytes.is_empty() {
-            let number = self.length / self.block_bytes;
-            let filled = self.length % self.block_bytes;
-            if filled == 0 {
-                self.blocks.push(Vec::with_capacity(self.block_bytes));
-            }
-            let (fitting, rest) = bytes.split_at(bytes.len().min(self.block_bytes - filled));
-            self.blocks[number].extend_from_slice(fitting);
-            self.length += fitting.len();
-            bytes = rest;
-        }
-    }
-
-    fn write(
-        &self,
-        mut write_at: impl FnMut(u64, &mut [IoSlice<'_>]) -> io::Result<()>,
-    ) -> io::Result<()> {
-        loop {
-            let mut slices = Vec::from_iter(self.blocks.iter().map(|block| IoSlice::new(block)));
-            match write_at(self.position, &mut slices) {
-                Err(error) if is_out_of_room(&error) && (self.limits.0.make_room)() => {}
-                written => return written,
-            }
-        }
-    }
-
-    /// Appends those bytes of the range that the piece has.
-    fn read(&self, range: &Range<u64>, out: &mut Vec<u8>) {
-        let offset_of = |position: u64| {
-            let offset = position.clamp(self.position, self.end()) - self.position;
-            usize::try_from(offset).expect("it is at most the length")
-        };
-        let mut offset = offset_of(range.start);
-        let end = offset_of(range.end);
-        while offset < end {
-            let rest = &self.blocks[offset / self.block_bytes][offset % self.block_bytes..];
-            let wanted = &rest[..rest.len().min(end - offset)];
-            out.extend_from_slice(wanted);
-            offset += wanted.len();
-        }
-    }
-}
-
-impl Drop for Piece {
-    fn drop(&mut self) {
-        let bytes = self.blocks.len() * self.block_bytes;
-        self.limits.0.bytes.fetch_sub(bytes, Ordering::Relaxed);
-    }
+/// The result of [`WriteBuffer::push`].
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Pushed {
+    Taken,
+    /// The owner must write the append.
+    Rejected,
+    /// It would be written directly, and the file is too short for that.
+    NeedsLength,
 }
 
 #[derive(Default)]
@@ -194,6 +86,10 @@ struct Pieces {
     open: Option<Piece>,
     /// The length of the piece that was written last.
     previous_length: usize,
+    /// The same, but a long piece counts with half of its length for the next one, and so on: checkpoints cut pieces short.
+    peak_length: usize,
+    /// The end of that piece, and the head for an aligned one that continues there.
+    next_head: Option<(u64, Vec<u8>)>,
     /// Why the write of `in_writing` has failed. It is not repeated, because its records have been acknowledged.
     failure: Option<(io::ErrorKind, Box<str>)>,
 }
@@ -201,6 +97,28 @@ struct Pieces {
 impl Pieces {
     fn iter(&self) -> impl Iterator<Item = &Piece> {
         self.in_writing.as_deref().into_iter().chain(&self.open)
+    }
+
+    fn new_piece(&self, position: u64, limits: &WriteBehind) -> Piece {
+        let head = self.next_head.as_ref();
+        let head = head.filter(|(end, _)| *end == position && limits.is_direct());
+        let aligned = head.and_then(|(_, head)| Piece::aligned(position, head, limits));
+        aligned.unwrap_or_else(|| {
+            let block_bytes = (self.previous_length / BUFFER_BLOCK_PART)
+                .next_power_of_two()
+                .clamp(BUFFER_BLOCK_BYTES_MIN, BUFFER_BLOCK_BYTES_MAX);
+            Piece::plain(position, block_bytes, limits)
+        })
+    }
+
+    /// Takes note of a piece that is about to be written.
+    fn follow(&mut self, piece: &Piece) {
+        self.previous_length = piece.length();
+        self.peak_length = piece.length().max(self.peak_length / 2);
+        let is_busy =
+            self.peak_length >= BUFFER_ALIGNED_PIECE_BYTES_MIN && piece.limits.is_direct();
+        let head = is_busy.then(|| piece.next_head()).flatten();
+        self.next_head = head.map(|head| (piece.range().end, head));
     }
 }
 
@@ -241,40 +159,54 @@ impl WriteBuffer {
         self.start.load(Ordering::Acquire) < end
     }
 
-    /// Takes an append of the file's owner. Returns false if the owner must write it.
-    pub(super) fn push(&self, position: u64, slices: &[IoSlice<'_>], limits: &WriteBehind) -> bool {
+    /// Takes an append of the file's owner. The file is at least `file_length` bytes long.
+    pub(super) fn push(
+        &self,
+        position: u64,
+        slices: &[IoSlice<'_>],
+        file_length: u64,
+        limits: &WriteBehind,
+    ) -> Pushed {
         let mut pieces = self.lock();
         if pieces.failure.is_some() {
-            return false;
+            return Pushed::Rejected;
         }
-        if let Some(open) = &mut pieces.open {
-            assert_eq!(open.end(), position, "an append continues the buffer");
-            return open.extend(slices);
-        }
-        let mut open = Piece {
-            position,
-            length: 0,
-            blocks: Vec::new(),
-            block_bytes: (pieces.previous_length / BUFFER_BLOCK_PART)
-                .next_power_of_two()
-                .clamp(BUFFER_BLOCK_BYTES_MIN, BUFFER_BLOCK_BYTES_MAX),
-            limits: limits.clone(),
+        let mut open = (pieces.open.take()).unwrap_or_else(|| pieces.new_piece(position, limits));
+        assert_eq!(open.range().end, position, "an append continues the buffer");
+        let end = position + slices.iter().map(|slice| slice.len() as u64).sum::<u64>();
+        let pushed = if open.is_aligned()
+            && end.next_multiple_of(DirectFile::ALIGNMENT as u64) > file_length
+        {
+            Pushed::NeedsLength
+        } else if open.extend(slices) {
+            Pushed::Taken
+        } else {
+            Pushed::Rejected
         };
-        let is_taken = open.extend(slices);
-        if is_taken {
+        if open.length() > 0 {
+            self.start.fetch_min(open.range().start, Ordering::Release);
             pieces.open = Some(open);
-            self.start.fetch_min(position, Ordering::Release);
         }
-        is_taken
+        pushed
     }
 
-    /// Ensures that the file has all bytes before `end`. `write_at` writes all slices at a position.
+    /// Whether the next write is that of an aligned piece.
+    pub(super) fn is_aligned(&self) -> bool {
+        self.lock().open.as_ref().is_some_and(Piece::is_aligned)
+    }
+
+    /// Call it when the file is truncated: other appends could then end at the same position.
+    pub(super) fn forget_end(&self) {
+        self.lock().next_head = None;
+    }
+
+    /// Ensures that the file has all bytes before `end`. `write_piece` writes all of a piece.
     ///
     /// The error is never one of a full disk, after which a caller would retry.
     pub(super) fn write(
         &self,
         end: u64,
-        write_at: impl FnMut(u64, &mut [IoSlice<'_>]) -> io::Result<()>,
+        mut write_piece: impl FnMut(&Piece) -> io::Result<()>,
     ) -> io::Result<()> {
         if !self.starts_before(end) {
             return Ok(());
@@ -283,7 +215,12 @@ impl WriteBuffer {
         let Some(piece) = self.begin_write(end)? else {
             return Ok(());
         };
-        let written = piece.write(write_at);
+        let written = loop {
+            match write_piece(&piece) {
+                Err(error) if is_out_of_room(&error) && piece.limits.make_room() => {}
+                written => break written,
+            }
+        };
         let mut pieces = self.lock();
         if let Err(error) = written {
             let message = format!("cannot write buffered records: {error}");
@@ -292,7 +229,10 @@ impl WriteBuffer {
             return Err(io::Error::other(io::Error::new(error.kind(), message)));
         }
         pieces.in_writing = None;
-        let start = pieces.open.as_ref().map_or(Self::ALL, |open| open.position);
+        let start = pieces
+            .open
+            .as_ref()
+            .map_or(Self::ALL, |open| open.range().start);
         self.start.store(start, Ordering::Release);
         Ok(())
     }
@@ -302,10 +242,12 @@ impl WriteBuffer {
         if let Some((kind, message)) = &pieces.failure {
             return Err(io::Error::other(io::Error::new(*kind, &**message)));
         }
-        let piece = pieces.open.take_if(|it| it.position < end).map(Arc::new);
-        if let Some(piece) = &piece {
-            pieces.previous_length = piece.length;
+        let mut piece = pieces.open.take_if(|open| open.range().start < end);
+        if let Some(piece) = &mut piece {
+            piece.pad();
+            pieces.follow(piece);
         }
+        let piece = piece.map(Arc::new);
         pieces.in_writing.clone_from(&piece);
         Ok(piece)
     }
@@ -348,7 +290,7 @@ impl WriteBuffer {
 
     fn read_buffered(&self, range: &Range<u64>, out: &mut Vec<u8>) -> io::Result<()> {
         let pieces = self.lock();
-        if (pieces.iter().last()).is_some_and(|last| last.end() < range.end) {
+        if (pieces.iter().last()).is_some_and(|last| last.range().end < range.end) {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         pieces.iter().for_each(|piece| piece.read(range, out));

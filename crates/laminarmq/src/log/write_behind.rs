@@ -9,7 +9,8 @@ use crate::error::{AppendError, Poisoned, is_out_of_room};
 use crate::record::Append;
 
 impl<E: SegmentEnv> Log<E> {
-    /// As [`Log::append_many`], but the records may wait in memory if the last ticket was [journaled](crate::SyncTicket::journaled).
+    /// As [`Log::append_many`], but the records may wait in memory if the last ticket was [journaled](crate::SyncTicket::journaled),
+    /// or for a [direct write](WriteBehind::set_direct).
     /// They survive the end of the process only once a journal has them, or once they are written.
     ///
     /// All reads return them, and the disk has space for them. They are written by [`Log::write_buffer`], by a
@@ -23,11 +24,11 @@ impl<E: SegmentEnv> Log<E> {
         records: &[Append<'_>],
         limits: &WriteBehind,
     ) -> Result<Range<u64>, AppendError> {
-        let behind = self.journaling.is_in_use.then_some(limits);
+        let behind = (self.journaling.is_in_use || limits.is_direct()).then_some(limits);
         self.append_all(records, behind).await
     }
 
-    /// Writes the records that [`Log::append_behind`] has kept in memory to the page cache.
+    /// Writes the records that [`Log::append_behind`] has kept in memory to the file.
     ///
     /// # Errors
     ///

@@ -114,9 +114,8 @@ impl Writer<'_> {
             .flush
             .journaled(offered - refused, refused, metrics.since(began));
         self.shared.pass_on(jobs.drain(..));
-        let earlier_pieces = &self.shared.earlier_pieces;
-        if self.journal.pieces().update(self.shared.budget.now()) && earlier_pieces.len() == 0 {
-            earlier_pieces.push(());
+        if self.journal.pieces().update(self.shared.budget.now()) {
+            self.shared.earlier_pieces.push_if_empty(());
         }
     }
 

@@ -6,12 +6,13 @@
 //! ```
 //!
 //! - The journal takes small appends while several logs are busy. What it cannot take goes to the pool.
-//! - Those appends wait in memory. A further thread writes them to their segments.
+//! - Those appends wait in memory. Further threads write them to their segments.
 //! - A shard has at most one job per partition in flight. So the queues are bounded by the number of partitions, and
 //!   submitting a job never blocks.
 //! - A failed sync or save is fatal and never retried: the replica is closed, and the broker stops.
 
 mod busy;
+mod cache_use;
 mod jobs;
 mod journal;
 mod pieces;
@@ -23,14 +24,14 @@ use super::queue::Queue;
 pub(crate) use jobs::FlushJob;
 use jobs::{Forget, JournalJob, StateJob};
 pub use journal::NodeJournal;
-use laminarmq::WriteBehind;
+use laminarmq::{OpenFiles, WriteBehind};
 use laminarmq_broker_node::base::failure::FailStop;
 use laminarmq_broker_node::base::routing::Router;
 use laminarmq_broker_node::base::supervisor::spawn_blocking_thread;
 use laminarmq_broker_node::disk::budget::DiskBudget;
 use laminarmq_broker_node::disk::space::Space;
 use laminarmq_broker_node::limits::PARTITIONS_MAX;
-use laminarmq_broker_node::limits::journal::WRITE_BACKS_LEN;
+use laminarmq_broker_node::limits::journal::{DISK_WORK_LEN, DISK_WORK_THREADS};
 use laminarmq_broker_node::metrics::Metrics;
 use laminarmq_replica::{GroupId, GroupState, RaftStateFile, StateFs, StateWriteError};
 use shared::Shared;
@@ -55,7 +56,7 @@ pub struct FlushThreads {
     pool: Vec<JoinHandle<()>>,
     upkeep: JoinHandle<()>,
     pieces: JoinHandle<()>,
-    write_backs: JoinHandle<()>,
+    disk_work: Vec<JoinHandle<()>>,
     journal: JoinHandle<()>,
     states: JoinHandle<()>,
 }
@@ -71,6 +72,7 @@ impl Flusher {
         router: Arc<Router>,
         space: Arc<Space>,
         budget: Arc<DiskBudget>,
+        (write_behind, files): (WriteBehind, OpenFiles),
         metrics: Arc<Metrics>,
         failure: FailStop,
     ) -> Self {
@@ -79,9 +81,12 @@ impl Flusher {
             journal: Queue::new(QUEUE_LEN),
             upkeep: Queue::new(1),
             earlier_pieces: Queue::new(1),
-            write_backs: Queue::new(WRITE_BACKS_LEN),
+            disk_work: Queue::new(DISK_WORK_LEN),
             states: Queue::new(QUEUE_LEN),
             busy_logs: Mutex::default(),
+            cache_use: Mutex::default(),
+            write_behind,
+            files,
             pressure: AtomicU64::new(0),
             budget,
             router,
@@ -102,22 +107,23 @@ impl Flusher {
         threads: usize,
         states: RaftStateFile<F>,
         journal: NodeJournal,
-        write_behind: WriteBehind,
     ) -> io::Result<FlushThreads> {
         let pool = (0..threads).map(|number| {
             self.spawn(&format!("flush-{number}"), move |shared| {
                 shared.sync_logs(threads);
             })
         });
+        let disk_work = (0..DISK_WORK_THREADS)
+            .map(|number| self.spawn(&format!("write-back-{number}"), pieces::wait_for_disk));
         let schedule = journal.pieces().clone();
         Ok(FlushThreads {
             flusher: self.clone(),
             pool: pool.collect::<io::Result<_>>()?,
             upkeep: self.spawn("checkpoint", upkeep::run)?,
             pieces: self.spawn("write-behind", move |shared| {
-                pieces::write(shared, &schedule, &write_behind);
+                pieces::write(shared, &schedule);
             })?,
-            write_backs: self.spawn("write-back", pieces::start_write_backs)?,
+            disk_work: disk_work.collect::<io::Result<_>>()?,
             journal: self.spawn("journal", |it| journal::run(it, journal))?,
             states: self.spawn("raft-state", |it| states::run(it, states))?,
         })
@@ -137,6 +143,11 @@ impl Flusher {
         if jobs.is_empty() {
             return;
         }
+        let bytes = |jobs: &[FlushJob]| -> u64 {
+            let copies = jobs.iter().filter_map(|queued| queued.job.copy_bytes());
+            copies.sum::<usize>() as u64
+        };
+        let segment_bytes = bytes(jobs);
         if self.0.uses_journal(jobs) {
             self.0.journal.push_all(
                 jobs.extract_if(.., |it| it.small_copy().is_some())
@@ -144,6 +155,8 @@ impl Flusher {
                     .collect(),
             );
         }
+        self.0
+            .count_writes(segment_bytes, segment_bytes - bytes(jobs));
         self.0.pass_on(jobs.drain(..));
     }
 
@@ -187,9 +200,9 @@ impl FlushThreads {
         let _ = self.journal.join();
         shared.earlier_pieces.close();
         let _ = self.pieces.join();
-        shared.write_backs.close();
+        shared.disk_work.close();
         shared.states.close();
-        for thread in [self.write_backs, self.states] {
+        for thread in self.disk_work.into_iter().chain([self.states]) {
             let _ = thread.join();
         }
     }

@@ -1,35 +1,51 @@
-//! The threads that write the appends that wait in memory to their segments, and that start the write-back of those.
+//! The threads that write the appends that wait in memory to their segments.
 //!
-//! The first one waits neither for the journal nor for the disk, so that a piece is written in time also while the disk is busy.
+//! The first one waits neither for the journal nor for the disk, so that a piece is written in time also while the disk is busy. It
+//! leaves direct writes and write-backs to the others.
 
 use super::shared::Shared;
-use laminarmq::WriteBehind;
-use laminarmq_broker_node::limits::journal::{CHECKPOINT_INTERVAL, WRITE_BACKS_LEN};
-use laminarmq_replica::journal::PieceSchedule;
+use laminarmq_broker_node::limits::journal::{CHECKPOINT_INTERVAL, DIRECT_WINDOW, DISK_WORK_LEN};
+use laminarmq_replica::journal::{DiskWork, PieceSchedule, PieceWrites};
+use std::io;
 use std::time::Duration;
 
-pub(super) fn write(shared: &Shared, schedule: &PieceSchedule, memory: &WriteBehind) {
+pub(super) fn write(shared: &Shared, schedule: &PieceSchedule) {
     let probe = shared.router.disk.probe("writing segments", None);
     let mut wait = CHECKPOINT_INTERVAL;
     while shared.earlier_pieces.pop_all_within(wait).is_some() {
         let pieces = schedule.take_due(shared.budget.now());
-        match pieces.map(|pieces| probe.during(|| pieces.run())) {
-            // If the disk is far behind, these are left to the checkpoint.
-            Some(Ok(Some(stores))) if shared.write_backs.len() < WRITE_BACKS_LEN => {
-                shared.write_backs.push(stores);
-            }
-            Some(Err(error)) => shared.failure.set(&error),
-            Some(Ok(_)) | None => {}
+        if let Some(Err(error)) = pieces.map(|pieces| probe.during(|| run(shared, pieces))) {
+            shared.failure.set(&error);
         }
+        shared.count_writes(0, 0);
+        let memory = &shared.write_behind;
         shared.metrics.flush.set_buffered_bytes(memory.bytes());
         let until = |deadline: Duration| deadline.saturating_sub(shared.budget.now());
         wait = schedule.deadline().map_or(CHECKPOINT_INTERVAL, until);
+        if memory.is_direct() {
+            // An idle node frees the memory of direct writes.
+            wait = wait.min(DIRECT_WINDOW);
+        }
     }
 }
 
-pub(super) fn start_write_backs(shared: &Shared) {
+fn run(shared: &Shared, pieces: PieceWrites) -> io::Result<()> {
+    for work in pieces.run()? {
+        match work {
+            work if shared.disk_work.len() < DISK_WORK_LEN => shared.disk_work.push(work),
+            DiskWork::DirectWrite(_) => work.run()?,
+            // The disk is far behind, so these are left to the checkpoint.
+            DiskWork::WriteBacks(_) => {}
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn wait_for_disk(shared: &Shared) {
     let probe = shared.router.disk.probe("writing segments back", None);
-    while let Some(stores) = shared.write_backs.pop() {
-        probe.during(|| stores.start());
+    while let Some(work) = shared.disk_work.pop() {
+        if let Err(error) = probe.during(|| work.run()) {
+            shared.failure.set(&error);
+        }
     }
 }

@@ -1,8 +1,10 @@
 //! The queues between the threads of the flusher, and the way of a job through them.
 
 use super::busy::BusyLogs;
+use super::cache_use::CacheUse;
 use super::jobs::{FlushJob, JournalJob, StateJob, Upkeep};
 use crate::queue::Queue;
+use laminarmq::{OpenFiles, WriteBehind};
 use laminarmq_broker_node::base::failure::FailStop;
 use laminarmq_broker_node::base::routing::{Handover, Router};
 use laminarmq_broker_node::disk::budget::DiskBudget;
@@ -10,7 +12,7 @@ use laminarmq_broker_node::disk::space::Space;
 use laminarmq_broker_node::limits::journal::SYNC_BATCH_LEN;
 use laminarmq_broker_node::metrics::Metrics;
 use laminarmq_replica::PersistStep;
-use laminarmq_replica::journal::WriteBacks;
+use laminarmq_replica::journal::DiskWork;
 use laminarmq_shard::Input;
 use laminarmq_shard::space::{DiskSpace, Level};
 use std::sync::atomic::AtomicU64;
@@ -22,9 +24,12 @@ pub(super) struct Shared {
     pub(super) upkeep: Queue<Upkeep>,
     /// Wakes the thread that writes the pieces.
     pub(super) earlier_pieces: Queue<()>,
-    pub(super) write_backs: Queue<WriteBacks>,
+    pub(super) disk_work: Queue<DiskWork>,
     pub(super) states: Queue<StateJob>,
     pub(super) busy_logs: Mutex<BusyLogs>,
+    pub(super) cache_use: Mutex<CacheUse>,
+    pub(super) write_behind: WriteBehind,
+    pub(super) files: OpenFiles,
     /// See [`Journal::pressure`](laminarmq_replica::journal::Journal::pressure).
     pub(super) pressure: AtomicU64,
     pub(super) budget: Arc<DiskBudget>,
@@ -39,6 +44,17 @@ impl Shared {
         let small = jobs.iter().filter(|it| it.small_copy().is_some());
         let mut logs = self.busy_logs.lock().expect("no holder panics");
         logs.are_many(small.map(|it| it.job.group)) && self.space.level() == Level::Open
+    }
+
+    /// Turns direct writes on or off according to these and earlier bytes.
+    pub(super) fn count_writes(&self, segment_bytes: u64, journal_bytes: u64) {
+        let mut cache = self.cache_use.lock().expect("no holder panics");
+        cache.count(segment_bytes, journal_bytes);
+        let decided = cache.decide(self.budget.now(), self.files.read_bytes());
+        if let Some(is_direct) = decided.filter(|wanted| *wanted != self.write_behind.is_direct()) {
+            self.write_behind.set_direct(is_direct);
+            self.earlier_pieces.push_if_empty(());
+        }
     }
 
     /// Hands jobs to the threads of their next steps, once per thread.

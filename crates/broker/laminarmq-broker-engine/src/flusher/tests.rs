@@ -107,9 +107,9 @@ impl Bench {
             Box::new(|| 7),
         );
         let budget = Arc::new(DiskBudget::new(Env::system()));
-        let write_behind = space.write_behind(1 << 20);
-        let flusher = Flusher::new(router, space, budget, metrics(), FailStop::new());
-        let threads = flusher.start(2, states, journal, write_behind).unwrap();
+        let buffers = (space.write_behind(1 << 20), laminarmq::OpenFiles::default());
+        let flusher = Flusher::new(router, space, budget, buffers, metrics(), FailStop::new());
+        let threads = flusher.start(2, states, journal).unwrap();
         Self {
             root,
             flusher,

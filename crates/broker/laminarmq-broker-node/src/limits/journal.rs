@@ -27,8 +27,21 @@ const PIECE_DELAY: Duration = Duration::from_millis(750);
 /// Maximum memory of all such appends. With more, their pieces would hardly be cheaper to write.
 pub const PIECES_BYTES_MAX: u64 = 64 << 20;
 
-/// Maximum number of lists of written segments whose write-back waits for the disk.
-pub const WRITE_BACKS_LEN: usize = 256;
+/// Maximum number of direct writes, and of lists of write-backs, that wait for the disk.
+pub const DISK_WORK_LEN: usize = 256;
+
+/// The threads that perform them.
+pub const DISK_WORK_THREADS: usize = 3;
+
+/// Segments are written past the page cache from this many bytes a second on, including those of the journal. The basic disks of clouds
+/// have 125 MB/s, and on those a consumer that is behind needs the cache.
+pub const DIRECT_RATE_MIN: u64 = 160_000_000;
+
+/// They are not while readers get more than this fraction (1/n) of their rate from files.
+pub const DIRECT_READS_PART: u64 = 4;
+
+/// The time over which both are measured.
+pub const DIRECT_WINDOW: Duration = Duration::from_millis(500);
 
 /// A checkpoint is behind once the next part is this full, in percent.
 pub const PRESSURE_BEHIND: u64 = 15;

@@ -1,9 +1,10 @@
 //! Blocks after the end of a file, which ensure that its buffered appends can be written.
 //!
-//! They do not change the length of the file, so a program that copies it meanwhile gets no zeros. A truncation releases them.
+//! They change the length of the file only for direct writes, since a start after a crash reads the zeros. A truncation releases them.
 
 use std::fs::{File, Metadata};
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 
 use crate::limits::{ALLOCATION_APPENDS, ALLOCATION_STEP_MAX, ALLOCATION_STEP_MIN};
@@ -86,6 +87,23 @@ fn allocate(file: &File, position: u64, length: u64) -> io::Result<()> {
 
 #[cfg(not(target_os = "linux"))]
 fn allocate(_file: &File, _position: u64, _length: u64) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// Extends the file to the end of the range, whose blocks it has already.
+#[cfg(target_os = "linux")]
+pub(super) fn lengthen(file: &File, range: Range<u64>) -> io::Result<()> {
+    let flags = rustix::fs::FallocateFlags::empty();
+    Ok(rustix::fs::fallocate(
+        file,
+        flags,
+        range.start,
+        range.end - range.start,
+    )?)
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(super) fn lengthen(_file: &File, _range: Range<u64>) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 

@@ -16,11 +16,12 @@ use bytes::Bytes;
 
 use super::allocation::{self, Allocation};
 use super::calls::{Calls, Direct};
+use super::direct_file::DirectFile;
 use super::names::remove_if_there;
 use super::open_files::{Held, OpenFiles};
 use super::slice::FileSlice;
 use super::slot::{Kind, Pin, Slot};
-use crate::env::write_buffer::{BufferedFile, WriteBuffer};
+use crate::env::write_buffer::{BufferedFile, Pushed, WriteBuffer};
 use crate::env::{BufferWriter, LogFile, ReadAt, SyncNow, WriteBehind};
 use crate::limits::{PIECES_MAX, WRITE_AHEAD_PIECE, WRITE_BYTES_MAX};
 
@@ -34,6 +35,8 @@ pub struct LocalFile<C = Direct> {
     lets_go: bool,
     length: u64,
     reserved: u64,
+    /// The file was extended to this length for direct writes; at most `reserved`.
+    extended: u64,
     allocation: Allocation,
     /// See [`allocation::copies_on_write`]. `None` until an append could wait in memory.
     copies_on_write: Option<bool>,
@@ -73,6 +76,7 @@ impl<C: Calls> LocalFile<C> {
             lets_go,
             length: metadata.len(),
             reserved: metadata.len(),
+            extended: 0,
             allocation: Allocation::found(&metadata),
             copies_on_write: None,
             calls: PhantomData,
@@ -127,6 +131,35 @@ impl<C: Calls> LocalFile<C> {
             self.allocation.extend(&file, start, end);
         }
         self.allocation.end() >= end
+    }
+
+    /// Passes an append for which the file has blocks to the buffer. Returns whether that has taken it.
+    fn push(&mut self, pieces: &[IoSlice<'_>], limits: &WriteBehind) -> bool {
+        let push = |file: &Self| {
+            file.slot
+                .buffer
+                .push(file.length, pieces, file.extended, limits)
+        };
+        match push(self) {
+            Pushed::NeedsLength => self.extend() && push(self) == Pushed::Taken,
+            pushed => pushed == Pushed::Taken,
+        }
+    }
+
+    /// Makes the allocated blocks a part of the file, where they read as zeros.
+    #[inline(never)]
+    fn extend(&mut self) -> bool {
+        let end = self.allocation.end().max(self.reserved);
+        let end = end.next_multiple_of(DirectFile::ALIGNMENT as u64);
+        // Also after a failure, the file may be longer than before.
+        self.reserved = end;
+        let file = self.slot.get();
+        let is_extended =
+            file.is_ok_and(|file| allocation::lengthen(&file, self.length..end).is_ok());
+        if is_extended {
+            self.extended = end;
+        }
+        is_extended
     }
 
     /// Called after each change, successful or not.
@@ -255,7 +288,7 @@ impl<C: Calls> LogFile for LocalFile<C> {
         let has_blocks = end <= self.allocation.end().max(self.reserved);
         let is_taken = self.overwrites_in_place()
             && (has_blocks || self.allocate(bytes, limits))
-            && self.slot.buffer.push(self.length, pieces, limits);
+            && self.push(pieces, limits);
         if is_taken {
             (self.length, self.reserved) = (end, self.reserved.max(end));
         }
@@ -277,11 +310,12 @@ impl<C: Calls> LogFile for LocalFile<C> {
             "truncation never makes a file longer"
         );
         self.write_buffer()?;
+        self.slot.buffer.forget_end();
         self.slot.written.truncate_to(length);
         let cut = self.pinned()?.set_len(length);
         if cut.is_ok() {
             self.allocation = Allocation::None;
-            (self.length, self.reserved) = (length, length);
+            (self.length, self.reserved, self.extended) = (length, length, 0);
         }
         self.changed();
         cut
@@ -407,6 +441,7 @@ impl<C> Clone for LocalReader<C> {
 impl<C: Calls> LocalReader<C> {
     #[inline]
     fn read_file(&self, position: u64, length: usize) -> io::Result<Bytes> {
+        self.slot.files.count_read(length);
         match &self.held {
             Some(held) => read_exactly::<C>(held.file(), position, length),
             None => read_exactly::<C>(&*self.slot.get()?, position, length),
@@ -464,6 +499,7 @@ impl<C: Calls> ReadAt for LocalReader<C> {
         let read_file = |length| {
             let mut bytes = vec![0; length];
             if super::slice::read_cached(file, position, &mut bytes) {
+                self.slot.files.count_read(length);
                 Ok(bytes.into())
             } else {
                 Err(io::ErrorKind::WouldBlock.into())

@@ -9,6 +9,7 @@
 
 mod allocation;
 mod calls;
+mod direct_file;
 mod directory;
 mod last_stores;
 mod local;
@@ -42,6 +43,7 @@ use super::{InstallError, LogEnv, NewFile, Part, Remover, SegmentEnv, SegmentFil
 use crate::error::{FailedSync, sync_failed};
 
 pub use calls::{Calls, Direct};
+pub use direct_file::DirectFile;
 pub use directory::sync_directory;
 pub use last_stores::StoreLoss;
 pub use local::{LocalFile, LocalReader, LocalSync};

@@ -17,7 +17,7 @@ use std::collections::{HashSet, VecDeque};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, Weak};
 
 use super::last_stores::{LastStores, StoreLoss};
@@ -60,6 +60,7 @@ struct Shared {
     open: AtomicUsize,
     /// Number of files that planned reads hold.
     held: AtomicUsize,
+    read_bytes: AtomicU64,
     /// Wakes threads that wait for a descriptor.
     released: Condvar,
     waiting: Mutex<()>,
@@ -113,6 +114,7 @@ impl OpenFiles {
                 listed: Mutex::default(),
                 open: AtomicUsize::new(0),
                 held: AtomicUsize::new(0),
+                read_bytes: AtomicU64::new(0),
                 released: Condvar::new(),
                 waiting: Mutex::new(()),
                 owned: Mutex::default(),
@@ -120,6 +122,16 @@ impl OpenFiles {
                 failure: Mutex::default(),
             }),
         }
+    }
+
+    /// The bytes that readers have got from these files so far, through the page cache.
+    #[must_use]
+    pub fn read_bytes(&self) -> u64 {
+        self.shared.read_bytes.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn count_read(&self, bytes: usize) {
+        (self.shared.read_bytes).fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
     /// Number of open files that may be closed at any time.

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use super::calls::Direct;
+use super::direct_file::DirectFile;
 use super::directory::sync_directory;
 use super::last_stores::Sighting;
 use super::local::write_all;
@@ -80,7 +81,7 @@ pub(super) struct Slot {
     found_at: AtomicU64,
     pub(super) sighting: Mutex<Sighting>,
     pub(super) written: WrittenPart,
-    files: OpenFiles,
+    pub(super) files: OpenFiles,
     pub(super) read_ahead: Window,
     /// It needs no descriptor until it is written.
     pub(super) buffer: WriteBuffer,
@@ -261,9 +262,17 @@ impl Slot {
         }
         // Before the buffer is locked, because opening a file may sync another one.
         let pin = self.pin()?;
-        self.buffer.write(end, |position, slices| {
-            let (end, written) = write_all::<Direct>(pin.file(), position, slices);
-            self.written.extend_to(end);
+        self.buffer.write(end, |piece| {
+            let file = pin.file();
+            let written = match piece.whole_blocks() {
+                Some((position, mut blocks)) => {
+                    DirectFile::open(&self.path, file).write_at(file, position, &mut blocks)
+                }
+                None => write_all::<Direct>(file, piece.range().start, &mut piece.appends()).1,
+            };
+            if written.is_ok() {
+                self.written.extend_to(piece.range().end);
+            }
             self.wrote();
             let path = self.path.display();
             written.map_err(|error| io::Error::new(error.kind(), format!("{path}: {error}")))
@@ -385,6 +394,10 @@ impl BufferedFile for Slot {
         if let Some(file) = file.filter(|_| self.kind == Kind::File && self.is_unsynced()) {
             super::write_back::start(&file);
         }
+    }
+
+    fn is_direct(&self) -> bool {
+        self.buffer.is_aligned()
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 
 use super::disk::{Disk, Node, lock};
-use crate::env::write_buffer::{BufferedFile, WriteBuffer};
+use crate::env::write_buffer::{BufferedFile, Pushed, WriteBuffer};
 use crate::env::{BufferWriter, LogFile, ReadAt, SyncNow, WriteBehind};
 
 /// A store or an index in memory.
@@ -45,7 +45,11 @@ impl LogFile for MemFile {
         let is_taken = self.reader.check(&disk).is_ok()
             && limits.has_room(bytes)
             && disk.allocate(&self.reader.node, self.length + bytes)
-            && self.reader.buffer.push(self.length, pieces, limits);
+            && self
+                .reader
+                .buffer
+                .push(self.length, pieces, u64::MAX, limits)
+                == Pushed::Taken;
         if is_taken {
             self.length += bytes;
         }
@@ -72,6 +76,7 @@ impl LogFile for MemFile {
             "truncation never makes a file longer"
         );
         content.truncate(length);
+        self.reader.buffer.forget_end();
         self.length = length as u64;
         Ok(())
     }
@@ -119,10 +124,11 @@ impl BufferedFile for MemReader {
 
 impl MemReader {
     fn write_buffer(&self, end: u64) -> io::Result<()> {
-        self.buffer.write(end, |position, pieces| {
+        self.buffer.write(end, |piece| {
             let mut disk = lock(&self.disk);
             self.check(&disk)?;
-            disk.append(&self.node, position, pieces).1
+            disk.append(&self.node, piece.range().start, &mut piece.appends())
+                .1
         })
     }
 

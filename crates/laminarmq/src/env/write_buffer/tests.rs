@@ -1,6 +1,9 @@
 use std::cell::RefCell;
 
+use std::sync::atomic::AtomicUsize;
+
 use super::*;
+use crate::limits::BUFFER_PIECE_BYTES_MAX;
 
 const BLOCK: usize = BUFFER_BLOCK_BYTES_MIN;
 
@@ -27,7 +30,8 @@ impl Store {
         let bytes = Vec::from_iter((0..=250).cycle().skip(content.len()).take(length));
         let (front, back) = bytes.split_at(length / 3);
         let slices = [IoSlice::new(front), IoSlice::new(back)];
-        let is_taken = (self.buffer).push(content.len() as u64, &slices, &self.limits);
+        let is_taken = (self.buffer).push(content.len() as u64, &slices, u64::MAX, &self.limits)
+            == Pushed::Taken;
         if is_taken {
             content.extend(bytes);
         }
@@ -35,11 +39,14 @@ impl Store {
     }
 
     fn write(&self, end: u64, meanwhile: impl Fn()) -> io::Result<()> {
-        self.buffer.write(end, |position, slices| {
+        self.buffer.write(end, |piece| {
             meanwhile();
             let mut file = self.file.borrow_mut();
-            assert_eq!(position, file.len() as u64);
-            slices.iter().for_each(|slice| file.extend(slice.iter()));
+            assert_eq!(piece.range().start, file.len() as u64);
+            piece
+                .appends()
+                .iter()
+                .for_each(|slice| file.extend(slice.iter()));
             Ok(())
         })
     }
@@ -129,7 +136,7 @@ fn blocks_are_large_only_after_a_long_piece() {
 fn failed_write_is_not_repeated_and_its_bytes_stay_readable() {
     let store = Store::within(1 << 20);
     assert!(store.push(2 * BLOCK));
-    let full = |_, _: &mut [IoSlice<'_>]| Err(io::ErrorKind::StorageFull.into());
+    let full = |_: &Piece| Err(io::ErrorKind::StorageFull.into());
     let error = store.buffer.write(WriteBuffer::ALL, full).unwrap_err();
     assert!(!is_out_of_room(&error), "a caller would retry");
     let again = store.write(WriteBuffer::ALL, || panic!("a second write"));
@@ -149,9 +156,8 @@ fn write_that_finds_the_disk_full_is_repeated_while_the_reserve_lasts() {
             ..Store::within(0)
         };
         assert!(store.push(BLOCK + 1));
-        let written = store.buffer.write(WriteBuffer::ALL, |position, slices| {
-            assert_eq!((position, slices[0].len()), (7, BLOCK));
-            slices[0].advance(1);
+        let written = store.buffer.write(WriteBuffer::ALL, |piece| {
+            assert_eq!((piece.range().start, piece.length()), (7, BLOCK + 1));
             if released.load(Ordering::Relaxed) < needed {
                 Err(io::ErrorKind::StorageFull.into())
             } else {

@@ -9,6 +9,7 @@
 
 mod checkpoint;
 mod format;
+mod frame;
 mod part_file;
 mod pieces;
 mod replay;
@@ -24,7 +25,7 @@ use crate::StateWriteError;
 
 pub use checkpoint::Checkpoint;
 pub use part_file::{Extended, Extension};
-pub use pieces::{PieceLimits, PieceSchedule, PieceWrites, WriteBacks};
+pub use pieces::{DiskWork, PieceLimits, PieceSchedule, PieceWrites};
 pub use replay::{JournalContents, JournaledLog, Replayed};
 pub use writer::{Journal, JournalLimits};
 
@@ -43,6 +44,10 @@ pub trait JournalFile: ReadAt {
     fn length(&self) -> io::Result<u64>;
     /// Writes all bytes at a position, which is not past the end.
     fn write_at(&mut self, position: u64, bytes: &[u8]) -> io::Result<()>;
+    /// Writes a frame that is [aligned](laminarmq::DirectFile::ALIGNMENT) for a direct write. The file has its first `head` bytes already.
+    fn write_blocks(&mut self, position: u64, blocks: &[u8], head: usize) -> io::Result<()> {
+        self.write_at(position + head as u64, &blocks[head..])
+    }
     /// Makes the content and the length durable.
     fn sync(&mut self) -> io::Result<()>;
 }

@@ -1,5 +1,7 @@
 //! A file of the journal, and its extension with zeros. A sync of blocks that exist takes half as long (ADR 0006).
 
+use std::io;
+
 use laminarmq::is_out_of_room;
 
 use super::format::{Header, SECTOR};
@@ -18,7 +20,23 @@ pub(super) struct PartFile<F> {
 impl<F: JournalFile> PartFile<F> {
     /// Returns false if the disk is full: a file system that copies on write needs new blocks to overwrite the zeros.
     pub(super) fn write_durably(&mut self, position: u64, bytes: &[u8]) -> Written<bool> {
-        match self.file.write_at(position, bytes) {
+        let written = self.file.write_at(position, bytes);
+        self.sync_after(written)
+    }
+
+    /// The same for a frame at `position`, which follows the first `head` bytes of `blocks`.
+    pub(super) fn write_frame(
+        &mut self,
+        position: u64,
+        blocks: &[u8],
+        head: usize,
+    ) -> Written<bool> {
+        let written = self.file.write_blocks(position - head as u64, blocks, head);
+        self.sync_after(written)
+    }
+
+    fn sync_after(&mut self, written: io::Result<()>) -> Written<bool> {
+        match written {
             Err(error) if is_out_of_room(&error) => return Ok(false),
             written => written.map_err(failed("writing"))?,
         }

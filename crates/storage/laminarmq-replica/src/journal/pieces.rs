@@ -129,20 +129,40 @@ pub struct PieceWrites {
 }
 
 impl PieceWrites {
-    /// Writes the pieces to the page cache. After an error, which is fatal, the checkpoint of that store fails too.
-    pub fn run(self) -> io::Result<Option<WriteBacks>> {
-        self.writes.iter().try_for_each(BufferWriter::write)?;
-        Ok(Some(WriteBacks(self.write_backs)).filter(|stores| !stores.0.is_empty()))
+    /// Writes the pieces for the page cache, and returns the rest of the work. After an error, which is fatal, the checkpoint of that
+    /// store fails too.
+    pub fn run(self) -> io::Result<Vec<DiskWork>> {
+        let mut rest = Vec::new();
+        for writer in self.writes {
+            if writer.is_direct() {
+                rest.push(DiskWork::DirectWrite(writer));
+            } else {
+                writer.write()?;
+            }
+        }
+        if !self.write_backs.is_empty() {
+            rest.push(DiskWork::WriteBacks(self.write_backs));
+        }
+        Ok(rest)
     }
 }
 
-/// Stores with many written bytes. If they are not [started](Self::start), their next sync takes longer.
-pub struct WriteBacks(Vec<BufferWriter>);
+/// Work on pieces that blocks while the disk is busy.
+pub enum DiskWork {
+    /// A piece that is due, and bypasses the page cache.
+    DirectWrite(BufferWriter),
+    /// Stores with many written bytes. Without this, their next sync takes longer.
+    WriteBacks(Vec<BufferWriter>),
+}
 
-impl WriteBacks {
-    /// Starts their write-back. It blocks while the disk is busy.
-    pub fn start(self) {
-        self.0.iter().for_each(BufferWriter::start_write_back);
+impl DiskWork {
+    /// Does the work. An error is fatal.
+    pub fn run(self) -> io::Result<()> {
+        match self {
+            Self::DirectWrite(writer) => writer.write()?,
+            Self::WriteBacks(stores) => stores.iter().for_each(BufferWriter::start_write_back),
+        }
+        Ok(())
     }
 }
 
@@ -239,7 +259,9 @@ impl Pieces {
         self.bytes -= bytes;
         store.deadline = None;
         due.writes.push(store.writer.clone());
-        store.dirty_bytes += bytes;
+        if !store.writer.is_direct() {
+            store.dirty_bytes += bytes;
+        }
         if store.dirty_bytes >= store.bytes_max {
             store.dirty_bytes = 0;
             due.write_backs.push(store.writer.clone());

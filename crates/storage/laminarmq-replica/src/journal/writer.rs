@@ -6,9 +6,9 @@ use std::io;
 use laminarmq::{DeferredSync, FailedSync, LogEnv};
 
 use super::format::{
-    COPY_HEADER_BYTES, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, Header, REVOCATION_BYTES, SECTOR,
-    frame_header, put_copy, put_revocation,
+    COPY_HEADER_BYTES, FRAME_BYTES_MAX, Header, REVOCATION_BYTES, SECTOR, put_copy, put_revocation,
 };
+use super::frame::Frame;
 use super::part_file::{GROWTH_BYTES, PartFile};
 use super::{
     Checkpoint, Extended, Extension, JOURNAL_FILES, JournalFs, PieceLimits, PieceSchedule, Written,
@@ -19,9 +19,6 @@ use crate::{GroupId, PersistJob, PersistStep, RandomSource, StateWriteError};
 
 /// Once a part has filled half of its file, the other file is extended to this multiple of its length.
 const GROWTH_FACTOR: u64 = 4;
-
-/// The unit of the page cache on most systems, in bytes.
-const PAGE_BYTES: u64 = 4096;
 
 /// The limits of a journal.
 #[derive(Clone, Copy, Debug)]
@@ -60,8 +57,8 @@ pub struct Journal<F: JournalFs, E: LogEnv> {
     /// The logs with copies. `None`: the checkpoint in progress covers all of them.
     logs: BTreeMap<GroupId, Option<DeferredSync<E>>>,
     pieces: PieceSchedule,
-    /// The next frame, beginning with space for its header.
-    frame: Vec<u8>,
+    /// The next frame of the newest part.
+    frame: Frame,
     /// A checkpoint that has begun, until [`Self::take_checkpoint`].
     checkpoint: Option<Checkpoint<E>>,
     /// The checkpoint that was taken, until [`Self::release`].
@@ -88,7 +85,7 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
             generation: 0,
             logs: BTreeMap::new(),
             pieces: PieceSchedule::new(limits.pieces),
-            frame: vec![0; FRAME_HEADER_BYTES],
+            frame: Frame::default(),
             checkpoint: None,
             running_checkpoint: None,
             failed: None,
@@ -261,8 +258,8 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
             return Ok(());
         };
         if self.make_room(COPY_HEADER_BYTES + name.len() + length)?
-            && let Some(ticket) =
-                (job.ticket).take_if(|ticket| put_copy(&mut self.frame, job.group, name, ticket))
+            && let Some(ticket) = (job.ticket)
+                .take_if(|ticket| put_copy(self.frame.records(), job.group, name, ticket))
         {
             let (done, sync) = ticket.journaled();
             job.synced = Some(done);
@@ -278,14 +275,14 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
             self.limit_frame(REVOCATION_BYTES)?;
             // A full disk may just have released the copies.
             if !self.parts.is_empty() {
-                put_revocation(&mut self.frame, group);
+                put_revocation(self.frame.records(), group);
             }
         }
         Ok(())
     }
 
     fn limit_frame(&mut self, record: usize) -> Written {
-        if self.frame.len() + record > FRAME_BYTES_MAX {
+        if self.frame.length() + record > FRAME_BYTES_MAX {
             self.write_frame()?;
         }
         Ok(())
@@ -293,7 +290,7 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
 
     /// The space for the frame with a further record of a further log, and for one frame per revocation.
     fn needed(&self, record: usize) -> u64 {
-        ((self.frame.len() + record).next_multiple_of(SECTOR) + (self.logs.len() + 1) * SECTOR)
+        ((self.frame.length() + record).next_multiple_of(SECTOR) + (self.logs.len() + 1) * SECTOR)
             as u64
     }
 
@@ -340,10 +337,12 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
             salt: self.random.next_u64(),
             previous_end: self.parts.back().map_or(0, |part| part.end),
         };
-        if !stored.write_durably(0, &header.encode())? {
+        let encoded = header.encode();
+        if !stored.write_durably(0, &encoded)? {
             self.unused.push(stored);
             return Ok(false);
         }
+        self.frame.follow(&encoded);
         self.parts.push_back(Part {
             stored,
             header,
@@ -371,25 +370,21 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
     }
 
     fn write_frame(&mut self) -> Written {
-        let (header, records) = self.frame.split_at_mut(FRAME_HEADER_BYTES);
-        if records.is_empty() {
+        if !self.frame.has_records() {
             return Ok(());
         }
         let part = self
             .parts
             .back_mut()
             .expect("there are copies, or room was made for one");
-        header.copy_from_slice(&frame_header(part.header.salt, part.end, records));
-        self.frame
-            .resize(self.frame.len().next_multiple_of(SECTOR), 0);
-        let end = part.end + self.frame.len() as u64;
+        let end = part.end + self.frame.length().next_multiple_of(SECTOR) as u64;
         assert!(end <= part.stored.allocated, "the space was reserved");
-        // The system would first read a page that is written in part and is no longer cached.
-        let page_end = end.next_multiple_of(PAGE_BYTES).min(part.stored.allocated);
-        let padded = usize::try_from(page_end - part.end).expect("a frame is in memory");
-        self.frame.resize(padded, 0);
-        let had_space = part.stored.write_durably(part.end, &self.frame)?;
-        self.frame.truncate(FRAME_HEADER_BYTES);
+        let room = usize::try_from(part.stored.allocated - part.end).unwrap_or(usize::MAX);
+        let had_space = self
+            .frame
+            .finish((part.header.salt, part.end), room, |blocks, head| {
+                part.stored.write_frame(part.end, blocks, head)
+            })?;
         if !had_space {
             return self.release_all_parts();
         }

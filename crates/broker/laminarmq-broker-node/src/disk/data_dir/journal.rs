@@ -9,7 +9,7 @@ use super::{DataDir, DataDirError, PartitionName, stored_level};
 use crate::base::parallel::in_parallel;
 use crate::disk::space::Space;
 use bytes::Bytes;
-use laminarmq::{FailedSync, ReadAt, is_out_of_room, sync_directory};
+use laminarmq::{DirectFile, FailedSync, ReadAt, is_out_of_room, sync_directory};
 use laminarmq_replica::journal::{
     JOURNAL_FILES, JournalContents, JournalFile, JournalFs, JournaledLog, Replayed,
 };
@@ -20,7 +20,7 @@ use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::METADATA_GROUP;
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, IoSlice};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -44,7 +44,7 @@ pub struct JournalDir {
 }
 
 #[derive(Debug)]
-pub struct DiskFile(Arc<File>);
+pub struct DiskFile(Arc<File>, DirectFile);
 
 impl JournalDir {
     pub fn new(root: &Path, space: Arc<Space>) -> Self {
@@ -60,7 +60,7 @@ impl DiskFile {
     pub(super) fn open(path: &Path, options: &mut OpenOptions) -> io::Result<Option<Self>> {
         match options.read(true).open(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            opened => Ok(Some(Self(Arc::new(opened?)))),
+            opened => Ok(Some(Self(Arc::new(opened?), DirectFile::default()))),
         }
     }
 }
@@ -78,6 +78,11 @@ impl JournalFile for DiskFile {
 
     fn write_at(&mut self, position: u64, bytes: &[u8]) -> io::Result<()> {
         self.0.write_all_at(bytes, position)
+    }
+
+    fn write_blocks(&mut self, position: u64, blocks: &[u8], _head: usize) -> io::Result<()> {
+        self.1
+            .write_at(&self.0, position, &mut [IoSlice::new(blocks)])
     }
 
     fn sync(&mut self) -> io::Result<()> {
@@ -153,7 +158,8 @@ impl JournalFs for JournalDir {
         };
         make_blank(&file)?;
         sync_directory(&root).map_err(not_synced)?;
-        Ok(Some(DiskFile(Arc::new(file))))
+        let direct = DirectFile::open(&path, &file);
+        Ok(Some(DiskFile(Arc::new(file), direct)))
     }
 
     fn clear(&mut self, name: &str) -> io::Result<()> {
@@ -173,7 +179,7 @@ impl JournalFs for JournalDir {
         sync_directory(&File::open(&self.root)?).map_err(not_synced)
     }
 
-    fn erase_header(&mut self, DiskFile(file): &mut DiskFile) -> io::Result<()> {
+    fn erase_header(&mut self, DiskFile(file, _): &mut DiskFile) -> io::Result<()> {
         with_reserve(self.space.as_deref(), || zero_first_block(file))?;
         file.sync_all().map_err(not_synced)
     }
