@@ -14,7 +14,7 @@ from brokers import cluster, eventually, known_to_all
 from confluent_kafka.admin import AdminClient, NewTopic
 from neighbours import FAST, SLOW, Crowd, PromptCrowd, SlowLink, StreamingCrowd
 
-# Small records exceed the allowance of a connection, and are never sent from their files.
+# Small records exceed the allowance of a connection.
 SIZES = {"small": 30_000, "large": 2_900_000}
 MEBIBYTES = {"128MiB": 128, "1GiB": 1024}
 # The connections that the crowd leaves to the bystanders.

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::header::{RequestHeader, ResponseHeader, put_request_header};
 use crate::primitives::reader::{DecodeError, Reader};
-use crate::primitives::writer::{EncodeError, EncodeReason, FramePart, Writer};
+use crate::primitives::writer::{EncodeError, EncodeReason, Writer};
 use crate::schema::{Message, Request};
 
 /// Size of the length field before a frame; the length does not include it.
@@ -58,25 +58,10 @@ pub fn encode_response<M: Message>(
     request: &RequestHeader,
     response: &M,
 ) -> Result<Vec<Bytes>, EncodeError> {
-    write_response(request, response)?.finish_frame()
-}
-
-/// As [`encode_response`], for a response with [`Records::elsewhere`](crate::Records::elsewhere).
-pub fn encode_response_around<M: Message>(
-    request: &RequestHeader,
-    response: &M,
-) -> Result<Vec<FramePart>, EncodeError> {
-    write_response(request, response)?.finish_frame_around()
-}
-
-fn write_response<M: Message>(
-    request: &RequestHeader,
-    response: &M,
-) -> Result<Writer, EncodeError> {
     if request.api_key != M::API {
         return Err(EncodeError::new(EncodeReason::WrongApi).or_at(M::NAME, "api_key"));
     }
-    write_response_as(request.correlation_id, request.api_version, response)
+    write_response_as(request.correlation_id, request.api_version, response)?.finish_frame()
 }
 
 fn write_response_as<M: Message>(
@@ -116,43 +101,6 @@ pub fn decode_response<R: Request>(
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn records_that_are_elsewhere_leave_a_gap() {
-        use crate::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
-        let response = |records| FetchResponse {
-            responses: vec![FetchableTopicResponse {
-                partitions: vec![PartitionData {
-                    records,
-                    ..PartitionData::default()
-                }],
-                ..FetchableTopicResponse::default()
-            }],
-            ..FetchResponse::default()
-        };
-        let bytes = Bytes::from(vec![7; 3000]);
-        for api_version in [4, 12] {
-            let header = RequestHeader {
-                api_key: crate::ApiKey::Fetch,
-                api_version,
-                correlation_id: 1,
-                client_id: None,
-            };
-            let elsewhere = response(crate::Records::elsewhere(bytes.len()));
-            let parts = encode_response_around(&header, &elsewhere).unwrap();
-            let filled: Vec<_> = parts
-                .into_iter()
-                .map(|part| match part {
-                    FramePart::Bytes(bytes) => bytes,
-                    FramePart::Elsewhere(length) => bytes.slice(..length),
-                })
-                .collect();
-            let whole = encode_response(&header, &response(bytes.clone().into())).unwrap();
-            assert_eq!(filled.concat(), whole.concat());
-            let refused = encode_response(&header, &elsewhere);
-            assert_eq!(refused.unwrap_err().reason, EncodeReason::RecordsElsewhere);
-        }
-    }
 
     #[test]
     fn lengths() {

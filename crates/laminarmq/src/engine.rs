@@ -54,10 +54,10 @@
 use crate::Log;
 pub use crate::checksum::{ChecksumKind, Crc32cHasher, ValueChecksum};
 pub use crate::env::{
-    BufferWriter, Calls, CrashPoint, DirEnv, Direct, DirectFile, FileEnv, FileSlice, InstallError,
-    LocalFile, LocalReader, LocalSync, LogEnv, LogFile, LostFile, MemEnv, MemFile, MemReader,
-    MemSync, NewFile, OpenFiles, Part, ReadAt, Remover, SegmentEnv, SegmentFiles, StoreLoss,
-    SyncNow, WriteBehind, create_dir_durably, poll_ready, sync_directory,
+    BufferWriter, Calls, CrashPoint, DirEnv, Direct, DirectFile, FileEnv, InstallError, LocalFile,
+    LocalReader, LocalSync, LogEnv, LogFile, LostFile, MemEnv, MemFile, MemReader, MemSync,
+    NewFile, OpenFiles, Part, ReadAt, Remover, SegmentEnv, SegmentFiles, StoreLoss, SyncNow,
+    WriteBehind, create_dir_durably, poll_ready, sync_directory,
 };
 #[cfg(all(feature = "io_uring", target_os = "linux"))]
 pub use crate::env::{Uring, UringEnv};
@@ -75,7 +75,7 @@ pub use crate::log::{
     SegmentRepair, SegmentRewrite, SegmentScrub, SegmentSurvey, SharedLog, SurveyedSegment,
     SyncDone, SyncTicket, TailPosition,
 };
-pub use crate::record::{Append, EntryInfo, LostRecords, PartialRecord, Recovery, SegmentInfo};
+pub use crate::record::{Append, EntryInfo, LostRecords, Recovery, SegmentInfo};
 pub use crate::stored::{
     Finding, FooterState, Inspection, Progress, Report, Severity, StoredLog, StoredRecords,
     StoredSegment,

@@ -86,9 +86,6 @@ pub(crate) const READ_AHEAD_READS: u64 = 4;
 /// Maximum size in bytes of these reads together.
 pub(crate) const READ_AHEAD_BYTES_MAX: u64 = 16 << 20;
 
-/// Size in bytes of the buffer in which they are verified. It stays in the cache of a core.
-pub(crate) const VERIFY_AHEAD_PIECE_BYTES: usize = 128 << 10;
-
 /// Size in bytes of the buffer of each new file while a segment is rewritten.
 pub(crate) const REWRITE_BUFFER_BYTES: usize = 256 << 10;
 

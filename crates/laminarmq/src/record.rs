@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 
-use crate::env::FileSlice;
 use crate::format::ChunkHeader;
 
 /// A record to append. Use [`Default`] for fields that you do not need.
@@ -72,21 +71,6 @@ pub struct Record {
     pub timestamp: i64,
     /// The value: a slice of the buffer that all records of the same read share.
     pub value: Bytes,
-}
-
-/// A record of which only the beginning of a long value was read.
-#[derive(Debug, Clone)]
-pub struct PartialRecord {
-    /// The record. If there is a `rest`, its value is only the beginning, and the checksum was not verified again.
-    pub record: Record,
-    /// The rest of the value, which can be sent from the file.
-    pub rest: Option<FileSlice>,
-}
-
-impl From<Record> for PartialRecord {
-    fn from(record: Record) -> Self {
-        Self { record, rest: None }
-    }
 }
 
 /// The index entry of a record, available without reading its value.

@@ -1,6 +1,5 @@
 //! Clients of topics: an administrator, idempotent producers, and consumers.
 
-use laminarmq_replica::TailCacheUse;
 use std::collections::BTreeMap;
 
 use laminarmq_kafka::Uuid;
@@ -386,7 +385,6 @@ impl World {
                 query,
                 epoch: None,
                 from: ReadFrom::Leader,
-                tail_cache: TailCacheUse::Allowed,
             }],
             reply: ReadCall::Consumer(Call {
                 partition,

@@ -82,8 +82,8 @@ use laminarmq_replica::import::Import;
 use laminarmq_replica::queues::BatchIds;
 use laminarmq_replica::{
     AbortSearch, Corruption, FetchQuery, GroupId, JobDone, LogIndex, Offset, OffsetQuery,
-    OpenTransaction, PersistDone, PointRef, Replica, ReplicaDescription, ReplicaId, TailCacheUse,
-    Term, TrimTo, Tuning,
+    OpenTransaction, PersistDone, PointRef, Replica, ReplicaDescription, ReplicaId, Term, TrimTo,
+    Tuning,
 };
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::moves::Target;
@@ -481,7 +481,6 @@ pub struct Read {
     /// The query.
     pub query: FetchQuery,
     pub from: ReadFrom,
-    pub tail_cache: TailCacheUse,
     /// The leader epoch that the client expects.
     pub epoch: Option<i32>,
 }

@@ -414,7 +414,7 @@ impl<O: ShardTypeConfig> Partition<O> {
                 && replica.members().is_voter(replica.id())
                 && !replica.is_in_doubt()
         };
-        let fetch = || replica.fetch_with(read.query, read.tail_cache);
+        let fetch = || replica.fetch(read.query);
         match self.check_reader(read.epoch) {
             // Only the leader can tell that an offset is out of range, and only it reads the tier.
             Err(ShardError::NotLeader)

@@ -4,7 +4,6 @@ use laminarmq::{Log, LogOptions, MemEnv, SyncTicket, poll_ready};
 use laminarmq_kafka::batch::{
     BatchBuilder, BatchLimits, Compression, NewRecord, ProducerStamp, validate,
 };
-use laminarmq_replica::TailCacheUse;
 use laminarmq_replica::{
     FetchPlan, Flush, Isolation, Membership, PersistJob, ReplicaConfig, ReplicaId,
 };
@@ -261,7 +260,6 @@ pub(super) fn read(group: GroupId, offset: u64, epoch: Option<i32>, reply: u32) 
     Input::Read {
         reads: vec![Read {
             from: ReadFrom::Leader,
-            tail_cache: TailCacheUse::Allowed,
             group,
             query,
             epoch,

@@ -245,7 +245,6 @@ async fn until_shape(client: &mut Client, partition: i32, offset: i64, want: &[(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn fetch_of_any_size_skips_empty_batches() {
-    // The second size is sent from files.
     for value_bytes in [1_100, 70_000] {
         let mut fixture = with_small_segments().await;
         let client = &mut fixture.client;

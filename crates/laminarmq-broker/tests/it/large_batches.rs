@@ -1,4 +1,4 @@
-//! Fetches of batches that are long enough to be sent from their files.
+//! Fetches of large batches that are not in the tail cache.
 
 use crate::common::exposition::Page;
 use crate::common::{self, batch, config, fetch_request, fixture_with, in_time, records, values};
@@ -54,6 +54,21 @@ async fn large_and_small_batches_arrive_whole_and_in_order() {
         // Some responses contain several batches.
         assert!(found.0 > all.len() && found.1 > 2 * all.len());
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damaged_batch_that_this_process_wrote_is_an_error() {
+    let mut fixture = fixture_with(without_cache).await;
+    let (client, value) = (&mut fixture.client, text(200_000));
+    client.create("t", 1, &[("segment.bytes", "100000")]).await;
+    for value in [value.as_str(), "last"] {
+        client.produce("t", 0, batch(&[value])).await;
+    }
+    assert!(values(&client.fetch("t", 0, 0).await)[0] == value);
+    corrupt(fixture.dir.path(), &value);
+    let data = client.fetch("t", 0, 0).await;
+    assert!(data.records.is_empty() && !data.error_code.is_none());
+    assert_eq!(values(&client.fetch("t", 0, 1).await), ["last"]);
 }
 
 /// The pages are cached, but an earlier process has written them.

@@ -13,7 +13,6 @@ pub struct Records(Inner);
 enum Inner {
     Null,
     Pieces(Vec<Bytes>),
-    Elsewhere(usize),
 }
 
 impl Default for Inner {
@@ -35,33 +34,17 @@ impl Records {
         Self(Inner::Pieces(Vec::new()))
     }
 
-    /// Batches of this total length in bytes that are not in memory, for instance because they are sent from a file.
-    /// [`encode_response_around`](crate::encode_response_around) leaves a gap for them.
-    #[must_use]
-    pub const fn elsewhere(length: usize) -> Self {
-        Self(Inner::Elsewhere(length))
-    }
-
     /// Whether this is null.
     #[must_use]
     pub const fn is_null(&self) -> bool {
         matches!(self.0, Inner::Null)
     }
 
-    /// Length in bytes of batches that are not in memory; `None` if they are. See [`Self::elsewhere`].
-    #[must_use]
-    pub const fn length_elsewhere(&self) -> Option<usize> {
-        match self.0 {
-            Inner::Elsewhere(length) => Some(length),
-            _ => None,
-        }
-    }
-
-    /// The buffers in order; none for null, and for batches that are not in memory.
+    /// The buffers in order; none for null.
     #[must_use]
     pub fn pieces(&self) -> &[Bytes] {
         match &self.0 {
-            Inner::Null | Inner::Elsewhere(_) => &[],
+            Inner::Null => &[],
             Inner::Pieces(pieces) => pieces,
         }
     }
@@ -69,8 +52,7 @@ impl Records {
     /// Total length in bytes; 0 for null.
     #[must_use]
     pub fn len(&self) -> usize {
-        let in_memory = || self.pieces().iter().map(Bytes::len).sum();
-        self.length_elsewhere().unwrap_or_else(in_memory)
+        self.pieces().iter().map(Bytes::len).sum()
     }
 
     /// Whether there are no bytes, null or not.
@@ -80,11 +62,11 @@ impl Records {
     }
 
     /// Returns all bytes in one buffer, without copying if there is at most one already. Empty for
-    /// null, and for batches that are not in memory.
+    /// null.
     #[must_use]
     pub fn into_bytes(self) -> Bytes {
         match self.0 {
-            Inner::Null | Inner::Elsewhere(_) => Bytes::new(),
+            Inner::Null => Bytes::new(),
             Inner::Pieces(mut pieces) if pieces.len() <= 1 => pieces.pop().unwrap_or_default(),
             Inner::Pieces(pieces) => {
                 let mut all = BytesMut::with_capacity(pieces.iter().map(Bytes::len).sum());
@@ -114,7 +96,6 @@ impl PartialEq for Records {
         let bytes = |records: &Self| records.pieces().to_vec().into_iter().flatten();
         self.is_null() == other.is_null()
             && self.len() == other.len()
-            && self.length_elsewhere() == other.length_elsewhere()
             && bytes(self).eq(bytes(other))
     }
 }

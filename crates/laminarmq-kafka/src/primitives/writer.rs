@@ -41,9 +41,6 @@ pub enum EncodeReason {
     /// The API key in the header does not match the message.
     #[error("the API key in the header does not match the message")]
     WrongApi,
-    /// The records are not in memory, see [`Records::elsewhere`](crate::Records::elsewhere).
-    #[error("the records are not in memory")]
-    RecordsElsewhere,
 }
 
 impl EncodeError {
@@ -69,16 +66,6 @@ impl EncodeError {
 enum Piece {
     Own(BytesMut),
     Shared(Bytes),
-    Gap(usize),
-}
-
-/// A part of an encoded frame.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum FramePart {
-    /// A buffer, which is not empty.
-    Bytes(Bytes),
-    /// A gap of this length in bytes for [`Records::elsewhere`](crate::Records::elsewhere).
-    Elsewhere(usize),
 }
 
 /// Builds a frame.
@@ -119,24 +106,14 @@ impl Writer {
     }
 
     /// Returns the buffers in order; none of them is empty.
-    ///
-    /// # Panics
-    ///
-    /// If there are records that are not in memory.
     #[must_use]
     pub fn finish(mut self) -> Vec<Bytes> {
         self.seal_tail();
-        in_memory(self.into_parts()).expect("the records are in memory")
+        self.into_parts()
     }
 
     /// Returns the buffers of a frame that was started with [`Self::frame`], with its length field set.
-    pub fn finish_frame(self) -> Result<Vec<Bytes>, EncodeError> {
-        let parts = self.finish_frame_around()?;
-        in_memory(parts).ok_or(EncodeError::new(EncodeReason::RecordsElsewhere))
-    }
-
-    /// As [`Self::finish_frame`], for a frame with records that are not in memory.
-    pub fn finish_frame_around(mut self) -> Result<Vec<FramePart>, EncodeError> {
+    pub fn finish_frame(mut self) -> Result<Vec<Bytes>, EncodeError> {
         self.seal_tail();
         let body = self.before.saturating_sub(4);
         let body = i32::try_from(body)
@@ -148,11 +125,10 @@ impl Writer {
         Ok(self.into_parts())
     }
 
-    fn into_parts(self) -> Vec<FramePart> {
+    fn into_parts(self) -> Vec<Bytes> {
         let part = |piece| match piece {
-            Piece::Own(bytes) => FramePart::Bytes(bytes.freeze()),
-            Piece::Shared(bytes) => FramePart::Bytes(bytes),
-            Piece::Gap(length) => FramePart::Elsewhere(length),
+            Piece::Own(bytes) => bytes.freeze(),
+            Piece::Shared(bytes) => bytes,
         };
         self.pieces.into_iter().map(part).collect()
     }
@@ -180,13 +156,6 @@ impl Writer {
         }
     }
 
-    /// Leaves out `length` bytes, which the sender adds.
-    pub(crate) fn gap(&mut self, length: usize) {
-        self.seal_tail();
-        self.before += length;
-        self.pieces.push(Piece::Gap(length));
-    }
-
     /// Appends what another writer has encoded.
     fn add(&mut self, mut other: Self) {
         other.seal_tail();
@@ -194,7 +163,6 @@ impl Writer {
             match piece {
                 Piece::Own(bytes) => self.put(&bytes),
                 Piece::Shared(bytes) => self.link(&bytes),
-                Piece::Gap(length) => self.gap(length),
             }
         }
     }
@@ -271,15 +239,6 @@ impl Writer {
         self.uvarint(tags.count);
         self.add(tags.body);
     }
-}
-
-/// Returns `None` if a part is not in memory.
-fn in_memory(parts: Vec<FramePart>) -> Option<Vec<Bytes>> {
-    let bytes = |part| match part {
-        FramePart::Bytes(bytes) => Some(bytes),
-        FramePart::Elsewhere(_) => None,
-    };
-    parts.into_iter().map(bytes).collect()
 }
 
 /// The tagged fields of one structure, collected in ascending order because they are preceded by their

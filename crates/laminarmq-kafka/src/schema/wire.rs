@@ -215,9 +215,8 @@ impl Wire for Records {
     fn write(&self, w: &mut Writer, layout: Layout) -> Result<(), EncodeError> {
         may_write_null(layout, self.is_null())?;
         w.long_len((!self.is_null()).then(|| self.len()), layout.flexible)?;
-        match self.length_elsewhere() {
-            Some(length) => w.gap(length),
-            None => self.pieces().iter().for_each(|piece| w.link(piece)),
+        for piece in self.pieces() {
+            w.link(piece);
         }
         Ok(())
     }

@@ -34,8 +34,8 @@ use crate::error::sync_failed;
 pub(crate) use file::Mapped;
 pub(crate) use file::names::{self, bases_in, file_name};
 pub use file::{
-    Calls, DirEnv, Direct, DirectFile, FileEnv, FileSlice, LocalFile, LocalReader, LocalSync,
-    LostFile, OpenFiles, StoreLoss, create_dir_durably, sync_directory,
+    Calls, DirEnv, Direct, DirectFile, FileEnv, LocalFile, LocalReader, LocalSync, LostFile,
+    OpenFiles, StoreLoss, create_dir_durably, sync_directory,
 };
 pub(crate) use file::{
     FileLock, Lock, forget_pages, is_in_use, is_partition, system_about_now_ms, system_now_ms,
@@ -384,20 +384,13 @@ pub trait ReadAt {
     /// Closes the file until its next use, unless it must stay open.
     fn close_idle(&self) {}
 
-    /// Returns the file itself if `length` bytes from `position` are in the page cache, so that they can be sent
-    /// without being copied, and without waiting for the disk. Only after [`ReadAt::hold`].
-    fn cached(&self, _position: u64, _length: u64) -> Option<FileSlice> {
-        None
-    }
-
     /// As [`ReadAt::read_at`], if the bytes are in the page cache. Never waits for the disk. Only after [`ReadAt::hold`].
     fn read_cached(&self, _position: u64, _length: usize) -> Option<Bytes> {
         None
     }
 
-    /// Loads bytes into the page cache, for the reads that follow one that ended where they begin. They come from the disk, so
-    /// [`ReadAt::cached`] returns only those that `verify` has accepted. That returns the end of the valid bytes at the start of a range.
-    fn read_ahead(&self, _range: Range<u64>, _verify: &dyn Fn(Range<u64>) -> Option<u64>) {}
+    /// Loads bytes into the page cache, for the reads that follow one that ended where they begin.
+    fn read_ahead(&self, _range: Range<u64>) {}
 
     /// Whether the bytes before `position` were loaded by [`ReadAt::read_ahead`], which should then continue from there.
     fn was_read_ahead(&self, _position: u64) -> bool {

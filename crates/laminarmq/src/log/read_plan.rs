@@ -1,20 +1,18 @@
 //! Reads that are planned by the log's owner and run concurrently with it.
 
 use std::fmt;
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use bytes::Bytes;
-
 use super::Log;
 use super::lookup::Segments;
-use crate::env::{FileSlice, LogEnv, LogFile, ReadAt, ReaderOf};
+use crate::env::{LogEnv, LogFile, ReadAt, ReaderOf};
 use crate::error::ReadError;
 use crate::limits::{READ_AHEAD_BYTES_MAX, READ_AHEAD_FROM_BYTES, READ_AHEAD_READS};
-use crate::record::{EntryInfo, PartialRecord, Record};
-use crate::segment::{Block, Piece, parse_records, read_starts, read_whole, verify_chunk};
+use crate::record::{EntryInfo, Record};
+use crate::segment::{Block, Piece, parse_records};
 
 /// A read planned by the log's owner that can run on any thread: file handles, byte ranges, and the
 /// expected records.
@@ -107,26 +105,18 @@ impl<E: LogEnv> ReadPlan<E> {
     /// Asks the disk for the planned bytes, and does not wait for them. Call it for all of several plans before the first one is read.
     pub fn prefetch(&self) {
         for (reader, piece) in &self.parts {
-            // The read verifies them.
-            reader.read_ahead(piece.position..piece.position + piece.length, &|_| None);
+            reader.read_ahead(piece.position..piece.position + piece.length);
         }
     }
 
-    /// Returns a job that loads the following records from the disk, unless the read is short. It verifies those that
-    /// [`Self::read_starts`] with these `min_bytes` would not read. Run it after the read; it blocks.
+    /// Returns a job that loads the following records from the disk, unless the read is short. Run it after the read; it blocks.
     #[must_use]
-    pub fn read_ahead(&self, min_bytes: u64) -> Option<impl FnOnce() + Send + use<E>> {
+    pub fn read_ahead(&self) -> Option<impl FnOnce() + Send + use<E>> {
         let is_long = self.byte_len() >= READ_AHEAD_FROM_BYTES;
         let (reader, last) = self.parts.last().filter(|_| is_long)?.clone();
         let start = last.position + last.length;
         let length = (self.byte_len() * READ_AHEAD_READS).min(READ_AHEAD_BYTES_MAX);
-        Some(move || {
-            let verify = |range| {
-                let verified = || verify_chunk(&reader, last.framing, range, min_bytes);
-                last.is_verified.then(verified).flatten()
-            };
-            reader.read_ahead(start..start + length, &verify);
-        })
+        Some(move || reader.read_ahead(start..start + length))
     }
 
     /// Whether such a job has loaded the last record, so that the next one should run even if this read needs no disk.
@@ -145,41 +135,13 @@ impl<E: LogEnv> ReadPlan<E> {
         self.unless_truncated(self.read_parts())
     }
 
-    /// As [`Self::read`], but of values with at least `min_bytes` it reads only the first `start` bytes, if it can. The
-    /// rest can then be sent from the file without being copied.
-    ///
-    /// It can if this process has written these bytes, or verified them when the log was opened or by a
-    /// [scrub](Log::scrub), and if they are in the page cache. Their checksum is not verified again.
-    ///
-    /// The rest stays valid until a truncation removes the record from the end of the log: use this for records that
-    /// are never truncated, for instance because they are committed.
-    ///
-    /// # Errors
-    ///
-    /// As [`Self::read`].
-    pub fn read_starts(
-        self,
-        start: usize,
-        min_bytes: u64,
-    ) -> Result<Vec<PartialRecord>, ReadError> {
-        let mut records = Vec::with_capacity(self.count());
-        let read = self.parts.iter().try_for_each(|(reader, piece)| {
-            read_piece(reader, piece, start, min_bytes, &mut records).map_err(deleted)
-        });
-        self.unless_truncated(read.map(|()| records))
-    }
-
-    /// As [`Self::read_starts`], for threads that must not block. Returns `None` if that would wait for the disk, copy more than
-    /// `min_bytes` at once, or fail.
+    /// As [`Self::read`], for threads that must not block. Returns `None` if that would wait for the disk, or fail.
     #[must_use]
-    pub fn read_cached_starts(&self, start: usize, min_bytes: u64) -> Option<Vec<PartialRecord>> {
-        let mut records = Vec::new();
+    pub fn read_cached(&self) -> Option<Vec<Record>> {
+        let mut records = Vec::with_capacity(self.count());
         for (reader, piece) in &self.parts {
-            let reader = CacheOnly {
-                reader,
-                bytes_max: min_bytes,
-            };
-            read_piece(&reader, piece, start, min_bytes, &mut records).ok()?;
+            let bytes = reader.read_cached(piece.position, piece.byte_count())?;
+            parse_records(piece, &bytes, &mut records).ok()?;
         }
         self.unless_truncated(Ok(records)).ok()
     }
@@ -209,38 +171,6 @@ impl<E: LogEnv> ReadPlan<E> {
             parse_records(piece, &bytes, &mut records)?;
         }
         Ok(records)
-    }
-}
-
-/// One piece of [`ReadPlan::read_starts`].
-fn read_piece(
-    reader: &impl ReadAt,
-    piece: &Piece,
-    start: usize,
-    min_bytes: u64,
-    records: &mut Vec<PartialRecord>,
-) -> Result<(), ReadError> {
-    if piece.is_verified && piece.length / piece.count.max(1) >= min_bytes {
-        return read_starts(reader, piece, start, min_bytes, records);
-    }
-    read_whole(reader, piece, records)
-}
-
-/// A reader that fails instead of waiting for the disk, or copying more than `bytes_max`.
-struct CacheOnly<'a, R> {
-    reader: &'a R,
-    bytes_max: u64,
-}
-
-impl<R: ReadAt> ReadAt for CacheOnly<'_, R> {
-    fn read_at(&self, position: u64, length: usize) -> io::Result<Bytes> {
-        let is_short = length as u64 <= self.bytes_max;
-        let read = is_short.then(|| self.reader.read_cached(position, length));
-        read.flatten().ok_or_else(|| ErrorKind::WouldBlock.into())
-    }
-
-    fn cached(&self, position: u64, length: u64) -> Option<FileSlice> {
-        self.reader.cached(position, length)
     }
 }
 

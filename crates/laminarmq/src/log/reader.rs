@@ -235,7 +235,6 @@ impl<R: ReadAt> Segments for Snapshot<R> {
         View {
             base: handle.base,
             framing: handle.framing,
-            verified_from: u64::MAX,
             bounds: handle.entries.bounds(),
             entries: &handle.entries,
             store: &handle.store,

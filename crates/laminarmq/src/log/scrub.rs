@@ -21,8 +21,7 @@ use crate::segment::{Piece, ReadFile};
 
 const INDEX_ENTRIES_PER_READ: u16 = 4096;
 
-/// Verifies one segment in steps, on any thread. [`ReadPlan::read_starts`](crate::ReadPlan::read_starts) returns file ranges
-/// of a segment after its scrub has succeeded, and none after it has failed.
+/// Verifies one segment in steps, on any thread.
 ///
 /// ```
 /// use laminarmq::{Append, Log, LogOptions, MemEnv, ScrubStep, poll_ready};

@@ -261,7 +261,6 @@ impl Cursor {
             count: 1,
             position: self.position,
             length: self.window.len() as u64,
-            is_verified: false,
         }
     }
 

@@ -23,7 +23,6 @@ mod scratch;
 mod search;
 mod sparse;
 mod survey;
-mod verify_chunk;
 mod view;
 mod write;
 
@@ -40,14 +39,12 @@ pub(crate) use fence::{Fence, Token, Tokens};
 pub(crate) use index::IndexCut;
 pub(crate) use lenient::Lenient;
 pub(crate) use read::{
-    Extent, Parsed, Piece, parse_chunk, parse_record, parse_records, read_starts, read_whole,
-    record_of, with_value,
+    Extent, Parsed, Piece, parse_chunk, parse_record, parse_records, record_of, with_value,
 };
 pub(crate) use scan::{Scan, Step, Window, entry_of, scan, search, step};
 pub(crate) use search::{Block, Wanted};
 pub(crate) use sparse::stored_entry;
 pub(crate) use survey::{SegmentDamage, Survey, Surveyor};
-pub(crate) use verify_chunk::verify_chunk;
 pub(crate) use view::{ReadFile, ReaderFile, View, describe};
 pub(crate) use write::Run;
 
@@ -163,7 +160,7 @@ pub struct Segment<F> {
     pub(crate) count: u64,
     pub(crate) store_length: u64,
     /// From this position on, this process has written the store's bytes, or has compared them with their checksums.
-    /// Shared with scrubs of the segment.
+    /// Shared with scrubs of the segment, which the other bytes need most. Reads verify all bytes.
     pub(crate) verified_from: Arc<AtomicU64>,
     pub(crate) summary: Summary,
     /// The entries in memory, shared with concurrent readers.
@@ -342,7 +339,6 @@ impl<F> Segment<F> {
         View {
             base: self.base(),
             framing: self.framing,
-            verified_from: self.verified_from.load(Ordering::Relaxed),
             bounds: self.bounds(),
             entries: &self.entries,
             store: &self.files.store,

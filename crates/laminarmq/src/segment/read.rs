@@ -7,10 +7,9 @@ use bytes::{Buf, Bytes};
 use super::Framing;
 use super::view::View;
 use crate::checksum;
-use crate::env::ReadAt;
 use crate::error::{Damage, ReadError};
 use crate::format::{CHUNK_HEADER_LENGTH, ChunkHeader};
-use crate::record::{PartialRecord, Record};
+use crate::record::Record;
 
 /// A byte range of one store with consecutive records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,8 +21,6 @@ pub(crate) struct Piece {
     pub(crate) count: u64,
     pub(crate) position: u64,
     pub(crate) length: u64,
-    /// Whether this process has written or verified all of its bytes.
-    pub(crate) is_verified: bool,
 }
 
 impl Piece {
@@ -35,7 +32,6 @@ impl Piece {
             count: range.end - range.start,
             position,
             length,
-            is_verified: position >= view.verified_from,
         }
     }
 
@@ -48,7 +44,6 @@ impl Piece {
             count: 1,
             position,
             length,
-            is_verified: position >= view.verified_from,
         }
     }
 
@@ -284,78 +279,12 @@ pub(crate) fn parse_chunk(
     Ok((header, crc, value))
 }
 
-/// Reads the records that `piece` describes one by one. Values of at least `min` bytes whose file can be sent as it is are
-/// read up to `start` bytes only; their checksum is not verified, which `piece.is_verified` makes unnecessary.
-pub(crate) fn read_starts<R: ReadAt>(
-    reader: &R,
-    piece: &Piece,
-    start: usize,
-    min: u64,
-    out: &mut Vec<PartialRecord>,
-) -> Result<(), ReadError> {
-    let mut at = piece.position;
-    let mut link = None;
-    let end = piece.position + piece.length;
-    for index in piece.first_index..piece.first_index + piece.count {
-        let damaged = |what| piece.damaged(index, at, what);
-        let read = |length: u64| {
-            let length = usize::try_from(length).unwrap_or(usize::MAX);
-            reader
-                .read_at(at, length)
-                .map_err(|error| piece.error(error))
-        };
-        let bytes = read((end - at).min((CHUNK_HEADER_LENGTH + start) as u64))?;
-        let found = ChunkHeader::decode(&bytes, piece.framing.seed);
-        let (head, crc) = check_chunk(found, index, true, link, end - at).map_err(damaged)?;
-        let value = at + CHUNK_HEADER_LENGTH as u64;
-        if !head.is_last() || head.is_gap() {
-            let rest = Piece {
-                first_index: index,
-                count: piece.first_index + piece.count - index,
-                position: at,
-                length: end - at,
-                ..*piece
-            };
-            return read_whole(reader, &rest, out);
-        }
-        let rest = if u64::from(head.length) >= min.max(start as u64) {
-            reader.cached(value + start as u64, u64::from(head.length) - start as u64)
-        } else {
-            None
-        };
-        if rest.is_some() {
-            let value = bytes.slice(CHUNK_HEADER_LENGTH..);
-            let record = with_value(&head, index, value);
-            out.push(PartialRecord { record, rest });
-            (at, link) = (at + head.stored_length(), Some(crc));
-            continue;
-        }
-        let bytes = read(head.stored_length())?;
-        let parsed = parse_record(&bytes, 0, index, link, piece.framing)
-            .map_err(|(_, what)| damaged(what))?;
-        out.push(parsed.into_record(&bytes, index).into());
-        (at, link) = (at + head.stored_length(), Some(crc));
-    }
-    Ok(())
-}
-
-/// Reads the records that `piece` describes with one call, and verifies them.
-pub(crate) fn read_whole<R: ReadAt>(
-    reader: &R,
-    piece: &Piece,
-    out: &mut Vec<PartialRecord>,
-) -> Result<(), ReadError> {
-    let read = reader.read_at(piece.position, piece.byte_count());
-    let bytes = read.map_err(|error| piece.error(error))?;
-    parse_records(piece, &bytes, out)
-}
-
 /// Decodes the records in `bytes`, the byte range that `piece` describes, and appends them to `out`. Values
 /// are slices, except for records with several chunks. Of a gap, only the last record is appended.
 pub(crate) fn parse_records(
     piece: &Piece,
     bytes: &Bytes,
-    out: &mut Vec<impl From<Record>>,
+    out: &mut Vec<Record>,
 ) -> Result<(), ReadError> {
     let mut at = 0;
     let mut link = None;
@@ -366,7 +295,7 @@ pub(crate) fn parse_records(
             .map_err(|(at, what)| piece.damaged(index, piece.position + at as u64, what))?;
         (at, link) = (parsed.end, Some(parsed.last_crc));
         index = parsed.head.end().min(end);
-        out.push(parsed.into_record(bytes, index - 1).into());
+        out.push(parsed.into_record(bytes, index - 1));
     }
     Ok(())
 }

@@ -45,8 +45,6 @@ impl<R: ReadAt> ReadFile for ReaderFile<R> {
 pub(crate) struct View<'a, R> {
     pub(crate) base: u64,
     pub(crate) framing: Framing,
-    /// See [`Segment::verified_from`].
-    pub(crate) verified_from: u64,
     pub(crate) bounds: Bounds,
     pub(crate) entries: &'a Entries,
     pub(crate) store: &'a R,
@@ -405,7 +403,6 @@ mod tests {
         let view = View {
             base: 60,
             framing: Framing::new(60, crate::checksum::ValueChecksum::CRC32C),
-            verified_from: 0,
             bounds,
             entries: &Entries::new(bounds),
             store: &NoFile,

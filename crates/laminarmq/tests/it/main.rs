@@ -27,7 +27,6 @@ mod live_files;
 mod lost_files;
 mod model;
 mod open_files;
-mod partial_reads;
 mod prefix;
 mod proofs;
 mod reader_handles;
@@ -43,6 +42,7 @@ mod stored;
 mod stored_lookup;
 mod stream;
 mod sync_order;
+mod verified_reads;
 mod write_behind;
 
 /// The models run one in this number of their cases.

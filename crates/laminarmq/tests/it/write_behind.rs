@@ -179,15 +179,13 @@ mod files {
             assert!(limits.bytes() > 0);
             let (all, last) = (0..log.end_index(), log.end_index() - 1);
             let plan = || poll_ready(log.plan(all.clone(), u64::MAX)).unwrap();
-            let for_sending = plan().read_starts(10, 100).unwrap().pop().unwrap();
             let cached = poll_ready(log.plan(last..last + 1, u64::MAX)).unwrap();
             let found = [
                 poll_ready(log.read(last)).ok(),
                 reader.read(last).ok(),
                 (reader.read_range(all.clone(), u64::MAX).ok()).and_then(|mut it| it.pop()),
                 plan().read().ok().and_then(|mut it| it.pop()),
-                Some(for_sending.record),
-                (cached.read_cached_starts(10, 1 << 20)).map(|mut it| it.remove(0).record),
+                cached.read_cached().and_then(|mut records| records.pop()),
             ];
             for (number, record) in found.into_iter().enumerate() {
                 let is_whole = record.is_some_and(|it| *it.value == [b'd'; VALUE_BYTES]);

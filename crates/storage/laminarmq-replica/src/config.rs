@@ -17,9 +17,6 @@ pub const ELECTION_TICKS_MAX: u32 = 1 << 16;
 pub(crate) const COMMAND_BYTES_PER_ADVANCE: usize = 4 << 20;
 /// Maximum number of appends in flight to one peer.
 pub(crate) const INFLIGHT_APPENDS_MAX: usize = 256;
-/// Minimum size of a batch that is sent from its file instead of being read, in bytes. Below it, the additional system
-/// calls cost more than copying.
-pub(crate) const SENT_FROM_FILE_MIN: u64 = 64 << 10;
 /// Maximum number of entries in a reply to a repair request.
 pub(crate) const REPAIR_ENTRIES_MAX: usize = 512;
 /// Size in bytes of the stored entries that one read for a peer returns; at least one entry.

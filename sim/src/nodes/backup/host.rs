@@ -1,6 +1,5 @@
 //! The node and the store as an agent sees them. A call leaves a request, and waits for its reply. A dropped reply is a lost one.
 
-use laminarmq_replica::TailCacheUse;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -71,7 +70,6 @@ impl StableRead {
             query: self.query,
             epoch: None,
             from: ReadFrom::LeaderLog,
-            tail_cache: TailCacheUse::Allowed,
         };
         Input::Read {
             reads: vec![read],

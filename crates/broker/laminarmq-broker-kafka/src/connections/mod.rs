@@ -9,7 +9,6 @@ pub mod login;
 mod outgoing;
 mod pacing;
 mod places;
-mod send_file;
 mod writer;
 
 pub use listener::Listener;

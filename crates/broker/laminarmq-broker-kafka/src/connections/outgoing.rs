@@ -4,13 +4,10 @@
 //! connection waits for anything. A large response is not copied; it is sent immediately, in one vectored write with
 //! the small responses before it.
 
-use super::send_file::{SendFile, read_into};
 use super::writer::WriteError;
 use bytes::{Buf, Bytes};
-use laminarmq::FileSlice;
-use laminarmq_broker_node::base::budget::{ALLOWANCE_BYTES, Accounts};
+use laminarmq_broker_node::base::budget::Accounts;
 use laminarmq_broker_node::base::env::pause;
-use laminarmq_broker_node::limits::security::logins::TLS_CHUNK_BYTES;
 use laminarmq_broker_node::limits::{
     JOINED_BYTES_KEPT, JOINED_BYTES_MAX, JOINED_RESPONSE_BYTES_MAX, JOINED_RESPONSES_MAX,
     WRITE_STALL_MAX,
@@ -18,7 +15,6 @@ use laminarmq_broker_node::limits::{
 use laminarmq_broker_node::metrics::{Metrics, Moment};
 use laminarmq_broker_node::net::{Activity, BufList, Timer};
 use laminarmq_kafka::ApiKey;
-use laminarmq_replica::Sendable;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -94,61 +90,6 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
             }
         }
         Ok(())
-    }
-
-    /// Adds a response that is partly in files. It is sent immediately. [`Self::answered`] must follow.
-    pub(super) async fn push_mixed(&mut self, parts: Vec<Sendable>) -> Result<(), WriteError>
-    where
-        W: SendFile,
-    {
-        if !self.link.socket.sends_files() {
-            // Boxed, so that other connections do not hold its state.
-            return Box::pin(self.push_in_chunks(parts)).await;
-        }
-        let mut pieces = Vec::new();
-        for part in parts {
-            let slice = match part {
-                Sendable::Memory(bytes) => {
-                    pieces.push(bytes);
-                    continue;
-                }
-                Sendable::File(slice) => slice,
-            };
-            self.write_now(std::mem::take(&mut pieces)).await?;
-            self.activity.client.record_sent(slice.len());
-            self.link.send(&slice).await?;
-        }
-        self.write_now(pieces).await
-    }
-
-    /// Gathers the parts in one buffer that stays in the cache of the CPU, so that each TLS record and each write is full.
-    async fn push_in_chunks(&mut self, parts: Vec<Sendable>) -> Result<(), WriteError> {
-        self.write_now(Vec::new()).await?;
-        let spare = self.link.accounts.responses.try_take_spare(TLS_CHUNK_BYTES);
-        let chunk_bytes = spare.as_ref().map_or(ALLOWANCE_BYTES, |_| TLS_CHUNK_BYTES);
-        let mut chunk = vec![0; chunk_bytes];
-        let mut filled = 0;
-        for part in parts {
-            let length = match &part {
-                Sendable::Memory(bytes) => bytes.len(),
-                Sendable::File(slice) => usize::try_from(slice.len()).expect("it is one batch"),
-            };
-            self.activity.client.record_sent(length as u64);
-            let mut done = 0;
-            while done < length {
-                let count = (length - done).min(chunk_bytes - filled);
-                let into = filled..filled + count;
-                match &part {
-                    Sendable::Memory(bytes) => chunk[into].copy_from_slice(&bytes[done..][..count]),
-                    Sendable::File(it) => chunk = read_into(chunk, into, it, done as u64).await?,
-                }
-                (done, filled) = (done + count, (filled + count) % chunk_bytes);
-                if filled == 0 {
-                    self.link.write(&chunk[..]).await?;
-                }
-            }
-        }
-        self.link.write(&chunk[..filled]).await
     }
 
     /// Writes the buffered responses, and `pieces` after them.
@@ -227,27 +168,6 @@ impl<W: AsyncWrite + Unpin> Link<W> {
         }
         // TLS keeps what the socket has not accepted yet.
         Ok(wait_for_client(&mut self.timer, &self.accounts, self.socket.flush()).await??)
-    }
-
-    async fn send(&mut self, slice: &FileSlice) -> Result<(), WriteError>
-    where
-        W: SendFile,
-    {
-        let mut sent = 0;
-        while sent < slice.len() {
-            let sending = self.socket.send_file(slice, sent);
-            match wait_for_client(&mut self.timer, &self.accounts, sending).await? {
-                // The response has promised more bytes than there are.
-                Ok(0) => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
-                Ok(more) => {
-                    sent += more;
-                    self.accounts.record_sent(more);
-                }
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-        Ok(())
     }
 }
 

@@ -8,8 +8,7 @@
 use super::login::LoginEnd;
 use super::login::session::SessionEnd;
 use super::outgoing::{Outgoing, Received};
-use super::send_file::SendFile;
-use crate::handlers::{self, Answer, Frame, Peer, Started, produce_single};
+use crate::handlers::{self, Answer, Peer, Started, produce_single};
 use laminarmq_broker_node::net::Timer;
 use laminarmq_broker_services::NodeContext;
 use laminarmq_broker_services::security::logins::Ending;
@@ -79,7 +78,7 @@ impl WriteError {
 
 /// Writes responses until there are no more requests. Dropping `queue` makes the reader stop. `request_pending`
 /// notifies the fetches of this client that another request is queued.
-pub(super) async fn run<W: AsyncWrite + SendFile + Unpin>(
+pub(super) async fn run<W: AsyncWrite + Unpin>(
     socket: W,
     mut queue: mpsc::Receiver<Queued>,
     context: Arc<NodeContext>,
@@ -133,10 +132,7 @@ pub(super) async fn run<W: AsyncWrite + SendFile + Unpin>(
                 };
                 match answer {
                     Ok(Some(Answer { frame, memory })) => {
-                        match frame {
-                            Frame::Memory(pieces) => out.push(pieces).await?,
-                            Frame::Mixed(parts) => out.push_mixed(parts).await?,
-                        }
+                        out.push(frame).await?;
                         // The response was written or copied.
                         drop(memory);
                         Ok(())

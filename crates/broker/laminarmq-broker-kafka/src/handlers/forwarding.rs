@@ -6,7 +6,7 @@
 //! it applies the ACLs to that principal as the sender does.
 
 use super::FrameMemory;
-use super::{Answer, Frame, HeaderCheck, Peer, Response, check_header, lists, run};
+use super::{Answer, HeaderCheck, Peer, Response, check_header, lists, run};
 use bytes::Bytes;
 use laminarmq_broker_node::cluster::Forwarded;
 use laminarmq_broker_node::cluster::peer::AnswerFuture;
@@ -87,10 +87,7 @@ async fn respond(node: &NodeContext, forwarded: Forwarded) -> Option<Bytes> {
     };
     let (peer, _open) = Peer::for_one_request(Caller { principal, origin }, accounts);
     match run(node, &peer, &header, request, memory).await {
-        Response::Ready(Ok(Answer {
-            frame: Frame::Memory(pieces),
-            ..
-        })) => Some(pieces.concat().into()),
+        Response::Ready(Ok(Answer { frame: pieces, .. })) => Some(pieces.concat().into()),
         _ => None,
     }
 }

@@ -45,7 +45,7 @@ use laminarmq_kafka::{AnyRequest, ApiKey, Reader, RequestHeader};
 use laminarmq_types::features::FeatureLevel;
 pub(crate) use peer::Peer;
 pub(crate) use queues::{ShareConnection, ShareSessions};
-pub(crate) use response::{Answer, Frame};
+pub(crate) use response::Answer;
 use response::{Response, encode, unwritable};
 use std::pin::Pin;
 use table::Turn;

@@ -1,21 +1,17 @@
 //! Serves single requests without a connection: those that the HTTP API of this node or of another makes for its clients.
 
 use super::{
-    Answer, Frame, FrameMemory, HeaderCheck, Peer, check_header, finish, forwarding,
-    produce_single, start,
+    Answer, FrameMemory, HeaderCheck, Peer, check_header, finish, forwarding, produce_single, start,
 };
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use laminarmq_broker_node::base::budget::{Account, Accounts, Reservation};
-use laminarmq_broker_node::base::supervisor::blocking;
+use laminarmq_broker_node::base::budget::{Accounts, Reservation};
 use laminarmq_broker_node::cluster::peer::AnswerFuture;
 use laminarmq_broker_node::cluster::{Forwarded, RelayError, control};
 use laminarmq_broker_node::net::Timer;
 use laminarmq_broker_services::{Caller, NodeContext, RequestContext, respond_to_control};
 use laminarmq_kafka::single_produce::SingleProduce;
 use laminarmq_kafka::{AnyRequest, ApiKey, Reader, RequestHeader};
-use laminarmq_replica::Sendable;
-use std::os::unix::fs::FileExt;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -91,12 +87,11 @@ async fn serve_other(node: &NodeContext, peer: &Peer, frame: Bytes) -> Result<By
         None => start(node, peer, header, request, memory).await,
     };
     let answer = finish(node, peer, started, &mut Timer::default()).await;
-    join(
-        answer.ok().flatten().ok_or(RelayError::Unconfirmed)?,
-        &peer.accounts.responses,
-    )
-    .await
-    .ok_or(RelayError::Unconfirmed)
+    let Answer { frame, memory } = answer.ok().flatten().ok_or(RelayError::Unconfirmed)?;
+    Ok(Bytes::from_owner(Joined {
+        bytes: frame.concat(),
+        _memory: memory,
+    }))
 }
 
 /// A response, which keeps its memory.
@@ -109,44 +104,6 @@ impl AsRef<[u8]> for Joined {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
-}
-
-async fn join(Answer { frame, mut memory }: Answer, account: &Account) -> Option<Bytes> {
-    let bytes = match frame {
-        Frame::Memory(pieces) => pieces.concat(),
-        Frame::Mixed(pieces) => {
-            // The parts in files have no memory yet. Two that wait while they hold some could block each other.
-            drop(memory);
-            memory = Some(account.take(length_of(&pieces)?).await);
-            blocking(move || read(&pieces)).await??
-        }
-    };
-    Some(Bytes::from_owner(Joined {
-        bytes,
-        _memory: memory,
-    }))
-}
-
-fn length_of(pieces: &[Sendable]) -> Option<usize> {
-    usize::try_from(pieces.iter().map(Sendable::len).sum::<u64>()).ok()
-}
-
-fn read(pieces: &[Sendable]) -> Option<Vec<u8>> {
-    let mut bytes = Vec::with_capacity(length_of(pieces)?);
-    for piece in pieces {
-        match piece {
-            Sendable::Memory(piece) => bytes.extend_from_slice(piece),
-            Sendable::File(slice) => {
-                let start = bytes.len();
-                bytes.resize(start + usize::try_from(slice.len()).ok()?, 0);
-                slice
-                    .file()
-                    .read_exact_at(&mut bytes[start..], slice.position())
-                    .ok()?;
-            }
-        }
-    }
-    Some(bytes)
 }
 
 /// Returns the handler of the requests of other nodes. It returns `None` once the node has stopped.

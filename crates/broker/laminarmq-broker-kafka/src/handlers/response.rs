@@ -6,13 +6,12 @@ use laminarmq_broker_node::base::budget::Reservation;
 use laminarmq_broker_node::limits::JOINED_RESPONSE_BYTES_MAX;
 use laminarmq_broker_services::{NodeContext, RequestContext};
 use laminarmq_kafka::{EncodeError, Message, RequestHeader, encode_response};
-use laminarmq_replica::Sendable;
 
 /// An encoded response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     /// The frame, starting with its length prefix.
-    pub(crate) frame: Frame,
+    pub(crate) frame: Vec<Bytes>,
     /// A small response has none.
     pub(crate) memory: Option<Reservation>,
 }
@@ -20,10 +19,7 @@ pub(crate) struct Answer {
 impl Answer {
     /// Counts all of a large response for its connection. Only its records had their memory before they were read.
     pub(crate) fn charged_to(mut self, peer: &Peer) -> Self {
-        let bytes = match &self.frame {
-            Frame::Memory(pieces) => pieces.iter().map(Bytes::len).sum(),
-            Frame::Mixed(parts) => parts.iter().map(Sendable::memory_bytes).sum(),
-        };
+        let bytes: usize = self.frame.iter().map(Bytes::len).sum();
         if bytes > JOINED_RESPONSE_BYTES_MAX {
             let account = &peer.accounts.responses;
             self.memory
@@ -37,7 +33,7 @@ impl Answer {
 impl From<Vec<Bytes>> for Answer {
     fn from(pieces: Vec<Bytes>) -> Self {
         Self {
-            frame: Frame::Memory(pieces),
+            frame: pieces,
             memory: None,
         }
     }
@@ -89,15 +85,6 @@ impl Respond for produce::Started {
     }
 }
 
-/// An encoded frame.
-#[derive(Debug)]
-pub(crate) enum Frame {
-    /// It is in memory.
-    Memory(Vec<Bytes>),
-    /// Some of its record batches are sent from files.
-    Mixed(Vec<Sendable>),
-}
-
 pub(super) fn unwritable(error: &EncodeError) -> String {
     format!("cannot encode the response: {error}")
 }
@@ -108,11 +95,7 @@ pub(super) fn encode<M: Message>(
     header: &RequestHeader,
     response: &M,
 ) -> Result<Vec<Bytes>, EncodeError> {
-    count_errors(node, header, response);
-    encode_response(header, response)
-}
-
-pub(super) fn count_errors<M: Message>(node: &NodeContext, header: &RequestHeader, response: &M) {
     let requests = &node.metrics.requests;
     response.error_codes(&mut |code| requests.code(header.api_key, code));
+    encode_response(header, response)
 }

@@ -1,9 +1,8 @@
 //! Metrics of produced and fetched record batches.
 
 use super::counter;
-use bytes::Buf;
+use bytes::{Buf, Bytes};
 use laminarmq_kafka::batch::BatchHeader;
-use laminarmq_replica::Sendable;
 use prometheus::{IntCounter, Registry};
 
 #[derive(Debug)]
@@ -81,7 +80,7 @@ impl DataMetrics {
     }
 
     /// Counts the batches of one partition in a fetch response.
-    pub fn fetched(&self, pieces: &[Sendable]) {
+    pub fn fetched(&self, pieces: &[Bytes]) {
         self.fetched.add(amount_of(pieces));
     }
 }
@@ -98,21 +97,15 @@ impl Flow {
 
 /// Counts batches by their headers. A header is always in one buffer; the rest of its batch can continue in the next
 /// ones.
-fn amount_of(pieces: &[Sendable]) -> Amount {
+fn amount_of(pieces: &[Bytes]) -> Amount {
     let mut amount = Amount {
-        bytes: pieces.iter().map(Sendable::len).sum(),
+        bytes: pieces.iter().map(|piece| piece.len() as u64).sum(),
         ..Amount::default()
     };
     // Remaining bytes of the current batch.
     let mut rest = 0;
     for piece in pieces {
-        let mut piece = match piece {
-            Sendable::Memory(bytes) => &bytes[..],
-            Sendable::File(slice) => {
-                rest -= usize::try_from(slice.len()).unwrap_or(rest).min(rest);
-                continue;
-            }
-        };
+        let mut piece = &piece[..];
         loop {
             let skipped = piece.len().min(rest);
             piece.advance(skipped);
@@ -135,13 +128,7 @@ fn amount_of(pieces: &[Sendable]) -> Amount {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use bytes::Bytes;
     use laminarmq_kafka::batch::{BatchBuilder, Compression, HEAD_BYTES, NewRecord};
-
-    fn total(pieces: &[Bytes]) -> Amount {
-        let pieces = pieces.iter().cloned().map(Sendable::Memory);
-        amount_of(&pieces.collect::<Vec<_>>())
-    }
 
     fn batch(records: usize) -> Bytes {
         let mut builder = BatchBuilder::new(Compression::None);
@@ -161,19 +148,19 @@ mod tests {
             records: 8,
         };
         let joined = Bytes::from([&one[..], &two[..]].concat());
-        assert_eq!(total(std::slice::from_ref(&joined)), want);
-        assert_eq!(total(&[one.clone(), two.clone()]), want);
+        assert_eq!(amount_of(std::slice::from_ref(&joined)), want);
+        assert_eq!(amount_of(&[one.clone(), two.clone()]), want);
         let head = |batch: &Bytes| batch.slice(..HEAD_BYTES);
         let body = |batch: &Bytes| batch.slice(HEAD_BYTES..);
         assert_eq!(
-            total(&[head(&one), body(&one), head(&two), body(&two)]),
+            amount_of(&[head(&one), body(&one), head(&two), body(&two)]),
             want
         );
         let middle = one.len() + HEAD_BYTES + 3;
         assert_eq!(
-            total(&[joined.slice(..middle), joined.slice(middle..)]),
+            amount_of(&[joined.slice(..middle), joined.slice(middle..)]),
             want
         );
-        assert_eq!(total(&[]), Amount::default());
+        assert_eq!(amount_of(&[]), Amount::default());
     }
 }

@@ -2,8 +2,7 @@
 //!
 //! - A pass reads the logs in the order of their groups, so the metadata log is the first. It saves its position, and the next start
 //!   continues there: no segment starves on a node that restarts often.
-//! - The first pass of a process then returns to the segments before that position. Only when a segment from before the start is
-//!   verified, its large batches are sent from its file.
+//! - The first pass of a process then returns to the segments before that position. They may have changed while the node was stopped.
 //! - A pass over all segments is due one interval after the last one, also over restarts.
 //! - A segment that fails is reported to its replica, which repairs it. The shards never wait for the scrubbing.
 

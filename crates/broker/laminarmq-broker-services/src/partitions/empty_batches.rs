@@ -11,7 +11,7 @@ use crate::NodeContext;
 use laminarmq_broker_node::base::budget::Account;
 use laminarmq_broker_node::limits::{EMPTY_RUN_READ_BYTES_MAX, EMPTY_RUN_READ_BYTES_MIN};
 use laminarmq_kafka::batch::BatchHeader;
-use laminarmq_replica::{FetchQuery, Offset, Sendable};
+use laminarmq_replica::{FetchQuery, Offset, end_of_empty_batch};
 
 /// The search of one fetch.
 pub(super) struct Search<'a> {
@@ -137,10 +137,7 @@ fn step_of(batches: &Batches) -> Option<Step> {
     if let Some(end) = end_of_unfinished_run(batches) {
         return Some(Step::Continue(end));
     }
-    let Sendable::Memory(first) = batches.records.first()? else {
-        return None;
-    };
-    let header = BatchHeader::parse(first).ok()?;
+    let header = BatchHeader::parse(batches.records.first()?).ok()?;
     // Unlike its first offset, the last one is not before the requested one, which may be the start of the log.
     Some(Step::Found(Offset(header.last_offset().unsigned_abs())))
 }
@@ -150,7 +147,7 @@ fn end_of_unfinished_run(batches: &Batches) -> Option<Offset> {
     let [only] = &batches.records[..] else {
         return None;
     };
-    let end = only.end_of_empty_batch()?;
+    let end = end_of_empty_batch(only)?;
     (end < batches.high_watermark).then_some(end)
 }
 

@@ -16,12 +16,13 @@ use super::fetch_set::FetchSet;
 use super::memory;
 use super::plan::{Target, plan};
 use super::read::{Batches, Plan, read};
+use bytes::Bytes;
 use laminarmq_broker_node::base::budget::{Account, Reservation};
 
 use crate::NodeContext;
 use crate::security::access::{Permit, Topic, op};
 use crate::tiering::Filling;
-use laminarmq_replica::{FetchPlan, FetchQuery, Sendable};
+use laminarmq_replica::{FetchPlan, FetchQuery};
 use laminarmq_shard::ReadFrom;
 use laminarmq_types::ShardError;
 use std::collections::HashMap;
@@ -124,7 +125,7 @@ impl PartitionService<'_> {
             .iter()
             .flatten()
             .flat_map(|batches| &batches.records);
-        memory.resize(parts.map(Sendable::memory_bytes).sum());
+        memory.resize(parts.map(Bytes::len).sum());
         Fetch {
             slots,
             results,
@@ -140,7 +141,7 @@ impl PartitionService<'_> {
 pub struct Fetch {
     pub slots: Vec<usize>,
     pub results: Vec<Result<Batches, ShardError>>,
-    /// For the parts of the results that are not sent from files.
+    /// Covers the batches of `results`.
     pub memory: Reservation,
     targets: Vec<Target>,
     versions: Vec<u64>,

@@ -1,13 +1,13 @@
 //! Fits the response to a fetch into the memory for responses.
 //!
-//! The fetch gets what the budget [offers](Account::offer) without a wait. It waits only if its first batch is larger than that, and
-//! cannot be sent from its file.
+//! The fetch gets what the budget [offers](Account::offer) without a wait. It waits only if its first batch is larger than that.
+//! Batches from files count like those of the tail cache, from before they are read until they are sent.
 
 use super::plan::{Target, plan_within};
 use super::read::Plan;
 use crate::NodeContext;
 use laminarmq_broker_node::base::budget::{Account, Reservation};
-use laminarmq_replica::{Aborted, FetchPlan, Sendable, TailCacheUse};
+use laminarmq_replica::{Aborted, FetchPlan};
 
 /// Returns plans of at most `max_bytes` apart from their first batch, and the memory to read them.
 pub(super) async fn reserve(
@@ -38,24 +38,20 @@ async fn reserve_less(
     targets: &mut [Target],
     max_bytes: u64,
 ) -> (Vec<Plan>, Reservation) {
-    let plans = plan_from_files(context, targets, max_bytes).await;
-    let bytes = size_in_memory(&plans);
+    let plans = plan_to_fit(context, targets, max_bytes).await;
+    let bytes = size(&plans);
     if let Some(memory) = account.try_take(bytes) {
         return (plans, memory);
     }
     drop(plans);
     let mut memory = account.take(bytes).await;
-    let plans = plan_from_files(context, targets, max_bytes).await;
-    memory.resize(size_in_memory(&plans));
+    let plans = plan_to_fit(context, targets, max_bytes).await;
+    memory.resize(size(&plans));
     (plans, memory)
 }
 
-async fn plan_from_files(
-    context: &NodeContext,
-    targets: &mut [Target],
-    max_bytes: u64,
-) -> Vec<Plan> {
-    let mut plans = plan_within(context, targets, max_bytes, TailCacheUse::Avoided).await;
+async fn plan_to_fit(context: &NodeContext, targets: &mut [Target], max_bytes: u64) -> Vec<Plan> {
+    let mut plans = plan_within(context, targets, max_bytes).await;
     drop_what_does_not_fit(&mut plans, max_bytes);
     plans
 }
@@ -66,18 +62,6 @@ fn length<E: laminarmq::LogEnv>(plan: &FetchPlan<E>) -> usize {
 
 fn size(plans: &[Plan]) -> usize {
     plans.iter().flatten().map(length).sum()
-}
-
-/// Without the bytes that can be sent from their files now.
-fn size_in_memory(plans: &[Plan]) -> usize {
-    let of_plan = |plan: &FetchPlan<_>| {
-        let parts = plan.commands_from.is_none().then(|| plan.read_cached());
-        match parts.flatten() {
-            Some(parts) => parts.iter().map(Sendable::memory_bytes).sum(),
-            None => length(plan),
-        }
-    };
-    plans.iter().flatten().map(of_plan).sum()
 }
 
 /// Clears the plans that exceed the size limit of the response.

@@ -5,7 +5,7 @@ use crate::NodeContext;
 use crate::tiering::Filling;
 use laminarmq_broker_node::base::routing::Route;
 use laminarmq_broker_node::limits::READS_PER_INPUT;
-use laminarmq_replica::{FetchQuery, GroupId, TailCacheUse};
+use laminarmq_replica::{FetchQuery, GroupId};
 use laminarmq_shard::{Input, Read, ReadFrom};
 use laminarmq_types::ShardError;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ impl Target {
 
 /// Plans the reads. It never waits for a tier: a plan whose blocks are not in the cache has no bytes, and starts their download.
 pub(super) async fn plan(context: &NodeContext, targets: &mut [Target]) -> Vec<Plan> {
-    plan_within(context, targets, u64::MAX, TailCacheUse::Allowed).await
+    plan_within(context, targets, u64::MAX).await
 }
 
 /// As [`plan`], with a further limit for the bytes of each partition. A first batch may exceed it.
@@ -45,9 +45,8 @@ pub(super) async fn plan_within(
     context: &NodeContext,
     targets: &mut [Target],
     max_bytes: u64,
-    tail_cache: TailCacheUse,
 ) -> Vec<Plan> {
-    let mut plans = ask_shards(context, targets, max_bytes, tail_cache).await;
+    let mut plans = ask_shards(context, targets, max_bytes).await;
     for (target, plan) in targets.iter_mut().zip(&mut plans) {
         target.filling = match plan {
             Ok(plan) => context.tiering.try_fill(plan),
@@ -58,12 +57,7 @@ pub(super) async fn plan_within(
 }
 
 /// Each shard gets one request for all of its partitions, or a few if there are very many.
-async fn ask_shards(
-    context: &NodeContext,
-    targets: &[Target],
-    max_bytes: u64,
-    tail_cache: TailCacheUse,
-) -> Vec<Plan> {
+async fn ask_shards(context: &NodeContext, targets: &[Target], max_bytes: u64) -> Vec<Plan> {
     let mut plans: Vec<Plan> = Vec::with_capacity(targets.len());
     let mut asked: Vec<(usize, Vec<(usize, Read)>)> = Vec::new();
     for (number, target) in targets.iter().enumerate() {
@@ -88,7 +82,6 @@ async fn ask_shards(
             },
             epoch: target.epoch,
             from: target.from,
-            tail_cache,
         };
         match asked
             .iter_mut()

@@ -1,13 +1,14 @@
 //! Runs the reads that the shards have planned.
 
 use crate::NodeContext;
+use bytes::Bytes;
 use laminarmq::{FileEnv, ReadError};
 use laminarmq_broker_node::base::routing::Router;
 use laminarmq_broker_node::limits::CACHED_READ_BYTES_MAX;
 use laminarmq_coordinator::groups::to_batches;
 use laminarmq_kafka::messages::fetch::AbortedTransaction;
 use laminarmq_metadata::Image;
-use laminarmq_replica::{FetchError, FetchPlan, GroupId, Offset, Piece, Sendable};
+use laminarmq_replica::{FetchError, FetchPlan, GroupId, Offset, Piece};
 use laminarmq_types::ShardError;
 use std::sync::Arc;
 
@@ -19,14 +20,14 @@ pub struct Batches {
     pub last_stable_offset: Offset,
     pub start_offset: Offset,
     pub aborted: Vec<AbortedTransaction>,
-    pub records: Vec<Sendable>,
+    pub records: Vec<Bytes>,
 }
 
 impl Batches {
     fn of(
         plan: &FetchPlan<FileEnv>,
         aborted: &[laminarmq_replica::AbortedTransaction],
-        records: Vec<Sendable>,
+        records: Vec<Bytes>,
     ) -> Self {
         let aborted = aborted.iter().map(|aborted| AbortedTransaction {
             producer_id: aborted.producer_id,
@@ -138,10 +139,8 @@ fn read_now(plans: Vec<Plan>, image: &Image, router: &Router) -> Vec<Result<Batc
             (Ok(_), Some(from)) => {
                 // Records are longer than their commands, and the response has a share of memory for the latter.
                 let max_bytes = plan.bytes;
-                let converted = plan
-                    .read_entries()
-                    .map(|entries| to_batches(&entries, from, max_bytes, image));
-                converted.map(|batches| batches.into_iter().map(Sendable::Memory).collect())
+                plan.read_entries()
+                    .map(|entries| to_batches(&entries, from, max_bytes, image))
             }
         };
         batches.records = match read {

@@ -19,7 +19,7 @@ use super::calls::{Calls, Direct};
 use super::direct_file::DirectFile;
 use super::names::remove_if_there;
 use super::open_files::{Held, OpenFiles};
-use super::slice::FileSlice;
+use super::page_cache;
 use super::slot::{Kind, Pin, Slot};
 use crate::env::write_buffer::{BufferedFile, Pushed, WriteBuffer};
 use crate::env::{BufferWriter, LogFile, ReadAt, SyncNow, WriteBehind};
@@ -470,23 +470,9 @@ impl<C: Calls> ReadAt for LocalReader<C> {
         self.slot.close();
     }
 
-    fn cached(&self, position: u64, length: u64) -> Option<FileSlice> {
-        // The file may have preallocated zeros in the place of buffered bytes.
-        if self.slot.buffer.starts_before(position + length) {
-            return None;
-        }
-        let slice = FileSlice::new(Arc::clone(self.held.as_ref()?), position, length);
-        let is_from_disk = self
-            .slot
-            .read_ahead
-            .has_unverified(&(position..position + length));
-        (!is_from_disk && slice.is_cached()).then_some(slice)
-    }
-
-    fn read_ahead(&self, range: Range<u64>, verify: &dyn Fn(Range<u64>) -> Option<u64>) {
+    fn read_ahead(&self, range: Range<u64>) {
         if let Ok(file) = self.slot.get() {
             self.slot.read_ahead.advance(&file, range);
-            self.slot.read_ahead.verify(verify);
         }
     }
 
@@ -497,13 +483,10 @@ impl<C: Calls> ReadAt for LocalReader<C> {
     fn read_cached(&self, position: u64, length: usize) -> Option<Bytes> {
         let file = self.held.as_ref()?.file();
         let read_file = |length| {
-            let mut bytes = vec![0; length];
-            if super::slice::read_cached(file, position, &mut bytes) {
-                self.slot.files.count_read(length);
-                Ok(bytes.into())
-            } else {
-                Err(io::ErrorKind::WouldBlock.into())
-            }
+            let bytes = page_cache::read_cached(file, position, length);
+            let bytes = bytes.ok_or(io::ErrorKind::WouldBlock)?;
+            self.slot.files.count_read(length);
+            Ok(bytes.into())
         };
         self.slot.buffer.read(position, length, read_file).ok()
     }

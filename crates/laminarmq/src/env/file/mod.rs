@@ -22,9 +22,9 @@ mod mapped;
 pub(crate) mod names;
 mod new_file;
 mod open_files;
+mod page_cache;
 mod read_ahead;
 mod remover;
-mod slice;
 mod slot;
 #[cfg(all(feature = "io_uring", target_os = "linux"))]
 mod uring;
@@ -54,7 +54,6 @@ pub(crate) use mapped::Mapped;
 pub use names::create_dir_durably;
 use new_file::NewLocalFile;
 pub use open_files::OpenFiles;
-pub use slice::FileSlice;
 use slot::{Kind, Pin, Slot};
 #[cfg(all(feature = "io_uring", target_os = "linux"))]
 pub use uring::Uring;

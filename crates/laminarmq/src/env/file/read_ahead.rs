@@ -1,4 +1,4 @@
-//! Loads and verifies the bytes that a sequential reader needs next. The kernel's own window is often shorter than one read of a
+//! Loads the bytes that a sequential reader needs next. The kernel's own window is often shorter than one read of a
 //! consumer, so that the disk would be idle while the records are sent.
 
 use std::fs::File;
@@ -6,21 +6,18 @@ use std::ops::Range;
 use std::sync::Mutex;
 
 use super::open_files::lock;
-use super::slice::read_cached;
+use super::page_cache::read_cached;
 
 /// The bytes of a file that were requested from the disk for one reader.
 #[derive(Debug, Default)]
 pub(super) struct Window {
     marks: Mutex<Marks>,
-    /// Held by the thread that verifies.
-    verifying: Mutex<()>,
 }
 
-/// Positions in the file: `read <= verified <= requested`.
+/// Positions in the file: `read <= requested`.
 #[derive(Debug, Default)]
 struct Marks {
     read: u64,
-    verified: u64,
     requested: u64,
 }
 
@@ -31,12 +28,6 @@ impl Marks {
 }
 
 impl Window {
-    /// Whether any of these bytes came from the disk and are not verified.
-    pub(super) fn has_unverified(&self, range: &Range<u64>) -> bool {
-        let marks = lock(&self.marks);
-        marks.verified.max(range.start) < marks.requested.min(range.end)
-    }
-
     /// Whether a read that ended here has moved on within the window.
     pub(super) fn is_continued_at(&self, position: u64) -> bool {
         let marks = lock(&self.marks);
@@ -46,43 +37,21 @@ impl Window {
     /// Requests the bytes after a read, unless they are cached.
     pub(super) fn advance(&self, file: &File, wanted: Range<u64>) {
         let end = wanted.end.min(file.metadata().map_or(0, |it| it.len()));
-        let is_cold = end > wanted.start && !read_cached(file, end - 1, &mut [0]);
+        let is_cold = end > wanted.start && read_cached(file, end - 1, 1).is_none();
         let mut marks = lock(&self.marks);
         if marks.is_continued_at(wanted.start) {
             marks.read = wanted.start;
-            marks.verified = marks.verified.max(wanted.start);
         } else if is_cold {
             // A reader that is just behind the last one keeps the bytes of that one in the window.
             if !(wanted.start..=end).contains(&marks.read) {
                 marks.requested = wanted.start;
             }
-            (marks.read, marks.verified) = (wanted.start, wanted.start);
+            marks.read = wanted.start;
         }
         if is_cold && end > marks.requested {
             let start = std::mem::replace(&mut marks.requested, end);
             drop(marks);
             request(file, start..end);
-        }
-    }
-
-    /// Verifies the requested bytes, unless another thread does. `first_of` returns the end of the first record of a range, if that is valid.
-    pub(super) fn verify(&self, first_of: &dyn Fn(Range<u64>) -> Option<u64>) {
-        let Ok(_alone) = self.verifying.try_lock() else {
-            return;
-        };
-        let mut marks = lock(&self.marks);
-        let end = marks.requested;
-        while marks.verified < end.min(marks.requested) {
-            let start = marks.verified;
-            drop(marks);
-            let Some(next) = first_of(start..end) else {
-                return;
-            };
-            marks = lock(&self.marks);
-            // The reader may have passed this record, or another one may have taken the window.
-            if marks.verified == start {
-                marks.verified = next.min(marks.requested);
-            }
         }
     }
 }
@@ -113,42 +82,20 @@ mod tests {
         file
     }
 
-    fn unverified(window: &Window) -> [u8; 5] {
-        [50, 150, 450, 950, 1050].map(|at| u8::from(window.has_unverified(&(at..at + 1))))
+    fn continued(window: &Window) -> [u8; 5] {
+        [50, 150, 450, 950, 1050].map(|position| u8::from(window.is_continued_at(position)))
     }
 
     #[test]
     fn requested_bytes_stay_in_the_window_until_they_are_read() {
         let (file, window) = (cold_file(), Window::default());
         window.advance(&file, 100..500);
-        assert_eq!(unverified(&window), [0, 1, 1, 0, 0]);
+        assert_eq!(continued(&window), [0, 1, 1, 0, 0]);
         window.advance(&file, 400..2000);
-        assert_eq!(unverified(&window), [0, 0, 1, 1, 0]);
+        assert_eq!(continued(&window), [0, 0, 1, 1, 0]);
         window.advance(&file, 100..500);
-        assert_eq!(unverified(&window), [0, 1, 1, 1, 0]);
+        assert_eq!(continued(&window), [0, 1, 1, 1, 0]);
         window.advance(&file, 1000..3000);
-        assert_eq!(unverified(&window), [0; 5]);
-    }
-
-    #[test]
-    fn verification_ends_at_the_first_invalid_record() {
-        let (file, window) = (cold_file(), Window::default());
-        window.advance(&file, 100..1000);
-        window.verify(&|range| (range.start != 400).then_some(range.start + 100));
-        assert_eq!(unverified(&window), [0, 0, 1, 1, 0]);
-        assert!(window.is_continued_at(200) && !window.is_continued_at(1001));
-        window.advance(&file, 200..1000);
-        assert_eq!(unverified(&window), [0, 0, 1, 1, 0]);
-    }
-
-    #[test]
-    fn verification_does_not_count_for_a_window_that_has_moved_back() {
-        let (file, window) = (cold_file(), Window::default());
-        window.advance(&file, 400..500);
-        window.verify(&|range| {
-            window.advance(&file, 0..300);
-            (range.start == 400).then_some(500)
-        });
-        assert_eq!(unverified(&window), [1, 1, 0, 0, 0]);
+        assert_eq!(continued(&window), [0; 5]);
     }
 }

@@ -7,12 +7,11 @@
 //! one, at its end: if it ends at the high watermark, which consumers must reach, or if the plan has nothing else.
 
 use bytes::Bytes;
-use laminarmq::{EntryInfo, FileSlice, LogEnv, PartialRecord, ReadError, ReadPlan, poll_ready};
+use laminarmq::{EntryInfo, LogEnv, ReadError, ReadPlan, Record, poll_ready};
 use laminarmq_kafka::batch::{BatchHeader, HEAD_BYTES};
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::config::SENT_FROM_FILE_MIN;
 use crate::replica::Replica;
 use crate::{
     Aborted, AbortedTransaction, EntryKind, FetchError, GroupId, LogIndex, Offset, Payload,
@@ -40,15 +39,6 @@ pub struct FetchQuery {
     pub at_least_one: bool,
     /// The isolation level.
     pub isolation: Isolation,
-}
-
-/// Whether a plan may have batches of the tail cache.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TailCacheUse {
-    /// It is faster, but the plan keeps these batches in memory.
-    Allowed,
-    /// Large batches can then be sent from their file.
-    Avoided,
 }
 
 /// The location of the bytes for a fetch response.
@@ -84,69 +74,18 @@ pub enum Piece<E: LogEnv> {
     Tier(Box<TierRead>),
 }
 
-/// A part of a fetch response that can be written to a socket.
-#[derive(Debug, Clone)]
-pub enum Sendable {
-    /// A buffer that begins with a batch, or continues the one before it.
-    Memory(Bytes),
-    /// The rest of the batch before it.
-    File(FileSlice),
-}
-
-impl Sendable {
-    /// Length in bytes.
-    #[must_use]
-    pub fn len(&self) -> u64 {
-        match self {
-            Self::Memory(bytes) => bytes.len() as u64,
-            Self::File(slice) => slice.len(),
-        }
-    }
-
-    /// The bytes that it keeps in memory.
-    #[must_use]
-    pub fn memory_bytes(&self) -> usize {
-        match self {
-            Self::Memory(bytes) => bytes.len(),
-            Self::File(_) => 0,
-        }
-    }
-
-    /// The offset after the batch, if this is a whole one without records. It must begin with a batch.
-    #[must_use]
-    pub fn end_of_empty_batch(&self) -> Option<Offset> {
-        match self {
-            Self::Memory(bytes) => end_of_empty(bytes),
-            Self::File(_) => None,
-        }
-    }
-
-    /// Whether there are no bytes.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-}
-
 /// Batches in segment files. Reading them blocks, so use a thread where that is allowed.
 pub struct FileRange<E: LogEnv> {
     plan: ReadPlan<E>,
 }
 
 impl<E: LogEnv> FileRange<E> {
-    /// Reads the batches, in order, apart from the bytes that can be sent from a file. See [`ReadPlan::read_starts`]; visible
-    /// entries are never truncated from the end of the log.
-    fn read_for_sending(self, high_watermark: Offset) -> Result<Vec<Sendable>, ReadError> {
-        let records = self.plan.read_starts(HEAD_BYTES, SENT_FROM_FILE_MIN)?;
-        Ok(sendable(records, high_watermark))
-    }
-
     /// Reads and verifies the batches, in order. They are slices of one buffer.
     ///
     /// On [`ReadError::Truncated`], fetch again: the end of the log was replaced meanwhile. This
     /// does not affect the requested batches, since visible entries are never replaced.
     pub fn read(self) -> Result<Vec<Bytes>, ReadError> {
-        let data = |record: &laminarmq::Record| EntryKind::stored_has_offsets(record.kind);
+        let data = |record: &Record| EntryKind::stored_has_offsets(record.kind);
         let records = self.plan.read()?;
         Ok(records
             .into_iter()
@@ -157,7 +96,8 @@ impl<E: LogEnv> FileRange<E> {
 }
 
 /// The offset after a whole batch, if it has no records. A control batch never counts as empty: it ends a transaction.
-fn end_of_empty(batch: &[u8]) -> Option<Offset> {
+#[must_use]
+pub fn end_of_empty_batch(batch: &[u8]) -> Option<Offset> {
     if batch.len() != HEAD_BYTES {
         return None;
     }
@@ -166,44 +106,43 @@ fn end_of_empty(batch: &[u8]) -> Option<Offset> {
     is_empty.then(|| Offset(header.next_offset().unsigned_abs()))
 }
 
-/// As [`end_of_empty`], for a batch of the tail cache.
+/// As [`end_of_empty_batch`], for a batch of the tail cache.
 fn end_of_cached_empty(batch: &Payload) -> Option<Offset> {
     if batch.len() != HEAD_BYTES {
         return None;
     }
-    end_of_empty(&batch.pieces().concat())
+    end_of_empty_batch(&batch.pieces().concat())
 }
 
 /// The batches among the entries, without needless empty ones.
-fn sendable(records: Vec<PartialRecord>, high_watermark: Offset) -> Vec<Sendable> {
-    let data = |found: &PartialRecord| EntryKind::stored_has_offsets(found.record.kind);
+fn sendable(records: Vec<Record>, high_watermark: Offset) -> Vec<Bytes> {
+    let data = |record: &Record| EntryKind::stored_has_offsets(record.kind);
     let mut out = Vec::with_capacity(records.len());
     let mut last_empty = None;
-    for found in records.into_iter().filter(data) {
-        let batch = found.record.value;
-        if let Some(end) = end_of_empty(&batch) {
+    for record in records.into_iter().filter(data) {
+        let batch = record.value;
+        if let Some(end) = end_of_empty_batch(&batch) {
             last_empty = Some((end, batch));
             continue;
         }
         last_empty = None;
-        out.push(Sendable::Memory(batch));
-        out.extend(found.rest.map(Sendable::File));
+        out.push(batch);
     }
     let needed = last_empty.filter(|(end, _)| out.is_empty() || *end >= high_watermark);
-    out.extend(needed.map(|(_, batch)| Sendable::Memory(batch)));
+    out.extend(needed.map(|(_, batch)| batch));
     out
 }
 
 impl<E: LogEnv> FetchPlan<E> {
     /// As [`Self::read_for_sending`], for threads that must not block. `None`: use that on another thread.
     #[must_use]
-    pub fn read_cached(&self) -> Option<Vec<Sendable>> {
+    pub fn read_cached(&self) -> Option<Vec<Bytes>> {
         let mut out = Vec::with_capacity(self.pieces.len());
         for piece in &self.pieces {
             match piece {
-                Piece::Memory(bytes) => out.push(Sendable::Memory(bytes.clone())),
+                Piece::Memory(bytes) => out.push(bytes.clone()),
                 Piece::File(FileRange { plan }) => {
-                    let records = plan.read_cached_starts(HEAD_BYTES, SENT_FROM_FILE_MIN)?;
+                    let records = plan.read_cached()?;
                     out.extend(sendable(records, self.high_watermark));
                 }
                 Piece::Tier(_) => {}
@@ -212,13 +151,13 @@ impl<E: LogEnv> FetchPlan<E> {
         Some(out)
     }
 
-    /// As [`Self::read`], apart from needless empty batches and the bytes that can be sent from a file.
-    pub fn read_for_sending(self) -> Result<Vec<Sendable>, ReadError> {
+    /// As [`Self::read`], apart from needless empty batches.
+    pub fn read_for_sending(self) -> Result<Vec<Bytes>, ReadError> {
         let mut out = Vec::with_capacity(self.pieces.len());
         for piece in self.pieces {
             match piece {
-                Piece::Memory(bytes) => out.push(Sendable::Memory(bytes)),
-                Piece::File(range) => out.extend(range.read_for_sending(self.high_watermark)?),
+                Piece::Memory(bytes) => out.push(bytes),
+                Piece::File(range) => out.extend(sendable(range.plan.read()?, self.high_watermark)),
                 Piece::Tier(_) => {}
             }
         }
@@ -238,7 +177,7 @@ impl<E: LogEnv> FetchPlan<E> {
     #[must_use]
     pub fn read_ahead(&self) -> Option<impl FnOnce() + Send + use<E>> {
         match self.pieces.last()? {
-            Piece::File(range) => range.plan.read_ahead(SENT_FROM_FILE_MIN),
+            Piece::File(range) => range.plan.read_ahead(),
             Piece::Memory(_) | Piece::Tier(_) => None,
         }
     }
@@ -250,7 +189,7 @@ impl<E: LogEnv> FetchPlan<E> {
     }
 
     /// Reads the entries of a log of commands, of all kinds. See [`command_offsets`](crate::command_offsets).
-    pub fn read_entries(self) -> Result<Vec<laminarmq::Record>, ReadError> {
+    pub fn read_entries(self) -> Result<Vec<Record>, ReadError> {
         let mut out = Vec::new();
         for piece in self.pieces {
             if let Piece::File(range) = piece {
@@ -268,12 +207,7 @@ impl<E: LogEnv> FetchPlan<E> {
     /// As [`Self::read_whole`], for threads that must not block. `None`: use that on another thread.
     #[must_use]
     pub fn read_whole_cached(&self) -> Option<Vec<Payload>> {
-        let in_memory = |part| match part {
-            Sendable::Memory(bytes) => Some(bytes),
-            Sendable::File(_) => None,
-        };
-        let pieces: Option<_> = self.read_cached()?.into_iter().map(in_memory).collect();
-        pieces.map(pair_pieces)
+        self.read_cached().map(pair_pieces)
     }
 
     /// Reads all batches into one list, on the current thread.
@@ -399,16 +333,7 @@ impl<E: LogEnv> Replica<E> {
     /// Creates a plan for a fetch. Between the high watermark and the end offset, the plan is
     /// empty. An offset after the end is an error.
     pub fn fetch(&self, query: FetchQuery) -> Result<FetchPlan<E>, FetchError> {
-        self.fetch_with(query, TailCacheUse::Allowed)
-    }
-
-    /// As [`Self::fetch`], with a choice about the tail cache.
-    pub fn fetch_with(
-        &self,
-        query: FetchQuery,
-        cache: TailCacheUse,
-    ) -> Result<FetchPlan<E>, FetchError> {
-        let (plan, _) = self.plan_before(query, self.visible_end(query.isolation), cache)?;
+        let (plan, _) = self.plan_before(query, self.visible_end(query.isolation))?;
         Ok(plan)
     }
 
@@ -425,11 +350,7 @@ impl<E: LogEnv> Replica<E> {
             at_least_one: true,
             isolation: Isolation::ReadUncommitted,
         };
-        let (plan, entries) = self.plan_before(
-            query,
-            offsets.end.min(self.high_watermark),
-            TailCacheUse::Allowed,
-        )?;
+        let (plan, entries) = self.plan_before(query, offsets.end.min(self.high_watermark))?;
         let end = match entries.last() {
             _ if let Some(read) = plan.tier_read() => read.offsets.end,
             // The offsets of a lost entry after the plan may be unknown.
@@ -444,7 +365,6 @@ impl<E: LogEnv> Replica<E> {
         &self,
         query: FetchQuery,
         end: Offset,
-        cache: TailCacheUse,
     ) -> Result<(FetchPlan<E>, Range<u64>), FetchError> {
         let FetchQuery { offset, .. } = query;
         self.must_know_watermark()?;
@@ -487,11 +407,7 @@ impl<E: LogEnv> Replica<E> {
             })));
             return Ok((plan, 0..0));
         }
-        let cached = match cache {
-            TailCacheUse::Allowed => self.plan_from_memory(&query, end, &mut plan),
-            TailCacheUse::Avoided => None,
-        };
-        let entries = match cached {
+        let entries = match self.plan_from_memory(&query, end, &mut plan) {
             Some(entries) => entries,
             None => self.plan_from_files(&query, end, &mut plan)?,
         };
@@ -669,14 +585,14 @@ mod tests {
     use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord};
 
     /// The header of a batch at this offset.
-    fn head(base_offset: i64, record_count: i32, is_control: bool) -> PartialRecord {
+    fn head(base_offset: i64, record_count: i32, is_control: bool) -> Record {
         let mut builder = BatchBuilder::new(Compression::None);
         builder.push(&NewRecord::default()).unwrap();
         let mut header = BatchHeader::parse(&builder.build()).unwrap();
         (header.base_offset, header.record_count) = (base_offset, record_count);
         header.attributes.0 |= u16::from(is_control) << 5;
         assert_eq!(header.attributes.is_control(), is_control);
-        PartialRecord::from(laminarmq::Record {
+        Record {
             index: 1,
             term: 1,
             kind: EntryKind::Data.as_u8(),
@@ -684,17 +600,14 @@ mod tests {
             key: base_offset.unsigned_abs(),
             timestamp: 0,
             value: Bytes::copy_from_slice(&header.encode()),
-        })
+        }
     }
 
     /// The offsets that are sent of `e`mpty batches, those with `r`ecords, and `c`ontrol batches without records.
     fn sent(kinds: &str, high_watermark: u64) -> Vec<i64> {
         let batch = |(offset, kind)| head(offset, i32::from(kind == 'r'), kind == 'c');
         let batches = (0..).zip(kinds.chars()).map(batch).collect();
-        let offset = |part| match part {
-            Sendable::Memory(head) => BatchHeader::parse(&head).unwrap().base_offset,
-            Sendable::File(_) => unreachable!("there is no file"),
-        };
+        let offset = |head: Bytes| BatchHeader::parse(&head).unwrap().base_offset;
         let parts = sendable(batches, Offset(high_watermark));
         parts.into_iter().map(offset).collect()
     }

@@ -66,7 +66,7 @@ pub use commands::{OFFSETS_PER_COMMAND, command_offsets};
 pub use damage::Damage;
 pub use describe::{ProducerDescription, ReplicaDescription};
 pub use early_trim::EarlyTrim;
-pub use fetch::{FetchPlan, FetchQuery, FileRange, Isolation, Piece, Sendable, TailCacheUse};
+pub use fetch::{FetchPlan, FetchQuery, FileRange, Isolation, Piece, end_of_empty_batch};
 pub use offsets::{FoundOffset, OffsetAnswer, OffsetQuery, OffsetSearch, TimeTarget};
 pub use peers::PeerProgress;
 pub use producer_state::Proposed;

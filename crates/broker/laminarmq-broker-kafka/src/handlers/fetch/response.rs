@@ -1,17 +1,15 @@
 //! Builds and encodes the response to a fetch.
 
 use super::wanted::WantedPartitions;
+use crate::handlers::Peer;
 use crate::handlers::error_codes::shard_error_code;
 use crate::handlers::response::{self, Answer, Respond, Response};
-use crate::handlers::{Frame, Peer};
 use laminarmq_broker_node::base::budget::Reservation;
 use laminarmq_broker_services::partitions::Batches;
-use laminarmq_broker_services::{NodeContext, RequestContext, TopicRef};
+use laminarmq_broker_services::{RequestContext, TopicRef};
 use laminarmq_kafka::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
-use laminarmq_kafka::{
-    EncodeError, ErrorCode, FramePart, Records, RequestHeader, encode_response_around,
-};
-use laminarmq_replica::{Isolation, Sendable};
+use laminarmq_kafka::{ErrorCode, Records, RequestHeader};
+use laminarmq_replica::Isolation;
 use laminarmq_types::ShardError;
 use std::sync::Arc;
 
@@ -33,8 +31,6 @@ impl From<Result<Batches, ShardError>> for Outcome {
 #[derive(Default)]
 pub(in crate::handlers) struct Fetched {
     pub(super) response: FetchResponse,
-    /// The batches of the partitions whose records are not in the response, see [`Records::elsewhere`].
-    records: Vec<Vec<Sendable>>,
     memory: Option<Reservation>,
 }
 
@@ -60,13 +56,12 @@ impl Fetched {
     ) -> Self {
         outcomes.sort_unstable_by_key(|(slot, _)| *slot);
         let mut topics = Vec::<(Arc<TopicRef>, Vec<_>)>::new();
-        let mut records = Vec::new();
         for (slot, outcome) in outcomes {
             let wanted = wanted.get_mut(slot);
             let has_only_offsets = matches!(&outcome, Outcome::Read(it) if it.records.is_empty());
             let data = PartitionData {
                 partition_index: wanted.partition.partition,
-                ..partition_data(outcome, isolation, &mut records)
+                ..partition_data(outcome, isolation)
             };
             let offsets = [
                 data.high_watermark,
@@ -100,7 +95,6 @@ impl Fetched {
         };
         Self {
             response,
-            records,
             memory: Some(memory),
         }
     }
@@ -128,40 +122,12 @@ impl Respond for Fetched {
 
     fn respond(self, context: RequestContext<'_>, header: &RequestHeader) -> Response {
         let memory = self.memory;
-        let frame = encode(context.node, header, &self.response, self.records);
+        let frame = response::encode(context.node, header, &self.response);
         Response::Ready(frame.map(|frame| Answer { frame, memory }))
     }
 }
 
-/// Encodes a response, and adds the records that it does not contain.
-fn encode(
-    node: &NodeContext,
-    header: &RequestHeader,
-    response: &FetchResponse,
-    records: Vec<Vec<Sendable>>,
-) -> Result<Frame, EncodeError> {
-    if records.is_empty() {
-        return response::encode(node, header, response).map(Frame::Memory);
-    }
-    response::count_errors(node, header, response);
-    let mut records = records.into_iter();
-    let mut frame = Vec::new();
-    for part in encode_response_around(header, response)? {
-        match part {
-            FramePart::Bytes(bytes) => frame.push(Sendable::Memory(bytes)),
-            FramePart::Elsewhere(_) => {
-                frame.extend(records.next().expect("one list for each gap"));
-            }
-        }
-    }
-    Ok(Frame::Mixed(frame))
-}
-
-fn partition_data(
-    outcome: Outcome,
-    isolation: Isolation,
-    elsewhere: &mut Vec<Vec<Sendable>>,
-) -> PartitionData {
+fn partition_data(outcome: Outcome, isolation: Isolation) -> PartitionData {
     match outcome {
         Outcome::Read(batches) => PartitionData {
             high_watermark: batches.high_watermark.0.cast_signed(),
@@ -169,7 +135,7 @@ fn partition_data(
             log_start_offset: batches.start_offset.0.cast_signed(),
             aborted_transactions: (isolation == Isolation::ReadCommitted)
                 .then_some(batches.aborted),
-            records: records_of(batches.records, elsewhere),
+            records: Records::from(batches.records),
             ..PartitionData::default()
         },
         Outcome::Redirected(data) => *data,
@@ -179,19 +145,4 @@ fn partition_data(
             ..PartitionData::default()
         },
     }
-}
-
-/// Returns the records of a partition. If some are sent from a file, adds all of them to `elsewhere`.
-fn records_of(found: Vec<Sendable>, elsewhere: &mut Vec<Vec<Sendable>>) -> Records {
-    if found.iter().any(|part| matches!(part, Sendable::File(_))) {
-        let length: u64 = found.iter().map(Sendable::len).sum();
-        elsewhere.push(found);
-        // A longer response cannot be encoded.
-        return Records::elsewhere(usize::try_from(length).unwrap_or(usize::MAX));
-    }
-    let in_memory = found.into_iter().filter_map(|part| match part {
-        Sendable::Memory(bytes) => Some(bytes),
-        Sendable::File(_) => None,
-    });
-    Records::from(in_memory.collect::<Vec<_>>())
 }

@@ -15,7 +15,7 @@ use laminarmq_broker_services::partitions::PartitionService;
 use laminarmq_broker_services::queues::Excerpts;
 use laminarmq_coordinator::groups::OffsetKey;
 use laminarmq_metadata::Image;
-use laminarmq_replica::{FetchPlan, Offset, Sendable};
+use laminarmq_replica::{FetchPlan, Offset};
 use laminarmq_shard::queues::{Acknowledgement, Atomicity, Jobs, Request};
 use laminarmq_types::ShardError;
 use laminarmq_types::queues::{Outcome, Run};
@@ -98,12 +98,7 @@ impl JobReader<'_> {
                 Ok(mut selection) => {
                     self.report(key, std::mem::take(&mut selection.gaps), Outcome::Gap)
                         .await;
-                    let pieces = selection.pieces.iter().cloned().map(Sendable::Memory);
-                    self.context
-                        .node
-                        .metrics
-                        .data
-                        .fetched(&Vec::from_iter(pieces));
+                    self.context.node.metrics.data.fetched(&selection.pieces);
                     delivery.selections.push((key, selection));
                 }
                 Err(error) => {

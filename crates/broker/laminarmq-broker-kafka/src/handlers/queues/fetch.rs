@@ -13,7 +13,7 @@ use super::session::{CLOSING_EPOCH, Ending, OPENING_EPOCH, Session};
 use super::sessions::Claim;
 use crate::handlers::error_codes::{acknowledge_code, acquire_code, share_request_code};
 use crate::handlers::fetch::interrupted;
-use crate::handlers::response::{Answer, Frame, Respond, Response, encode};
+use crate::handlers::response::{Answer, Respond, Response, encode};
 use crate::handlers::{Peer, leader_hints, wait_of};
 use futures_util::FutureExt;
 use laminarmq_broker_node::base::budget::Reservation;
@@ -52,7 +52,7 @@ impl Respond for Fetched {
 
     fn respond(self, context: RequestContext<'_>, header: &RequestHeader) -> Response {
         let memory = self.memory;
-        let frame = encode(context.node, header, &self.response).map(Frame::Memory);
+        let frame = encode(context.node, header, &self.response);
         Response::Ready(frame.map(|frame| Answer { frame, memory }))
     }
 }

@@ -4,7 +4,7 @@
 //!
 //! - It has no name, which a hard link of a backup or of `cluster recover` would be.
 //! - No other descriptor or mapping refers to it, in any process.
-//! - The new end is between two folios of the page cache. After `sendfile` has returned, a socket may still refer to them, and the
+//! - The new end is between two folios of the page cache. After another program's `sendfile`, a socket may still refer to them, and the
 //!   kernel would overwrite the rest of a divided folio with zeros.
 
 use super::system;

@@ -20,9 +20,6 @@ pub(crate) const PENDING_LOGIN_DESCRIPTORS_PART: usize = 8;
 /// What TLS adds to the memory of an idle connection: keys, and the buffer of a record.
 pub(crate) const TLS_MEMORY_BYTES: u64 = 32 << 10;
 
-/// Size of the pieces in which files are read and encrypted. It is the size of the send buffer of rustls.
-pub const TLS_CHUNK_BYTES: usize = 64 << 10;
-
 /// Time for which a new connection keeps its seat without sending anything, while others wait for one.
 pub(crate) const SILENT_GRACE: Duration = Duration::from_millis(20);
 

@@ -16,7 +16,6 @@ use laminarmq_broker_node::disk::data_dir::BackupHold;
 use laminarmq_broker_node::limits::RPC_WAIT_MAX;
 use laminarmq_coordinator::transactions::Decisions;
 use laminarmq_metadata::Command;
-use laminarmq_replica::TailCacheUse;
 use laminarmq_replica::{FetchError, FetchQuery, GroupId, Isolation, Offset};
 use laminarmq_shard::backup::BackupInput;
 use laminarmq_shard::{Input, Read, ReadFrom};
@@ -237,7 +236,6 @@ impl Host for NodeHost {
             group,
             query,
             from: ReadFrom::LeaderLog,
-            tail_cache: TailCacheUse::Allowed,
             epoch: None,
         })
         .boxed()
