@@ -143,7 +143,7 @@ pub(crate) const BUFFER_BLOCK_BYTES_MAX: usize = 32 << 10;
 /// Between the two, a block has about this fraction (1/n) of the store's previous piece. That bounds the unused end of the last block.
 pub(crate) const BUFFER_BLOCK_PART: usize = 8;
 
-/// Maximum size in bytes of an append that goes to a write buffer. A longer one is worth a write of its own.
+/// Maximum size in bytes of an append that goes to a write buffer while direct writes are off. A longer one is worth a write of its own.
 pub(crate) const BUFFERED_APPEND_BYTES_MAX: u64 = 256 << 10;
 
 /// Maximum size in bytes of the buffered appends of a store that wait for one write. At this size its owner writes them.

@@ -192,7 +192,8 @@ impl<E: SegmentEnv> Log<E> {
             .segments
             .back_mut()
             .expect("a log has at least one segment");
-        let behind = behind.filter(|_| aim - stored <= BUFFERED_APPEND_BYTES_MAX);
+        let behind =
+            behind.filter(|limits| aim - stored <= BUFFERED_APPEND_BYTES_MAX || limits.is_direct());
         match segment.append_run(&records[..count], durable, behind).await {
             Ok(()) => {
                 if segment.is_index_block_due() {
