@@ -31,8 +31,8 @@ pub use laminarmq_broker_node::config::{
     PlacementConfig,
 };
 pub use laminarmq_broker_node::config::{
-    BrokerConfig, BuildInfo, ClusterConfig, ConfigError, FlushMode, GroupConfig, HostPort,
-    HttpApiConfig, Member,
+    BrokerConfig, BuildInfo, ClusterConfig, ConfigError, DirectWrites, FlushMode, GroupConfig,
+    HostPort, HttpApiConfig, Member,
 };
 pub use laminarmq_broker_node::disk::data_dir::DataDirError;
 #[doc(hidden)]

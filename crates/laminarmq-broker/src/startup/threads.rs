@@ -270,7 +270,7 @@ impl Storage {
             Arc::clone(&router),
             Arc::clone(dir.space()),
             Arc::clone(dir.budget()),
-            (shared.write_behind, files.clone()),
+            (shared.write_behind, files.clone(), config.direct_writes),
             Arc::clone(metrics),
             failure.clone(),
         );

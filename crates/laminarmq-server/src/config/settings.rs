@@ -5,7 +5,9 @@
 use std::path::PathBuf;
 use std::sync::LazyLock;
 
-use laminarmq_broker::{AclMode, BrokerConfig, BuildInfo, FlushMode, HostPort, Limits, limits};
+use laminarmq_broker::{
+    AclMode, BrokerConfig, BuildInfo, DirectWrites, FlushMode, HostPort, Limits, limits,
+};
 use laminarmq_cli::memory;
 use laminarmq_cli::values::quantity;
 
@@ -526,6 +528,22 @@ pub(crate) static SETTINGS: &[Setting] = &[
             set: |s, count| s.broker.flush_threads = wide(count),
         },
         get: |s| Some(s.broker.flush_threads.to_string()),
+    },
+    Setting {
+        name: "direct-writes",
+        help: "When busy segments bypass the page cache: auto (under heavy load), always or never",
+        kind: Kind::Choice {
+            names: &["auto", "always", "never"],
+            shown: "auto|always|never",
+            set: |s, at| {
+                s.broker.direct_writes = [
+                    DirectWrites::Auto,
+                    DirectWrites::Always,
+                    DirectWrites::Never,
+                ][at];
+            },
+        },
+        get: |s| Some(s.broker.direct_writes.as_str().to_owned()),
     },
     Setting {
         name: "group-initial-rebalance-delay",

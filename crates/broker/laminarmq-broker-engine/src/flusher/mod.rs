@@ -28,6 +28,7 @@ use laminarmq::{OpenFiles, WriteBehind};
 use laminarmq_broker_node::base::failure::FailStop;
 use laminarmq_broker_node::base::routing::Router;
 use laminarmq_broker_node::base::supervisor::spawn_blocking_thread;
+use laminarmq_broker_node::config::DirectWrites;
 use laminarmq_broker_node::disk::budget::DiskBudget;
 use laminarmq_broker_node::disk::space::Space;
 use laminarmq_broker_node::limits::PARTITIONS_MAX;
@@ -72,10 +73,11 @@ impl Flusher {
         router: Arc<Router>,
         space: Arc<Space>,
         budget: Arc<DiskBudget>,
-        (write_behind, files): (WriteBehind, OpenFiles),
+        (write_behind, files, direct_writes): (WriteBehind, OpenFiles, DirectWrites),
         metrics: Arc<Metrics>,
         failure: FailStop,
     ) -> Self {
+        write_behind.set_direct(direct_writes == DirectWrites::Always);
         Self(Arc::new(Shared {
             syncs: Queue::new(QUEUE_LEN),
             journal: Queue::new(QUEUE_LEN),
@@ -84,6 +86,7 @@ impl Flusher {
             disk_work: Queue::new(DISK_WORK_LEN),
             states: Queue::new(QUEUE_LEN),
             busy_logs: Mutex::default(),
+            direct_writes,
             cache_use: Mutex::default(),
             write_behind,
             files,

@@ -7,6 +7,7 @@ use crate::queue::Queue;
 use laminarmq::{OpenFiles, WriteBehind};
 use laminarmq_broker_node::base::failure::FailStop;
 use laminarmq_broker_node::base::routing::{Handover, Router};
+use laminarmq_broker_node::config::DirectWrites;
 use laminarmq_broker_node::disk::budget::DiskBudget;
 use laminarmq_broker_node::disk::space::Space;
 use laminarmq_broker_node::limits::journal::SYNC_BATCH_LEN;
@@ -27,6 +28,7 @@ pub(super) struct Shared {
     pub(super) disk_work: Queue<DiskWork>,
     pub(super) states: Queue<StateJob>,
     pub(super) busy_logs: Mutex<BusyLogs>,
+    pub(super) direct_writes: DirectWrites,
     pub(super) cache_use: Mutex<CacheUse>,
     pub(super) write_behind: WriteBehind,
     pub(super) files: OpenFiles,
@@ -48,6 +50,9 @@ impl Shared {
 
     /// Turns direct writes on or off according to these and earlier bytes.
     pub(super) fn count_writes(&self, segment_bytes: u64, journal_bytes: u64) {
+        if self.direct_writes != DirectWrites::Auto {
+            return;
+        }
         let mut cache = self.cache_use.lock().expect("no holder panics");
         cache.count(segment_bytes, journal_bytes);
         let decided = cache.decide(self.budget.now(), self.files.read_bytes());

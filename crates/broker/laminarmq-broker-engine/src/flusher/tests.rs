@@ -107,7 +107,11 @@ impl Bench {
             Box::new(|| 7),
         );
         let budget = Arc::new(DiskBudget::new(Env::system()));
-        let buffers = (space.write_behind(1 << 20), laminarmq::OpenFiles::default());
+        let buffers = (
+            space.write_behind(1 << 20),
+            laminarmq::OpenFiles::default(),
+            DirectWrites::Auto,
+        );
         let flusher = Flusher::new(router, space, budget, buffers, metrics(), FailStop::new());
         let threads = flusher.start(2, states, journal).unwrap();
         Self {

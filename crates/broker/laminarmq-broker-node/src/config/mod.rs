@@ -35,6 +35,29 @@ use std::time::Duration;
 
 const DESCRIPTORS_MAX: u64 = 1 << 31;
 
+/// When busy segments are written past the page cache. The journal always is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum DirectWrites {
+    /// While the node writes fast and no readers are behind.
+    #[default]
+    Auto,
+    /// At any rate, if the memory and the file system allow it.
+    Always,
+    /// Segments are written through the page cache.
+    Never,
+}
+
+impl DirectWrites {
+    /// The value of the setting.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Auto => "auto",
+            Self::Always => "always",
+            Self::Never => "never",
+        }
+    }
+}
+
 /// When an acknowledged batch is synced to disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Hash)]
 pub enum FlushMode {
@@ -132,6 +155,8 @@ pub struct BrokerConfig {
     pub shards: usize,
     /// Number of flush threads. 1 to [`limits::FLUSH_THREADS_MAX`].
     pub flush_threads: usize,
+    /// When segments are written past the page cache.
+    pub direct_writes: DirectWrites,
     /// Consumer groups.
     pub groups: GroupConfig,
     /// Configuration of a cluster with a list of its nodes. Without this and `join`: a single-node broker.
@@ -190,6 +215,7 @@ impl Default for BrokerConfig {
             topics: Vec::new(),
             shards: 0,
             flush_threads: limits::FLUSH_THREADS_DEFAULT,
+            direct_writes: DirectWrites::default(),
             groups: GroupConfig::default(),
             cluster: None,
             join: None,
