@@ -28,9 +28,9 @@ REMEDIES = {
 }
 
 
-def make_image(image, system):
+def make_image(image, system, size=64 << 20):
     with open(image, "wb") as file:
-        file.truncate(64 << 20)
+        file.truncate(size)
     # Without these variables, mkfs.xfs makes no file system below 300 MB.
     variables = {**os.environ, "TEST_DIR": "1", "TEST_DEV": "1", "QA_CHECK_FS": "1"}
     subprocess.run([f"mkfs.{system}", "-q", image], check=True, env=variables)

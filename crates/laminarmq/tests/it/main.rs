@@ -15,6 +15,7 @@ mod beside;
 mod conformance;
 mod crash;
 mod damage;
+mod direct_writes;
 mod durable;
 mod edges;
 mod fixtures;

@@ -11,7 +11,7 @@ fn unlimited() -> WriteBehind {
     WriteBehind::new(1 << 30, |_| true)
 }
 
-fn open<E: LogEnv>(env: E) -> Log<E> {
+pub(crate) fn open<E: LogEnv>(env: E) -> Log<E> {
     poll_ready(Log::open_with(env, LogOptions::default())).unwrap()
 }
 
@@ -30,12 +30,12 @@ fn append<E: LogEnv>(
     })
 }
 
-fn sync<E: LogEnv>(log: &mut Log<E>) {
+pub(crate) fn sync<E: LogEnv>(log: &mut Log<E>) {
     let done = log.sync_ticket().unwrap().run();
     log.complete(done).unwrap();
 }
 
-fn journal<E: LogEnv>(log: &mut Log<E>) -> DeferredSync<E> {
+pub(crate) fn journal<E: LogEnv>(log: &mut Log<E>) -> DeferredSync<E> {
     let (done, sync) = log.sync_ticket().unwrap().journaled();
     log.complete(done).unwrap();
     sync

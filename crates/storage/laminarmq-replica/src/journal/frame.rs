@@ -73,3 +73,45 @@ impl Frame {
         written
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn aligned_blocks_give_the_file_its_frames_and_zeros() {
+        const SALT: u64 = 7;
+        let mut expected = vec![9; SECTOR];
+        let mut file = expected.clone();
+        let mut frame = Frame::default();
+        frame.follow(&expected);
+        // The third frame ends with its block.
+        let lengths = [1, 600, 2032, 5000, FRAME_BYTES_MAX - FRAME_HEADER_BYTES, 1];
+        for (byte, length) in (1..).zip(lengths) {
+            assert!(!frame.has_records());
+            let (records, position) = (vec![byte; length], expected.len());
+            frame.records().extend_from_slice(&records);
+            frame.finish((SALT, position as u64), usize::MAX, |blocks, head| {
+                let aligned = [blocks.as_ptr().addr(), blocks.len(), position - head];
+                assert_eq!(aligned.map(|number| number % BLOCK_BYTES), [0; 3]);
+                file.truncate(position - head);
+                file.extend_from_slice(blocks);
+            });
+            expected.extend(frame_header(SALT, position as u64, &records));
+            expected.extend(records);
+            expected.resize(expected.len().next_multiple_of(SECTOR), 0);
+            let (frames, padding) = file.split_at(expected.len());
+            assert!(frames == expected, "frame {byte} differs");
+            assert!(padding.len() < BLOCK_BYTES && padding.iter().all(|&byte| byte == 0));
+        }
+    }
+
+    #[test]
+    fn padding_ends_with_the_file() {
+        let mut frame = Frame::default();
+        frame.follow(&[9; SECTOR]);
+        frame.records().push(1);
+        let length = frame.finish((7, SECTOR as u64), 2 * SECTOR, |blocks, _| blocks.len());
+        assert_eq!(length, 3 * SECTOR);
+    }
+}

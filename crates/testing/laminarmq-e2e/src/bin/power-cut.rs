@@ -4,6 +4,7 @@
 //!
 //! Each recording of the broker is used for 1000 images. `--recording DIR` uses the recording in DIR, or
 //! creates it there, and `--image N` checks only one of its images. Exit status 1: a guarantee was violated.
+//! With `--moments direct`, the power fails only during direct writes of segments.
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -21,6 +22,7 @@ struct Arguments {
     seed: u64,
     recording: Option<PathBuf>,
     image: Option<usize>,
+    tears_direct_writes: bool,
 }
 
 fn arguments() -> Result<Arguments, String> {
@@ -29,6 +31,7 @@ fn arguments() -> Result<Arguments, String> {
         seed: 1,
         recording: None,
         image: None,
+        tears_direct_writes: false,
     };
     let mut given = std::env::args().skip(1);
     while let Some(name) = given.next() {
@@ -38,10 +41,11 @@ fn arguments() -> Result<Arguments, String> {
             "--images" => found.images = number()?,
             "--seed" => found.seed = value.parse().map_err(|error| format!("{name}: {error}"))?,
             "--image" => found.image = Some(number()?),
+            "--moments" if value == "direct" => found.tears_direct_writes = true,
             "--recording" => found.recording = Some(value.into()),
             _ => {
                 return Err(format!(
-                    "{name} is unknown: --images, --seed, --recording, --image"
+                    "{name} is unknown: --images, --seed, --recording, --image, --moments direct"
                 ));
             }
         }
@@ -85,6 +89,7 @@ fn main() -> ExitCode {
             },
             seed,
             only: arguments.image,
+            tears_direct_writes: arguments.tears_direct_writes,
             ..Plan::default()
         };
         let before = totals.checked;

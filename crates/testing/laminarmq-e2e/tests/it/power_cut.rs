@@ -13,6 +13,8 @@ use laminarmq_testkit::{Stopwatch, TestDir};
 const BATCHES: u32 = 200;
 const IMAGES: usize = 400;
 const IMAGES_LONG: usize = 5000;
+/// This fraction (1/n) is added for direct writes of segments, which few moments have.
+const DIRECT_PART: usize = 20;
 /// Number of images for a simulated bug, which most images reveal.
 const IMAGES_OF_A_BUG: usize = 20;
 
@@ -32,6 +34,15 @@ fn acknowledged_data_survives_a_power_loss_at_any_time() {
     println!("{totals}\nchecked after {:?}", started.elapsed());
     assert!(failures.is_empty(), "{}", shown(&failures));
     assert_shows_something(&totals, plan.images);
+
+    let plan = Plan {
+        images: plan.images / DIRECT_PART,
+        tears_direct_writes: true,
+        ..plan
+    };
+    let (totals, failures) = check_images(&recording, &plan, |_| ());
+    assert!(failures.is_empty(), "{}", shown(&failures));
+    assert!(totals.faults.torn_last_blocks > 0, "{totals}");
 }
 
 /// Checks that the test was effective: data was compared, and every kind of fault was injected.
@@ -41,6 +52,7 @@ fn assert_shows_something(totals: &Totals, images: usize) {
         dropped_writes,
         kept_writes,
         torn_writes,
+        torn_last_blocks: _,
         reordered_writes,
         zeroed_writes,
         undone_truncations,

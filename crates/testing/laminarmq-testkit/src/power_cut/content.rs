@@ -46,6 +46,18 @@ fn value_bytes(chance: u64) -> u64 {
     }
 }
 
+/// The topic whose batches are long enough for direct writes, from this run on.
+pub(crate) const DIRECT_TOPIC: &str = "direct";
+pub(crate) const FIRST_DIRECT_RUN: usize = 3;
+
+/// A batch with such a value is too long for the broker's journal.
+const LARGE_VALUE_BYTES: u64 = 270_000;
+
+/// Whether a batch begins with a large value. The small ones after it continue with direct writes.
+fn is_large(stream: &Stream, number: u32) -> bool {
+    stream.topic == DIRECT_TOPIC && stream.run >= FIRST_DIRECT_RUN && [0, 8, 16].contains(&number)
+}
+
 /// Builds batch `number` of a stream, without compression.
 pub(crate) fn batch(stream: &Stream, number: u32) -> Bytes {
     let seed = seed(stream, number);
@@ -56,7 +68,11 @@ pub(crate) fn batch(stream: &Stream, number: u32) -> Bytes {
             stream.topic, stream.partition, stream.incarnation, stream.run
         );
         let seed = scramble(seed ^ record);
-        let words = value_bytes(seed).div_ceil(8);
+        let bytes = match record {
+            0 if is_large(stream, number) => LARGE_VALUE_BYTES,
+            _ => value_bytes(seed),
+        };
+        let words = bytes.div_ceil(8);
         let value: Vec<_> = (0..words)
             .flat_map(|word| scramble(seed ^ word).to_le_bytes())
             .collect();

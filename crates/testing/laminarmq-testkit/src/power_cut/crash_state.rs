@@ -72,6 +72,15 @@ impl CrashState {
         }
     }
 
+    /// Each sector of each unsynced write is old or new, and all names survive.
+    pub(crate) fn tear_all(rng: ChaCha8Rng) -> Self {
+        Self {
+            rng,
+            files: Some(FileMode::Sectors(0.5)),
+            names: NameMode::KeepAll,
+        }
+    }
+
     /// The crash state of one file.
     pub(crate) fn of_file(&mut self) -> FileCrashState<'_> {
         let mode = self.files.unwrap_or_else(|| file_mode(&mut self.rng));
@@ -182,6 +191,8 @@ pub struct Faults {
     pub kept_writes: usize,
     /// Writes of which only some sectors survive.
     pub torn_writes: usize,
+    /// Writes of whole blocks that repeat the last block with synced data, and of which only some sectors of that block survive.
+    pub torn_last_blocks: usize,
     /// Writes that survive although an earlier write to the same file is lost.
     pub reordered_writes: usize,
     /// Writes that extended the file, of which only the new length survives.
@@ -203,6 +214,7 @@ impl AddAssign for Faults {
         self.dropped_writes += other.dropped_writes;
         self.kept_writes += other.kept_writes;
         self.torn_writes += other.torn_writes;
+        self.torn_last_blocks += other.torn_last_blocks;
         self.reordered_writes += other.reordered_writes;
         self.zeroed_writes += other.zeroed_writes;
         self.undone_truncations += other.undone_truncations;

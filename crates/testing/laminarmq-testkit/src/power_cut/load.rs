@@ -23,7 +23,7 @@ struct PermanentTopic {
     segment_bytes: &'static str,
 }
 
-const PERMANENT: [PermanentTopic; 2] = [
+const PERMANENT: [PermanentTopic; 3] = [
     PermanentTopic {
         name: "short",
         partitions: 2,
@@ -33,6 +33,11 @@ const PERMANENT: [PermanentTopic; 2] = [
         name: "long",
         partitions: 4,
         segment_bytes: "262144",
+    },
+    PermanentTopic {
+        name: content::DIRECT_TOPIC,
+        partitions: 1,
+        segment_bytes: "16777216",
     },
 ];
 /// The name of the topics that are created and deleted in a loop.

@@ -15,6 +15,7 @@ use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 use super::calls::{CALLS, Machine, Mark, SyncBug};
+use super::content::FIRST_DIRECT_RUN;
 use super::crash_state::CrashState;
 use super::disk::Disk;
 use super::expected_state::{ExpectedState, Moment};
@@ -233,7 +234,13 @@ fn run_broker(dir: &Path, run: usize, end: End, batches: u32, journal: &Journal)
     let wrapper = strace(dir, run);
     let wrapper: Vec<_> = wrapper.iter().map(String::as_str).collect();
     let data = dir.join(DISK).join(DATA);
-    let started = BrokerBuilder::new(&data).wrapper(&wrapper).try_start();
+    let direct = if run < FIRST_DIRECT_RUN {
+        "auto"
+    } else {
+        "always"
+    };
+    let builder = BrokerBuilder::new(&data).args(&["--direct-writes", direct]);
+    let started = builder.wrapper(&wrapper).try_start();
     let mut broker = started.unwrap_or_else(|why| {
         panic!("run {run} does not start on the data of the previous run: {why}")
     });

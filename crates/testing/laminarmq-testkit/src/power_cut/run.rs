@@ -32,6 +32,8 @@ pub struct Plan {
     pub only: Option<usize>,
     /// A simulated bug of the broker, to test the checker.
     pub bug: SyncBug,
+    /// The power fails only during direct writes of segments, and tears them.
+    pub tears_direct_writes: bool,
 }
 
 /// One image of this number is also checked after a restart of the broker.
@@ -107,10 +109,11 @@ impl fmt::Display for Totals {
         )?;
         writeln!(
             f,
-            "writes: {} dropped, {} kept, {} torn, {} reordered, {} with only the length kept; {} truncations undone",
+            "writes: {} dropped, {} kept, {} torn ({} in a repeated block), {} reordered, {} with only the length kept; {} truncations undone",
             faults.dropped_writes,
             faults.kept_writes,
             faults.torn_writes,
+            faults.torn_last_blocks,
             faults.reordered_writes,
             faults.zeroed_writes,
             faults.undone_truncations
@@ -174,13 +177,20 @@ impl Outcome {
 
 /// Checks images of a recording until the planned number of different ones has been checked. An image on
 /// which a guarantee is violated is kept in the directory of the recording.
+///
+/// # Panics
+/// If the recording has no moment of the planned kind.
 pub fn check_images(
     recording: &Recording,
     plan: &Plan,
     progress: impl Fn(&Totals) + Sync,
 ) -> (Totals, Vec<Failure>) {
     let work_dir = TestDir::in_memory("power-cut-images");
-    let moments = moments(recording, plan.bug);
+    let moments = moments(recording, plan);
+    assert!(
+        !moments.weighted.is_empty(),
+        "the recording has no moment for {plan:?}"
+    );
     let sent = Sent::of(&recording.expected);
     let outcome = Mutex::new(Outcome::default());
     let mut seen = Seen::default();
@@ -253,13 +263,16 @@ const NAMES_WEIGHT: usize = 6;
 const RECOVERY_WEIGHT: usize = 10;
 const SYNC_WEIGHT: usize = 2;
 
-fn moments(recording: &Recording, bug: SyncBug) -> Moments {
+fn moments(recording: &Recording, plan: &Plan) -> Moments {
     let mut weighted = Vec::new();
     let mut distinct = 0;
     let mut expected = 0;
     let mut made_before_run = 0;
     let mut before = None;
-    recording.replay(bug, |moment, mark, disk| {
+    recording.replay(plan.bug, |moment, mark, disk| {
+        if plan.tears_direct_writes && mark != Mark::DirectWrite {
+            return;
+        }
         let made = recording.expected.made_until(moment);
         let promised = made > expected;
         expected = made;
@@ -312,6 +325,7 @@ fn draw(
         while let Some((moment, number)) = wanted.next_if(|(moment, _)| *moment <= now) {
             let rng = ChaCha8Rng::seed_from_u64(image_seed(plan.seed, number));
             let mut crash = match plan.bug {
+                SyncBug::None if plan.tears_direct_writes => CrashState::tear_all(rng),
                 SyncBug::None => CrashState::by_chance(rng),
                 // Drops all unsynced data, so that the missing sync is noticed.
                 _ => CrashState::drop_all(rng),
@@ -389,10 +403,15 @@ fn check_one(
             }
             job.image.write(&kept).expect("an image can be written");
             let replay = format!(
-                "cargo build && cargo run -p laminarmq-e2e --bin power-cut -- --recording {} --seed {} --image {}",
+                "cargo build && cargo run -p laminarmq-e2e --bin power-cut -- --recording {} --seed {} --image {}{}",
                 recording.dir().display(),
                 plan.seed,
-                job.number
+                job.number,
+                if plan.tears_direct_writes {
+                    " --moments direct"
+                } else {
+                    ""
+                }
             );
             outcome.failures.push(Failure {
                 image: job.number,

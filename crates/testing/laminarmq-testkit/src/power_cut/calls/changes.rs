@@ -1,5 +1,7 @@
 //! System calls that change files and directories.
 
+use std::path::Path;
+
 use super::arguments::{number_of, returned, text_of};
 use super::{Done, Machine, Mark, Open};
 use crate::power_cut::disk::{Change, Inode, NameChange};
@@ -37,6 +39,7 @@ impl Machine {
             inode,
             cursor,
             appends,
+            is_direct,
         } = self.open[open];
         let length = self.disk.length(inode).ok_or("only files are written")?;
         let at = match (appends, given) {
@@ -47,7 +50,13 @@ impl Machine {
         if given.is_none() {
             self.open[open].cursor = at + data.len();
         }
-        self.change(number, inode, Change::Write { at, data })
+        let mark = self.change(number, inode, Change::Write { at, data })?;
+        let is_segment = Path::new(call.target()).extension() == Some("log".as_ref());
+        Ok(if is_direct && is_segment {
+            Mark::DirectWrite
+        } else {
+            mark
+        })
     }
 
     pub(super) fn allocate(&mut self, number: usize, call: &Call) -> Done<Mark> {
@@ -146,6 +155,7 @@ impl Machine {
             inode,
             cursor: 0,
             appends: flags.contains("O_APPEND"),
+            is_direct: flags.split('|').any(|flag| flag == "O_DIRECT"),
         });
         Ok(Mark::Other)
     }

@@ -50,6 +50,8 @@ pub(crate) enum Mark {
     Other,
     /// A call that changes files or names begins.
     Change,
+    /// The same for a write to a segment that bypasses the page cache. The device has a cache too, so it needs a sync like any other.
+    DirectWrite,
     SyncBegins,
     SyncEnded,
 }
@@ -74,6 +76,7 @@ struct Open {
     inode: Inode,
     cursor: usize,
     appends: bool,
+    is_direct: bool,
 }
 
 /// A running program and its disk. The root of the model is the directory in which the program was started.

@@ -15,6 +15,9 @@ use super::super::crash_state::{Faults, FileCrashState, Kept};
 /// The size of an atomic write of the device.
 pub(crate) const SECTOR_BYTES: usize = 512;
 
+/// The unit of a direct write.
+const BLOCK_BYTES: usize = 4096;
+
 /// A change that one call makes to a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Change {
@@ -218,6 +221,15 @@ impl File {
         content
     }
 
+    /// Whether a write of whole blocks begins with data that the media has already.
+    fn repeats_last_block(&self, at: usize, data: &[u8]) -> bool {
+        let old = self.media.iter().skip(at).take(BLOCK_BYTES);
+        at.is_multiple_of(BLOCK_BYTES)
+            && data.len().is_multiple_of(BLOCK_BYTES)
+            && old.clone().any(|&byte| byte != 0)
+            && old.zip(data).all(|(old, new)| *old == 0 || old == new)
+    }
+
     /// Counts the faults.
     fn count(
         &self,
@@ -246,6 +258,11 @@ impl File {
             } else {
                 faults.kept_writes += 1;
                 faults.torn_writes += usize::from(kept < sectors.len());
+                if self.repeats_last_block(*at, data) {
+                    let block = sectors.take(BLOCK_BYTES / SECTOR_BYTES);
+                    let is_torn = (1..block.len()).contains(&block.filter(visible).count());
+                    faults.torn_last_blocks += usize::from(is_torn);
+                }
                 faults.reordered_writes += usize::from(dropped_before);
             }
         }

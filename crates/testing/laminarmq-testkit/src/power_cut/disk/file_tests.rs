@@ -167,3 +167,23 @@ fn faults_are_counted() {
         "{all:?}"
     );
 }
+
+#[test]
+fn each_sector_of_a_repeated_last_block_is_old_or_new() {
+    let media = [vec![1; 700], vec![0; 3396]].concat();
+    let data = [vec![1; 700], vec![2; 600], vec![0; 2796]].concat();
+    let file = file(&media, [Change::Write { at: 0, data }]);
+    let expected = [
+        vec![(1, 700), (0, 3396)],
+        vec![(1, 700), (2, 324), (0, 3072)],
+        vec![(1, 700), (0, 324), (2, 276), (0, 2796)],
+        vec![(1, 700), (2, 600), (0, 2796)],
+    ];
+    assert_eq!(outcomes(&file), expected.into());
+    let mut faults = Faults::default();
+    for seed in 0..10 {
+        let mut crash = CrashState::tear_all(ChaCha8Rng::seed_from_u64(seed));
+        file.after_power_loss(&mut crash.of_file(), &mut faults);
+    }
+    assert!(faults.torn_last_blocks > 0, "{faults:?}");
+}
