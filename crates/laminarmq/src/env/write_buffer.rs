@@ -190,9 +190,9 @@ impl WriteBuffer {
         pushed
     }
 
-    /// Whether the next write is that of an aligned piece.
+    /// Whether the next write is that of an aligned piece, or waits for one.
     pub(super) fn is_aligned(&self) -> bool {
-        self.lock().open.as_ref().is_some_and(Piece::is_aligned)
+        self.lock().iter().any(Piece::is_aligned)
     }
 
     /// Call it when the file is truncated: other appends could then end at the same position.

@@ -45,7 +45,7 @@ impl<E: SegmentEnv> Log<E> {
         segment.has_spare_blocks() && segment.damage.is_none() && self.poisoned.is_none()
     }
 
-    /// Frees the blocks that are allocated or preallocated for later records, at most about 4 MiB.
+    /// Frees the blocks that are allocated or preallocated for later records: about 4 MiB, and twice the last append.
     ///
     /// # Errors
     ///

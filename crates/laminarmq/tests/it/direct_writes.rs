@@ -153,6 +153,18 @@ fn large_append_is_written_directly() {
 }
 
 #[test]
+fn unused_pool_is_freed_while_direct_writes_stay_on() {
+    let mut store = Store::busy(&direct());
+    store.append(value(1, LONG));
+    store.limits.shrink();
+    store.check();
+    poll_ready(store.log.sync()).unwrap();
+    assert_eq!(store.limits.bytes() > 0, cfg!(target_os = "linux"));
+    store.limits.shrink();
+    assert_eq!(store.limits.bytes(), 0);
+}
+
+#[test]
 fn padding_has_no_bytes_of_another_store() {
     let limits = direct();
     let [mut first, mut second] = [(); 2].map(|()| Store::busy(&limits));

@@ -78,6 +78,11 @@ impl Flusher {
         failure: FailStop,
     ) -> Self {
         write_behind.set_direct(direct_writes == DirectWrites::Always);
+        if direct_writes == DirectWrites::Always && !write_behind.is_direct() {
+            tracing::warn!(
+                "--direct-writes always has no effect, because its buffers need a --memory of about 600 MiB"
+            );
+        }
         Self(Arc::new(Shared {
             syncs: Queue::new(QUEUE_LEN),
             journal: Queue::new(QUEUE_LEN),

@@ -1,7 +1,7 @@
 //! The threads that write the appends that wait in memory to their segments.
 //!
 //! The first one waits neither for the journal nor for the disk, so that a piece is written in time also while the disk is busy. It
-//! leaves direct writes and write-backs to the others.
+//! leaves direct writes and write-backs to the others, unless their queue is full.
 
 use super::shared::Shared;
 use laminarmq_broker_node::limits::journal::{CHECKPOINT_INTERVAL, DIRECT_WINDOW, DISK_WORK_LEN};
@@ -19,6 +19,9 @@ pub(super) fn write(shared: &Shared, schedule: &PieceSchedule) {
         }
         shared.count_writes(0, 0);
         let memory = &shared.write_behind;
+        if schedule.deadline().is_none() {
+            memory.shrink();
+        }
         shared.metrics.flush.set_buffered_bytes(memory.bytes());
         let until = |deadline: Duration| deadline.saturating_sub(shared.budget.now());
         wait = schedule.deadline().map_or(CHECKPOINT_INTERVAL, until);

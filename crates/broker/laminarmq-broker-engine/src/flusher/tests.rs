@@ -109,7 +109,7 @@ impl Bench {
         let budget = Arc::new(DiskBudget::new(Env::system()));
         let buffers = (
             space.write_behind(1 << 20),
-            laminarmq::OpenFiles::default(),
+            OpenFiles::default(),
             DirectWrites::Auto,
         );
         let flusher = Flusher::new(router, space, budget, buffers, metrics(), FailStop::new());

@@ -20,7 +20,7 @@ use super::direct_file::DirectFile;
 use super::names::remove_if_there;
 use super::open_files::{Held, OpenFiles};
 use super::page_cache;
-use super::slot::{Kind, Pin, Slot};
+use super::slot::{Kind, Pin, Slot, Writer};
 use crate::env::write_buffer::{BufferedFile, Pushed, WriteBuffer};
 use crate::env::{BufferWriter, LogFile, ReadAt, SyncNow, WriteBehind};
 use crate::limits::{PIECES_MAX, WRITE_AHEAD_PIECE, WRITE_BYTES_MAX};
@@ -297,7 +297,7 @@ impl<C: Calls> LogFile for LocalFile<C> {
 
     #[inline]
     fn write_buffer(&self) -> io::Result<()> {
-        self.slot.write_buffer(WriteBuffer::ALL)
+        self.slot.write_buffer(WriteBuffer::ALL, Writer::Owner)
     }
 
     fn has_spare_blocks(&self) -> bool {
@@ -526,12 +526,12 @@ impl<C: Calls> LocalSync<C> {
 
 impl<C: Calls> SyncNow for LocalSync<C> {
     fn sync(&self) -> io::Result<()> {
-        self.slot.write_buffer(self.end)?;
+        self.slot.write_buffer(self.end, Writer::Background)?;
         self.slot.sync(C::sync_data)
     }
 
     fn start_write_back(&self) {
-        if self.slot.write_buffer(self.end).is_ok() {
+        if self.slot.write_buffer(self.end, Writer::Background).is_ok() {
             self.slot.start_write_back();
         }
     }

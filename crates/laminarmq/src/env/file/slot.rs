@@ -30,6 +30,14 @@ pub(super) enum Kind {
     Directory,
 }
 
+/// Who writes the buffer of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Writer {
+    /// Its thread has other logs too, so it uses the page cache, which does not wait for the disk.
+    Owner,
+    Background,
+}
+
 impl Kind {
     pub(super) fn open(self, path: &Path, create: bool) -> io::Result<File> {
         let mut options = OpenOptions::new();
@@ -256,7 +264,7 @@ impl Slot {
 
     /// Ensures that the file has all buffered bytes before `end`.
     #[inline]
-    pub(super) fn write_buffer(self: &Arc<Self>, end: u64) -> io::Result<()> {
+    pub(super) fn write_buffer(self: &Arc<Self>, end: u64, writer: Writer) -> io::Result<()> {
         if !self.buffer.starts_before(end) {
             return Ok(());
         }
@@ -265,6 +273,9 @@ impl Slot {
         self.buffer.write(end, |piece| {
             let file = pin.file();
             let written = match piece.whole_blocks() {
+                Some((position, mut blocks)) if writer == Writer::Owner => {
+                    write_all::<Direct>(file, position, &mut blocks).1
+                }
                 Some((position, mut blocks)) => {
                     DirectFile::open(&self.path, file).write_at(file, position, &mut blocks)
                 }
@@ -281,7 +292,7 @@ impl Slot {
 
     /// Writes the buffer of a file whose owner is gone. [`OpenFiles::tend`] reports a failure.
     pub(super) fn write_last_buffer(self: &Arc<Self>) {
-        if let Err(error) = self.write_buffer(WriteBuffer::ALL) {
+        if let Err(error) = self.write_buffer(WriteBuffer::ALL, Writer::Owner) {
             self.files.failed(&self.path, &error);
         }
     }
@@ -386,7 +397,7 @@ fn was_emptied(store: &File) -> bool {
 
 impl BufferedFile for Slot {
     fn write_whole_buffer(self: Arc<Self>) -> io::Result<()> {
-        self.write_buffer(WriteBuffer::ALL)
+        self.write_buffer(WriteBuffer::ALL, Writer::Background)
     }
 
     fn start_write_back(&self) {

@@ -127,7 +127,7 @@ impl MemReader {
         self.buffer.write(end, |piece| {
             let mut disk = lock(&self.disk);
             self.check(&disk)?;
-            disk.append(&self.node, piece.range().start, &mut piece.appends())
+            disk.append(&self.node, piece.range().start, &piece.appends())
                 .1
         })
     }

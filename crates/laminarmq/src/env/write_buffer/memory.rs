@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use super::slab::{AlignedBlock, split_new_slab};
+use super::slab::{AlignedBlock, drop_whole_slabs, split_new_slab};
 use crate::limits::{BUFFER_POOL_BYTES_MIN, BUFFER_SLAB_BYTES, BUFFER_UNPOOLED_PART};
 
 /// The memory and the disk space that [`Log::append_behind`](crate::Log::append_behind) may use. Clones share the same limits.
@@ -75,6 +75,11 @@ impl WriteBehind {
         }
     }
 
+    /// Frees the memory for direct writes that is not in use.
+    pub fn shrink(&self) {
+        drop_whole_slabs(&mut self.pool());
+    }
+
     /// See [`Self::set_direct`].
     #[must_use]
     pub fn is_direct(&self) -> bool {
@@ -98,7 +103,10 @@ impl WriteBehind {
 
     /// Returns false, without a change, if the limit does not allow it.
     pub(super) fn grow(&self, share: &mut Share, bytes: usize) -> bool {
-        Self::grow_within(share, bytes, self.0.bytes_max)
+        Self::grow_within(share, bytes, self.0.bytes_max) || {
+            self.shrink();
+            Self::grow_within(share, bytes, self.0.bytes_max)
+        }
     }
 
     fn grow_within(share: &mut Share, bytes: usize, limit: usize) -> bool {

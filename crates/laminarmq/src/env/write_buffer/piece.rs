@@ -81,16 +81,19 @@ impl Piece {
     pub(super) fn extend(&mut self, slices: &[IoSlice<'_>]) -> bool {
         let filled = self.filled + slices.iter().map(|slice| slice.len()).sum::<usize>();
         let missing = filled.div_ceil(self.block_bytes) - self.filled.div_ceil(self.block_bytes);
-        let has_memory = match &mut self.blocks {
-            Blocks::Plain(_, share) => {
-                filled <= BUFFER_PIECE_BYTES_MAX
-                    && (missing == 0 || self.limits.grow(share, missing * self.block_bytes))
-            }
-            Blocks::Aligned(blocks) => {
-                filled <= BUFFER_ALIGNED_PIECE_BYTES_MAX
-                    && (missing == 0 || self.limits.take_blocks(missing, blocks))
-            }
+        // A plain piece precedes the first aligned one, and must take the same appends.
+        let is_long = self.is_aligned() || self.limits.is_direct();
+        let filled_max = if is_long {
+            BUFFER_ALIGNED_PIECE_BYTES_MAX
+        } else {
+            BUFFER_PIECE_BYTES_MAX
         };
+        let has_memory = filled <= filled_max
+            && match &mut self.blocks {
+                _ if missing == 0 => true,
+                Blocks::Plain(_, share) => self.limits.grow(share, missing * self.block_bytes),
+                Blocks::Aligned(blocks) => self.limits.take_blocks(missing, blocks),
+            };
         if has_memory {
             slices.iter().for_each(|slice| self.copy(slice));
         }
@@ -110,7 +113,7 @@ impl Piece {
                     blocks[number].extend_from_slice(fitting);
                 }
                 Blocks::Aligned(blocks) => {
-                    blocks[number][at..at + fitting.len()].copy_from_slice(fitting)
+                    blocks[number][at..at + fitting.len()].copy_from_slice(fitting);
                 }
             }
             self.filled += fitting.len();

@@ -33,7 +33,7 @@ struct Slab {
 /// [`BUFFER_BLOCK_BYTES_MAX`] bytes of a slab, aligned to that size.
 pub(super) struct AlignedBlock {
     start: *mut u8,
-    _slab: Arc<Slab>,
+    slab: Arc<Slab>,
 }
 
 // SAFETY: a slab gives no access to its memory, which belongs to no thread.
@@ -63,8 +63,17 @@ pub(super) fn split_new_slab(share: Share) -> io::Result<impl Iterator<Item = Al
     let offsets = (0..BUFFER_SLAB_BYTES).step_by(BUFFER_BLOCK_BYTES_MAX);
     Ok(offsets.rev().map(move |offset| AlignedBlock {
         start: first.cast::<u8>().wrapping_add(offset),
-        _slab: Arc::clone(&slab),
+        slab: Arc::clone(&slab),
     }))
+}
+
+/// Drops the slabs of which the list has all blocks.
+pub(super) fn drop_whole_slabs(blocks: &mut Vec<AlignedBlock>) {
+    blocks.sort_unstable_by_key(|block| block.start.addr());
+    let slabs = blocks.chunk_by(|one, next| Arc::ptr_eq(&one.slab, &next.slab));
+    let whole = slabs.filter(|slab| slab.len() == BUFFER_SLAB_BYTES / BUFFER_BLOCK_BYTES_MAX);
+    let whole = Vec::from_iter(whole.map(|slab| Arc::as_ptr(&slab[0].slab)));
+    blocks.retain(|block| !whole.contains(&Arc::as_ptr(&block.slab)));
 }
 
 impl Drop for Slab {

@@ -114,7 +114,7 @@ impl Job {
         )
     }
 
-    /// The same for a job with this record, whose last error has so many bytes.
+    /// The same for a job with this record, whose last error has this many bytes.
     pub fn json_bytes_of(record: &Record, error_bytes: usize) -> usize {
         const NAMES_AND_NUMBERS: usize = 320;
         /// The size of an escaped control character.
