@@ -59,7 +59,8 @@ async fn large_and_small_batches_arrive_whole_and_in_order() {
 #[tokio::test(flavor = "multi_thread")]
 async fn damaged_batch_that_this_process_wrote_is_an_error() {
     let mut fixture = fixture_with(without_cache).await;
-    let (client, value) = (&mut fixture.client, text(200_000));
+    let client = &mut fixture.client;
+    let value = text(200_000);
     client.create("t", 1, &[("segment.bytes", "100000")]).await;
     for value in [value.as_str(), "last"] {
         client.produce("t", 0, batch(&[value])).await;
@@ -102,7 +103,8 @@ async fn scrubbing_finds_corruption_of_batches_that_this_process_wrote() {
         config.scrub_interval = Some(Duration::from_millis(10));
     })
     .await;
-    let (client, value) = (&mut fixture.client, text(200_000));
+    let client = &mut fixture.client;
+    let value = text(200_000);
     client.create("t", 1, &[("segment.bytes", "100000")]).await;
     for value in [&"1".repeat(200_000), &value, "last"] {
         client.produce("t", 0, batch(&[value])).await;

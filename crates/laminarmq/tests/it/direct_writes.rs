@@ -148,7 +148,8 @@ fn direct_piece_keeps_the_block_that_it_repeats() {
 fn large_append_is_written_directly() {
     let mut store = Store::busy(&direct());
     store.append(value(1, 600_000));
-    assert_eq!(store.limits.bytes() > 0, cfg!(target_os = "linux"));
+    // A plain piece would take about its length, and the pool takes a huge page.
+    assert_eq!(store.limits.bytes() == 2 << 20, cfg!(target_os = "linux"));
     store.check();
 }
 
@@ -236,7 +237,8 @@ fn readers_beside_direct_writes_get_the_appended_bytes() {
     const RECORDS: u64 = 100;
     let value_of = |index: u64| value(index, if index.is_multiple_of(3) { LONG } else { 700 });
     let mut store = Store::busy(&direct());
-    let (reader, end) = (store.log.reader(), AtomicU64::new(1));
+    let reader = store.log.reader();
+    let end = AtomicU64::new(1);
     thread::scope(|scope| {
         let writer = scope.spawn(|| {
             for index in 1..RECORDS {
