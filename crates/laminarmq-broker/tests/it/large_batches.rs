@@ -157,6 +157,44 @@ async fn a_client_that_disconnects_during_a_response_releases_its_memory() {
     assert!(values(&client.fetch("t", 0, 0).await)[0] == value);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn paused_consumers_leave_their_memory_to_others_and_continue_later() {
+    for tail_cache_bytes in [0, 32 << 20] {
+        let mut fixture = fixture_with(|config| {
+            config.limits.memory = 128 << 20;
+            config.limits.tail_cache_bytes = tail_cache_bytes;
+        })
+        .await;
+        // Each is larger than the buffers of a socket, and two fill the memory for responses.
+        let (client, value) = (&mut fixture.client, text(8 << 20));
+        client
+            .create("t", 1, &[("max.message.bytes", "16000000")])
+            .await;
+        client.produce("t", 0, batch(&[&value])).await;
+        let request = encode_request(12, 0, None, &fetch_request("t", &[(0, 0)])).unwrap();
+        let mut paused = Vec::new();
+        for _ in 0..8 {
+            let address = fixture.broker.kafka_addr();
+            let mut socket = TcpStream::connect(address).await.unwrap();
+            socket.write_all(&request.concat()).await.unwrap();
+            let length = in_time("the response", socket.read_u32()).await.unwrap();
+            paused.push((socket, length as usize));
+        }
+        assert!(values(&client.fetch("t", 0, 0).await)[0] == value);
+        // An evicted connection would end early.
+        let mut responses = Vec::new();
+        for (mut socket, length) in paused {
+            let mut response = vec![0; length];
+            let rest = in_time("the rest", socket.read_exact(&mut response));
+            rest.await.unwrap();
+            responses.push(response);
+        }
+        assert!(responses.iter().all(|it| *it == responses[0]));
+        let start = responses[0].windows(8).position(|it| it == b"abcdefgh");
+        assert!(responses[0][start.unwrap()..].starts_with(value.as_bytes()));
+    }
+}
+
 /// Changes a byte in the middle of a stored value.
 fn corrupt(dir: &std::path::Path, value: &str) {
     let mut stores = Vec::new();

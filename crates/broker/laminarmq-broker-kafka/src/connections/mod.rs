@@ -4,6 +4,7 @@ mod accepted;
 mod admission;
 mod connection;
 pub mod frame;
+mod large_batches;
 mod listener;
 pub mod login;
 mod outgoing;

@@ -6,11 +6,11 @@
 
 use super::writer::WriteError;
 use bytes::{Buf, Bytes};
-use laminarmq_broker_node::base::budget::Accounts;
+use laminarmq_broker_node::base::budget::{Accounts, Reservation};
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::limits::{
-    JOINED_BYTES_KEPT, JOINED_BYTES_MAX, JOINED_RESPONSE_BYTES_MAX, JOINED_RESPONSES_MAX,
-    WRITE_STALL_MAX,
+    DROP_AFTER, JOINED_BYTES_KEPT, JOINED_BYTES_MAX, JOINED_RESPONSE_BYTES_MAX,
+    JOINED_RESPONSES_MAX, WRITE_STALL_MAX,
 };
 use laminarmq_broker_node::metrics::{Metrics, Moment};
 use laminarmq_broker_node::net::{Activity, BufList, Timer};
@@ -101,6 +101,38 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
         Ok(())
     }
 
+    /// Counts a response that is written in parts, and puts the buffered responses before it. [`Self::answered`] must follow.
+    pub(super) fn begin(&mut self, mut pieces: Vec<Bytes>) -> BufList {
+        if !self.joined.is_empty() {
+            pieces.insert(0, std::mem::take(&mut self.joined).into());
+        }
+        let all = BufList::new(pieces);
+        self.activity.client.record_sent(all.remaining() as u64);
+        all
+    }
+
+    /// Writes a part of such a response.
+    pub(super) async fn write_part(&mut self, part: &[u8]) -> Result<(), WriteError> {
+        self.link.write(part).await
+    }
+
+    /// As [`Self::write_part`], but leaves the rest once the client takes no bytes while other clients need `memory`. TLS may keep
+    /// the end until the next part.
+    pub(super) async fn write_while_taken(
+        &mut self,
+        part: &mut BufList,
+        memory: &Reservation,
+    ) -> Result<(), WriteError> {
+        let needed = async || {
+            pause(DROP_AFTER).await;
+            while !memory.is_needed_by_others() {
+                pause(DROP_AFTER).await;
+            }
+        };
+        while part.has_remaining() && self.link.write_some(part, needed()).await? {}
+        Ok(())
+    }
+
     /// Records that the response to this request was added, or that the client expects none.
     pub(super) async fn answered(&mut self, request: Received) -> Result<(), WriteError> {
         self.answered.push((request.api, request.arrived));
@@ -160,14 +192,33 @@ impl<W: AsyncWrite + Unpin> Link<W> {
             }
         }
         while bytes.has_remaining() {
-            let writing = self.socket.write_buf(&mut bytes);
-            match wait_for_client(&mut self.timer, &self.accounts, writing).await?? {
-                0 => return Err(io::Error::from(io::ErrorKind::WriteZero).into()),
-                written => self.accounts.record_sent(written as u64),
-            }
+            self.write_some(&mut bytes, std::future::pending()).await?;
         }
         // TLS keeps what the socket has not accepted yet.
         Ok(wait_for_client(&mut self.timer, &self.accounts, self.socket.flush()).await??)
+    }
+
+    /// Returns false if `give_up` completes before the client takes a byte.
+    async fn write_some(
+        &mut self,
+        bytes: &mut impl Buf,
+        give_up: impl Future<Output = ()>,
+    ) -> Result<bool, WriteError> {
+        let writing = async {
+            tokio::select! {
+                biased;
+                written = self.socket.write_buf(bytes) => written.map(Some),
+                () = give_up => Ok(None),
+            }
+        };
+        match wait_for_client(&mut self.timer, &self.accounts, writing).await?? {
+            Some(0) => Err(io::Error::from(io::ErrorKind::WriteZero).into()),
+            Some(written) => {
+                self.accounts.record_sent(written as u64);
+                Ok(true)
+            }
+            None => Ok(false),
+        }
     }
 }
 

@@ -5,6 +5,7 @@
 //!   it. So a request that a client sends over the same connection as its fetches does not wait for their
 //!   `max_wait_ms`.
 
+use super::large_batches;
 use super::login::LoginEnd;
 use super::login::session::SessionEnd;
 use super::outgoing::{Outgoing, Received};
@@ -56,6 +57,10 @@ impl Work {
 pub(crate) enum WriteError {
     #[error("write timeout: the client does not read its responses")]
     Stalled,
+    #[error(
+        "the client has paused within a batch that this node cannot read again; it must fetch again"
+    )]
+    BatchGone,
     #[error("cannot write to the socket: {0}")]
     Socket(#[from] io::Error),
     #[error("{0}")]
@@ -68,7 +73,7 @@ impl WriteError {
     /// The `reason` label of `laminarmq_connections_closed_total`.
     pub(super) fn word(&self) -> &'static str {
         match self {
-            Self::Stalled => "stalled",
+            Self::Stalled | Self::BatchGone => "stalled",
             Self::Socket(_) => "socket",
             Self::Refused(_) => "refused",
             Self::Login(end) => end.word(),
@@ -131,7 +136,13 @@ pub(super) async fn run<W: AsyncWrite + Unpin>(
                     wait(&mut out, finishing).await?
                 };
                 match answer {
-                    Ok(Some(Answer { frame, memory })) => {
+                    Ok(Some(answer)) if !answer.origins.is_empty() => {
+                        let account = &peer.accounts.responses;
+                        // Boxed, so that other connections do not hold its state.
+                        Box::pin(large_batches::send(&mut out, answer, &context, account)).await?;
+                        Ok(())
+                    }
+                    Ok(Some(Answer { frame, memory, .. })) => {
                         out.push(frame).await?;
                         // The response was written or copied.
                         drop(memory);

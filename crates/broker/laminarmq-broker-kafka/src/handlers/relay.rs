@@ -87,7 +87,7 @@ async fn serve_other(node: &NodeContext, peer: &Peer, frame: Bytes) -> Result<By
         None => start(node, peer, header, request, memory).await,
     };
     let answer = finish(node, peer, started, &mut Timer::default()).await;
-    let Answer { frame, memory } = answer.ok().flatten().ok_or(RelayError::Unconfirmed)?;
+    let Answer { frame, memory, .. } = answer.ok().flatten().ok_or(RelayError::Unconfirmed)?;
     Ok(Bytes::from_owner(Joined {
         bytes: frame.concat(),
         _memory: memory,

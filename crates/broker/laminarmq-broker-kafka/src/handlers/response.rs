@@ -4,6 +4,7 @@ use super::{Peer, produce};
 use bytes::Bytes;
 use laminarmq_broker_node::base::budget::Reservation;
 use laminarmq_broker_node::limits::JOINED_RESPONSE_BYTES_MAX;
+use laminarmq_broker_services::partitions::Origin;
 use laminarmq_broker_services::{NodeContext, RequestContext};
 use laminarmq_kafka::{EncodeError, Message, RequestHeader, encode_response};
 
@@ -14,6 +15,8 @@ pub(crate) struct Answer {
     pub(crate) frame: Vec<Bytes>,
     /// A small response has none.
     pub(crate) memory: Option<Reservation>,
+    /// Of the buffers in `frame` that can be read again.
+    pub(crate) origins: Vec<Origin>,
 }
 
 impl Answer {
@@ -35,6 +38,7 @@ impl From<Vec<Bytes>> for Answer {
         Self {
             frame: pieces,
             memory: None,
+            origins: Vec::new(),
         }
     }
 }

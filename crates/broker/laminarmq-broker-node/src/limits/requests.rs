@@ -78,6 +78,12 @@ pub const WRITE_STALL_MAX: Duration = Duration::from_secs(30);
 /// bytes. Larger ones are written without copying.
 pub const JOINED_RESPONSE_BYTES_MAX: usize = 4 << 10;
 
+/// Minimum size of a batch that a connection drops and reads again if its client is slow, in bytes.
+pub const DROPPED_BUFFER_BYTES_MIN: usize = 64 << 10;
+
+/// How long a client may take no bytes before its connection drops the batches whose memory others need.
+pub const DROP_AFTER: Duration = Duration::from_millis(50);
+
 /// Size at which the batched responses of a connection are written, in bytes.
 pub const JOINED_BYTES_MAX: usize = 32 << 10;
 

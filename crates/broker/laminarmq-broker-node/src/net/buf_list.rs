@@ -18,6 +18,11 @@ impl BufList {
             remaining,
         }
     }
+
+    /// The bytes that remain.
+    pub fn into_buffers(self) -> VecDeque<Bytes> {
+        self.rest
+    }
 }
 
 impl Buf for BufList {

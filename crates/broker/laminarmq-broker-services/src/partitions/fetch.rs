@@ -14,6 +14,7 @@ use super::PartitionService;
 use super::empty_batches::{self, Search};
 use super::fetch_set::FetchSet;
 use super::memory;
+use super::origins::Origin;
 use super::plan::{Target, plan};
 use super::read::{Batches, Plan, read};
 use bytes::Bytes;
@@ -150,6 +151,17 @@ pub struct Fetch {
 }
 
 impl Fetch {
+    /// The origins of the large buffers in the results.
+    pub fn origins(&self) -> Vec<Origin> {
+        let mut origins = Vec::new();
+        for (target, result) in self.targets.iter().zip(&self.results) {
+            if let Ok(batches) = result {
+                Origin::collect(target, batches, &mut origins);
+            }
+        }
+        origins
+    }
+
     /// Prepares the set for its next fetch. Partitions whose records did not fit into this response come before those whose did.
     pub fn settle(&self, set: &mut FetchSet) {
         let mut served = Vec::new();

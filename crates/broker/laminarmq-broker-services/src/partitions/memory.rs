@@ -1,7 +1,7 @@
 //! Fits the response to a fetch into the memory for responses.
 //!
 //! The fetch gets what the budget [offers](Account::offer) without a wait. It waits only if its first batch is larger than that.
-//! Batches from files count like those of the tail cache, from before they are read until they are sent.
+//! Batches from files count like those of the tail cache, from before they are read until they are sent or [dropped](super::origins).
 
 use super::plan::{Target, plan_within};
 use super::read::Plan;

@@ -21,6 +21,8 @@ pub struct Batches {
     pub start_offset: Offset,
     pub aborted: Vec<AbortedTransaction>,
     pub records: Vec<Bytes>,
+    /// False if they were made from commands.
+    pub(super) are_stored: bool,
 }
 
 impl Batches {
@@ -42,6 +44,7 @@ impl Batches {
             start_offset: plan.start_offset,
             aborted,
             records,
+            are_stored: plan.commands_from.is_none(),
         }
     }
 }

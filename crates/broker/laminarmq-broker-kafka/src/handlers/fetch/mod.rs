@@ -98,6 +98,7 @@ async fn fetch(
             .for_each(|(slot, _)| wanted.set.make_due(*slot));
         fetch.settle(&mut wanted.set);
     }
+    let origins = fetch.origins();
     let Fetch {
         slots,
         results,
@@ -118,7 +119,7 @@ async fn fetch(
             (slot, Outcome::from(result))
         }
     }));
-    Fetched::new(id, wanted, outcomes, options.isolation, memory)
+    Fetched::new(id, wanted, outcomes, options.isolation, memory, origins)
 }
 
 type BySlot<T> = Vec<(usize, T)>;

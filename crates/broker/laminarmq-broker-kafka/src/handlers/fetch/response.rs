@@ -5,7 +5,7 @@ use crate::handlers::Peer;
 use crate::handlers::error_codes::shard_error_code;
 use crate::handlers::response::{self, Answer, Respond, Response};
 use laminarmq_broker_node::base::budget::Reservation;
-use laminarmq_broker_services::partitions::Batches;
+use laminarmq_broker_services::partitions::{Batches, Origin};
 use laminarmq_broker_services::{RequestContext, TopicRef};
 use laminarmq_kafka::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
 use laminarmq_kafka::{ErrorCode, Records, RequestHeader};
@@ -32,6 +32,7 @@ impl From<Result<Batches, ShardError>> for Outcome {
 pub(in crate::handlers) struct Fetched {
     pub(super) response: FetchResponse,
     memory: Option<Reservation>,
+    origins: Vec<Origin>,
 }
 
 impl Fetched {
@@ -53,6 +54,7 @@ impl Fetched {
         mut outcomes: Vec<(usize, Outcome)>,
         isolation: Isolation,
         memory: Reservation,
+        origins: Vec<Origin>,
     ) -> Self {
         outcomes.sort_unstable_by_key(|(slot, _)| *slot);
         let mut topics = Vec::<(Arc<TopicRef>, Vec<_>)>::new();
@@ -96,6 +98,7 @@ impl Fetched {
         Self {
             response,
             memory: Some(memory),
+            origins,
         }
     }
 
@@ -121,9 +124,17 @@ impl Respond for Fetched {
     }
 
     fn respond(self, context: RequestContext<'_>, header: &RequestHeader) -> Response {
-        let memory = self.memory;
-        let frame = response::encode(context.node, header, &self.response);
-        Response::Ready(frame.map(|frame| Answer { frame, memory }))
+        let Self {
+            response,
+            memory,
+            origins,
+        } = self;
+        let frame = response::encode(context.node, header, &response);
+        Response::Ready(frame.map(|frame| Answer {
+            frame,
+            memory,
+            origins,
+        }))
     }
 }
 

@@ -53,7 +53,10 @@ impl Respond for Fetched {
     fn respond(self, context: RequestContext<'_>, header: &RequestHeader) -> Response {
         let memory = self.memory;
         let frame = encode(context.node, header, &self.response);
-        Response::Ready(frame.map(|frame| Answer { frame, memory }))
+        Response::Ready(frame.map(|frame| Answer {
+            memory,
+            ..frame.into()
+        }))
     }
 }
 

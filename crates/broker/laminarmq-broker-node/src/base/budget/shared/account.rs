@@ -254,6 +254,14 @@ impl Reservation {
         self.shared > 0 && budget.free.load(Relaxed) < budget.capacity / 2
     }
 
+    /// Whether other accounts wait, or hold more than half of the budget, so that they are offered little.
+    pub fn is_needed_by_others(&self) -> bool {
+        let budget = self.account.budget();
+        budget.has_prompt_waiters.load(Relaxed)
+            || budget.has_slow_waiters.load(Relaxed)
+            || budget.free.load(Relaxed) + signed(self.shared) < budget.capacity / 2
+    }
+
     /// Adds memory for the next part of a request, of which `rest` bytes have none yet. Returns false instead of waiting.
     pub fn try_grow(&mut self, rest: usize) -> bool {
         if self.try_add_own(rest) {
