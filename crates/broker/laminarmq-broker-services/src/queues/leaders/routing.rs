@@ -3,6 +3,7 @@
 use super::leader::serve;
 use crate::queues::limits::CONCURRENT_PARTITIONS_MAX;
 use crate::{Caller, NodeContext, RequestContext, metadata};
+use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::cluster::RelayError;
@@ -292,6 +293,10 @@ pub(crate) fn call(
 
 /// Runs a limited number of requests at a time. Returns their results in order.
 pub(crate) async fn concurrently<F: Future>(requests: Vec<F>) -> Vec<F::Output> {
+    if requests.len() <= CONCURRENT_PARTITIONS_MAX {
+        // A buffered stream wakes its own task before each wait, for which the runtime wakes another thread.
+        return join_all(requests).await;
+    }
     stream::iter(requests)
         .buffered(CONCURRENT_PARTITIONS_MAX)
         .collect()
