@@ -14,6 +14,7 @@ use laminarmq_security::tls::ClientCertificate;
 use laminarmq_types::access::Principal;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tokio::time::timeout;
 
 /// In the audit log, the method of a client that `--open-http` admits.
@@ -121,6 +122,11 @@ impl Login {
 
     pub(super) fn client(&self) -> &ClientInfo {
         &self.peer.activity.client
+    }
+
+    /// Lets the connection write the response without checking for a rest of the body, which takes a turn of the runtime.
+    pub(super) fn record_end_of_body(&self) {
+        self.peer.has_read_body.store(true, Ordering::Relaxed);
     }
 
     pub(super) fn has_tls(&self) -> bool {

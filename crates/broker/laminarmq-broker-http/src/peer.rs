@@ -36,6 +36,8 @@ pub(super) struct Peer {
     pub(super) accounts: Arc<OnceLock<Accounts>>,
     /// Whether its last request was rejected, maybe before the end of its body.
     pub(super) has_unread_body: AtomicBool,
+    /// Set by an operation that has read the body of the current request to its end.
+    pub(super) has_read_body: AtomicBool,
     /// One of the port's own connections, until it has a place among the clients.
     slot: Mutex<Option<OwnedSemaphorePermit>>,
     place: OnceCell<Place>,
@@ -57,6 +59,7 @@ impl Peer {
             activity: Arc::new(Activity::of_http(remote)),
             accounts: Arc::default(),
             has_unread_body: AtomicBool::new(false),
+            has_read_body: AtomicBool::new(false),
             slot: Mutex::new(Some(slot)),
             place: OnceCell::new(),
             last_login: Mutex::default(),

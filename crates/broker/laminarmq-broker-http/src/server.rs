@@ -279,13 +279,14 @@ async fn serve_requests(
                         Ok(response)
                     }
                     Err(mut request) => {
-                        request.extensions_mut().insert(peer);
+                        request.extensions_mut().insert(Arc::clone(&peer));
                         router.call(request).await
                     }
                 };
             // Hyper closes the connection if the rest of an unread body has not arrived. It must notice that before it writes the
             // response, which would otherwise lack `Connection: close`, so that the client would lose its next request.
-            if has_body {
+            let has_read_body = peer.has_read_body.swap(false, Ordering::Relaxed);
+            if has_body && !has_read_body {
                 yield_now().await;
             }
             response

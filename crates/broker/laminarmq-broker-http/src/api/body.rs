@@ -96,6 +96,9 @@ pub(super) async fn receive(
         deadline += grow(&mut memory, COPIES * length, COPIES * expected).await?;
         bytes.extend_from_slice(&part);
     }
+    if let Some(login) = &call.login {
+        login.record_end_of_body();
+    }
     memory.resize(COPIES * bytes.len());
     call.check_login()?;
     Ok(Received { bytes, memory })
