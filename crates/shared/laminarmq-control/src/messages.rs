@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! request   u32 length (big-endian), "LMQC", JSON, and optionally a zero byte and an attachment
-//! response  u32 length, JSON: {"Ok": ...} or {"Err": ...}
+//! response  u32 length, JSON: {"Ok": ...} or {"Err": ...}; jobs for another node may have an attachment too
 //! ```
 
 use crate::health::{
@@ -487,14 +487,7 @@ impl Request {
 
     /// The same, followed by bytes that the limit of requests does not count.
     pub fn encode_with(&self, attachment: &[Bytes]) -> Bytes {
-        let request = self.encode();
-        let parts = [&request[..], &[0]]
-            .into_iter()
-            .chain(attachment.iter().map(|part| &part[..]));
-        let mut bytes = Vec::from_iter(parts).concat();
-        let length = u32::try_from(bytes.len() - 4).expect("attachments are limited");
-        bytes[..4].copy_from_slice(&length.to_be_bytes());
-        bytes.into()
+        attach(&self.encode(), attachment)
     }
 
     /// Decodes a request without its length. `None`: invalid input.
@@ -513,6 +506,17 @@ impl Request {
             parts.next().unwrap_or_default(),
         ))
     }
+}
+
+/// Adds an attachment to a [`frame`].
+pub(crate) fn attach(frame: &[u8], attachment: &[Bytes]) -> Bytes {
+    let parts = [frame, &[0]]
+        .into_iter()
+        .chain(attachment.iter().map(|part| &part[..]));
+    let mut bytes = Vec::from_iter(parts).concat();
+    let length = u32::try_from(bytes.len() - 4).expect("attachments are limited");
+    bytes[..4].copy_from_slice(&length.to_be_bytes());
+    bytes.into()
 }
 
 /// Encodes a message with its length.

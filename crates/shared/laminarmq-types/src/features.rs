@@ -35,6 +35,8 @@ pub enum Feature {
     SlicedFrames,
     /// Leases that a new leader has extended, and the holders of leases that have ended, in the ledgers of queues.
     LateOutcomes,
+    /// Responses between nodes that have the records of jobs in an attachment, instead of as base64.
+    JobsAsBytes,
 }
 
 impl Feature {
@@ -45,7 +47,8 @@ impl Feature {
             | Self::ReadPositions
             | Self::StoredLogouts
             | Self::SlicedFrames
-            | Self::LateOutcomes => FeatureLevel(26),
+            | Self::LateOutcomes
+            | Self::JobsAsBytes => FeatureLevel(26),
         }
     }
 }

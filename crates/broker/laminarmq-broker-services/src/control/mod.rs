@@ -16,6 +16,7 @@ use crate::{
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use laminarmq_broker_node::cluster::control::{self, ControlError, NodeId, NodeState, Request};
+use laminarmq_control::queues::share_response;
 use laminarmq_control::queues::shares::ShareRequest;
 use laminarmq_metadata::access::Resource;
 use laminarmq_metadata::balance::Scope;
@@ -41,7 +42,9 @@ async fn decode_and_handle(context: RequestContext<'_>, request: &[u8]) -> Bytes
         admit(context, &request)?;
         handle(context, request, attachment).await
     };
-    control::frame(&[], &response.await)
+    response
+        .await
+        .unwrap_or_else(|error| control::frame(&[], &Err::<(), ControlError>(error)))
 }
 
 fn name(request: &Request) -> &'static str {
@@ -112,15 +115,16 @@ fn permit_to_find_nodes(
     }
 }
 
+/// Returns the response with its length.
 async fn handle(
     context: RequestContext<'_>,
     request: Request,
     attachment: &[u8],
-) -> Result<Value, ControlError> {
+) -> Result<Bytes, ControlError> {
     let describe = || context.permit(op::Describe, Cluster);
     let find_nodes = || permit_to_find_nodes(context);
     let alter = |detail: String| context.permit_for(op::Alter, Cluster, &detail);
-    Ok(match request {
+    let value = match request {
         Request::Describe => json!(membership::describe(context, find_nodes()?)?),
         // A single node responds too, so that a node of a cluster notices that --join names it.
         Request::Locate => json!(membership::locate(context, find_nodes()?)),
@@ -180,11 +184,12 @@ async fn handle(
         Request::Explain(request) => explain::handle(context, request)?,
         Request::Usage(request) => usage::handle(context, request).await?,
         Request::Queue(request) => Box::pin(declared::handle(context, request)).await?,
-        Request::Share(request) => Box::pin(serve_other_node(context, request)).await?,
+        Request::Share(request) => return Box::pin(serve_other_node(context, request)).await,
         Request::Backup(request) => Box::pin(backup::handle(context, request)).await?,
         Request::Mirror(request) => Box::pin(mirrors::handle(context, request, attachment)).await?,
         Request::Restore(request) => Box::pin(topic_restore::handle(context, request)).await?,
-    })
+    };
+    Ok(control::frame(&[], &Ok::<_, ControlError>(value)))
 }
 
 async fn alter_replication(
@@ -245,7 +250,7 @@ async fn discard_lost(
 async fn serve_other_node(
     context: RequestContext<'_>,
     request: ShareRequest,
-) -> Result<Value, ControlError> {
+) -> Result<Bytes, ControlError> {
     let principal = &context.caller.principal;
     if *principal != Principal::Broker {
         let denied = cluster_action_denied(principal);
@@ -254,7 +259,8 @@ async fn serve_other_node(
             "only the nodes of the cluster send this request".to_owned(),
         ));
     }
-    Ok(json!(leaders::serve(context.node, request).await))
+    let result = leaders::serve(context.node, request).await;
+    Ok(share_response::encode(result, context.node.image().level()))
 }
 
 fn scope_of_rebalance(includes_pinned: bool) -> Scope {

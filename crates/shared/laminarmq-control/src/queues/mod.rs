@@ -9,6 +9,7 @@ pub(crate) mod health;
 mod job_id;
 mod jobs;
 mod requests;
+pub mod share_response;
 pub mod shares;
 
 pub use description::{Counts, PartitionProgress, QueueDescription, QueuePage, QueuePolicy};

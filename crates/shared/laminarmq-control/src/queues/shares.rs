@@ -1,5 +1,5 @@
 //! What one node asks of the leader of partitions about a share group. The asking node has authorized its client, so only the
-//! principal `Broker` may send these requests. The value of a response is a `Result<ShareAnswer, LeaderError>`.
+//! principal `Broker` may send these requests. The value of a [response](super::share_response) is a `Result<ShareAnswer, LeaderError>`.
 
 use crate::queues::{
     Job, JobAction, JobRefusal, JobReport, Outcome, PartitionProgress, QueueError,

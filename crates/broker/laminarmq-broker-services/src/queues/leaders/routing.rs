@@ -7,14 +7,14 @@ use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::cluster::RelayError;
-use laminarmq_broker_node::cluster::control::{ControlError, Request};
+use laminarmq_broker_node::cluster::control::Request;
 use laminarmq_broker_node::limits::api::{NODE_WAIT_MAX, RETRY_PAUSE};
 use laminarmq_control::queues::shares::{
     Change, LeaderError, LeaseOutcome, PartitionAction, RefusedOutcome, Searched, ShareAction,
     ShareAnswer, ShareRequest,
 };
 use laminarmq_control::queues::{
-    Job, JobAction, JobRefusal, JobReport, PartitionProgress, QueueError,
+    Job, JobAction, JobRefusal, JobReport, PartitionProgress, QueueError, share_response,
 };
 use laminarmq_kafka::Uuid;
 use laminarmq_metadata::TopicImage;
@@ -285,9 +285,7 @@ pub(crate) fn call(
             RelayError::NotServed | RelayError::Outdated => LeaderError::NoLeader,
             RelayError::Invalid(reason) => LeaderError::Refused(reason),
         })?;
-        let response: Result<_, ControlError> =
-            serde_json::from_slice(&response).map_err(|_| LeaderError::Unconfirmed)?;
-        response.map_err(|error| LeaderError::Refused(error.to_string()))?
+        share_response::decode(&response)
     }
 }
 
