@@ -9,6 +9,9 @@ use crate::keys::Keys;
 use crate::quoting::quoted;
 use crate::search::{Case, Search};
 
+/// An estimate of the memory of a record or a header, apart from its bytes.
+pub const OVERHEAD_BYTES: usize = 128;
+
 /// Conditions that a record must all meet. An empty list is no condition.
 #[derive(Debug, Default)]
 pub struct Filter {
@@ -30,6 +33,7 @@ pub struct Decoded<'a> {
 }
 
 impl Filter {
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.keys.is_empty()
             && self.patterns.is_empty()
@@ -77,11 +81,15 @@ impl Filter {
 
 impl<'a> Decoded<'a> {
     /// An estimate of the memory of the record and its JSON, in bytes.
+    #[inline]
     pub fn size_with(self, record: &'a Record) -> usize {
-        /// For a record or a header, apart from its bytes.
-        const OVERHEAD_BYTES: usize = 128;
-        let bytes: usize = self.parts_with(record).map(<[u8]>::len).sum();
-        OVERHEAD_BYTES * (1 + record.headers.len()) + bytes
+        let length = |part: Option<&[u8]>| part.map_or(0, <[u8]>::len);
+        let mut bytes = OVERHEAD_BYTES + length(self.key) + length(self.value);
+        bytes += length(record.key.as_deref()) + length(record.value.as_deref());
+        for header in &record.headers {
+            bytes += OVERHEAD_BYTES + header.key.len() + length(header.value.as_deref());
+        }
+        bytes
     }
 
     fn parts_with(self, record: &'a Record) -> impl Iterator<Item = &'a [u8]> {

@@ -118,6 +118,24 @@ pub fn compact(value: &str) -> Cow<'_, [u8]> {
     Cow::Owned(compact)
 }
 
+/// The length of the first line of `text`, if that line starts and ends like an object, and no second document can start in it.
+/// Strings are not tracked, so this is much faster than a parser, but one that contains `}{` also gives `None`.
+pub fn line_of_one_object(text: &[u8]) -> Option<usize> {
+    if !text.starts_with(b"{") {
+        return None;
+    }
+    for at in memchr::memchr3_iter(b'\n', b'{', b'[', text) {
+        let previous = text[..at].trim_ascii_end().last();
+        if text[at] == b'\n' {
+            return (previous == Some(&b'}')).then_some(at);
+        }
+        if matches!(previous, Some(b'}' | b']')) {
+            return None;
+        }
+    }
+    None
+}
+
 /// Shows the text at the error: the parser's position counts from the start of the document, not of the file.
 fn describe(error: &serde_json::Error, document: &str) -> String {
     let message = error.to_string();

@@ -10,13 +10,14 @@
 pub mod field_path;
 mod filter;
 pub mod json;
+pub mod json_string;
 mod keys;
 pub mod merge;
 mod position;
 pub mod quoting;
 mod search;
 
-pub use filter::{Decoded, FieldCondition, Filter};
+pub use filter::{Decoded, FieldCondition, Filter, OVERHEAD_BYTES};
 pub use keys::Keys;
 pub use position::{Bounds, Lookups, Mistake, Position, is_in_seconds};
 pub use search::{Case, Search};

@@ -3,19 +3,18 @@
 //! UTF-8 text is a string. Other bytes are base64 in a field with another name (`value_base64`), so
 //! that a reader cannot confuse them. Null is `null`.
 
-use serde::ser::{Serialize, SerializeMap, Serializer};
+use laminarmq_query::json_string;
 
 use super::format::{Fields, Printable};
 use crate::output::{base64, shown};
 
 /// Appends `record` and a newline to `out`.
 pub fn render(record: &Printable<'_>, fields: Fields, out: &mut Vec<u8>) {
-    let written = "maps with text as keys become JSON, and memory takes all";
     match fields {
-        Fields::Raw => serde_json::to_writer(&mut *out, &Line(record)).expect(written),
+        Fields::Raw => write_object(record, out),
         Fields::Escaped => {
-            let text = serde_json::to_string(&Line(record)).expect(written);
-            out.extend_from_slice(shown::json(&text).as_bytes());
+            let json = object(record);
+            out.extend_from_slice(shown::json(&String::from_utf8_lossy(&json)).as_bytes());
         }
     }
     out.push(b'\n');
@@ -23,52 +22,57 @@ pub fn render(record: &Printable<'_>, fields: Fields, out: &mut Vec<u8>) {
 
 /// The same object, for a caller that adds fields.
 pub fn value(record: &Printable<'_>) -> serde_json::Value {
-    serde_json::to_value(Line(record)).expect("maps with text as keys become JSON")
+    serde_json::from_slice(&object(record)).expect("a record is rendered as JSON")
 }
 
-struct Line<'a>(&'a Printable<'a>);
+fn object(record: &Printable<'_>) -> Vec<u8> {
+    let mut json = Vec::new();
+    write_object(record, &mut json);
+    json
+}
 
-impl Serialize for Line<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self(record) = self;
-        let headers: Vec<_> = record
-            .headers
-            .iter()
-            .map(|(name, value)| Header(name, value.as_deref()))
-            .collect();
-        let mut map = serializer.serialize_map(Some(7))?;
-        map.serialize_entry("topic", record.topic)?;
-        map.serialize_entry("partition", &record.partition)?;
-        map.serialize_entry("offset", &record.offset)?;
-        map.serialize_entry("timestamp", &record.timestamp)?;
-        bytes(&mut map, ["key", "key_base64"], record.key)?;
-        bytes(&mut map, ["value", "value_base64"], record.value)?;
-        map.serialize_entry("headers", &headers)?;
-        map.end()
+/// An import reads this layout faster than any other (`exported` of `laminarmq-input`).
+fn write_object(record: &Printable<'_>, out: &mut Vec<u8>) {
+    out.extend_from_slice(br#"{"topic":"#);
+    json_string::write(record.topic, out);
+    write_number(r#","partition":"#, record.partition.into(), out);
+    write_number(r#","offset":"#, record.offset, out);
+    write_number(r#","timestamp":"#, record.timestamp, out);
+    write_bytes(r#","key"#, record.key, out);
+    write_bytes(r#","value"#, record.value, out);
+    out.extend_from_slice(br#","headers":["#);
+    for (index, (name, value)) in record.headers.iter().enumerate() {
+        if index > 0 {
+            out.push(b',');
+        }
+        out.extend_from_slice(br#"{"key":"#);
+        json_string::write(name, out);
+        write_bytes(r#","value"#, value.as_deref(), out);
+        out.push(b'}');
     }
+    out.extend_from_slice(b"]}");
 }
 
-struct Header<'a>(&'a str, Option<&'a [u8]>);
-
-impl Serialize for Header<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(Some(2))?;
-        map.serialize_entry("key", self.0)?;
-        bytes(&mut map, ["value", "value_base64"], self.1)?;
-        map.end()
-    }
+#[inline]
+fn write_number(start: &str, number: i64, out: &mut Vec<u8>) {
+    out.extend_from_slice(start.as_bytes());
+    serde_json::to_writer(out, &number).expect("memory takes all");
 }
 
-/// Writes one field: text or null under the first name, base64 under the second.
-fn bytes<M: SerializeMap>(
-    map: &mut M,
-    [text, encoded]: [&'static str; 2],
-    value: Option<&[u8]>,
-) -> Result<(), M::Error> {
-    match value.map(|value| (value, std::str::from_utf8(value))) {
-        None => map.serialize_entry(text, &()),
-        Some((_, Ok(value))) => map.serialize_entry(text, value),
-        Some((value, Err(_))) => map.serialize_entry(encoded, &base64::encode(value)),
+/// `start` ends with the name of the field, which gets the suffix `_base64` unless the bytes are text or null.
+#[inline]
+fn write_bytes(start: &str, bytes: Option<&[u8]>, out: &mut Vec<u8>) {
+    out.extend_from_slice(start.as_bytes());
+    let Some(bytes) = bytes else {
+        out.extend_from_slice(br#"":null"#);
+        return;
+    };
+    if let Ok(text) = str::from_utf8(bytes) {
+        out.extend_from_slice(br#"":"#);
+        json_string::write(text, out);
+    } else {
+        out.extend_from_slice(br#"_base64":"#);
+        json_string::write(&base64::encode(bytes), out);
     }
 }
 
