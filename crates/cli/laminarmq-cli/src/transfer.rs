@@ -268,7 +268,8 @@ impl Transfer {
             suspension.observe(item.record.timestamp, now.wall_ms);
         }
         while let Some(obstacle) = self.obstacles.take(&item.record, now.wall_ms) {
-            self.remove(obstacle).await?;
+            // Boxed, so that the future of all other records stays small.
+            Box::pin(self.remove(obstacle)).await?;
         }
         let partition = usize::try_from(item.partition)
             .ok()

@@ -8,6 +8,7 @@ use bytes::{Buf as _, BytesMut};
 use serde::{Deserialize, Serialize};
 
 use super::chunk::Chunks;
+use super::json;
 use super::splitter::{Line, RECORD_BYTES_MAX};
 use super::warnings::Warnings;
 use crate::error::ReadError;
@@ -56,6 +57,7 @@ impl<'a> Documents<'a> {
         self.rest.extend_from_slice(text);
         let mut at = 0;
         while at < text.len() {
+            at += self.scanner.skip_line(&text[at..]);
             at += self.scanner.string_content(&text[at..]);
             let Some(&byte) = text.get(at) else { break };
             let step = self.scanner.step(byte).map_err(|why| self.malformed(why))?;
@@ -219,6 +221,20 @@ struct Scanner {
 }
 
 impl Scanner {
+    /// Scans a whole line of JSON Lines up to its end, and returns that length; 0 if `text` must be scanned byte by byte.
+    fn skip_line(&mut self, text: &[u8]) -> usize {
+        if self.state != State::Between || !self.is_json_lines {
+            return 0;
+        }
+        // Such a line is one document even if it is malformed, so its strings and its depth do not matter.
+        let Some(length) = json::line_of_one_object(text) else {
+            return 0;
+        };
+        self.state = State::RestOfLine;
+        self.first_line = self.line;
+        length
+    }
+
     /// Length of the prefix of `text` that continues a string and cannot change the state.
     fn string_content(&self, text: &[u8]) -> usize {
         if self.quote != Quote::Inside {
@@ -334,5 +350,38 @@ impl Scanner {
             _ => {}
         }
         Ok(Step::Keep)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Chunks, Documents, Line, Warnings};
+
+    /// The numbered documents of `text`, if it arrives in pieces of this size, and whether it could be read.
+    fn split(text: &[u8], size: usize) -> (Vec<(u64, Line)>, bool) {
+        let warnings = Warnings::default();
+        let mut documents = Documents::new("text", &warnings);
+        let mut out = Chunks::default();
+        let mut pieces = text.chunks(size);
+        let pushed = pieces.try_for_each(|piece| documents.push(piece, &mut out));
+        let is_read = pushed.and_then(|()| documents.finish(&mut out)).is_ok();
+        let lines = out
+            .take(0)
+            .flat_map(|chunk| (chunk.first..).zip(chunk.lines));
+        (lines.collect(), is_read)
+    }
+
+    #[test]
+    fn a_whole_line_is_split_like_its_single_bytes() {
+        const BYTES: &[u8] = b"{}[]\"\\\r\n";
+        const PLACES: u32 = 4;
+        for number in 0..BYTES.len().pow(PLACES) {
+            let byte = |place| BYTES[number / BYTES.len().pow(place) % BYTES.len()];
+            let mut text = b"{}\n{".to_vec();
+            text.extend((0..PLACES).map(byte));
+            text.extend_from_slice(b"}\r\n{\"a\":1}\n");
+            let shown = text.escape_ascii();
+            assert_eq!(split(&text, text.len()), split(&text, 1), "{shown}");
+        }
     }
 }

@@ -14,6 +14,7 @@ mod documents;
 pub mod encoding;
 pub mod envelope;
 pub mod error;
+mod exported;
 mod framer;
 pub mod guess;
 pub mod options;

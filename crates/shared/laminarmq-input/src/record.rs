@@ -15,6 +15,7 @@ use std::borrow::Cow;
 use serde::{Deserialize, Serialize};
 
 use super::envelope::Envelope;
+use super::exported;
 use super::field_path::FieldPath;
 use super::json;
 use super::warnings::{Warnings, listed};
@@ -120,6 +121,11 @@ impl Parser {
     }
 
     fn document<'a>(&mut self, text: &'a str) -> Result<Parsed<'a>, String> {
+        if self.has_envelopes == Some(true)
+            && let Some(record) = exported::record(text)
+        {
+            return Ok(record);
+        }
         let mut envelope = Envelope::read(text)?;
         if !*self
             .has_envelopes

@@ -1,5 +1,7 @@
 //! Splits a stream of bytes into records at a delimiter, with bounded memory.
 
+use std::io::BufRead as _;
+
 use bytes::{Bytes, BytesMut};
 
 /// Limit of a record. A longer one is skipped, so that it does not exhaust the memory.
@@ -107,8 +109,12 @@ impl Splitter {
 fn find(bytes: &[u8], delimiter: &[u8]) -> Option<usize> {
     match delimiter {
         [] => None,
-        // The common case, which the compiler optimises well.
-        [byte] => bytes.iter().position(|b| b == byte),
+        // The common case. Unlike `position`, `skip_until` compares several bytes at once.
+        [byte] => {
+            let mut rest = bytes;
+            let last = rest.skip_until(*byte).ok()?.checked_sub(1)?;
+            (bytes[last] == *byte).then_some(last)
+        }
         _ => bytes.windows(delimiter.len()).position(|w| w == delimiter),
     }
 }
