@@ -39,6 +39,8 @@ pub use header::{
     set_base_offset_and_epoch, verify,
 };
 pub use marker::{Marker, Outcome};
+#[doc(hidden)]
+pub use records::Skipped;
 pub use records::{
     Batch, Batches, HEADERS_MAX, Header, OMITTED_HEADERS_KEY, Record, Records, batches, records,
 };

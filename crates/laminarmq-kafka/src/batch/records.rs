@@ -110,6 +110,27 @@ impl Records {
         self
     }
 
+    /// Passes the records before `offset` without building them. It stops before an invalid record, whose error the iterator returns.
+    #[doc(hidden)]
+    pub fn skip_to(&mut self, offset: i64) -> Skipped {
+        let mut skipped = Skipped::default();
+        let delta = offset.saturating_sub(self.header.base_offset);
+        while delta > 0 && i64::from(self.index) < i64::from(self.header.record_count) {
+            let mut input = SliceInput::new(&self.data, self.at);
+            let mut with_next = skipped;
+            let scanned = record::scan(&mut input, self.index, &mut with_next);
+            if !scanned.is_ok_and(|deltas| i64::from(deltas.offset) < delta) {
+                break;
+            }
+            self.at =
+                usize::try_from(input.position()).expect("a position in a buffer fits into usize");
+            self.index += 1;
+            skipped = with_next;
+            skipped.records += 1;
+        }
+        skipped
+    }
+
     fn read(&mut self) -> Result<Record, BatchError> {
         let mut input = SliceInput::new(&self.data, self.at);
         let mut record = Slices {
@@ -177,6 +198,41 @@ impl Iterator for Records {
 }
 
 impl std::iter::FusedIterator for Records {}
+
+/// What [`Records::skip_to`] has passed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Skipped {
+    /// The number of records.
+    pub records: u32,
+    /// The number of their headers.
+    pub headers: usize,
+    /// The size of their keys, values and headers.
+    pub bytes: usize,
+}
+
+impl Skipped {
+    #[inline]
+    fn add_field(&mut self, at: Option<Range<u64>>) {
+        let length = at.map_or(0, |at| at.end - at.start);
+        self.bytes += usize::try_from(length).expect("a length in a buffer fits into usize");
+    }
+}
+
+impl Fields for Skipped {
+    fn key(&mut self, at: Option<Range<u64>>) {
+        self.add_field(at);
+    }
+
+    fn value(&mut self, at: Option<Range<u64>>) {
+        self.add_field(at);
+    }
+
+    fn header(&mut self, key: Range<u64>, value: Option<Range<u64>>) {
+        self.headers += 1;
+        self.add_field(Some(key));
+        self.add_field(value);
+    }
+}
 
 /// Creates slices of the shared buffer for the fields of a record.
 struct Slices<'a> {

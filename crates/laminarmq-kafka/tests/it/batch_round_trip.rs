@@ -59,6 +59,26 @@ proptest! {
     }
 
     #[test]
+    fn skipped_records_are_counted_and_the_others_follow(
+        plain in prop::collection::vec(plain(), 1..10),
+        codec in codec(),
+        offset in 98i64..112,
+    ) {
+        let placed = validate(build(codec, &plain), &limits()).unwrap().to_bytes(100, 0);
+        let all = read(&placed).unwrap();
+        let (before, after) = all.split_at(all.partition_point(|record| record.offset < offset));
+        let mut rest = records(&placed, &limits()).unwrap();
+        let skipped = rest.skip_to(offset);
+        let headers = before.iter().flat_map(|record| &record.headers);
+        let header_parts = headers.clone().flat_map(|header| header.value.iter().chain([&header.key]));
+        let parts = before.iter().flat_map(|record| record.key.iter().chain(&record.value));
+        prop_assert_eq!(skipped.records as usize, before.len());
+        prop_assert_eq!(skipped.headers, headers.count());
+        prop_assert_eq!(skipped.bytes, parts.chain(header_parts).map(Bytes::len).sum::<usize>());
+        prop_assert_eq!(rest.map(Result::unwrap).collect::<Vec<_>>(), after.to_vec());
+    }
+
+    #[test]
     fn the_estimate_is_exact_without_a_codec(plain in prop::collection::vec(plain(), 1..10)) {
         let mut builder = BatchBuilder::new(Compression::None);
         for record in &plain {

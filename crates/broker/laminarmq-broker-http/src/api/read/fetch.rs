@@ -2,6 +2,7 @@
 
 use super::decoding::Decoder;
 use super::large::{DecodeError, LargeMemory, Shortage};
+use super::page::Outlet;
 use super::record::{Found, size};
 use crate::api::call::Call;
 use crate::api::gateway::{ByPartition, LeaderQuery, all, only};
@@ -16,12 +17,12 @@ use laminarmq_broker_node::limits::api::{
 use laminarmq_broker_services::queues::leaders::detach;
 use laminarmq_broker_services::schemas::{catch_up, job};
 use laminarmq_kafka::ErrorCode;
-use laminarmq_kafka::batch::{AbortFilter, BatchError, Compression, Record, batches};
+use laminarmq_kafka::batch::{AbortFilter, BatchError, Compression, Record, Skipped, batches};
 use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
 use laminarmq_kafka::messages::{FetchRequest, FetchResponse};
 use laminarmq_metadata::{QuotaKey, TopicImage};
 use laminarmq_query::merge::{Entry, Log, Run};
-use laminarmq_query::{Decoded, Filter};
+use laminarmq_query::{Decoded, Filter, OVERHEAD_BYTES};
 use laminarmq_types::topic_names::SCHEMAS_TOPIC;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -43,7 +44,7 @@ pub(super) struct Wanted {
     /// The size of the batches to fetch.
     pub(super) bytes: usize,
     /// The records end once they have this size.
-    kept_bytes: usize,
+    pub(super) kept_bytes: usize,
     pub(super) limit: usize,
     /// For a first record.
     pub(super) wait: Duration,
@@ -84,12 +85,38 @@ pub(super) struct Chunk {
 }
 
 impl Chunk {
+    fn starting_at(offset: i64) -> Self {
+        Self {
+            run: Run::ending_at(offset),
+            is_last: false,
+            is_held_back: false,
+            count: 0,
+            kept_bytes: 0,
+            skipped_bytes: 0,
+        }
+    }
+
+    /// Counts the work for the records before the first wanted offset.
+    fn pass(&mut self, skipped: Skipped) {
+        let parts = skipped.records as usize + skipped.headers;
+        self.run.scanned_bytes += OVERHEAD_BYTES * parts + skipped.bytes;
+        self.run.passed_records += i64::from(skipped.records);
+    }
+
+    fn is_full(&self, wanted: &Wanted, outlet: Option<&Outlet<'_>>) -> bool {
+        match outlet {
+            Some(outlet) => outlet.is_full(),
+            None => self.count >= wanted.limit || self.kept_bytes >= wanted.kept_bytes,
+        }
+    }
+
     fn add(
         &mut self,
         record: Record,
         filter: &Filter,
         decoder: Option<&mut Decoder>,
         large: &LargeMemory,
+        outlet: Option<&mut Outlet<'_>>,
     ) -> Result<(), Shortage> {
         let decoded = decoder.map(|decoder| decoder.decode(&record, &mut self.run.scanned_bytes));
         let found = Found {
@@ -105,6 +132,10 @@ impl Chunk {
         }
         let memory = large.for_record(bytes)?;
         self.count += 1;
+        if let Some(outlet) = outlet {
+            outlet.push(&found);
+            return Ok(());
+        }
         self.kept_bytes += bytes;
         self.run.push(Entry {
             offset: found.offset,
@@ -142,7 +173,7 @@ impl Log for Scan<'_> {
             kept_bytes: bytes,
             ..Wanted::range(offsets.clone(), self.filter)
         };
-        let Chunk { run, .. } = self.source.read(self.call, partition, wanted).await?;
+        let Chunk { run, .. } = self.source.read(self.call, partition, wanted, None).await?;
         if run.next == offsets.start {
             return Err(Problem::unavailable(format!(
                 "partition {partition}: its leader cannot serve the records now; try again"
@@ -237,11 +268,13 @@ impl Source {
         }
     }
 
+    /// Records that are decoded on this thread go from their batch to the `outlet`, if there is one. The chunk has copies of the others.
     pub(super) async fn read(
         &self,
         call: &Call,
         partition: i32,
         wanted: Wanted,
+        mut outlet: Option<Outlet<'_>>,
     ) -> Result<Chunk, Problem> {
         let fetch = Fetch {
             bytes: wanted.bytes,
@@ -257,7 +290,14 @@ impl Source {
         let chunk = loop {
             let large = LargeMemory::new(&call.accounts.responses, memory);
             match self
-                .decode(call, data.clone(), end, wanted.clone(), large)
+                .decode(
+                    call,
+                    data.clone(),
+                    end,
+                    wanted.clone(),
+                    large,
+                    outlet.as_mut(),
+                )
                 .await?
             {
                 Ok(chunk) => break chunk,
@@ -280,6 +320,7 @@ impl Source {
         end: i64,
         wanted: Wanted,
         large: LargeMemory,
+        outlet: Option<&mut Outlet<'_>>,
     ) -> Result<Result<Chunk, DecodeError>, Problem> {
         if self.decodes && call.node().image().topic(SCHEMAS_TOPIC).is_some() {
             return Box::pin(with_schemas(call, data, end, wanted, large)).await;
@@ -289,9 +330,9 @@ impl Source {
             .any(|batch| batch.header().attributes.codec() != Ok(Compression::None));
         // A search in JSON may read each record several times.
         if !is_compressed && wanted.filter.fields.is_empty() {
-            return Ok(decode(data, end, &wanted, None, &large));
+            return Ok(decode(data, end, &wanted, None, &large, outlet));
         }
-        let job = move || decode(data, end, &wanted, None, &large);
+        let job = move || decode(data, end, &wanted, None, &large, None);
         let decoded = call.node().run_batch_job(job).await;
         decoded.map_err(|_| Problem::unavailable("the node is stopping"))
     }
@@ -395,7 +436,7 @@ async fn with_schemas(
         let large = large.clone();
         job(call.node(), move |_| {
             (
-                decode(data, end, &wanted, Some(&mut decoder), &large),
+                decode(data, end, &wanted, Some(&mut decoder), &large, None),
                 decoder.has_unknown_id,
             )
         })
@@ -414,29 +455,24 @@ async fn with_schemas(
     })
 }
 
+/// After a shortage, the outlet has got no record.
 fn decode(
     data: PartitionData,
     end: i64,
     wanted: &Wanted,
     mut decoder: Option<&mut Decoder>,
     large: &LargeMemory,
+    mut outlet: Option<&mut Outlet<'_>>,
 ) -> Result<Chunk, DecodeError> {
     let mut aborts = AbortFilter::new(data.aborted_transactions.unwrap_or_default());
     let Range { start, end: until } = wanted.offsets.clone();
-    let mut chunk = Chunk {
-        run: Run::ending_at(start),
-        is_last: false,
-        is_held_back: false,
-        count: 0,
-        kept_bytes: 0,
-        skipped_bytes: 0,
-    };
+    let mut chunk = Chunk::starting_at(start);
     // The work up to the first wanted offset, which the next read of this batch would repeat.
     let mut passed_bytes = 0;
     'batches: for batch in batches(data.records.into_bytes()) {
         let batch = batch?;
         chunk.run.scanned_bytes += batch.bytes().len();
-        let records = if aborts.admits(&batch)? {
+        let mut records = if aborts.admits(&batch)? {
             match large.records_of(&batch) {
                 Err(DecodeError::Short(_)) if chunk.count > 0 => break,
                 records => Some(records?),
@@ -444,15 +480,15 @@ fn decode(
         } else {
             None
         };
+        let skipped = records.as_mut().map(|records| records.skip_to(start));
+        if let Some(skipped) = skipped.filter(|skipped| skipped.records > 0) {
+            chunk.pass(skipped);
+            passed_bytes = chunk.run.scanned_bytes;
+        }
         for record in records.into_iter().flatten() {
             let record = record?;
             chunk.run.scanned_bytes += Decoded::default().size_with(&record);
-            if record.offset < start {
-                chunk.run.passed_records += 1;
-                passed_bytes = chunk.run.scanned_bytes;
-                continue;
-            }
-            let is_full = chunk.count >= wanted.limit || chunk.kept_bytes >= wanted.kept_bytes;
+            let is_full = chunk.is_full(wanted, outlet.as_deref());
             let has_decoded_enough = decoder.is_some()
                 && chunk.run.scanned_bytes - passed_bytes >= 8 * PAGE_BYTES
                 && record.offset > start;
@@ -461,7 +497,14 @@ fn decode(
                 break 'batches;
             }
             let offset = record.offset;
-            match chunk.add(record, &wanted.filter, decoder.as_deref_mut(), large) {
+            let decoder = decoder.as_deref_mut();
+            match chunk.add(
+                record,
+                &wanted.filter,
+                decoder,
+                large,
+                outlet.as_deref_mut(),
+            ) {
                 Ok(()) => {}
                 Err(shortage) if chunk.count == 0 => return Err(DecodeError::Short(shortage)),
                 Err(_) => {

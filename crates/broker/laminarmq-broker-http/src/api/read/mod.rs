@@ -184,7 +184,7 @@ async fn find(call: &Call, at: RecordParameters) -> Result<Found, Problem> {
         ..Source::new(topic, at.isolation.unwrap_or_default())
     };
     let found = match source
-        .read(call, at.partition, Wanted::one(at.offset))
+        .read(call, at.partition, Wanted::one(at.offset), None)
         .await
     {
         Err(problem) if problem.status() == StatusCode::GONE => None,

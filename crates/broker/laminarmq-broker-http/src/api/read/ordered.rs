@@ -10,7 +10,6 @@ use laminarmq_query::{Bounds, Position};
 use super::fetch::{Scan, Source};
 use super::page::Page;
 use super::reader::Reader;
-use super::record::RecordView;
 use crate::api::isolation::Isolation;
 use crate::api::positions::OffsetAt;
 use crate::api::problem::Problem;
@@ -52,7 +51,7 @@ pub(super) async fn fill(
     while page.space() > 0
         && let Some((partition, record)) = merge.next(&scan).await?
     {
-        page.push(&RecordView::of(partition, &record), &reader.cursor);
+        page.push(partition, &record, &reader.cursor);
     }
     let mut remaining = 0;
     for (partition, Range { start, end }) in merge.left() {

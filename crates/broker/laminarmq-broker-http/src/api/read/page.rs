@@ -1,7 +1,7 @@
 //! The records of one response, or of one write to a stream.
 
 use super::cursor::Cursor;
-use super::record::RecordView;
+use super::record::{Found, RecordView};
 use crate::api::budget;
 use crate::api::call::Call;
 use crate::api::operation::encode;
@@ -14,6 +14,11 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::io::Write as _;
+
+/// The size that records are assumed to have until a page has one.
+const RECORD_BYTES_GUESS: usize = 512;
+/// A smaller fetch would hardly be cheaper.
+const FETCH_BYTES_MIN: usize = 16 << 10;
 
 /// The form of [`Format::Json`].
 #[derive(JsonSchema)]
@@ -62,6 +67,24 @@ pub(super) struct Page {
     reserved_bytes: Option<usize>,
 }
 
+/// Adds the records of one partition to a page, and moves the cursor behind them.
+pub(super) struct Outlet<'a> {
+    pub(super) page: &'a mut Page,
+    pub(super) cursor: &'a mut Cursor,
+    pub(super) partition: i32,
+}
+
+impl Outlet<'_> {
+    pub(super) fn is_full(&self) -> bool {
+        self.page.space() == 0
+    }
+
+    pub(super) fn push(&mut self, record: &Found) {
+        self.cursor.set(self.partition, record.offset + 1);
+        self.page.push(self.partition, record, self.cursor);
+    }
+}
+
 impl Page {
     pub(super) fn new(call: &Call, format: Format, limit: usize) -> Self {
         let bytes = match format {
@@ -101,6 +124,22 @@ impl Page {
             Format::Json => PAGE_BYTES,
             Format::Events => PAGE_BYTES / 16,
         })
+    }
+
+    /// The size of the records that would complete the page.
+    pub(super) fn missing_bytes(&self) -> usize {
+        self.bytes_max().saturating_sub(self.bytes.len()).max(1)
+    }
+
+    /// The size of a fetch that probably completes the page, unless a filter hides records.
+    pub(super) fn expected_fetch_bytes(&self) -> usize {
+        let average = self.bytes.len().checked_div(self.count);
+        let for_count = self
+            .space()
+            .saturating_mul(average.unwrap_or(RECORD_BYTES_GUESS));
+        // Fetches grow with the scan, so that few of them pass a long range of aborted records.
+        let for_scan = FETCH_BYTES_MIN.max(self.scanned_bytes / 4);
+        for_count.min(self.missing_bytes()).max(for_scan)
     }
 
     pub(super) fn scan_bytes_max(&self) -> usize {
@@ -148,10 +187,14 @@ impl Page {
     }
 
     /// The cursor is behind the record.
-    pub(super) fn push(&mut self, record: &RecordView<'_>, cursor: &Cursor) {
-        self.push_with(cursor, |bytes| {
-            serde_json::to_writer(bytes, record).expect("plain fields");
-        });
+    pub(super) fn push(&mut self, partition: i32, record: &Found, cursor: &Cursor) {
+        self.push_with(cursor, |bytes| record.write_json(partition, bytes));
+        // A large page grows once, with some space for its last record. Each doubling would copy it.
+        let bytes_max = self.bytes_max();
+        if self.bytes.len() > bytes_max / 8 && self.bytes.capacity() < bytes_max {
+            self.bytes
+                .reserve_exact(bytes_max + bytes_max / 8 - self.bytes.len());
+        }
     }
 
     /// As [`Self::push`], for a record that is JSON already.

@@ -4,8 +4,7 @@ use super::cursor::{Cursor, topic_is_gone};
 use super::decoding::has_schema_id;
 use super::epochs;
 use super::fetch::{Chunk, Source, Wanted};
-use super::page::{Page, Status};
-use super::record::RecordView;
+use super::page::{Outlet, Page, Status};
 use super::tails::Subscription;
 use crate::api::call::Call;
 use crate::api::problem::Problem;
@@ -262,17 +261,22 @@ impl Reader {
 
     async fn fetch(&mut self, at: usize, offset: i64, page: &mut Page) -> Result<bool, Problem> {
         self.lanes[at] = Lane::Behind;
-        let fetch_bytes = page.reserve(&self.call).await?;
+        let turn_bytes = page.reserve(&self.call).await?;
+        // A small reservation can complete the page.
+        if page.space() == 0 {
+            return Ok(false);
+        }
+        let fetch_bytes = if self.filter.is_empty() {
+            turn_bytes.min(page.expected_fetch_bytes())
+        } else {
+            turn_bytes
+        };
         let partition = self.cursor.partition(at);
-        let mut result = self
-            .read(partition, offset, page.space(), fetch_bytes)
-            .await;
+        let mut result = self.read(partition, offset, page, fetch_bytes).await;
         if result.as_ref().is_err_and(Problem::is_other_epoch) {
             self.advance_epochs(&[partition]).await;
             let offset = self.cursor.offsets[at].unwrap_or(offset);
-            result = self
-                .read(partition, offset, page.space(), fetch_bytes)
-                .await;
+            result = self.read(partition, offset, page, fetch_bytes).await;
         }
         let Some(chunk) = self.unless_unavailable(partition, result)? else {
             self.lanes[at] = Lane::Unavailable;
@@ -283,31 +287,48 @@ impl Reader {
             .extend(chunk.is_held_back.then_some(partition));
         page.scanned_bytes += chunk.run.scanned_bytes;
         let next = chunk.run.next;
+        let mut outlet = Outlet {
+            page,
+            cursor: &mut self.cursor,
+            partition,
+        };
         for record in chunk.run.into_records() {
-            if page.space() == 0 {
+            if outlet.is_full() {
                 return Ok(false);
             }
-            self.cursor.offsets[at] = Some(record.offset + 1);
-            page.push(&RecordView::of(partition, &record), &self.cursor);
+            outlet.push(&record);
         }
         self.cursor.offsets[at] = Some(next);
         if chunk.is_last {
             self.lanes[at] = Lane::AtEnd;
+        } else if fetch_bytes < turn_bytes && !page.is_complete() {
+            // The fetch was too small, so the partition keeps its turn.
+            self.turn = at;
         }
         Ok(chunk.is_last)
     }
 
+    /// The chunk has the records that are not in the page yet.
     async fn read(
-        &self,
+        &mut self,
         partition: i32,
         offset: i64,
-        limit: usize,
+        page: &mut Page,
         bytes: usize,
     ) -> Result<Chunk, Problem> {
         let mut wanted = Wanted::range(offset..i64::MAX, &self.filter);
-        wanted.limit = limit;
+        wanted.limit = page.space();
         wanted.bytes = bytes;
-        self.source.read(&self.call, partition, wanted).await
+        // Small records take twice the memory of their JSON.
+        wanted.kept_bytes = wanted.kept_bytes.min(2 * page.missing_bytes());
+        let outlet = Some(Outlet {
+            page,
+            cursor: &mut self.cursor,
+            partition,
+        });
+        self.source
+            .read(&self.call, partition, wanted, outlet)
+            .await
     }
 
     /// No lane is behind.

@@ -4,9 +4,8 @@
 
 use super::fetch::{Source, Wanted};
 use super::recent::{Encoded, Key, Recent};
-use super::record::{RecordView, size};
+use super::record::size;
 use crate::api::call::Call;
-use crate::api::operation::encode;
 use crate::api::problem::Problem;
 use crate::api::shared::Shared;
 use laminarmq_broker_node::base::env::pause;
@@ -101,7 +100,7 @@ impl Tail {
             wanted.wait = TAIL_WAIT;
         }
         let began = call.node().env.monotonic();
-        let run = self.source.read(call, partition, wanted).await?.run;
+        let run = self.source.read(call, partition, wanted, None).await?.run;
         let next = run.next;
         if next == from {
             // Frees the memory without waking the readers.
@@ -113,7 +112,8 @@ impl Tail {
             return Ok(());
         }
         let mut records = Vec::from_iter(run.into_records().map(|record| {
-            let json = encode(&RecordView::of(partition, &record));
+            let mut json = Vec::with_capacity(size(&record));
+            record.write_json(partition, &mut json);
             (record, json)
         }));
         let bytes = size_of::<Encoded>()
