@@ -16,6 +16,8 @@ import (
 type options struct {
 	address, queue string
 	workers, batch int
+	// Only NATS has the choice.
+	confirmsOutcomes bool
 }
 
 // A system is the client of one protocol. Errors end the program.
@@ -35,6 +37,7 @@ func main() {
 	flag.StringVar(&opts.queue, "queue", "", "name of the queue; with Kafka's protocol it must exist")
 	flag.IntVar(&opts.workers, "workers", 1, "number of workers")
 	flag.IntVar(&opts.batch, "batch", 1, "most jobs that a worker holds")
+	flag.BoolVar(&opts.confirmsOutcomes, "confirm", false, "with NATS, a worker waits for the response to its outcomes")
 	flag.Parse()
 	open, isKnown := protocols[*protocol]
 	if !isKnown || opts.address == "" || opts.queue == "" {

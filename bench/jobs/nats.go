@@ -52,7 +52,7 @@ func (j jetStream) startWorker(accepted func([]byte)) {
 			// Unlike Fetch, this does not hold jobs back until the batch is full.
 			batch := must(subscription.FetchBatch(j.batch))
 			for first := range batch.Messages() {
-				acknowledge(withWaiting(first, batch.Messages()), accepted)
+				j.acknowledge(withWaiting(first, batch.Messages()), accepted)
 			}
 			if err := batch.Error(); !errors.Is(err, nats.ErrTimeout) {
 				check(err)
@@ -61,10 +61,16 @@ func (j jetStream) startWorker(accepted func([]byte)) {
 	}()
 }
 
-func acknowledge(jobs []*nats.Msg, accepted func([]byte)) {
+func (j jetStream) acknowledge(jobs []*nats.Msg, accepted func([]byte)) {
+	for index, job := range jobs {
+		// The server handles the outcomes of a consumer in order, so the response to the last one confirms all.
+		if j.confirmsOutcomes && index == len(jobs)-1 {
+			check(job.AckSync())
+		} else {
+			check(job.Ack())
+		}
+	}
 	for _, job := range jobs {
-		// As with the other systems, the worker waits only for its next jobs.
-		check(job.Ack())
 		accepted(job.Data)
 	}
 }

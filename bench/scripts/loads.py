@@ -44,6 +44,11 @@ class Load:
     def is_large(self):
         return self.size * self.batch >= 1 << 16
 
+    @property
+    def is_lone(self) -> bool:
+        """Whether each record waits for a sync of its own."""
+        return self.sync and self.connections == self.in_flight == self.batch == 1
+
 
 LARGE = {"size": 1024, "batch": 1000}
 # Number of records of a full topic.
@@ -61,6 +66,7 @@ WRITES = [
     Load("replicated-small", replicas=3, connections=64),
 ]
 LOADS = [replace(load, name=f"{load.name}-{flush}", sync=flush == "sync") for load in WRITES for flush in ("os", "sync")]
+LOADS += [Load("lone-sync", in_flight=1, sync=True)]
 LOADS += [Load(f"consume-{mode}", mode=mode, **LARGE) for mode in ("cached", "cold")]
 JAVA = {"java": True, "size": 1024, "rate": 10_000, "partitions": 100}
 TRANSACTIONS = {"mode": "transactions", "java": True, "size": 1024}

@@ -1,5 +1,6 @@
 """Starts, watches and stops the programs of a benchmark. They listen on the loopback interface only."""
 import contextlib
+import glob
 import itertools
 import json
 import os
@@ -101,6 +102,19 @@ class Servers:
         # The ids that clock_getcpuclockid(3) returns on Linux.
         return sum(time.clock_gettime(~process.pid << 3 | 2) for process in self.processes)
 
+    def context_switches(self) -> dict[str, int]:
+        """The voluntary and involuntary ones of each thread. Linux shows no sum for a process that is still running."""
+        counts = {}
+        for process in self.processes:
+            for path in glob.glob(f"/proc/{process.pid}/task/*/status"):
+                with contextlib.suppress(FileNotFoundError, ProcessLookupError), open(path, "rb") as status:
+                    counts[path] = sum(int(line.split()[1]) for line in status if b"ctxt_switches:" in line)
+        return counts
+
+    def context_switches_since(self, earlier: dict[str, int]) -> int:
+        """Without those of threads that have ended meanwhile."""
+        return sum(count - earlier.get(thread, 0) for thread, count in self.context_switches().items())
+
     def memory_mib(self):
         """The highest resident memory of each process, added up."""
         total = 0
@@ -134,16 +148,22 @@ class Servers:
                     continue
 
     def generate(self, *arguments):
-        """Runs the load generator. Returns its report, and the processor time of the servers until it began to read back."""
+        """Runs the load generator. Returns its report, and the processor time of the servers until it began to read back.
+
+        The report also gets their `context_switches` in that time.
+        """
         command = [BINARY, "bench", "--json", "--announce", *map(str, arguments)]
+        earlier_switches, switches = self.context_switches(), None
         before, after, errors = self.cpu_seconds(), None, ""
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as generator:
             for line in generator.stderr:
                 if line == "measured\n":
                     after = self.cpu_seconds()
+                    switches = self.context_switches_since(earlier_switches)
                 else:
                     errors += line
             report = generator.stdout.read()
         if generator.returncode:
             raise Failed(f"{' '.join(command)} exited with {generator.returncode}: {errors}")
-        return json.loads(report), (after or self.cpu_seconds()) - before
+        cpu_seconds = (after or self.cpu_seconds()) - before
+        return json.loads(report) | {"context_switches": switches or self.context_switches_since(earlier_switches)}, cpu_seconds

@@ -3,6 +3,7 @@
 
 import json
 import os
+import shutil
 import socket
 import subprocess
 from dataclasses import dataclass
@@ -15,6 +16,7 @@ from rounds import Figures
 from systems import JAVA, NATS_MODULES, PEERS, System, need
 
 GENERATOR = f"{PEERS}/jobs"
+RABBITMQ_PACKAGE, RABBITMQ_PREFIX = "rabbitmq-server=4.2.5", f"{PEERS}/rabbitmq"
 # The settings of the servers: one node, which syncs if it does so by default.
 DEFAULTS = Load("queues", sync=True, defaults=True)
 # Accepted jobs stay in a log. This deletes them, so that a warm-up cannot fill the disk.
@@ -49,8 +51,9 @@ def await_port(address: str) -> None:
 
 class QueueSystem(System):
     protocol: str
-    # What the producer and a worker wait for.
+    # What the acknowledgements of a job and of an outcome mean.
     guarantee: str
+    client_flags: tuple[str, ...] = ()
     # Whether the server optimizes its code for the load while it runs.
     adapts = False
     generator: subprocess.Popen[str] | None = None
@@ -68,7 +71,7 @@ class QueueSystem(System):
         self.reset_memory_peak()
         self.create_queue(workers.name)
         flags = [f"-protocol={self.protocol}", f"-address={self.address}", f"-queue={workers.name}"]
-        flags += [f"-workers={workers.count}", f"-batch={workers.batch}"]
+        flags += [f"-workers={workers.count}", f"-batch={workers.batch}", *self.client_flags]
         self.generator = subprocess.Popen([GENERATOR, *flags], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def stop_workers(self) -> None:
@@ -79,12 +82,13 @@ class QueueSystem(System):
 
     def work(self, seconds: float) -> Figures:
         assert self.generator and self.generator.stdout
-        before = self.cpu_seconds()
+        earlier_switches, before = self.context_switches(), self.cpu_seconds()
         print(seconds, file=self.generator.stdin, flush=True)
         if not (line := self.generator.stdout.readline()):
             raise Failed(f"the clients of {type(self).__name__} failed")
         report = json.loads(line)
-        return {**report, **self.figures(report["jobs"], report["seconds"], self.cpu_seconds() - before)}
+        figures = self.figures(report["jobs"], report["seconds"], self.cpu_seconds() - before)
+        return {**report, **figures, "switches": self.context_switches_since(earlier_switches) / report["jobs"]}
 
 
 class Laminarmq(QueueSystem, systems.Laminarmq):
@@ -114,8 +118,8 @@ class Kafka(QueueSystem, systems.Kafka):
 
 
 class Nats(QueueSystem):
-    protocol, guarantee = "nats", "jobs in the page cache"
-    is_peer, sync_setting = True, ""
+    protocol, guarantee = "nats", "jobs in the page cache; outcomes have no response"
+    sync_setting = ""
 
     @staticmethod
     def install() -> None:
@@ -130,17 +134,21 @@ class Nats(QueueSystem):
 
 
 class SyncedNats(Nats):
-    guarantee, sync_setting = "jobs synced", ", sync_interval: always"
+    # An outcome removes its job from the stream. The state of the consumer, with the deliveries, is written in the background.
+    guarantee, sync_setting = "jobs and outcomes synced; deliveries are not", ", sync_interval: always"
+    client_flags = ("-confirm",)
 
 
 class RabbitMq(QueueSystem):
     protocol, guarantee = "amqp", "jobs synced; outcomes have no response"
-    is_peer = True
+    search_path = os.pathsep.join([f"{RABBITMQ_PREFIX}/bin", *os.get_exec_path()])
 
     @staticmethod
     def install() -> None:
-        for program in ("rabbitmq-server", "epmd"):
-            need(program, "RabbitMQ 4 (conda-forge has rabbitmq-server)")
+        if not shutil.which("rabbitmq-server", path=RabbitMq.search_path):
+            need("micromamba", "it, or RabbitMQ 4")
+            create = ["micromamba", "create", "--yes", "--quiet", "--prefix", RABBITMQ_PREFIX, "--channel", "conda-forge"]
+            subprocess.run([*create, RABBITMQ_PACKAGE], check=True)
 
     def start(self) -> None:
         self.address = address = free_address()
@@ -149,6 +157,7 @@ class RabbitMq(QueueSystem):
         (home / "rabbitmq.conf").write_text(f"listeners.tcp.1 = {address}\ndistribution.listener.interface = 127.0.0.1\n")
         (home / "plugins").write_text("[].\n")
         variables = {
+            "PATH": self.search_path,
             "HOME": home,
             "ERL_EPMD_ADDRESS": "127.0.0.1",
             "ERL_EPMD_PORT": names.split(":")[1],

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from processes import Failed
 
-# `rate` in records a second, `cpu` in microseconds per record, `seconds`, `memory` and latencies.
+# `rate` in records a second, `cpu` in microseconds and context `switches` per record, `seconds`, `memory` and latencies.
 Figures = dict[str, float]
 
 # A shorter round ends before the first checkpoint, roll or write-back. Also the length of a step of the warm-up.

@@ -8,6 +8,7 @@ import secrets
 import shutil
 import statistics
 import subprocess
+import sys
 from pathlib import Path
 
 import kafka_tools
@@ -95,6 +96,11 @@ class System(Servers):
         latency = {name: latency_us[name] / 1000 for name in PERCENTILES} if latency_us else {}
         return {"rate": records / seconds, "cpu": cpu_seconds / records * 1e6, "memory": self.memory_mib(), "seconds": seconds,
                 **latency}
+
+    def generated_figures(self, report: dict, part: dict, cpu_seconds: float, latency: str) -> rounds.Figures:
+        """Those of a part of the load generator's report."""
+        figures = self.figures(part["records"], part["seconds"], cpu_seconds, part[latency])
+        return figures | {"switches": report["context_switches"] / part["records"]}
 
 
 class KafkaProtocol(System):
@@ -222,7 +228,7 @@ class KafkaProtocol(System):
             report, cpu = self.generate(*common, "--mode", mode, "--duration", f"{seconds * 1000:.0f}ms", *self.shape())
             part = report[name]
             self.limit_topic(part["records"])
-        return self.figures(part["records"], part["seconds"], cpu, part[latency])
+        return self.generated_figures(report, part, cpu, latency)
 
     def limit_topic(self, new_records: int) -> None:
         load = self.load
@@ -508,6 +514,15 @@ class Limit(System):
         if self.load.reads_only:
             self.address = self.program("source", "--file", "source", "--bytes", STORED_RECORDS * self.load.size)
 
+    def start_sinks(self) -> str:
+        """Returns the address of the first one."""
+        load = self.load
+        if load.is_lone:
+            return self.ready(self.spawn(sys.executable, f"{ROOT}/bench/scripts/lone_sink.py", "sinks", stdout=subprocess.PIPE))
+        flags = (["--sync"] if load.sync else []) + ([] if load.is_large else ["--shared"])
+        others = [self.program("sink", "--dir", f"sinks/{node}", *flags) for node in range(1, load.replicas)]
+        return self.program("sink", "--dir", "sinks/0", *flags, *(["--to", *others] if others else []))
+
     def measure(self, seconds):
         load = self.load
         if load.reads_only:
@@ -515,12 +530,8 @@ class Limit(System):
                 self.evict()
             report, cpu = self.generate("--raw-source", self.address, "--bytes", STORED_RECORDS * load.size)
             return self.figures(report["raw_read"]["bytes"] / load.size, report["raw_read"]["seconds"], cpu)
-        flags = (["--sync"] if load.sync else []) + ([] if load.is_large else ["--shared"])
-        others = [self.program("sink", "--dir", f"sinks/{node}", *flags) for node in range(1, load.replicas)]
-        sink = self.program("sink", "--dir", "sinks/0", *flags, *(["--to", *others] if others else []))
-        report, cpu = self.generate("--raw-sink", sink, "--duration", f"{seconds * 1000:.0f}ms", *self.shape())
-        part = report["produced"]
-        figures = self.figures(part["records"], part["seconds"], cpu, part["latency_us"])
+        report, cpu = self.generate("--raw-sink", self.start_sinks(), "--duration", f"{seconds * 1000:.0f}ms", *self.shape())
+        figures = self.generated_figures(report, report["produced"], cpu, "latency_us")
         self.kill()
         shutil.rmtree(f"{self.directory}/sinks")
         return figures
