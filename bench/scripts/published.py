@@ -1,9 +1,12 @@
-"""The loads whose figures the manual has, and the text that bench/run writes for them."""
+"""The sections of the manual that bench/run writes: their loads, and their text."""
 
 import statistics
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
 
+from queue_systems import SYSTEMS
 from rounds import Figures, number
+from systems import PERCENTILES
 
 # The rounds of each system.
 Rounds = dict[str, list[Figures]]
@@ -16,15 +19,31 @@ THROUGHPUT_LOADS = [
     "100-medium-r1",
     "kafka-producer-r1",
     "kafka-consumer-r1",
-    "100-small-r3",
-    "kafka-consumer-r3",
     "100-small-sync-r1",
     "100-small-os-r1",
 ]
+REPLICATED_LOADS = ["100-small-r3", "kafka-consumer-r3"]
 FIXED_RATE_LOADS = ["500-steady-r1", "12-expiring-r1"]
-LOG_LOADS = THROUGHPUT_LOADS + FIXED_RATE_LOADS
+LONE_LOAD = "lone-sync"
 # With the workers, and the jobs that each one holds.
 QUEUE_LOADS = {"1-single": (1, 1), "16-single": (16, 1), "256-single": (256, 1), "16-batches": (16, 100)}
+SINGLE_JOB_LOADS = {load: workers for load, (workers, held) in QUEUE_LOADS.items() if held == 1}
+# The names in bench/queues, and in the manual.
+SYNCED_QUEUES = {"laminarmq": "laminarmq", "nats-sync": "NATS", "rabbitmq": "RabbitMQ"}
+LIBRARY_LOADS = ["append, single", "append, 64 at a time", "durable, 1 thread", "durable, 16 threads", "queue, single"]
+
+
+@dataclass(frozen=True)
+class Section:
+    # Its name in bench/.
+    program: str
+    loads: Sequence[str]
+    peers: Sequence[str]
+    # On two cores, if no warm-up needs more than its minimum.
+    minutes: int
+    text: Callable[[Results], str]
+    # Its item of the list in the README.
+    headline: Callable[[Results], str] | None = None
 
 
 def full_name(load: str) -> str:
@@ -57,54 +76,138 @@ def comparison(rounds: Rounds, peer: str) -> list[str]:
     return [rates(own), rates(other), f"**{ratio(rounds, peer):.2f}**", *costs]
 
 
-def throughput(logs: Results) -> str:
+def percentiles(rounds: list[Figures]) -> str:
+    return " / ".join(median(rounds, name) for name in PERCENTILES)
+
+
+def throughput(results: Results, loads: Sequence[str]) -> str:
+    """With the latency of the first load."""
     columns = ["load", "laminarmq", "Kafka", "times Kafka", "processor time, µs", "memory, MiB"]
-    return table(columns, ([f"`{load}`", *comparison(logs[full_name(load)], "kafka")] for load in THROUGHPUT_LOADS))
+    rows = ([f"`{load}`", *comparison(results[full_name(load)], "kafka")] for load in loads)
+    first = results[full_name(loads[0])]
+    return (
+        f"{table(columns, rows)}\n\nThe [latency](#latency) of `{loads[0]}` is {percentiles(first['laminarmq'])} ms, "
+        f"and with Kafka {percentiles(first['kafka'])} ms."
+    )
 
 
-def latency(logs: Results) -> str:
+def latency(results: Results) -> str:
     def row(load: str) -> list[str]:
-        systems = (logs[full_name(load)][system] for system in ("laminarmq", "kafka"))
-        return [f"`{load}`", *(" / ".join(median(rounds, name) for name in ("p50", "p99", "p99.9")) for rounds in systems)]
+        return [f"`{load}`", *(percentiles(results[full_name(load)][system]) for system in ("laminarmq", "kafka"))]
 
-    return table(["load", "laminarmq", "Kafka"], map(row, [*FIXED_RATE_LOADS, "100-small-r1", "100-small-r3"]))
+    return table(["load", "laminarmq", "Kafka"], map(row, FIXED_RATE_LOADS))
 
 
-def jobs(queues: Results) -> str:
+def lone_request(results: Results) -> str:
+    rounds = results[LONE_LOAD]
+
+    def row(title: str, name: str, scale: int = 1) -> list[str]:
+        medians = (statistics.median(figures[name] for figures in rounds[system]) for system in ("laminarmq", "limit"))
+        return [title, *(number(value * scale) for value in medians), f"**{ratio(rounds, 'limit', name):.2f}**"]
+
+    rows = [row("p50, µs", "p50", 1000), row("p99, µs", "p99", 1000), row("context switches of the server", "switches")]
+    return table(["for each request", "laminarmq", "the limit", "times the limit"], rows)
+
+
+def jobs(results: Results) -> str:
     columns = ["workers × jobs", "laminarmq", "NATS", "times NATS", "processor time, µs", "memory, MiB"]
-    rows = ([f"{workers} × {held}", *comparison(queues[load], "nats")] for load, (workers, held) in QUEUE_LOADS.items())
+    rows = ([f"{workers} × {held}", *comparison(results[load], "nats")] for load, (workers, held) in QUEUE_LOADS.items())
     return table(columns, rows)
 
 
-def start(rounds: list[Figures]) -> str:
+def synced_jobs(results: Results) -> str:
+    def row(load: str, system: str) -> list[object]:
+        own = results[load][system]
+        times = "" if system == "laminarmq" else f"**{ratio(results[load], system):.2f}**"
+        costs = (median(own, name) for name in ("cpu", "switches"))
+        return [SINGLE_JOB_LOADS[load], SYNCED_QUEUES[system], rates(own), times, *costs, SYSTEMS[system].guarantee]
+
+    columns = [
+        "workers",
+        "system",
+        "jobs per second",
+        "laminarmq to it",
+        "processor time, µs",
+        "context switches",
+        "an ack means",
+    ]
+    return table(columns, (row(load, system) for load in SINGLE_JOB_LOADS for system in SYNCED_QUEUES))
+
+
+def library(results: Results) -> str:
+    """bench/rivals reports only its medians, in thousands of records a second. The ratios refer to its first subject."""
+
+    def row(load: str) -> list[str]:
+        (name, [own]), *others = results[load].items()
+        rivals = (f"{rival} {number(other['rate'])} (**{other['ratio']:.2f}**)" for rival, [other] in others)
+        return [load, f"{name} {number(own['rate'])}", "; ".join(rivals)]
+
+    return table(["load", "laminarmq", "others"], map(row, results))
+
+
+def start(results: Results) -> str:
+    rounds = results["start"]["laminarmq"]
     return (
         f"`serve --temp` is ready {median(rounds, 'ready')} ms after its launch, and has synced and acknowledged its first "
         f"record after {median(rounds, 'first_record')} ms. These are medians of {len(rounds)} starts."
     )
 
 
-def headlines(logs: Results, queues: Results) -> str:
-    def times(load: str, name: str = "rate") -> str:
-        return f"{ratio(logs[full_name(load)], 'kafka', name):.1f}"
+def times_kafka(results: Results, load: str, name: str = "rate") -> str:
+    return f"{ratio(results[full_name(load)], 'kafka', name):.1f}"
 
-    singles = [ratio(queues[load], "nats") for load, (_, held) in QUEUE_LOADS.items() if held == 1]
+
+def times_with_single_jobs(results: Results, peer: str) -> str:
+    ratios = [ratio(results[load], peer) for load in SINGLE_JOB_LOADS]
+    return f"{min(ratios):.1f} to {max(ratios):.1f}"
+
+
+def throughput_headline(results: Results) -> str:
     return (
-        f"- With small batches, laminarmq writes {times('100-small-r1')} times as many records as Kafka with one replica, and "
-        f"{times('100-small-r3')} times as many with three. If Kafka syncs too, it is {times('100-small-sync-r1')} times.\n"
-        f"- With batches of 16 KiB, it reaches {times('100-medium-r1')} times Kafka's rate. In Kafka's own producer test it is "
-        f"{times('kafka-producer-r1')} times, and in the consumer test {times('kafka-consumer-r1')} times.\n"
-        f"- Under a light load, the 99th percentile of its latency is {times('500-steady-r1', 'p99')} times Kafka's.\n"
-        f"- As a work queue, it reaches {min(singles):.1f} to {max(singles):.1f} times the rate of NATS if each worker holds "
-        f"one job, and {ratio(queues['16-batches'], 'nats'):.1f} times if it holds 100."
+        f"With small batches, laminarmq writes {times_kafka(results, '100-small-r1')} times as many records as Kafka, or "
+        f"{times_kafka(results, '100-small-sync-r1')} times if Kafka syncs too. With batches of 16 KiB it is "
+        f"{times_kafka(results, '100-medium-r1')} times, in Kafka's own producer test "
+        f"{times_kafka(results, 'kafka-producer-r1')}, and in the consumer test {times_kafka(results, 'kafka-consumer-r1')}."
     )
 
 
-def parts(logs: Results, queues: Results, starts: Results) -> dict[str, str]:
-    """By the name in their marker."""
-    return {
-        "throughput": throughput(logs),
-        "latency": latency(logs),
-        "queues": jobs(queues),
-        "start": start(starts["start"]["laminarmq"]),
-        "headlines": headlines(logs, queues),
-    }
+def replicas_headline(results: Results) -> str:
+    return f"With three replicas and small batches, it writes {times_kafka(results, '100-small-r3')} times as many as Kafka."
+
+
+def latency_headline(results: Results) -> str:
+    times = times_kafka(results, "500-steady-r1", "p99")
+    return f"Under a light load, the 99th percentile of its latency is {times} times Kafka's."
+
+
+def jobs_headline(results: Results) -> str:
+    return (
+        f"As a work queue, it reaches {times_with_single_jobs(results, 'nats')} times the rate of NATS if each worker holds "
+        f"one job, and {ratio(results['16-batches'], 'nats'):.1f} times if it holds 100."
+    )
+
+
+def synced_jobs_headline(results: Results) -> str:
+    return (
+        f"With one job for each worker, it reaches {times_with_single_jobs(results, 'nats-sync')} times the rate of NATS if "
+        f"that syncs too, and {times_with_single_jobs(results, 'rabbitmq')} times that of a quorum queue of RabbitMQ."
+    )
+
+
+def against_kafka(
+    loads: Sequence[str], minutes: int, text: Callable[[Results], str], headline: Callable[[Results], str]
+) -> Section:
+    return Section("peers", [full_name(load) for load in loads], ["kafka"], minutes, text, headline)
+
+
+# By the name in their markers, in the order of a run: the program with the longest sections is the last.
+SECTIONS = {
+    "start": Section("start", ["start"], [], 1, start),
+    "library": Section("rivals", LIBRARY_LOADS, [], 3, library),
+    "queues": Section("queues", [*QUEUE_LOADS], ["nats"], 6, jobs, jobs_headline),
+    "synced-queues": Section("queues", [*SINGLE_JOB_LOADS], ["nats-sync", "rabbitmq"], 7, synced_jobs, synced_jobs_headline),
+    "lone": Section("peers", [LONE_LOAD], ["limit"], 2, lone_request),
+    "latency": against_kafka(FIXED_RATE_LOADS, 10, latency, latency_headline),
+    "replicas": against_kafka(REPLICATED_LOADS, 9, lambda results: throughput(results, REPLICATED_LOADS), replicas_headline),
+    "throughput": against_kafka(THROUGHPUT_LOADS, 20, lambda results: throughput(results, THROUGHPUT_LOADS), throughput_headline),
+}
