@@ -30,6 +30,8 @@ use laminarmq_broker_node::metrics::Metrics;
 use laminarmq_broker_node::net::listeners::{Listener, Listeners};
 use laminarmq_broker_node::net::{Activity, Admission, ClientInfo};
 use laminarmq_control::messages::{ConnectionLimit, Resource};
+use laminarmq_kafka::Uuid;
+use laminarmq_kafka::messages::produce::{PartitionProduceData, ProduceResponse};
 use laminarmq_metadata::Image;
 use laminarmq_metadata::access::Enforcement;
 use laminarmq_replica::{GroupId, ReplicaDescription};
@@ -49,6 +51,15 @@ pub(crate) type Serve = for<'a> fn(
     Option<Accounts>,
     Bytes,
 ) -> BoxFuture<'a, Result<Bytes, RelayError>>;
+
+/// As [`Serve`], for the only batch of a produce request with `acks=all`, without encoding. It takes the id of the topic, and
+/// the timeout in milliseconds.
+pub(crate) type ServeBatch = for<'a> fn(
+    RequestContext<'a>,
+    Uuid,
+    &'a PartitionProduceData,
+    i32,
+) -> BoxFuture<'a, Result<ProduceResponse, RelayError>>;
 
 /// State that all connections, services and tasks of a node share.
 #[derive(Debug)]
@@ -73,6 +84,7 @@ pub struct NodeContext {
     pub failure: FailStop,
     pub metrics: Arc<Metrics>,
     pub serve: Serve,
+    pub serve_batch: ServeBatch,
 
     // One field for each feature that has state.
     pub backup: Option<Arc<Backup>>,

@@ -459,6 +459,7 @@ impl Start {
             queues: engine.queues(),
             schemas: Schemas::new(self.memory.schema_bytes, self.memory.schema_jobs),
             serve: relay::serve,
+            serve_batch: relay::serve_batch,
             disk: Disk {
                 topics: dir.topics(),
                 space: Arc::clone(dir.space()),

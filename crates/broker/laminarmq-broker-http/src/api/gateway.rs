@@ -5,10 +5,10 @@ use super::problem::{Problem, Retry};
 use laminarmq_broker_node::cluster::RelayError;
 use laminarmq_broker_node::cluster::control::{self, ControlError};
 use laminarmq_broker_node::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX};
-use laminarmq_broker_services::metadata;
 use laminarmq_broker_services::queues::leaders::{leader_of, may_retry};
+use laminarmq_broker_services::{RequestContext, metadata};
 
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 
 use laminarmq_kafka::messages::FindCoordinatorRequest;
 use laminarmq_kafka::{ErrorCode, Request};
@@ -32,6 +32,15 @@ pub(super) trait LeaderQuery: Sync {
     }
 
     fn request(&self, topic: &TopicImage, partitions: &[i32]) -> Self::Request;
+
+    /// Makes one attempt.
+    fn send<'a>(
+        context: RequestContext<'a>,
+        node: i32,
+        request: &'a Self::Request,
+    ) -> BoxFuture<'a, Result<<Self::Request as Request>::Response, RelayError>> {
+        Box::pin(context.ask(node, Self::VERSION, request))
+    }
 
     fn results(&self, response: <Self::Request as Request>::Response) -> ByPartition<Self::Result>;
 }
@@ -221,12 +230,15 @@ impl Call {
         partitions: &[i32],
         query: &Q,
     ) -> ByPartition<Q::Result> {
-        let response = match leader {
-            Some(node) => {
-                self.ask_node(node, Q::VERSION, &query.request(topic, partitions))
+        let response = match (leader, self.checked_context()) {
+            (Some(node), Ok(context)) => {
+                let request = query.request(topic, partitions);
+                Q::send(context, node, &request)
                     .await
+                    .map_err(Problem::from)
             }
-            None => Err(Problem::kafka(ErrorCode::LEADER_NOT_AVAILABLE, None)),
+            (Some(_), Err(problem)) => Err(problem),
+            (None, _) => Err(Problem::kafka(ErrorCode::LEADER_NOT_AVAILABLE, None)),
         };
         let (mut results, missing) = match response {
             Ok(response) => (query.results(response), None),

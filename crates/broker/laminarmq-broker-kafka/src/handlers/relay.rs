@@ -1,19 +1,28 @@
 //! Serves single requests without a connection: those that the HTTP API of this node or of another makes for its clients.
 
+use super::produce::{StartedPartition, permit_to_write};
 use super::{
-    Answer, FrameMemory, HeaderCheck, Peer, check_header, finish, forwarding, produce_single, start,
+    Answer, FrameMemory, HeaderCheck, Peer, change_wait_of, check_header, finish, forwarding,
+    produce_single, start,
 };
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use laminarmq_broker_node::base::budget::{Accounts, Reservation};
 use laminarmq_broker_node::cluster::peer::AnswerFuture;
 use laminarmq_broker_node::cluster::{Forwarded, RelayError, control};
+use laminarmq_broker_node::limits::PRODUCE_WAIT_MAX;
 use laminarmq_broker_node::net::Timer;
+use laminarmq_broker_services::partitions::{Sent, Wait};
+use laminarmq_broker_services::security::throttles::Meter;
 use laminarmq_broker_services::{Caller, NodeContext, RequestContext, respond_to_control};
+use laminarmq_kafka::messages::produce::{
+    PartitionProduceData, ProduceResponse, TopicProduceResponse,
+};
 use laminarmq_kafka::single_produce::SingleProduce;
-use laminarmq_kafka::{AnyRequest, ApiKey, Reader, RequestHeader};
+use laminarmq_kafka::{AnyRequest, ApiKey, Reader, RequestHeader, Uuid};
 use std::pin::pin;
 use std::sync::Arc;
+use tokio::time::timeout;
 
 /// Takes a request without its length, and returns the response with it.
 #[inline(never)]
@@ -28,6 +37,67 @@ pub fn serve(
         let (peer, _open) = Peer::for_one_request(caller, accounts);
         respond(node, &peer, frame).await
     })
+}
+
+/// As [`serve`], for the only batch of a produce request with `acks=all` that this node has made.
+#[inline(never)]
+pub fn serve_batch<'a>(
+    context: RequestContext<'a>,
+    topic_id: Uuid,
+    batch: &'a PartitionProduceData,
+    timeout_ms: i32,
+) -> BoxFuture<'a, Result<ProduceResponse, RelayError>> {
+    Box::pin(async move {
+        let node = context.node;
+        if *node.stopping.borrow() {
+            return Err(RelayError::NotServed);
+        }
+        // The batch is checked as it would be on another node, which does not know the connection of the client.
+        let context = RequestContext::new(node, context.caller)
+            .with_client_id(Some(context.client_id))
+            .with_request("Produce");
+        node.metrics.requests.received(ApiKey::Produce);
+        let meter = Meter::default();
+        meter.admit_request(context).await;
+        let starting = pin!(start_batch(context, topic_id, batch));
+        let mut started = meter.timed(context, ApiKey::Produce, starting).await;
+        let wait = change_wait_of(timeout_ms, PRODUCE_WAIT_MAX);
+        // After the timeout, the result says so.
+        let _ = timeout(wait, started.ready()).await;
+        let result = started.take();
+        started.count(&node.metrics, &result);
+        let response = started.answer(result);
+        node.metrics
+            .requests
+            .code(ApiKey::Produce, response.error_code);
+        let topic = TopicProduceResponse {
+            name: String::new(),
+            topic_id,
+            partition_responses: vec![response],
+        };
+        Ok(ProduceResponse {
+            responses: vec![topic],
+            throttle_time_ms: meter.throttle_time_ms(node, ApiKey::Produce),
+            ..ProduceResponse::default()
+        })
+    })
+}
+
+async fn start_batch(
+    context: RequestContext<'_>,
+    topic_id: Uuid,
+    batch: &PartitionProduceData,
+) -> StartedPartition {
+    let image = context.node.image();
+    let name = image.topic_by_id(topic_id).map(|topic| &*topic.topic.name);
+    let permit = permit_to_write(context, &image, name);
+    let sent = Sent {
+        // The buffer of a builder has spare capacity, which the tail cache would keep without counting it.
+        records: Bytes::copy_from_slice(batch.records.as_deref().unwrap_or_default()),
+        memory: None,
+    };
+    let wait = Ok(Wait::InSync);
+    StartedPartition::start(context, &image, permit, batch.index, sent, wait, None).await
 }
 
 async fn respond(node: &NodeContext, peer: &Peer, frame: Bytes) -> Result<Bytes, RelayError> {

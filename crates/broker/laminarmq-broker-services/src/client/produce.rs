@@ -3,12 +3,14 @@
 use crate::RequestContext;
 use bytes::Bytes;
 use laminarmq_broker_node::cluster::RelayError;
+use laminarmq_broker_node::limits::api::RESPONSE_WAIT_MAX;
 use laminarmq_kafka::messages::produce::{
     DuplicateJob, PartitionProduceData, PartitionProduceResponse, TopicProduceData,
 };
 use laminarmq_kafka::messages::{ProduceRequest, ProduceResponse};
 use laminarmq_kafka::{ErrorCode, Uuid};
 use std::time::Duration;
+use tokio::time::timeout;
 
 /// The first version with topic ids, so that no batch reaches a new topic of the same name.
 pub const VERSION: i16 = 13;
@@ -95,13 +97,30 @@ pub fn results(
 }
 
 impl RequestContext<'_> {
+    /// As [`Self::ask`], for a request from [`Append::into_request`]. A single batch for this node is not encoded.
+    pub async fn produce(
+        self,
+        leader: i32,
+        request: &ProduceRequest,
+    ) -> Result<ProduceResponse, RelayError> {
+        if leader == self.node.node_id
+            && let [topic] = request.topic_data.as_slice()
+            && let [batch] = topic.partition_data.as_slice()
+        {
+            let serving = (self.node.serve_batch)(self, topic.topic_id, batch, request.timeout_ms);
+            let served = timeout(RESPONSE_WAIT_MAX, serving).await;
+            return served.unwrap_or(Err(RelayError::Unconfirmed));
+        }
+        self.ask(leader, VERSION, request).await
+    }
+
     /// Makes one attempt, and succeeds once the batch is committed. After an error, it may be stored too.
     pub(crate) async fn append(
         self,
         leader: i32,
         append: Append<[(i32, Bytes); 1]>,
     ) -> Result<(), AppendError> {
-        let response = self.ask(leader, VERSION, &append.into_request()).await;
+        let response = self.produce(leader, &append.into_request()).await;
         let (_, result) = results(response.map_err(AppendError::NoResponse)?)
             .next()
             .ok_or(AppendError::NoResponse(RelayError::Unconfirmed))?;

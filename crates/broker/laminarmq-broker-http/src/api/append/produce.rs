@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use laminarmq_control::queues::QueueError;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::{ProduceRequest, ProduceResponse};
@@ -10,7 +11,9 @@ use laminarmq_metadata::TopicImage;
 
 use crate::api::gateway::{ByPartition, LeaderQuery};
 use crate::api::problem::{Problem, Retry};
+use laminarmq_broker_node::cluster::RelayError;
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
+use laminarmq_broker_services::RequestContext;
 use laminarmq_broker_services::client::produce::{self, Rejection, Stored};
 
 pub(super) struct Append {
@@ -37,6 +40,14 @@ impl LeaderQuery for Append {
             wait: LEADER_WAIT_MAX,
         };
         append.into_request()
+    }
+
+    fn send<'a>(
+        context: RequestContext<'a>,
+        node: i32,
+        request: &'a ProduceRequest,
+    ) -> BoxFuture<'a, Result<ProduceResponse, RelayError>> {
+        Box::pin(context.produce(node, request))
     }
 
     fn results(&self, response: ProduceResponse) -> ByPartition<Stored> {
