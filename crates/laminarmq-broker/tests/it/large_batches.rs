@@ -170,6 +170,8 @@ async fn paused_consumers_leave_their_memory_to_others_and_continue_later() {
         client
             .create("t", 1, &[("max.message.bytes", "16000000")])
             .await;
+        // The tail cache keeps batches only for a consumer.
+        client.fetch("t", 0, 0).await;
         client.produce("t", 0, batch(&[&value])).await;
         let request = encode_request(12, 0, None, &fetch_request("t", &[(0, 0)])).unwrap();
         let mut paused = Vec::new();

@@ -49,7 +49,7 @@ impl Origin {
     }
 
     fn new(target: &Target, header: BatchHeader, buffer: &[u8]) -> Self {
-        // A trim may have removed the first offset of the batch. A committed batch is the same whoever leads by then.
+        // A trim may have removed the first offset of the batch. A committed batch is the same under every leader.
         let query = FetchQuery {
             offset: Offset((header.next_offset() - 1).unsigned_abs()),
             max_bytes: 0,
@@ -86,12 +86,12 @@ impl Origin {
         let plans = plan(context, targets).await;
         let (plans, memory) = memory::reserve(context, account, targets, plans, 0).await;
         let records = read(context, plans).await.pop()?.ok()?.records;
-        let last = records.last()?;
         if header_of(&records)? != self.header {
             return None;
         }
-        self.end = end_of(last);
-        Some((last.slice(last.len().checked_sub(length)?..), memory))
+        let rest = last_bytes(&records, length)?;
+        self.end = end_of(&rest);
+        Some((rest, memory))
     }
 }
 
@@ -107,4 +107,25 @@ fn header_of(buffers: &[Bytes]) -> Option<BatchHeader> {
             .ok()
             .filter(|it| it.size == last.len())
     })
+}
+
+/// A batch that was one buffer when it came from a file may be two when it comes from the tail cache.
+fn last_bytes(batch: &[Bytes], length: usize) -> Option<Bytes> {
+    let buffer = match batch.last()? {
+        last if last.len() >= length => last.clone(),
+        _ => batch.concat().into(),
+    };
+    Some(buffer.slice(buffer.len().checked_sub(length)?..))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rest_of_a_batch_may_begin_in_its_separate_header() {
+        let batch = ["head", "body"].map(Bytes::from);
+        let rests = [3, 6, 9].map(|length| last_bytes(&batch, length));
+        assert_eq!(rests, [Some("ody".into()), Some("adbody".into()), None]);
+    }
 }
