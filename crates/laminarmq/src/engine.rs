@@ -53,6 +53,8 @@
 #[cfg(doc)]
 use crate::Log;
 pub use crate::checksum::{ChecksumKind, Crc32cHasher, ValueChecksum};
+#[doc(hidden)]
+pub use crate::env::DiskBan;
 pub use crate::env::{
     BufferWriter, Calls, CrashPoint, DirEnv, Direct, DirectFile, FileEnv, InstallError, LocalFile,
     LocalReader, LocalSync, LogEnv, LogFile, LostFile, MemEnv, MemFile, MemReader, MemSync,

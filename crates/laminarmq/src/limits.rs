@@ -162,6 +162,9 @@ pub(crate) const BUFFER_SLAB_BYTES: usize = 2 << 20;
 /// With less memory for all buffers, there is no pool.
 pub(crate) const BUFFER_POOL_BYTES_MIN: usize = 8 * BUFFER_SLAB_BYTES;
 
+/// An append that must not wait needs this fraction (1/n) of that memory to be free, since other stores append meanwhile.
+pub(crate) const BUFFER_MARGIN_PART: usize = 16;
+
 /// The pool leaves this fraction (1/n) of that memory to the other pieces.
 pub(crate) const BUFFER_UNPOOLED_PART: usize = 8;
 

@@ -321,7 +321,17 @@ impl World {
 
     pub(super) fn step(&mut self, id: NodeId) -> Result<(), Broken> {
         let (engine, mut outputs) = (self.running(id), Vec::new());
-        engine.shard.step(engine.inputs.drain(..), &mut outputs);
+        // As in the broker, a lone input is first offered to a step that must use no file.
+        let mut is_due = true;
+        if engine.inputs.len() == 1 {
+            let input = engine.inputs.remove(0);
+            let rest = engine.shard.step_in_memory(input, &mut outputs);
+            is_due = rest.is_unfinished || rest.input.is_some();
+            engine.inputs.extend(rest.input);
+        }
+        if is_due {
+            engine.shard.step(engine.inputs.drain(..), &mut outputs);
+        }
 
         self.follow_logs(id);
         for output in outputs {

@@ -7,13 +7,15 @@ use super::routes::{AppState, router};
 use super::stall::Watched;
 use axum::Router;
 use axum::body::Body;
-use axum::http::StatusCode;
-use hyper::body::Body as _;
+use axum::http::{Method, StatusCode};
+use axum::response::Response;
+use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use laminarmq_broker_node::base::env::pause;
+use laminarmq_broker_node::base::movable::{Movable, in_runtime};
 use laminarmq_broker_node::base::supervisor::Supervisor;
 use laminarmq_broker_node::limits::api::{BODY_PAUSE_MAX, BODY_WAIT_MAX};
 use laminarmq_broker_node::limits::{
@@ -27,7 +29,8 @@ use laminarmq_broker_services::security::logins::{Failure, Identity};
 use laminarmq_security::Stream;
 use laminarmq_security::tls::Rejected;
 use std::cmp::Reverse;
-use std::future::pending;
+use std::convert::Infallible;
+use std::future::{pending, ready};
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
@@ -48,6 +51,9 @@ const GRACE_IF_SECURED: Duration = Duration::from_millis(100);
 
 /// Pause after a failed accept, usually because the system has no more file descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+
+/// Maximum size in bytes of a request whose response the thread of its sync may write.
+const BRIEF_BODY_BYTES_MAX: u64 = 16 << 10;
 
 /// The first byte of a TLS handshake. No HTTP method begins with it.
 const TLS_HANDSHAKE: u8 = 0x16;
@@ -109,7 +115,7 @@ async fn accept(sockets: Sockets, state: Arc<AppState>, connections_max: usize) 
                 let router = router.clone();
                 let standing = Arc::<Standing>::default();
                 let its_standing = Arc::clone(&standing);
-                let task = connections.spawn(async move {
+                let task = connections.spawn(Movable::new(async move {
                     if let Some((stream, transport)) = Box::pin(begin(socket, remote, &state)).await
                     {
                         serve(
@@ -120,7 +126,7 @@ async fn accept(sockets: Sockets, state: Arc<AppState>, connections_max: usize) 
                         )
                         .await;
                     }
-                });
+                }));
                 open.push(Open {
                     task,
                     address: remote.ip(),
@@ -255,6 +261,41 @@ async fn discard_input(mut stream: Watched<Stream>) {
     while let Ok(Ok(1..)) = timeout(BODY_PAUSE_MAX, stream.read(&mut buffer)).await {}
 }
 
+/// Whether little is left to do once its records are synced, as after a short append or the outcome of a job.
+fn is_brief(request: &hyper::Request<Incoming>) -> bool {
+    let length = request.body().size_hint().exact();
+    request.method() == Method::POST && length.is_some_and(|it| it <= BRIEF_BODY_BYTES_MAX)
+}
+
+async fn respond(
+    request: hyper::Request<Incoming>,
+    peer: Arc<Peer>,
+    state: Arc<AppState>,
+    router: TowerToHyperService<Router>,
+) -> Result<Response, Infallible> {
+    let has_body = !request.body().is_end_stream();
+    let response = match front::serve(&state, Arc::clone(&peer), request.map(Body::new)).await {
+        Ok(response) => {
+            let is_unread = has_body
+                && !response.status().is_success()
+                && response.status() != StatusCode::REQUEST_TIMEOUT;
+            peer.has_unread_body.store(is_unread, Ordering::Relaxed);
+            Ok(response)
+        }
+        Err(mut request) => {
+            request.extensions_mut().insert(Arc::clone(&peer));
+            router.call(request).await
+        }
+    };
+    // Hyper closes the connection if the rest of an unread body has not arrived. It must notice that before it writes the
+    // response, which would otherwise lack `Connection: close`, so that the client would lose its next request.
+    let has_read_body = peer.has_read_body.swap(false, Ordering::Relaxed);
+    if has_body && !has_read_body {
+        yield_now().await;
+    }
+    response
+}
+
 async fn serve_requests(
     stream: &mut Watched<Stream>,
     peer: Arc<Peer>,
@@ -262,35 +303,23 @@ async fn serve_requests(
     router: Router,
 ) {
     let router = TowerToHyperService::new(router);
-    let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
-        let state = Arc::clone(&state);
-        let peer = Arc::clone(&peer);
-        let router = router.clone();
+    let service = service_fn(|request: hyper::Request<Incoming>| {
+        let is_brief = is_brief(&request);
         // Boxed, so that a connection does not keep the state of its largest request.
-        Box::pin(async move {
-            let has_body = !request.body().is_end_stream();
-            let response =
-                match front::serve(&state, Arc::clone(&peer), request.map(Body::new)).await {
-                    Ok(response) => {
-                        let is_unread = has_body
-                            && !response.status().is_success()
-                            && response.status() != StatusCode::REQUEST_TIMEOUT;
-                        peer.has_unread_body.store(is_unread, Ordering::Relaxed);
-                        Ok(response)
-                    }
-                    Err(mut request) => {
-                        request.extensions_mut().insert(Arc::clone(&peer));
-                        router.call(request).await
-                    }
-                };
-            // Hyper closes the connection if the rest of an unread body has not arrived. It must notice that before it writes the
-            // response, which would otherwise lack `Connection: close`, so that the client would lose its next request.
-            let has_read_body = peer.has_read_body.swap(false, Ordering::Relaxed);
-            if has_body && !has_read_body {
-                yield_now().await;
+        let response = Box::pin(respond(
+            request,
+            Arc::clone(&peer),
+            Arc::clone(&state),
+            router.clone(),
+        ));
+        async move {
+            if !is_brief {
+                return in_runtime(response).await;
             }
-            response
-        })
+            // A thread that has written the previous response does not begin further work.
+            in_runtime(ready(())).await;
+            response.await
+        }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())

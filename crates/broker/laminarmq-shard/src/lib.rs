@@ -22,6 +22,7 @@ mod delayed_appends;
 mod doubtful_time;
 pub mod envelope;
 mod import;
+mod in_memory;
 mod in_sync;
 pub mod link;
 mod log_size;
@@ -46,6 +47,8 @@ mod failover_tests;
 #[cfg(test)]
 mod fencing_tests;
 #[cfg(test)]
+mod in_memory_tests;
+#[cfg(test)]
 mod min_insync_tests;
 #[cfg(test)]
 mod producer_tests;
@@ -65,6 +68,7 @@ mod transfer_tests;
 mod write_behind_tests;
 
 pub use caches::CacheLimits;
+pub use in_memory::Remainder;
 use laminarmq_types::ShardError;
 use laminarmq_types::retention::Retention;
 pub use output::{Output, QueueOutput, ShardFailure};

@@ -7,6 +7,7 @@ mod caching;
 mod compaction;
 mod damage;
 mod effects;
+mod in_memory;
 mod members;
 mod nodes;
 mod power_loss;

@@ -15,7 +15,7 @@ use crate::queues::{QueueBudget, QueueLimits};
 use crate::space::{DiskSpace, FixedSpace};
 use laminarmq::poll_ready;
 use laminarmq_replica::import::Import;
-use laminarmq_replica::{Fatal, FetchPlan, GroupId, LogIndex, PersistDone, Replica, Token};
+use laminarmq_replica::{Fatal, FetchPlan, GroupId, LogIndex, PersistDone, Reach, Replica, Token};
 use laminarmq_types::ShardError;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::tiering::{SecuredTier, StoreState, TierCheck};
@@ -130,15 +130,16 @@ impl<O: ShardTypeConfig> Shard<O> {
             self.take(input, out);
         }
         while let Some(group) = self.dirty.pop_first() {
-            self.settle(group, out);
+            self.settle(group, Reach::Disk, out);
         }
         if self.rejection().is_none() {
-            self.evict();
+            self.evict(Reach::Disk);
         }
         self.close_if_quiet(out);
     }
 
-    fn evict(&mut self) {
+    /// Returns whether the caches are within their limits. Index entries are written before they are evicted.
+    pub(crate) fn evict(&mut self, reach: Reach) -> bool {
         const LISTED: &str = "a partition leaves the caches when it is removed";
         let Self {
             partitions, caches, ..
@@ -148,9 +149,13 @@ impl<O: ShardTypeConfig> Shard<O> {
             partition.evict_batches(excess, caches);
         }
         while let Some((group, _)) = caches.indexes.victim(caches.limits.index_bytes) {
+            if reach == Reach::Memory {
+                return false;
+            }
             let partition = partitions.get_mut(&group).expect(LISTED);
             partition.evict_index_entries(caches);
         }
+        true
     }
 
     /// The data directory failed elsewhere: acknowledges nothing from now on.
@@ -605,7 +610,7 @@ impl<O: ShardTypeConfig> Shard<O> {
 
     pub(crate) fn settle_if_dirty(&mut self, group: GroupId, out: &mut Vec<Output<O>>) {
         if self.dirty.remove(&group) {
-            self.settle(group, out);
+            self.settle(group, Reach::Disk, out);
         }
     }
 
@@ -628,20 +633,32 @@ impl<O: ShardTypeConfig> Shard<O> {
         self.settle_if_dirty(group, out);
     }
 
-    fn settle(&mut self, group: GroupId, out: &mut Vec<Output<O>>) {
+    /// Returns false if the rest of the work is out of reach. The partition is then due again.
+    pub(crate) fn settle(
+        &mut self,
+        group: GroupId,
+        reach: Reach,
+        out: &mut Vec<Output<O>>,
+    ) -> bool {
         let Some(partition) = self.partitions.get_mut(&group) else {
-            return;
+            return true;
         };
-        let settled = partition.settle(&mut self.token, out);
+        let settled = partition.settle_within(reach, &mut self.token, out);
         partition.update_caches(&mut self.caches);
-        if let Err(fatal) = settled {
-            self.fail_of(group, fatal, out);
-        } else if partition.must_reopen() {
-            self.reopen(group, out);
-        } else if partition.has_lost_metadata() {
-            out.push(Output::Failed(Box::new(ShardFailure::LostMetadata)));
-            self.fail(out);
+        match settled {
+            Err(fatal) => self.fail_of(group, fatal, out),
+            Ok(false) => {
+                self.dirty.insert(group);
+                return false;
+            }
+            Ok(true) if partition.must_reopen() => self.reopen(group, out),
+            Ok(true) if partition.has_lost_metadata() => {
+                out.push(Output::Failed(Box::new(ShardFailure::LostMetadata)));
+                self.fail(out);
+            }
+            Ok(true) => {}
         }
+        true
     }
 
     fn reopen(&mut self, group: GroupId, out: &mut Vec<Output<O>>) {

@@ -152,6 +152,10 @@ impl Bench {
     pub(super) fn step(&mut self, inputs: impl IntoIterator<Item = Input<Test>>) -> Vec<Seen> {
         let mut out = Vec::new();
         self.shard.step(inputs, &mut out);
+        self.see_all(out)
+    }
+
+    pub(super) fn see_all(&mut self, out: Vec<Output<Test>>) -> Vec<Seen> {
         // The only replica is always in sync.
         let reported = |output: &Output<Test>| !matches!(output, Output::InSync { .. });
         let out = out.into_iter().filter(reported);
@@ -228,14 +232,21 @@ impl Bench {
     }
 
     fn complete_jobs(&mut self, complete: fn(SyncTicket<MemEnv>) -> SyncDone) -> Vec<Seen> {
+        let results = self.run_jobs(complete);
+        self.step(results)
+    }
+
+    pub(super) fn run_jobs(
+        &mut self,
+        complete: fn(SyncTicket<MemEnv>) -> SyncDone,
+    ) -> Vec<Input<Test>> {
         let jobs = std::mem::take(&mut self.jobs);
         assert!(!jobs.is_empty(), "there is a job to run");
         let run = |(group, job): (GroupId, PersistJob<MemEnv>)| Input::Persisted {
             group,
             done: PersistDone::new(job.id(), job.ticket.map(complete), Ok(())),
         };
-        let inputs: Vec<_> = jobs.into_iter().map(run).collect();
-        self.step(inputs)
+        jobs.into_iter().map(run).collect()
     }
 }
 

@@ -283,12 +283,11 @@ impl Storage {
         let job_threads = jobs.start(&router, failure)?;
         let queues = Arc::new(Queues::new(QueueBudget::new(Memory::of_queues(config))));
         let shard = |(number, mailbox)| {
-            ShardThread::spawn(ShardWiring {
+            let wiring = ShardWiring {
                 number,
                 caches: Memory::caches_of_shard(config, router.shard_count()),
                 queue_budget: Arc::clone(&queues.budget),
                 queue_observer: queues.signals.clone(),
-                mailbox,
                 router: Arc::clone(&router),
                 flusher: flusher.clone(),
                 removals: Arc::clone(&removals),
@@ -299,7 +298,8 @@ impl Storage {
                 failure: failure.clone(),
                 cluster: cluster.clone(),
                 space: Arc::clone(dir.space()),
-            })
+            };
+            ShardThread::spawn(wiring, mailbox)
         };
         let shards = receivers
             .into_iter()
@@ -462,5 +462,37 @@ fn policy(config: &BrokerConfig, joined: &Cluster) -> CreatePolicy {
         default_configs: config.default_configs.by_broker_names(),
         partitions_max: config.limits.partitions,
         has_backup: config.backup.location.is_some(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Broker;
+
+    struct PanicsOnDrop;
+
+    impl Drop for PanicsOnDrop {
+        fn drop(&mut self) {
+            panic!("in a step");
+        }
+    }
+
+    #[tokio::test]
+    async fn panic_in_a_step_on_another_thread_stops_the_node() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = BrokerConfig {
+            data_dir: dir.path().into(),
+            ..BrokerConfig::for_tests()
+        };
+        let running = Broker::start(config).await.unwrap();
+        let router = &running.workers.engine.as_ref().unwrap().storage.router;
+        let mut input = Input::Release(Box::new(PanicsOnDrop));
+        while let Some(rest) = router.step_here(0, input) {
+            input = rest;
+            tokio::task::yield_now().await;
+        }
+        let reason = running.failed().await.reason;
+        assert!(reason.contains("`shard-0` panicked: in a step"), "{reason}");
     }
 }

@@ -15,6 +15,7 @@
 //!   new length, nor the name of a new file, nor the removal of a name.
 //! - Futures of [`FileEnv`] and [`MemEnv`] are ready at the first poll, see [`poll_ready`].
 
+mod disk_ban;
 mod file;
 mod mem;
 mod write_buffer;
@@ -30,6 +31,7 @@ use bytes::Bytes;
 use crate::checksum::ValueChecksum;
 use crate::error::sync_failed;
 
+pub use disk_ban::DiskBan;
 #[cfg(target_os = "linux")]
 pub(crate) use file::Mapped;
 pub(crate) use file::names::{self, bases_in, file_name};
@@ -116,6 +118,11 @@ pub trait LogFile {
     /// Appends all buffers in memory, once the disk has space for them. Reads through every handle return them. Any other change,
     /// a sync, and dropping the file write them first. Returns false, without a change, if the storage or the limits do not allow that.
     fn append_behind(&mut self, _pieces: &[IoSlice<'_>], _limits: &WriteBehind) -> bool {
+        false
+    }
+
+    /// Whether [`LogFile::append_behind`] takes this many bytes without a system call.
+    fn can_append_behind(&self, _bytes: u64, _limits: &WriteBehind) -> bool {
         false
     }
 

@@ -23,11 +23,11 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 
-use super::DirectFile;
+use super::{DirectFile, disk_ban};
 use crate::error::is_out_of_room;
 use crate::limits::{
     BUFFER_ALIGNED_PIECE_BYTES_MIN, BUFFER_BLOCK_BYTES_MAX, BUFFER_BLOCK_BYTES_MIN,
-    BUFFER_BLOCK_PART,
+    BUFFER_BLOCK_PART, BUFFER_PIECE_BYTES_MAX,
 };
 pub use memory::WriteBehind;
 pub(super) use piece::Piece;
@@ -187,7 +187,31 @@ impl WriteBuffer {
             self.start.fetch_min(open.range().start, Ordering::Release);
             pieces.open = Some(open);
         }
+        if pushed != Pushed::Taken {
+            // No fault of the caller: other stores can take more than the margin of `has_room` while it is preempted.
+            disk_ban::lift();
+        }
         pushed
+    }
+
+    /// Whether [`Self::push`] takes an append with these positions, also if another thread writes the open piece meanwhile.
+    pub(super) fn has_room(
+        &self,
+        append: Range<u64>,
+        file_length: u64,
+        limits: &WriteBehind,
+    ) -> bool {
+        let bytes = usize::try_from(append.end - append.start).unwrap_or(usize::MAX);
+        let pieces = self.lock();
+        let open_length = pieces.open.as_ref().map_or(0, Piece::length);
+        let is_long = open_length.max(pieces.peak_length) >= BUFFER_ALIGNED_PIECE_BYTES_MIN;
+        let may_be_aligned =
+            pieces.open.as_ref().is_some_and(Piece::is_aligned) || (is_long && limits.is_direct());
+        let has_length = append.end.next_multiple_of(DirectFile::ALIGNMENT as u64) <= file_length;
+        pieces.failure.is_none()
+            && bytes <= BUFFER_PIECE_BYTES_MAX.saturating_sub(open_length)
+            && limits.has_memory(bytes)
+            && (!may_be_aligned || (has_length && limits.has_blocks(bytes)))
     }
 
     /// Whether the next write is that of an aligned piece, or waits for one.

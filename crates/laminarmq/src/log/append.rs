@@ -66,7 +66,7 @@ impl<E: SegmentEnv> Log<E> {
             .segments
             .back_mut()
             .expect("a log has at least one segment");
-        if segment.is_index_block_due_next()
+        if segment.is_index_block_due_after(1)
             || !segment.append_now(record, length, durable, &mut self.short_record)
         {
             return false;
@@ -81,7 +81,7 @@ impl<E: SegmentEnv> Log<E> {
     /// Whether an append of a value with this length needs no other work before or after it (flush, roll,
     /// preallocation), and is not the first of the write segment.
     #[inline]
-    fn is_quiet(&self, segment: &Segment<E::File>, length: u64) -> bool {
+    pub(super) fn is_quiet(&self, segment: &Segment<E::File>, length: u64) -> bool {
         let goes_on = segment.count > 0 && segment.end() < u64::MAX - 1;
         let is_room = !self.options.auto_roll || segment.store_length < self.options.segment_bytes;
         let is_quiet = self.poisoned.is_none()

@@ -10,6 +10,13 @@ impl<E: SegmentEnv> Log<E> {
         self.write_segment().entries.memory_bytes()
     }
 
+    /// Whether [`Log::entry`] uses no file for this index, or for a later one.
+    #[must_use]
+    pub fn has_entries_in_memory(&self, index: u64) -> bool {
+        let segment = self.write_segment();
+        index >= segment.base() + segment.entries.range().start && segment.damage.is_none()
+    }
+
     /// Writes the index entries of the write segment to its file, and frees the memory of all but the newest `kept`. This lets
     /// many logs with [`IndexCache::Recent`] share a limit. Entries that cannot be written stay in memory.
     pub async fn shrink_index_cache(&mut self, kept: u64) {

@@ -6,6 +6,8 @@ use std::ops::Range;
 use super::Log;
 use crate::env::{LogFile, SegmentEnv, WriteBehind};
 use crate::error::{AppendError, Poisoned, is_out_of_room};
+use crate::format::CHUNK_HEADER_LENGTH;
+use crate::limits::BUFFERED_APPEND_BYTES_MAX;
 use crate::record::Append;
 
 impl<E: SegmentEnv> Log<E> {
@@ -26,6 +28,20 @@ impl<E: SegmentEnv> Log<E> {
     ) -> Result<Range<u64>, AppendError> {
         let behind = (self.journaling.is_in_use || limits.is_direct()).then_some(limits);
         self.append_all(records, behind).await
+    }
+
+    /// Whether [`Log::append_behind`] uses no file for this many records, whose values have `value_bytes` in all.
+    #[must_use]
+    pub fn can_append_behind(&self, records: u64, value_bytes: u64, limits: &WriteBehind) -> bool {
+        let segment = self.write_segment();
+        let bytes = value_bytes + records * CHUNK_HEADER_LENGTH as u64;
+        let may_roll = segment.store_length + bytes >= self.options.segment_bytes;
+        (self.journaling.is_in_use || limits.is_direct())
+            && bytes <= BUFFERED_APPEND_BYTES_MAX
+            && !(self.options.auto_roll && may_roll)
+            && self.is_quiet(segment, bytes)
+            && !segment.is_index_block_due_after(records)
+            && segment.files.store.can_append_behind(bytes, limits)
     }
 
     /// Writes the records that [`Log::append_behind`] has kept in memory to the file.

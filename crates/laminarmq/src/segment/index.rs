@@ -290,10 +290,10 @@ impl<F: LogFile> Segment<F> {
         !F::IN_MEMORY && self.count >= self.next_block_at
     }
 
-    /// Whether one more record makes an index block due.
+    /// Whether this many more records make an index block due.
     #[inline]
-    pub(crate) fn is_index_block_due_next(&self) -> bool {
-        !F::IN_MEMORY && self.count + 1 >= self.next_block_at
+    pub(crate) fn is_index_block_due_after(&self, records: u64) -> bool {
+        !F::IN_MEMORY && self.count + records >= self.next_block_at
     }
 
     /// Writes a block of entries once enough are pending. A failure only costs memory: the next block retries, and

@@ -86,8 +86,8 @@ pub use producers::{PRODUCER_BYTES_MAX, PRODUCERS_BYTES_MAX, PRODUCERS_MAX};
 pub use replica::{
     CommittedTier, Damage, DoubtOutcome, EarlyTrim, FetchPlan, FetchQuery, FileRange, FoundOffset,
     Isolation, OFFSETS_PER_COMMAND, OffsetAfterLoss, OffsetAnswer, OffsetQuery, OffsetSearch,
-    PeerProgress, Piece, ProducerDescription, Proposed, Replica, ReplicaDescription, TimeTarget,
-    TrimProposed, command_offsets, end_of_empty_batch,
+    PeerProgress, Piece, ProducerDescription, Proposed, Reach, Replica, ReplicaDescription,
+    TimeTarget, TrimProposed, command_offsets, end_of_empty_batch,
 };
 pub use state::{
     GroupState, LogStart, RaftStateFile, StateDir, StateError, StateFs, StateRecovery,

@@ -87,6 +87,10 @@ impl PayloadQueue {
         self.queued.is_empty()
     }
 
+    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = &Waiting> {
+        self.queued.iter().map(|queued| &queued.waiting)
+    }
+
     /// The number of the next payload.
     pub(crate) fn next_number(&self) -> u64 {
         self.next_number

@@ -1,6 +1,9 @@
-//! Decides whether enough logs are being written for the journal to save syncs.
+//! Decides whether the journal saves time: if several logs are being written, or if the appends are so short that their second write
+//! costs less than the hand-over to a thread that may write files.
 
-use laminarmq_broker_node::limits::journal::{BUSY_LOGS_MIN, LINGER_HANDOVERS};
+use laminarmq_broker_node::limits::journal::{
+    BUSY_LOGS_MIN, LINGER_HANDOVERS, SHORT_COPY_BYTES_MAX,
+};
 use laminarmq_replica::GroupId;
 
 #[derive(Default)]
@@ -12,15 +15,15 @@ pub(super) struct BusyLogs {
 }
 
 impl BusyLogs {
-    /// Counts a hand-over with jobs of these logs.
-    pub(super) fn are_many(&mut self, groups: impl Iterator<Item = GroupId>) -> bool {
+    /// Counts a hand-over with jobs of these logs, whose copies have these sizes.
+    pub(super) fn need_journal(&mut self, copies: impl Iterator<Item = (GroupId, usize)>) -> bool {
         self.linger = self.linger.saturating_sub(1);
-        for group in groups {
+        for (group, bytes) in copies {
             let known = self
                 .recent
                 .iter()
                 .position(|slot| slot.is_none_or(|recent| recent == group));
-            if known.is_none() {
+            if known.is_none() || bytes <= SHORT_COPY_BYTES_MAX {
                 self.linger = LINGER_HANDOVERS;
             }
             let replaced = known.unwrap_or(self.recent.len() - 1);
@@ -40,7 +43,9 @@ mod tests {
         let mut logs = BusyLogs::default();
         let mut journaled = |count: u64| {
             let groups = (0..count).map(GroupId).cycle().take(300);
-            groups.filter(|it| logs.are_many([*it].into_iter())).count()
+            groups
+                .filter(|it| logs.need_journal([(*it, SHORT_COPY_BYTES_MAX + 1)].into_iter()))
+                .count()
         };
         assert_eq!([2, 3, 1].map(&mut journaled), [0, 298, LINGER_HANDOVERS]);
     }

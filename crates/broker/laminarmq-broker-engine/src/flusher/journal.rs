@@ -113,9 +113,10 @@ impl Writer<'_> {
         metrics
             .flush
             .journaled(offered - refused, refused, metrics.since(began));
-        self.shared.pass_on(jobs.drain(..));
-        if self.journal.pieces().update(self.shared.budget.now()) {
-            self.shared.earlier_pieces.push_if_empty(());
+        let shared = self.shared;
+        shared.complete(jobs.drain(..), || shared.journal.len() == 0);
+        if self.journal.pieces().update(shared.budget.now()) {
+            shared.earlier_pieces.push_if_empty(());
         }
     }
 

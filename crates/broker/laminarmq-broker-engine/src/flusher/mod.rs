@@ -5,8 +5,9 @@
 //!       └▶ pool (a sync) ─▶ journal (a revocation) ─┘
 //! ```
 //!
-//! - The journal takes small appends while several logs are busy. What it cannot take goes to the pool.
+//! - The journal takes small appends while several logs are busy, and short ones always. What it cannot take goes to the pool.
 //! - Those appends wait in memory. Further threads write them to their segments.
+//! - A thread without a backlog runs the shard with its results, and writes the responses.
 //! - A shard has at most one job per partition in flight. So the queues are bounded by the number of partitions, and
 //!   submitting a job never blocks.
 //! - A failed sync or save is fatal and never retried: the replica is closed, and the broker stops.

@@ -6,6 +6,7 @@ use super::jobs::{FlushJob, JournalJob, StateJob, Upkeep};
 use crate::queue::Queue;
 use laminarmq::{OpenFiles, WriteBehind};
 use laminarmq_broker_node::base::failure::FailStop;
+use laminarmq_broker_node::base::movable::lend_thread;
 use laminarmq_broker_node::base::routing::{Handover, Router};
 use laminarmq_broker_node::config::DirectWrites;
 use laminarmq_broker_node::disk::budget::DiskBudget;
@@ -43,9 +44,11 @@ pub(super) struct Shared {
 
 impl Shared {
     pub(super) fn uses_journal(&self, jobs: &[FlushJob]) -> bool {
-        let small = jobs.iter().filter(|it| it.small_copy().is_some());
+        let small = jobs
+            .iter()
+            .filter_map(|it| Some((it.job.group, it.small_copy()?)));
         let mut logs = self.busy_logs.lock().expect("no holder panics");
-        logs.are_many(small.map(|it| it.job.group)) && self.space.level() == Level::Open
+        logs.need_journal(small) && self.space.level() == Level::Open
     }
 
     /// Turns direct writes on or off according to these and earlier bytes.
@@ -64,6 +67,34 @@ impl Shared {
 
     /// Hands jobs to the threads of their next steps, once per thread.
     pub(super) fn pass_on(&self, jobs: impl IntoIterator<Item = FlushJob>) {
+        for (shard, input) in self.sort(jobs).drain() {
+            self.router.send_result(shard, input);
+        }
+    }
+
+    /// As [`Self::pass_on`]. While `is_idle`, this thread also runs the shards with the results, and writes the responses.
+    pub(super) fn complete(
+        &self,
+        jobs: impl IntoIterator<Item = FlushJob>,
+        is_idle: impl Fn() -> bool,
+    ) {
+        let mut results = self.sort(jobs);
+        let apply = || {
+            for (shard, mut input) in results.drain() {
+                if is_idle() {
+                    let Some(rest) = self.router.step_here(shard, input) else {
+                        continue;
+                    };
+                    input = rest;
+                }
+                self.router.send_result(shard, input);
+            }
+        };
+        lend_thread(apply, &is_idle);
+    }
+
+    /// Hands over the jobs that have further steps, and returns the results of the others.
+    fn sort(&self, jobs: impl IntoIterator<Item = FlushJob>) -> Handover {
         let mut syncs = Vec::new();
         let mut revocations = Vec::new();
         let mut states = Vec::new();
@@ -85,12 +116,10 @@ impl Shared {
                 }
             }
         }
-        for (shard, input) in results.drain() {
-            self.router.send_result(shard, input);
-        }
         self.syncs.push_all(syncs);
         self.journal.push_all(revocations);
         self.states.push_all(states);
+        results
     }
 
     pub(super) fn sync_logs(&self, threads: usize) {
@@ -103,13 +132,14 @@ impl Shared {
             for ticket in later.iter().filter_map(|it| it.job.ticket.as_ref()) {
                 probe.during(|| ticket.start_write_back());
             }
-            for mut it in jobs {
+            let last = later.len();
+            for (number, mut it) in jobs.into_iter().enumerate() {
                 let began = self.metrics.now();
                 probe.during(|| it.job.sync_log());
                 self.metrics
                     .flush
                     .synced(it.entries, self.metrics.since(began));
-                self.pass_on([it]);
+                self.complete([it], || number == last && self.syncs.len() == 0);
             }
         }
     }

@@ -262,9 +262,10 @@ fn is_journaled(logs: u64, sizes: &[usize]) -> bool {
 }
 
 #[test]
-fn only_small_appends_of_several_logs_use_the_journal() {
-    assert!(is_journaled(5, &[100]));
-    assert!(!is_journaled(1, &[100]));
+fn only_short_appends_and_small_ones_of_several_logs_use_the_journal() {
+    assert!(is_journaled(1, &[100]));
+    assert!(is_journaled(5, &[journal::SHORT_COPY_BYTES_MAX]));
+    assert!(!is_journaled(1, &[journal::SHORT_COPY_BYTES_MAX]));
     assert!(!is_journaled(5, &[ENTRY_BYTES_MAX]));
 }
 

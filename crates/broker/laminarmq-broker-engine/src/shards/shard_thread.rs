@@ -1,63 +1,37 @@
-//! The thread of one shard: receives inputs from the mailbox, steps the shard, and executes its outputs.
+//! Runs a shard: on the thread that has an input, if the shard is free and the step cannot wait for the disk, and otherwise on the
+//! shard's own thread.
 //!
-//! It blocks only on its mailbox, and while the controller or the group coordinators have no room for further commands.
-//! The flusher's queue always has room, because each partition has at most one job in flight.
+//! That thread blocks only on its mailbox, on the disk, and while the controller or the group coordinators have no room for further
+//! commands. It receives its inputs under the lock of the shard, so no input passes an earlier one of its sender.
 
-use super::jobs::Work;
-use super::{DiskJobs, QueueObserver};
-use crate::errands::{Errand, Errands};
-use crate::flusher::{FlushJob, Flusher};
-use laminarmq_broker_node::base::failure::FailStop;
-use laminarmq_broker_node::base::routing::{BrokerTypeConfig, CommandReply, Router, ShardInput};
+use super::executor::{Executor, ShardWiring};
+use laminarmq_broker_node::base::disk_watch::Probe;
+use laminarmq_broker_node::base::routing::{BrokerTypeConfig, Router, ShardInput, Stepper};
 use laminarmq_broker_node::base::supervisor::spawn_blocking_thread;
-use laminarmq_broker_node::cluster::{Cluster, Isr, PartitionLeader};
-use laminarmq_broker_node::disk::removals::Removals;
-use laminarmq_broker_node::disk::space::Space;
 use laminarmq_broker_node::limits::SHARD_BATCH_LEN;
-use laminarmq_metadata::host::LogEvent;
-use laminarmq_replica::GroupId;
-use laminarmq_shard::envelope::Envelope;
-use laminarmq_shard::queues::QueueBudget;
-use laminarmq_shard::{CacheLimits, Output, QueueOutput, Shard};
-use laminarmq_types::ids::{METADATA_GROUP, NodeId};
+use laminarmq_shard::{Input, Output, Shard};
+use std::any::Any;
 use std::io;
-use std::sync::Arc;
-use std::thread::JoinHandle;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, JoinHandle, Thread};
 use tokio::sync::mpsc;
-
-/// Dependencies of a shard's thread.
-pub struct ShardWiring {
-    /// Index of the shard in the router's table.
-    pub number: usize,
-    pub caches: CacheLimits,
-    pub queue_budget: Arc<QueueBudget>,
-    pub queue_observer: Arc<dyn QueueObserver>,
-    pub mailbox: mpsc::Receiver<ShardInput>,
-    pub router: Arc<Router>,
-    pub flusher: Flusher,
-    pub removals: Arc<Removals>,
-    pub jobs: Arc<DiskJobs>,
-    /// Events of the metadata group.
-    pub applied: mpsc::Sender<LogEvent>,
-    /// Events of the partitions of `__consumer_offsets` and `__transaction_state`.
-    pub groups: mpsc::Sender<LogEvent>,
-    pub errands: Errands,
-    pub failure: FailStop,
-    pub cluster: Cluster,
-    /// Free disk space.
-    pub space: Arc<Space>,
-}
 
 /// Handle of a running shard thread.
 #[derive(Debug)]
 pub struct ShardThread(JoinHandle<()>);
 
 impl ShardThread {
-    pub fn spawn(wiring: ShardWiring) -> io::Result<Self> {
-        let name = format!("shard-{}", wiring.number);
+    pub fn spawn(wiring: ShardWiring, mailbox: mpsc::Receiver<ShardInput>) -> io::Result<Self> {
+        let number = wiring.number;
         let failure = wiring.failure.clone();
-        let thread = spawn_blocking_thread(name, &failure, move || Runner::new(wiring).run())?;
-        Ok(Self(thread))
+        let router = Arc::clone(&wiring.router);
+        let shared = Arc::new(SharedShard(Mutex::new(Some(Runner::new(wiring, mailbox)))));
+        let owner = Owner(Arc::clone(&shared));
+        router.set_stepper(number, shared);
+        let run = move || owner.run(&router, number);
+        spawn_blocking_thread(format!("shard-{number}"), &failure, run).map(Self)
     }
 
     /// Waits until the thread exits, which it does once its shard is closed.
@@ -67,192 +41,133 @@ impl ShardThread {
     }
 }
 
+/// Empty once the shard's thread has ended.
+struct SharedShard(Mutex<Option<Runner>>);
+
+impl Stepper for SharedShard {
+    fn step_in_memory(&self, input: ShardInput) -> Option<ShardInput> {
+        match self.0.try_lock().as_deref_mut() {
+            Ok(Some(runner)) if runner.is_free() => runner.step_as_guest(input),
+            _ => Some(input),
+        }
+    }
+}
+
+/// The shard's own thread. Its end drops the shard, with its mailbox and all pending requests.
+struct Owner(Arc<SharedShard>);
+
+impl Owner {
+    fn run(&self, router: &Router, number: usize) {
+        let probe = router.disk.probe("writing to a log", Some(number));
+        let waker = Waker::from(Arc::new(Unpark(thread::current())));
+        let context = &mut Context::from_waker(&waker);
+        loop {
+            let mut locked = self.lock();
+            let runner = locked.as_mut().expect("only this thread removes it");
+            let Runner {
+                mailbox, inputs, ..
+            } = runner;
+            match mailbox.poll_recv_many(context, inputs, SHARD_BATCH_LEN) {
+                Poll::Ready(0) => return,
+                Poll::Ready(_) => runner.step(&probe),
+                Poll::Pending => {
+                    drop(locked);
+                    thread::park();
+                    continue;
+                }
+            }
+            if runner.shard.is_closed() {
+                return;
+            }
+        }
+    }
+
+    /// Only a panic of this thread poisons the lock.
+    fn lock(&self) -> MutexGuard<'_, Option<Runner>> {
+        self.0.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Owner {
+    fn drop(&mut self) {
+        let runner = self.lock().take();
+        drop(runner);
+    }
+}
+
+struct Unpark(Thread);
+
+impl Wake for Unpark {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
+}
+
 struct Runner {
-    wiring: ShardWiring,
     shard: Shard<BrokerTypeConfig>,
+    executor: Executor,
+    mailbox: mpsc::Receiver<ShardInput>,
     inputs: Vec<ShardInput>,
+    /// Between steps, it has those that another thread has left to the shard's.
     outputs: Vec<Output<BrokerTypeConfig>>,
-    /// Those of one step, which are handed over together.
-    flush_jobs: Vec<FlushJob>,
-    messages: Vec<(NodeId, Envelope)>,
+    /// Of a step on another thread. It continues on the shard's, and so stops the node.
+    panic: Option<Box<dyn Any + Send>>,
 }
 
 impl Runner {
-    fn new(wiring: ShardWiring) -> Self {
+    fn new(wiring: ShardWiring, mailbox: mpsc::Receiver<ShardInput>) -> Self {
         Self {
             shard: Shard::on(wiring.space.clone())
                 .with_cache_limits(wiring.caches)
                 .with_queue_budget(Arc::clone(&wiring.queue_budget)),
-            wiring,
+            executor: Executor::new(wiring),
+            mailbox,
             inputs: Vec::with_capacity(SHARD_BATCH_LEN),
             outputs: Vec::new(),
-            flush_jobs: Vec::new(),
-            messages: Vec::new(),
+            panic: None,
         }
     }
 
-    fn run(mut self) {
-        let number = self.wiring.number;
-        let router = Arc::clone(&self.wiring.router);
-        let probe = router.disk.probe("writing to a log", Some(number));
-        while !self.shard.is_closed() {
-            let mailbox = &mut self.wiring.mailbox;
-            if mailbox.blocking_recv_many(&mut self.inputs, SHARD_BATCH_LEN) == 0 {
-                break;
-            }
-            if self.wiring.failure.is_set() {
-                self.shard.fail(&mut self.outputs);
-            }
-            router.take_results(number, &mut self.inputs);
-            probe.during(|| self.shard.step(self.inputs.drain(..), &mut self.outputs));
-            let mut outputs = std::mem::take(&mut self.outputs);
-            // Other threads and nodes begin their work while this one responds.
-            let is_urgent = |it: &mut _| matches!(it, Output::Persist { .. } | Output::Send(_));
-            outputs
-                .extract_if(.., is_urgent)
-                .for_each(|output| self.perform(output));
-            probe.during(|| self.hand_over());
-            // A fetch that follows an acknowledgement must find that its partition has changed.
-            outputs
-                .extract_if(.., |it| matches!(it, Output::Status { .. }))
-                .for_each(|output| self.perform(output));
-            for output in outputs.drain(..) {
-                self.perform(output);
-            }
-            self.outputs = outputs;
+    fn step(&mut self, probe: &Probe) {
+        if let Some(panic) = self.panic.take() {
+            resume_unwind(panic);
         }
-    }
-
-    fn hand_over(&mut self) {
-        if !self.messages.is_empty() {
-            self.wiring.cluster.peers.send_all(self.messages.drain(..));
+        let wiring = self.executor.wiring();
+        if wiring.failure.is_set() {
+            self.shard.fail(&mut self.outputs);
         }
-        self.wiring.flusher.submit(&mut self.flush_jobs);
+        wiring.router.take_results(wiring.number, &mut self.inputs);
+        probe.during(|| self.shard.step(self.inputs.drain(..), &mut self.outputs));
+        self.executor.execute(&mut self.outputs);
     }
 
-    /// The state machines stop before the shards only when the broker shuts down. This cannot deadlock: they receive
-    /// events first, also while they wait for capacity in this shard's mailbox.
-    fn notify(&self, event: LogEvent) {
-        let ShardWiring {
-            applied, groups, ..
-        } = &self.wiring;
-        let events = if event.group() == METADATA_GROUP {
-            applied
-        } else {
-            groups
-        };
-        let _ = events.blocking_send(event);
+    fn is_free(&self) -> bool {
+        self.mailbox.capacity() == self.mailbox.max_capacity()
+            && self.outputs.is_empty()
+            && self.panic.is_none()
+            && !self.executor.wiring().failure.is_set()
     }
 
-    fn submit(&self, group: GroupId, work: Work) {
-        self.wiring.jobs.submit(self.wiring.number, group, work);
+    /// Returns the inputs that the shard's thread must take.
+    fn step_as_guest(&mut self, input: ShardInput) -> Option<ShardInput> {
+        let stepped = catch_unwind(AssertUnwindSafe(|| {
+            let remainder = self.shard.step_in_memory(input, &mut self.outputs);
+            if remainder.is_unfinished || self.outputs.iter().any(Executor::may_wait_for) {
+                self.wake_owner();
+            } else {
+                self.executor.execute(&mut self.outputs);
+            }
+            remainder.input
+        }));
+        stepped.unwrap_or_else(|panic| {
+            self.panic = Some(panic);
+            self.wake_owner();
+            None
+        })
     }
 
-    fn perform_for_queues(&self, group: GroupId, output: QueueOutput<BrokerTypeConfig>) {
-        let observer = &self.wiring.queue_observer;
-        match output {
-            QueueOutput::Reply(reply, result) => drop(reply.send(result)),
-            QueueOutput::Read(mut job) => match job.tier_plan() {
-                Some(_) => observer.read_tier(group, job),
-                None => self.submit(group, Work::OfShareGroup(job)),
-            },
-            QueueOutput::ClockAt(at) => observer.set_timer(group, at),
-            QueueOutput::Failed(name) => observer.report_failures(group, name),
-        }
-    }
-
-    /// Executes an output. If the requester no longer waits for a response, the response is dropped.
-    #[expect(clippy::too_many_lines, reason = "older than the limit")]
-    fn perform(&mut self, output: Output<BrokerTypeConfig>) {
-        let cluster = &self.wiring.cluster;
-        match output {
-            Output::Persist { job, entries, .. } => self.flush_jobs.push(FlushJob {
-                job,
-                entries,
-                shard: self.wiring.number,
-            }),
-            Output::RemoveSegments { group, job } => self.wiring.removals.submit(group, job),
-            Output::Job { group, job } => self.submit(group, Work::OfReplica(job)),
-            Output::Queue(group, output) => self.perform_for_queues(group, *output),
-            Output::Backup(output) => output.deliver(),
-            Output::Appended { reply, result } => drop(reply.result.send(result)),
-            Output::Read { reply, results } => drop(reply.send(results)),
-            Output::Lookup { reply, result } => drop(reply.send(result)),
-            Output::Measured { reply, results } => drop(reply.send(results)),
-            Output::Described { reply, result } => reply(result),
-            Output::TrimPreview { reply, result } => reply(result),
-            Output::Compactable { reply, result } => reply(result),
-            Output::Scrub { reply, result } => reply(*result),
-            Output::Installed { reply, result } => reply(result),
-            Output::Proposed { reply, result } => match reply {
-                CommandReply::Once(reply) => drop(reply.send(result)),
-                CommandReply::Host { group, token } => {
-                    self.notify(LogEvent::Proposed {
-                        group,
-                        token,
-                        result,
-                    });
-                }
-            },
-            Output::Trimmed { reply, result } => drop(reply.send(result)),
-            Output::Changed { reply, result } => drop(reply.send(result)),
-            Output::Command {
-                group,
-                index,
-                command,
-            } => self.notify(LogEvent::Applied {
-                group,
-                index,
-                command,
-            }),
-            Output::Reset { group } => self.notify(LogEvent::Reset { group }),
-            Output::LeadershipChanged { group, leads } => {
-                self.notify(LogEvent::LeadershipChanged { group, leads });
-            }
-            Output::Status { group, status } => {
-                let term = status.epoch;
-                let node = status.leader.and_then(NodeId::of);
-                cluster.leaders.learn(group, PartitionLeader { term, node });
-                if status.has_share_groups {
-                    self.wiring.queue_observer.record_share_groups();
-                }
-                if let Some(route) = self.wiring.router.route(group) {
-                    route.watch.update(status);
-                }
-                if status.awaits_groups {
-                    self.wiring.router.awaiting_groups.notify_one();
-                }
-            }
-            Output::InSync {
-                group,
-                term,
-                replicas,
-            } => {
-                let nodes = replicas.into_iter().filter_map(NodeId::of).collect();
-                let leaders = &cluster.leaders;
-                leaders.learn_isr(group, Isr { term, nodes }, cluster.me);
-            }
-            Output::Send(envelope) => {
-                // The message is lost if the node is not connected. Raft tolerates that.
-                if let Some(node) = NodeId::of(envelope.to) {
-                    self.messages.push((node, envelope));
-                }
-            }
-            Output::Misbehaved { group, from, what } => {
-                tracing::warn!(%group, replica = from.get(), what, "rejected an invalid message from another node");
-            }
-            Output::Move(report) => {
-                // The partition repeats a report that does not fit.
-                let _ = cluster.move_reports.try_send(*report);
-            }
-            Output::Inquire(group, inquiry) => self
-                .wiring
-                .errands
-                .send([Errand::OfPartition(group, *inquiry)]),
-            Output::Ticked => cluster.liveness.record_tick(self.wiring.number),
-            Output::NeedsTicks => cluster.liveness.record_demand(),
-            Output::Final { state } => self.wiring.flusher.save_last(state),
-            Output::Failed(failure) => self.wiring.failure.set(&*failure),
-        }
+    fn wake_owner(&self) {
+        let ShardWiring { router, number, .. } = self.executor.wiring();
+        router.send_result(*number, Input::Several(Vec::new()));
     }
 }

@@ -12,9 +12,9 @@ use super::frame::{Frame, FrameError, FrameReader};
 use super::login::LoginEnd;
 use super::login::pending::Established;
 use super::login::session::Session;
-use super::outgoing::Received;
+use super::outgoing::{Received, WriteError};
 use super::pacing::Pacing;
-use super::writer::{self, Queued, Work, WriteError};
+use super::writer::{self, Queued, Work};
 use crate::handlers::lists::{self, RequestError};
 use crate::handlers::{
     self, Answer, FrameMemory, HeaderCheck, Peer, ShareConnection, Started, forwarding,
@@ -22,6 +22,7 @@ use crate::handlers::{
 };
 use bytes::Bytes;
 use laminarmq_broker_node::base::env::pause;
+use laminarmq_broker_node::base::movable::Movable;
 use laminarmq_broker_node::base::supervisor::propagate;
 use laminarmq_broker_node::cluster::control;
 use laminarmq_broker_node::limits::security::logins::DELETED_USER_DRAIN;
@@ -118,14 +119,14 @@ pub(super) async fn serve(
         accounts: context.budgets.open(Some(&activity)),
         activity,
     };
-    let writer = tokio::spawn(writer::run(
+    let writer = tokio::spawn(Movable::new(writer::run(
         write,
         queued,
         Arc::clone(&context),
         peer.clone(),
         request_pending,
         session.as_ref().map(Session::end),
-    ));
+    )));
     let _writer = AbortOnDrop(writer.abort_handle());
     let serving = async {
         let reading = read_requests(read, queue, &context, &peer, identity, session).await;
@@ -210,7 +211,7 @@ async fn read_requests(
                         Box::pin(session.renew(context, peer, frame.bytes)).await?;
                     (api, Work::Other(Box::new(Answer::from(response).into())))
                 }
-                _ => start(context, peer, frame).await?,
+                _ => start(context, peer, frame, !frames.has_frame()).await?,
             };
             let request = Received { api, arrived };
             let has_large_response = work.holds_response();
@@ -240,7 +241,7 @@ async fn read_requests(
     }
 }
 
-/// Decodes a request and starts it, which fixes its position in the order of execution.
+/// Decodes a request and starts it, which fixes its position in the order of execution. `is_last`: no further one has arrived.
 async fn start(
     context: &NodeContext,
     peer: &Peer,
@@ -248,6 +249,7 @@ async fn start(
         bytes: frame,
         memory,
     }: Frame,
+    is_last: bool,
 ) -> Result<(ApiKey, Work), CloseReason> {
     let frame_length = frame.len();
     let memory = FrameMemory::reserved(memory);
@@ -260,7 +262,7 @@ async fn start(
         let context = RequestContext::new(context, &peer.caller)
             .with_client_id(client_id)
             .with_client(client);
-        let starting = pin!(produce_single::start(context, request, memory));
+        let starting = pin!(produce_single::start(context, request, memory, is_last));
         let started = peer.meter.timed(context, ApiKey::Produce, starting).await;
         return Ok((ApiKey::Produce, Work::SingleProduce(started)));
     }

@@ -186,6 +186,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     pub fn ready(&mut self) -> Option<Frame> {
         self.input.ready()
     }
+
+    /// Whether a whole frame was read ahead.
+    pub fn has_frame(&self) -> bool {
+        self.input.whole_length().is_some()
+    }
 }
 
 async fn in_time(
@@ -197,11 +202,16 @@ async fn in_time(
 }
 
 impl<R: AsyncRead + Unpin> Input<R> {
-    fn ready(&mut self) -> Option<Frame> {
+    /// The length of the next frame, if all of it was read ahead.
+    fn whole_length(&self) -> Option<u32> {
         let length = u32::from_be_bytes(*self.ahead.first_chunk()?);
-        let is_whole = self.ahead.len() - 4 >= length as usize;
+        (self.ahead.len() - 4 >= length as usize).then_some(length)
+    }
+
+    fn ready(&mut self) -> Option<Frame> {
+        let length = self.whole_length()?;
         // `begin` reports an invalid length as an error.
-        if !is_whole || !(FRAME_BYTES_MIN..=self.frame_bytes_max).contains(&length) {
+        if !(FRAME_BYTES_MIN..=self.frame_bytes_max).contains(&length) {
             return None;
         }
         let length = length as usize;

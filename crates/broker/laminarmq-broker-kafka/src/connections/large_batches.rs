@@ -3,8 +3,7 @@
 //! While the client takes no bytes and others need the memory, the connection drops those batches. It reads each of them again when
 //! the client has taken the bytes before it.
 
-use super::outgoing::Outgoing;
-use super::writer::WriteError;
+use super::outgoing::{Outgoing, WriteError};
 use crate::handlers::Answer;
 use laminarmq_broker_node::base::budget::Account;
 use laminarmq_broker_node::net::BufList;

@@ -4,7 +4,7 @@
 //! connection waits for anything. A large response is not copied; it is sent immediately, in one vectored write with
 //! the small responses before it.
 
-use super::writer::WriteError;
+use super::login::LoginEnd;
 use bytes::{Buf, Bytes};
 use laminarmq_broker_node::base::budget::{Accounts, Reservation};
 use laminarmq_broker_node::base::env::pause;
@@ -22,6 +22,35 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 /// The time within which the host of a client that has left rejects a write.
 const PROBE_WAIT: Duration = Duration::from_millis(200);
+
+/// Why no further responses can be written.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum WriteError {
+    #[error("write timeout: the client does not read its responses")]
+    Stalled,
+    #[error(
+        "the client has paused within a batch that this node cannot read again; it must fetch again"
+    )]
+    BatchGone,
+    #[error("cannot write to the socket: {0}")]
+    Socket(#[from] io::Error),
+    #[error("{0}")]
+    Refused(String),
+    #[error(transparent)]
+    Login(LoginEnd),
+}
+
+impl WriteError {
+    /// The `reason` label of `laminarmq_connections_closed_total`.
+    pub(super) fn word(&self) -> &'static str {
+        match self {
+            Self::Stalled | Self::BatchGone => "stalled",
+            Self::Socket(_) => "socket",
+            Self::Refused(_) => "refused",
+            Self::Login(end) => end.word(),
+        }
+    }
+}
 
 /// The part of a request that is needed until its response is written.
 #[derive(Debug)]

@@ -6,15 +6,14 @@
 //!   `max_wait_ms`.
 
 use super::large_batches;
-use super::login::LoginEnd;
 use super::login::session::SessionEnd;
-use super::outgoing::{Outgoing, Received};
+use super::outgoing::{Outgoing, Received, WriteError};
 use crate::handlers::{self, Answer, Peer, Started, produce_single};
+use laminarmq_broker_node::base::movable::in_runtime;
 use laminarmq_broker_node::net::Timer;
 use laminarmq_broker_services::NodeContext;
 use laminarmq_broker_services::security::logins::Ending;
-use std::future::{Future, poll_fn};
-use std::io;
+use std::future::{Future, poll_fn, ready};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
@@ -49,35 +48,6 @@ impl Work {
     /// Whether its response is in memory already, and counts for the connection.
     pub(super) fn holds_response(&self) -> bool {
         matches!(self, Self::Other(started) if started.holds_response())
-    }
-}
-
-/// Why no further responses can be written.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum WriteError {
-    #[error("write timeout: the client does not read its responses")]
-    Stalled,
-    #[error(
-        "the client has paused within a batch that this node cannot read again; it must fetch again"
-    )]
-    BatchGone,
-    #[error("cannot write to the socket: {0}")]
-    Socket(#[from] io::Error),
-    #[error("{0}")]
-    Refused(String),
-    #[error(transparent)]
-    Login(LoginEnd),
-}
-
-impl WriteError {
-    /// The `reason` label of `laminarmq_connections_closed_total`.
-    pub(super) fn word(&self) -> &'static str {
-        match self {
-            Self::Stalled | Self::BatchGone => "stalled",
-            Self::Socket(_) => "socket",
-            Self::Refused(_) => "refused",
-            Self::Login(end) => end.word(),
-        }
     }
 }
 
@@ -124,6 +94,10 @@ pub(super) async fn run<W: AsyncWrite + Unpin>(
                 finish_single(started, &mut out, &context, &peer, &mut timer).await?
             }
             Work::Other(started) => {
+                if matches!(*started, Started::Deferred(..)) {
+                    // A thread that has written the previous response does not begin further work.
+                    wait(&mut out, in_runtime(ready(()))).await?;
+                }
                 let finishing = pin!(handlers::finish(&context, &peer, *started, &mut timer));
                 let answer = if may_wait {
                     let finishing = within(session.as_mut(), &request_pending, finishing);
@@ -136,18 +110,7 @@ pub(super) async fn run<W: AsyncWrite + Unpin>(
                     wait(&mut out, finishing).await?
                 };
                 match answer {
-                    Ok(Some(answer)) if !answer.origins.is_empty() => {
-                        let account = &peer.accounts.responses;
-                        // Boxed, so that other connections do not hold its state.
-                        Box::pin(large_batches::send(&mut out, answer, &context, account)).await?;
-                        Ok(())
-                    }
-                    Ok(Some(Answer { frame, memory, .. })) => {
-                        out.push(frame).await?;
-                        // The response was written or copied.
-                        drop(memory);
-                        Ok(())
-                    }
+                    Ok(Some(answer)) => send(answer, &mut out, &context, &peer).await.map(Ok)?,
                     Ok(None) => Ok(()),
                     Err(reason) => Err(reason),
                 }
@@ -161,6 +124,26 @@ pub(super) async fn run<W: AsyncWrite + Unpin>(
         peer.activity.end();
     }
     out.close().await
+}
+
+/// Releases the memory of the response once it is written or copied.
+async fn send<W: AsyncWrite + Unpin>(
+    answer: Answer,
+    out: &mut Outgoing<W>,
+    context: &NodeContext,
+    peer: &Peer,
+) -> Result<(), WriteError> {
+    if answer.origins.is_empty() {
+        return out.push(answer.frame).await;
+    }
+    // Boxed, so that other connections do not hold its state.
+    Box::pin(large_batches::send(
+        out,
+        answer,
+        context,
+        &peer.accounts.responses,
+    ))
+    .await
 }
 
 /// Adds the response to a produce request with one batch. The inner error is the reason to close the connection.

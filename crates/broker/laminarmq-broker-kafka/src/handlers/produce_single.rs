@@ -3,6 +3,7 @@
 
 use super::produce::{StartedPartition, failed_silently, permit_to_write, wait_max};
 use super::{FrameMemory, Peer, encode, leader_hints, unwritable};
+use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_node::net::Timer;
 use laminarmq_broker_services::partitions::Wait;
 
@@ -30,10 +31,12 @@ pub(crate) struct Finished {
     response: PartitionProduceResponse,
 }
 
+/// The last request that has arrived may run its shard. The others go to the mailbox, where they share a step.
 pub(crate) async fn start(
     context: RequestContext<'_>,
     request: SingleProduce,
     memory: FrameMemory,
+    is_last: bool,
 ) -> Started {
     let SingleProduce {
         to,
@@ -50,8 +53,14 @@ pub(crate) async fn start(
         None => Some(to.topic()),
     };
     let permit = permit_to_write(context, &image, name);
+    let mut handover = Handover::default();
+    let here = is_last.then_some(&mut handover);
     let partition =
-        StartedPartition::start(context, &image, permit, to.partition(), batch, wait, None).await;
+        StartedPartition::start(context, &image, permit, to.partition(), batch, wait, here).await;
+    if is_last {
+        // Boxed, so that the future of the other requests stays small.
+        Box::pin(handover.send(&context.node.router)).await;
+    }
     Started {
         wants_answer: acks != 0,
         wait: wait_max(acks, timeout_ms),

@@ -124,7 +124,8 @@ async fn append(
     let starting = pin!(produce_single::start(
         context,
         request,
-        FrameMemory::unreserved(frame.len())
+        FrameMemory::unreserved(frame.len()),
+        true
     ));
     let mut started = peer.meter.timed(context, ApiKey::Produce, starting).await;
     started.ready(&mut Timer::default()).await;

@@ -5,6 +5,7 @@ pub mod disk_watch;
 pub mod env;
 pub mod failure;
 pub mod log_levels;
+pub mod movable;
 pub mod node_id;
 pub mod parallel;
 pub mod routing;

@@ -3,7 +3,8 @@
 //! - A panic in a task or thread is a fatal error of the node ([`FailStop`]), with the name of the task and the message of
 //!   the panic. The node must not report itself as live while, for example, nothing deletes expired records.
 //! - A task may return early if it has nothing more to do.
-//! - The tasks of single connections are not supervised: a panic there closes only that connection.
+//! - The tasks of single connections are not supervised: a panic there closes only that connection, unless it happens in
+//!   the step of a shard.
 
 use super::failure::FailStop;
 use std::any::Any;

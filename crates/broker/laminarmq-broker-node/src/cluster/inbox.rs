@@ -16,7 +16,7 @@ use super::{
 use crate::base::routing::{
     MailboxError, ProposeAnswer, Router, ShardInput, confirmed, propose_here,
 };
-use crate::cluster::peer::{AnswerFuture, Delivered, Inbox, RequestKind};
+use crate::cluster::peer::{AnswerFuture, Arrival, Delivered, Inbox, RequestKind};
 use crate::cluster::trust::Visitor;
 use crate::disk::timekeeping::{self, Timekeeper};
 use bytes::Bytes;
@@ -78,7 +78,7 @@ impl PeerInbox {
 }
 
 impl Inbox for PeerInbox {
-    fn deliver(&self, from: NodeId, envelope: Envelope) -> Delivered {
+    fn deliver(&self, from: NodeId, envelope: Envelope, arrival: Arrival) -> Delivered {
         if NodeId::of(envelope.from) != Some(from) {
             tracing::warn!(node = %from, replica = envelope.from.get(), "ignoring a message: the replica is not on the node that sent it");
             return Delivered::Taken;
@@ -100,16 +100,22 @@ impl Inbox for PeerInbox {
             self.budget.renew(*router.blockings().borrow());
             return Delivered::Full(envelope);
         };
-        let reserve = || router.try_reserve(route.shard);
-        let release = share.map(|share| Ok((reserve()?, share))).transpose();
-        let (place, release) = match release.and_then(|release| Ok((reserve()?, release))) {
-            Ok(places) => places,
-            Err(MailboxError::Full) => return Delivered::Full(envelope),
-            Err(MailboxError::Gone) => return Delivered::Taken,
-        };
-        place.send(Input::Peer(Box::new(envelope)));
-        if let Some((place, share)) = release {
-            place.send(Input::Release(Box::new(share)));
+        let mut input = Input::Peer(Box::new(envelope));
+        if arrival == Arrival::Last {
+            let Some(rest) = router.step_here(route.shard, input) else {
+                return Delivered::Taken;
+            };
+            input = rest;
+        }
+        match (router.try_reserve(route.shard), share, input) {
+            (Ok(place), None, input) => place.send(input),
+            (Ok(place), Some(share), input) => {
+                place.send(Input::Several(vec![input, Input::Release(Box::new(share))]));
+            }
+            (Err(MailboxError::Full), _, Input::Peer(envelope)) => {
+                return Delivered::Full(*envelope);
+            }
+            (Err(_), ..) => {}
         }
         Delivered::Taken
     }

@@ -61,6 +61,9 @@ pub const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
 /// The journal is used once this many logs are written in turn.
 pub const BUSY_LOGS_MIN: usize = 3;
 
+/// It is used for any number of logs if one has appended at most this many bytes since its last sync.
+pub const SHORT_COPY_BYTES_MAX: usize = 16 << 10;
+
 /// It stays in use for this many further hand-overs, so that it does not alternate with syncs of the logs.
 pub const LINGER_HANDOVERS: usize = 64;
 

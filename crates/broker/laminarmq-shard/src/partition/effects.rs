@@ -7,18 +7,49 @@ use crate::envelope::{Envelope, Lane};
 use crate::{Ack, Appended, Output, ShardTypeConfig};
 use laminarmq_replica::queues::IdHash;
 use laminarmq_replica::{
-    DropReason, Effects, Fatal, LogIndex, Offset, PeerBody, PeerMessage, Token,
+    DropReason, Effects, Fatal, LogIndex, Offset, PeerBody, PeerMessage, Reach, Token,
 };
 use laminarmq_types::ShardError;
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// Runs the replica until it has nothing left to do, and converts its effects to outputs.
     pub(crate) fn settle(&mut self, token: &mut Token, out: &mut Outputs<O>) -> Result<(), Fatal> {
-        self.spare_reserve()?;
+        self.settle_within(Reach::Disk, token, out).map(drop)
+    }
+
+    /// As [`Self::settle`]. Returns false if it has stopped before work that is out of reach.
+    pub(crate) fn settle_within(
+        &mut self,
+        reach: Reach,
+        token: &mut Token,
+        out: &mut Outputs<O>,
+    ) -> Result<bool, Fatal> {
+        if !self.runs_within(reach) {
+            return Ok(false);
+        }
+        if reach == Reach::Disk {
+            self.spare_reserve()?;
+        }
+        if !self.run(reach, token, out)? {
+            return Ok(false);
+        }
+        self.conclude(out);
+        Ok(true)
+    }
+
+    fn run(
+        &mut self,
+        reach: Reach,
+        token: &mut Token,
+        out: &mut Outputs<O>,
+    ) -> Result<bool, Fatal> {
         // First, so that outcomes share a write with the batches of this step.
-        self.run_share_groups(out);
+        let mut has_proposed = self.run_share_groups(out);
         loop {
-            let effects = self.replica.advance()?;
+            if has_proposed && !self.runs_within(reach) {
+                return Ok(false);
+            }
+            let effects = self.replica.advance_within(reach)?;
             let more = effects.more;
             self.must_reopen = effects.must_reopen;
             if effects.doubt_resolved {
@@ -33,13 +64,20 @@ impl<O: ShardTypeConfig> Partition<O> {
                 || effects.leadership.is_some();
             self.act_on(effects, out);
             self.answer_delayed(out);
+            if !self.runs_within(reach) {
+                return Ok(false);
+            }
             if got_on && self.retry_backlog(token, out)? {
                 continue;
             }
-            if !more && !self.run_share_groups(out) {
-                break;
+            has_proposed = !more && self.run_share_groups(out);
+            if !more && !has_proposed {
+                return Ok(true);
             }
         }
+    }
+
+    fn conclude(&mut self, out: &mut Outputs<O>) {
         if std::mem::take(&mut self.isr_shrank) {
             self.refuse_out_of_sync(out);
         }
@@ -54,7 +92,6 @@ impl<O: ShardTypeConfig> Partition<O> {
         self.space_charge.settle(producer_bytes);
         self.report_full_disk();
         self.publish_status(out);
-        Ok(())
     }
 
     /// Proposes queued appends again. Returns whether any was proposed.

@@ -95,7 +95,7 @@ impl QueueCapacity {
         Ok(())
     }
 
-    fn check(&self, space: &dyn DiskSpace) -> Result<(), ShardError> {
+    pub(crate) fn check(&self, space: &dyn DiskSpace) -> Result<(), ShardError> {
         if let Some(max) = self
             .bytes_max
             .filter(|max| self.backlog.bytes >= (*max).max(1))

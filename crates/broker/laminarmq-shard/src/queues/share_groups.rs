@@ -135,6 +135,15 @@ impl<O: ShardTypeConfig> ShareGroups<O> {
         self.position(name).is_some()
     }
 
+    /// Whether [`Self::run`], and the requests of workers, use no file.
+    pub(crate) fn run_in_memory(&self, replica: &Replica<O::Env>) -> bool {
+        self.groups.iter().all(|group| {
+            group.lookups.is_empty()
+                && group.deferred.is_empty()
+                && group.dispatcher.reads_only_cache(replica)
+        })
+    }
+
     fn position(&self, name: &str) -> Option<usize> {
         self.groups.iter().position(|group| *group.name == *name)
     }

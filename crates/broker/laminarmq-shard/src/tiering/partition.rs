@@ -141,15 +141,8 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     pub(crate) fn evictable_bytes(&mut self) -> u64 {
-        let Some(tier) = self.replica.tier().filter(|_| !self.has_only_copy()) else {
+        let Some(state) = self.evictable_state() else {
             return 0;
-        };
-        let log = self.replica.log();
-        let sealed = log.segments().next().filter(|first| !first.is_write);
-        let state = EvictableState {
-            tier_revision: tier.revision,
-            start_index: log.start_index(),
-            first_segment_bytes: sealed.map(|first| first.store_bytes),
         };
         let known = self.tiering.as_ref().and_then(|tiering| tiering.evictable);
         let bytes = match known {
@@ -160,6 +153,25 @@ impl<O: ShardTypeConfig> Partition<O> {
         };
         self.tiering.get_or_insert_default().evictable = Some((state, bytes));
         bytes
+    }
+
+    /// Whether [`Self::evictable_bytes`] need not read the index.
+    pub(crate) fn knows_evictable_bytes(&self) -> bool {
+        let known = self.tiering.as_ref().and_then(|tiering| tiering.evictable);
+        self.evictable_state()
+            .is_none_or(|state| known.is_some_and(|(measured, _)| measured == state))
+    }
+
+    /// `None`: nothing may be evicted.
+    fn evictable_state(&self) -> Option<EvictableState> {
+        let tier = self.replica.tier().filter(|_| !self.has_only_copy())?;
+        let log = self.replica.log();
+        let sealed = log.segments().next().filter(|first| !first.is_write);
+        Some(EvictableState {
+            tier_revision: tier.revision,
+            start_index: log.start_index(),
+            first_segment_bytes: sealed.map(|first| first.store_bytes),
+        })
     }
 
     /// `None`: its log cannot be read.

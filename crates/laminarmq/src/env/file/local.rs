@@ -22,7 +22,7 @@ use super::open_files::{Held, OpenFiles};
 use super::page_cache;
 use super::slot::{Kind, Pin, Slot, Writer};
 use crate::env::write_buffer::{BufferedFile, Pushed, WriteBuffer};
-use crate::env::{BufferWriter, LogFile, ReadAt, SyncNow, WriteBehind};
+use crate::env::{BufferWriter, LogFile, ReadAt, SyncNow, WriteBehind, disk_ban};
 use crate::limits::{PIECES_MAX, WRITE_AHEAD_PIECE, WRITE_BYTES_MAX};
 
 /// A store or an index on a file system.
@@ -199,6 +199,7 @@ impl<C: Calls> LocalFile<C> {
 
     /// Returns the file for a change, and keeps it open.
     fn pinned(&mut self) -> io::Result<&File> {
+        disk_ban::assert_none();
         if self.pinned.is_none() {
             self.pinned = Some(self.slot.pin()?);
         }
@@ -275,6 +276,7 @@ impl<C: Calls> LogFile for LocalFile<C> {
 
     #[inline(always)]
     fn read_at(&self, position: u64, length: usize) -> impl Future<Output = io::Result<Bytes>> {
+        disk_ban::assert_none();
         let read_file = |length| match &self.pinned {
             Some(pin) => read_exactly::<C>(pin.file(), position, length),
             None => self.read_unpinned(position, length),
@@ -293,6 +295,13 @@ impl<C: Calls> LogFile for LocalFile<C> {
             (self.length, self.reserved) = (end, self.reserved.max(end));
         }
         is_taken
+    }
+
+    fn can_append_behind(&self, bytes: u64, limits: &WriteBehind) -> bool {
+        let range = self.length..self.length + bytes;
+        self.copies_on_write == Some(false)
+            && range.end <= self.allocation.end().max(self.reserved)
+            && self.slot.buffer.has_room(range, self.extended, limits)
     }
 
     #[inline]

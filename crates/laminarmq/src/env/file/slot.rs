@@ -19,6 +19,7 @@ use super::names;
 use super::open_files::{Held, OpenFiles, lock};
 use super::read_ahead::Window;
 use super::written_part::WrittenPart;
+use crate::env::disk_ban;
 use crate::env::write_buffer::{BufferedFile, WriteBuffer};
 use crate::error::FailedSync;
 use crate::limits::{CLOSED_AFTER_ROUNDS, SEALED_SYNC_ROUNDS, UNSYNCED_CLOSED_AFTER_ROUNDS};
@@ -145,6 +146,7 @@ impl Slot {
 
     /// Returns the open file.
     pub(super) fn get(self: &Arc<Self>) -> io::Result<Arc<File>> {
+        disk_ban::assert_none();
         self.used.store(true, Ordering::Relaxed);
         self.used_in_round.store(true, Ordering::Relaxed);
         if let Some(file) = &*lock(&self.file) {

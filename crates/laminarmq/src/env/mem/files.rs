@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 
 use super::disk::{Disk, Node, lock};
+use crate::env::disk_ban;
 use crate::env::write_buffer::{BufferedFile, Pushed, WriteBuffer};
 use crate::env::{BufferWriter, LogFile, ReadAt, SyncNow, WriteBehind};
 
@@ -31,6 +32,7 @@ impl LogFile for MemFile {
     }
 
     async fn append(&mut self, pieces: &mut [IoSlice<'_>]) -> io::Result<()> {
+        disk_ban::assert_none();
         self.write_buffer()?;
         let mut disk = lock(&self.reader.disk);
         self.reader.check(&disk)?;
@@ -56,15 +58,26 @@ impl LogFile for MemFile {
         is_taken
     }
 
+    fn can_append_behind(&self, bytes: u64, limits: &WriteBehind) -> bool {
+        let range = self.length..self.length + bytes;
+        let disk = lock(&self.reader.disk);
+        self.reader.check(&disk).is_ok()
+            && limits.has_room(bytes)
+            && disk.free() >= bytes
+            && self.reader.buffer.has_room(range, u64::MAX, limits)
+    }
+
     fn write_buffer(&self) -> io::Result<()> {
         self.reader.write_buffer(WriteBuffer::ALL)
     }
 
     async fn read_at(&self, position: u64, length: usize) -> io::Result<Bytes> {
+        disk_ban::assert_none();
         ReadAt::read_at(&self.reader, position, length)
     }
 
     async fn truncate(&mut self, length: u64) -> io::Result<()> {
+        disk_ban::assert_none();
         self.write_buffer()?;
         let mut disk = lock(&self.reader.disk);
         self.reader.check(&disk)?;
@@ -86,6 +99,7 @@ impl LogFile for MemFile {
     }
 
     async fn reserve(&mut self, length: u64) -> io::Result<()> {
+        disk_ban::assert_none();
         self.write_buffer()?;
         let mut disk = lock(&self.reader.disk);
         self.reader.check(&disk)?;
@@ -125,6 +139,7 @@ impl BufferedFile for MemReader {
 impl MemReader {
     fn write_buffer(&self, end: u64) -> io::Result<()> {
         self.buffer.write(end, |piece| {
+            disk_ban::assert_none();
             let mut disk = lock(&self.disk);
             self.check(&disk)?;
             disk.append(&self.node, piece.range().start, &piece.appends())

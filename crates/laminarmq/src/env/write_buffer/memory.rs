@@ -5,7 +5,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::slab::{AlignedBlock, drop_whole_slabs, split_new_slab};
-use crate::limits::{BUFFER_POOL_BYTES_MIN, BUFFER_SLAB_BYTES, BUFFER_UNPOOLED_PART};
+use crate::limits::{
+    BUFFER_BLOCK_BYTES_MAX, BUFFER_MARGIN_PART, BUFFER_POOL_BYTES_MIN, BUFFER_SLAB_BYTES,
+    BUFFER_UNPOOLED_PART,
+};
 
 /// The memory and the disk space that [`Log::append_behind`](crate::Log::append_behind) may use. Clones share the same limits.
 #[derive(Clone)]
@@ -101,6 +104,26 @@ impl WriteBehind {
         }
     }
 
+    /// Whether a plain piece can take this many bytes, with a margin for other stores.
+    pub(super) fn has_memory(&self, bytes: usize) -> bool {
+        self.bytes() + self.with_margin(bytes) <= self.0.bytes_max
+    }
+
+    /// The same for an aligned piece.
+    pub(super) fn has_blocks(&self, bytes: usize) -> bool {
+        let needed = self.with_margin(bytes);
+        let can_grow = self.bytes() + needed + BUFFER_SLAB_BYTES <= self.pool_limit();
+        self.is_direct() && (can_grow || self.pool().len() * BUFFER_BLOCK_BYTES_MAX >= needed)
+    }
+
+    fn with_margin(&self, bytes: usize) -> usize {
+        bytes + 2 * BUFFER_BLOCK_BYTES_MAX + self.0.bytes_max / BUFFER_MARGIN_PART
+    }
+
+    fn pool_limit(&self) -> usize {
+        self.0.bytes_max - self.0.bytes_max / BUFFER_UNPOOLED_PART
+    }
+
     /// Returns false, without a change, if the limit does not allow it.
     pub(super) fn grow(&self, share: &mut Share, bytes: usize) -> bool {
         Self::grow_within(share, bytes, self.0.bytes_max) || {
@@ -118,7 +141,7 @@ impl WriteBehind {
 
     /// Adds `count` blocks of the pool to `blocks`, or returns false and adds none.
     pub(super) fn take_blocks(&self, count: usize, blocks: &mut Vec<AlignedBlock>) -> bool {
-        let limit = self.0.bytes_max - self.0.bytes_max / BUFFER_UNPOOLED_PART;
+        let limit = self.pool_limit();
         let mut pool = self.pool();
         while pool.len() < count {
             let mut share = self.empty_share();

@@ -48,6 +48,11 @@ impl ReadAhead {
         })
     }
 
+    /// Whether no follower waits for stored entries.
+    pub(crate) fn is_idle(&self) -> bool {
+        !self.is_wanted.get() && self.windows.is_empty()
+    }
+
     /// Takes the results of the job.
     pub(crate) fn fill(&mut self, windows: Vec<Vec<StoredEntry>>) {
         match std::mem::take(&mut self.job) {

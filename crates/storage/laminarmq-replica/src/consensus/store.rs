@@ -121,6 +121,11 @@ impl<E: LogEnv> Store<E> {
         self.unwritten.as_ref()
     }
 
+    /// Whether no entry waits for disk space, for an inspection, or to be read for a follower.
+    pub(crate) fn is_undisturbed(&self) -> bool {
+        self.unwritten.is_none() && self.suspects.borrow().is_empty() && self.read_ahead.is_idle()
+    }
+
     /// Removes and returns these entries for writing. The caller must put back the rest.
     pub(crate) fn take_unwritten(&mut self) -> Option<Unwritten> {
         self.unwritten.take()

@@ -8,7 +8,7 @@ use crate::jobs::Work;
 use crate::membership::MembershipAt;
 use crate::replica::persisting::EndOfDoubt;
 use crate::replica::snapshot::snapshot;
-use crate::replica::{Answered, Replica, Retry, Tracked};
+use crate::replica::{Answered, Reach, Replica, Retry, Tracked};
 use crate::tail_cache::TailCache;
 use crate::{
     AppendResult, Committed, Effects, EntryKind, Fatal, Jobs, LogIndex, LogPoint, MembershipChange,
@@ -48,10 +48,15 @@ impl<E: LogEnv> Replica<E> {
     /// Call it after opening, after ticks, messages and proposals, and after
     /// [`Replica::on_persisted`]. An error is fatal: the replica has stopped.
     pub fn advance(&mut self) -> Result<Effects<E>, Fatal> {
+        self.advance_within(Reach::Disk)
+    }
+
+    /// As [`Self::advance`]. [`Reach::Memory`] requires [`Self::advances_in_memory`].
+    pub fn advance_within(&mut self, reach: Reach) -> Result<Effects<E>, Fatal> {
         self.must_not_have_ended()?;
         let mut effects = Effects::default();
         let before = self.own_progress();
-        let result = self.run_all(&mut effects);
+        let result = self.run_all(reach, &mut effects);
         if cfg!(debug_assertions) && result.is_ok() {
             self.assert_invariants(before, &effects);
         }
@@ -59,11 +64,11 @@ impl<E: LogEnv> Replica<E> {
         result.map(|()| effects)
     }
 
-    fn run_all(&mut self, effects: &mut Effects<E>) -> Result<(), Fatal> {
+    fn run_all(&mut self, reach: Reach, effects: &mut Effects<E>) -> Result<(), Fatal> {
         let watermark = self.high_watermark;
         loop {
             if self.halt.is_none()
-                && let Err(error) = self.run(effects)
+                && let Err(error) = self.run(reach, effects)
             {
                 self.halt_for_error(error)?;
             }
@@ -87,7 +92,7 @@ impl<E: LogEnv> Replica<E> {
         Ok(())
     }
 
-    fn run(&mut self, effects: &mut Effects<E>) -> Result<(), Fatal> {
+    fn run(&mut self, reach: Reach, effects: &mut Effects<E>) -> Result<(), Fatal> {
         if let Some(start) = self.moved_start.take() {
             effects.reset = Some(start);
         }
@@ -147,11 +152,20 @@ impl<E: LogEnv> Replica<E> {
             effects.doubt_resolved = true;
         }
         self.persisting.release(&mut effects.messages);
+        self.plan_reads(reach, effects);
+        Ok(())
+    }
+
+    /// Planning reads the index, and may open files.
+    fn plan_reads(&mut self, reach: Reach, effects: &mut Effects<E>) {
+        if reach == Reach::Memory {
+            effects.more |= !self.consensus.store().read_ahead.is_idle();
+            return;
+        }
         let reads = self.consensus.plan_reads();
         if !reads.is_empty() {
             self.damage.jobs.push(Work::Read(reads));
         }
-        Ok(())
     }
 
     /// Applies the batches that a replica without other members has just committed. That needs no work, and saves a `Ready` for each sync.

@@ -315,6 +315,9 @@ impl<E: LogEnv> Replica<E> {
             answered,
         });
         self.tracked_bytes += bytes;
+        if !cached.kind.is_routine() {
+            self.last_unusual = index;
+        }
         self.tail_cache.push(cached);
     }
 

@@ -28,6 +28,7 @@ mod doubt;
 mod early_trim;
 mod failover;
 mod fetch;
+mod in_memory;
 mod inspection;
 mod invariants;
 pub(crate) mod log_facts;
@@ -67,6 +68,7 @@ pub use damage::Damage;
 pub use describe::{ProducerDescription, ReplicaDescription};
 pub use early_trim::EarlyTrim;
 pub use fetch::{FetchPlan, FetchQuery, FileRange, Isolation, Piece, end_of_empty_batch};
+pub use in_memory::Reach;
 pub use offsets::{FoundOffset, OffsetAnswer, OffsetQuery, OffsetSearch, TimeTarget};
 pub use peers::PeerProgress;
 pub use producer_state::Proposed;
@@ -149,6 +151,8 @@ pub struct Replica<E: LogEnv> {
     pub(crate) high_watermark: Offset,
     /// The no-op entry of this replica's current term as leader.
     own_noop: Option<LogPoint>,
+    /// No later entry has a kind that [is not routine](EntryKind::is_routine).
+    last_unusual: LogIndex,
     /// Roll the segment before the next entry, if this replica is the leader by then.
     roll_next: bool,
     pub(crate) persisting: Persisting,
@@ -609,6 +613,9 @@ impl<E: LogEnv> Replica<E> {
         let store = self.consensus.store();
         if let Some(lost) = store.losses.range_at(index.get()) {
             return Ok(lost.offsets.start);
+        }
+        if let Some(cached) = self.tail_cache.get(index) {
+            return Ok(cached.base_offset);
         }
         let entry = poll_ready(self.log().entry(index.get()));
         Ok(Offset(entry.inspect_err(|error| store.suspect(error))?.key))

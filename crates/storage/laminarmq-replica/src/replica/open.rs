@@ -131,11 +131,9 @@ impl<E: LogEnv> Replica<E> {
             applied,
             in_doubt,
         } = start;
-        let mut persisting = Persisting::of_state(in_doubt);
         // The log starts earlier if the disk was too full to truncate it; this is retried.
-        if log.start_index() < state.start.index.get() {
-            persisting.keep_saved_start(state.start);
-        }
+        let later_start = Some(state.start).filter(|start| log.start_index() < start.index.get());
+        let persisting = Persisting::of_state(in_doubt, later_start);
         let saved = Saved {
             vote_state: vote_state(&state, facts.terms.last()),
             commit: facts.implied_commit,
@@ -150,6 +148,7 @@ impl<E: LogEnv> Replica<E> {
         let mut consensus =
             Consensus::open(&config, saved, log, random).map_err(OpenError::Consensus)?;
         Ok(Self {
+            last_unusual: consensus.last_index(),
             awaits_skip: is_lossy && config.tier_use != TierUse::Off,
             lossy_members: is_lossy.then_some(config.replica).into_iter().collect(),
             tail_cache: TailCache::new(config.tail_cache_bytes),

@@ -77,10 +77,11 @@ pub(super) enum EndOfDoubt {
 
 impl Persisting {
     /// The initial value when a replica is opened. `unsaved`: the state has changed and must be
-    /// saved.
-    pub(super) fn of_state(unsaved: bool) -> Self {
+    /// saved. `saved_start`: its start, if the log begins before that.
+    pub(super) fn of_state(unsaved: bool, saved_start: Option<LogStart>) -> Self {
         Self {
             state: unsaved,
+            saved_start,
             ..Self::default()
         }
     }
@@ -99,6 +100,11 @@ impl Persisting {
 
     pub(crate) fn save_state_now(&mut self) {
         (self.state, self.is_state_urgent) = (true, true);
+    }
+
+    /// Whether a state is to be saved, or a saved one is to take effect.
+    pub(super) fn has_state_work(&self) -> bool {
+        self.state || self.state_waits || self.saved_start.is_some() || self.doubt != EndOfDoubt::No
     }
 
     pub(super) fn is_out(&self) -> bool {

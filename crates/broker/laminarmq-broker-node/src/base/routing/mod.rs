@@ -28,7 +28,7 @@ use blocking::Blocking;
 use empty_runs::EmptyRuns;
 use laminarmq_types::ShardError;
 use std::collections::HashMap;
-use std::sync::{Arc, RwLock};
+use std::sync::{Arc, OnceLock, RwLock};
 use tokio::sync::mpsc::{self, error::TrySendError};
 
 /// A map for the path of each batch. Clients do not choose the ids of groups, so the hash need not be a strong one.
@@ -44,10 +44,24 @@ pub struct Route {
     pub empty_runs: EmptyRuns,
 }
 
+/// Runs a shard on the calling thread.
+pub trait Stepper: Send + Sync {
+    /// Takes as much of the input as needs no wait for the disk, for the shard or for its earlier inputs. Returns the rest.
+    fn step_in_memory(&self, input: ShardInput) -> Option<ShardInput>;
+}
+
+impl std::fmt::Debug for dyn Stepper {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Stepper")
+    }
+}
+
 /// See the module's documentation.
 #[derive(Debug)]
 pub struct Router {
     mailboxes: Vec<Mailbox>,
+    /// By shard.
+    steppers: Vec<OnceLock<Arc<dyn Stepper>>>,
     table: RwLock<Table>,
     /// By shard.
     blocking: Vec<Blocking>,
@@ -95,6 +109,7 @@ impl Router {
         let load = vec![0; mailboxes.len()];
         Self {
             blocking: mailboxes.iter().map(|_| Blocking::default()).collect(),
+            steppers: mailboxes.iter().map(|_| OnceLock::new()).collect(),
             blockings: Default::default(),
             disk: DiskWatch::default(),
             waits: Waits::default(),
@@ -174,9 +189,24 @@ impl Router {
         route.watch.close();
     }
 
-    /// Sends an input to a shard. Waits while its mailbox is full.
+    pub fn set_stepper(&self, shard: usize, stepper: Arc<dyn Stepper>) {
+        let is_first = self.steppers[shard].set(stepper).is_ok();
+        assert!(is_first, "shard {shard} was started twice");
+    }
+
+    /// Runs the shard on this thread if that needs no wait. Returns what the caller must send to its mailbox.
+    pub fn step_here(&self, shard: usize, input: ShardInput) -> Option<ShardInput> {
+        match self.steppers[shard].get() {
+            Some(stepper) => stepper.step_in_memory(input),
+            None => Some(input),
+        }
+    }
+
+    /// Gives an input to a shard, on this thread if possible. Waits while its mailbox is full.
     pub async fn send(&self, shard: usize, input: ShardInput) -> Result<(), ShardError> {
-        self.reserve(shard).await?.send(input);
+        if let Some(rest) = self.step_here(shard, input) {
+            self.reserve(shard).await?.send(rest);
+        }
         Ok(())
     }
 

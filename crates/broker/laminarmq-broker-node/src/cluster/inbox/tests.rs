@@ -80,7 +80,12 @@ fn blocked_shard_does_not_stop_the_connection() {
     let two = NodeId::new(2).expect("positive");
     let (inbox, _inputs, _dir) = inbox(two, 1);
     inbox.epochs.confirm(two);
-    let is_taken = || matches!(inbox.deliver(two, heartbeat(5, 2)), Delivered::Taken);
+    let is_taken = || {
+        matches!(
+            inbox.deliver(two, heartbeat(5, 2), Arrival::Last),
+            Delivered::Taken
+        )
+    };
     assert!(is_taken() && !is_taken());
     inbox.router.get().expect("it is set").set_blocked(0, true);
     assert!(is_taken());
@@ -108,7 +113,10 @@ fn entries_wait_while_the_mailboxes_hold_their_budget() {
             commit: LogIndex(0),
             entries: vec![entry],
         };
-        matches!(inbox.deliver(two, envelope), Delivered::Taken)
+        matches!(
+            inbox.deliver(two, envelope, Arrival::Last),
+            Delivered::Taken
+        )
     };
     assert_eq!(
         [20_000, 20_000, 20_000, 100].map(|bytes| is_taken(Lane::Live, bytes)),
@@ -127,24 +135,27 @@ fn deliver_drops_wrong_senders_and_returns_message_if_mailbox_is_full() {
     let two = NodeId::new(2).expect("positive");
     let (inbox, mut inputs, _dir) = inbox(two, 1);
     // The node might not know later that this one has voted.
-    let early = inbox.deliver(two, heartbeat(5, 2));
+    let early = inbox.deliver(two, heartbeat(5, 2), Arrival::Last);
     assert!(matches!(early, Delivered::Taken) && inputs.try_recv().is_err());
     inbox.epochs.confirm(two);
     for (group, from) in [(5, 3), (5, 0), (6, 2)] {
-        let delivered = inbox.deliver(two, heartbeat(group, from));
+        let delivered = inbox.deliver(two, heartbeat(group, from), Arrival::Last);
         assert!(matches!(delivered, Delivered::Taken));
         assert!(inputs.try_recv().is_err(), "group {group}, replica {from}");
     }
     assert!(matches!(
-        inbox.deliver(two, heartbeat(5, 2)),
+        inbox.deliver(two, heartbeat(5, 2), Arrival::Last),
         Delivered::Taken
     ));
-    let full = inbox.deliver(two, heartbeat(5, 2));
+    let full = inbox.deliver(two, heartbeat(5, 2), Arrival::Last);
     assert!(matches!(full, Delivered::Full(envelope) if envelope == heartbeat(5, 2)));
     assert!(matches!(inputs.try_recv(), Ok(Input::Peer(_))));
     // A later incarnation of the node's replica is accepted as well.
     let later = heartbeat(5, 1 << 32 | 2);
-    assert!(matches!(inbox.deliver(two, later), Delivered::Taken));
+    assert!(matches!(
+        inbox.deliver(two, later, Arrival::Last),
+        Delivered::Taken
+    ));
     assert!(inputs.try_recv().is_ok());
 }
 

@@ -1,7 +1,7 @@
 //! The messages of a connection that wait for a full mailbox, while those for other mailboxes pass them.
 
 use super::counters::Counters;
-use super::{Delivered, Inbox, NodeId};
+use super::{Arrival, Delivered, Inbox, NodeId};
 use crate::limits::PEER_BACKLOG_BYTES;
 use laminarmq_shard::envelope::Envelope;
 use std::collections::{BTreeMap, VecDeque};
@@ -58,9 +58,9 @@ impl<'a> Backlog<'a> {
     }
 
     /// Delivers a message, or keeps it behind the earlier ones for its mailbox.
-    pub(super) fn deliver(&mut self, mut envelope: Envelope, now: Duration) {
+    pub(super) fn deliver(&mut self, mut envelope: Envelope, arrival: Arrival, now: Duration) {
         if self.full.is_empty() || !self.full.contains_key(&self.inbox.mailbox_of(&envelope)) {
-            match self.inbox.deliver(self.from, envelope) {
+            match self.inbox.deliver(self.from, envelope, arrival) {
                 Delivered::Taken => return self.counters.messages_received.add(1),
                 Delivered::Full(refused) => envelope = refused,
             }
@@ -80,7 +80,7 @@ impl<'a> Backlog<'a> {
             let mut is_full = true;
             while let Some(envelope) = waiting.envelopes.pop_front() {
                 let bytes = size_of_message(&envelope);
-                match self.inbox.deliver(self.from, envelope) {
+                match self.inbox.deliver(self.from, envelope, Arrival::Followed) {
                     Delivered::Taken => {
                         (waiting.since, is_full) = (now, false);
                         self.counters.messages_received.add(1);

@@ -13,7 +13,7 @@ use super::sessions::LastFrame;
 use super::shared::PeerLimits;
 use super::slices::{InvalidSlice, Joiner};
 use super::throttle::Meter;
-use super::{Inbox, NodeId};
+use super::{Arrival, Inbox, NodeId};
 use crate::base::env::{Env, pause};
 use crate::limits::{PEER_CALL_BYTES_MAX, PEER_CALLS_BYTES_MAX, PEER_DELIVER_RETRY};
 use bytes::Bytes;
@@ -148,7 +148,12 @@ impl Incoming {
             if self.lane == Lane::Live {
                 self.new_records.add(envelope.message.payload_bytes());
             }
-            backlog.deliver(envelope, now);
+            let arrival = if frame.is_empty() {
+                Arrival::Last
+            } else {
+                Arrival::Followed
+            };
+            backlog.deliver(envelope, arrival, now);
             while backlog.is_full() {
                 pause(PEER_DELIVER_RETRY).await;
                 now = self.env.monotonic();

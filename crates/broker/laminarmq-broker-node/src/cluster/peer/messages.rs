@@ -159,6 +159,10 @@ impl Envelopes {
         }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.rest.is_empty()
+    }
+
     /// Returns the next message, or `None` at the end of the frame.
     pub(super) fn next(&mut self) -> Result<Option<Envelope>, CodecError> {
         let lane = self.lane;

@@ -78,6 +78,15 @@ pub enum Delivered {
     Full(Envelope),
 }
 
+/// Whether further messages wait behind one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Arrival {
+    /// None does, so the connection has time to run its step.
+    Last,
+    /// A shard takes many messages in one step, in parallel with the connection.
+    Followed,
+}
+
 /// Resolves to the response to a call.
 pub type AnswerFuture = Pin<Box<dyn Future<Output = Bytes> + Send>>;
 
@@ -85,7 +94,7 @@ pub type AnswerFuture = Pin<Box<dyn Future<Output = Bytes> + Send>>;
 /// Implementations must not block.
 pub trait Inbox: Send + Sync + 'static {
     /// Delivers a message. The implementation checks that replica `envelope.from` belongs to the sending node.
-    fn deliver(&self, from: NodeId, envelope: Envelope) -> Delivered;
+    fn deliver(&self, from: NodeId, envelope: Envelope, arrival: Arrival) -> Delivered;
 
     /// Identifies the mailbox that receives a message. Messages for the same one stay in order.
     fn mailbox_of(&self, envelope: &Envelope) -> u64 {

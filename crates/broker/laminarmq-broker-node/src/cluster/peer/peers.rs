@@ -8,6 +8,7 @@ use super::shared::{LaneState, Node, PeerConfig, Plan, Rejection, Shared};
 use super::strangers::Strangers;
 use super::{CallError, Inbox, NodeId, PeerCounts, RequestKind, accept, dial};
 use crate::base::env::Env;
+use crate::base::movable::Movable;
 use crate::config::HostPort;
 use crate::limits;
 use bytes::Bytes;
@@ -138,12 +139,9 @@ impl Peers {
         });
         for lane in Lane::ALL {
             let plan = node.plan.subscribe();
-            shared.spawn(dial::keep(
-                Arc::clone(shared),
-                Arc::clone(&node),
-                lane,
-                plan,
-            ));
+            let link = dial::keep(Arc::clone(shared), Arc::clone(&node), lane, plan);
+            // The thread that has synced an entry sends the reply.
+            shared.spawn(async { Movable::new(link).await });
         }
         shared.spawn(dial::report_unreachable(
             Arc::clone(shared),

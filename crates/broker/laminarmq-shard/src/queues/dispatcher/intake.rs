@@ -52,6 +52,13 @@ impl Dispatcher {
         Ok(None)
     }
 
+    /// Whether all jobs that it may load or deliver are in the tail cache.
+    pub(crate) fn reads_only_cache<E: LogEnv>(&self, replica: &Replica<E>) -> bool {
+        // A change of the policy loads the jobs from `touched_end` on again.
+        let first = self.next_job_from(Offset(0)).min(self.touched_end);
+        self.timetables.all().is_empty() && self.census.reads_left == 0 && replica.has_cached(first)
+    }
+
     /// The number of further jobs that fit. Each list of parked jobs keeps a place, so its first job can always return.
     pub(super) fn free_places(&self, room: Room) -> usize {
         room.jobs

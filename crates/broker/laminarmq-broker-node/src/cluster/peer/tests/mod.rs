@@ -68,7 +68,7 @@ impl Drop for AtWork {
 }
 
 impl Inbox for Letterbox {
-    fn deliver(&self, from: NodeId, envelope: Envelope) -> Delivered {
+    fn deliver(&self, from: NodeId, envelope: Envelope, _: Arrival) -> Delivered {
         if *self.full.lock().unwrap() == Some(envelope.group) {
             return Delivered::Full(envelope);
         }
