@@ -202,6 +202,8 @@ def test_loss_in_an_idle_partition_is_noticed(tmp_path, harm):
 
     with cluster(tmp_path) as [node]:
         records = prepare([node])
+        # The trim may be synced only in the journal, which keeps the segment open until a checkpoint. A long record syncs it.
+        eventually("a write", lambda: records.write(node))
         path = find(node, "last-segment")
         eventually("an idle partition", is_closed)
         harm(path)

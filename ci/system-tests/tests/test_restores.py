@@ -5,7 +5,7 @@ import shutil
 import subprocess
 
 import pytest
-from brokers import cluster
+from brokers import cluster, eventually
 from marks import slow
 
 
@@ -16,11 +16,17 @@ def register(node, name):
     return response.data["id"]
 
 
+def is_in_segments(data, text):
+    return any(text.encode() in path.read_bytes() for path in data.glob("topics/*/*.log"))
+
+
 @pytest.mark.parametrize("schemas", [slow(0), 2])
 def test_restores_of_one_backup_keep_the_registry_on_and_reuse_no_id(tmp_path, schemas):
     with cluster(tmp_path) as [node]:
         data, backup = node.directory / "data", tmp_path / "backup"
         ids = [register(node, f"Kept{it}") for it in range(schemas)]
+        # The copy has no journal.
+        eventually("the write of the schemas", lambda: all(is_in_segments(data, f"Kept{it}") for it in range(schemas)))
         backup.mkdir()
         subprocess.run(["cp", "-a", data / "raft-state", *data.glob("*.json"), data / "topics", backup], check=True)
         ids.append(register(node, "Lost"))

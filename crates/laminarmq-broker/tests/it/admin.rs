@@ -359,7 +359,12 @@ async fn log_dirs_report_partition_sizes() {
         .join("topics/a-1/00000000000000000001.log");
     let growth = all[1].2 - empty[1].2;
     assert!((5000..6000).contains(&growth), "{growth}");
-    assert!(all[1].2 <= i64::try_from(file.metadata().unwrap().len()).unwrap());
+    let written = async {
+        while i64::try_from(file.metadata().unwrap().len()).unwrap() < all[1].2 {
+            pause().await;
+        }
+    };
+    in_time("the write of the segment", written).await;
     let wanted = |topic: &str, partitions: &[i32]| DescribableLogDirTopic {
         topic: topic.to_owned(),
         partitions: partitions.to_vec(),

@@ -71,6 +71,13 @@ async fn produce(trio: &Trio, key: &str, value: Option<&str>) {
     }
 }
 
+/// An acknowledged record may be only in the journal.
+async fn until_stored(trio: &Trio, nodes: &[i32], text: &str) {
+    while !nodes.iter().all(|node| stores(trio, *node, text)) {
+        pause().await;
+    }
+}
+
 /// Produces records of another key until these nodes have removed `text`.
 async fn until_removed(trio: &Trio, nodes: &[i32], text: &str) {
     while nodes.iter().any(|node| stores(trio, *node, text)) {
@@ -86,9 +93,7 @@ async fn tombstone_stays_until_every_replica_has_removed_its_key() {
     let before = async {
         produce(&trio, "kept-key", Some("kept-value")).await;
         produce(&trio, "deleted-key", Some("old-value")).await;
-        while !stores(&trio, 3, "old-value") {
-            pause().await;
-        }
+        until_stored(&trio, &[1, 2, 3], "old-value").await;
     };
     in_time("the replication", before).await;
     trio.stop(3).await;
@@ -96,6 +101,7 @@ async fn tombstone_stays_until_every_replica_has_removed_its_key() {
         produce(&trio, "deleted-key", None).await;
         for _ in 0..4 {
             produce(&trio, "other", Some("one-pass")).await;
+            until_stored(&trio, &[1, 2], "one-pass").await;
             until_removed(&trio, &[1, 2], "one-pass").await;
         }
     };

@@ -12,6 +12,8 @@ pub struct Watch<'a> {
     pub directory: &'a str,
     /// The suffix of the paths of data files.
     pub suffix: &'a str,
+    /// The prefix of the paths of the journal's files.
+    pub journal: &'a str,
     /// The listener of the broker, as `HOST:PORT`.
     pub listener: &'a str,
     /// The correlation ids of the requests to check.
@@ -30,6 +32,9 @@ pub struct Response {
     /// Whether all data written to the data files so far was covered by a successful sync that began after
     /// the write had returned.
     pub synced: bool,
+    /// Whether a file of the journal was written since the previous response, and all its data was synced in that way. The other
+    /// file may be extended meanwhile.
+    pub journaled: bool,
 }
 
 /// The result of a check.
@@ -37,7 +42,7 @@ pub struct Response {
 pub struct Responses {
     /// The responses with one of the selected correlation ids, in order.
     pub responses: Vec<Response>,
-    /// Number of successful syncs of data files.
+    /// Number of successful syncs of data files and of the journal.
     pub syncs: usize,
     /// Number of writes to data files.
     pub writes: usize,
@@ -57,7 +62,7 @@ impl Responses {
                 "expected the responses {expected:?} in order, got {received:?}"
             ));
         }
-        let broken = |response: &&Response| !(response.wrote && response.synced);
+        let broken = |it: &&Response| !(it.journaled || (it.wrote && it.synced));
         self.responses.iter().find(broken).map(
             |Response {
                  correlation,
@@ -68,7 +73,7 @@ impl Responses {
                 let what = if *wrote {
                     "before its data was synced"
                 } else {
-                    "although nothing was written"
+                    "although nothing was written to a data file or synced in the journal"
                 };
                 format!("response {correlation} was sent {what} (line {line} of the trace)")
             },
@@ -76,13 +81,42 @@ impl Responses {
     }
 }
 
-/// The writes to one data file.
+/// The writes to one data file, or to one of the journal.
 #[derive(Debug, Default)]
 struct DataFile {
     entered: usize,
     exited: usize,
     /// Number of writes that are covered by a successful sync.
     synced: usize,
+    /// Number of writes that had begun at the previous response.
+    responded: usize,
+}
+
+/// Judges a response by the writes so far, and marks those as answered.
+fn judge_response(
+    files: &mut HashMap<&str, DataFile>,
+    watch: &Watch<'_>,
+    correlation: i32,
+    line: usize,
+) -> Response {
+    let mut response = Response {
+        correlation,
+        line,
+        wrote: false,
+        synced: true,
+        journaled: false,
+    };
+    for (path, file) in files {
+        let (wrote, synced) = (file.entered > file.responded, file.synced == file.entered);
+        if path.starts_with(watch.journal) {
+            response.journaled |= wrote && synced;
+        } else {
+            response.wrote |= wrote;
+            response.synced &= synced;
+        }
+        file.responded = file.entered;
+    }
+    response
 }
 
 /// Checks every selected response in the trace.
@@ -93,7 +127,6 @@ pub fn responses(trace: &Trace, watch: &Watch<'_>) -> Responses {
     // For each sync in progress: the files that it covers, and the number of their writes that had returned
     // when it began.
     let mut running: HashMap<usize, Vec<(&str, usize)>> = HashMap::new();
-    let mut writes_before = 0;
 
     for step in &trace.steps {
         let (number, enters) = match *step {
@@ -101,11 +134,11 @@ pub fn responses(trace: &Trace, watch: &Watch<'_>) -> Responses {
             Step::Exit(number) => (number, false),
         };
         let call = &trace.calls[number];
-        if writes(call) && is_data(call, watch) {
+        if writes(call) && (is_data(call, watch) || call.target().starts_with(watch.journal)) {
             let file = files.entry(call.target()).or_default();
             if enters {
                 file.entered += 1;
-                found.writes += 1;
+                found.writes += usize::from(is_data(call, watch));
             } else {
                 file.exited += 1;
             }
@@ -127,13 +160,8 @@ pub fn responses(trace: &Trace, watch: &Watch<'_>) -> Responses {
                 file.synced = file.synced.max(writes);
             }
         } else if let Some(correlation) = response(call, watch).filter(|_| enters) {
-            found.responses.push(Response {
-                correlation,
-                line: call.line,
-                wrote: found.writes > writes_before,
-                synced: files.values().all(|file| file.synced == file.entered),
-            });
-            writes_before = found.writes;
+            let judged = judge_response(&mut files, watch, correlation, call.line);
+            found.responses.push(judged);
         }
     }
     found

@@ -31,6 +31,7 @@ fn judge(trace: &str) -> Responses {
     let watch = Watch {
         directory: DIRECTORY,
         suffix: ".log",
+        journal: "/d/journal-",
         listener: "127.0.0.1:9092",
         correlations: 0..100,
     };
@@ -47,6 +48,22 @@ fn a_response_after_write_and_sync_keeps_the_promise() {
     let found = judge(&(round(0) + &round(1)));
     assert_eq!(found.violation(0..2), None);
     assert_eq!((found.writes, found.syncs), (2, 2));
+}
+
+#[test]
+fn a_new_and_synced_write_of_the_journal_replaces_that_of_the_segment() {
+    let frame = write(1, "/d/journal-0");
+    let synced = frame.clone() + &sync(1, "/d/journal-0");
+    let kept = synced.clone() + &write(2, &log()) + &write(2, "/d/journal-1") + &respond(3, 0);
+    assert_eq!(judge(&kept).violation(0..1), None);
+    for next in [
+        String::new(),
+        frame.clone(),
+        frame + &sync(1, "/d/journal-1"),
+    ] {
+        let trace = synced.clone() + &respond(3, 0) + &next + &respond(3, 1);
+        assert!(judge(&trace).violation(0..2).is_some(), "{next}");
+    }
 }
 
 #[test]

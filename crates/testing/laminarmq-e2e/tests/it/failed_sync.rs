@@ -7,6 +7,9 @@ use std::process::{Command, Stdio};
 use laminarmq_testkit::commands::broker::{Broker, Running};
 use laminarmq_testkit::commands::{laminarmq, said};
 use laminarmq_testkit::strace::parse;
+use laminarmq_testkit::{Deadline, eventually};
+
+const FAIL_SYNCS: &str = "inject=fdatasync:error=EIO";
 
 /// Returns `laminarmq serve` under strace, which writes to the file `trace`. The broker itself is the child process.
 fn traced(directory: &Path, options: &[&str]) -> Command {
@@ -30,37 +33,69 @@ fn segments(directory: &Path) -> Vec<PathBuf> {
     stores
 }
 
+/// Lets all further syncs of these files fail. The returned strace ends with the broker.
+fn fail_syncs(broker: &Broker, files: &[PathBuf]) -> Running {
+    let pid = broker.process.pid();
+    let mut command = Command::new("strace");
+    command.args(["-f", "-qq", "-o", "/dev/null", "-e", FAIL_SYNCS]);
+    for file in files {
+        command.arg("-P").arg(file);
+    }
+    let strace = Running::start(command.args(["-p", &pid.to_string()]));
+    eventually("strace attaches", Deadline::seconds(60), || {
+        for thread in fs::read_dir(format!("/proc/{pid}/task")).ok()? {
+            let status = fs::read_to_string(thread.ok()?.path().join("status")).ok()?;
+            if status.contains("TracerPid:\t0\n") {
+                return None;
+            }
+        }
+        Some(())
+    });
+    strace
+}
+
 #[test]
-fn failed_sync_has_its_own_exit_code() {
+fn failed_sync_of_a_segment_has_its_own_exit_code() {
+    // The record is too long for the journal.
+    assert_exit_after_a_failed_sync(segments, 100_000);
+}
+
+#[test]
+fn failed_sync_of_the_journal_has_that_exit_code() {
+    let journal = |directory: &Path| {
+        let data = directory.join("data").canonicalize().expect("it exists");
+        vec![data.join("journal-0"), data.join("journal-1")]
+    };
+    assert_exit_after_a_failed_sync(journal, 10);
+}
+
+fn assert_exit_after_a_failed_sync(files: impl Fn(&Path) -> Vec<PathBuf>, record_bytes: usize) {
     let dir = tempfile::tempdir().expect("a directory");
     let broker = Broker::start(dir.path());
     broker.produce(&["t"], b"kept\n");
     broker.stop();
     let store = segments(dir.path()).remove(0);
-    let failing = |when| {
-        let inject = format!("inject=fdatasync:error=EIO:when={when}");
-        traced(
-            dir.path(),
-            &["-e", &inject, "-P", store.to_str().expect("text")],
-        )
-    };
 
-    // Calls are counted per thread, and the first one is for the entry of the new leader.
-    let broker = Broker::start_with(&mut failing("2+"), "127.0.0.1:0");
+    let broker = Broker::start(dir.path());
+    // After this one, the entry of the new leader is durable, and short appends use the journal.
+    broker.produce(&["t"], b"second\n");
+    let _strace = fail_syncs(&broker, &files(dir.path()));
     let mut producer = Running::start(broker.command(&["produce", "t"]).stdin(Stdio::piped()));
-    producer.write("not acknowledged\n");
+    producer.write(&("x".repeat(record_bytes) + "\n"));
     let (status, _, stderr) = broker.process.end();
     drop(producer);
     assert_eq!(status.code(), Some(74), "{stderr}");
     let trusts_cache = dir.path().join("data/boot.json").exists();
     assert!(!trusts_cache, "the next start must expect lost writes");
 
-    let start = said(failing("1+").args(["--listen", "127.0.0.1:0", "--data-dir", "data"]));
+    let options = ["-e", FAIL_SYNCS, "-P", store.to_str().expect("text")];
+    let mut failing = traced(dir.path(), &options);
+    let start = said(failing.args(["--listen", "127.0.0.1:0", "--data-dir", "data"]));
     assert_eq!(start.code, Some(74), "{start:?}");
     assert!(
         Broker::start(dir.path())
             .all("t", "%v\n")
-            .starts_with("kept\n")
+            .starts_with("kept\nsecond\n")
     );
 }
 

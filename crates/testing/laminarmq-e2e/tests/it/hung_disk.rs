@@ -15,21 +15,51 @@ use laminarmq_testkit::commands::{http, laminarmq, ok, said, words};
 const SERVE: &str = "serve --cluster-listen 127.0.0.1:0 --shards 2 --flush-threads 1 \
                      --rebalance-delay none --leader-rebalance-delay 1s";
 
-/// Runs the binary so that these calls hang for the log of `t-0`, after the first few.
-fn traced(directory: &Path, calls: &str) -> Command {
+/// The files whose calls hang, and the records that cause such calls.
+struct Target {
+    files: &'static [&'static str],
+    /// The number of the first call of each thread that hangs.
+    first_call: u32,
+    record_bytes: usize,
+}
+
+/// The log of `t-0`, with records that are too long for the journal.
+const LOG: Target = Target {
+    files: &["topics/t-0/00000000000000000001.log"],
+    first_call: 8,
+    record_bytes: 70_000,
+};
+
+/// The creation and the extensions of the journal take further syncs.
+const JOURNAL: Target = Target {
+    files: &["journal-0", "journal-1"],
+    first_call: 30,
+    record_bytes: 1,
+};
+
+impl Target {
+    fn line(&self) -> String {
+        "x".repeat(self.record_bytes) + "\n"
+    }
+}
+
+/// Runs the binary so that these calls hang for the target.
+fn traced(directory: &Path, calls: &str, target: &Target) -> Command {
     let directory = directory.canonicalize().expect("it exists");
     let mut command = Command::new("strace");
     command.args(["-D", "-f", "-qq", "-o", "/dev/null", "-e"]);
-    command.arg(format!("inject={calls}:delay_enter=600s:when=8+"));
-    let log = directory.join("data/topics/t-0/00000000000000000001.log");
-    command.arg("-P").arg(log);
+    let first = target.first_call;
+    command.arg(format!("inject={calls}:delay_enter=600s:when={first}+"));
+    for file in target.files {
+        command.arg("-P").arg(directory.join("data").join(file));
+    }
     command.arg(laminarmq(&directory).get_program());
     command.current_dir(directory).stdin(Stdio::null());
     command
 }
 
-fn faulty(directory: &Path, calls: &str, http: u16) -> Broker {
-    let mut command = traced(directory, calls);
+fn faulty(directory: &Path, calls: &str, target: &Target, http: u16) -> Broker {
+    let mut command = traced(directory, calls, target);
     command.args(SERVE.split_whitespace());
     command.args(["--http", &format!("127.0.0.1:{http}")]);
     Broker::start_with(&mut command, "127.0.0.1:0")
@@ -64,10 +94,10 @@ fn until(what: &str, mut condition: impl FnMut() -> bool) {
 }
 
 /// Node 1 leads the metadata and the topic, and is the only address that the clients are given.
-fn cluster_continues_while_calls_hang(calls: &str, operation: &str) {
+fn cluster_continues_while_calls_hang(calls: &str, target: &Target, operation: &str) {
     let directories = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
     let http = free_port_block(1);
-    let first = faulty(directories[0].path(), calls, http);
+    let first = faulty(directories[0].path(), calls, target, http);
     let fault = Fault::of(&first);
     let _others = [1, 2].map(|number| {
         let mut command = laminarmq(directories[number].path());
@@ -83,7 +113,7 @@ fn cluster_continues_while_calls_hang(calls: &str, operation: &str) {
 
     let mut written = 0;
     until("the report", || {
-        first.produce(&["t"], b"x\n");
+        first.produce(&["t"], target.line().as_bytes());
         written += 1;
         health()["slow_disks"][0]["state"] == "hung"
     });
@@ -106,7 +136,8 @@ fn cluster_continues_while_calls_hang(calls: &str, operation: &str) {
     first.produce(&["new"], b"y\n");
     let read = said(&mut first.command(&["consume", "t", "-g", "g", "-o", "start", "-e"]));
     assert_eq!(read.code, Some(0), "{read:?}");
-    assert_eq!(read.stdout, "x\n".repeat(written));
+    let is_complete = read.stdout == target.line().repeat(written);
+    assert!(is_complete, "{} of {written}", read.stdout.lines().count());
 
     drop(fault);
     until("the return", || {
@@ -122,12 +153,17 @@ fn cluster_continues_while_calls_hang(calls: &str, operation: &str) {
 
 #[test]
 fn cluster_continues_while_syncs_of_a_node_hang() {
-    cluster_continues_while_calls_hang("fdatasync", "syncing a log");
+    cluster_continues_while_calls_hang("fdatasync", &LOG, "syncing a log");
+}
+
+#[test]
+fn cluster_continues_while_syncs_of_the_journal_hang() {
+    cluster_continues_while_calls_hang("fdatasync", &JOURNAL, "writing the journal");
 }
 
 #[test]
 fn cluster_continues_while_writes_of_a_node_hang() {
-    cluster_continues_while_calls_hang("/write", "writing to a log");
+    cluster_continues_while_calls_hang("/write", &LOG, "writing to a log");
 }
 
 #[test]
@@ -136,7 +172,7 @@ fn node_with_a_hung_disk_forwards_requests_for_their_users() {
     let password = machine.write("password", "the password of both");
     let node_port = format!("127.0.0.1:{}", free_port_block(1));
     let flags = words("--security sasl_plaintext --flush-threads 1 --rebalance-delay none");
-    let mut serve = traced(machine.path(), "fdatasync");
+    let mut serve = traced(machine.path(), "fdatasync", &LOG);
     serve.env("XDG_STATE_HOME", "/dev/null");
     serve
         .args(words("serve --http off --shards 2"))
@@ -174,7 +210,7 @@ fn node_with_a_hung_disk_forwards_requests_for_their_users() {
     ok(command("admin", "user create shop").args(["--new-password-file", &password]));
     admin("acl create --principal shop --produce --topic mine --host 127.0.0.1");
     admin("topic create t -p 1 -r 3");
-    let input = machine.write("input", "x\n");
+    let input = machine.write("input", LOG.line());
     until("the report", || {
         said(command("admin", "produce t").stdin(File::open(&input).expect("written")));
         health()["slow_disks"][0]["state"] == "hung"
