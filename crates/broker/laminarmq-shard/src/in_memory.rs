@@ -51,7 +51,7 @@ impl<O: ShardTypeConfig> Shard<O> {
         }
     }
 
-    /// Returns what it has not taken.
+    /// Returns the remaining inputs.
     fn take_in_memory(&mut self, input: Input<O>, out: &mut Vec<Output<O>>) -> Option<Input<O>> {
         if let Input::Several(inputs) = input {
             let mut inputs = inputs.into_iter();

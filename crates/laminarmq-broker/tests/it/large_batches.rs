@@ -166,7 +166,8 @@ async fn paused_consumers_leave_their_memory_to_others_and_continue_later() {
         })
         .await;
         // Each is larger than the buffers of a socket, and two fill the memory for responses.
-        let (client, value) = (&mut fixture.client, text(8 << 20));
+        let value = text(8 << 20);
+        let client = &mut fixture.client;
         client
             .create("t", 1, &[("max.message.bytes", "16000000")])
             .await;

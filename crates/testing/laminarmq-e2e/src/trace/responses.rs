@@ -107,7 +107,8 @@ fn judge_response(
         journaled: false,
     };
     for (path, file) in files {
-        let (wrote, synced) = (file.entered > file.responded, file.synced == file.entered);
+        let wrote = file.entered > file.responded;
+        let synced = file.synced == file.entered;
         if path.starts_with(watch.journal) {
             response.journaled |= wrote && synced;
         } else {
