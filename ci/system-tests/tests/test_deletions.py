@@ -29,6 +29,8 @@ ALL = OLD + YOUNG
 RECORD_BYTES = 10 << 10
 # A limit that has room for the young records.
 LIMIT = YOUNG * RECORD_BYTES
+# The old records fill a segment.
+SEGMENTS = {"segment.bytes": OLD * RECORD_BYTES}
 FOR_EVER = {"retention.ms": -1}
 CONSENT = "remote.log.delete.on.disable"
 
@@ -55,7 +57,7 @@ def shared(tmp_path_factory):
 def fill(node, configs, path=None):
     ages = [90 * DAY_MS] * OLD + [0] * YOUNG
     records = [{"key": "same", "value": "v" * RECORD_BYTES, "timestamp": now_ms() - age} for age in ages]
-    path = path or node.create(NAME, configs=configs)
+    path = path or node.create(NAME, configs=SEGMENTS | configs)
     # Each batch then has records of one age.
     node.append(path, records[:OLD])
     node.append(path, records[OLD:])
@@ -102,7 +104,9 @@ def queue(node, _directory, count=JOBS):
 @contextlib.contextmanager
 def finished_jobs(node, directory):
     with queue(node, directory, 0):
-        node.append(f"{TOPIC}/records", [{"key": "same", "value": "v" * RECORD_BYTES}] * ALL)
+        node.call("PATCH", CONFIGS, SEGMENTS)
+        for count in OLD, YOUNG:
+            node.append(f"{TOPIC}/records", [{"key": "same", "value": "v" * RECORD_BYTES}] * count)
         node.call("POST", f"{QUEUE}/purge")
         yield Scene(node, lambda: topic_state(node))
 
@@ -459,6 +463,21 @@ def test_retention_deletes_what_was_counted(tmp_path):
         node.call("PATCH", CONFIGS, {"retention.ms": None})
         node.restart()  # Retention is checked at each start.
         eventually("the expiry", lambda: node.get(TOPIC)["records"] == 2)
+
+
+def test_size_limit_counts_only_what_retention_deletes(shared):
+    large = [{"value": "v" * 500_000}]
+    try:
+        path = shared.create(NAME)
+        shared.append(path, large)
+        shared.append(path, large)
+        assert shared.call("POST", f"{CONFIGS}/preview", {"retention.bytes": 500_000})["topics"] == []
+        # A segment that is much larger than the limit is cut.
+        for _ in range(8):
+            shared.append(path, large)
+        assert previewed(shared, CONFIGS, {"retention.bytes": 500_000}) == 9
+    finally:
+        shared.send("DELETE", f"/v1/{TOPIC}")
 
 
 def test_gap_of_a_restore_is_not_counted(tmp_path):

@@ -24,7 +24,7 @@ pub enum ConfigTarget {
 pub enum LossCause {
     /// They are older than this number of milliseconds. All of them count, although they go only with their segments.
     Age(u64),
-    /// Their partition has more than this number of bytes. They are estimated from the mean size of its records.
+    /// Their partition has more than this number of bytes. Those of the segments that would go are estimated from the mean size.
     Size(u64),
     /// Compaction begins. All records count, because their keys are not read.
     Compaction,

@@ -7,6 +7,7 @@ use crate::monitoring::usage::{led_partitions, share, sizes_of};
 use crate::partitions::PartitionService;
 use crate::queues::leaders::SharePartition;
 use crate::security::access::{Topic, op};
+use laminarmq::retention::{self, Policy};
 use laminarmq_broker_node::limits::api::NODE_WAIT_MAX;
 use laminarmq_control::losses::{ConfigChange, ConfigLoss, ConfigLosses, ConfigTarget, LossCause};
 use laminarmq_control::messages::ControlError;
@@ -15,8 +16,9 @@ use laminarmq_metadata::topics::{
     edit_pairs,
 };
 use laminarmq_metadata::{Image, TopicImage};
-use laminarmq_replica::{Isolation, OffsetQuery};
-use laminarmq_shard::PartitionStatus;
+use laminarmq_replica::{Isolation, Offset, OffsetQuery};
+use laminarmq_shard::{Input, PartitionStatus, Scarcity};
+use laminarmq_types::retention::Retention;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -30,6 +32,8 @@ const _: () = assert!(COUNTING_TIME_MAX.as_secs() < NODE_WAIT_MAX.as_secs());
 struct Affected<'a> {
     topic: &'a TopicImage,
     causes: Vec<LossCause>,
+    /// The limits after the change.
+    retention: Retention,
     /// Retention deletes only the finished jobs of a queue.
     stays_queue: bool,
 }
@@ -163,6 +167,7 @@ impl<'a> Affected<'a> {
         (!causes.is_empty()).then_some(Self {
             topic,
             causes,
+            retention: after.retention_in_effect(),
             stays_queue: topic.settings.queue.is_declared && after.queue.is_declared,
         })
     }
@@ -199,7 +204,13 @@ impl<'a> Affected<'a> {
                 }
                 LossCause::Size(limit) => {
                     let bytes = sizes_of(status).total_bytes();
-                    share(records, bytes.saturating_sub(limit), bytes)
+                    let deleted = if status.start_offset < status.local_start_offset {
+                        bytes.saturating_sub(limit)
+                    } else {
+                        self.bytes_beyond(limit, context, partition).await?
+                    };
+                    // Rounded to the nearest number of records.
+                    share(records.saturating_mul(2), deleted, bytes).div_ceil(2)
                 }
                 LossCause::Compaction => records,
                 LossCause::EndOfTier => records_before(status.first_local_read.get()),
@@ -207,6 +218,36 @@ impl<'a> Affected<'a> {
             counts.push((cause, count.min(deletable)));
         }
         Some(counts)
+    }
+
+    /// The bytes that this limit deletes from a local log: whole segments, and a part of the next one where retention cuts that.
+    async fn bytes_beyond(
+        &self,
+        limit: u64,
+        context: RequestContext<'_>,
+        partition: i32,
+    ) -> Option<u64> {
+        let node = context.node;
+        let group = self.topic.topic.partition(partition)?.group;
+        let asking = node.ask_shard(group, |reply| Input::PreviewTrim {
+            group,
+            before: Offset(u64::MAX),
+            reply,
+        });
+        let segments = Vec::from_iter(asking.await.ok()?.iter().map(|segment| segment.info));
+        let policy = Policy {
+            max_age_ms: None,
+            max_bytes: Some(limit),
+        };
+        let whole = retention::plan(&segments, 0, &policy);
+        let rest = &segments[whole.segments..];
+        let rest_bytes: u64 = rest.iter().map(|segment| segment.store_bytes).sum();
+        let excess = rest_bytes.saturating_sub(limit);
+        let is_cut = rest.first().is_some_and(|next| {
+            let scarcity = Scarcity::of(&*node.disk.space).for_segment(next, &self.retention);
+            scarcity == Scarcity::Short && scarcity.is_worth_a_copy(excess, next)
+        });
+        Some(whole.bytes + if is_cut { excess } else { 0 })
     }
 
     /// The offset of the oldest unfinished job, or the end.
