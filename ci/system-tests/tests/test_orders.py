@@ -151,6 +151,18 @@ def test_a_mistaken_position_changes_no_partition(node):
     assert len(node.read(path)) == 4 and node.get("groups/kept/offsets") == {"offsets": []}
 
 
+@pytest.mark.parametrize("date", ["@20270104", "@20270104120000"])
+def test_date_without_dashes_is_an_error(node, date):
+    name = f"date-{date[1:]}"
+    path = node.create(name)
+    for command in [f"group seek {name} --topic {name} --to", f"topic trim {name} --to", f"consume {name} -o"]:
+        assert "@2027-01-04" in node.run(*command.split(), date, status=2).stderr
+    malformed = (400, "malformed_request")
+    assert node.failure("POST", f"groups/{name}/reset", {"topic": name, "to": date}) == malformed
+    assert node.failure("POST", f"topics/{name}/trim", {"before": date}) == malformed
+    assert node.failure("GET", f"{path}?offset={date}") == malformed
+
+
 def test_trims_and_resets_count_only_committed_records(node):
     by_api, by_command = node.create("last-api"), node.create("last-command")
     producer = Producer(kafka_settings(node) | {"transactional.id": "last"})

@@ -11,6 +11,7 @@
 
 use jiff::civil::{self, DateTime, Time};
 use jiff::fmt::temporal::Pieces;
+use laminarmq_query::is_compact_date;
 
 use crate::values::quantity;
 
@@ -30,6 +31,13 @@ pub(super) fn parse(text: &str, now: i64) -> Result<i64, String> {
     }
     if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
         let number: i64 = text.parse().map_err(|_| wrong())?;
+        if is_compact_date(number) {
+            let digits = number.to_string();
+            let date = format!("{}-{}-{}", &digits[..4], &digits[4..6], &digits[6..8]);
+            return Err(format!(
+                "`@{text}` can be a date or a number of seconds or milliseconds since 1970; write a date with dashes, as in @{date} or @{date}T15:00"
+            ));
+        }
         let scale = if number < MILLIS_FROM { 1000 } else { 1 };
         return Ok(number * scale);
     }
@@ -79,6 +87,7 @@ mod tests {
     fn every_form_of_a_time() {
         for (text, want) in [
             ("0", 0),
+            ("20271304", 20_271_304_000),
             ("1700000000", 1_700_000_000_000),
             ("1700000000123", 1_700_000_000_123),
             ("1970-01-01", 0),
@@ -132,6 +141,10 @@ mod tests {
             "2026-11-26-01",
             "2026-11-26T15:00[Europe/Oslo]",
             "99999999999999999999",
+            "20270104",
+            "202701041200",
+            "20270104120000",
+            "20270104120000123",
         ] {
             assert!(parse(text, NOW).is_err(), "{text:?} was accepted");
         }

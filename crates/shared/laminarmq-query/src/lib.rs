@@ -19,5 +19,5 @@ mod search;
 
 pub use filter::{Decoded, FieldCondition, Filter, OVERHEAD_BYTES};
 pub use keys::Keys;
-pub use position::{Bounds, Lookups, Mistake, Position, is_in_seconds};
+pub use position::{Bounds, Lookups, Mistake, Position, is_compact_date, is_in_seconds};
 pub use search::{Case, Search};

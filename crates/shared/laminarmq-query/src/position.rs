@@ -34,8 +34,8 @@ pub type Lookups = BTreeMap<Position, i64>;
 pub enum Mistake {
     #[error("has {0}, nothing near {1}")]
     BeyondEnd(Bounds, i64),
-    #[error("has no record at or after @{0}, which is in the future; `end` stands for all records")]
-    Future(i64),
+    #[error("has no record at or after that time, which is in the future")]
+    Future,
     #[error("was given the time @{0}, which looks like seconds; use milliseconds since 1970")]
     Seconds(i64),
 }
@@ -43,6 +43,18 @@ pub enum Mistake {
 /// Whether a timestamp is a date from 2001 to 2286 in seconds. In milliseconds, it is in early 1970.
 pub fn is_in_seconds(timestamp: i64) -> bool {
     (1_000_000_000..10_000_000_000).contains(&timestamp)
+}
+
+/// Whether a number can be read as `YYYYMMDD`, also with `hhmm`, `hhmmss` or `hhmmssSSS` after it. As a timestamp, such a number is
+/// before 1977 or centuries ahead. Ten digits are not checked, because they are the seconds of the coming decades.
+pub fn is_compact_date(number: i64) -> bool {
+    let date = match number.checked_ilog10().map(|log| log + 1) {
+        Some(digits @ (8 | 12 | 14 | 17)) => number / 10_i64.pow(digits - 8),
+        _ => return false,
+    };
+    (1970..2200).contains(&(date / 10_000))
+        && (1..=12).contains(&(date / 100 % 100))
+        && (1..=31).contains(&(date % 100))
 }
 
 impl Position {
@@ -106,7 +118,7 @@ impl Position {
             Self::At(offset) if offset > bounds.end => Err(Mistake::BeyondEnd(bounds, offset)),
             Self::Time(time) if is_in_seconds(time) => Err(Mistake::Seconds(time)),
             Self::Time(time) if time > now_ms + CLOCK_SKEW_MS && !found.contains_key(&self) => {
-                Err(Mistake::Future(time))
+                Err(Mistake::Future)
             }
             _ => Ok(()),
         }

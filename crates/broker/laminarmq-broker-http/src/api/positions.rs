@@ -13,7 +13,7 @@ use laminarmq_kafka::messages::list_offsets::{
 use laminarmq_kafka::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use laminarmq_metadata::TopicImage;
 use laminarmq_query::merge::{first_at_time, start_of_last};
-use laminarmq_query::{Bounds, Lookups, Mistake, Position};
+use laminarmq_query::{Bounds, Lookups, Mistake, Position, is_compact_date};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
@@ -34,12 +34,15 @@ impl TryFrom<String> for GivenPosition {
         // In a URL, a plus sign would be a space.
         let is_described =
             !text.starts_with('+') && text.trim_start_matches(['-', '@']).len() <= DIGITS_MAX;
-        Position::from_plain(&text)
-            .filter(|_| is_described)
-            .map(Self)
-            .ok_or(
+        match Position::from_plain(&text).filter(|_| is_described) {
+            Some(Position::Time(time)) if is_compact_date(time) => {
+                Err("this time looks like a date; write @ and milliseconds since 1970")
+            }
+            Some(position) => Ok(Self(position)),
+            None => Err(
                 "write start, end, an offset, -N for the last N, or @ and milliseconds since 1970",
-            )
+            ),
+        }
     }
 }
 
