@@ -31,8 +31,7 @@ from xml.etree import ElementTree
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = ROOT / "examples/clients"
 BINARY = Path(os.environ.get("LAMINARMQ_BIN", ROOT / "target/debug/laminarmq")).resolve()
-# The last major version that runs on Node.js 18, which Debian 12 has.
-ESLINT = ["eslint@9.39.5", "@eslint/js@9.39.5"]
+ESLINT = ["eslint@10.17.0", "@eslint/js@10.0.1"]
 # Seconds after which a running example counts as hung.
 LIMIT_SECONDS = 120
 # What the consumers print for a topic with three partitions, sorted. All producers hash keys as the Java client does.

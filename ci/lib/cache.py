@@ -6,7 +6,6 @@ copy of the clone that stays in the cache, and in which a file is written only i
 
 import fcntl
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -17,8 +16,6 @@ from typing import IO
 
 # Cargo never deletes what it no longer needs, so a larger cache starts again empty. It does after a run of all steps.
 KIB_MAX = 30 << 20
-# The name under which cargo keeps an example. The one without the hash is a link to it.
-HASHED_NAME = re.compile(r"-[0-9a-f]{16}$")
 
 
 def directory() -> Path:
@@ -71,15 +68,15 @@ def is_too_large(target: Path) -> bool:
 def is_from_the_future(target: Path) -> bool:
     """After the clock was set back, a changed file would look older than its last build."""
     now = time.time()
-    builds = (path for profile in ("*", "*/*", "*/*/*") for path in target.glob(f"{profile}/.fingerprint/*/dep-*"))
+    builds = (path for profile in ("*", "*/*") for path in target.glob(f"{profile}/build/*/*/fingerprint/dep-*"))
     return any(path.stat().st_mtime > now for path in builds)
 
 
 def unlink_programs(target: Path) -> None:
     """Cargo leaves a program whose source was deleted. It links the others again, without compiling them."""
-    for profile in (fingerprints.parent for fingerprints in target.glob("*/.fingerprint")):
+    for profile in (units.parent for units in target.glob("*/build")):
         for path in [*profile.glob("*"), *profile.glob("examples/*")]:
-            if path.is_file() and os.access(path, os.X_OK) and not HASHED_NAME.search(path.name):
+            if path.is_file() and os.access(path, os.X_OK):
                 path.unlink()
 
 

@@ -207,7 +207,7 @@ pub fn correct_index_crcs(index: &mut [u8]) {
         index.len() >= HEADER + FOOTER && index[index.len() - FOOTER..].starts_with(b"LAMQFOOT");
     let end = index.len() - if has_footer { FOOTER } else { 0 };
     let (content, footer) = index.split_at_mut(end);
-    for (number, entry) in (0..).zip(content[HEADER..].chunks_exact_mut(INDEX_ENTRY)) {
+    for (number, entry) in (0..).zip(content[HEADER..].as_chunks_mut::<INDEX_ENTRY>().0) {
         let record = base.wrapping_add(number).to_le_bytes();
         let crc = crc32c::crc32c_append(crc32c::crc32c(&record), &entry[..46]);
         entry[46..].copy_from_slice(&crc.to_le_bytes()[..2]);

@@ -20,7 +20,7 @@ License-Expression: MIT OR Apache-2.0
 License-File: LICENSE-APACHE
 License-File: LICENSE-MIT
 Classifier: Framework :: Pytest
-Requires-Python: >=3.9
+Requires-Python: >=3.15
 """
 WHEEL = "Wheel-Version: 1.0\nGenerator: laminarmq\nRoot-Is-Purelib: false\n"
 ENTRY_POINTS = "[pytest11]\nlaminarmq = laminarmq.pytest_plugin\n"

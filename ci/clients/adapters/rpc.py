@@ -22,8 +22,6 @@ def python_login() -> dict:
     if not LOGIN:
         return {}
     context = ssl.create_default_context(cafile=LOGIN["ca"])
-    # The default since Python 3.13.
-    context.verify_flags |= ssl.VERIFY_X509_STRICT
     return {"security_protocol": "SASL_SSL", "ssl_context": context, "sasl_mechanism": "SCRAM-SHA-512",
             "sasl_plain_username": LOGIN["user"], "sasl_plain_password": LOGIN["password"]}
 

@@ -8,7 +8,7 @@ import common
 from testbed import DIRECTORY, ROOT, Failed, eventually
 
 IS_SHORT = False
-PACKAGES = ["quixstreams==3.28.1", "bytewax==0.21.1", "celery==5.7.0"]
+PACKAGES = ["quixstreams==3.28.2", "bytewax==0.21.1", "celery==5.7.0"]
 WORDS = [b"tea", b"milk", b"tea", b"sugar"] * 25
 
 

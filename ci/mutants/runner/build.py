@@ -124,28 +124,21 @@ class Builder:
         """Copies the compiled dependencies of the workspace. Cargo checks their fingerprints, so a stale one only costs time."""
         source = self.workspace.target_directory / profile_directory
         destination = self.target / profile_directory
-        if not (source / ".fingerprint").is_dir():
+        if not (source / "build").is_dir():
             return
         # Cargo holds this lock while it writes artifacts.
-        with (source / ".cargo-lock").open("a") as lock:
+        with (source / ".cargo-build-lock").open("a") as lock:
             fcntl.flock(lock, fcntl.LOCK_SH)
-            units = [unit.name.rpartition("-") for unit in (source / ".fingerprint").iterdir()]
-            hashes = {
-                digest
-                for package, _, digest in units
-                if package not in self.workspace.packages and not (destination / ".fingerprint" / f"{package}-{digest}").exists()
-            }
-            # No hard links, because cargo overwrites some files in place. Fingerprints are last, in case of an interruption.
-            for part in ("deps", "build", ".fingerprint"):
-                (destination / part).mkdir(parents=True, exist_ok=True)
-                for entry in (source / part).iterdir():
-                    if entry.name.partition(".")[0].rpartition("-")[2] not in hashes:
-                        continue
-                    if entry.is_dir():
-                        shutil.rmtree(destination / part / entry.name, ignore_errors=True)
-                        shutil.copytree(entry, destination / part / entry.name, symlinks=True)
-                    else:
-                        shutil.copy2(entry, destination / part)
+            for unit in source.glob("build/*/*"):
+                copy = destination / unit.relative_to(source)
+                if unit.parent.name in self.workspace.packages or copy.exists():
+                    continue
+                # No hard links, because cargo overwrites some files in place. An interrupted copy must not count as complete.
+                partial = destination / "partial-copy"
+                shutil.rmtree(partial, ignore_errors=True)
+                shutil.copytree(unit, partial, symlinks=True)
+                copy.parent.mkdir(parents=True, exist_ok=True)
+                partial.rename(copy)
 
 
 def _list_tests(executable: str) -> list[str]:

@@ -15,7 +15,7 @@ from confluent_kafka import Producer
 from secured import Authority, Login, properties, trust, want, write
 from testbed import Testbed, java
 
-PROVIDER = "oauth2-mock-server@8.2.0"
+PROVIDER = "oauth2-mock-server@9.4.0"
 AUDIENCE = "broker"
 RULES = "RULE:^CN=([^,]*),.*$/$1/L,DEFAULT"
 PASSWORDS = {"admin": "password-of-admin", "shop": "password-of-shop"}

@@ -10,10 +10,9 @@ from support import BUILD_SECONDS, CLEAN, ROOT, TARGET, assert_first_record, run
 
 def copy_dependencies(target):
     """A copy, because cargo gives the crates of its checkout the file names of the clone's crates, and would replace them."""
-    own_crates = shutil.ignore_patterns("laminarmq*", "liblaminarmq*")
-    for part in [".fingerprint", "build", "deps"]:
-        if (TARGET / "release" / part).is_dir():
-            shutil.copytree(TARGET / "release" / part, Path(target, "release", part), ignore=own_crates)
+    own_crates = shutil.ignore_patterns("laminarmq*")
+    if (TARGET / "release/build").is_dir():
+        shutil.copytree(TARGET / "release/build", Path(target, "release/build"), ignore=own_crates)
 
 
 def test_the_installed_program_serves_a_record(tmp_path):

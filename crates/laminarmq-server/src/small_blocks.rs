@@ -32,11 +32,6 @@ fn allocator_of(size: usize) -> &'static dyn GlobalAlloc {
 unsafe impl GlobalAlloc for BySize {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        if layout.size() <= SMALL_BYTES_MAX && layout.align() <= align_of::<usize>() {
-            // `MiMalloc` calls the function for any alignment, which takes twice the instructions.
-            // SAFETY: each block of mimalloc is aligned to a word, and `MiMalloc` frees blocks of both functions alike.
-            return unsafe { libmimalloc_sys::mi_malloc(layout.size()).cast() };
-        }
         // SAFETY: the caller meets the same contract.
         unsafe { allocator_of(layout.size()).alloc(layout) }
     }

@@ -1,7 +1,5 @@
 """Starts and stops `laminarmq serve --temp`."""
 
-from __future__ import annotations
-
 import importlib.metadata
 import os
 import re

@@ -1,7 +1,5 @@
 """The fixture and its marker. pytest finds this module by an entry point of the wheel."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -190,8 +190,8 @@ impl World {
     fn next_command(&mut self, id: NodeId) -> Option<Command> {
         let (new_id, choice) = (Uuid(self.random_bytes()()), self.random.below(8));
         let tier_random = self.tiers.as_ref().map(|_| self.random.fork());
-        let other = Some(self.random.pick(&["a", "b"]))
-            .filter(|_| !self.is_calm() && self.restores.is_none());
+        let other = self.random.pick(&["a", "b"]);
+        let other = (!self.is_calm() && self.restores.is_none()).then_some(other);
         let state = self.engine(id)?.metadata.state();
         if state.level() < FeatureLevel::SUPPORTED {
             return Some(Command::FinalizeLevel {

@@ -45,6 +45,10 @@ impl Interface {
 }
 
 /// Gives the request back if it is for none of them.
+#[expect(
+    clippy::result_large_err,
+    reason = "a box would cost an allocation for each such request"
+)]
 pub(super) async fn serve(
     state: &AppState,
     peer: Arc<Peer>,

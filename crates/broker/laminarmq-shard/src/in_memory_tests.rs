@@ -24,7 +24,7 @@ fn in_memory(bench: &mut Bench, input: Input<Test>) -> Option<Vec<Seen>> {
     if !is_complete {
         bench.shard.step(rest.input, &mut out);
     }
-    Some(bench.see_all(out)).filter(|_| is_complete)
+    is_complete.then_some(bench.see_all(out))
 }
 
 #[test]

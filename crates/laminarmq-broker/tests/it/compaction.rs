@@ -41,7 +41,7 @@ async fn read_all(client: &mut Client, topic: &str, end: i64) -> Vec<(i64, Strin
     while next < end {
         let data = client.fetch(topic, 0, next).await;
         assert_eq!(data.error_code, ErrorCode::NONE);
-        for batch in batches(data.records.clone().into_bytes()) {
+        for batch in batches(data.records.into_bytes()) {
             let batch = batch.unwrap();
             batch.verify().unwrap();
             assert!(

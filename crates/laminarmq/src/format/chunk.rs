@@ -111,8 +111,8 @@ impl ChunkHeader {
             time >> 32 | u64::from(self.term) << 32,
         ];
         let (body, link) = out[AT_FLAGS..].split_at_mut(AT_LINK - AT_FLAGS);
-        for (place, word) in body.chunks_exact_mut(8).zip(words) {
-            place.copy_from_slice(&word.to_le_bytes());
+        for (place, word) in body.as_chunks_mut().0.iter_mut().zip(words) {
+            *place = word.to_le_bytes();
         }
         link.copy_from_slice(&self.link.to_le_bytes());
         let crc = sum(out, seed);

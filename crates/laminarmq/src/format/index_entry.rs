@@ -56,8 +56,8 @@ fn check(indexed: &Indexed) -> u16 {
 
 #[inline]
 fn put_words(out: &mut [u8], words: &[u64]) {
-    for (place, word) in out.chunks_exact_mut(8).zip(words) {
-        place.copy_from_slice(&word.to_le_bytes());
+    for (place, word) in out.as_chunks_mut().0.iter_mut().zip(words) {
+        *place = word.to_le_bytes();
     }
 }
 

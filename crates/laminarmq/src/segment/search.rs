@@ -29,7 +29,8 @@ impl Block {
     /// Returns the bytes of the entry of record `index`, if the block contains it.
     fn get(&self, index: u64) -> Option<&[u8]> {
         let number = usize::try_from(index.checked_sub(self.first)?).ok()?;
-        self.bytes.chunks_exact(INDEX_ENTRY_LENGTH).nth(number)
+        let (entries, _) = self.bytes.as_chunks::<INDEX_ENTRY_LENGTH>();
+        Some(entries.get(number)?)
     }
 }
 

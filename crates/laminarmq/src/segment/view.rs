@@ -143,7 +143,9 @@ impl<R: ReadFile> View<'_, R> {
         let mut entries = Vec::with_capacity(bytes.len() / INDEX_ENTRY_LENGTH);
         // Bytes first in the `zip`: after the last of them there may be no next index.
         for (bytes, index) in bytes
-            .chunks_exact(INDEX_ENTRY_LENGTH)
+            .as_chunks::<INDEX_ENTRY_LENGTH>()
+            .0
+            .iter()
             .zip(self.base + number..)
         {
             let entry = IndexEntry::decode(bytes, index);

@@ -37,7 +37,7 @@ impl Descriptors {
             let most = limit / DESCRIPTORS_FOR_EACH_OPEN_STREAM;
             let add = |count| (count < most).then_some(count + 1);
             let counted =
-                STREAMS_WITH_OPEN_FILES.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+                STREAMS_WITH_OPEN_FILES.try_update(Ordering::Relaxed, Ordering::Relaxed, add);
             self.are_kept.store(counted.is_ok(), Ordering::Relaxed);
         }
         self.are_kept()

@@ -39,11 +39,12 @@ pub fn binary() -> &'static Path {
     })
 }
 
-/// Cargo puts binaries into the directory of their profile, and tests into its subdirectory `deps`.
+/// Cargo puts binaries into the directory of their profile, and tests into `build/PACKAGE/HASH/out` there.
 fn beside(program: &Path) -> PathBuf {
-    let mut directories = program.ancestors().skip(1);
-    let profile = directories.find(|directory| !directory.ends_with("deps"));
-    profile
+    let is_test = program.parent().is_some_and(|it| it.ends_with("out"));
+    program
+        .ancestors()
+        .nth(if is_test { 5 } else { 1 })
         .expect("a program is in a directory")
         .join("laminarmq")
 }
@@ -73,7 +74,10 @@ mod tests {
 
     #[test]
     fn the_binary_is_found_from_tests_and_from_programs() {
-        for program in ["/t/release/deps/it-1234", "/t/release/disk-drill"] {
+        for program in [
+            "/t/release/build/p/1234/out/it-1234",
+            "/t/release/disk-drill",
+        ] {
             assert_eq!(
                 beside(Path::new(program)),
                 Path::new("/t/release/laminarmq")

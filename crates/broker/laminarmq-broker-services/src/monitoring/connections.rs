@@ -49,7 +49,7 @@ fn describe(context: RequestContext<'_>, activity: &Activity) -> Option<ClientCo
         requests: activity.requests(),
         bytes_in: client.bytes_received(),
         bytes_out: client.bytes_sent(),
-        principal: Some(principal.to_string()).filter(|_| is_known),
+        principal: is_known.then(|| principal.to_string()),
         protocol: protocol.to_string(),
     })
 }

@@ -157,7 +157,7 @@ impl<V: Volume> DiskSpace for Keeper<V> {
     fn admits_roll(&self) -> bool {
         let take_one = |rolls: usize| rolls.checked_sub(1);
         self.rolls
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, take_one)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, take_one)
             .is_ok()
     }
 
@@ -390,7 +390,7 @@ impl<V: Volume> Keeper<V> {
         self.level() == Level::Open
             && self
                 .budget
-                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, rest)
+                .try_update(Ordering::Relaxed, Ordering::Relaxed, rest)
                 .is_ok()
     }
 

@@ -67,8 +67,9 @@ pub fn users_in_section(file: &str, name: &str) -> Result<Option<Users>, &'stati
     let tokens = tokens(file, "{}").ok_or(BROKER_SYNTAX)?;
     let parts = Vec::from_iter(tokens.split(|it| *it == Token::Brace));
     let name = Token::Text(name.to_owned());
-    let section = parts.chunks_exact(2).find(|it| it[0].last() == Some(&name));
-    section.map(|it| users_of(it[1])).transpose()
+    let (sections, _) = parts.as_chunks();
+    let section = sections.iter().find(|[head, _]| head.last() == Some(&name));
+    section.map(|[_, modules]| users_of(modules)).transpose()
 }
 
 fn users_of(modules: &[Token]) -> Result<Users, &'static str> {

@@ -22,7 +22,7 @@ impl Coordinator {
                 name: group.group_id,
                 state: GroupState::of(&group.group_state),
                 protocol_type: CONSUMER.to_owned(),
-                assignor: Some(group.assignor_name).filter(|_| !members.is_empty()),
+                assignor: (!members.is_empty()).then_some(group.assignor_name),
                 members,
             })
         })

@@ -134,7 +134,7 @@ impl WriteBehind {
 
     fn grow_within(share: &mut Share, bytes: usize, limit: usize) -> bool {
         let within = |used: usize| Some(used + bytes).filter(|sum| *sum <= limit);
-        let taken = (share.total).fetch_update(Ordering::Relaxed, Ordering::Relaxed, within);
+        let taken = (share.total).try_update(Ordering::Relaxed, Ordering::Relaxed, within);
         share.bytes += if taken.is_ok() { bytes } else { 0 };
         taken.is_ok()
     }

@@ -119,7 +119,7 @@ pub(crate) async fn run(cluster: Cluster, contacts: Contacts) {
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // The first tick is at once, before the saved addresses have been tried.
     pace.tick().await;
-    for round in 0.. {
+    for round in 0..usize::MAX {
         pace.tick().await;
         if cluster.missing_nodes().is_empty() {
             continue;

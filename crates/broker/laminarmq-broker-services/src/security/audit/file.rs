@@ -103,11 +103,11 @@ fn open(path: &Path) -> io::Result<File> {
         tracing::warn!(%error, path = %path.display(), "cannot give the audit log the mode 600; check who can read it");
     }
     // A crash may have left a part of a line.
-    let mut last = [b'\n'];
+    let mut last = *b"\n";
     if let Some(end) = metadata.len().checked_sub(1) {
         let _ = File::open(path).and_then(|it| it.read_exact_at(&mut last, end));
     }
-    if last != [b'\n'] {
+    if last != *b"\n" {
         let _ = file.write_all(b"\n");
     }
     Ok(file)

@@ -156,9 +156,10 @@ impl Delivery {
                     "{}: its command continues without a lease: {error}",
                     self.label
                 ));
-                return std::future::pending().await;
+                break;
             }
         }
+        std::future::pending().await
     }
 
     /// Tries for as long as the lease may last. While no node serves the request, that time does not run, because the next leader

@@ -344,7 +344,7 @@ impl Reservation {
     fn try_add_own(&mut self, bytes: usize) -> bool {
         let add = |own: usize| Some(own + bytes).filter(|sum| *sum <= ALLOWANCE_BYTES);
         let own = &self.account.holdings().own;
-        let is_added = own.fetch_update(Relaxed, Relaxed, add).is_ok();
+        let is_added = own.try_update(Relaxed, Relaxed, add).is_ok();
         if is_added {
             self.own += bytes;
         }

@@ -71,7 +71,7 @@ impl Budget {
     /// Takes `bytes` if at least `required` are free.
     pub(super) fn take_if(&self, required: i64, holdings: &Arc<Holdings>, bytes: usize) -> bool {
         let take = |free: i64| (free >= required).then(|| free - signed(bytes));
-        let is_taken = self.free.fetch_update(SeqCst, SeqCst, take).is_ok();
+        let is_taken = self.free.try_update(SeqCst, SeqCst, take).is_ok();
         if is_taken {
             holdings.shared.fetch_add(bytes, Relaxed);
             if !holdings.is_supervised.load(Relaxed) && !holdings.is_supervised.swap(true, Relaxed)
