@@ -126,6 +126,7 @@ impl Input {
             position: text.len() as u64,
             lines: vec![Line::Record(text.into())],
             form: None,
+            separator: None,
         };
         // The channel has space for it.
         let _ = send.try_send(Ok(chunk));

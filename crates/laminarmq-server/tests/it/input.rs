@@ -88,7 +88,7 @@ fn invalid_row_is_found_before_anything_is_written() {
     let file = write(
         dir.path(),
         "b.jsonl",
-        br#"{"value":1,"a\nerror: \u001b[2J":2}"#,
+        br#"{"partition":0,"offset":0,"value":1,"a\nerror: \u001b[2J":2}"#,
     );
     let warned = said(&mut broker.command(&["produce", "u", "-q", "--input", "json", &file]));
     assert!(warned.stderr.contains(r"`a\nerror: \x1b[2J`"), "{warned:?}");

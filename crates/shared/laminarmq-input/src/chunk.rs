@@ -19,6 +19,8 @@ pub struct Chunk {
     pub position: u64,
     /// The format, if it was detected from the content.
     pub form: Option<Form>,
+    /// The separator of fields, if the records are rows of CSV.
+    pub separator: Option<u8>,
 }
 
 /// Collects records into chunks.
@@ -28,6 +30,7 @@ pub(super) struct Chunks {
     /// Number of the last record.
     last: u64,
     pub(super) form: Option<Form>,
+    pub(super) separator: Option<u8>,
     /// Size of the records that were put and not yet taken.
     bytes: usize,
     /// CSV rows are dropped beyond this size: each repeats the names of the columns, so they can be far larger than their text.
@@ -89,6 +92,7 @@ impl Chunks {
             lines,
             position: 0,
             form: self.form,
+            separator: self.separator,
         });
     }
 

@@ -33,7 +33,7 @@ pub(super) struct Envelope<'a> {
     /// The fields that the record does not keep.
     pub(super) dropped: Vec<Cow<'a, str>>,
     /// Whether it has a partition and an offset, as no ordinary data has.
-    is_export: bool,
+    pub(super) is_export: bool,
 }
 
 /// A key or a value.
@@ -97,7 +97,7 @@ impl<'a> Envelope<'a> {
                 }
                 other => match SOURCE_FIELDS.iter().position(|known| *known == other) {
                     Some(at) => {
-                        envelope.is_export |= other == "offset";
+                        envelope.is_export |= other == "offset" && value.parse::<i64>().is_ok();
                         has_source[at] = true;
                         None
                     }

@@ -143,19 +143,22 @@ impl Parser {
         let record = record.map_err(|why| format!("{why} ({WHOLE_DOCUMENTS})"))?;
         if !envelope.dropped.is_empty() {
             let names = std::fmt::from_fn(|out| out.write_str(&listed(&envelope.dropped)));
+            if !envelope.is_export {
+                return Err(format!(
+                    "it resembles a record of `consume --json`, which would lose its other fields: \
+                     {names} ({WHOLE_DOCUMENTS})"
+                ));
+            }
             self.warnings.once("dropped", format_args!(
                 "the documents are read as records of `consume --json`, so other fields are not \
                  written ({names}): {WHOLE_DOCUMENTS}"
             ));
         }
         if envelope.has_seconds() {
-            self.warnings.once(
-                "seconds",
-                format_args!(
-                    "`timestamp` looks like seconds, and becomes the timestamp of the record in \
-                 milliseconds, a time in 1970: {WHOLE_DOCUMENTS}"
-                ),
-            );
+            return Err(format!(
+                "its `timestamp` looks like seconds, and that of a record is in milliseconds \
+                 ({WHOLE_DOCUMENTS})"
+            ));
         }
         Ok(record)
     }

@@ -96,32 +96,34 @@ fn exported_records_come_back_whole() {
 }
 
 #[test]
-fn fields_that_a_record_does_not_keep_are_named() {
+fn a_line_that_only_resembles_a_record_is_rejected() {
     for (line, named) in [
         (
             r#"{"sensor":"t1","value":21.5,"unit":"C"}"#,
-            "(`sensor`, `unit`)",
+            ": `sensor`, `unit` (",
         ),
-        (r#"{"topic":"hall/t1","value":21.5}"#, "(`topic`)"),
-        (r#"{"offset":3,"value":21.5}"#, "(`offset`)"),
-        (r#"{"value":21.5,"payload":1}"#, "(`payload`)"),
-        (r#"{"value":1,"value":21.5}"#, "(`value`)"),
-        (r#"{"ts":1,"timestamp":2,"value":21.5}"#, "(`ts`)"),
+        (r#"{"topic":"hall/t1","value":21.5}"#, ": `topic` ("),
+        (r#"{"offset":3,"value":21.5}"#, ": `offset` ("),
+        (
+            r#"{"partition":1,"offset":0.5,"value":21.5}"#,
+            ": `offset` (",
+        ),
+        (r#"{"value":21.5,"payload":1}"#, ": `payload` ("),
+        (r#"{"value":1,"value":21.5}"#, ": `value` ("),
+        (r#"{"ts":1,"timestamp":2,"value":21.5}"#, ": `ts` ("),
         (
             r#"{"value":21.5,"headers":[{"key":"a","val":1}]}"#,
-            "(`headers[].val`)",
+            ": `headers[].val` (",
         ),
         (
             r#"{"timestamp":1700000000,"value":21.5}"#,
             "looks like seconds",
         ),
     ] {
-        let mut records = parser(Form::Json, "");
-        assert_eq!(parse(&mut records, line).as_deref(), Ok("- 21.5"));
-        let warned = records.warnings.text();
+        let error = parse(&mut parser(Form::Json, ""), line).expect_err(line);
         assert!(
-            warned.contains(named) && warned.contains("--input json-values"),
-            "{line}: {warned}"
+            error.contains(named) && error.contains("--input json-values"),
+            "{line}: {error}"
         );
         assert_eq!(
             parse(&mut parser(Form::JsonValues, ""), line),

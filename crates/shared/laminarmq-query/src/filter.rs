@@ -139,6 +139,19 @@ impl FieldCondition {
                 quoted(typed)
             ));
         }
+        // A name may have a colon, as in `dc:title`, but hardly a space or a number after it.
+        let is_value = |text: &str| text.starts_with([' ', '"']) || text.parse::<i64>().is_ok();
+        let colon = path.split_once(':').filter(|(name, value)| {
+            wanted.is_none() && is_value(value) && name.matches(['"', '\'']).count() % 2 == 0
+        });
+        if let Some((name, value)) = colon {
+            return Err(format!(
+                "{} has a colon before the value; write it as {}={}",
+                quoted(typed),
+                name.trim(),
+                value.trim()
+            ));
+        }
         let path = FieldPath::parse_bare(path.trim()).ok_or_else(|| {
             format!(
                 "{} names no field; write it as in .customer.id=7",
@@ -195,10 +208,25 @@ mod tests {
         ] {
             assert_eq!(holds(typed), Ok(true), "{typed}");
         }
-        for typed in ["b", "a=1", "version=1.1", "items[0].to=köln"] {
+        for typed in [
+            "b",
+            "dc:title",
+            ".\"a: 1\"",
+            "a=1",
+            "version=1.1",
+            "items[0].to=köln",
+        ] {
             assert_eq!(holds(typed), Ok(false), "{typed}");
         }
-        for typed in ["a!=1", "a>0", "items[*].to=x", "=1"] {
+        for typed in [
+            "a!=1",
+            "a>0",
+            "items[*].to=x",
+            "=1",
+            "a: 10",
+            "a:10",
+            "a:\"x\"",
+        ] {
             assert!(holds(typed).is_err(), "{typed}");
         }
     }

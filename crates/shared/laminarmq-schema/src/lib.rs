@@ -20,6 +20,7 @@ mod schema;
 mod wire;
 
 pub use avro::TopLevelBytes;
+pub use cells::{DecimalMark, Notation};
 pub use comparison::{Budget, TooComplex};
 pub use definition::{Definition, Fingerprint, Format, Reference, Source, TooManyReferences};
 pub use schema::{Choices, Encoder, Schema};

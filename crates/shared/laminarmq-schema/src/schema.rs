@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use crate::TopLevelBytes;
-use crate::cells::TypedColumns;
+use crate::cells::{Notation, TypedColumns};
 use crate::comparison::Comparison;
 use crate::limits::{ENCODED_BYTES_MAX, SCHEMA_BYTES_MAX};
 use crate::notes::Notes;
@@ -204,10 +204,12 @@ impl Encoder {
         Ok(out)
     }
 
-    /// Encodes a row of CSV, which is a JSON object of strings. Cells become numbers or booleans where the schema has no
+    /// Encodes a row of CSV, which is a JSON object of strings. Cells become numbers, booleans or times where the schema has no
     /// string for them, and are null there if they are empty.
-    pub fn encode_row(&self, row: &str) -> Result<Vec<u8>, String> {
-        self.encode(self.columns.convert(row).as_deref().unwrap_or(row))
+    pub fn encode_row(&self, row: &str, notation: Notation) -> Result<Vec<u8>, String> {
+        let converted = self.columns.convert(row, notation);
+        let converted = converted.map_err(|cell| cell.to_string())?;
+        self.encode(converted.as_deref().unwrap_or(row))
     }
 
     /// A string needs no quotes here.

@@ -13,6 +13,7 @@ mod groups;
 mod health;
 mod history;
 mod import;
+mod invalid_input;
 mod isolation;
 mod mirrors;
 mod moves;

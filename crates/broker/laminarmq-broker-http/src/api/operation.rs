@@ -3,6 +3,7 @@
 use super::body;
 use super::budget;
 use super::call::Call;
+use super::invalid_input;
 use super::problem::Problem;
 use axum::extract::Request;
 use axum::http::{Method, StatusCode, Uri, header};
@@ -117,7 +118,8 @@ pub(super) fn parse_object<'a, T: Deserialize<'a>>(text: &'a [u8]) -> Result<T, 
         return Err("it is not a JSON object".to_owned());
     }
     let mut parser = serde_json::Deserializer::from_slice(text);
-    let value = serde_path_to_error::deserialize(&mut parser).map_err(|error| error.to_string())?;
+    let value = serde_path_to_error::deserialize(&mut parser)
+        .map_err(|error| invalid_input::of_json(&error))?;
     parser
         .end()
         .map(|()| value)
@@ -197,8 +199,12 @@ impl Operation {
                     serde_path_to_error::deserialize(serde_urlencoded::Deserializer::new(
                         form_urlencoded::parse(parameters.as_bytes()),
                     ));
-                let parameters = parameters
-                    .map_err(|why| Problem::malformed(format!("invalid parameter: {why}")))?;
+                let parameters = parameters.map_err(|error| {
+                    Problem::malformed(format!(
+                        "invalid parameter: {}",
+                        invalid_input::of_query(&error)
+                    ))
+                })?;
                 let shared = Arc::clone(&call.shared);
                 let input = I::read(&call, request).await?;
                 call.quota(QuotaKey::Request).admit(0).await?;

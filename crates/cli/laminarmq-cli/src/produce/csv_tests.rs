@@ -50,20 +50,32 @@ fn every_form_of_a_table_has_the_same_record() {
 }
 
 #[test]
-fn doubtful_tables_get_a_warning() {
+fn a_table_with_two_readings_needs_the_flag_that_the_error_names() {
     let german = "Name, Vorname;Betrag, EUR\nLee, Ann;12,5";
-    csv("", german).is(
-        &[r#"2 {"Name, Vorname":"Lee, Ann","Betrag, EUR":"12,5"}"#],
-        "--csv-separator ','",
-    );
-    csv("", "a,b;c\n1,2;3").is(&[r#"2 {"a":"1","b;c":"2;3"}"#], "--csv-separator ';'");
-    csv("", "a,\nb,c").is(&[r#"2 {"a":"b","column2":"c"}"#], "--skip-lines 1");
-    csv("", "tags\na;b\nc;d").is(
-        &[r#"2 {"tags":"a;b"}"#, r#"3 {"tags":"c;d"}"#],
-        "--skip-lines 1",
-    );
+    let by_semicolon = r#"2 {"Name, Vorname":"Lee, Ann","Betrag, EUR":"12,5"}"#;
+    for (text, flags, record) in [
+        (german, "--csv-separator ;", by_semicolon),
+        (
+            "a,b;c\n1,2;3",
+            "--csv-separator ,",
+            r#"2 {"a":"1","b;c":"2;3"}"#,
+        ),
+        ("tags\na;b\nc;d", "--skip-lines 0", r#"2 {"tags":"a;b"}"#),
+        ("tags\na;b\nc;d", "--skip-lines 1", r#"3 {"a":"c","b":"d"}"#),
+        ("1,a\n2,b", "--skip-lines 0", r#"2 {"1":"2","a":"b"}"#),
+        ("1,a\n2,b", "--columns a,b", r#"1 {"a":"1","b":"a"}"#),
+    ] {
+        let rejected = csv("", text);
+        rejected.is(&["error: "], "");
+        let advice = rejected.records.concat().replace('\'', "");
+        assert!(advice.contains(flags), "{advice}");
+        assert_eq!(csv(flags, text).records[0], record);
+    }
+}
+
+#[test]
+fn doubtful_tables_get_a_warning() {
     csv("", "a,b\n1, 2").is(&[r#"2 {"a":"1","b":" 2"}"#], "--csv-spaces trim");
-    csv("", "1,a\n2,b").is(&[r#"2 {"1":"2","a":"b"}"#], "--columns");
     csv("", "a,b,\n1,2,3").is(&[r#"2 {"a":"1","b":"2","column3":"3"}"#], "has no name");
     csv("", "a\nTotal").is(&[r#"2 {"a":"Total"}"#], "totals");
     csv("", "a\na").is(&[r#"2 {"a":"a"}"#], "repeats");

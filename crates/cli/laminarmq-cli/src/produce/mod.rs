@@ -257,6 +257,11 @@ impl ProduceArgs {
         Ok(())
     }
 
+    /// Whether each job has its id in a field, so that the input must be JSON.
+    fn has_id_field(&self) -> bool {
+        matches!(self.job_id, Some(IdSource::Field(_)))
+    }
+
     /// `None`: standard input.
     fn file(&self) -> Option<&Path> {
         let file = self.file.as_deref().or(self.named_file.as_deref());

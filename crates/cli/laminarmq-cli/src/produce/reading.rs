@@ -18,7 +18,7 @@ use laminarmq_text::input::printed_warnings;
 
 use super::conventions::Conventions;
 use super::schemas::Encoders;
-use super::{Delimiter, ProduceArgs};
+use super::{Delimiter, IdSource, ProduceArgs};
 
 /// How `produce` reads its input.
 #[derive(Debug)]
@@ -72,7 +72,7 @@ impl Reading {
             fixed_key: fixed_key.map(String::into_bytes),
             form,
             key,
-            skips_blank: args.skip_blank,
+            skips_blank: args.skip_blank || args.has_id_field(),
             conventions: args.conventions,
             form_of_exports: is_plain.then_some(if args.json.json {
                 Form::Json
@@ -141,7 +141,7 @@ impl Reading {
             mut parsed => {
                 if let Some((encoders, parsed)) = self.encoders.as_ref().zip(parsed.as_mut()) {
                     encoders
-                        .encode(parsed, self.empty_is_null, self.form.or(chunk.form))
+                        .encode(parsed, self.empty_is_null, chunk.separator)
                         .map_err(ClientError::NoRecord)?;
                 }
                 Ok(parsed)
@@ -206,7 +206,8 @@ fn form(args: &ProduceArgs, key: &Key, warnings: &Warnings) -> Option<Form> {
         .file()
         .is_some_and(|file| has_extension(file, &["csv", "tsv"]));
     // Rows as text have no fields.
-    if args.csv.implies_csv() || (is_table && matches!(key, Key::Field(_))) {
+    if args.csv.implies_csv() || (is_table && (matches!(key, Key::Field(_)) || args.has_id_field()))
+    {
         return Some(Form::Csv);
     }
     is_table.then(|| {
@@ -225,10 +226,12 @@ fn options(args: &ProduceArgs, form: Option<Form>, key: &Key, warnings: Warnings
         Some(Form::Json | Form::JsonValues) => Syntax::Json,
         Some(Form::Csv) => Syntax::Csv(csv_options(args, &warnings)),
         None if !args.raw && args.delimiter.0 == b"\n" => Syntax::Unspecified(Expected {
-            has_objects: matches!(key, Key::Field(path) if !path.starts_with_index()),
+            has_objects: matches!(key, Key::Field(path) if !path.starts_with_index())
+                || matches!(&args.job_id, Some(IdSource::Field(path)) if !path.starts_with_index()),
             has_blank_lines: args.null_empty
                 || args.tombstone
                 || args.skip_blank
+                || args.has_id_field()
                 || matches!(key, Key::Field(_)),
         }),
         Some(Form::Text | Form::Whole) | None => Syntax::Delimited,

@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use clap::Args;
-use laminarmq_input::record::{Form, Parsed};
-use laminarmq_schema::{Encoder, Part};
+use laminarmq_input::record::Parsed;
+use laminarmq_schema::{DecimalMark, Encoder, Notation, Part};
 use laminarmq_text::failure::Failure;
 
 use crate::BrokerArgs;
@@ -19,6 +19,9 @@ pub(super) struct SchemaArgs {
     /// The message of that schema, for Protobuf [default: its first]
     #[arg(long, value_name = "NAME", requires = "schema")]
     schema_message: Option<String>,
+    /// Decimal mark of the numbers in CSV, for that schema [default: the only one that fits a cell]
+    #[arg(long, value_name = "point|comma", requires = "schema", value_parser = parse_decimal_mark)]
+    csv_decimal: Option<DecimalMark>,
     /// Encode each key with the latest schema of this subject
     #[arg(long, value_name = "SUBJECT")]
     key_schema: Option<String>,
@@ -26,10 +29,19 @@ pub(super) struct SchemaArgs {
     registry: RegistryArgs,
 }
 
+fn parse_decimal_mark(text: &str) -> Result<DecimalMark, &'static str> {
+    match text {
+        "point" | "." => Ok(DecimalMark::Point),
+        "comma" | "," => Ok(DecimalMark::Comma),
+        _ => Err("use point or comma"),
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Encoders {
     key: Option<Encoder>,
     value: Option<Encoder>,
+    decimal_mark: Option<DecimalMark>,
 }
 
 impl SchemaArgs {
@@ -47,6 +59,7 @@ impl SchemaArgs {
         Ok(Some(Encoders {
             key: of(&self.key_schema, None)?,
             value: of(&self.schema, self.schema_message.as_deref())?,
+            decimal_mark: self.csv_decimal,
         }))
     }
 }
@@ -65,12 +78,12 @@ fn encoder(registry: &Registry, subject: &str, message: Option<&str>) -> Result<
 }
 
 impl Encoders {
-    /// Empty keys and values stay empty if that means null.
+    /// Empty keys and values stay empty if that means null. `separator` is set for a row of CSV.
     pub(super) fn encode(
         &self,
         record: &mut Parsed<'_>,
         empty_is_null: bool,
-        form: Option<Form>,
+        separator: Option<u8>,
     ) -> Result<(), String> {
         // Readers would take the id from such a header, and the new prefix for data.
         for (part, encoder) in [(Part::Key, &self.key), (Part::Value, &self.value)] {
@@ -94,9 +107,15 @@ impl Encoders {
                 .filter(|it| !(empty_is_null && it.is_empty())),
         ) {
             *value = text(value)
-                .and_then(|json| match form {
-                    Some(Form::Csv) => encoder.encode_row(json),
-                    _ => encoder.encode(json),
+                .and_then(|json| match separator {
+                    Some(_) => encoder.encode_row(
+                        json,
+                        Notation {
+                            mark: self.decimal_mark,
+                            separator,
+                        },
+                    ),
+                    None => encoder.encode(json),
                 })
                 .map_err(|why| format!("the value does not match its schema: {why}"))?
                 .into();

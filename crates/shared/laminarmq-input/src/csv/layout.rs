@@ -1,7 +1,8 @@
 //! Finds the separator and the header in the first lines of a CSV file.
 //!
 //! The separator is the candidate with which most rows have as many fields as the header. The header is the first row,
-//! unless it has few cells and a later row clearly has the column names. Every doubt gets a warning.
+//! unless it has few cells and a later row clearly has the column names. A sample that has two
+//! readings is an error that names the option which chooses one.
 
 use std::cmp::Reverse;
 
@@ -9,6 +10,7 @@ use bytes::Bytes;
 
 use super::rows::{Row, Rows};
 use super::{CsvOptions, Spaces};
+use crate::error::ReadError;
 use crate::warnings::{Warnings, quoted};
 
 pub const SEPARATORS: [u8; 4] = *b",;\t|";
@@ -91,17 +93,18 @@ impl<'a> Sample<'a> {
         }
     }
 
-    pub(super) fn layout(mut self, name: &str, warnings: &Warnings) -> Layout {
-        let first_line = self.settle_header(name, warnings);
+    pub(super) fn layout(self, name: &str, warnings: &Warnings) -> Result<Layout, ReadError> {
+        let first_line = self.first_line(name, warnings)?;
         let best = &self.readings[0];
         let is_rival = |other: &&Reading| other.fitting() == best.fitting() && other.width() > 1;
         if let Some(rival) = self.readings.get(1).filter(is_rival) {
-            let chosen = best.separator.escape_ascii();
+            let one = best.separator.escape_ascii();
             let other = rival.separator.escape_ascii();
-            warnings.once("separator", format_args!(
-                "both `{chosen}` and `{other}` could separate the fields of {name}, and `{chosen}` is used: \
-                 --csv-separator '{other}' uses the other"
-            ));
+            let what =
+                format_args!("both `{one}` and `{other}` could separate the fields of {name}");
+            return Err(ReadError::new(what).hint(format_args!(
+                "choose --csv-separator '{one}' or --csv-separator '{other}'"
+            )));
         }
         let is_padded = self.options.spaces.is_none() && self.is_padded(best);
         if is_padded {
@@ -115,7 +118,10 @@ impl<'a> Sample<'a> {
         }
         let has_header = self.options.columns.is_empty();
         if has_header {
-            best.warn_of_first_rows(name, warnings);
+            if self.options.skip_lines.is_none() {
+                best.check_header(name)?;
+            }
+            best.warn_of_units(name, warnings);
         }
         let data = best.rows.get(best.header + 1..).unwrap_or_default();
         let has_empty_end = |row: &Sampled| {
@@ -123,7 +129,7 @@ impl<'a> Sample<'a> {
                 .get(best.width()..)
                 .is_some_and(|rest| rest == [""])
         };
-        Layout {
+        Ok(Layout {
             separator: best.separator,
             spaces: self.options.spaces.unwrap_or(if is_padded {
                 Spaces::Trim
@@ -134,14 +140,14 @@ impl<'a> Sample<'a> {
             has_trailing_separator: has_header
                 && !data.is_empty()
                 && data.iter().all(has_empty_end),
-        }
+        })
     }
 
-    /// Returns the first line of the table. If a later header is only possible, the first row remains the header.
-    fn settle_header(&mut self, name: &str, warnings: &Warnings) -> u64 {
+    /// Returns the first line of the table.
+    fn first_line(&self, name: &str, warnings: &Warnings) -> Result<u64, ReadError> {
         let best = &self.readings[0];
         if best.header == 0 {
-            return 0;
+            return Ok(0);
         }
         let first = &best.rows[0];
         let line = best.rows[best.header].line;
@@ -152,19 +158,15 @@ impl<'a> Sample<'a> {
                  --skip-lines N skips exactly N lines, also 0",
                 quoted(title.map_or("", String::as_str))
             ));
-            return line;
+            return Ok(line);
         }
-        warnings.once("title", format_args!(
-            "line {} of {name} is used as the column names, but may be a title: --skip-lines {} uses line {line}",
-            first.line,
-            line - 1
-        ));
-        self.readings
-            .iter_mut()
-            .for_each(|reading| reading.header = 0);
-        self.readings
-            .sort_by_key(|reading| Reverse((reading.fitting(), reading.separator == b',')));
-        0
+        let first = first.line;
+        let what = format_args!("line {first} of {name} may be a title or the column names");
+        Err(ReadError::new(what).hint(format_args!(
+            "--skip-lines {} takes line {line} as the header, --skip-lines {} takes line {first}",
+            line - 1,
+            first - 1
+        )))
     }
 
     /// Whether a space follows each separator of the header.
@@ -248,26 +250,27 @@ impl Reading {
             || data.iter().filter(|row| row.has_data()).count() * 2 > data.len()
     }
 
-    /// Warns if the header looks like data, or the row after it like a second header.
-    fn warn_of_first_rows(&self, name: &str, warnings: &Warnings) {
-        let [header, rest @ ..] = &self.rows[self.header..] else {
+    /// Rejects a header that looks like data.
+    fn check_header(&self, name: &str) -> Result<(), ReadError> {
+        let Some(header) = self.rows.get(self.header).filter(|row| row.has_data()) else {
+            return Ok(());
+        };
+        let line = header.line;
+        let what = format_args!(
+            "line {line} of {name} has numbers, so it may be a row or the column names"
+        );
+        Err(ReadError::new(what).hint(format_args!(
+            "--columns a,b,c names the columns of a file without a header, \
+             --skip-lines {} takes line {line} as the header",
+            line - 1
+        )))
+    }
+
+    /// Warns if the row after the header looks like a second header.
+    fn warn_of_units(&self, name: &str, warnings: &Warnings) {
+        let [_, first, data @ ..] = &self.rows[self.header..] else {
             return;
         };
-        if header
-            .cells
-            .iter()
-            .any(|cell| is_number(cell) && !is_year(cell))
-        {
-            warnings.once(
-                "header",
-                format_args!(
-                    "line {} of {name} is used as the column names, but has numbers: \
-                 --columns a,b,c names the columns of a file without a header",
-                    header.line
-                ),
-            );
-        }
-        let [first, data @ ..] = rest else { return };
         let is_unit = |(at, cell): (usize, &String)| {
             let mut column = data.iter().map(|row| row.cells.get(at));
             cell.is_empty() || column.all(|cell| cell.is_some_and(|cell| is_number(cell)))

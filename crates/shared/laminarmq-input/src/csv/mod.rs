@@ -174,7 +174,8 @@ impl<'a> Csv<'a> {
 
     /// Determines the layout, and converts the lines of the sample.
     fn start(&mut self, out: &mut Chunks) -> Result<(), ReadError> {
-        let layout = self.sampled().layout(&self.origin.name, self.warnings);
+        let layout = self.sampled().layout(&self.origin.name, self.warnings)?;
+        out.separator = Some(layout.separator);
         let mut rows = Rows::new(layout.separator, layout.spaces);
         let first_line = layout.first_line;
         let mut converter = Converter {

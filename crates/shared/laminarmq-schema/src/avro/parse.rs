@@ -7,6 +7,7 @@ use super::decimal::Decimal;
 use super::defaults;
 use super::names::{check_name, full_name, name, qualify, split};
 use super::types::{Field, Name, Schema, Symbols, Type, is_choice};
+use crate::cells::TimeType;
 use crate::json_text;
 use crate::notes::Notes;
 use crate::schema::Texts;
@@ -23,6 +24,7 @@ struct Parser {
     imported: HashMap<String, usize>,
     /// Those of the document that was parsed last.
     notes: Notes,
+    times: HashMap<usize, TimeType>,
 }
 
 impl Schema {
@@ -47,6 +49,7 @@ impl Schema {
             types,
             root,
             has_choices,
+            times: parser.times,
         };
         Ok((schema, texts))
     }
@@ -57,6 +60,7 @@ impl Parser {
         let first_own = self.types.len();
         self.standard_document(text).or_else(|why| {
             self.types.truncate(first_own);
+            self.times.retain(|index, _| *index < first_own);
             self.names.clear();
             self.notes = Notes::default();
             self.notes.add_extension(why);
@@ -87,6 +91,12 @@ impl Parser {
             Value::Array(branches) => self.union(branches, namespace),
             Value::Object(object) => {
                 let parsed = self.object(object, namespace)?;
+                if matches!(self.types[parsed], Type::Int | Type::Long)
+                    && let Some(name) = object.get("logicalType").and_then(Value::as_str)
+                    && let Some(time) = TimeType::named(name)
+                {
+                    self.times.insert(parsed, time);
+                }
                 if let Some(only) = object.get("type").filter(|_| object.len() == 1) {
                     *json = only.clone();
                 }

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use super::datum::Datum;
 use super::decimal::Decimal;
 use super::names::split;
-use crate::cells::TypedColumns;
+use crate::cells::{ColumnType, TimeType, TypedColumns};
 
 #[derive(Debug, Default)]
 pub(crate) struct Schema {
@@ -13,6 +13,8 @@ pub(crate) struct Schema {
     pub(super) root: usize,
     /// Whether one of its unions [is a choice](is_choice).
     pub(super) has_choices: bool,
+    /// The logical types of dates and times, by the index of their `int` or `long`.
+    pub(super) times: HashMap<usize, TimeType>,
 }
 
 impl Schema {
@@ -21,21 +23,42 @@ impl Schema {
             Type::Record(_, fields) => &fields[..],
             _ => &[],
         });
-        let typed = fields.filter(|field| {
-            let names = Vec::from_iter(self.branches(field.of).map(Type::name));
-            let literals = ["boolean", "int", "long", "float", "double"];
-            !names.contains(&"string") && literals.iter().any(|name| names.contains(name))
-        });
-        TypedColumns(typed.map(|field| field.name.clone()).collect())
+        let typed =
+            fields.filter_map(|field| Some((field.name.clone(), self.column_type(field.of)?)));
+        TypedColumns(typed.collect())
+    }
+
+    /// `None`: a cell of this type stays text.
+    fn column_type(&self, at: usize) -> Option<ColumnType> {
+        let is_literal = |of: &Type| match of {
+            Type::Boolean | Type::Int | Type::Long | Type::Float | Type::Double => true,
+            Type::Bytes(decimal) | Type::Fixed(_, _, decimal) => decimal.is_some(),
+            _ => false,
+        };
+        if self.branches(at).any(|of| matches!(of, Type::String)) {
+            return None;
+        }
+        let indexes = self.branch_indexes(at);
+        match indexes.iter().find_map(|index| self.times.get(index)) {
+            Some(time) => Some(ColumnType::Time(*time)),
+            None => self
+                .branches(at)
+                .any(is_literal)
+                .then_some(ColumnType::Literal),
+        }
     }
 
     /// The branches of a union, or else the type itself.
     fn branches(&self, at: usize) -> impl Iterator<Item = &Type> {
-        let indexes = match &self.types[at] {
+        let indexes = self.branch_indexes(at);
+        indexes.into_iter().map(|index| &self.types[index])
+    }
+
+    fn branch_indexes(&self, at: usize) -> Vec<usize> {
+        match &self.types[at] {
             Type::Union(branches) => branches.clone(),
             _ => vec![at],
-        };
-        indexes.into_iter().map(|index| &self.types[index])
+        }
     }
 }
 

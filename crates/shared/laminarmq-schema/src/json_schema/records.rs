@@ -40,7 +40,7 @@ fn parts<'a>(node: Node<'a>, budget: &mut Budget) -> Result<Vec<Node<'a>>, TooCo
 impl Schema {
     pub(crate) fn typed_columns(&self) -> TypedColumns {
         // The cells of a schema that is too complex for this stay text.
-        TypedColumns(self.typed_properties().unwrap_or_default())
+        TypedColumns::of_literals(self.typed_properties().unwrap_or_default())
     }
 
     fn typed_properties(&self) -> Result<HashSet<String>, TooComplex> {

@@ -123,7 +123,7 @@ pub(crate) fn typed_columns(message: &MessageDescriptor) -> TypedColumns {
             field.json_name().to_owned(),
         ]
     });
-    TypedColumns(names.collect())
+    TypedColumns::of_literals(names)
 }
 
 /// Other libraries cannot read a record that lacks a required field.

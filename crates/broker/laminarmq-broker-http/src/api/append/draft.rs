@@ -44,6 +44,8 @@ pub(super) struct Common {
     pub(super) timestamp: i64,
     pub(super) key: Option<Vec<u8>>,
     pub(super) key_field: Option<FieldPath>,
+    /// Otherwise the format is detected.
+    pub(super) has_format: bool,
 }
 
 impl Common {

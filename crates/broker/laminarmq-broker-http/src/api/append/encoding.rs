@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use laminarmq_schema::registry::{Catalog, Deleted, Stored, Which};
-use laminarmq_schema::{Encoder, Part, Schema, SchemaId};
+use laminarmq_schema::{DecimalMark, Encoder, Notation, Part, Schema, SchemaId};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -33,11 +33,27 @@ pub(crate) enum Encoded {
 pub(super) struct Values<'a> {
     /// For Protobuf.
     pub(super) message: Option<&'a str>,
-    pub(super) are_rows: bool,
+    /// Set if the values are rows of CSV.
+    pub(super) rows: Option<Notation>,
 }
 
-/// How an encoder reads its text.
-type Conversion = fn(&Encoder, &str) -> Result<Vec<u8>, String>;
+/// The decimal mark of the numbers in rows of CSV. Without it, a cell must have only one reading.
+#[derive(Clone, Copy, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(inline)]
+pub(crate) enum CsvDecimal {
+    Point,
+    Comma,
+}
+
+impl From<CsvDecimal> for DecimalMark {
+    fn from(mark: CsvDecimal) -> Self {
+        match mark {
+            CsvDecimal::Point => Self::Point,
+            CsvDecimal::Comma => Self::Comma,
+        }
+    }
+}
 
 /// One part of each record. Null stays null.
 type Column = Vec<(Option<Number>, Option<Vec<u8>>)>;
@@ -64,17 +80,14 @@ pub(super) async fn encode(
             .message
             .filter(|_| part == Part::Value)
             .map(str::to_owned);
-        let conversion: Conversion = match part {
-            Part::Value if values.are_rows => Encoder::encode_row,
-            _ => Encoder::encode_json_or_text,
-        };
+        let rows = values.rows.filter(|_| part == Part::Value);
         let column = take_column(drafts, part)?;
         let env = call.node().env.clone();
         let encoding = job(call.node(), move |catalog| {
             let encoder = encoder(catalog, &stored, message.as_deref()).map_err(|why| {
                 Problem::invalid(format!("cannot use the schema {}: {why}", stored.id))
             })?;
-            encode_column(&encoder, conversion, part, column, &env)
+            encode_column(&encoder, rows, part, column, &env)
         });
         let column = encoding.await.map_err(unavailable)??;
         for (draft, (_, bytes)) in drafts.iter_mut().zip(column) {
@@ -139,7 +152,7 @@ fn encoder(catalog: &Catalog, stored: &Stored, message: Option<&str>) -> Result<
 
 fn encode_column(
     encoder: &Encoder,
-    conversion: Conversion,
+    rows: Option<Notation>,
     part: Part,
     mut column: Column,
     env: &Env,
@@ -148,8 +161,8 @@ fn encode_column(
     let mut total_bytes = 0;
     for (number, bytes) in &mut column {
         let Some(bytes) = bytes else { continue };
-        *bytes = encode_one(encoder, conversion, part, bytes)
-            .map_err(|problem| blame(*number, problem))?;
+        *bytes =
+            encode_one(encoder, rows, part, bytes).map_err(|problem| blame(*number, problem))?;
         total_bytes += bytes.len();
         if total_bytes > APPEND_BYTES_MAX || env.monotonic() > deadline {
             return Err(too_much());
@@ -160,7 +173,7 @@ fn encode_column(
 
 fn encode_one(
     encoder: &Encoder,
-    conversion: Conversion,
+    rows: Option<Notation>,
     part: Part,
     json: &[u8],
 ) -> Result<Vec<u8>, Problem> {
@@ -172,6 +185,10 @@ fn encode_one(
     }
     str::from_utf8(json)
         .map_err(|_| "it is not UTF-8".to_owned())
-        .and_then(|text| conversion(encoder, text.trim_start_matches('\u{feff}')))
+        .map(|text| text.trim_start_matches('\u{feff}'))
+        .and_then(|text| match rows {
+            Some(notation) => encoder.encode_row(text, notation),
+            None => encoder.encode_json_or_text(text),
+        })
         .map_err(|why| Problem::invalid(format!("the {name} does not match its schema: {why}")))
 }

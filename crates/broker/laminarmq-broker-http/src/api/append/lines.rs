@@ -29,18 +29,30 @@ pub(super) struct Line<'a> {
     headers: Vec<LineHeader>,
     timestamp: Option<i64>,
     partition: Option<i32>,
-    #[serde(rename = "topic")]
     #[schemars(with = "Option<Value>")]
-    _topic: Option<IgnoredAny>,
-    #[serde(rename = "offset")]
+    topic: Option<IgnoredAny>,
+    #[serde(borrow)]
     #[schemars(with = "Option<Value>")]
-    _offset: Option<IgnoredAny>,
+    offset: Option<&'a RawValue>,
     #[serde(rename = "key_decoded")]
     #[schemars(with = "Option<Value>")]
     _key_decoded: Option<IgnoredAny>,
     #[serde(rename = "value_decoded")]
     #[schemars(with = "Option<Value>")]
     _value_decoded: Option<IgnoredAny>,
+}
+
+impl Line<'_> {
+    /// The name of a field that is not stored, unless the line says where its record was read.
+    fn lost_field(&self) -> Option<&'static str> {
+        let is_offset = |offset: &RawValue| offset.get().parse::<i64>().is_ok();
+        if self.partition.is_some() && self.offset.is_some_and(is_offset) {
+            return None;
+        }
+        self.topic
+            .map(|_| "topic")
+            .or(self.offset.map(|_| "offset"))
+    }
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -81,6 +93,11 @@ pub(super) fn parse<'a>(
         return Err(
             r#"it has no value; write {"value": ...}, with null for a tombstone"#.to_owned(),
         );
+    }
+    if let Some(name) = line.lost_field().filter(|_| !common.has_format) {
+        return Err(format!(
+            "it resembles a record, which would lose the field {name}; to accept that, add format=records"
+        ));
     }
     let value = bytes_of("value", line.value, line.value_base64.as_deref())?;
     let mut draft = common.draft(Some(number), value.map(Cow::Owned));

@@ -11,7 +11,7 @@ mod produce;
 
 use self::batches::{Batches, Sequence, Sorted};
 use self::draft::{Common, Headers};
-use self::encoding::{Encoded, Values};
+use self::encoding::{CsvDecimal, Encoded, Values};
 use self::formats::Format;
 use self::produce::Append;
 use super::body::{self, Received};
@@ -32,12 +32,13 @@ use laminarmq_broker_services::security::access::{Topic, op};
 use laminarmq_broker_services::topics::{NotCreated, create_missing, preview_missing};
 use laminarmq_metadata::{QuotaKey, TopicImage};
 use laminarmq_query::field_path::FieldPath;
+use laminarmq_schema::Notation;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Parameters {
     pub(crate) topic: String,
@@ -62,13 +63,23 @@ pub(super) struct Parameters {
     pub(crate) schema_message: Option<String>,
     /// The values are rows of CSV, as the preview returns them: `encode` converts their cells to the types of the schema.
     pub(crate) csv_rows: Option<bool>,
+    /// The separator of the file with these rows. Beside semicolons, `1.300` needs `csv_decimal`.
+    pub(crate) csv_separator: Option<char>,
+    pub(crate) csv_decimal: Option<CsvDecimal>,
+    /// With false, a missing topic is an error.
+    pub(crate) create: Option<bool>,
+    /// Checks the records, and stores none.
+    pub(crate) dry_run: Option<bool>,
 }
 
 impl Parameters {
     fn values(&self) -> Values<'_> {
         Values {
             message: self.schema_message.as_deref(),
-            are_rows: self.csv_rows == Some(true),
+            rows: (self.csv_rows == Some(true)).then(|| Notation {
+                mark: self.csv_decimal.map(Into::into),
+                separator: self.csv_separator.and_then(|sign| sign.try_into().ok()),
+            }),
         }
     }
 
@@ -83,6 +94,7 @@ impl Parameters {
             timestamp: self.timestamp.unwrap_or(now_ms),
             key: either("key", key, self.key_base64.as_deref())?,
             key_field: key_field.transpose()?,
+            has_format: self.format.is_some(),
         })
     }
 }
@@ -169,6 +181,10 @@ pub(super) enum Appended {
 }
 
 impl Appended {
+    const NOTHING: Self = Self::Lines {
+        records: Vec::new(),
+    };
+
     pub(super) fn places(&mut self) -> &mut [Place] {
         match self {
             Self::One(place) => std::slice::from_mut(place),
@@ -182,7 +198,10 @@ pub(super) async fn handle(
     parameters: Parameters,
     records: Records,
 ) -> Result<Json<Appended>, Problem> {
-    append(&call, parameters, records, None, Headers::new(), None).await
+    let must_exist = parameters.create == Some(false);
+    let topic = must_exist.then(|| call.topic_for(op::Write, &parameters.topic));
+    let topic = topic.transpose()?;
+    append(&call, parameters, records, topic, Headers::new(), None).await
 }
 
 /// Without `topic`, it is found by its name, or created. Each record gets `shared_headers`.
@@ -212,9 +231,7 @@ pub(crate) async fn append(
         .unwrap_or_else(|| Format::detect(&headers, &body));
     let mut drafts = format.split(&body, &common)?;
     if drafts.is_empty() {
-        return Ok(Json(Appended::Lines {
-            records: Vec::new(),
-        }));
+        return Ok(Json(Appended::NOTHING));
     }
     if let Some(ids) = ids {
         ids.assign(&mut drafts)?;
@@ -232,6 +249,10 @@ pub(crate) async fn append(
         Ok(batches.finish())
     };
     let known = topic.or_else(|| call.node().image().topic(name).cloned());
+    if parameters.dry_run == Some(true) {
+        Box::pin(check(call, name, known, sort)).await?;
+        return Ok(Json(Appended::NOTHING));
+    }
     let topic = match known {
         Some(topic) => topic,
         None => Box::pin(create_topic(call, name, sort)).await?,
@@ -293,20 +314,36 @@ fn stored_places(
     Ok(stored.flatten().collect())
 }
 
+/// Fails if the topic would reject the records. Without `topic`, they are checked against the one that an append would create.
+async fn check(
+    call: &Call,
+    name: &str,
+    topic: Option<Arc<TopicImage>>,
+    sort: impl Fn(&TopicImage) -> Result<Sorted, Problem>,
+) -> Result<(), Problem> {
+    let check_against = |topic: &TopicImage| {
+        for batch in sort(topic)?.batches.into_values() {
+            partitions::check_batch(call.node(), &topic.settings, batch)
+                .map_err(Problem::invalid)?;
+        }
+        Ok(())
+    };
+    if let Some(topic) = topic {
+        return check_against(&topic);
+    }
+    laminarmq_types::topic_names::check_name(name)
+        .map_err(|error| Problem::invalid(error.to_string()))?;
+    let planned = preview_missing(call.context(), name).await;
+    planned.map_or(Ok(()), |planned| check_against(&planned))
+}
+
 /// Creates a missing topic where a Kafka producer would, unless it would reject the records.
 async fn create_topic(
     call: &Call,
     name: &str,
     sort: impl Fn(&TopicImage) -> Result<Sorted, Problem>,
 ) -> Result<Arc<TopicImage>, Problem> {
-    laminarmq_types::topic_names::check_name(name)
-        .map_err(|error| Problem::invalid(error.to_string()))?;
-    if let Some(planned) = preview_missing(call.context(), name).await {
-        for batch in sort(&planned)?.batches.into_values() {
-            partitions::check_batch(call.node(), &planned.settings, batch)
-                .map_err(Problem::invalid)?;
-        }
-    }
+    check(call, name, None, sort).await?;
     match create_missing(call.context(), [name].into())
         .await
         .remove(name)

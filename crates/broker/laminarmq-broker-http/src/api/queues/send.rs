@@ -97,7 +97,7 @@ pub(in crate::api) async fn send(
         headers: sending.headers,
         encode: sending.encode,
         schema_message: sending.schema_message,
-        csv_rows: None,
+        ..Parameters::default()
     };
     let ids = IdSource::of(sending.id.clone(), sending.id_field.as_deref())?;
     let has_ids = ids.is_some();
