@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use crate::BrokerAddress;
 use bytes::Bytes;
+use laminarmq_admin::{Channel, Link, Reply, Versions};
 use laminarmq_kafka::schema::Wire as _;
 use laminarmq_kafka::{ApiKey, Request, decode_response, encode_request};
 use laminarmq_security::{ReadHalf, WriteHalf};
@@ -24,7 +25,6 @@ use tokio::time::timeout_at;
 
 use super::frames::{FrameReader, write_pieces};
 use super::session::{self, Session};
-use super::versions::Versions;
 use super::{CLIENT_ID, ClientError, ClientOptions, Throttle, clock, transport};
 
 /// Maximum number of requests that are queued or in flight; further callers wait.
@@ -120,17 +120,19 @@ impl Connection {
         })
     }
 
+    pub(super) async fn open_channel(
+        broker: &BrokerAddress,
+        options: &ClientOptions,
+    ) -> Result<Channel, ClientError> {
+        Ok(Channel::new(Arc::new(Self::open(broker, options).await?)))
+    }
+
     pub fn broker(&self) -> &BrokerAddress {
         &self.broker
     }
 
     pub fn versions(&self) -> &Versions {
         &self.versions
-    }
-
-    /// False after the connection was lost.
-    pub(super) fn is_alive(&self) -> bool {
-        self.loss.error.get().is_none() && !self.outgoing.is_closed()
     }
 
     /// Sends a request and waits for its response.
@@ -145,13 +147,9 @@ impl Connection {
         request: &R,
     ) -> Result<R::Response, ClientError> {
         let version = self.versions.pick::<R>(&self.broker)?;
-        let frame = match self.exchange(client_id, request, version).await {
-            Ok(frame) => frame,
-            Err(error) => return Err(self.explain(error).await),
-        };
-        if R::KEY != ApiKey::ApiVersions {
-            self.may_need_login.store(false, Ordering::Relaxed);
-        }
+        let correlation_id = self.next_correlation_id();
+        let pieces = encode_request(version, correlation_id, Some(client_id), request)?;
+        let frame = self.exchange(R::KEY, correlation_id, pieces).await?;
         let response = self.decode::<R>(frame, version)?;
         self.note_throttle(response.throttle_time_ms());
         Ok(response)
@@ -167,18 +165,6 @@ impl Connection {
         error
     }
 
-    fn note_throttle(&self, milliseconds: i32) {
-        static IS_REPORTED: AtomicBool = AtomicBool::new(false);
-        let mut throttle = self.throttle();
-        throttle.extend(milliseconds);
-        let remaining = throttle.remaining();
-        if remaining >= THROTTLE_REPORTED_MIN && !IS_REPORTED.swap(true, Ordering::Relaxed) {
-            let broker = &self.broker;
-            let seconds = remaining.as_secs();
-            tracing::warn!("a quota is exceeded: {broker} delays this client by {seconds} s");
-        }
-    }
-
     fn throttle(&self) -> MutexGuard<'_, Throttle> {
         self.throttle.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -186,7 +172,7 @@ impl Connection {
     /// Sends a request without a response.
     pub(super) async fn send_unanswered<R: Request>(&self, request: &R) -> Result<(), ClientError> {
         let version = self.versions.pick::<R>(&self.broker)?;
-        let correlation_id = self.correlation_id();
+        let correlation_id = self.next_correlation_id();
         let pieces = encode_request(version, correlation_id, Some(CLIENT_ID), request)?;
         let outgoing = Outgoing {
             pieces,
@@ -199,19 +185,24 @@ impl Connection {
             .map_err(|_| self.loss.get())
     }
 
-    async fn exchange<R: Request>(
+    /// Not generic, so that it is compiled once for all requests.
+    async fn exchange(
         &self,
-        client_id: &str,
-        request: &R,
-        version: i16,
+        api: ApiKey,
+        correlation_id: i32,
+        pieces: Vec<Bytes>,
     ) -> Result<Bytes, ClientError> {
-        let correlation_id = self.correlation_id();
-        let pieces = encode_request(version, correlation_id, Some(client_id), request)?;
-        self.exchange_encoded(R::KEY, correlation_id, pieces).await
+        let frame = match self.exchange_in_time(api, correlation_id, pieces).await {
+            Ok(frame) => frame,
+            Err(error) => return Err(self.explain(error).await),
+        };
+        if api != ApiKey::ApiVersions {
+            self.may_need_login.store(false, Ordering::Relaxed);
+        }
+        Ok(frame)
     }
 
-    /// Not generic, so that it is compiled once for all requests.
-    async fn exchange_encoded(
+    async fn exchange_in_time(
         &self,
         api: ApiKey,
         correlation_id: i32,
@@ -273,9 +264,43 @@ impl Connection {
                 source,
             })
     }
+}
 
-    fn correlation_id(&self) -> i32 {
+impl Link for Connection {
+    fn broker(&self) -> &BrokerAddress {
+        &self.broker
+    }
+
+    fn versions(&self) -> &Versions {
+        &self.versions
+    }
+
+    fn client_id(&self) -> &'static str {
+        CLIENT_ID
+    }
+
+    fn next_correlation_id(&self) -> i32 {
         self.next_correlation_id.fetch_add(1, Ordering::Relaxed)
+    }
+
+    fn send(&self, api: ApiKey, correlation_id: i32, frame: Vec<Bytes>) -> Reply<'_, Bytes> {
+        Box::pin(self.exchange(api, correlation_id, frame))
+    }
+
+    fn note_throttle(&self, milliseconds: i32) {
+        static IS_REPORTED: AtomicBool = AtomicBool::new(false);
+        let mut throttle = self.throttle();
+        throttle.extend(milliseconds);
+        let remaining = throttle.remaining();
+        if remaining >= THROTTLE_REPORTED_MIN && !IS_REPORTED.swap(true, Ordering::Relaxed) {
+            let broker = &self.broker;
+            let seconds = remaining.as_secs();
+            tracing::warn!("a quota is exceeded: {broker} delays this client by {seconds} s");
+        }
+    }
+
+    fn is_alive(&self) -> bool {
+        self.loss.error.get().is_none() && !self.outgoing.is_closed()
     }
 }
 

@@ -67,8 +67,8 @@ async fn metadata_before_version_9_has_no_leader_epochs() {
             topics: None,
             ..MetadataRequest::default()
         };
-        let connection = open(&broker).await.expect("connects");
-        let response = connection.metadata(&request).await.expect("answered");
+        let channel = Channel::new(Arc::new(open(&broker).await.expect("connects")));
+        let response = channel.metadata(&request).await.expect("answered");
         assert_eq!(response.topics[0].partitions[0].leader_epoch >= 0, is_known);
     }
 }

@@ -10,27 +10,12 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use laminarmq_kafka::frame::{LEN_BYTES, parse_len};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use super::FRAME_BYTES_MAX;
+use super::{FRAME_BYTES_MAX, OtherProtocol};
 
 /// Size of the first buffer.
 const FIRST_ROOM_BYTES: usize = 64 * 1024;
 /// Maximum number of buffers in one vectored write.
 const SLICES_MAX: usize = 64;
-
-/// The protocol of a peer whose response is no frame of Kafka's.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum OtherProtocol {
-    #[error("it speaks HTTP")]
-    Http,
-    #[error("it speaks TLS")]
-    Tls,
-}
-
-impl OtherProtocol {
-    pub(crate) fn of(error: &io::Error) -> Option<Self> {
-        error.get_ref()?.downcast_ref().copied()
-    }
-}
 
 /// Reads frames from a stream.
 #[derive(Debug)]

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use laminarmq_admin::Versions;
 use laminarmq_kafka::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use laminarmq_kafka::{ApiKey, ErrorCode, Request, decode_response, encode_request};
 use laminarmq_security::Secret;
 use laminarmq_security::sasl::{self, Mechanism};
 
-use crate::versions::Versions;
 use crate::{BrokerAddress, CLIENT_ID, ClientError, Login, SecurityError, clock};
 
 /// The first version after which the messages of the mechanism have request headers.

@@ -4,11 +4,10 @@
 //! A broker that expects another protocol just closes the connection. A second connection then finds out which one it
 //! expects, for the error message alone: it carries neither credentials nor a request of the caller.
 
-use std::fmt;
-use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
+use laminarmq_admin::Versions;
 use laminarmq_kafka::messages::{ApiVersionsRequest, SaslHandshakeRequest};
 use laminarmq_kafka::{ErrorCode, Message, decode_response, encode_request};
 use laminarmq_security::Stream;
@@ -19,35 +18,10 @@ use tokio::time::timeout;
 
 use crate::frames::{FrameReader, write_pieces};
 use crate::session::{self, Session};
-use crate::versions::Versions;
-use crate::{CLIENT_ID, ClientError, ClientOptions, SecurityError};
+use crate::{BrokerAddress, CLIENT_ID, ClientError, ClientOptions, SecurityError};
 
 /// Time for a second connection that finds out why the first one was closed.
 const DIAGNOSIS_WAIT_MAX: Duration = Duration::from_secs(2);
-
-/// A host name or address with a port, written `host:port` (`[::1]:9092` for IPv6).
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct BrokerAddress {
-    /// Without brackets.
-    pub host: String,
-    pub port: u16,
-}
-
-impl BrokerAddress {
-    pub(crate) fn is_loopback(&self) -> bool {
-        self.host == "localhost" || self.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
-    }
-}
-
-impl fmt::Display for BrokerAddress {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.host.contains(':') {
-            write!(f, "[{}]:{}", self.host, self.port)
-        } else {
-            write!(f, "{}:{}", self.host, self.port)
-        }
-    }
-}
 
 /// A connection that is ready for requests.
 pub(crate) struct Opened {

@@ -18,6 +18,7 @@ use std::time::Duration;
 /// Quotas and the audit log know the API by this name.
 pub(super) const CLIENT_ID: &str = "laminarmq-http";
 
+#[derive(Clone)]
 pub(super) struct Call {
     pub(super) shared: Arc<Shared>,
     pub(super) caller: Caller,
@@ -25,7 +26,7 @@ pub(super) struct Call {
     /// The id of the operation.
     pub(super) name: &'static str,
     /// `None` for the broker.
-    pub(super) login: Option<Login>,
+    pub(super) login: Option<Arc<Login>>,
     /// How long each of its steps waits for a leader or a coordinator.
     pub(super) leader_wait: Duration,
 }
@@ -38,7 +39,7 @@ impl Call {
             caller: login.caller(),
             name: "",
             leader_wait: LEADER_WAIT_MAX,
-            login: Some(login),
+            login: Some(Arc::new(login)),
         }
     }
 
@@ -64,7 +65,7 @@ impl Call {
             .with_accounts(&self.accounts)
             .with_request(self.name);
         RequestContext {
-            client: self.login.as_ref().map(Login::client),
+            client: self.login.as_deref().map(Login::client),
             ..context
         }
     }
@@ -136,11 +137,5 @@ pub(super) fn check_partition(topic: &TopicImage, number: i32) -> Result<(), Pro
     if topic.topic.partition(number).is_some() {
         return Ok(());
     }
-    let last = topic.topic.partitions.len() - 1;
-    Err(Problem::kafka(
-        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-        Some(format!(
-            "there is no partition {number}; the topic has 0 to {last}"
-        )),
-    ))
+    Err(Problem::no_partition(number, topic.topic.partitions.len()))
 }

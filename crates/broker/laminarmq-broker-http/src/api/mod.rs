@@ -34,6 +34,7 @@ mod shared;
 mod table;
 mod topics;
 mod transactions;
+mod transport;
 mod trim;
 mod users;
 

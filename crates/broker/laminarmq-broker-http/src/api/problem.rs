@@ -2,6 +2,7 @@
 
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use laminarmq_admin::ClientError;
 use laminarmq_broker_node::cluster::RelayError;
 use laminarmq_broker_node::cluster::control::ControlError;
 use laminarmq_broker_services::security::access::Denied;
@@ -109,6 +110,12 @@ impl Problem {
             retry,
             ..Self::new(status, &name, detail)
         }
+    }
+
+    pub(super) fn no_partition(number: i32, count: usize) -> Self {
+        let last = count.saturating_sub(1);
+        let detail = format!("there is no partition {number}; the topic has 0 to {last}");
+        Self::kafka(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, Some(detail))
     }
 
     pub(super) fn about(self, subject: impl std::fmt::Display) -> Self {
@@ -322,6 +329,55 @@ impl From<RelayError> for Problem {
                 "the response is too large to pass between nodes; ask for less, or ask the leader of the partition",
             ),
             RelayError::Invalid(why) => Self::invalid(why),
+        }
+    }
+}
+
+impl From<ClientError> for Problem {
+    fn from(error: ClientError) -> Self {
+        use ClientError as C;
+        use ErrorCode as E;
+        let detail = error.to_string();
+        match error {
+            C::Refused {
+                what,
+                code,
+                message,
+            } => match message.filter(|text| !text.is_empty()) {
+                None => Self::kafka(code, None).about(what),
+                message => Self::kafka(code, message),
+            },
+            C::Control(error) => error.into(),
+            C::Unreachable { .. } => RelayError::NotServed.into(),
+            C::Lost { .. } | C::Timeout { .. } | C::Decode { .. } => RelayError::Unconfirmed.into(),
+            C::Unsupported { .. } | C::NotLaminarmq { .. } | C::OldLevel { .. } => {
+                RelayError::Outdated.into()
+            }
+            C::LoginEnded(_) | C::Security { .. } => {
+                Self::new(StatusCode::UNAUTHORIZED, "login_failed", detail)
+            }
+            C::NoSuchTopic(_) => Self::kafka(
+                E::UNKNOWN_TOPIC_OR_PARTITION,
+                Some("there is no such topic".to_owned()),
+            ),
+            C::NoSuchPartition {
+                partition, count, ..
+            } => Self::no_partition(partition, count),
+            C::NoSuchGroup(_) => Self::kafka(E::GROUP_ID_NOT_FOUND, None),
+            C::GroupInUse(_) => Self::kafka(E::NON_EMPTY_GROUP, None),
+            C::NoLeader { partition, .. } => Self::kafka(E::LEADER_NOT_AVAILABLE, None)
+                .about(format_args!("partition {partition}")),
+            C::PlanOutdated { .. } => Self::new(
+                StatusCode::CONFLICT,
+                "plan_outdated",
+                format!("{detail}; repeat the dry run"),
+            ),
+            C::InvalidPlan => Self::malformed(detail),
+            C::Withheld { .. } | C::OtherHistory { .. } | C::Batch { .. } => {
+                Self::unavailable(detail)
+            }
+            C::RecordTooLarge { .. } => Self::too_large(detail),
+            C::Encode(_) | C::NoRecord(_) => Self::invalid(detail),
         }
     }
 }

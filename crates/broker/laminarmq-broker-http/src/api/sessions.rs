@@ -61,7 +61,7 @@ impl Input for Browser {
         let origin = request.headers().get(header::ORIGIN);
         let has_tls = match origin {
             Some(origin) => origin.as_bytes().starts_with(b"https:"),
-            None => call.login.as_ref().is_some_and(Login::has_tls),
+            None => call.login.as_deref().is_some_and(Login::has_tls),
         };
         Ok(Self { has_tls })
     }
@@ -108,7 +108,7 @@ pub(super) async fn begin(
     browser: Browser,
 ) -> Result<SetCookie, Problem> {
     // A session cannot prolong itself.
-    let Some(Claim::Header(authorization)) = call.login.as_ref().and_then(Login::claim) else {
+    let Some(Claim::Header(authorization)) = call.login.as_deref().and_then(Login::claim) else {
         return Err(Problem::invalid(
             "a session needs a broker with logins, and a password or a token",
         ));
@@ -152,7 +152,7 @@ pub(super) async fn end(
 ) -> Result<LoggedOut, Problem> {
     let cookie = SetCookie::new(&call, &parameters, &browser, None)?;
     let mut failure = None;
-    if let Some(Claim::Session(sealed)) = call.login.as_ref().and_then(Login::claim)
+    if let Some(Claim::Session(sealed)) = call.login.as_deref().and_then(Login::claim)
         && let Some(expires_ms) = sessions::expiry(call.node(), sealed)
     {
         failure = end_everywhere(&call, expires_ms).await.err();

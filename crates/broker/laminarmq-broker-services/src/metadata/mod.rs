@@ -174,7 +174,7 @@ pub fn controller(context: RequestContext<'_>) -> i32 {
 }
 
 /// The address of this node for this client, if the node is alone.
-fn advertised(context: RequestContext<'_>) -> HostPort {
+pub fn advertised(context: RequestContext<'_>) -> HostPort {
     let listener = context.listener();
     let Origin::Listener { remote, local } = context.caller.origin else {
         return listener.for_other_nodes.clone();

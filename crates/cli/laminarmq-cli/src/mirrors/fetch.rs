@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use bytes::Bytes;
-use laminarmq_client::{Client, ClientError, Connection, Isolation, Landmark, Right};
+use laminarmq_client::{Channel, Client, ClientError, Isolation, Landmark, Right};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::{AbortFilter, batches};
 use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
@@ -59,7 +59,7 @@ pub(super) struct Response {
 
 pub(super) async fn fetch(
     client: &Client,
-    connection: &Connection,
+    connection: &Channel,
     wanted: &[Wanted],
     bytes_max: u64,
 ) -> Result<Response, Hold> {
@@ -176,7 +176,7 @@ fn committed_part(data: PartitionData, from: i64) -> Result<Fetched, Hold> {
 
 /// A fetch names its topics. If they have the expected ids afterwards, on the same connection, they had them during the fetch.
 async fn check_identities(
-    connection: &Connection,
+    connection: &Channel,
     wanted: &[Wanted],
     response: &mut Response,
 ) -> Result<(), Hold> {

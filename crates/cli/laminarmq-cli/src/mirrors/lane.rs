@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use laminarmq_client::{Connection, Evidence, clock};
+use laminarmq_client::{Channel, Evidence, clock};
 use laminarmq_control::mirrors::{
     AWAITS_TIER, Direction, ITEMS_MAX, PartitionId, PartitionState, Step,
 };
@@ -28,7 +28,7 @@ pub(super) struct Lane {
 /// A connection to the source. While it lasts, its broker has not restarted.
 pub(super) struct Link {
     id: u64,
-    connection: Connection,
+    connection: Channel,
 }
 
 /// A step that is to be appended.

@@ -23,8 +23,8 @@ use super::epochs::Checked;
 use super::trouble::Trouble;
 use crate::Right;
 use crate::clock;
-use crate::leaders::Partial;
 use crate::{Checkpoint, Client, ClientError, Isolation, Topic};
+use laminarmq_admin::Partial;
 use laminarmq_kafka::batch::AbortFilter;
 
 /// Maximum time that a broker waits for new records before it responds without any.

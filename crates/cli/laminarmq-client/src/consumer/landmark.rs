@@ -11,8 +11,8 @@ use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic};
 
 use super::delivery::LIMITS;
 use super::fetcher::is_withheld;
-use crate::retry::Attempts;
 use crate::{Client, ClientError, Isolation, Right};
+use laminarmq_admin::Attempts;
 
 /// A record that was read. It may be aborted, or the marker of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

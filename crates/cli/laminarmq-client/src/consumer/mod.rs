@@ -5,7 +5,6 @@ mod checked;
 mod delivery;
 mod epochs;
 mod fetcher;
-mod isolation;
 mod landmark;
 mod trouble;
 
@@ -18,7 +17,6 @@ pub use self::backlog::Backlog;
 pub use self::checked::CheckedConsumer;
 pub use self::delivery::Delivery;
 use self::fetcher::Fetcher;
-pub use self::isolation::Isolation;
 pub use self::landmark::{Evidence, Landmark, record_digest};
 use super::{Client, ClientError, Topic};
 

@@ -2,7 +2,7 @@ use laminarmq_kafka::batch::{Compression, Header, NewRecord, Record};
 use laminarmq_kafka::{ApiKey, ErrorCode};
 
 use super::super::fake_broker::{FakeBroker, Fault};
-use super::super::{Acks, ClientOptions, Missing, Producer, ProducerOptions};
+use super::super::{Acks, ClientOptions, Isolation, Missing, Producer, ProducerOptions};
 use super::*;
 use crate::clock;
 use crate::fake_transactions::{abort, commit, data, plain};

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::protocol::TopicPartitions;
+use laminarmq_admin::consumer_protocol::TopicPartitions;
 
 /// An assignment strategy, with the name that other clients use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

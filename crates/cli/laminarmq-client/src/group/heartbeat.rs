@@ -8,10 +8,10 @@ use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::HeartbeatRequest;
 use tokio::task::JoinHandle;
 
-use super::coordinator::Coordinator;
 use super::member::Generation;
 use crate::clock;
 use crate::{Client, ClientError, Missing};
+use laminarmq_admin::Coordinator;
 
 /// Number of heartbeats between two checks of the partition count by the leader.
 const HEARTBEATS_PER_CHECK: u32 = 10;

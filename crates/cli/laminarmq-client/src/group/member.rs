@@ -24,17 +24,17 @@ use laminarmq_kafka::messages::{
     JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
 };
 
-use super::admin::CONSUMER;
 use super::assignor::Assignor;
-use super::coordinator::Coordinator;
 use super::heartbeat::{Heart, Heartbeats};
-use super::offsets::{Commits, Committer};
-use super::protocol::{
+use crate::Right;
+use crate::{Checkpoint, Client, ClientError, ClientOptions, Missing};
+use laminarmq_admin::Attempts;
+use laminarmq_admin::CONSUMER;
+use laminarmq_admin::Coordinator;
+use laminarmq_admin::consumer_protocol::{
     TopicPartitions, decode_assignment, decode_subscription, encode_assignment, encode_subscription,
 };
-use crate::Right;
-use crate::retry::Attempts;
-use crate::{Checkpoint, Client, ClientError, ClientOptions, Missing};
+use laminarmq_admin::{Commits, Committer};
 
 /// The coordinator removes the member after this time without a heartbeat.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(15);

@@ -1,4 +1,4 @@
-//! Consumer groups: coordinator, committed offsets and membership.
+//! Membership in a consumer group.
 //!
 //! Invariants:
 //! - A member has partitions of one generation only. When its heartbeats end, it reads nothing until it
@@ -9,21 +9,12 @@
 //! - Requests with delayed responses (JoinGroup, SyncGroup) use a separate connection: responses arrive
 //!   in the order of the requests, and must not delay heartbeats.
 
-pub(crate) mod admin;
 mod assignor;
-mod consumer_protocol;
-pub(crate) mod coordinator;
 mod heartbeat;
 mod member;
-pub(crate) mod offsets;
-mod protocol;
 
-pub use crate::queues::ShareOffsets;
-pub use admin::{DescribedGroup, DescribedMember, ListedGroup, SHARE};
-pub use coordinator::Coordinator;
 pub use heartbeat::Heartbeats;
 pub use member::Member;
-pub use offsets::{AnnotatedOffsets, Committer, TopicOffsets};
 
 #[cfg(test)]
 mod tests;

@@ -6,10 +6,12 @@ use laminarmq_kafka::{ApiKey, ErrorCode};
 
 use super::heartbeat::Heart;
 use super::member::Generation;
-use super::protocol::{TopicPartitions, decode_assignment, encode_assignment, encode_subscription};
 use super::*;
 use crate::fake_broker::{FakeBroker, Fault};
-use crate::{Client, ClientError, ClientOptions};
+use crate::{Client, ClientError, ClientOptions, Committer, Coordinator, TopicOffsets};
+use laminarmq_admin::consumer_protocol::{
+    TopicPartitions, decode_assignment, encode_assignment, encode_subscription,
+};
 
 const GROUP: &str = "g";
 const TOPIC: &str = "t";

@@ -25,7 +25,7 @@ pub use self::refused::Refused;
 pub use self::resume::{Trace, written_by};
 use super::{Client, ClientError, Topic};
 use crate::Right;
-use crate::retry::Attempts;
+use laminarmq_admin::Attempts;
 use laminarmq_kafka::partitioner;
 
 /// Maximum size of a record, in bytes: the highest limit that a broker can be configured to.

@@ -22,8 +22,8 @@ use super::copied;
 use super::refused::Refusals;
 use super::{Acks, Duplicates, Identity, Sequences, Unwritten, Written};
 use crate::Right;
-use crate::retry::Attempts;
 use crate::{Client, ClientError};
+use laminarmq_admin::Attempts;
 
 /// Batches that are queued after the one in flight.
 const QUEUE_BATCHES: usize = 1;
