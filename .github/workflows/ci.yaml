@@ -33,6 +33,14 @@ jobs:
           persist-credentials: false
       - name: Install Rust
         run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
+      - uses: actions/setup-python@v6
+        with: {python-version: "3.15"}
+      - uses: actions/setup-go@v6
+        with: {go-version: "1.27", cache: false}
+      - uses: actions/setup-java@v5
+        with: {distribution: temurin, java-version: "25"}
+      - uses: actions/setup-node@v5
+        with: {node-version: "26"}
       - name: Run the checks as root, which network namespaces need
         run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" bash .ci/run
 

@@ -31,7 +31,7 @@ class Broker:
         self.process.terminate()
         self.process.communicate()
 
-    def connect(self) -> "contextlib.closing[http.client.HTTPConnection]":
+    def connect(self) -> contextlib.closing[http.client.HTTPConnection]:
         return contextlib.closing(http.client.HTTPConnection(self.http))
 
     def call(self, method: str, path: str, body: str | None = None) -> None:

@@ -22,7 +22,7 @@ class PartitionClient:
         self.input = self.socket.makefile("rb")
         self.topic = topic.encode()
 
-    def __enter__(self) -> "PartitionClient":
+    def __enter__(self) -> PartitionClient:
         return self
 
     def __exit__(self, *_: object) -> None:

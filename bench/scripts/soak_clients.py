@@ -47,7 +47,7 @@ class Clients:
         finally:
             self.has_written.set()
 
-    def member(self, group: str, protocol: str) -> "contextlib.closing[Consumer]":
+    def member(self, group: str, protocol: str) -> contextlib.closing[Consumer]:
         consumer = Consumer(
             {
                 "bootstrap.servers": self.broker.kafka,

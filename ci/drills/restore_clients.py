@@ -100,7 +100,7 @@ class TransactionalWriter(Client):
             return self.open()
         try:
             self.retry(self.producer.abort_transaction)
-        except (KafkaException, SystemError):
+        except KafkaException, SystemError:
             self.open()
 
     def retry(self, call: Callable[[float], None]) -> None:

@@ -74,7 +74,7 @@ class Running:
     processor_seconds: float = 0
 
     @classmethod
-    def start(cls, step: Step) -> "Running":
+    def start(cls, step: Step) -> Running:
         log = tempfile.TemporaryFile()
         nice = ["nice", "-n", "19"] if step.lane is Lane.COMPUTES else []
         command = [*nice, "bash", "-euo", "pipefail", "-c", step.script]

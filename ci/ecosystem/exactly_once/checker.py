@@ -42,7 +42,7 @@ class Reader:
         self.ended: set[int | None] = set()
         self.highest = -1
 
-    def poll(self) -> "Reader":
+    def poll(self) -> Reader:
         for message in self.consumer.consume(100_000, 0.05):
             error = message.error()
             if error is None:

@@ -23,7 +23,7 @@ class Span:
     start: int
     end: int
 
-    def contains(self, other: "Span") -> bool:
+    def contains(self, other: Span) -> bool:
         return self.start <= other.start and other.end <= self.end
 
 
@@ -68,7 +68,7 @@ class Code:
     def words(self) -> list[str]:
         return [token[0] for token in self.tokens]
 
-    def find(self, pattern: "Code") -> list[Span]:
+    def find(self, pattern: Code) -> list[Span]:
         wanted = pattern.words
         # Most files are ruled out without being split into tokens.
         if not wanted or not all(word in self.text for word in sorted(wanted, key=len, reverse=True)):

@@ -79,7 +79,7 @@ async def stranger(number, address, tls, opening):
                 reader, writer = await asyncio.open_connection(host, port, ssl=tls if has_tls else None)
                 await behavior(reader, writer)
                 return writer
-        except (OSError, EOFError):
+        except OSError, EOFError:
             return None
 
 

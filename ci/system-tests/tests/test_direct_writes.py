@@ -71,7 +71,7 @@ class Writer:
         for value, batch in itertools.cycle(self.batches):
             try:
                 errors = connection.produce_to_all(self.topic, PARTITIONS[self.topic], batch)
-            except (OSError, struct.error):
+            except OSError, struct.error:
                 return
             for values, error in zip(self.acknowledged, errors, strict=True):
                 if not error:

@@ -38,7 +38,7 @@ class Machine:
     def inside(self, *command: str) -> list[str]:
         return ["nsenter", f"--target={self.holder}", "--user", "--net", "--mount", "--preserve-credentials", *command]
 
-    def run(self, *command: str) -> "subprocess.CompletedProcess[str]":
+    def run(self, *command: str) -> subprocess.CompletedProcess[str]:
         variables = {"PATH": os.environ["PATH"] + ":/usr/sbin:/sbin", "HOME": str(self.directory)}
         return subprocess.run(self.inside(*command), env=variables, capture_output=True, text=True, timeout=120)
 

@@ -53,7 +53,7 @@ class Password:
     def outcome(self, node, user):
         try:
             status = node.send("GET", f"/v1/topics/{TOPIC}/records", **self.credentials(user)).status
-        except (ssl.SSLError, ConnectionResetError):
+        except ssl.SSLError, ConnectionResetError:
             return REJECTED
         return REJECTED if status in (401, 403) else status
 
