@@ -39,7 +39,6 @@ mod mirrors;
 mod moves;
 mod names;
 mod offset_position;
-mod partitions;
 mod pattern;
 mod produce;
 mod profile;

@@ -14,13 +14,14 @@
 
 use std::collections::BTreeMap;
 
-use laminarmq_client::clock;
-use laminarmq_client::{Client, ClientError, Isolation};
+use laminarmq_admin::positions;
+pub(super) use laminarmq_admin::positions::isolation_for;
+use laminarmq_client::{Client, ClientError, clock};
 pub(super) use laminarmq_query::{Bounds, Lookups, Position};
 
 use super::gaps::Gaps;
 use super::time;
-use crate::topic_log;
+use crate::topic_log::Reader;
 use crate::values::quantity;
 
 /// The bounds of partitions, and the offsets that were looked up.
@@ -35,46 +36,13 @@ pub(super) async fn look_up(
     positions: impl IntoIterator<Item = Position>,
     gaps: &mut Gaps,
 ) -> Result<Known, ClientError> {
-    let bounds = client.known_bounds(topic, partitions).await;
-    if bounds.found.is_empty()
-        && let Some(error) = bounds.missing.values().next()
-    {
-        return Err(error.clone());
-    }
-    gaps.partitions(topic, bounds.missing);
-    let mut known: Known = bounds
-        .found
-        .into_iter()
-        .map(|(partition, (start, end))| (partition, (Bounds { start, end }, Lookups::new())))
-        .collect();
-    let answering: Vec<i32> = known.keys().copied().collect();
-    for position in positions {
-        let offsets = match position {
-            Position::Time(time) => client.offsets_at(topic, &answering, time).await?,
-            Position::BeforeEnd(count) => {
-                let bounds = known
-                    .iter()
-                    .map(|(partition, (bounds, _))| (*partition, *bounds));
-                topic_log::starts_of_last(client, topic, bounds.collect(), count).await?
-            }
-            _ => continue,
-        };
-        for (partition, (_, found)) in &mut known {
-            if let Some(Some(offset)) = offsets.get(partition) {
-                found.insert(position, *offset);
-            }
-        }
-    }
-    Ok(known)
-}
-
-/// For commands that delete or skip the records before a position. Aborted records must not take
-/// the place of those that are kept.
-pub(super) fn isolation_for(position: Position) -> Isolation {
-    match position {
-        Position::BeforeEnd(1..) => Isolation::ReadCommitted,
-        _ => Isolation::ReadUncommitted,
-    }
+    let positions = Vec::from_iter(positions);
+    let isolation = client.options().isolation;
+    let records = &Reader(client);
+    let known =
+        positions::look_up(client, records, topic, partitions, &positions, isolation).await?;
+    gaps.partitions(topic, known.missing);
+    Ok(known.found)
 }
 
 /// Adds words and times as people write them to [`Position::from_plain`].

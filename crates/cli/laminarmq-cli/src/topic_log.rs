@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
+use laminarmq_admin::positions::Records;
+use laminarmq_admin::{Isolation, Reply};
 use laminarmq_client::{Assignment, Client, ClientError, Consumer};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::Record;
@@ -67,22 +69,40 @@ impl<F: Fn(i32, Record) -> Result<Option<Vec<u8>>, ClientError>> Log for TopicLo
     }
 }
 
-/// The offset from which each partition has `count` records; nothing if the user may not read them.
-pub(crate) async fn starts_of_last(
+pub(crate) struct Reader<'a>(pub(crate) &'a Client);
+
+impl Records for Reader<'_> {
+    fn starts_of_last<'a>(
+        &'a self,
+        topic: &'a str,
+        partitions: Vec<(i32, Bounds)>,
+        count: i64,
+        isolation: Isolation,
+    ) -> Reply<'a, BTreeMap<i32, i64>> {
+        let client = self.0.with_isolation(isolation);
+        Box::pin(async move { starts_of_last(&client, topic, partitions, count).await })
+    }
+}
+
+/// For a search that only counts the records.
+type Blank = fn(i32, Record) -> Result<Option<Vec<u8>>, ClientError>;
+const BLANK: Blank = |_, _| Ok(Some(Vec::new()));
+
+async fn starts_of_last(
     client: &Client,
     topic: &str,
     partitions: Vec<(i32, Bounds)>,
     count: i64,
-) -> Result<BTreeMap<i32, Option<i64>>, ClientError> {
+) -> Result<BTreeMap<i32, i64>, ClientError> {
     let log = &TopicLog {
         client,
         topic,
-        render: |_, _| Ok(Some(Vec::new())),
+        render: BLANK,
     };
     let sharing = partitions.len();
     let counts = stream::iter(partitions).map(|(partition, bounds)| async move {
         let start = start_of_last(log, partition, bounds, count, sharing).await?;
-        Ok::<_, ClientError>((partition, Some(start)))
+        Ok::<_, ClientError>((partition, start))
     });
     match counts
         .buffer_unordered(PARTITIONS_AT_ONCE)
@@ -108,7 +128,7 @@ pub(crate) async fn skip_to_records(
     let log = &TopicLog {
         client,
         topic,
-        render: |_, _| Ok(Some(Vec::new())),
+        render: BLANK,
     };
     let sharing = known.len();
     let searches = stream::iter(known).map(|(&partition, (bounds, found))| async move {

@@ -4,7 +4,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-use laminarmq_admin::{Admin, Channel, Purpose};
+use laminarmq_admin::{Admin, Channel, Isolation, Purpose};
 use laminarmq_kafka::Request;
 use tokio::task::JoinSet;
 
@@ -41,6 +41,15 @@ impl Client {
         let admin = Admin::new(Arc::new(sockets.clone()), options);
         admin.any().await?;
         Ok(Self { admin, sockets })
+    }
+
+    /// Shares the connections, but not the metadata.
+    #[must_use]
+    pub fn with_isolation(&self, isolation: Isolation) -> Self {
+        Self {
+            admin: self.admin.with_isolation(isolation),
+            sockets: self.sockets.clone(),
+        }
     }
 
     /// The bootstrap brokers.

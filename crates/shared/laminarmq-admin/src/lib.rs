@@ -21,6 +21,7 @@ mod error;
 mod isolation;
 mod options;
 pub mod plan;
+pub mod positions;
 mod requests;
 mod routing;
 mod security;

@@ -1,12 +1,11 @@
 //! Reads, commits, resets and deletes the offsets of groups.
 
 use super::call::{Call, check_partition, partitions};
-use super::gateway::all;
-use super::isolation::Isolation;
 use super::operation::Json;
 use super::parameters::OfGroup;
-use super::positions::{GivenPosition, OffsetChange, mistakes, offsets_of};
+use super::positions::{GivenPosition, OffsetChange};
 use super::problem::Problem;
+use laminarmq_admin::{Isolation, positions};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::offset_commit::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -174,16 +173,21 @@ pub(super) async fn reset(
 ) -> Result<Json<ResetOffsets>, Problem> {
     let topic = call.topic(&reset.topic)?;
     let numbers = partitions(&topic, reset.partition)?;
-    let places = all(call
-        .resolve(&topic, &numbers, reset.to.0, Isolation::ReadCommitted)
-        .await)?;
-    // Partitions differ in their lengths, so an offset that one of them has is no mistake.
-    if mistakes(&places).count() == places.len()
-        && let Some(mistake) = mistakes(&places).next()
-    {
-        return Err(mistake.about("no offset was changed"));
+    let to = reset.to.0;
+    let admin = call.admin();
+    let isolation = Isolation::ReadCommitted;
+    let known = positions::look_up(&admin, &call, &reset.topic, &numbers, &[to], isolation).await?;
+    let mut targets = BTreeMap::new();
+    let mut mistakes = Vec::new();
+    for (partition, (bounds, found)) in known.complete()? {
+        targets.insert(partition, to.resolve(bounds, &found));
+        let mistake = to.check(bounds, &found, call.node().env.now_ms()).err();
+        mistakes.extend(mistake.map(|mistake| Problem::mistake(partition, &mistake)));
     }
-    let targets = offsets_of(&places);
+    // Partitions differ in their lengths, so an offset that one of them has is no mistake.
+    if mistakes.len() == targets.len() {
+        return Err(mistakes.swap_remove(0).about("no offset was changed"));
+    }
     let before = call
         .committed(&group)
         .await?

@@ -1,10 +1,16 @@
-//! Places in partitions as clients write them, and their offsets.
+//! Positions as clients write them, and the records that they need.
+//!
+//! Reads find their offsets here, because `laminarmq-admin` would add requests for metadata and versions to each of them.
 
 use super::call::Call;
-use super::gateway::{ByPartition, LeaderQuery};
+use super::gateway::{ByPartition, LeaderQuery, all};
 use super::isolation::Isolation;
 use super::problem::Problem;
 use super::read::fetch::{Scan, Source};
+use axum::http::StatusCode;
+use laminarmq_admin::positions::Records;
+use laminarmq_admin::{ClientError, Reply};
+use laminarmq_broker_node::cluster::control::ControlError;
 use laminarmq_broker_node::limits::api::READ_MEMORY_BYTES;
 use laminarmq_broker_services::security::access::{Topic, op};
 use laminarmq_kafka::messages::list_offsets::{
@@ -111,7 +117,7 @@ impl LeaderQuery for OffsetAt {
 
 impl Call {
     /// Waits for leaders for a limited time.
-    pub(super) async fn bounds(
+    async fn bounds(
         &self,
         topic: &TopicImage,
         partitions: &[i32],
@@ -140,66 +146,45 @@ impl Call {
         available(&zip_bounds(starts, ends))
     }
 
-    /// A position outside of a log stands for its nearest end.
-    pub(super) async fn resolve(
-        &self,
-        topic: &Arc<TopicImage>,
-        partitions: &[i32],
-        position: Position,
-        isolation: Isolation,
-    ) -> ByPartition<Place> {
-        let all_bounds = self.bounds(topic, partitions, isolation).await;
-        let available = available(&all_bounds);
-        let mut offsets = match position {
-            Position::Time(time) => {
-                self.ask_leaders(
-                    topic,
-                    available.into_keys().collect(),
-                    &OffsetAt(time, isolation),
-                )
-                .await
-            }
-            Position::BeforeEnd(count) => {
-                let source = Source::new(Arc::clone(topic), isolation);
-                Box::pin(self.starts_of_last(&source, &available, count)).await
-            }
-            _ => ByPartition::new(),
-        };
-        let mut place = |partition, bounds: Result<Bounds, Problem>| {
-            let bounds = bounds?;
-            let offset = offsets
-                .remove(&partition)
-                .transpose()?
-                .filter(|offset| *offset >= 0);
-            let found = Lookups::from_iter(offset.map(|offset| (position, offset)));
-            Ok(Place {
-                offset: position.resolve(bounds, &found),
-                bounds,
-                mistake: position
-                    .check(bounds, &found, self.node().env.now_ms())
-                    .err(),
-            })
-        };
-        all_bounds
-            .into_iter()
-            .map(|(partition, bounds)| (partition, place(partition, bounds)))
-            .collect()
-    }
-
-    /// Like [`Self::resolve`], and a time stands for a record that the reader gets.
+    /// A position outside of a log stands for its nearest end, and a time for a record that the reader gets.
     pub(super) async fn resolve_to_read(
         &self,
         source: &Source,
         partitions: &[i32],
         position: Position,
     ) -> Result<ByPartition<Place>, Problem> {
-        let mut places = self
-            .resolve(&source.topic, partitions, position, source.isolation)
-            .await;
+        let Source {
+            topic, isolation, ..
+        } = source;
+        let all_bounds = self.bounds(topic, partitions, *isolation).await;
+        let mut offsets = match position {
+            Position::Time(time) => {
+                let responding = available(&all_bounds).into_keys().collect();
+                let query = OffsetAt(time, *isolation);
+                self.ask_leaders(topic, responding, &query).await
+            }
+            Position::BeforeEnd(count) => {
+                let source = Source::new(Arc::clone(topic), *isolation);
+                Box::pin(self.count_back(&source, &available(&all_bounds), count)).await
+            }
+            _ => ByPartition::new(),
+        };
+        let mut place = |partition, bounds: Result<Bounds, Problem>| -> Result<Place, Problem> {
+            let bounds = bounds?;
+            let offset = offsets.remove(&partition).transpose()?;
+            let offset = offset.filter(|offset| *offset >= 0);
+            let found = Lookups::from_iter(offset.map(|offset| (position, offset)));
+            let offset = position.resolve(bounds, &found);
+            Ok(Place { offset, bounds })
+        };
+        let mut places = ByPartition::new();
+        for (partition, bounds) in all_bounds {
+            places.insert(partition, place(partition, bounds));
+        }
         let Position::Time(time) = position else {
             return Ok(places);
         };
-        let source = &Source::new(Arc::clone(&source.topic), source.isolation);
+        let source = &Source::new(Arc::clone(topic), *isolation);
         let scan = Scan {
             call: self,
             source,
@@ -215,7 +200,7 @@ impl Call {
     }
 
     /// For a caller who may not read the records, there is no result, so offsets count.
-    async fn starts_of_last(
+    async fn count_back(
         &self,
         source: &Source,
         partitions: &BTreeMap<i32, Bounds>,
@@ -246,11 +231,38 @@ impl Call {
     }
 }
 
+impl Records for Call {
+    fn starts_of_last<'a>(
+        &'a self,
+        topic: &'a str,
+        partitions: Vec<(i32, Bounds)>,
+        count: i64,
+        isolation: laminarmq_admin::Isolation,
+    ) -> Reply<'a, BTreeMap<i32, i64>> {
+        let isolation = match isolation {
+            laminarmq_admin::Isolation::ReadCommitted => Isolation::ReadCommitted,
+            laminarmq_admin::Isolation::ReadUncommitted => Isolation::ReadUncommitted,
+        };
+        Box::pin(async move {
+            let image = self.node().image().topic(topic).cloned();
+            let image = image.ok_or_else(|| ClientError::NoSuchTopic(topic.to_owned()))?;
+            let source = Source::new(image, isolation);
+            let partitions = BTreeMap::from_iter(partitions);
+            all(self.count_back(&source, &partitions, count).await).map_err(|problem| {
+                let detail = problem.detail().to_owned();
+                match problem.status() {
+                    StatusCode::UNAUTHORIZED => ClientError::LoginEnded(detail),
+                    _ => ControlError::Unavailable(detail).into(),
+                }
+            })
+        })
+    }
+}
+
 /// A position in one partition.
 pub(super) struct Place {
     pub(crate) offset: i64,
     pub(super) bounds: Bounds,
-    mistake: Option<Mistake>,
 }
 
 /// Both have the same partitions.
@@ -276,25 +288,16 @@ fn available(results: &ByPartition<Bounds>) -> BTreeMap<i32, Bounds> {
         .collect()
 }
 
-pub(super) fn offsets_of(places: &BTreeMap<i32, Place>) -> BTreeMap<i32, i64> {
-    places
-        .iter()
-        .map(|(partition, place)| (*partition, place.offset))
-        .collect()
-}
-
-/// For each partition in which the position was probably not meant.
-pub(super) fn mistakes(places: &BTreeMap<i32, Place>) -> impl Iterator<Item = Problem> {
-    places.iter().filter_map(|(partition, place)| {
-        let mistake = place.mistake.as_ref()?;
+impl Problem {
+    /// For a position that was probably not meant.
+    pub(super) fn mistake(partition: i32, mistake: &Mistake) -> Self {
         let hint = match mistake {
-            Mistake::BeyondEnd(..) => "; name an offset that is there, `end`, or a time with @",
-            _ => "",
+            Mistake::BeyondEnd(..) => "; name an offset that is there, the end, or a time",
+            Mistake::Future => "; the end stands for all records",
+            Mistake::Seconds(_) => "",
         };
-        Some(Problem::invalid(format!(
-            "partition {partition} {mistake}{hint}"
-        )))
-    })
+        Self::invalid(format!("partition {partition} {mistake}{hint}"))
+    }
 }
 
 #[derive(Serialize, JsonSchema)]

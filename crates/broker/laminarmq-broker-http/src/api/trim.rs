@@ -2,22 +2,21 @@
 
 use std::collections::BTreeMap;
 
+use laminarmq_admin::positions;
 use laminarmq_control::losses::OffsetGaps;
 use laminarmq_control::messages::Request;
 use laminarmq_control::usage::UsageRequest;
 use laminarmq_kafka::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use laminarmq_kafka::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use laminarmq_metadata::TopicImage;
-use laminarmq_query::Position;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::call::{Call, partitions};
 use super::gateway::{ByPartition, LeaderQuery, all, timeout_ms};
-use super::isolation::Isolation;
 use super::operation::Json;
 use super::parameters::OfTopic;
-use super::positions::{GivenPosition, OffsetChange, mistakes, offsets_of};
+use super::positions::{GivenPosition, OffsetChange};
 use super::problem::Problem;
 
 #[derive(Deserialize, JsonSchema)]
@@ -46,18 +45,18 @@ pub(super) async fn handle(
 ) -> Result<Json<Trimmed>, Problem> {
     let topic = call.topic(&topic)?;
     let numbers = partitions(&topic, trim.partition)?;
-    let isolation = match trim.before.0 {
-        // Aborted records must not take the place of those that are kept.
-        Position::BeforeEnd(1..) => Isolation::ReadCommitted,
-        _ => Isolation::ReadUncommitted,
-    };
-    let places = all(call
-        .resolve(&topic, &numbers, trim.before.0, isolation)
-        .await)?;
-    if let Some(mistake) = mistakes(&places).next() {
-        return Err(mistake.about("nothing was deleted"));
+    let to = trim.before.0;
+    let isolation = positions::isolation_for(to);
+    let admin = call.admin();
+    let name = &topic.topic.name;
+    let places = positions::look_up(&admin, &call, name, &numbers, &[to], isolation).await?;
+    let places = places.complete()?;
+    let mut targets = BTreeMap::new();
+    for (&partition, (bounds, found)) in &places {
+        to.check(*bounds, found, call.node().env.now_ms())
+            .map_err(|why| Problem::mistake(partition, &why).about("nothing was deleted"))?;
+        targets.insert(partition, to.resolve(*bounds, found));
     }
-    let mut targets = offsets_of(&places);
     let request = Request::Usage(UsageRequest::Gaps(topic.topic.name.clone()));
     let responses = call.control_all::<BTreeMap<i32, OffsetGaps>>(request).await;
     let mut gaps = BTreeMap::from_iter(responses.into_values().flatten().flatten());
@@ -68,12 +67,12 @@ pub(super) async fn handle(
     }
     let records = targets.iter().map(|(partition, to)| {
         let gaps = gaps.remove(partition).unwrap_or_default();
-        gaps.records_between(places[partition].bounds.start, *to)
+        gaps.records_between(places[partition].0.start, *to)
     });
     let records = records.fold(0, u64::saturating_add);
     let changes = targets.into_iter().map(|(partition, to)| OffsetChange {
         partition,
-        from: Some(places[&partition].bounds.start),
+        from: Some(places[&partition].0.start),
         to,
     });
     Ok(Json(Trimmed {

@@ -15,6 +15,7 @@ mod stop;
 use std::time::Duration;
 
 use clap::Args;
+use laminarmq_admin::positions;
 use laminarmq_client::{Assignment, Client, Consumer, Missing, Topic};
 use laminarmq_query::merge::Order;
 use laminarmq_schema::TopLevelBytes;
@@ -31,7 +32,7 @@ use self::stop::StopSignal;
 use super::gaps::Gaps;
 use super::isolation::{self, IsolationArgs};
 use super::registry::RegistryArgs;
-use super::{BrokerArgs, JsonArgs, names, offset_position, partitions, topic_log};
+use super::{BrokerArgs, JsonArgs, names, offset_position, topic_log};
 use crate::values::quantity;
 
 pub(super) const EXAMPLES: &str = "\
@@ -241,7 +242,7 @@ async fn assign(
     args: &ConsumeArgs,
     gaps: &mut Gaps,
 ) -> Result<Vec<(Assignment, i64)>, Failure> {
-    let chosen = partitions::choose(topic, &args.partition)?;
+    let chosen = positions::choose(topic, &args.partition)?;
     let positions = args.offset().positions();
     let mut known = offset_position::look_up(client, &topic.name, &chosen, positions, gaps).await?;
     topic_log::skip_to_records(client, &topic.name, &mut known).await?;

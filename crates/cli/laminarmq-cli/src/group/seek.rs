@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use laminarmq_admin::positions;
 use laminarmq_client::{Client, ClientError, Committer, Coordinator, Missing, SHARE, TopicOffsets};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
@@ -14,7 +15,7 @@ use crate::confirm::ConfirmArgs;
 use crate::gaps::Gaps;
 use crate::offset_position::{self, Position};
 use crate::topic::existing;
-use crate::{BrokerArgs, JsonArgs, names, partitions};
+use crate::{BrokerArgs, JsonArgs, names};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -155,7 +156,7 @@ async fn targets(
             }
             reported => reported.map_err(existing::failure)?,
         };
-        let chosen = partitions::choose(&topic, &args.partition)?;
+        let chosen = positions::choose(&topic, &args.partition)?;
         let committed = |partition: i32| old.get(name).and_then(|of| of.get(&partition)).copied();
         let mut to = args.to;
         let mut known = offset_position::look_up(client, name, &chosen, to, gaps).await?;

@@ -2,6 +2,7 @@
 //!
 //! Offsets and their metadata are copied unchanged. Where the source has no offset, the target keeps its own.
 
+use laminarmq_admin::positions;
 use laminarmq_client::{
     AnnotatedOffsets, Client, ClientError, Committer, Coordinator, Missing, TopicOffsets,
 };
@@ -11,8 +12,8 @@ use laminarmq_text::output::{Out, human};
 
 use super::seek::{self, Moves};
 use super::{warn, warn_without_offset};
+use crate::JsonArgs;
 use crate::confirm::ConfirmArgs;
-use crate::{JsonArgs, partitions};
 
 /// The offsets to copy.
 pub(super) struct OffsetCopy<'a> {
@@ -99,7 +100,7 @@ async fn select(
             }
             reported => reported?,
         };
-        let mut chosen = partitions::choose(&topic, copy.partitions)?;
+        let mut chosen = positions::choose(&topic, copy.partitions)?;
         offsets.retain(|partition, _| chosen.binary_search(partition).is_ok());
         chosen.retain(|partition| !offsets.contains_key(partition));
         warn_without_offset(from, &name, &chosen);

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use clap::Args;
+use laminarmq_admin::positions;
 use laminarmq_client::{Client, Node, Topic, clock};
 use laminarmq_control::messages::{ControlError, CorruptReplica, Request, is_internal};
 use laminarmq_text::failure::Failure;
@@ -14,7 +15,7 @@ use serde_json::json;
 use super::existing;
 use crate::brokers::control;
 use crate::moves::POLL_INTERVAL;
-use crate::{BrokerArgs, JsonArgs, confirm, disks, partitions};
+use crate::{BrokerArgs, JsonArgs, confirm, disks};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -162,7 +163,7 @@ fn without_copy<'a>(replicas: &'a Corrupt<'_>) -> Result<(&'a Node, &'a CorruptR
 
 impl Subject {
     async fn of(client: &Client, topic: &Topic, named: &[i32]) -> Result<Self, Failure> {
-        let partitions = partitions::choose(topic, named)?;
+        let partitions = positions::choose(topic, named)?;
         let chosen = partitions.iter().filter_map(|it| topic.partition(*it));
         let hosts: Vec<_> = chosen.flat_map(|it| &it.replicas).collect();
         let mut nodes = client.cluster().await?.nodes;

@@ -1,6 +1,7 @@
 //! `laminarmq topic move|alter-replication`.
 
 use clap::Args;
+use laminarmq_admin::positions;
 use laminarmq_client::Client;
 use laminarmq_control::messages::{InvalidNodeId, NodeId, PartitionMove, Request, Subject};
 use laminarmq_text::failure::Failure;
@@ -9,7 +10,7 @@ use serde_json::json;
 
 use super::existing;
 use crate::moves::{self, Control, MoveArgs};
-use crate::{names, partitions};
+use crate::names;
 
 pub(super) const MOVE_EXAMPLES: &str = "\
 Examples:
@@ -99,7 +100,7 @@ pub(super) async fn run_move(args: &MoveTopicArgs) -> Result<(), Failure> {
     let client = args.common.brokers.connect().await?;
     let name = &args.name;
     let mut control = Control::open(&client).await?;
-    let mut numbers = partitions::choose(&existing::topic(&client, name).await?, &args.partition)?;
+    let mut numbers = positions::choose(&existing::topic(&client, name).await?, &args.partition)?;
     if args.cancel && args.partition.is_empty() {
         let moving = client.moves().await?;
         numbers.retain(|number| moving.contains_key(&(name.clone(), *number)));

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use laminarmq_admin::positions;
 use laminarmq_client::{Client, clock};
 use laminarmq_control::losses::OffsetGaps;
 use laminarmq_control::usage::Deletion;
@@ -19,7 +20,7 @@ use crate::gaps::{self, Gaps, is_leader_blocked};
 use crate::losses::{GapsByPartition, up_to};
 use crate::offset_position::{self, Bounds, Position};
 use crate::queues::losses::{self, Removal};
-use crate::{BrokerArgs, JsonArgs, partitions};
+use crate::{BrokerArgs, JsonArgs};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -63,7 +64,7 @@ pub(super) async fn run(args: &TrimArgs) -> Result<(), Failure> {
     let isolation = offset_position::isolation_for(args.to);
     let client = args.brokers.connect_with(isolation).await?;
     let topic = existing::topic(&client, &args.name).await?;
-    let chosen = partitions::choose(&topic, &args.partition)?;
+    let chosen = positions::choose(&topic, &args.partition)?;
     let mut gaps = Gaps::default();
     let mut known =
         offset_position::look_up(&client, &topic.name, &chosen, [args.to], &mut gaps).await;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use clap::Args;
+use laminarmq_admin::positions;
 use laminarmq_client::{Client, Missing};
 use laminarmq_kafka::messages::list_offsets::{
     EARLIEST_LOCAL_TIMESTAMP, EARLIEST_PENDING_UPLOAD_TIMESTAMP, LATEST_TIERED_TIMESTAMP,
@@ -12,9 +13,9 @@ use laminarmq_text::failure::Failure;
 use laminarmq_text::output::Out;
 
 use super::topics::{Pattern, pattern};
+use crate::BrokerArgs;
 use crate::gaps::Gaps;
 use crate::offset_position::{self, Position};
-use crate::{BrokerArgs, partitions};
 
 #[derive(Debug, Args)]
 pub(super) struct GetOffsetsArgs {
@@ -165,7 +166,7 @@ pub(super) async fn query(args: &QueryArgs) -> Result<(), Failure> {
     let mut gaps = Gaps::default();
     for (name, partition, at) in &args.topic {
         let topic = client.topic(name, Missing::Refuse).await?;
-        let chosen = partitions::choose(&topic, &[*partition])?;
+        let chosen = positions::choose(&topic, &[*partition])?;
         for (partition, offset) in offsets(&client, name, &chosen, *at, &mut gaps).await? {
             out.line(format_args!(
                 "{name} [{partition}] offset {}",
