@@ -210,6 +210,8 @@ ADMINISTRATION = {
     "getJob": ("GET", "/v1/queues/{out}/jobs/0-0"),
     "cancelJob": ("DELETE", "/v1/queues/{out}/jobs/0-0"),
     "runJob": ("POST", "/v1/queues/{out}/jobs/0-0/run"),
+    "replaceJob": ("POST", "/v1/queues/{out}/jobs/0-0/replace"),
+    "replaceLetter": ("POST", "/v1/queues/{out}/letters/0-0/replace"),
     "getGroup": ("GET", "/v1/groups/other"),
     "deleteGroup": ("DELETE", "/v1/groups/other"),
     "getGroupHistory": ("GET", "/v1/groups/other/history"),

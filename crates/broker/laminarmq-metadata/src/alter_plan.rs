@@ -121,6 +121,11 @@ pub enum GrowError {
          queue.partitioner=any first. Jobs from before the change can then be stored a second time"
     )]
     Partitioned,
+    #[error(
+        "the queue lets workers hold {held_max} jobs at once, and each of {wanted} partitions would need at least one; \
+         first raise that limit with `laminarmq queue alter --max-held`"
+    )]
+    HeldLimit { held_max: usize, wanted: usize },
     #[error("the node would have {wanted} partitions, at most {max} are allowed")]
     TooManyOnNode { wanted: usize, max: usize },
     #[error(transparent)]
@@ -221,10 +226,16 @@ pub fn plan_grow(
     if wanted > TOPIC_PARTITIONS_MAX as usize {
         return Err(GrowError::TooMany(requested.count));
     }
-    if TopicSettings::resolve(&topic.settings, policy.defaults)
-        .is_ok_and(|it| it.queue.order == Order::Key)
+    if let Ok(TopicSettings { queue, .. }) =
+        TopicSettings::resolve(&topic.settings, policy.defaults)
     {
-        return Err(GrowError::Ordered);
+        if queue.order == Order::Key {
+            return Err(GrowError::Ordered);
+        }
+        let held_max = queue.held_max;
+        if queue.is_declared && (1..wanted).contains(&held_max) {
+            return Err(GrowError::HeldLimit { held_max, wanted });
+        }
     }
     if partitioner_in(&topic.settings).is_some() {
         return Err(GrowError::Partitioned);

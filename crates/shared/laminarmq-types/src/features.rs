@@ -37,6 +37,8 @@ pub enum Feature {
     LateOutcomes,
     /// Responses between nodes that have the records of jobs in an attachment, instead of as base64.
     JobsAsBytes,
+    /// Batches that replace a job or a dead letter, and the requests between nodes about them.
+    JobReplacements,
 }
 
 impl Feature {
@@ -48,6 +50,7 @@ impl Feature {
             | Self::StoredLogouts
             | Self::SlicedFrames
             | Self::LateOutcomes
+            | Self::JobReplacements
             | Self::JobsAsBytes => FeatureLevel(26),
         }
     }

@@ -290,6 +290,7 @@ impl Problem {
             QueueError::Job(JobRefusal::Finished) => (StatusCode::CONFLICT, "job_finished"),
             QueueError::Job(JobRefusal::Held) => (StatusCode::CONFLICT, "job_held"),
             QueueError::Job(JobRefusal::Failed) => (StatusCode::CONFLICT, "job_failed"),
+            QueueError::Replaced(_) => (StatusCode::CONFLICT, "job_replaced"),
             QueueError::Stale(_) => (StatusCode::CONFLICT, "stale_receipt"),
             QueueError::InvalidReceipt => (StatusCode::UNPROCESSABLE_ENTITY, "invalid_receipt"),
             QueueError::Full(_) | QueueError::Job(JobRefusal::NoRoom) => {

@@ -62,6 +62,8 @@ fn of_queues() -> Vec<Operation> {
         GET "/v1/queues/{queue}/jobs/{job}" getJob "Show one job" => queues::show;
         DELETE "/v1/queues/{queue}/jobs/{job}" cancelJob "Cancel a job that no worker holds" => queues::cancel;
         POST "/v1/queues/{queue}/jobs/{job}/run" runJob "End the delay of a job" => queues::run_now;
+        POST "/v1/queues/{queue}/jobs/{job}/replace" replaceJob "Change the content or the due time of a job" => queues::replace_job;
+        POST "/v1/queues/{queue}/letters/{job}/replace" replaceLetter "Move a corrected dead letter back into its queue" => queues::replace_letter;
 
         GET "/v1/queues" listQueues "List queues with the numbers of their jobs" => queues::list;
         POST "/v1/queues" createQueue "Create a queue, and one for its dead letters" => queues::create;

@@ -230,6 +230,7 @@ pub(super) fn grow_code(error: &GrowError) -> ErrorCode {
         GrowError::TooManyOnNode { .. }
         | GrowError::TierCapacity(_)
         | GrowError::Ordered
+        | GrowError::HeldLimit { .. }
         | GrowError::Partitioned => ErrorCode::POLICY_VIOLATION,
         GrowError::Assignment(_) => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
         GrowError::Open(_) => ErrorCode::KAFKA_STORAGE_ERROR,

@@ -53,6 +53,9 @@ pub(crate) const LEASE_FILL_MAX: Duration = Duration::from_millis(100);
 /// A step of a redrive takes no further letters after this time.
 pub(crate) const REDRIVE_STEP: Duration = Duration::from_secs(2);
 
+/// Maximum number of times that a replacement is prepared and sent.
+pub(crate) const REPLACEMENT_ATTEMPTS_MAX: usize = 3;
+
 /// A leader searches for an id for this long, and is then asked to continue.
 pub(crate) const SEARCH_STEP: Duration = Duration::from_secs(1);
 /// No further step of a search begins after this time, so that the command still gets its response.

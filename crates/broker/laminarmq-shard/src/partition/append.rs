@@ -55,6 +55,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         let checked = self
             .check_not_mirror()
             .and_then(|()| self.check_in_sync(append.ack))
+            .and_then(|()| self.check_replacement(&append.batch, out))
             .and_then(|()| self.check_producer_memory(stamp))
             .and_then(|()| self.check_room(&append.batch));
         let refused = match checked {
@@ -62,7 +63,9 @@ impl<O: ShardTypeConfig> Partition<O> {
                 Err(ShardError::NotLeader)
             }
             // Producers do not retry such a batch.
-            lasting @ Err(ShardError::QueueFull { .. } | ShardError::Mirror) => lasting,
+            lasting @ Err(
+                ShardError::QueueFull { .. } | ShardError::Mirror | ShardError::Unsuitable(_),
+            ) => lasting,
             may => may.inspect_err(|_| self.comes_again(stamp)),
         };
         if let Err(error) = refused {
@@ -97,6 +100,9 @@ impl<O: ShardTypeConfig> Partition<O> {
         match proposed {
             Ok((Proposed::Queued, duplicates)) => {
                 let Append { ack, reply, .. } = append;
+                if let Some(stamp) = stamp {
+                    self.finish_replaced_job(stamp.id);
+                }
                 if let Some(stamp) = stamp.filter(|_| !self.sequence_gaps.is_empty()) {
                     self.sequence_gaps.taken(stamp.id);
                 }

@@ -90,3 +90,6 @@ impl Default for QueueLimits {
         Self::DEFAULT
     }
 }
+
+/// A dispatcher remembers this many jobs whose replacement is prepared. That of an earlier one must be prepared again.
+pub(super) const PREPARED_REPLACEMENTS_MAX: usize = 256;

@@ -66,12 +66,16 @@ impl Notes {
     /// Notes the decision of an operator about an unread job. Returns whether there is room for that.
     pub(super) fn mark_unread(&mut self, offset: Offset, note: Note) -> bool {
         self.remove(offset);
-        let has_room = self.all.len() - self.reason_count < NOTES_MAX - REASONS_MAX;
+        let has_room = self.has_room_for_mark();
         if has_room {
             self.all.insert(offset, note);
             self.changed.insert(offset);
         }
         has_room
+    }
+
+    pub(super) fn has_room_for_mark(&self) -> bool {
+        self.all.len() - self.reason_count < NOTES_MAX - REASONS_MAX
     }
 
     pub(super) fn remove(&mut self, offset: Offset) {

@@ -5,9 +5,11 @@ use crate::queues::share_groups::{Outbox, ShareGroups};
 use crate::queues::{Answer, Jobs, QueueRequest, Request, Stale};
 use crate::{QueueInput, ShardTypeConfig};
 use laminarmq::LogEnv;
+use laminarmq_kafka::batch::CheckedBatch;
 use laminarmq_replica::queues::{Change, Update};
 use laminarmq_replica::{Fatal, Isolation, LogIndex, Offset, Replica, Token};
 use laminarmq_types::ShardError;
+use laminarmq_types::queues::replacement::{is_replacing, replaced_job};
 use laminarmq_types::queues::{JobAction, JobRefusal, Kind, Position};
 use std::sync::Arc;
 
@@ -53,6 +55,41 @@ impl<O: ShardTypeConfig> Partition<O> {
         let before = self.replica.proposed_bytes();
         self.with_share_groups(out, ShareGroups::run);
         self.replica.proposed_bytes() > before
+    }
+
+    /// Rejects a second replacement of a job or a letter, and that of a job which a worker has taken since it was prepared.
+    #[inline]
+    pub(crate) fn check_replacement(
+        &mut self,
+        batch: &CheckedBatch,
+        out: &mut Outputs<O>,
+    ) -> Result<(), ShardError> {
+        let Some(stamp) = batch.producer().filter(|stamp| is_replacing(stamp.id)) else {
+            return Ok(());
+        };
+        if !self.replica.is_leader() || self.replica.is_stored(batch) {
+            return Ok(());
+        }
+        let is_allowed = !self.replica.knows_producer(stamp.id)
+            && replaced_job(stamp.id).is_none_or(|job| {
+                self.with_share_groups(out, |groups, _, _| groups.may_replace(job))
+            });
+        if is_allowed {
+            return Ok(());
+        }
+        Err(ShardError::Unsuitable(
+            "the job has changed during its replacement; look at it, and try again".to_owned(),
+        ))
+    }
+
+    /// Must follow the proposal of each batch with a producer, in the same step.
+    #[inline]
+    pub(crate) fn finish_replaced_job(&mut self, producer: i64) {
+        if let Some(job) = replaced_job(producer)
+            && let Some(groups) = &mut self.share_groups
+        {
+            groups.finish_replaced(job);
+        }
     }
 
     pub(super) fn with_share_groups<T>(
@@ -175,6 +212,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             | Request::List(..)
             | Request::Job(_, JobAction::Show)
             | Request::FindId(_)
+            | Request::FindReplacement(_)
             | Request::Candidates(_) => return Ok(()),
             // The last of the reserve is for what finishes jobs, and for the trims after that.
             Request::Acquire(_) | Request::Wait(_) => {
@@ -221,7 +259,7 @@ fn answer_without_ledger<E: LogEnv>(request: &Request) -> Answer<E> {
         }
         Request::Describe => Answer::Progress(None),
         Request::Job(..) => Answer::Job(Err(JobRefusal::Unknown)),
-        Request::FindId(_) => Answer::Found(None),
+        Request::FindId(_) | Request::FindReplacement(_) => Answer::Found(None),
         Request::Candidates(_) => Answer::Candidates(None),
         Request::Purge(..) | Request::PrepareTrim(_) => Answer::Purged(0),
         Request::List(..) | Request::Acquire(_) => Answer::Jobs(Jobs {

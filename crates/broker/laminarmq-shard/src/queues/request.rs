@@ -59,6 +59,8 @@ pub enum Request {
     Job(Offset, JobAction),
     /// Finds the job to which a sender has given this id within the window. The answer is [`Answer::Found`].
     FindId(IdHash),
+    /// Finds the committed job of this [replacing](laminarmq_types::queues::replacement) producer. The answer is [`Answer::Found`].
+    FindReplacement(i64),
     /// Plans to read the next records from this offset on that may be unfinished jobs. The answer is [`Answer::Candidates`].
     Candidates(Offset),
     /// The answer is [`Answer::Progress`].

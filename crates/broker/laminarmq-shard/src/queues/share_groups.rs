@@ -7,7 +7,7 @@ use crate::queues::{
 };
 use crate::{Output, QueueOutput, ShardTypeConfig};
 use laminarmq_replica::queues::{Change, Update};
-use laminarmq_replica::{GroupId, LogIndex, ProposeError, Replica, Term};
+use laminarmq_replica::{GroupId, LogIndex, Offset, ProposeError, Replica, Term};
 use laminarmq_types::ShardError;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::queues::limits::{GROUP_NAME_BYTES_MAX, GROUPS_MAX};
@@ -181,6 +181,20 @@ impl<O: ShardTypeConfig> ShareGroups<O> {
         groups.map(|it| Arc::clone(&it.name)).collect()
     }
 
+    /// Only the group of a queue prepares replacements.
+    pub(crate) fn may_replace(&self, job: Offset) -> bool {
+        let mut groups = self.groups.iter();
+        groups.any(|group| group.dispatcher.may_replace(job))
+    }
+
+    pub(crate) fn finish_replaced(&mut self, job: Offset) {
+        for group in &mut self.groups {
+            if group.dispatcher.may_replace(job) {
+                group.dispatcher.finish_replaced(job);
+            }
+        }
+    }
+
     /// The number of answers to mirrors that wait for a commit.
     pub(crate) fn mirror_answers(&self) -> usize {
         let answers = self.committing.iter();
@@ -242,15 +256,17 @@ impl<O: ShardTypeConfig> ShareGroups<O> {
 
     fn load(&mut self, request: &QueueRequest, replica: &Replica<O::Env>) -> Option<usize> {
         let (name, ledger) = replica.ledgers().get_key_value(&request.group)?;
+        let mut dispatcher = Dispatcher::new(
+            Arc::clone(name),
+            ledger,
+            request.policy,
+            self.limits,
+            request.now,
+        );
+        dispatcher.complete_replacements(replica);
         self.groups.push(Group {
             name: Arc::clone(name),
-            dispatcher: Dispatcher::new(
-                Arc::clone(name),
-                ledger,
-                request.policy,
-                self.limits,
-                request.now,
-            ),
+            dispatcher,
             reads: 0,
             deferred: VecDeque::new(),
             lookups: VecDeque::new(),

@@ -1,7 +1,5 @@
 //! What differs between `produce` and `queue send`.
 
-use std::time::Duration;
-
 use laminarmq_client::Missing;
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -14,8 +12,9 @@ pub(crate) enum Destination {
 /// The time before which no worker gets a job.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Due {
-    /// From the time at which each job is read, since the input may be a pipe that stays open.
-    After(Duration),
+    /// Milliseconds from the time at which each job is read, since the input may be a pipe that stays open. They include the
+    /// difference between the broker's clock and this one.
+    After(i64),
     /// Milliseconds since the Unix epoch.
     At(i64),
 }
@@ -48,9 +47,7 @@ impl Destination {
 impl Due {
     pub(crate) fn time_ms(self, now_ms: i64) -> i64 {
         match self {
-            Self::After(delay) => {
-                now_ms.saturating_add(delay.as_millis().try_into().unwrap_or(i64::MAX))
-            }
+            Self::After(delay_ms) => now_ms.saturating_add(delay_ms),
             Self::At(time_ms) => time_ms,
         }
     }

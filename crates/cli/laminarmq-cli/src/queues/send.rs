@@ -10,6 +10,7 @@ use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out};
 use serde_json::json;
 
+use super::limits::RESPONSE_WAIT_MAX;
 use super::target::Queue;
 use crate::produce::{self, Destination, Due, IdSource, ProduceArgs};
 use crate::values::quantity;
@@ -65,12 +66,9 @@ fn parse_time(text: &str) -> Result<i64, String> {
 
 pub(super) async fn run(mut args: SendArgs) -> Result<(), Failure> {
     args.produce.check_stdin()?;
-    let due = args.delay.map(Due::After).or(args.at.map(Due::At));
     let queue = Queue::connect(&args.produce.brokers, &args.produce.topic).await?;
     let delay_max_ms = queue.explain(queue.ask(QueueAction::Find).await).await?;
-    if let Some(due) = due {
-        check_delay(&queue.name, due, delay_max_ms)?;
-    }
+    let due = due_time(&queue, &args, delay_max_ms).await?;
     let name: Option<String> = queue
         .explain(queue.ask(QueueAction::Partitioner).await)
         .await?;
@@ -143,9 +141,48 @@ fn job_with_id(written: &Written) -> Option<(JobId, bool)> {
     Some((JobId { partition, offset }, offset < written_offset))
 }
 
-fn check_delay(name: &str, due: Due, delay_max_ms: Option<u64>) -> Result<(), Failure> {
-    let now = clock::wall_ms();
-    let Ok(delay_ms) = u64::try_from(due.time_ms(now) - now) else {
+/// The broker's clock decides when a job is due, so a delay counts from that.
+async fn due_time(
+    queue: &Queue,
+    args: &SendArgs,
+    delay_max_ms: Option<u64>,
+) -> Result<Option<Due>, Failure> {
+    if let Some(delay) = args.delay {
+        let delay_ms = i64::try_from(delay.as_millis()).unwrap_or(i64::MAX);
+        check_delay(&queue.name, delay_ms, delay_max_ms)?;
+        // Without a delay, a job must be ready at once, also in a queue that allows none.
+        if delay_ms == 0 {
+            return Ok(None);
+        }
+        let lead_ms = clock_lead_ms(queue).await;
+        return Ok(Some(Due::After(delay_ms.saturating_add(lead_ms))));
+    }
+    if let Some(time_ms) = args.at {
+        let now_ms = clock_lead_ms(queue).await.saturating_add(clock::wall_ms());
+        check_delay(&queue.name, time_ms.saturating_sub(now_ms), delay_max_ms)?;
+    }
+    Ok(args.at.map(Due::At))
+}
+
+/// How far the broker's clock is ahead of this one. It includes the way of the request, so that no job comes early.
+async fn clock_lead_ms(queue: &Queue) -> i64 {
+    let own_ms = clock::wall_ms();
+    match queue
+        .call::<i64>(QueueAction::Time, RESPONSE_WAIT_MAX)
+        .await
+    {
+        Ok(broker_ms) => broker_ms.saturating_sub(own_ms),
+        Err(error) => {
+            output::warn(format_args!(
+                "cannot read the broker's clock, so the clock of this machine is used: {error}"
+            ));
+            0
+        }
+    }
+}
+
+fn check_delay(name: &str, delay_ms: i64, delay_max_ms: Option<u64>) -> Result<(), Failure> {
+    let Ok(delay_ms) = u64::try_from(delay_ms) else {
         output::warn("the time of --at has passed, so the jobs are ready at once");
         return Ok(());
     };

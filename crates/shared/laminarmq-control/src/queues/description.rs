@@ -13,6 +13,9 @@ pub struct QueuePage {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct QueueDescription {
     pub name: String,
+    /// That of its topic.
+    #[serde(default)]
+    pub id: [u8; 16],
     pub replicas: usize,
     pub policy: QueuePolicy,
     /// The sum of all partitions. `None`: a leader has not responded.
@@ -26,6 +29,9 @@ pub struct QueueDescription {
     pub partitions: Vec<Option<PartitionProgress>>,
     /// Each names its partitions.
     pub problems: Vec<String>,
+    /// The first 100 queues whose dead letters it takes, of those that the caller may describe. A list leaves them out.
+    #[serde(default)]
+    pub sources: Vec<String>,
 }
 
 /// The configs in effect.
@@ -98,4 +104,27 @@ pub struct PartitionProgress {
     pub is_paused: bool,
     pub oldest_timestamp_ms: Option<i64>,
     pub problems: Vec<String>,
+}
+
+impl PartitionProgress {
+    /// The unfinished jobs before an offset. If finished jobs may be on either side of it, this is an upper bound, and an estimate.
+    pub fn counts_before(&self, end: i64) -> Counts {
+        let span = |start: i64, end: i64| u64::try_from(end.saturating_sub(start)).unwrap_or(0);
+        let all = self.counts;
+        let most = all.unfinished().min(span(self.start_offset, end));
+        let least = all.unfinished().saturating_sub(span(end, self.end_offset));
+        let mut left = most;
+        let mut take = |count: u64| {
+            let taken = count.min(left);
+            left -= taken;
+            taken
+        };
+        Counts {
+            failed: take(all.failed),
+            held: take(all.held),
+            delayed: take(all.delayed),
+            ready: take(all.ready),
+            is_estimate: least < most || all.is_estimate && most > 0,
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! Errors of requests about queues.
 
+use super::JobId;
 use laminarmq_types::queues::JobRefusal;
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +33,9 @@ pub enum QueueError {
     /// The request may have taken effect.
     #[error("{0}")]
     Unconfirmed(String),
+    /// With the job that has taken its place.
+    #[error("the job was replaced by job {0}")]
+    Replaced(JobId),
     #[error(transparent)]
     Job(#[from] JobRefusal),
 }

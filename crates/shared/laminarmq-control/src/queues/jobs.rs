@@ -33,6 +33,9 @@ pub struct JobReport {
     /// Set after a cancellation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cancellation: Option<Cancellation>,
+    /// Set if a finished job is shown whose replacement the partition remembers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced_by: Option<JobId>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

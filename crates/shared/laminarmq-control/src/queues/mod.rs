@@ -23,5 +23,6 @@ pub use laminarmq_types::queues::limits::{DELIVERIES_MAX, LEASE_MAX, RETRY_DELAY
 pub use laminarmq_types::queues::partitioning::{QUEUE_PARTITIONER, partitioner_in};
 pub use laminarmq_types::queues::{JobAction, JobRefusal, JobState, Order, Outcome, RemovedIds};
 pub use requests::{
-    DeadLetters, NewQueue, Purged, QueueAction, QueueOptions, QueueRequest, RedriveStep,
+    DeadLetters, NewQueue, PurgeBounds, Purged, QueueAction, QueueOptions, QueueRequest,
+    RedriveStep,
 };

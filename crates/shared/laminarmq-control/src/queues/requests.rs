@@ -56,6 +56,19 @@ pub enum QueueAction {
     RedriveLetter(JobId),
     /// Returns the name of the partitioner that senders must use, if the queue has one.
     Partitioner,
+    /// Returns the time that the node compares with due times, in milliseconds since the Unix epoch.
+    Time,
+    /// As [`Self::PurgeWith`], and leaves the jobs that have arrived since a description. It is safe to repeat.
+    PurgeBefore(PurgeBounds, RemovedIds),
+}
+
+/// Where the jobs of a queue ended when it was described.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PurgeBounds {
+    /// That of the topic. A later queue with the same name is [unknown](super::QueueError::Unknown).
+    pub id: [u8; 16],
+    /// The end offset of each partition. Partitions that were added since are not purged.
+    pub ends: Vec<i64>,
 }
 
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]

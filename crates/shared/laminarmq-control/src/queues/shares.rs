@@ -48,6 +48,8 @@ pub enum PartitionAction {
     Job(i64, JobAction),
     /// With the id that a sender has chosen. Returns [`ShareAnswer::Found`].
     FindId(String),
+    /// With the id of a replacing producer. Returns [`ShareAnswer::Found`].
+    FindReplacement(i64),
     /// Reads the unfinished jobs from this offset on, for a short time. Returns [`ShareAnswer::Searched`].
     Search {
         id: String,

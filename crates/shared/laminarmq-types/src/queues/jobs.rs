@@ -25,13 +25,15 @@ pub enum JobAction {
     RunNow,
     /// As [`Self::Cancel`], and frees its id. It also frees that of a job that was cancelled or purged before.
     CancelAndFreeId,
+    /// Lets the next batch [replace](super::replacement) the job. It changes nothing, and workers can still take the job.
+    PrepareReplacement,
 }
 
 impl JobAction {
     /// `None`: it removes no job.
     pub fn removed_ids(self) -> Option<RemovedIds> {
         match self {
-            Self::Show | Self::RunNow => None,
+            Self::Show | Self::RunNow | Self::PrepareReplacement => None,
             Self::Cancel => Some(RemovedIds::Keep),
             Self::CancelAndFreeId => Some(RemovedIds::Free),
         }

@@ -8,6 +8,7 @@ pub mod limits;
 pub mod partitioning;
 mod policy;
 pub mod redrive;
+pub mod replacement;
 
 pub use jobs::{JobAction, JobRefusal, JobState, Outcome, Position, RemovedIds, Run};
 pub use policy::{Backoff, Kind, OnFailure, Order, Policy};

@@ -22,7 +22,7 @@ pub struct Home {
 
 impl Home {
     /// `None`: the letter has failed in another topic or group.
-    fn partition_of(&self, letter: &Record) -> Option<usize> {
+    pub fn partition_of(&self, letter: &Record) -> Option<usize> {
         let origins = [origin(letter, "topic"), origin(letter, "group")];
         self.names
             .iter()
@@ -82,6 +82,18 @@ impl Round {
         }
         round.batches.extend(by_partition);
         round
+    }
+
+    /// The queue has a job for this letter already, so the letter is accepted without being sent.
+    pub fn count_as_moved(&mut self, offset: i64) {
+        for (_, letters) in &mut self.batches {
+            if let Some(position) = letters.iter().position(|letter| letter.offset == offset) {
+                letters.remove(position);
+                self.moved += 1;
+                self.outcomes.insert(offset, Outcome::Accept);
+            }
+        }
+        self.batches.retain(|(_, letters)| !letters.is_empty());
     }
 
     /// A partition of the queue, and the jobs to append to it.

@@ -226,6 +226,17 @@ impl Producers {
         Some(producer.newest().index)
     }
 
+    /// The entry and the first offset of that batch.
+    pub(crate) fn newest_place_of(&self, id: i64) -> Option<(LogIndex, Offset)> {
+        let newest = self.table.known.get(&id)?.newest();
+        Some((newest.index, newest.base_offset))
+    }
+
+    /// Those with a batch in the log, by the age of their newest one.
+    pub(crate) fn ids(&self) -> impl Iterator<Item = i64> {
+        self.table.by_age.values().copied()
+    }
+
     /// The producers as of the end of the log.
     pub(crate) fn table(&self) -> &Table {
         &self.table

@@ -16,6 +16,17 @@ impl<E: LogEnv> Replica<E> {
         &self.derived.outcomes.table.ledgers
     }
 
+    /// The idempotent producers with a batch in the log, unless they are evicted.
+    pub fn producer_ids(&self) -> impl Iterator<Item = i64> {
+        self.derived.producers.ids()
+    }
+
+    /// The first offset of the newest batch of an idempotent producer, if that batch is committed.
+    pub fn committed_offset_of(&self, producer: i64) -> Option<Offset> {
+        let (index, offset) = self.derived.producers.newest_place_of(producer)?;
+        self.is_visible(index).then_some(offset)
+    }
+
     /// Whether the ledgers may lack entries that a repair can bring back.
     pub fn awaits_ledgers(&self) -> bool {
         self.awaits_producers()

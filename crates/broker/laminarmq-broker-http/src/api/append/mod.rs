@@ -8,6 +8,7 @@ pub(crate) mod formats;
 mod headers;
 mod lines;
 mod produce;
+mod single;
 
 use self::batches::{Batches, Sequence, Sorted};
 use self::draft::{Common, Headers};

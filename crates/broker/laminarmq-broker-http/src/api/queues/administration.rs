@@ -200,7 +200,7 @@ pub(in crate::api) async fn purge(
     _: EmptyBody,
 ) -> Result<Json<Purged>, Problem> {
     let ids = RemovedIds::free_if(free_ids);
-    let purged = declared::purge(call.checked_context()?, &queue, ids).await?;
+    let purged = declared::purge(call.checked_context()?, &queue, None, ids).await?;
     Ok(Json(Purged {
         removed: purged.jobs.unfinished(),
         estimated: purged.jobs.is_estimate.then_some(true),

@@ -7,12 +7,9 @@ use crate::api::problem::Problem;
 use crate::api::seconds::Seconds;
 use crate::api::topics::traits::TopicMirror;
 use laminarmq_broker_services::queues::declared;
-use laminarmq_broker_services::security::access::{Topic, op};
 use laminarmq_control::queues::{Counts, Order, QueueDescription};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-
-const SOURCES_MAX: usize = 100;
 
 /// With `key`, a job is delivered once all earlier ones with its key are finished.
 #[derive(Clone, Copy, Serialize, Deserialize, JsonSchema)]
@@ -179,28 +176,11 @@ pub(in crate::api) async fn describe(
     OfQueue { queue }: OfQueue,
     (): (),
 ) -> Result<Json<Queue>, Problem> {
-    let mut described = Queue::of(
-        &call,
-        declared::describe(call.checked_context()?, &queue).await?,
-    );
-    if described.dead_letter_queue.is_none() {
-        described.dead_letters_of = Some(sources(&call, &queue));
-    }
-    Ok(Json(described))
-}
-
-/// The queues whose failed jobs move to `destination`.
-fn sources(call: &Call, destination: &str) -> Vec<String> {
-    let image = call.node().image();
-    let queues = image.topics().filter(|topic| {
-        let name = topic.topic.name.as_str();
-        let route = || image.dead_letter_route(topic, name);
-        topic.settings.queue.is_declared
-            && route().is_some_and(|route| route.topic == destination)
-            && call.context().may(op::Describe, Topic(name)).is_some()
-    });
-    let mut names = Vec::from_iter(queues.map(|topic| topic.topic.name.clone()));
-    names.sort_unstable();
-    names.truncate(SOURCES_MAX);
-    names
+    let mut described = declared::describe(call.checked_context()?, &queue).await?;
+    let has_dead_letters = described.policy.dead_letter_topic.is_none();
+    let sources = std::mem::take(&mut described.sources);
+    Ok(Json(Queue {
+        dead_letters_of: has_dead_letters.then_some(sources),
+        ..Queue::of(&call, described)
+    }))
 }

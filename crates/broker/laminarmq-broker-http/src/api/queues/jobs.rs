@@ -5,6 +5,7 @@ use crate::api::budget::hold;
 use crate::api::call::Call;
 use crate::api::operation::{Budgeted, EmptyBody, JSON, encode, json_response};
 use crate::api::problem::Problem;
+use crate::api::read::listed::with_schemas;
 use crate::api::read::{Form, Read, RecordView};
 use crate::api::seconds::Seconds;
 use laminarmq_broker_node::base::env::pause;
@@ -115,6 +116,9 @@ pub(in crate::api) struct Peeking {
     queue: String,
     /// The most jobs: by default 10, and never more than 500.
     limit: Option<NonZeroU32>,
+    /// Adds keys and values as JSON, if they name a schema.
+    #[serde(default)]
+    decode: bool,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -161,14 +165,17 @@ pub(in crate::api) async fn peek(
     let jobs_max = (peeking.limit).map_or(PEEK_LIMIT_DEFAULT, |limit| limit.get() as usize);
     let asking = declared::peek(&queue, jobs_max);
     let peeked = call.accounts.responses.depending_on(asking).await;
+    let records = Vec::from_iter(peeked.jobs.iter().map(|job| job.record.clone()));
+    let records = with_schemas(&call, records, peeking.decode).await?;
     call.check_login()?;
-    let jobs = peeked.jobs.iter().map(|job| PeekedJob {
+    let jobs = peeked.jobs.iter().zip(&records);
+    let jobs = jobs.map(|(job, record)| PeekedJob {
         state: job.state,
         due: job.due_ms,
         last_error: job.last_error.as_deref(),
         dead_letter: DeadLetter::of(&job.record),
         deliveries: job.deliveries,
-        record: RecordView::plain(job.partition, &job.record),
+        record: RecordView::of(job.partition, record),
     });
     let body = encode(&PeekedJobs {
         jobs: jobs.collect(),

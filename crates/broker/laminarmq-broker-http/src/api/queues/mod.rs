@@ -6,6 +6,7 @@ pub(crate) mod job_ids;
 mod jobs;
 mod letters;
 mod outcomes;
+mod replace;
 pub(super) mod send;
 mod single_jobs;
 
@@ -13,4 +14,5 @@ pub(super) use self::administration::{alter, create, delete, pause, purge, redri
 pub(super) use self::description::{describe, list};
 pub(super) use self::jobs::{peek, receive};
 pub(super) use self::outcomes::{accept, acknowledge, extend, postpone, reject, release};
+pub(super) use self::replace::{replace_job, replace_letter};
 pub(super) use self::single_jobs::{cancel, run_now, show};

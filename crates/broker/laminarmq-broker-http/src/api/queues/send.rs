@@ -68,20 +68,7 @@ pub(in crate::api) async fn send(
         learn_partitioner(call.node(), &queue).await;
         queue = find()?;
     }
-    let due_ms = match (sending.delay.map(Seconds::millis), sending.due) {
-        (Some(_), Some(_)) => return Err(Problem::invalid("send delay or due, not both")),
-        (None | Some(0), due_ms) => due_ms,
-        (Some(delay_ms), None) => {
-            check_delay(&queue, delay_ms).map_err(|error| Problem::invalid(error.to_string()))?;
-            Some(
-                call.node()
-                    .time
-                    .for_queues()
-                    .wall_ms
-                    .saturating_add_unsigned(delay_ms),
-            )
-        }
-    };
+    let due_ms = due_time(&call, &queue, sending.delay, sending.due)?;
     let due_header =
         due_ms.map(|due_ms| (DUE_HEADER.to_owned(), Some(due_ms.to_string().into_bytes())));
     let parameters = Parameters {
@@ -116,6 +103,24 @@ pub(in crate::api) async fn send(
         }
     }
     Ok(Json(appended))
+}
+
+/// In milliseconds since the Unix epoch. A delay counts from the clock of this node.
+pub(super) fn due_time(
+    call: &Call,
+    queue: &TopicImage,
+    delay: Option<Seconds>,
+    due_ms: Option<i64>,
+) -> Result<Option<i64>, Problem> {
+    match (delay.map(Seconds::millis), due_ms) {
+        (Some(_), Some(_)) => Err(Problem::invalid("send delay or due, not both")),
+        (None | Some(0), due_ms) => Ok(due_ms),
+        (Some(delay_ms), None) => {
+            check_delay(queue, delay_ms).map_err(|error| Problem::invalid(error.to_string()))?;
+            let now_ms = call.node().time.for_queues().wall_ms;
+            Ok(Some(now_ms.saturating_add_unsigned(delay_ms)))
+        }
+    }
 }
 
 /// The leader checks the due time too, but its verdict depends on its clock.

@@ -5,6 +5,7 @@ use crate::api::budget::hold;
 use crate::api::call::Call;
 use crate::api::operation::{EmptyBody, JSON, Output, Reply, encode, json_response};
 use crate::api::problem::Problem;
+use crate::api::read::listed::with_schemas;
 use crate::api::read::{Form, Read, RecordView};
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
@@ -41,6 +42,17 @@ impl OfJob {
     }
 }
 
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(in crate::api) struct Showing {
+    queue: String,
+    /// Its partition and offset, as in `0-17`; or `id:` and the id that its sender has chosen.
+    job: String,
+    /// Adds the key and the value as JSON, if they name a schema.
+    #[serde(default)]
+    decode: bool,
+}
+
 #[derive(Serialize, JsonSchema)]
 pub(in crate::api) struct ShownJob<'a> {
     /// Its partition and offset.
@@ -56,6 +68,9 @@ pub(in crate::api) struct ShownJob<'a> {
     last_error: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     dead_letter: Option<DeadLetter<'a>>,
+    /// The job that has taken the place of this finished one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    replaced_by: Option<String>,
     /// Null if it is deleted, or too large.
     record: Option<RecordView<'a>>,
 }
@@ -68,16 +83,20 @@ impl Form for ShownJob<'static> {
 
 pub(in crate::api) async fn show(
     call: Call,
-    of: OfJob,
+    Showing { queue, job, decode }: Showing,
     (): (),
 ) -> Result<Read<ShownJob<'static>>, Problem> {
     let quota = call.quota(QuotaKey::Consume);
     quota.admit(0).await?;
     let memory = call.reserve(JOBS_BYTES_MAX).await?;
-    let asking = of.act(&call, JobAction::Show);
+    let asking = OfJob { queue, job }.act(&call, JobAction::Show);
     let JobReport {
-        job, has_record, ..
+        job,
+        has_record,
+        replaced_by,
+        ..
     } = call.accounts.responses.depending_on(asking).await?;
+    let records = with_schemas(&call, vec![job.record.clone()], decode).await?;
     call.check_login()?;
     let body = encode(&ShownJob {
         job: job.id().to_string(),
@@ -86,7 +105,8 @@ pub(in crate::api) async fn show(
         due: job.due_ms,
         last_error: job.last_error.as_deref(),
         dead_letter: DeadLetter::of(&job.record),
-        record: has_record.then(|| RecordView::plain(job.partition, &job.record)),
+        replaced_by: replaced_by.map(|job| job.to_string()),
+        record: has_record.then(|| RecordView::of(job.partition, &records[0])),
     });
     quota.charge(body.len());
     Ok(Read::new(JSON, hold(body, memory)))

@@ -5,6 +5,7 @@ mod decoding;
 mod epochs;
 pub(super) mod fetch;
 mod large;
+pub(super) mod listed;
 mod ordered;
 mod page;
 mod parameters;

@@ -109,7 +109,7 @@ impl<'a> KeyField<'a> {
 }
 
 impl<'a> RecordView<'a> {
-    pub(super) fn of(partition: i32, record: &'a Found) -> Self {
+    pub(in crate::api) fn of(partition: i32, record: &'a Found) -> Self {
         Self {
             key_decoded: record.decoded[0].as_deref(),
             value_decoded: record.decoded[1].as_deref(),

@@ -27,15 +27,16 @@ pub(crate) fn name(request: &QueueRequest) -> &'static str {
         QueueAction::Create(_) => "CreateQueue",
         QueueAction::Alter(_) => "AlterQueue",
         QueueAction::Describe => "DescribeQueue",
-        QueueAction::Find | QueueAction::Partitioner => "FindQueue",
+        QueueAction::Find | QueueAction::Partitioner | QueueAction::Time => "FindQueue",
         QueueAction::Wait { .. } => "WaitForJobs",
         QueueAction::Receive { .. } => "ReceiveJobs",
         QueueAction::Job(_, JobAction::Show) => "DescribeJob",
         QueueAction::Job(_, JobAction::Cancel | JobAction::CancelAndFreeId) => "CancelJob",
         QueueAction::Job(_, JobAction::RunNow) => "RunJob",
+        QueueAction::Job(_, JobAction::PrepareReplacement) => "ReplaceJob",
         QueueAction::Report(_) => "AcknowledgeJobs",
         QueueAction::Peek { .. } => "PeekJobs",
-        QueueAction::PurgeWith(_) => "PurgeQueue",
+        QueueAction::PurgeWith(_) | QueueAction::PurgeBefore(..) => "PurgeQueue",
         QueueAction::Redrive { .. } | QueueAction::RedriveLetter(_) => "RedriveQueue",
         QueueAction::Delete(_) => "DeleteQueue",
     }
@@ -111,7 +112,14 @@ async fn act(
             quota.charge(peeked.jobs.iter().map(Job::json_bytes).sum());
             json!(peeked)
         }
-        QueueAction::PurgeWith(ids) => json!(purge(context, name, ids).await?),
+        QueueAction::PurgeWith(ids) => json!(purge(context, name, None, ids).await?),
+        QueueAction::PurgeBefore(bounds, ids) => {
+            json!(purge(context, name, Some(&bounds), ids).await?)
+        }
+        QueueAction::Time => {
+            context.permit(op::Describe, Topic(name))?;
+            json!(context.node.time.for_queues().wall_ms)
+        }
         QueueAction::Redrive { cursor } => json!(redrive(context, name, cursor.as_deref()).await?),
         QueueAction::Delete(dead_letters) => json!(delete(context, name, dead_letters).await?),
     })

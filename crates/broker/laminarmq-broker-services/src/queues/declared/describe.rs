@@ -19,6 +19,8 @@ use laminarmq_types::time::millis;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+const SOURCES_MAX: usize = 100;
+
 type Reports = Vec<Result<PartitionProgress, LeaderError>>;
 
 pub async fn list(
@@ -69,12 +71,27 @@ pub async fn describe(
     name: &str,
 ) -> Result<QueueDescription, QueueError> {
     let queue = Queue::open(context, op::Describe, name)?;
-    Ok(describe_until(
-        context,
-        &queue,
-        context.node.env.monotonic() + NODE_WAIT_MAX,
-    )
-    .await)
+    let deadline = context.node.env.monotonic() + NODE_WAIT_MAX;
+    let mut described = describe_until(context, &queue, deadline).await;
+    if described.policy.dead_letter_topic.is_none() {
+        described.sources = sources(context, name);
+    }
+    Ok(described)
+}
+
+/// The queues whose failed jobs move to the queue `letters`.
+fn sources(context: RequestContext<'_>, letters: &str) -> Vec<String> {
+    let image = context.node.image();
+    let queues = image.topics().filter(|topic| {
+        let name = topic.topic.name.as_str();
+        topic.settings.queue.is_declared
+            && destination(&image, topic).as_deref() == Some(letters)
+            && context.may(op::Describe, Topic(name)).is_some()
+    });
+    let mut names = Vec::from_iter(queues.map(|topic| topic.topic.name.clone()));
+    names.sort_unstable();
+    names.truncate(SOURCES_MAX);
+    names
 }
 
 async fn describe_until(
@@ -107,6 +124,7 @@ async fn describe_until(
     let now_ms = queue.node.env.now_ms();
     QueueDescription {
         name: queue.name().to_owned(),
+        id: queue.id().0,
         replicas: queue.topic.topic.partitions[0].replication(),
         policy,
         counts: total(&own).ok(),
@@ -114,6 +132,7 @@ async fn describe_until(
         oldest_age_ms: oldest_ms.map(|oldest_ms| now_ms.abs_diff(oldest_ms.min(now_ms))),
         partitions: own.into_iter().map(Result::ok).collect(),
         problems,
+        sources: Vec::new(),
     }
 }
 
@@ -130,7 +149,7 @@ pub(super) async fn progress(queue: &Queue<'_, impl Op>, deadline: Duration) -> 
     concurrently(requests).await
 }
 
-pub(super) fn total(reports: &Reports) -> Result<Counts, LeaderError> {
+fn total(reports: &Reports) -> Result<Counts, LeaderError> {
     reports
         .iter()
         .map(|report| Ok(report.as_ref().map_err(Clone::clone)?.counts))

@@ -4,7 +4,7 @@
 //! point with the queue has them.
 //! All rights and values are checked before the first change.
 
-use super::describe::{progress, total};
+use super::describe::progress;
 use super::queue::{Queue, checked_lease, destination, find};
 use crate::configs::{self, ConfigChangeError, ConfigPermit, ConfigResource};
 use crate::queues::dead_letter_rights::DeadLetterDenial;
@@ -16,7 +16,7 @@ use laminarmq_broker_node::limits::BATCH_BYTES_MAX;
 use laminarmq_broker_node::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX};
 use laminarmq_control::queues::shares::Change;
 use laminarmq_control::queues::{
-    DeadLetters, NewQueue, Order, Purged, QueueError, QueueOptions, RemovedIds,
+    DeadLetters, NewQueue, Order, PurgeBounds, Purged, QueueError, QueueOptions, RemovedIds,
 };
 use laminarmq_kafka::messages::{DescribeGroupsRequest, FindCoordinatorRequest};
 use laminarmq_metadata::queues::settings::{
@@ -390,30 +390,38 @@ async fn alter_configs(
         })
 }
 
-/// It starts only if all partitions respond soon, and ends at the offsets that they name.
+/// It starts only if all partitions respond soon, and ends at the offsets that they name, or at those of `bounds`.
 /// So an attempt that is repeated after its client has left removes no later job.
 pub async fn purge(
     context: RequestContext<'_>,
     name: &str,
+    bounds: Option<&PurgeBounds>,
     ids: RemovedIds,
 ) -> Result<Purged, QueueError> {
     let queue = &Queue::open(context, op::Read, name)?;
     context.permit(op::DeleteRecords, Topic(name))?;
     queue.check_not_mirror()?;
+    if bounds.is_some_and(|bounds| bounds.id != queue.id().0) {
+        return Err(QueueError::Unknown);
+    }
     let clock = &context.node.env;
     let reports = progress(queue, clock.monotonic() + NODE_WAIT_MAX).await;
-    let counts = total(&reports)
+    let reports = Result::<Vec<_>, _>::from_iter(reports)
         .map_err(|error| QueueError::Unavailable(format!("no job was removed: {error}")))?;
+    let mut ends = Vec::from_iter(reports.iter().map(|report| report.end_offset));
+    if let Some(bounds) = bounds {
+        let pairs = ends.iter().zip(&bounds.ends);
+        ends = pairs.map(|(end, bound)| *end.min(bound)).collect();
+    }
+    let removed = reports.iter().zip(&ends);
+    let counts = removed
+        .map(|(report, end)| report.counts_before(*end))
+        .sum();
     if let Some(backup) = &context.node.backup {
         backup.precede_deletion(&[name]).await;
     }
     let deadline = clock.monotonic() + LEADER_WAIT_MAX;
-    let ends = (0..).zip(
-        reports
-            .into_iter()
-            .flatten()
-            .map(|report| report.end_offset),
-    );
+    let ends = (0..).zip(ends);
     let requests = Vec::from_iter(ends.map(|(partition, end)| async move {
         let change = match ids {
             RemovedIds::Free => Change::PurgeAndFreeIds(end),

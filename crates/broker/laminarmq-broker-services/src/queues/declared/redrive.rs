@@ -5,8 +5,9 @@
 
 use super::acknowledge::acknowledge;
 use super::describe::progress;
-use super::queue::{Queue, destination, find};
+use super::queue::{Queue, destination};
 use super::receive::{lease, new_lease};
+use super::replace::{find_replacement, remove_letter};
 use super::resend::resend;
 use super::single_jobs::act;
 use crate::RequestContext;
@@ -14,10 +15,12 @@ use crate::queues::limits::{FIRST_LEASE_MAX, JOBS_MAX, REDRIVE_STEP};
 use crate::security::access::{Topic, op};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::queues::shares::LeaderError;
-use laminarmq_control::queues::{JobAction, JobId, JobRefusal, JobState, QueueError, RedriveStep};
+use laminarmq_control::queues::{
+    Job, JobAction, JobId, JobRefusal, JobState, LeasedJob, QueueError, RedriveStep,
+};
 use laminarmq_metadata::TopicImage;
 use laminarmq_types::queues::redrive::{Home, Round};
-use std::sync::Arc;
+use laminarmq_types::queues::replacement::producer_for_letter;
 use std::time::Duration;
 
 /// What is left to do in a partition of the dead letters. A cursor is a list of these.
@@ -115,22 +118,19 @@ pub async fn redrive_letter(
         }
         JobState::Ready | JobState::Delayed | JobState::Failed => {}
     }
+    let is_replaced = redrive.is_replaced(&report.job).await?;
     let mut round = Round::new(&redrive.home, [report.job.record], i64::MAX);
+    if is_replaced {
+        round.count_as_moved(letter.offset);
+    }
     redrive.send(&mut round).await?;
     if round.moved > 0 {
-        match act(&redrive.source, letter, JobAction::Cancel).await {
-            Ok(_) | Err(QueueError::Job(JobRefusal::Finished)) => {}
-            Err(error) => {
-                return Err(QueueError::Unconfirmed(format!(
-                    "the job is in the queue again, but its letter may remain: {error}"
-                )));
-            }
-        }
+        remove_letter(&redrive.source, letter, None).await?;
     }
     Ok(redrive.step)
 }
 
-fn open_dead_letters<'a>(
+pub(super) fn open_dead_letters<'a>(
     context: RequestContext<'a>,
     queue: &TopicImage,
 ) -> Result<Queue<'a, op::Read>, QueueError> {
@@ -176,7 +176,7 @@ fn resume(source: &Queue<'_, op::Read>, cursor: &str) -> Result<Vec<Rest>, Queue
 
 struct Redrive<'a> {
     context: RequestContext<'a>,
-    queue: Arc<TopicImage>,
+    queue: Queue<'a, op::Write>,
     home: Home,
     source: Queue<'a, op::Read>,
     deadline: Duration,
@@ -187,11 +187,11 @@ impl<'a> Redrive<'a> {
     fn open(context: RequestContext<'a>, name: &str) -> Result<Self, QueueError> {
         context.permit(op::Write, Topic(name))?;
         let image = context.node.image();
-        let queue = find(&image, name)?;
-        let source = open_dead_letters(context, &queue)?;
+        let queue = Queue::authorized(context.node, &image, name)?;
+        let source = open_dead_letters(context, &queue.topic)?;
         Ok(Self {
             context,
-            home: image.home_of_letters(&queue, &source.topic),
+            home: image.home_of_letters(&queue.topic, &source.topic),
             queue,
             source,
             deadline: context.node.env.monotonic() + REDRIVE_STEP,
@@ -234,7 +234,13 @@ impl<'a> Redrive<'a> {
         };
         let records = letters.iter().map(|letter| letter.job.record.clone());
         let mut round = Round::new(&self.home, records, rest.end_offset);
-        let sent = self.send(&mut round).await;
+        let sent = match self.skip_replaced(&mut round, &letters).await {
+            Ok(()) => self.send(&mut round).await,
+            Err(error) => {
+                round.stop();
+                Err(error)
+            }
+        };
         rest.letters = rest.letters.saturating_sub(round.moved + round.skipped);
         rest.next_offset = round.next_offset().unwrap_or(rest.next_offset);
         let verdicts = Vec::from_iter(letters.iter().map(|letter| {
@@ -247,6 +253,31 @@ impl<'a> Redrive<'a> {
         Ok(letters
             .iter()
             .any(|letter| letter.job.record.offset < rest.end_offset))
+    }
+
+    /// An interrupted replacement has used a delivery of its letter, so the other letters need no request.
+    async fn skip_replaced(
+        &self,
+        round: &mut Round,
+        letters: &[LeasedJob],
+    ) -> Result<(), QueueError> {
+        for LeasedJob { job, .. } in letters {
+            if job.deliveries > 1 && self.is_replaced(job).await? {
+                round.count_as_moved(job.record.offset);
+            }
+        }
+        Ok(())
+    }
+
+    async fn is_replaced(&self, letter: &Job) -> Result<bool, QueueError> {
+        let Some(partition) = self.home.partition_of(&letter.record) else {
+            return Ok(false);
+        };
+        let partition = i32::try_from(partition).expect("a partition");
+        let producer =
+            producer_for_letter(self.source.id(), letter.partition, letter.record.offset);
+        let job = find_replacement(&self.queue, partition, producer).await?;
+        Ok(job.is_some())
     }
 
     /// Letters from before the redrive that cannot be leased now must not go unmentioned.
@@ -270,7 +301,7 @@ impl<'a> Redrive<'a> {
         let mut result = Ok(());
         while let Some((partition, batch)) = round.next_batch(self.context.node.time.now().stamp_ms)
         {
-            match resend(self.context, &self.queue, partition, batch).await {
+            match resend(self.context, &self.queue.topic, partition, batch).await {
                 Ok(()) => round.stored(),
                 Err(QueueError::Invalid(reason)) => round.rejected(reason),
                 Err(error) => result = Err(error),

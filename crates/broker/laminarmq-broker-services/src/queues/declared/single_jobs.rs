@@ -2,6 +2,7 @@
 
 use super::id_search::{self, Matches};
 use super::queue::Queue;
+use super::replace::find_replacement;
 use crate::RequestContext;
 use crate::queues::limits::CANCEL_TIME_MAX;
 use crate::security::access::{Topic, op};
@@ -10,6 +11,7 @@ use laminarmq_control::queues::{
     Cancellation, JobAction, JobId, JobRefusal, JobReport, JobSelector, JobState, QueueError,
     RemovedIds,
 };
+use laminarmq_types::queues::replacement::producer_for_job;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -25,9 +27,12 @@ pub async fn act_on_job(
         |job: JobId| context.record_use(op::Read, &Topic(name), &format!("job {job}"));
     match job {
         JobSelector::At(job) => {
-            let report = act(&queue, *job, action).await?;
+            let mut report = act(&queue, *job, action).await?;
             if action != JobAction::Show {
                 record_change(*job);
+            } else if report.job.state == JobState::Finished {
+                let producer = producer_for_job(job.offset);
+                report.replaced_by = find_replacement(&queue, job.partition, producer).await?;
             }
             Ok(report)
         }

@@ -100,6 +100,7 @@ fn request_for(action: PartitionAction) -> Request {
         PartitionAction::Report(outcomes, reasons) => acknowledge_request(&outcomes, &reasons),
         PartitionAction::Job(offset, action) => Request::Job(log_offset(offset), action),
         PartitionAction::FindId(id) => Request::FindId(IdHash::of(id.as_bytes())),
+        PartitionAction::FindReplacement(producer) => Request::FindReplacement(producer),
         PartitionAction::Search { .. } => unreachable!("a search takes many requests"),
     }
 }

@@ -143,6 +143,7 @@ pub(super) async fn report(
         has_record: whole.is_some(),
         job: whole.unwrap_or_else(|| without_record(partition, &run)),
         cancellation: None,
+        replaced_by: None,
     })
 }
 
@@ -157,6 +158,7 @@ pub(super) fn report_cancelled(partition: i32, cancelled: &Cancelled) -> JobRepo
         job,
         has_record: false,
         cancellation: Some(cancellation),
+        replaced_by: None,
     }
 }
 

@@ -93,6 +93,19 @@ impl SharePartition<'_> {
         }
     }
 
+    /// The offset of the job that this replacing producer has stored.
+    pub(crate) async fn find_replacement(
+        self,
+        group: &str,
+        producer: i64,
+    ) -> Result<Option<i64>, LeaderError> {
+        let action = PartitionAction::FindReplacement(producer);
+        match self.ask(group, action).await? {
+            ShareAnswer::Found(offset) => Ok(offset),
+            _ => Err(LeaderError::Unconfirmed),
+        }
+    }
+
     /// Takes one step of the search for the unfinished jobs with an id.
     pub(crate) async fn search(
         self,

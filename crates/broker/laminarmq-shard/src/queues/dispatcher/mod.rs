@@ -15,6 +15,7 @@ mod overflow;
 mod progress;
 mod read_state;
 mod removal;
+mod replacement;
 mod search;
 mod single_jobs;
 
@@ -33,6 +34,7 @@ use laminarmq_replica::{FetchError, LogIndex, Offset, ProposeError, Replica};
 use laminarmq_types::queues::{Policy, ids};
 pub(crate) use lookup::Step;
 use read_state::{Census, Demand, Intake, Lookup};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,6 +61,8 @@ pub(crate) struct Dispatcher {
     demand: Demand,
     census: Census,
     lookup: Lookup,
+    /// The last jobs whose replacement was prepared.
+    replaceable: VecDeque<Offset>,
     waiters: Waiters,
     /// No jobs are delivered, because the leadership is about to end.
     pub(crate) is_draining: bool,
@@ -103,6 +107,7 @@ impl Dispatcher {
             demand: Demand::default(),
             census: Census::default(),
             lookup: Lookup::default(),
+            replaceable: VecDeque::new(),
             notes: Notes::new(&ledger.notes),
             waiters: Waiters::default(),
             is_draining: false,
@@ -224,6 +229,9 @@ impl Dispatcher {
             Request::FindId(id) => {
                 let stored = replica.job_ids().find(id, self.id_horizon_ms());
                 Now(Answer::Found(stored.map(|stored| stored.offset)))
+            }
+            Request::FindReplacement(producer) => {
+                Now(Answer::Found(replica.committed_offset_of(producer)))
             }
             Request::Candidates(from) => Now(Answer::Candidates(self.plan_search(from, replica)?)),
             Request::Purge(..) | Request::PrepareTrim(_) | Request::Job(..) => {

@@ -1,4 +1,4 @@
-//! Shows one job, cancels it or lets it run now, wherever it waits.
+//! Shows one job, cancels it, lets it run now or prepares its replacement, wherever it waits.
 
 use super::removal::removal;
 use super::{Dispatcher, Served, Step};
@@ -51,6 +51,10 @@ impl Dispatcher {
             (JobState::Failed, _) => Answer::Job(Err(JobRefusal::Failed)),
             (_, Some(ids)) => self.cancel(run, place, ids, replica)?,
             (JobState::Finished, None) => Answer::Job(Err(JobRefusal::Finished)),
+            (_, None) if action == JobAction::PrepareReplacement => {
+                let changed = self.prepare_replacement(offset, place, room, replica);
+                Answer::Job(changed.map_err(Step::Lost)?.map(|()| without_record(run)))
+            }
             (JobState::Ready, None) => Answer::Job(Ok(ready(run))),
             (JobState::Delayed, None) => {
                 let changed = self.run_now(offset, place, room, replica);
@@ -210,6 +214,43 @@ impl Dispatcher {
         Ok(Ok(()))
     }
 
+    /// A job of a timetable returns to memory, with its due time.
+    fn prepare_replacement<E: LogEnv>(
+        &mut self,
+        offset: Offset,
+        place: Place,
+        room: Room,
+        replica: &mut Replica<E>,
+    ) -> Changed {
+        // The transaction of the record may still be aborted.
+        if !self.policy.is_queue() || offset >= replica.visible_end(self.policy.isolation) {
+            return Ok(Err(JobRefusal::Unknown));
+        }
+        match place {
+            Place::Unread(_) if !self.notes.has_room_for_mark() => {
+                return Ok(Err(JobRefusal::NoRoom));
+            }
+            Place::Timetable { job, index, others } => {
+                // A parked job cannot pass the earlier ones of its list.
+                let is_parked = self.timetables.all()[&index].key().is_some();
+                if is_parked || self.free_places(room) == 0 {
+                    return Ok(Err(JobRefusal::NoRoom));
+                }
+                self.add(NewJob {
+                    offset,
+                    due_ms: Some(job.due_ms),
+                    key: None,
+                });
+                self.record(offset);
+                self.rewrite_timetable(index, others, replica)?;
+            }
+            Place::Memory | Place::Unread(_) => {}
+            Place::Finished => unreachable!("a finished job is refused"),
+        }
+        self.allow_replacement(offset);
+        Ok(Ok(()))
+    }
+
     fn mark_unread(&mut self, offset: Offset, note: Note) -> Result<(), JobRefusal> {
         let is_noted = self.policy.is_queue() && self.notes.mark_unread(offset, note);
         is_noted.then_some(()).ok_or(JobRefusal::NoRoom)
@@ -217,12 +258,16 @@ impl Dispatcher {
 }
 
 fn ready<E: LogEnv>(run: Run) -> Jobs<E> {
+    without_record(Run {
+        state: JobState::Ready,
+        due_ms: None,
+        ..run
+    })
+}
+
+fn without_record<E: LogEnv>(run: Run) -> Jobs<E> {
     Jobs {
-        runs: vec![Run {
-            state: JobState::Ready,
-            due_ms: None,
-            ..run
-        }],
+        runs: vec![run],
         reads: Vec::new(),
     }
 }

@@ -8,7 +8,8 @@ use laminarmq_broker::control::explain::{ExplainRequest, Explanation, Question, 
 use laminarmq_broker::control::losses::{ConfigChange, ConfigTarget};
 use laminarmq_broker::control::mirrors::MirrorRequest;
 use laminarmq_broker::control::queues::{
-    DeadLetters, JobAction, JobSelector, NewQueue, QueueAction, QueueRequest, RemovedIds,
+    DeadLetters, JobAction, JobSelector, NewQueue, PurgeBounds, QueueAction, QueueRequest,
+    RemovedIds,
 };
 use laminarmq_broker::control::restores::RestoreRequest;
 use laminarmq_broker::control::shares::{ShareAction, ShareRequest};
@@ -65,9 +66,10 @@ fn needs(request: &Request) -> Needs {
         // What each needs before it looks at the queue. `ci/system-tests` tests the further rights.
         Request::Queue(QueueRequest::On(_, action)) => match action {
             QueueAction::Create(_) => (Operation::Create, Topic),
-            QueueAction::Find | QueueAction::Partitioner | QueueAction::Alter(_) => {
-                (Describe, Topic)
-            }
+            QueueAction::Find
+            | QueueAction::Partitioner
+            | QueueAction::Time
+            | QueueAction::Alter(_) => (Describe, Topic),
             QueueAction::Delete(_) => (Delete, Topic),
             QueueAction::Redrive { .. } | QueueAction::RedriveLetter(_) => (Write, Topic),
             QueueAction::Describe => return Needs::TopicAndGroup(Describe),
@@ -76,6 +78,7 @@ fn needs(request: &Request) -> Needs {
             | QueueAction::Peek { .. }
             | QueueAction::Report(_)
             | QueueAction::Job(..)
+            | QueueAction::PurgeBefore(..)
             | QueueAction::PurgeWith(_) => return Needs::TopicAndGroup(Read),
         },
         Request::Discard { .. } => (Delete, Topic),
@@ -272,6 +275,14 @@ fn queue_requests() -> Vec<Request> {
         QueueAction::Alter(Default::default()),
         QueueAction::PurgeWith(RemovedIds::Keep),
         QueueAction::Partitioner,
+        QueueAction::Time,
+        QueueAction::PurgeBefore(
+            PurgeBounds {
+                id: [1; 16],
+                ends: vec![0],
+            },
+            RemovedIds::Keep,
+        ),
         QueueAction::Report(Vec::new()),
         QueueAction::RedriveLetter("0-0".parse().expect("a job")),
         QueueAction::Job(JobSelector::SentAs("id".into()), JobAction::Cancel),
