@@ -31,3 +31,5 @@ def test_partitions_without_a_commit_count_from_their_start(trio):
         eventually("the lag without a commit", lambda: unread(trio, "stuck") == ({24}, 24))
         consumer.commit(offsets=[TopicPartition("unread", 0, 7)], asynchronous=False)
     eventually("the lag with one commit", lambda: unread(trio, "stuck") == ({19}, 3))
+    partitions = trio[1].get("groups/stuck")["partitions"]
+    assert [(row["committed"], row["unread"]) for row in partitions] == [(7, 3), (None, 8), (None, 8)]

@@ -18,6 +18,7 @@ mod address;
 pub mod clock;
 pub mod consumer_protocol;
 mod error;
+pub mod groups;
 mod isolation;
 mod options;
 pub mod plan;

@@ -1,7 +1,6 @@
 //! Asks a node for the sizes and rates of what it leads and coordinates.
 
 use crate::losses::ConfigChange;
-pub use laminarmq_types::lag::read_position;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -188,6 +187,24 @@ pub struct GroupQuery {
     /// Only groups that have been stalled for this long.
     pub stalled_seconds_min: Option<u64>,
     pub limit: usize,
+}
+
+impl GroupQuery {
+    /// Keeps the first groups that follow the previous page and are stalled for long enough, in the order of the query.
+    pub fn select(&self, groups: &mut Vec<GroupUsage>) {
+        let order = self.order;
+        let after = self.after.as_ref();
+        let after = after.map(|(unread, name)| order.key(Some(*unread), name));
+        groups.retain(|group| {
+            after < Some(order.key(group.unread, &group.name))
+                && group.stalled_seconds >= self.stalled_seconds_min
+        });
+        groups.sort_unstable_by(|one, other| {
+            let key = order.key(one.unread, &one.name);
+            key.cmp(&order.key(other.unread, &other.name))
+        });
+        groups.truncate(self.limit);
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,28 +3,19 @@
 use super::call::Call;
 use super::gateway::only;
 use super::nodes::briefly;
-use super::offsets::Committed;
 use super::operation::Json;
 use super::parameters::{OfGroup, OfTopic, check_position, page_size};
 use super::problem::Problem;
-use axum::http::StatusCode;
+use laminarmq_admin::SHARE;
+use laminarmq_admin::groups::{self, Elections, PartitionLag};
 use laminarmq_broker_node::cluster::control::Request;
 use laminarmq_broker_node::cluster::control::usage::{
-    GroupOrder, GroupQuery, GroupReport, GroupStalls, GroupUsage, UsageRequest,
+    GroupOrder, GroupQuery, GroupStalls, UsageRequest,
 };
 use laminarmq_broker_node::limits::api::{LISTED_MAX, STUCK_AFTER};
-use laminarmq_broker_services::monitoring::usage::first_groups;
-use laminarmq_coordinator::groups::{SHARE_PROTOCOL, assigned_partitions};
-use laminarmq_kafka::messages::describe_groups::DescribedGroup;
-use laminarmq_kafka::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
-use laminarmq_kafka::messages::{
-    DeleteGroupsRequest, DescribeGroupsRequest, DescribeShareGroupOffsetsRequest,
-    ShareGroupDescribeRequest,
-};
-use laminarmq_types::lag::read_position;
+use laminarmq_kafka::messages::DeleteGroupsRequest;
 use laminarmq_types::topic_names::GROUPS_TOPIC;
 use schemars::JsonSchema;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -129,18 +120,9 @@ pub(super) async fn list(
         after: check_position(&listing.search, listing.after.as_deref(), parse)?,
         search: listing.search,
         stalled_seconds_min: listing.stuck.then_some(stuck_after),
-        limit: page_size(listing.limit) + 1,
+        limit: page_size(listing.limit),
     };
-    if query.order == GroupOrder::Name && !listing.stuck {
-        let request = UsageRequest::Groups {
-            after: listing.after,
-            search: query.search.clone(),
-            limit: query.limit,
-        };
-        return Ok(page::<Vec<GroupUsage>>(&call, request, &query, stuck_after).await);
-    }
-    let request = UsageRequest::SortedGroups(query.clone());
-    Ok(page::<GroupReport>(&call, request, &query, stuck_after).await)
+    page(&call, &query, None, stuck_after).await
 }
 
 pub(super) async fn of_topic(
@@ -150,38 +132,25 @@ pub(super) async fn of_topic(
 ) -> Result<Json<GroupPage>, Problem> {
     call.topic(&topic)?;
     let query = GroupQuery {
-        limit: LISTED_MAX + 1,
+        limit: LISTED_MAX,
         ..GroupQuery::default()
     };
-    let request = UsageRequest::GroupsOfTopic(topic);
-    Ok(page::<Vec<GroupUsage>>(&call, request, &query, STUCK_AFTER.as_secs()).await)
+    page(&call, &query, Some(topic), STUCK_AFTER.as_secs()).await
 }
 
-/// The query asks for one group more than the page has, to learn whether another page follows.
-async fn page<Response: DeserializeOwned + Into<GroupReport> + Send>(
+async fn page(
     call: &Call,
-    request: UsageRequest,
     query: &GroupQuery,
+    topic: Option<String>,
     stuck_after: u64,
-) -> Json<GroupPage> {
-    let reports = call.control_all::<Response>(Request::Usage(request)).await;
-    let silent_nodes = reports
-        .iter()
-        .filter(|(_, report)| report.is_err())
-        .map(|(node, _)| *node)
-        .collect();
-    let reports: Vec<GroupReport> = reports.into_values().flatten().map(Into::into).collect();
-    let is_progress_known = reports.iter().all(|report| report.is_progress_known);
-    let all = reports.into_iter().flat_map(|report| report.groups);
-    let all = BTreeMap::from_iter(all.map(|group| (group.name.clone(), group)));
-    let all = first_groups(all.into_values().collect(), query);
-    let limit = query.limit - 1;
-    let last = all.get(limit - 1).filter(|_| all.len() > limit);
+) -> Result<Json<GroupPage>, Problem> {
+    let page = groups::page(&call.admin(), query, topic).await?;
+    let last = page.groups.last().filter(|_| page.has_more);
     let next = last.map(|group| match query.order {
         GroupOrder::Name => group.name.clone(),
         GroupOrder::Lag => format!("{}/{}", group.unread.unwrap_or(0), group.name),
     });
-    let groups = all.into_iter().take(limit).map(|group| GroupSummary {
+    let groups = page.groups.into_iter().map(|group| GroupSummary {
         stalled_seconds: group.stalled_seconds,
         stuck: Stuck::of(group.stalled_seconds, stuck_after, group.members),
         is_progress_known: group.is_progress_known,
@@ -191,13 +160,13 @@ async fn page<Response: DeserializeOwned + Into<GroupReport> + Send>(
         lag: group.lag,
         unread: group.unread,
     });
-    Json(GroupPage {
+    Ok(Json(GroupPage {
         groups: groups.collect(),
         next,
-        silent_nodes,
+        silent_nodes: page.silent_nodes,
         leaderless_partitions: leaderless_partitions(call, GROUPS_TOPIC),
-        is_progress_known,
-    })
+        is_progress_known: page.is_progress_known,
+    }))
 }
 
 /// A node lists only what it coordinates, so no response shows that these partitions of an internal topic are missing.
@@ -223,7 +192,7 @@ pub(super) struct Group {
     protocol: String,
     coordinator: i32,
     members: Vec<Member>,
-    /// Those with a committed offset or a member.
+    /// All partitions of its topics, also those without a committed offset.
     partitions: Vec<GroupPartition>,
     /// The records that the group has not read, in all partitions of its topics. Null if an end offset is unknown.
     unread: Option<i64>,
@@ -260,8 +229,54 @@ struct GroupPartition {
     stalled_seconds: Option<u64>,
 }
 
-fn total_unread(partitions: &[GroupPartition]) -> Option<i64> {
-    partitions.iter().map(|partition| partition.unread).sum()
+impl GroupPartition {
+    fn of(row: PartitionLag, is_share: bool) -> Self {
+        let behind = row
+            .end()
+            .zip(row.committed)
+            .map(|(end, committed)| end.saturating_sub(committed).max(0));
+        Self {
+            end_offset: row.end(),
+            lag: if is_share { row.unfinished } else { behind },
+            unread: row.lag(),
+            topic: row.topic,
+            partition: row.partition,
+            member: row.member,
+            committed: row.committed,
+            stalled_seconds: None,
+        }
+    }
+}
+
+impl From<groups::Group> for Group {
+    fn from(group: groups::Group) -> Self {
+        let unread = group.lag();
+        let described = group.described;
+        let is_share = described.protocol_type == SHARE;
+        let members = described.members.into_iter().map(|member| Member {
+            id: member.id,
+            instance: member.instance,
+            client_id: member.client,
+            host: member.host,
+        });
+        let partitions = group.partitions.into_iter().filter(PartitionLag::exists);
+        Self {
+            name: described.name,
+            state: described.state.to_string(),
+            protocol_type: described.protocol_type,
+            protocol: described.assignor.unwrap_or_default(),
+            coordinator: group.coordinator.id,
+            members: members.collect(),
+            partitions: partitions
+                .map(|row| GroupPartition::of(row, is_share))
+                .collect(),
+            unread,
+            stalled_seconds: None,
+            stuck: None,
+            // A share group is never stuck.
+            is_progress_known: is_share,
+        }
+    }
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -281,12 +296,12 @@ pub(super) async fn describe(
     }: GroupInquiry,
     (): (),
 ) -> Result<Json<Group>, Problem> {
-    let group = match consumer_group(&call, name.clone()).await {
-        Err(problem) if problem.status() == StatusCode::NOT_FOUND => share_group(&call, name).await,
-        described => described,
-    };
-    let mut group = group?;
-    if group.protocol_type != SHARE_PROTOCOL {
+    let mut described = groups::describe(&call.admin(), &[name], Elections::Ignore).await?;
+    if let Some(error) = described.errors.pop() {
+        return Err(error.into());
+    }
+    let mut group = Group::from(only(described.found)?);
+    if group.protocol_type != SHARE {
         let request = Request::Usage(UsageRequest::Stalls(group.name.clone()));
         let stalls = briefly(call.control(group.coordinator, &request)).await;
         add_stalls(&mut group, stalls.ok(), stuck_after.into());
@@ -308,188 +323,6 @@ fn add_stalls(group: &mut Group, stalls: Option<GroupStalls>, stuck_after: u64) 
     }
     group.stalled_seconds = stalls.into_values().max();
     group.stuck = Stuck::of(group.stalled_seconds, stuck_after, group.members.len());
-}
-
-async fn consumer_group(call: &Call, name: String) -> Result<Group, Problem> {
-    let request = DescribeGroupsRequest {
-        groups: vec![name.clone()],
-        ..Default::default()
-    };
-    let (coordinator, group) = call
-        .at_coordinator(&name, |node| {
-            let asking = call.ask_node(node, 6, &request);
-            async move {
-                let mut group = only(asking.await?.groups)?;
-                Problem::check(group.error_code, group.error_message.take()).map(|()| (node, group))
-            }
-        })
-        .await?;
-    let mut partitions = partitions_of(call, &group, &call.committed(&name).await?).await;
-    let unread = total_unread(&partitions);
-    partitions.retain(|partition| partition.committed.is_some() || partition.member.is_some());
-    let members = group.members.into_iter().map(|member| Member {
-        id: member.member_id,
-        instance: member.group_instance_id,
-        client_id: member.client_id,
-        host: member.client_host.trim_start_matches('/').to_owned(),
-    });
-    Ok(Group {
-        name,
-        state: group.group_state,
-        protocol_type: group.protocol_type,
-        protocol: group.protocol_data,
-        coordinator,
-        unread,
-        members: members.collect(),
-        stalled_seconds: None,
-        stuck: None,
-        is_progress_known: false,
-        partitions,
-    })
-}
-
-async fn share_group(call: &Call, name: String) -> Result<Group, Problem> {
-    let request = ShareGroupDescribeRequest {
-        group_ids: vec![name.clone()],
-        ..Default::default()
-    };
-    let describing = call.at_coordinator(&name, |node| {
-        let asking = call.ask_node(node, 1, &request);
-        async move {
-            let mut group = only(asking.await?.groups)?;
-            Problem::check(group.error_code, group.error_message.take()).map(|()| (node, group))
-        }
-    });
-    let (coordinator, group) = describing.await?;
-    let partitions = share_partitions(call, &name).await?;
-    let members = group.members.into_iter().map(|member| Member {
-        id: member.member_id,
-        instance: None,
-        client_id: member.client_id,
-        host: member.client_host.trim_start_matches('/').to_owned(),
-    });
-    Ok(Group {
-        name,
-        state: group.group_state,
-        protocol_type: SHARE_PROTOCOL.to_owned(),
-        protocol: group.assignor_name,
-        coordinator,
-        unread: total_unread(&partitions),
-        members: members.collect(),
-        stalled_seconds: None,
-        stuck: None,
-        // A share group is never stuck.
-        is_progress_known: true,
-        partitions,
-    })
-}
-
-async fn share_partitions(call: &Call, group: &str) -> Result<Vec<GroupPartition>, Problem> {
-    let request = DescribeShareGroupOffsetsRequest {
-        groups: vec![DescribeShareGroupOffsetsRequestGroup {
-            group_id: group.to_owned(),
-            topics: None,
-        }],
-    };
-    let describing = call.at_coordinator(group, |node| {
-        let asking = call.ask_node(node, 1, &request);
-        async {
-            let group = only(asking.await?.groups)?;
-            Problem::check(group.error_code, group.error_message).map(|()| group.topics)
-        }
-    });
-    let mut rows = Vec::new();
-    for described in describing.await? {
-        let Ok(topic) = call.topic(&described.topic_name) else {
-            continue;
-        };
-        let numbers = described.partitions.iter().map(|it| it.partition_index);
-        let numbers = Vec::from_iter(numbers.filter(|it| topic.topic.partition(*it).is_some()));
-        let bounds = call.known_bounds(&topic, &numbers).await;
-        rows.extend(described.partitions.iter().map(|partition| {
-            let known =
-                |value: i64| (partition.error_code.is_none() && value >= 0).then_some(value);
-            GroupPartition {
-                topic: described.topic_name.clone(),
-                partition: partition.partition_index,
-                member: None,
-                committed: known(partition.start_offset),
-                end_offset: bounds
-                    .get(&partition.partition_index)
-                    .map(|bounds| bounds.end),
-                lag: known(partition.lag),
-                unread: known(partition.lag),
-                stalled_seconds: None,
-            }
-        }));
-    }
-    Ok(rows)
-}
-
-/// All partitions of the group's topics. Leaves out the topics that are deleted, or that the caller may not describe.
-async fn partitions_of(
-    call: &Call,
-    group: &DescribedGroup,
-    committed: &Committed,
-) -> Vec<GroupPartition> {
-    let mut owners = BTreeMap::from_iter(committed.iter().map(|(topic, offsets)| {
-        (
-            topic.as_str(),
-            BTreeMap::from_iter(offsets.keys().map(|number| (*number, None))),
-        )
-    }));
-    for member in group
-        .members
-        .iter()
-        .filter(|_| group.protocol_type == "consumer")
-    {
-        for (topic, numbers) in assigned_partitions(&member.member_assignment) {
-            owners.entry(topic).or_default().extend(
-                numbers
-                    .into_iter()
-                    .map(|number| (number, Some(&member.member_id))),
-            );
-        }
-    }
-    let mut rows = Vec::new();
-    for (name, mut owners) in owners {
-        let Ok(topic) = call.topic(name) else {
-            continue;
-        };
-        owners.retain(|number, _| topic.topic.partition(*number).is_some());
-        if owners.is_empty() {
-            continue;
-        }
-        for number in (0..).take(topic.topic.partitions.len()) {
-            owners.entry(number).or_default();
-        }
-        let bounds = call
-            .known_bounds(&topic, &Vec::from_iter(owners.keys().copied()))
-            .await;
-        rows.extend(owners.into_iter().map(|(partition, member)| {
-            let committed = committed
-                .get(name)
-                .and_then(|offsets| offsets.get(&partition))
-                .copied();
-            let bounds = bounds.get(&partition);
-            let end_offset = bounds.map(|bounds| bounds.end);
-            let lag = end_offset
-                .zip(committed)
-                .map(|(end, committed)| end.saturating_sub(committed).max(0));
-            GroupPartition {
-                topic: name.to_owned(),
-                partition,
-                member: member.cloned(),
-                committed,
-                end_offset,
-                lag,
-                stalled_seconds: None,
-                unread: bounds
-                    .map(|bounds| bounds.end - read_position(committed, bounds.start, bounds.end)),
-            }
-        }));
-    }
-    rows
 }
 
 pub(super) async fn delete(call: Call, OfGroup { group }: OfGroup, (): ()) -> Result<(), Problem> {

@@ -300,23 +300,6 @@ async fn of_groups(
         }
     });
     let mut report = GroupReport::from(Vec::from_iter(usage));
-    report.groups = first_groups(report.groups, query);
+    query.select(&mut report.groups);
     Ok(report)
-}
-
-/// The first groups that follow the previous page and are stalled for long enough, in the order of the query.
-pub fn first_groups(mut groups: Vec<GroupUsage>, query: &GroupQuery) -> Vec<GroupUsage> {
-    let order = query.order;
-    let after = query.after.as_ref();
-    let after = after.map(|(unread, name)| order.key(Some(*unread), name));
-    groups.retain(|group| {
-        after < Some(order.key(group.unread, &group.name))
-            && group.stalled_seconds >= query.stalled_seconds_min
-    });
-    groups.sort_unstable_by(|one, other| {
-        let key = order.key(one.unread, &one.name);
-        key.cmp(&order.key(other.unread, &other.name))
-    });
-    groups.truncate(query.limit);
-    groups
 }

@@ -4,15 +4,14 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use laminarmq_client::{Client, ClientError, Coordinator, DescribedGroup, DescribedMember, Node};
+use laminarmq_admin::groups::{self, Elections, Group, Groups, LagChange, PartitionLag};
+use laminarmq_admin::{DescribedMember, Node};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{Out, human};
 use serde_json::{Value, json};
 
-use super::lag::{self, Change, Logs, Row};
-use super::progress::Progress;
 use crate::gaps::Gaps;
 use crate::watch::{self, Previous, Sample, WatchArgs};
 use crate::{BrokerArgs, JsonArgs, names, rate};
@@ -44,19 +43,22 @@ pub(crate) struct DescribeArgs {
 
 pub(super) async fn run(args: &DescribeArgs) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
-    let fetch = async || Ok(Groups::fetch(&client, &args.names).await?);
-    let mut groups = fetch().await?;
     if let Some(interval) = args.watch.interval() {
-        if let Some(error) = groups.errors.iter().find(|error| !error.retriable()) {
+        let fetch = async || Ok(groups::describe(&client, &args.names, Elections::Ignore).await?);
+        let first = groups::describe(&client, &args.names, Elections::Ignore).await?;
+        if let Some(error) = first.errors.iter().find(|error| !error.retriable()) {
             return Err(error.clone().into());
         }
-        return watch::run(interval, args.json, groups, fetch).await;
+        return watch::run(interval, args.json, first, fetch).await;
     }
-    groups.logs.complete(&client, &mut groups.gaps).await;
+    let groups = groups::describe(&client, &args.names, Elections::Await).await?;
     let mut out = Out::stdout();
     let mut page = Page::default();
     for group in &groups.found {
-        let view = group.view(&groups.logs);
+        let view = View {
+            group,
+            changes: None,
+        };
         if args.json.json {
             out.json(&view.json())?;
         } else {
@@ -65,93 +67,56 @@ pub(super) async fn run(args: &DescribeArgs) -> Result<(), Failure> {
     }
     page.print(&mut out)?;
     out.flush()?;
-    match groups.errors.into_iter().next() {
-        Some(error) => Err(error.into()),
-        None => groups.gaps.report("the lag is incomplete"),
+    match groups.errors.first() {
+        Some(error) => Err(error.clone().into()),
+        None => gaps(&groups).report("the lag is incomplete"),
     }
 }
 
-/// The described groups, and the parts that are missing.
-struct Groups {
-    found: Vec<Group>,
-    logs: Logs,
-    /// One for each group that could not be described.
-    errors: Vec<ClientError>,
-    gaps: Gaps,
+fn gaps(groups: &Groups) -> Gaps {
+    let mut gaps = groups
+        .coverage
+        .as_ref()
+        .map(Gaps::of_list)
+        .unwrap_or_default();
+    for (topic, missing) in &groups.missing {
+        gaps.partitions(topic, missing.clone());
+    }
+    gaps
 }
 
-impl Groups {
-    /// Without `named` groups, fetches all.
-    async fn fetch(client: &Client, named: &[String]) -> Result<Self, ClientError> {
-        let mut gaps = Gaps::default();
-        let mut names = named.to_vec();
-        if named.is_empty() {
-            let listed = client.groups().await?;
-            gaps = Gaps::of_list(&listed.coverage);
-            names.extend(listed.groups.into_iter().map(|group| group.name));
-        }
-        let mut found = Vec::new();
-        let mut errors = Vec::new();
-        let ask = |name: &String| Group::fetch(Coordinator::of(client, name));
-        for fetched in lag::ask_each(&names, ask).await {
-            match fetched {
-                Ok(group) => found.push(group),
-                // The group was deleted after it was listed.
-                Err(ClientError::NoSuchGroup(_)) if named.is_empty() => {}
-                Err(error) => errors.push(error),
-            }
-        }
-        for (topic, missing) in found
-            .iter()
-            .filter_map(|it| it.progress.share())
-            .flat_map(|it| &it.missing)
-        {
-            gaps.partitions(topic, missing.clone());
-        }
-        let topics = found
-            .iter()
-            .flat_map(|it| lag::topics_of(&it.progress, &it.described.members));
-        Ok(Self {
-            logs: Logs::fetch(client, topics.collect()).await?,
-            found,
-            errors,
-            gaps,
-        })
+fn views_with_rates<'a>(groups: &'a Groups, previous: Previous<'a, Groups>) -> Vec<View<'a>> {
+    let mut earlier = BTreeMap::new();
+    for group in previous.iter().flat_map(|(groups, _)| &groups.found) {
+        let name = &group.described.name;
+        earlier.extend(
+            group
+                .partitions
+                .iter()
+                .map(|row| ((name, &row.topic, row.partition), row)),
+        );
     }
-
-    fn views_with_rates<'a>(&'a self, previous: Previous<'a, Self>) -> Vec<View<'a>> {
-        let mut earlier = BTreeMap::new();
-        if let Some((groups, _)) = previous {
-            let rows = |it: &'a Group| (&it.described.name, it.view(&groups.logs).rows);
-            earlier.extend(groups.found.iter().map(rows));
-        }
-        let view = |group: &'a Group| {
-            let mut view = group.view(&self.logs);
-            let before = earlier.get(&group.described.name);
-            let change = |row: &Row| {
-                let before = before?;
-                let place = (&row.topic, row.partition);
-                let at = before.binary_search_by_key(&place, |row| (&row.topic, row.partition));
-                row.change_since(&before[at.ok()?])
-            };
-            view.changes = Some(Changes {
-                by_row: view.rows.iter().map(change).collect(),
-                elapsed: previous.map_or(Duration::ZERO, |(_, elapsed)| elapsed),
-            });
-            view
+    let view = |group: &'a Group| {
+        let change = |row: &'a PartitionLag| {
+            row.change_since(earlier.get(&(&group.described.name, &row.topic, row.partition))?)
         };
-        self.found.iter().map(view).collect()
-    }
+        let changes = Some(Changes {
+            by_row: group.partitions.iter().map(change).collect(),
+            elapsed: previous.map_or(Duration::ZERO, |(_, elapsed)| elapsed),
+        });
+        View { group, changes }
+    };
+    groups.found.iter().map(view).collect()
 }
 
 impl Sample for Groups {
     fn taken_at(&self) -> Instant {
-        self.logs.taken_at
+        self.taken_at
     }
 
     fn page(&self, previous: Previous<'_, Self>) -> Page {
         let mut page = Page::default();
-        for view in self.views_with_rates(previous) {
+        for view in views_with_rates(self, previous) {
             view.write(&mut page);
         }
         if self.found.is_empty() {
@@ -166,7 +131,7 @@ impl Sample for Groups {
             document["timestamp"] = timestamp.into();
             document
         };
-        self.views_with_rates(previous)
+        views_with_rates(self, previous)
             .iter()
             .map(document)
             .collect()
@@ -174,11 +139,12 @@ impl Sample for Groups {
 
     fn warnings(&self) -> Vec<String> {
         let mut warnings: Vec<String> = self.errors.iter().map(ToString::to_string).collect();
-        if !self.gaps.is_empty() {
-            warnings.push(format!("no response from {}", self.gaps.names()));
+        let gaps = gaps(self);
+        if !gaps.is_empty() {
+            warnings.push(format!("no response from {}", gaps.names()));
         }
         for group in &self.found {
-            let rows = group.view(&self.logs).rows;
+            let rows = &group.partitions;
             let unavailable = rows.iter().filter(|row| row.is_unavailable()).count();
             if unavailable > 0 {
                 warnings.push(format!(
@@ -192,62 +158,32 @@ impl Sample for Groups {
     }
 }
 
-/// A group, as reported by its coordinator.
-struct Group {
-    coordinator: Node,
-    described: DescribedGroup,
-    progress: Progress,
-}
-
-impl Group {
-    async fn fetch(coordinator: Coordinator) -> Result<Self, ClientError> {
-        let node = coordinator.node().await?;
-        let described = coordinator.describe().await?;
-        Ok(Self {
-            coordinator: node,
-            progress: Progress::fetch(&coordinator, &described.protocol_type).await?,
-            described,
-        })
-    }
-
-    fn view(&self, logs: &Logs) -> View<'_> {
-        View {
-            group: &self.described,
-            coordinator: &self.coordinator,
-            rows: logs.rows(&self.progress, &self.described.members),
-            changes: None,
-        }
-    }
-}
-
 /// A group, as shown.
 struct View<'a> {
-    group: &'a DescribedGroup,
-    coordinator: &'a Node,
-    rows: Vec<Row>,
+    group: &'a Group,
     /// Only with `--watch`.
     changes: Option<Changes>,
 }
 
 /// The changes of a group's partitions since the previous sample.
 struct Changes {
-    by_row: Vec<Option<Change>>,
+    by_row: Vec<Option<LagChange>>,
     elapsed: Duration,
 }
 
 impl Changes {
-    fn total(&self) -> Option<Change> {
-        Change::total(&self.by_row)
+    fn total(&self) -> Option<LagChange> {
+        LagChange::total(&self.by_row)
     }
 
-    fn rates(&self, change: Option<Change>) -> [Option<f64>; 3] {
+    fn rates(&self, change: Option<LagChange>) -> [Option<f64>; 3] {
         change.map_or([None; 3], |change| {
             [change.written, change.consumed, change.lag]
                 .map(|count| rate::per_second(count, self.elapsed))
         })
     }
 
-    fn cells(&self, change: Option<Change>) -> [String; 3] {
+    fn cells(&self, change: Option<LagChange>) -> [String; 3] {
         let [written, consumed, lag] = self.rates(change);
         [
             rate::text(written),
@@ -256,7 +192,7 @@ impl Changes {
         ]
     }
 
-    fn add_fields(&self, change: Option<Change>, object: &mut Value) {
+    fn add_fields(&self, change: Option<LagChange>, object: &mut Value) {
         let [written, consumed, lag] = self.rates(change);
         object["written_per_second"] = written.into();
         object["consumed_per_second"] = consumed.into();
@@ -267,18 +203,18 @@ impl Changes {
 impl View<'_> {
     /// Total lag of the partitions for which it is known.
     fn lag(&self) -> i64 {
-        rate::sum_known(self.rows.iter().map(Row::lag)).unwrap_or(0)
+        rate::sum_known(self.group.partitions.iter().map(PartitionLag::lag)).unwrap_or(0)
     }
 
     fn write(&self, page: &mut Page) {
-        let group = self.group;
+        let group = &self.group.described;
         let lag = human::count(self.lag().unsigned_abs());
         page.paragraph();
         page.line(format_args!("group        {}", group.name));
         page.line(format_args!("state        {}", group.state));
         let assignor = group.assignor.as_deref().unwrap_or("-");
         page.line(format_args!("assignor     {assignor}"));
-        let Node { id, address, .. } = self.coordinator;
+        let Node { id, address, .. } = &self.group.coordinator;
         page.line(format_args!("coordinator  {id} ({address})"));
         page.line(format_args!("members      {}", group.members.len()));
         page.line(format_args!("lag          {lag}"));
@@ -292,7 +228,7 @@ impl View<'_> {
             page.paragraph();
             page.table(members_table(&group.members));
         }
-        if !self.rows.is_empty() {
+        if !self.group.partitions.is_empty() {
             page.paragraph();
             page.table(self.partitions_table());
         }
@@ -306,7 +242,7 @@ impl View<'_> {
         }
         columns.push(("MEMBER", Align::Left));
         let mut table = Table::new(&columns);
-        for (at, row) in self.rows.iter().enumerate() {
+        for (at, row) in self.group.partitions.iter().enumerate() {
             let mut cells = vec![row.topic.clone(), row.partition.to_string()];
             cells.extend([row.committed, row.end(), row.lag()].map(human::or_dash));
             cells.extend(self.changes.iter().flat_map(|it| it.cells(it.by_row[at])));
@@ -317,7 +253,12 @@ impl View<'_> {
     }
 
     fn json(&self) -> Value {
-        let partitions = self.rows.iter().enumerate().map(|(at, row)| {
+        let Group {
+            described,
+            coordinator,
+            ..
+        } = self.group;
+        let partitions = self.group.partitions.iter().enumerate().map(|(at, row)| {
             let mut object = json!({
                 "topic": row.topic,
                 "partition": row.partition,
@@ -331,7 +272,7 @@ impl View<'_> {
             }
             object
         });
-        let members = self.group.members.iter().map(|member| {
+        let members = described.members.iter().map(|member| {
             json!({
                 "member": member.id,
                 "instance": member.instance,
@@ -341,14 +282,14 @@ impl View<'_> {
             })
         });
         let mut object = json!({
-            "group": self.group.name,
-            "state": self.group.state.to_string(),
-            "type": self.group.protocol_type,
-            "assignor": self.group.assignor,
+            "group": described.name,
+            "state": described.state.to_string(),
+            "type": described.protocol_type,
+            "assignor": described.assignor,
             "coordinator": {
-                "node": self.coordinator.id,
-                "host": self.coordinator.address.host,
-                "port": self.coordinator.address.port,
+                "node": coordinator.id,
+                "host": coordinator.address.host,
+                "port": coordinator.address.port,
             },
             "lag": self.lag(),
             "members": members.collect::<Vec<_>>(),

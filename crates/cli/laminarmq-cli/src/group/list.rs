@@ -1,17 +1,12 @@
 //! `laminarmq group list`.
 
-use std::collections::BTreeMap;
-
 use clap::Args;
-use laminarmq_client::{Client, ClientError, Coordinator, ListedGroup};
+use laminarmq_admin::groups::lags;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{self, Out, human};
 use serde_json::{Value, json};
-use tokio::time::timeout;
 
-use super::lag::{self, Logs, Row};
-use super::progress::Progress;
 use crate::gaps::Gaps;
 use crate::{BrokerArgs, JsonArgs};
 
@@ -86,44 +81,6 @@ pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
     out.table(&table)?;
     out.flush()?;
     missing(gaps, listed.coverage.is_complete())
-}
-
-/// The lag of each group whose coordinator and partition leaders respond.
-async fn lags(
-    client: &Client,
-    groups: &[ListedGroup],
-) -> Result<BTreeMap<String, i64>, ClientError> {
-    // A short timeout: the rest of the list is already there.
-    let patience = client.options().query_timeout;
-    let ask = |group: &ListedGroup| {
-        let coordinator = Coordinator::of(client, &group.name);
-        let has_members = group.has_members();
-        let protocol_type = group.protocol_type.clone();
-        timeout(patience, async move {
-            let members = match has_members {
-                Some(false) => Vec::new(),
-                _ => coordinator.describe().await.ok()?.members,
-            };
-            Some((
-                Progress::fetch(&coordinator, &protocol_type).await.ok()?,
-                members,
-            ))
-        })
-    };
-    let responses = groups.iter().zip(lag::ask_each(groups, ask).await);
-    let known: Vec<_> = responses
-        .filter_map(|(group, response)| Some((group, response.ok()??)))
-        .collect();
-    let topics = known
-        .iter()
-        .flat_map(|(_, (progress, members))| lag::topics_of(progress, members));
-    let logs = Logs::fetch(client, topics.collect()).await?;
-    let lags = known.iter().filter_map(|(group, (progress, members))| {
-        let rows = logs.rows(progress, members);
-        let lag = rows.iter().filter_map(Row::lag).sum();
-        (!rows.iter().any(Row::is_unavailable)).then(|| (group.name.clone(), lag))
-    });
-    Ok(lags.collect())
 }
 
 /// Another node takes over the groups of a failed coordinator. After that the list is complete, and only

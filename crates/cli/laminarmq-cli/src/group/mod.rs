@@ -3,7 +3,6 @@
 mod copy;
 mod delete;
 mod describe;
-mod lag;
 mod list;
 mod progress;
 mod seek;

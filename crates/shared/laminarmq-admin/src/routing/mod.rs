@@ -216,8 +216,27 @@ impl Admin {
 
     /// Fetches the metadata of all topics.
     pub async fn topics(&self) -> Result<Vec<Topic>, ClientError> {
+        self.existing_topics(None).await
+    }
+
+    /// Fetches those of these topics that exist and that the user may describe, with one request.
+    pub async fn topics_named(&self, names: &[String]) -> Result<Vec<Topic>, ClientError> {
+        if names.is_empty() {
+            return Ok(Vec::new());
+        }
+        let topics = Vec::from_iter(names.iter().map(|name| MetadataRequestTopic {
+            name: Some(name.clone()),
+            ..MetadataRequestTopic::default()
+        }));
+        self.existing_topics(Some(topics)).await
+    }
+
+    async fn existing_topics(
+        &self,
+        topics: Option<Vec<MetadataRequestTopic>>,
+    ) -> Result<Vec<Topic>, ClientError> {
         let request = MetadataRequest {
-            topics: None,
+            topics,
             allow_auto_topic_creation: false,
             ..MetadataRequest::default()
         };

@@ -7,36 +7,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use laminarmq_client::{Client, ClientError, DescribedMember, Topic, clock};
-use laminarmq_control::usage::read_position;
 use laminarmq_kafka::Uuid;
-use tokio::task::JoinSet;
+use laminarmq_query::Bounds;
+use laminarmq_types::lag::read_position;
 
 use super::progress::Progress;
-use crate::gaps::Gaps;
-use crate::offset_position::Bounds;
-use crate::rate;
+use crate::{Admin, ClientError, DescribedMember, Topic, clock};
 
-/// Maximum number of groups that are queried concurrently, each over its own connection.
-const ASKED_AT_ONCE: usize = 32;
-
-/// Runs a query for each group. The results are in the order of `groups`.
-pub(super) async fn ask_each<G, F>(groups: &[G], ask: impl Fn(&G) -> F) -> Vec<F::Output>
-where
-    F: Future<Output: Send + 'static> + Send + 'static,
-{
-    let mut results = Vec::with_capacity(groups.len());
-    for some in groups.chunks(ASKED_AT_ONCE) {
-        let mut asking = JoinSet::new();
-        for (at, query) in some.iter().map(&ask).enumerate() {
-            asking.spawn(async move { (at, query.await) });
-        }
-        let mut responses = asking.join_all().await;
-        responses.sort_by_key(|(at, _)| *at);
-        results.extend(responses.into_iter().map(|(_, result)| result));
-    }
-    results
-}
+/// Why partitions are not in a result, by topic and partition.
+pub type MissingPartitions = BTreeMap<String, BTreeMap<i32, ClientError>>;
 
 /// The topics of a group.
 pub(super) fn topics_of<'a>(
@@ -61,17 +40,13 @@ pub(super) struct Logs {
 impl Logs {
     /// Queries each leader once.
     pub(super) async fn fetch(
-        client: &Client,
+        admin: &Admin,
         names: BTreeSet<&String>,
     ) -> Result<Self, ClientError> {
-        let mut topics = if names.is_empty() {
-            Vec::new()
-        } else {
-            client.topics().await?
-        };
-        topics.retain(|topic| names.contains(&topic.name));
+        let names = Vec::from_iter(names.into_iter().cloned());
+        let topics = admin.topics_named(&names).await?;
         let taken_at = clock::now();
-        let bounds = client.all_bounds(&topics).await;
+        let bounds = admin.all_bounds(&topics).await;
         let topics = topics.into_iter().map(|topic| (topic.name.clone(), topic));
         Ok(Self {
             topics: topics.collect(),
@@ -80,13 +55,16 @@ impl Logs {
         })
     }
 
-    /// Waits for elections in the partitions with unknown bounds, and adds those that stay unknown to `gaps`.
-    pub(super) async fn complete(&mut self, client: &Client, gaps: &mut Gaps) {
+    /// Waits for elections in the partitions with unknown bounds, and adds those that stay unknown to `missing`.
+    pub(super) async fn complete(&mut self, admin: &Admin, missing: &mut MissingPartitions) {
         for (name, topic) in &self.topics {
             let mut unknown = topic.numbers();
             unknown.retain(|partition| !self.bounds.contains_key(&(name.clone(), *partition)));
-            let bounds = client.known_bounds(name, &unknown).await;
-            gaps.partitions(name, bounds.missing);
+            let bounds = admin.known_bounds(name, &unknown).await;
+            missing
+                .entry(name.clone())
+                .or_default()
+                .extend(bounds.missing);
             for (partition, bounds) in bounds.found {
                 self.bounds.insert((name.clone(), partition), bounds);
             }
@@ -94,7 +72,11 @@ impl Logs {
     }
 
     /// The partitions of a group's topics, in order. Of a deleted topic, only those with an offset or a member remain.
-    pub(super) fn rows(&self, progress: &Progress, members: &[DescribedMember]) -> Vec<Row> {
+    pub(super) fn rows(
+        &self,
+        progress: &Progress,
+        members: &[DescribedMember],
+    ) -> Vec<PartitionLag> {
         let committed = progress.offsets();
         let share = progress.share();
         let mut readers = BTreeMap::new();
@@ -117,9 +99,12 @@ impl Logs {
                 .bounds
                 .get(&(topic.clone(), partition))
                 .filter(|_| !is_missing);
-            Row {
+            let existing = self.topics.get(topic).filter(|topic| {
+                usize::try_from(partition).is_ok_and(|index| index < topic.partitions.len())
+            });
+            PartitionLag {
                 topic: topic.clone(),
-                topic_id: self.topics.get(topic).map(|topic| topic.id),
+                topic_id: existing.map(|topic| topic.id),
                 partition,
                 committed: committed
                     .get(topic)
@@ -140,22 +125,22 @@ impl Logs {
 
 /// A partition of one of a group's topics.
 #[derive(Debug, Clone)]
-pub(super) struct Row {
-    pub(super) topic: String,
-    /// `None`: the topic was deleted.
+pub struct PartitionLag {
+    pub topic: String,
+    /// `None`: the partition was deleted, or the user may not describe its topic.
     topic_id: Option<Uuid>,
-    pub(super) partition: i32,
-    pub(super) committed: Option<i64>,
+    pub partition: i32,
+    pub committed: Option<i64>,
     /// `None`: the topic or the leader is missing.
     bounds: Option<Bounds>,
     /// The lag of a share group.
-    unfinished: Option<i64>,
+    pub unfinished: Option<i64>,
     /// Id of the member that reads the partition. In a share group, no member has it alone.
-    pub(super) member: Option<String>,
+    pub member: Option<String>,
 }
 
-impl Row {
-    pub(super) fn end(&self) -> Option<i64> {
+impl PartitionLag {
+    pub fn end(&self) -> Option<i64> {
         self.bounds.map(|bounds| bounds.end)
     }
 
@@ -165,17 +150,22 @@ impl Row {
         Some(read_position(self.committed, start, end))
     }
 
-    pub(super) fn lag(&self) -> Option<i64> {
+    pub fn lag(&self) -> Option<i64> {
         self.unfinished.or(Some(self.end()? - self.position()?))
     }
 
+    /// False also if the user may not describe the topic.
+    pub fn exists(&self) -> bool {
+        self.topic_id.is_some()
+    }
+
     /// Whether the partition exists, and its leader did not respond.
-    pub(super) fn is_unavailable(&self) -> bool {
-        self.topic_id.is_some() && self.bounds.is_none()
+    pub fn is_unavailable(&self) -> bool {
+        self.exists() && self.bounds.is_none()
     }
 
     /// `None` if the leader did not respond at one of the two times, or the topic was created again.
-    pub(super) fn change_since(&self, before: &Self) -> Option<Change> {
+    pub fn change_since(&self, before: &Self) -> Option<LagChange> {
         let written = self.end()? - before.end()?;
         if self.topic_id != before.topic_id || written < 0 {
             return None;
@@ -188,7 +178,7 @@ impl Row {
             }
             _ => 0,
         };
-        Some(Change {
+        Some(LagChange {
             written,
             consumed: consumed.max(0),
             lag,
@@ -196,21 +186,29 @@ impl Row {
     }
 }
 
-/// Numbers of records between two samples.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Change {
-    /// Never negative.
-    pub(super) written: i64,
-    /// Never negative: a reset to an earlier offset only changes the lag, and so does a deletion of records.
-    pub(super) consumed: i64,
-    pub(super) lag: i64,
+/// The lag of a group; `None` if a leader has not responded.
+pub(super) fn total(partitions: &[PartitionLag]) -> Option<i64> {
+    let mut existing = partitions.iter().filter(|partition| partition.exists());
+    existing.try_fold(0_i64, |sum, partition| {
+        Some(sum.saturating_add(partition.lag()?))
+    })
 }
 
-impl Change {
+/// Numbers of records between two samples.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LagChange {
+    /// Never negative.
+    pub written: i64,
+    /// Never negative: a reset to an earlier offset only changes the lag, and so does a deletion of records.
+    pub consumed: i64,
+    pub lag: i64,
+}
+
+impl LagChange {
     /// The sum of the known changes; `None` if there are none.
-    pub(super) fn total(changes: &[Option<Self>]) -> Option<Self> {
-        let sum =
-            |of: fn(Self) -> i64| rate::sum_known(changes.iter().map(|change| change.map(of)));
+    pub fn total(changes: &[Option<Self>]) -> Option<Self> {
+        let known = changes.iter().flatten();
+        let sum = |of: fn(&Self) -> i64| known.clone().map(of).reduce(i64::saturating_add);
         Some(Self {
             written: sum(|it| it.written)?,
             consumed: sum(|it| it.consumed)?,
@@ -223,8 +221,8 @@ impl Change {
 mod tests {
     use super::*;
 
-    fn row(start: i64, committed: Option<i64>, end: i64) -> Row {
-        Row {
+    fn row(start: i64, committed: Option<i64>, end: i64) -> PartitionLag {
+        PartitionLag {
             topic: String::from("t"),
             topic_id: Some(Uuid([1; 16])),
             partition: 0,
@@ -235,7 +233,7 @@ mod tests {
         }
     }
 
-    fn change(before: &Row, now: &Row) -> Option<[i64; 3]> {
+    fn change(before: &PartitionLag, now: &PartitionLag) -> Option<[i64; 3]> {
         let change = now.change_since(before)?;
         Some([change.written, change.consumed, change.lag])
     }
@@ -249,7 +247,7 @@ mod tests {
 
     #[test]
     fn a_share_group_makes_progress_behind_a_slow_job() {
-        let with = |end, unfinished| Row {
+        let with = |end, unfinished| PartitionLag {
             unfinished: Some(unfinished),
             ..row(0, Some(0), end)
         };
@@ -275,11 +273,11 @@ mod tests {
     #[test]
     fn another_log_or_a_missing_leader_has_no_change() {
         let before = row(0, Some(10), 50);
-        let recreated = Row {
+        let recreated = PartitionLag {
             topic_id: Some(Uuid([2; 16])),
             ..row(0, None, 90)
         };
-        let leaderless = Row {
+        let leaderless = PartitionLag {
             bounds: None,
             ..before.clone()
         };
@@ -288,9 +286,9 @@ mod tests {
         }
         assert_eq!(change(&leaderless, &before), None);
         let known = row(0, Some(40), 70).change_since(&before);
-        let total = Change::total(&[known, None, known]).expect("two are known");
+        let total = LagChange::total(&[known, None, known]).expect("two are known");
         assert_eq!([total.written, total.consumed, total.lag], [40, 60, -20]);
-        assert_eq!(Change::total(&[None]), None);
+        assert_eq!(LagChange::total(&[None]), None);
     }
 
     #[test]

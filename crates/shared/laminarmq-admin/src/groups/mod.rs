@@ -1,0 +1,13 @@
+//! Consumer groups and share groups: their members, offsets and lag.
+
+mod description;
+mod lag;
+mod list;
+mod progress;
+
+pub use description::{Elections, Group, Groups, describe};
+pub use lag::{LagChange, MissingPartitions, PartitionLag};
+pub use list::{GroupPage, lags, page};
+
+/// Maximum number of groups that are queried concurrently. A command opens a connection for each.
+const ASKED_AT_ONCE: usize = 32;
