@@ -4,16 +4,15 @@ use super::call::Call;
 use super::gateway::only;
 use super::nodes::briefly;
 use super::operation::Json;
-use super::parameters::{OfGroup, OfTopic, check_position, page_size};
+use super::parameters::{OfTopic, check_position, page_size};
 use super::problem::Problem;
-use laminarmq_admin::SHARE;
 use laminarmq_admin::groups::{self, Elections, PartitionLag};
+use laminarmq_admin::{Coordinator, SHARE, plan};
 use laminarmq_broker_node::cluster::control::Request;
 use laminarmq_broker_node::cluster::control::usage::{
     GroupOrder, GroupQuery, GroupStalls, UsageRequest,
 };
 use laminarmq_broker_node::limits::api::{LISTED_MAX, STUCK_AFTER};
-use laminarmq_kafka::messages::DeleteGroupsRequest;
 use laminarmq_types::topic_names::GROUPS_TOPIC;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -325,15 +324,87 @@ fn add_stalls(group: &mut Group, stalls: Option<GroupStalls>, stuck_after: u64) 
     group.stuck = Stuck::of(group.stalled_seconds, stuck_after, group.members.len());
 }
 
-pub(super) async fn delete(call: Call, OfGroup { group }: OfGroup, (): ()) -> Result<(), Problem> {
-    let request = DeleteGroupsRequest {
-        groups_names: vec![group.clone()],
-    };
-    call.at_coordinator(&group, |node| {
-        let asking = call.ask_node(node, 2, &request);
-        async { Problem::check(only(asking.await?.results)?.error_code, None) }
-    })
-    .await
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct GroupDeletion {
+    group: String,
+    /// Only says what would be deleted.
+    #[serde(default)]
+    dry_run: bool,
+    /// From a dry run. If there are more offsets than it has shown, nothing is deleted.
+    plan: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct LostOffsets {
+    /// The number of partitions whose offsets would be deleted.
+    offsets: usize,
+    plan: String,
+}
+
+pub(super) async fn delete(
+    call: Call,
+    deletion: GroupDeletion,
+    (): (),
+) -> Result<Option<Json<LostOffsets>>, Problem> {
+    let GroupDeletion {
+        group,
+        dry_run,
+        plan,
+    } = deletion;
+    if dry_run || plan.is_some() {
+        return delete_planned(&call, &group, None, dry_run, plan).await;
+    }
+    Coordinator::of(&call.admin(), &group).delete().await?;
+    Ok(None)
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct OffsetDeletion {
+    group: String,
+    topic: String,
+    /// Only says what would be deleted.
+    #[serde(default)]
+    dry_run: bool,
+    /// From a dry run. If there are more offsets than it has shown, nothing is deleted.
+    plan: Option<String>,
+}
+
+pub(super) async fn delete_offsets(
+    call: Call,
+    deletion: OffsetDeletion,
+    (): (),
+) -> Result<Option<Json<LostOffsets>>, Problem> {
+    let OffsetDeletion {
+        group,
+        topic,
+        dry_run,
+        plan,
+    } = deletion;
+    call.topic(&topic)?;
+    delete_planned(&call, &group, Some(&topic), dry_run, plan).await
+}
+
+async fn delete_planned(
+    call: &Call,
+    group: &str,
+    topic: Option<&str>,
+    is_dry_run: bool,
+    shown: Option<String>,
+) -> Result<Option<Json<LostOffsets>>, Problem> {
+    let admin = call.admin();
+    let deletion = groups::plan_deletion(&admin, group, topic).await?;
+    if let Some(shown) = shown {
+        deletion.check_at_most(plan::decode(&shown)?)?;
+    }
+    if !is_dry_run {
+        deletion.apply(&admin).await?;
+        return Ok(None);
+    }
+    let offsets = deletion.partitions().len();
+    let plan = plan::encode(&offsets);
+    Ok(Some(Json(LostOffsets { offsets, plan })))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Reads, commits, resets and deletes the offsets of groups.
+//! Reads, commits and resets the offsets of groups.
 
 use super::call::{Call, check_partition, partitions};
 use super::operation::Json;
@@ -9,9 +9,6 @@ use laminarmq_admin::{Isolation, positions};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::offset_commit::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
-use laminarmq_kafka::messages::offset_delete::{
-    OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
 use laminarmq_kafka::messages::{OffsetCommitRequest, OffsetFetchRequest};
 use schemars::JsonSchema;
@@ -205,39 +202,4 @@ pub(super) async fn reset(
         call.commit(&group, [(reset.topic, targets)].into()).await?;
     }
     Ok(Json(ResetOffsets { partitions }))
-}
-
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct OfGroupAndTopic {
-    group: String,
-    topic: String,
-}
-
-pub(super) async fn delete(
-    call: Call,
-    OfGroupAndTopic { group, topic }: OfGroupAndTopic,
-    (): (),
-) -> Result<(), Problem> {
-    let numbers = partitions(&*call.topic(&topic)?, None)?;
-    let partitions = numbers
-        .into_iter()
-        .map(|partition_index| OffsetDeleteRequestPartition { partition_index });
-    let request = OffsetDeleteRequest {
-        group_id: group.clone(),
-        topics: vec![OffsetDeleteRequestTopic {
-            name: topic,
-            partitions: partitions.collect(),
-        }],
-    };
-    call.at_coordinator(&group, |node| {
-        let asking = call.ask_node(node, 0, &request);
-        async {
-            let response = asking.await?;
-            Problem::check(response.error_code, None)?;
-            let mut results = response.topics.iter().flat_map(|topic| &topic.partitions);
-            results.try_for_each(|result| Problem::check(result.error_code, None))
-        }
-    })
-    .await
 }

@@ -154,6 +154,19 @@ impl<T: Serialize + JsonSchema + Send + 'static> Output for Json<T> {
     }
 }
 
+/// For a change that has a body only as the response to a dry run.
+impl<T: Serialize + JsonSchema + Send + 'static> Output for Option<Json<T>> {
+    fn describe(generator: &mut SchemaGenerator) -> Value {
+        let mut responses = <() as Output>::describe(generator);
+        responses["200"] = json_response::<T>(generator);
+        responses
+    }
+
+    fn respond(self) -> Reply {
+        self.map_or_else(|| ().respond(), Output::respond)
+    }
+}
+
 impl<T: Serialize + JsonSchema + Send + 'static> Output for Created<T> {
     fn describe(generator: &mut SchemaGenerator) -> Value {
         json!({ "201": json_response::<T>(generator) })

@@ -86,7 +86,7 @@ fn of_groups() -> Vec<Operation> {
         GET "/v1/groups/{group}/history" getGroupHistory "Get the lag of a group over time" => history::of_group;
         GET "/v1/groups/{group}/offsets" getOffsets "List the committed offsets of a group" => offsets::list;
         POST "/v1/groups/{group}/offsets" commitOffsets "Commit offsets of a group without members" => offsets::commit;
-        DELETE "/v1/groups/{group}/offsets/{topic}" deleteOffsets "Delete the offsets of a group in one topic" => offsets::delete;
+        DELETE "/v1/groups/{group}/offsets/{topic}" deleteOffsets "Delete the offsets of a group in one topic" => groups::delete_offsets;
         POST "/v1/groups/{group}/reset" resetOffsets "Move a group without members to a position" => offsets::reset;
         GET "/v1/transactions" listTransactions "List open transactions" => transactions::list;
     }

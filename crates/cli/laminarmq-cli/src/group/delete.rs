@@ -1,6 +1,7 @@
 //! `laminarmq group delete`.
 
 use clap::Args;
+use laminarmq_admin::groups::plan_deletion;
 use laminarmq_client::{Client, ClientError, Coordinator, ListedGroup};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
@@ -8,7 +9,6 @@ use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{Out, human};
 use serde_json::json;
 
-use super::progress::Progress;
 use crate::confirm::ConfirmArgs;
 use crate::gaps::Gaps;
 use crate::pattern::{self, Patterns};
@@ -120,16 +120,10 @@ async fn delete(
     args: &DeleteArgs,
     out: &mut Out,
 ) -> Result<(), Failure> {
-    let coordinator = Coordinator::of(client, name);
     let deleted = if args.confirm.dry_run {
-        coordinator.describe().await.and_then(|group| {
-            let is_empty = group.members.is_empty();
-            is_empty
-                .then_some(())
-                .ok_or(ClientError::GroupInUse(group.name))
-        })
+        plan_deletion(client, name, None).await.map(drop)
     } else {
-        coordinator.delete().await
+        Coordinator::of(client, name).delete().await
     };
     deleted.map_err(
         |error| match (&error, pattern::hint("group", "delete", name)) {
@@ -152,21 +146,14 @@ async fn forget(
     args: &DeleteArgs,
     out: &mut Out,
 ) -> Result<(), Failure> {
-    let coordinator = Coordinator::of(client, name);
-    let protocol_type = match coordinator.describe().await {
-        Err(ClientError::NoSuchGroup(_)) => String::new(),
-        described => described?.protocol_type,
-    };
-    let progress = Progress::fetch(&coordinator, &protocol_type).await?;
-    let Some(offsets) = progress.offsets().get(topic) else {
+    let plan = plan_deletion(client, name, Some(topic)).await?;
+    let partitions = plan.partitions();
+    if partitions.is_empty() {
         let what = format_args!("group `{name}` has no offsets in topic `{topic}`");
         return Err(Failure::failed(what).hint(super::describe_hint(name)));
-    };
-    let partitions: Vec<i32> = offsets.keys().copied().collect();
-    match progress {
-        _ if args.confirm.dry_run => {}
-        Progress::Consumers(_) => coordinator.forget_offsets(topic, &partitions).await?,
-        Progress::Share(_) => coordinator.forget_share_offsets(topic).await?,
+    }
+    if !args.confirm.dry_run {
+        plan.apply(client).await?;
     }
     if args.json.json {
         return out.json(&json!({

@@ -4,7 +4,6 @@ mod copy;
 mod delete;
 mod describe;
 mod list;
-mod progress;
 mod seek;
 mod to_group;
 

@@ -1,10 +1,12 @@
 //! Consumer groups and share groups: their members, offsets and lag.
 
+mod deletion;
 mod description;
 mod lag;
 mod list;
 mod progress;
 
+pub use deletion::{DeletionPlan, plan_deletion};
 pub use description::{Elections, Group, Groups, describe};
 pub use lag::{LagChange, MissingPartitions, PartitionLag};
 pub use list::{GroupPage, lags, page};
