@@ -1,15 +1,10 @@
 //! Lists, starts and cancels moves of partitions.
 
 use super::call::{Call, check_partition};
-use super::gateway::{only, timeout_ms};
 use super::operation::{Json, NoParameters};
 use super::problem::Problem;
 use laminarmq_broker_node::cluster::control::{PartitionMove, Request};
 use laminarmq_broker_services::security::access::{Cluster, op};
-use laminarmq_kafka::messages::AlterPartitionReassignmentsRequest;
-use laminarmq_kafka::messages::alter_partition_reassignments::{
-    ReassignablePartition, ReassignableTopic,
-};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -96,22 +91,8 @@ pub(super) async fn cancel(call: Call, of: OfPartition, (): ()) -> Result<(), Pr
 
 async fn reassign(call: &Call, of: OfPartition, replicas: Option<Vec<i32>>) -> Result<(), Problem> {
     check_partition(&*call.topic(&of.topic)?, of.partition)?;
-    let topics = vec![ReassignableTopic {
-        name: of.topic,
-        partitions: vec![ReassignablePartition {
-            partition_index: of.partition,
-            replicas,
-        }],
-    }];
-    let request = AlterPartitionReassignmentsRequest {
-        timeout_ms: timeout_ms(),
-        topics,
-        ..Default::default()
-    };
-    let response = call.ask(0, &request).await?;
-    Problem::check(response.error_code, response.error_message)?;
-    let result = only(only(response.responses)?.partitions)?;
-    Problem::check(result.error_code, result.error_message)
+    let partitions = vec![(of.partition, replicas)];
+    Ok(call.admin().reassign(&of.topic, partitions).await?)
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -131,7 +112,7 @@ pub(super) async fn rebalance(
         dry_run,
         includes_pinned: false,
     };
-    let plan: Vec<PartitionMove> = call.control(call.node().node_id, &request).await?;
+    let plan: Vec<PartitionMove> = call.admin().control_any(&request).await?;
     let moves = plan.into_iter().map(|planned| Move {
         topic: planned.topic,
         partition: planned.partition,
