@@ -10,7 +10,6 @@ use laminarmq_broker_services::{RequestContext, metadata};
 
 use futures_util::future::{BoxFuture, join_all};
 
-use laminarmq_kafka::messages::FindCoordinatorRequest;
 use laminarmq_kafka::{ErrorCode, Request};
 use laminarmq_metadata::TopicImage;
 use serde::de::DeserializeOwned;
@@ -252,33 +251,6 @@ impl Call {
             });
         }
         results
-    }
-
-    /// Runs an idempotent query with the node that coordinates a group.
-    pub(super) async fn at_coordinator<T, F: Future<Output = Result<T, Problem>>>(
-        &self,
-        group: &str,
-        query: impl Fn(i32) -> F,
-    ) -> Result<T, Problem> {
-        let deadline = self.deadline();
-        let request = FindCoordinatorRequest {
-            key: group.to_owned(),
-            ..Default::default()
-        };
-        loop {
-            let found = self.ask(3, &request).await?;
-            let result = match Problem::check(found.error_code, found.error_message) {
-                Ok(()) => query(found.node_id).await,
-                Err(problem) => Err(problem),
-            };
-            if !result
-                .as_ref()
-                .is_err_and(|problem| problem.retry != Retry::Never)
-                || !may_retry(self.node(), deadline).await
-            {
-                return result;
-            }
-        }
     }
 
     fn deadline(&self) -> Duration {

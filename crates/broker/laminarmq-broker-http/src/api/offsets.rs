@@ -1,22 +1,15 @@
 //! Reads, commits and resets the offsets of groups.
 
-use super::call::{Call, check_partition, partitions};
+use super::call::{Call, check_partition};
 use super::operation::Json;
 use super::parameters::OfGroup;
 use super::positions::{GivenPosition, OffsetChange};
 use super::problem::Problem;
-use laminarmq_admin::{Isolation, positions};
+use laminarmq_admin::groups::{self, Remark, ResetError, Target};
+use laminarmq_admin::{Committer, Coordinator, TopicOffsets, plan};
 use laminarmq_kafka::ErrorCode;
-use laminarmq_kafka::messages::offset_commit::{
-    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
-use laminarmq_kafka::messages::{OffsetCommitRequest, OffsetFetchRequest};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
-
-/// Offsets by topic and partition.
-pub(super) type Committed = BTreeMap<String, BTreeMap<i32, i64>>;
 
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -34,72 +27,10 @@ struct Offset {
 }
 
 impl Call {
-    pub(super) async fn committed(&self, group: &str) -> Result<Committed, Problem> {
-        let request = OffsetFetchRequest {
-            group_id: group.to_owned(),
-            topics: None,
-            ..Default::default()
-        };
-        let topics = self
-            .at_coordinator(group, |node| {
-                let asking = self.ask_node(node, 7, &request);
-                async {
-                    asking.await.and_then(|response| {
-                        Problem::check(response.error_code, None).map(|()| response.topics)
-                    })
-                }
-            })
-            .await?;
-        let offsets = topics.into_iter().map(|topic| {
-            let partitions = topic
-                .partitions
-                .iter()
-                .filter(|partition| partition.committed_offset >= 0);
-            (
-                topic.name.clone(),
-                partitions
-                    .map(|partition| (partition.partition_index, partition.committed_offset))
-                    .collect(),
-            )
-        });
-        Ok(offsets.collect())
-    }
-
-    async fn commit(&self, group: &str, offsets: Committed) -> Result<(), Problem> {
-        let partition = |(partition_index, committed_offset)| OffsetCommitRequestPartition {
-            partition_index,
-            committed_offset,
-            ..Default::default()
-        };
-        let topics = offsets
-            .into_iter()
-            .map(|(name, offsets)| OffsetCommitRequestTopic {
-                name,
-                partitions: offsets.into_iter().map(partition).collect(),
-                ..Default::default()
-            });
-        let request = OffsetCommitRequest {
-            group_id: group.to_owned(),
-            topics: topics.collect(),
-            ..Default::default()
-        };
-        self.at_coordinator(group, |node| {
-            let asking = self.ask_node(node, 8, &request);
-            async {
-                asking
-                    .await?
-                    .topics
-                    .iter()
-                    .flat_map(|topic| &topic.partitions)
-                    .try_for_each(|result| match result.error_code {
-                        ErrorCode::GROUP_ID_NOT_FOUND => Err(Problem::invalid(
-                            "queues and share groups have no committed offsets",
-                        )),
-                        code => Problem::check(code, None),
-                    })
-            }
-        })
-        .await
+    pub(super) async fn committed(&self, group: &str) -> Result<TopicOffsets, Problem> {
+        Ok(Coordinator::of(&self.admin(), group)
+            .committed(None)
+            .await?)
     }
 }
 
@@ -108,21 +39,15 @@ pub(super) async fn list(
     OfGroup { group }: OfGroup,
     (): (),
 ) -> Result<Json<Offsets>, Problem> {
-    let of_topic = |(topic, offsets): (String, BTreeMap<_, _>)| {
-        offsets.into_iter().map(move |(partition, offset)| Offset {
+    let mut offsets = Vec::new();
+    for (topic, partitions) in call.committed(&group).await? {
+        offsets.extend(partitions.into_iter().map(|(partition, offset)| Offset {
             topic: topic.clone(),
             partition,
             offset,
-        })
-    };
-    Ok(Json(Offsets {
-        offsets: call
-            .committed(&group)
-            .await?
-            .into_iter()
-            .flat_map(of_topic)
-            .collect(),
-    }))
+        }));
+    }
+    Ok(Json(Offsets { offsets }))
 }
 
 pub(super) async fn commit(
@@ -130,7 +55,7 @@ pub(super) async fn commit(
     OfGroup { group }: OfGroup,
     Json(given): Json<Offsets>,
 ) -> Result<(), Problem> {
-    let mut offsets = Committed::new();
+    let mut offsets = TopicOffsets::new();
     for Offset {
         topic,
         partition,
@@ -143,7 +68,13 @@ pub(super) async fn commit(
         }
         offsets.entry(topic).or_default().insert(partition, offset);
     }
-    call.commit(&group, offsets).await
+    let coordinator = Coordinator::of(&call.admin(), &group);
+    match coordinator.commit(&Committer::Outsider, &offsets).await {
+        Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => {
+            Err(ResetError::ShareGroup(group).into())
+        }
+        result => Ok(result?),
+    }
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -156,11 +87,19 @@ pub(super) struct Reset {
     /// Only says what would change.
     #[serde(default)]
     dry_run: bool,
+    /// From a dry run. Its offsets are set, unless the group has committed since.
+    plan: Option<String>,
 }
 
 #[derive(Serialize, JsonSchema)]
 pub(super) struct ResetOffsets {
     partitions: Vec<OffsetChange>,
+    /// The unread records that the group passes over.
+    skipped: i64,
+    /// The records that it reads again.
+    repeated: i64,
+    /// Null unless this is a dry run.
+    plan: Option<String>,
 }
 
 pub(super) async fn reset(
@@ -168,38 +107,52 @@ pub(super) async fn reset(
     OfGroup { group }: OfGroup,
     Json(reset): Json<Reset>,
 ) -> Result<Json<ResetOffsets>, Problem> {
-    let topic = call.topic(&reset.topic)?;
-    let numbers = partitions(&topic, reset.partition)?;
-    let to = reset.to.0;
+    call.topic(&reset.topic)?;
     let admin = call.admin();
-    let isolation = Isolation::ReadCommitted;
-    let known = positions::look_up(&admin, &call, &reset.topic, &numbers, &[to], isolation).await?;
-    let mut targets = BTreeMap::new();
-    let mut mistakes = Vec::new();
-    for (partition, (bounds, found)) in known.complete()? {
-        targets.insert(partition, to.resolve(bounds, &found));
-        let mistake = to.check(bounds, &found, call.node().env.now_ms()).err();
-        mistakes.extend(mistake.map(|mistake| Problem::mistake(partition, &mistake)));
+    let request = groups::Reset {
+        group: &group,
+        topics: &[reset.topic],
+        partitions: reset.partition.as_slice(),
+        target: Target::To(reset.to.0),
+    };
+    let mut planned = groups::plan_reset(&admin, &call, request).await?;
+    if let Some(error) = planned
+        .missing
+        .values()
+        .find_map(|errors| errors.values().next())
+    {
+        return Err(error.clone().into());
     }
-    // Partitions differ in their lengths, so an offset that one of them has is no mistake.
-    if mistakes.len() == targets.len() {
-        return Err(mistakes.swap_remove(0).about("no offset was changed"));
+    for (_, remark) in &planned.remarks {
+        if let Remark::Mistaken(partition, mistake) = remark {
+            return Err(Problem::mistake(*partition, mistake).about("no offset was changed"));
+        }
     }
-    let before = call
-        .committed(&group)
-        .await?
-        .remove(&reset.topic)
-        .unwrap_or_default();
-    let partitions = targets
-        .iter()
-        .map(|(&partition, &to)| OffsetChange {
-            partition,
-            from: before.get(&partition).copied(),
-            to,
-        })
-        .collect();
+    if let Some(shown) = &reset.plan {
+        planned.keep_to(&plan::decode(shown)?)?;
+    }
     if !reset.dry_run {
-        call.commit(&group, [(reset.topic, targets)].into()).await?;
+        planned.apply(&admin).await?;
     }
-    Ok(Json(ResetOffsets { partitions }))
+    let shown = planned.shown();
+    let changes = shown.iter().map(|(&partition, &(from, to))| OffsetChange {
+        partition,
+        from,
+        to,
+    });
+    Ok(Json(ResetOffsets {
+        partitions: changes.collect(),
+        skipped: planned.skipped(),
+        repeated: planned.repeated(),
+        plan: reset.dry_run.then(|| plan::encode(&shown)),
+    }))
+}
+
+impl From<ResetError> for Problem {
+    fn from(error: ResetError) -> Self {
+        match error {
+            ResetError::Client(error) => error.into(),
+            error => Self::invalid(error.to_string()),
+        }
+    }
 }

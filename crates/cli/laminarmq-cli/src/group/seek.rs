@@ -1,10 +1,8 @@
 //! `laminarmq group seek`.
 
-use std::collections::BTreeMap;
-
 use clap::Args;
-use laminarmq_admin::positions;
-use laminarmq_client::{Client, ClientError, Committer, Coordinator, Missing, SHARE, TopicOffsets};
+use laminarmq_admin::groups::{self, Remark, Reset, ResetError, Target};
+use laminarmq_query::{Lookups, Mistake};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{self, Out, human};
@@ -15,6 +13,7 @@ use crate::confirm::ConfirmArgs;
 use crate::gaps::Gaps;
 use crate::offset_position::{self, Position};
 use crate::topic::existing;
+use crate::topic_log::Reader;
 use crate::{BrokerArgs, JsonArgs, names};
 
 pub(super) const EXAMPLES: &str = "\
@@ -79,8 +78,7 @@ pub(super) async fn run(args: &SeekArgs) -> Result<(), Failure> {
     if args.topic.len() > 1 && !args.partition.is_empty() {
         return Err(Failure::usage("--partition goes with one --topic only"));
     }
-    let isolation = offset_position::isolation_for(args.to.unwrap_or(Position::End));
-    let client = args.brokers.connect_with(isolation).await?;
+    let client = args.brokers.connect().await?;
     if let Some(from) = &args.to_group {
         let copy = OffsetCopy {
             from,
@@ -92,147 +90,96 @@ pub(super) async fn run(args: &SeekArgs) -> Result<(), Failure> {
         };
         return to_group::copy_offsets(&client, &copy).await;
     }
-    let coordinator = Coordinator::of(&client, &args.name);
-    check_without_members(&coordinator).await?;
-    let old = coordinator.committed(None).await?;
-    let mut gaps = Gaps::default();
-    let new = targets(&client, args, &old, &mut gaps).await?;
-    if !args.confirm.dry_run {
-        coordinator.commit(&Committer::Outsider, &new).await?;
+    let reset = Reset {
+        group: &args.name,
+        topics: &args.topic,
+        partitions: &args.partition,
+        target: args.to.map_or(Target::By(args.by.unwrap_or(0)), Target::To),
+    };
+    let plan = groups::plan_reset(&client, &Reader(&client), reset)
+        .await
+        .map_err(failure)?;
+    for (topic, remark) in &plan.remarks {
+        mention(&args.name, topic, remark);
     }
+    let dry_run = args.confirm.dry_run;
+    if !dry_run {
+        plan.apply(&client).await?;
+    }
+    let rows = plan
+        .moves
+        .iter()
+        .map(|((topic, partition), change)| (topic, *partition, change.from, change.to));
     let moves = Moves {
         group: &args.name,
-        old: &old,
-        new: &new,
+        rows: rows.collect(),
     };
-    report(args, &moves)?;
-    gaps.report("the offsets were reset only partly")
-}
-
-/// Fails before any output if the coordinator would reject a commit.
-pub(super) async fn check_without_members(coordinator: &Coordinator) -> Result<(), Failure> {
-    match coordinator.describe().await {
-        Ok(group) if group.protocol_type == SHARE => {
-            let what = format_args!(
-                "`{}` is a queue or a share group, and has no committed offsets",
-                group.name
-            );
-            Err(Failure::failed(what).hint(
-                "use `laminarmq queue purge`, or Kafka's `kafka-share-groups.sh --reset-offsets`",
-            ))
-        }
-        Ok(group) if !group.members.is_empty() => Err(ClientError::GroupInUse(group.name).into()),
-        // A group is created by its first committed offset.
-        Ok(_) | Err(ClientError::NoSuchGroup(_)) => Ok(()),
-        Err(error) => Err(error.into()),
-    }
-}
-
-/// The new offset of each selected partition.
-async fn targets(
-    client: &Client,
-    args: &SeekArgs,
-    old: &TopicOffsets,
-    gaps: &mut Gaps,
-) -> Result<TopicOffsets, Failure> {
-    let named = !args.topic.is_empty();
-    let topics: Vec<&String> = if named {
-        args.topic.iter().collect()
-    } else {
-        old.keys().collect()
-    };
-    if topics.is_empty() {
-        let what = format_args!("group `{}` has no offsets yet", args.name);
-        return Err(Failure::failed(what).hint("name the topic with --topic"));
-    }
-    let mut targets = TopicOffsets::new();
-    for name in topics {
-        let topic = match client.topic(name, Missing::Refuse).await {
-            Err(ClientError::NoSuchTopic(_)) if !named => {
-                output::warn(format_args!(
-                    "topic `{name}` does not exist any more: its offsets are kept"
-                ));
-                continue;
-            }
-            reported => reported.map_err(existing::failure)?,
-        };
-        let chosen = positions::choose(&topic, &args.partition)?;
-        let committed = |partition: i32| old.get(name).and_then(|of| of.get(&partition)).copied();
-        let mut to = args.to;
-        let mut known = offset_position::look_up(client, name, &chosen, to, gaps).await?;
-        let ends = known.values().map(|(bounds, _)| bounds.end);
-        if let Some(time) = to.and_then(|to| to.as_time(ends)) {
-            output::note(format_args!(
-                "all offsets of `{name}` are smaller: this is read as a time"
-            ));
-            to = Some(time);
-            known = offset_position::look_up(client, name, &chosen, to, gaps).await?;
-        }
-        let mut offsets = BTreeMap::new();
-        let mut skipped = Vec::new();
-        for (partition, (bounds, found)) in known {
-            let place = match (to, args.by, committed(partition)) {
-                (Some(to), _, _) => to,
-                (None, Some(by), Some(committed)) => {
-                    Position::At(committed.saturating_add(by).max(0))
-                }
-                (None, ..) => {
-                    skipped.push(partition);
-                    continue;
-                }
-            };
-            let offset = place.resolve(bounds, &found);
-            if let Some(asked) = place.outside(offset) {
-                output::warn(format_args!(
-                    "partition {partition} of `{name}` has {bounds}, not {asked}: using {offset}"
-                ));
-            }
-            offsets.insert(partition, offset);
-        }
-        if offsets.is_empty() && args.by.is_some() {
-            let what = format_args!("group `{}` has no offsets in `{name}`", args.name);
-            return Err(Failure::failed(what).hint("--to sets them, for example --to start"));
-        }
-        super::warn_without_offset(&args.name, name, &skipped);
-        targets.insert(name.clone(), offsets);
-    }
-    Ok(targets)
-}
-
-fn report(args: &SeekArgs, moves: &Moves<'_>) -> Result<(), Failure> {
-    let dry_run = args.confirm.dry_run;
     let mut out = Out::stdout();
     if args.json.json {
-        out.json(&moves.json(!dry_run))?;
+        let mut document = moves.json(!dry_run);
+        document["skipped"] = plan.skipped().into();
+        document["repeated"] = plan.repeated().into();
+        out.json(&document)?;
     } else {
         let verb = if dry_run { "would move" } else { "moved" };
         out.line(format_args!("{verb} group `{}`", args.name))?;
         out.table(&moves.table())?;
     }
-    out.flush()
+    out.flush()?;
+    let mut gaps = Gaps::default();
+    for (topic, missing) in plan.missing {
+        gaps.partitions(&topic, missing);
+    }
+    gaps.report("the offsets were reset only partly")
 }
 
-/// The committed offsets of a group, and those that replace some of them.
+pub(super) fn failure(error: ResetError) -> Failure {
+    let hint = match error {
+        ResetError::Client(error) => return existing::failure(error),
+        ResetError::ShareGroup(_) => {
+            "use `laminarmq queue purge`, or Kafka's `kafka-share-groups.sh --reset-offsets`"
+        }
+        ResetError::NoTopics(_) => "name the topic with --topic",
+        ResetError::NoOffsets { .. } => "--to sets them, for example --to start",
+    };
+    Failure::failed(error).hint(hint)
+}
+
+fn mention(group: &str, topic: &str, remark: &Remark) {
+    match remark {
+        Remark::Deleted => output::warn(format_args!(
+            "topic `{topic}` does not exist any more: its offsets are kept"
+        )),
+        // An offset beyond the ends has one of the next two remarks too.
+        Remark::Mistaken(_, Mistake::BeyondEnd(..)) => {}
+        Remark::ReadAsTime => output::note(format_args!(
+            "all offsets of `{topic}` are smaller: this is read as a time"
+        )),
+        Remark::Outside {
+            partition,
+            bounds,
+            asked,
+        } => output::warn(format_args!(
+            "partition {partition} of `{topic}` has {bounds}, not {asked}: using {}",
+            Position::At(*asked).resolve(*bounds, &Lookups::new())
+        )),
+        Remark::Mistaken(partition, mistake) => {
+            output::warn(format_args!("partition {partition} of `{topic}` {mistake}"))
+        }
+        Remark::WithoutOffset(partitions) => super::warn_without_offset(group, topic, partitions),
+    }
+}
+
+/// The new offsets of a group.
 pub(super) struct Moves<'a> {
     pub(super) group: &'a str,
-    pub(super) old: &'a TopicOffsets,
-    pub(super) new: &'a TopicOffsets,
+    /// Topic, partition, old offset and new offset.
+    pub(super) rows: Vec<(&'a String, i32, Option<i64>, i64)>,
 }
 
 impl Moves<'_> {
-    /// Topic, partition, old offset and new offset.
-    fn rows(&self) -> impl Iterator<Item = (&String, i32, Option<i64>, i64)> {
-        self.new.iter().flat_map(|(topic, partitions)| {
-            let old = self.old.get(topic);
-            partitions.iter().map(move |(&partition, &offset)| {
-                let before = old.and_then(|of| of.get(&partition)).copied();
-                (topic, partition, before, offset)
-            })
-        })
-    }
-
     pub(super) fn json(&self, is_moved: bool) -> Value {
-        let partitions = self.rows().map(|(topic, partition, before, offset)| {
+        let partitions = self.rows.iter().map(|(topic, partition, before, offset)| {
             json!({
                 "topic": topic,
                 "partition": partition,
@@ -254,7 +201,7 @@ impl Moves<'_> {
             ("OLD", Align::Right),
             ("NEW", Align::Right),
         ]);
-        for (topic, partition, before, offset) in self.rows() {
+        for &(topic, partition, before, offset) in &self.rows {
             table.row([
                 topic.clone(),
                 partition.to_string(),

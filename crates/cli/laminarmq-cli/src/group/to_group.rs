@@ -2,10 +2,8 @@
 //!
 //! Offsets and their metadata are copied unchanged. Where the source has no offset, the target keeps its own.
 
-use laminarmq_admin::positions;
-use laminarmq_client::{
-    AnnotatedOffsets, Client, ClientError, Committer, Coordinator, Missing, TopicOffsets,
-};
+use laminarmq_admin::{groups, positions};
+use laminarmq_client::{AnnotatedOffsets, Client, ClientError, Committer, Coordinator, Missing};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::{Out, human};
@@ -37,19 +35,25 @@ pub(super) async fn copy_offsets(client: &Client, copy: &OffsetCopy<'_>) -> Resu
     let source = Coordinator::of(client, from);
     let target = Coordinator::of(client, to);
     let is_source_active = !source.describe().await?.members.is_empty();
-    seek::check_without_members(&target).await?;
+    groups::check_resettable(&target)
+        .await
+        .map_err(seek::failure)?;
     let offsets = select(client, copy, source.committed_with_metadata(None).await?).await?;
     if is_source_active {
         warn(format_args!(
             "group `{from}` has members: offsets that they commit from now on are not copied"
         ));
     }
-    let moves = Moves {
-        group: to,
-        old: &target.committed(None).await?,
-        new: &without_metadata(&offsets),
-    };
-    let count = human::plural(offsets.values().map(|it| it.len() as u64).sum(), "offset");
+    let old = target.committed(None).await?;
+    let mut rows = Vec::new();
+    for (topic, partitions) in &offsets {
+        for (partition, (offset, _)) in partitions {
+            let before = old.get(topic).and_then(|old| old.get(partition));
+            rows.push((topic, *partition, before.copied(), *offset));
+        }
+    }
+    let count = human::plural(rows.len() as u64, "offset");
+    let moves = Moves { group: to, rows };
     let mut plan = Page::default();
     plan.line(format_args!(
         "{count} to copy from group `{from}` to group `{to}`"
@@ -112,13 +116,4 @@ async fn select(
         return Err(without_offsets("to copy"));
     }
     Ok(selected)
-}
-
-fn without_metadata(offsets: &AnnotatedOffsets) -> TopicOffsets {
-    let topics = offsets.iter().map(|(topic, offsets)| {
-        let offsets = offsets.iter();
-        let offsets = offsets.map(|(partition, (offset, _))| (*partition, *offset));
-        (topic.clone(), offsets.collect())
-    });
-    topics.collect()
 }
