@@ -189,8 +189,9 @@ def transfer(source: Source, copies: Node, imports: Node, directory: str) -> int
     for is_open in (True, False):
         for topic, path in files.items():
             for arguments in (copy[topic], ["topic", "export", topic, path]):
-                output = common.run(source.address, *arguments)
-                if ("open transaction" in output) != (is_open and topic == transactions) or "missing" in output:
+                is_held_back = is_open and topic == transactions
+                output = common.run(source.address, *arguments, status=int(is_held_back))
+                if ("open transaction" in output) != is_held_back or "missing" in output:
                     raise Failed(f"{arguments}: {output}")
         if is_open:
             compare_records(read(source.address, transactions), read(copies.address, transactions), "before the commit")

@@ -1,11 +1,19 @@
 //! `--isolation-level`: the records of transactions that a command reads.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
 use clap::Args;
-use laminarmq_client::{Client, ClientError, Isolation, Topic};
+use laminarmq_client::{Client, ClientError, Isolation, Topic, clock};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 
 use crate::BrokerArgs;
+
+/// How long a copy or an export waits for open transactions. Those of a running program usually end sooner.
+const TRANSACTION_WAIT: Duration = Duration::from_secs(5);
+const TRANSACTION_POLL_PAUSE: Duration = Duration::from_millis(200);
 
 /// The isolation level, for every command that reads records.
 #[derive(Debug, Clone, Args)]
@@ -36,19 +44,58 @@ fn parse(text: &str) -> Result<Isolation, String> {
     }
 }
 
-/// Warns of each partition of `topic` that ends early for `client`, because it has an open transaction. Returns these
-/// partitions.
+/// The offsets that `client` cannot read because of open transactions, by partition.
+async fn held_back(
+    client: &Client,
+    topic: &Topic,
+) -> Result<BTreeMap<i32, Range<i64>>, ClientError> {
+    if client.options().isolation == Isolation::ReadUncommitted {
+        return Ok(BTreeMap::new());
+    }
+    client.unstable_offsets(&topic.name, &topic.numbers()).await
+}
+
+/// Warns of each partition of `topic` that ends early for `client`, because it has an open transaction.
 pub(super) async fn warn_of_open_transactions(
     client: &Client,
     topic: &Topic,
+) -> Result<(), ClientError> {
+    warn(topic, &held_back(client, topic).await?);
+    Ok(())
+}
+
+/// Waits briefly until all records that `topic` has now can be read. Warns of the partitions in which they cannot, and returns them.
+pub(super) async fn await_open_transactions(
+    client: &Client,
+    topic: &Topic,
 ) -> Result<Vec<i32>, ClientError> {
-    if client.options().isolation == Isolation::ReadUncommitted {
-        return Ok(Vec::new());
+    let deadline = clock::now() + TRANSACTION_WAIT;
+    let mut unstable = held_back(client, topic).await?;
+    while !unstable.is_empty() && clock::now() < deadline {
+        clock::pause(TRANSACTION_POLL_PAUSE).await;
+        let later = held_back(client, topic).await?;
+        unstable.retain(|partition, offsets| {
+            offsets.start = later.get(partition).map_or(offsets.end, |held| held.start);
+            !offsets.is_empty()
+        });
     }
-    let unstable = client
-        .unstable_offsets(&topic.name, &topic.numbers())
-        .await?;
-    for (partition, offsets) in &unstable {
+    warn(topic, &unstable);
+    Ok(unstable.into_keys().collect())
+}
+
+/// Fails if `what`, a copy or an export, has stopped at open transactions in these partitions.
+pub(super) fn check_complete(what: &str, open_transactions: &[i32]) -> Result<(), Failure> {
+    if open_transactions.is_empty() {
+        return Ok(());
+    }
+    let what = format_args!("the {what} is incomplete: it has stopped at an open transaction");
+    Err(Failure::failed(what).hint(
+        "run the same command again after that has ended; `laminarmq transaction list` shows it",
+    ))
+}
+
+fn warn(topic: &Topic, unstable: &BTreeMap<i32, Range<i64>>) {
+    for (partition, offsets) in unstable {
         output::warn(format_args!(
             "partition {partition} of `{}` has an open transaction: offsets {} to {} are not read; \
              run the same command again after it has ended",
@@ -57,7 +104,6 @@ pub(super) async fn warn_of_open_transactions(
             offsets.end - 1
         ));
     }
-    Ok(unstable.into_keys().collect())
 }
 
 #[cfg(test)]

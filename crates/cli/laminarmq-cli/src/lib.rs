@@ -39,6 +39,7 @@ mod mirrors;
 mod moves;
 mod names;
 mod offset_position;
+mod partition_watch;
 mod pattern;
 mod produce;
 mod profile;

@@ -70,6 +70,9 @@ pub(super) struct TopicConfig {
     /// In an export: the offset at which it began, for each partition in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) start_offsets: Vec<i64>,
+    /// In the export of a queue: whether some of its records were finished jobs, or may have been.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_finished_jobs: bool,
 }
 
 /// Which records a topic retains.
@@ -180,6 +183,7 @@ impl TopicConfig {
             configs: configs.collect(),
             has_default_retention,
             start_offsets: Vec::new(),
+            has_finished_jobs: false,
         })
     }
 

@@ -7,6 +7,7 @@
 
 mod authors;
 pub(super) mod codec_field;
+pub(super) mod finished_jobs;
 mod losses;
 mod obstacles;
 mod overrides;

@@ -7,7 +7,7 @@ from brokers import BINARY, LINES, eventually
 
 from whole_system.application import QUEUE, Growth, last_point
 from whole_system.health import commands_of
-from whole_system.newcomer.applications import Consume, PythonProducer
+from whole_system.newcomer.applications import PythonProducer
 from whole_system.newcomer.system import NewcomerMember
 from whole_system.system import SHOP, persistently
 
@@ -93,13 +93,6 @@ def add_partitions(life, choices):
     """`orders` gets none: kafka-python finds a new partition after five minutes, and begins at its end."""
     for topic in ["events", "clicks", QUEUE]:
         life.run("topic", "add-partitions", topic, "-p", choices.randrange(2, 5))
-    except_commands_that_ignore_new_partitions(life)
-
-
-def except_commands_that_ignore_new_partitions(life):
-    """An exception for a known fault: a running `consume -g` does not read added partitions, so it is restarted."""
-    with life.without_clients(lambda client: type(client) is Consume):
-        pass
 
 
 def raise_retention(life, choices):

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use laminarmq_client::clock;
-use laminarmq_client::{Assignment, CheckedConsumer, ClientError, Delivery, Missing};
+use laminarmq_client::{Assignment, CheckedConsumer, Client, ClientError, Delivery, Missing};
 use laminarmq_kafka::batch::Compression;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::progress::{Progress, Unit};
@@ -17,8 +17,9 @@ use serde_json::json;
 
 use super::export_file::{Content, ExportFile};
 use super::stop::StopSignal;
-use crate::isolation::{IsolationArgs, warn_of_open_transactions};
+use crate::isolation::{IsolationArgs, await_open_transactions, check_complete};
 use crate::topic_config::TopicConfig;
+use crate::transfer::finished_jobs::{self, UnfinishedJobs};
 use crate::transfer::{Losses, codec_field};
 use crate::{BrokerArgs, JsonArgs};
 
@@ -35,7 +36,7 @@ records to a topic again.
 After Ctrl-C or any failure, run the same command again to continue: the records so far are in
 FILE.part. If FILE is complete, the records that are new since then are added to it. Exports to
 standard output cannot be continued. The command fails if the topic has another history than the
-file, as after a restore.";
+file, as after a restore, or if an open transaction holds back records.";
 
 /// Size at which the output buffer is written.
 const OUTPUT_BYTES: usize = 256 * 1024;
@@ -113,9 +114,12 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
         }
         None => (Sink::Stdout(Out::stdout()), Content::default()),
     };
-    let open_transactions = warn_of_open_transactions(&client, &topic).await?;
+    let open_transactions = await_open_transactions(&client, &topic).await?;
     let bounds = client.bounds(&topic.name, &topic.numbers()).await?;
     config.start_offsets = bounds.values().map(|(start, _)| *start).collect();
+    config.has_finished_jobs = finished_jobs::is_queue(&config)
+        && earlier.records == 0
+        && may_have_finished_jobs(&client, &topic.name, &bounds).await;
     let mut export = Export::new(sink, &topic.name, config, &earlier);
     let assignments = export.assign(bounds, &earlier);
     let opening = CheckedConsumer::open(&client, &topic.name, &assignments, &earlier.landmarks);
@@ -144,16 +148,9 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
         let hint = "the output is incomplete; an export to a FILE can be continued";
         end.map_err(|failure| failure.also(hint))?;
         output::note(format_args!("exported {all} of `{}`", args.topic));
-        return Ok(());
+        return check_complete("export", &open_transactions);
     };
-    let part = file.part().display().to_string();
-    end.and_then(|()| file.finish()).map_err(|failure| {
-        if matches!(failure.cause(), Some(ClientError::OtherHistory { .. })) {
-            return failure.also(format_args!("{part} has {all}"));
-        }
-        let again = "run the same command again to continue";
-        failure.also(format_args!("{part} has {all}; {again}"))
-    })?;
+    finish_file(file, end, &all)?;
     let exported = Exported {
         records: export.records,
         file_records: earlier.records + export.records,
@@ -161,7 +158,30 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
         losses: export.losses,
         open_transactions,
     };
-    report(args, path, &exported, clock::now() - start)
+    report(args, path, &exported, clock::now() - start)?;
+    check_complete("export", &exported.open_transactions)
+}
+
+/// An export does not need the right to describe the group of the queue.
+async fn may_have_finished_jobs(
+    client: &Client,
+    queue: &str,
+    bounds: &BTreeMap<i32, (i64, i64)>,
+) -> bool {
+    let found = UnfinishedJobs::find(client, queue, bounds).await;
+    !found.is_ok_and(|jobs| jobs.bounds == *bounds && jobs.mixed_partition.is_none())
+}
+
+/// Gives the file its name if the export has ended without an error. `all` says how many records it has.
+fn finish_file(file: ExportFile, end: Result<(), Failure>, all: &str) -> Result<(), Failure> {
+    let part = file.part().display().to_string();
+    end.and_then(|()| file.finish()).map_err(|failure| {
+        if matches!(failure.cause(), Some(ClientError::OtherHistory { .. })) {
+            return failure.also(format_args!("{part} has {all}"));
+        }
+        let again = "run the same command again to continue";
+        failure.also(format_args!("{part} has {all}; {again}"))
+    })
 }
 
 fn unread(error: ClientError) -> Failure {

@@ -1,13 +1,13 @@
 //! `consume -g`: reads as a member of a consumer group, and prints the records.
 //!
-//! An offset is committed after its record was written to the output, never before: after a crash records may be
-//! read again, but none is lost. Offsets are committed periodically, and a last time before the partitions are
-//! revoked, for whatever reason reading ends.
+//! An offset is committed after the output has [delivered](super::group_output) its record, never before: after a crash of this
+//! command or of the reader of its pipe, records may be read again, but none is lost. Offsets are committed periodically, and a last
+//! time before the partitions are revoked, for whatever reason reading ends.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use laminarmq_client::clock;
 use laminarmq_client::{
@@ -17,19 +17,24 @@ use laminarmq_client::{
 use laminarmq_kafka::ErrorCode;
 use laminarmq_query::Bounds;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, human};
+use tokio::time::timeout;
 
 use super::ConsumeArgs;
+use super::group_output::Output;
+use super::group_turn::Turn;
 use super::render::{Filled, Renderer};
 use super::stop::StopSignal;
 use crate::gaps::Gaps;
 use crate::offset_position::{self, Known, Position};
+use crate::partition_watch::PartitionWatch;
 
 /// Interval of offset commits while records arrive.
 const COMMIT_EVERY: Duration = Duration::from_secs(1);
-/// Timeout of the write in progress after a signal. The bytes that were written count as read; a pipe that is not
-/// read must not block the exit.
+/// Timeout of the write in progress after a signal, and then of the reading from the pipe, which must not block the exit.
 const LAST_WRITE_WAIT: Duration = Duration::from_secs(1);
+/// How long a rebalance waits for the reader of the pipe; well below the session timeout. Another member repeats what is left there.
+const REBALANCE_WAIT: Duration = Duration::from_secs(5);
 
 /// Interval of retries for partitions without a leader.
 const GAPS_EVERY: Duration = Duration::from_secs(30);
@@ -37,8 +42,10 @@ const GAPS_EVERY: Duration = Duration::from_secs(30);
 /// The reason why reading stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stop {
-    /// The requested number of records or the end was reached, or Ctrl-C was pressed.
+    /// The requested number of records or the end was reached, and all are delivered.
     Finished,
+    /// Ctrl-C or SIGTERM.
+    Interrupted,
     /// The group rebalances.
     Rebalance,
 }
@@ -72,7 +79,7 @@ pub(super) async fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> 
     };
     let mut stop = StopSignal::listen()?;
     let mut member = Member::new(&client, group, &topic.name);
-    let writer = Writer::stdout();
+    let output = Output::stdout()?;
     let mut reader = Reader {
         client: &client,
         group,
@@ -81,8 +88,11 @@ pub(super) async fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> 
         tells_begin: Cell::new(args.offset.is_none()),
         ends,
         timeout: args.timeout,
-        renderer: Renderer::new(args, writer.is_terminal()),
-        writer,
+        renderer: Renderer::new(args, output.is_terminal()),
+        output,
+        had_offsets: Cell::new(None),
+        watch: PartitionWatch::start(&client, &topic),
+        is_read: false,
     };
     let read = reader.run(&mut member, &mut stop).await;
     member.leave().await;
@@ -103,7 +113,12 @@ struct Reader<'a> {
     /// Reading stops when no record has arrived for this time.
     timeout: Option<Duration>,
     renderer: Renderer<'a>,
-    writer: Writer,
+    output: Output,
+    /// Whether the group had offsets in the topic when this member joined it. `None`: it has not joined yet.
+    had_offsets: Cell<Option<bool>>,
+    watch: PartitionWatch,
+    /// All requested records are written, and only their delivery is awaited.
+    is_read: bool,
 }
 
 impl Reader<'_> {
@@ -119,11 +134,18 @@ impl Reader<'_> {
                 asked = stop.wait() => return asked,
                 begun = begin => begun?,
             };
+            self.output.keep_marks(&turn.continued);
             let read = self.read(member, &mut turn, &mut heartbeats, stop).await;
+            let patience = match read {
+                Ok(Stop::Rebalance) => REBALANCE_WAIT,
+                Ok(Stop::Finished) | Err(Failure::ClosedPipe) => Duration::ZERO,
+                Ok(Stop::Interrupted) | Err(_) => LAST_WRITE_WAIT,
+            };
+            let _ = timeout(patience, self.output.drained()).await;
             let committed = self.give_back(member, &mut turn).await;
             match (read, committed) {
                 (Ok(Stop::Rebalance), Ok(())) => {}
-                (Ok(Stop::Finished), committed) => return committed,
+                (Ok(Stop::Finished | Stop::Interrupted), committed) => return committed,
                 // A reader that closes its pipe early is not an error; a lost commit is.
                 (Err(Failure::ClosedPipe) | Ok(_), Err(failure)) | (Err(failure), _) => {
                     return Err(failure);
@@ -134,8 +156,11 @@ impl Reader<'_> {
 
     /// Determines the start offsets of the partitions, and starts reading.
     async fn begin(&self, member: &Member, partitions: &[i32]) -> Result<Turn, Failure> {
+        if self.had_offsets.get().is_none() {
+            let all = member.committed(&self.topic.numbers()).await?;
+            self.had_offsets.set(Some(!all.is_empty()));
+        }
         let committed = member.committed(partitions).await?;
-        let topic = &self.topic.name;
         let mut gaps = Gaps::default();
         let known = self.look_up(partitions, &mut gaps).await?;
         if !gaps.is_empty() {
@@ -145,34 +170,29 @@ impl Reader<'_> {
                 GAPS_EVERY.as_secs()
             ));
         }
-        if self.tells_begin.take() && committed.is_empty() {
-            let there = known.values().map(|(bounds, _)| bounds.end - bounds.start);
-            let there: i64 = there.sum();
-            if there > 0 {
-                output::note(format_args!(
-                    "group `{}` has no offsets in `{topic}`: it starts with new records; -o start reads the {} \
-                     that exist already",
-                    self.group,
-                    human::plural(there.unsigned_abs(), "record")
-                ));
-            }
-        }
+        self.tell_begin(&known);
+        let mut in_pipe = self.output.last_marks();
         let mut assignments = Vec::new();
         let mut positions = BTreeMap::new();
+        let mut epochs = BTreeMap::new();
+        let mut continued = BTreeSet::new();
         for (partition, (bounds, found)) in known {
             let begin = self.begin.resolve(bounds, &found);
-            let position = if let Some(at) = committed.get(&partition) {
-                self.resume_at(partition, *at, bounds, begin).await?
-            } else {
-                if let Some(asked) = self.begin.outside(begin) {
-                    output::warn(format_args!(
-                        "partition {partition} has {bounds}, not {asked}: reading from {begin}"
-                    ));
-                }
-                Checkpoint::without_epoch(begin)
+            let position = match committed.get(&partition) {
+                Some(at) => self.resume_at(partition, *at, bounds, begin).await?,
+                None => Checkpoint::without_epoch(self.first_offset(partition, bounds, begin)),
             };
             positions.insert(partition, position);
-            let from = position.offset;
+            let unread = in_pipe.remove(&partition).filter(|last| {
+                committed.get(&partition) == Some(&position)
+                    && (position.offset..=bounds.end).contains(&last.offset)
+            });
+            continued.extend(unread.map(|_| partition));
+            let Checkpoint {
+                offset: from,
+                leader_epoch,
+            } = unread.unwrap_or(position);
+            epochs.extend(leader_epoch.map(|epoch| (partition, epoch)));
             assignments.push(Assignment {
                 partition,
                 from,
@@ -182,15 +202,12 @@ impl Reader<'_> {
                 }),
             });
         }
-        if self.writer.is_terminal() {
+        if self.output.is_terminal() {
             output::note(self.announcement(partitions));
         }
         // Without partitions, the only event to wait for is the next rebalance.
         let waits = assignments.is_empty() && self.ends.is_none();
-        let epochs = positions.iter();
-        let epochs = epochs.filter_map(|(partition, at)| Some((*partition, at.leader_epoch?)));
-        let open =
-            || Consumer::open_rewinding(self.client, self.topic, &assignments, &epochs.collect());
+        let open = || Consumer::open_rewinding(self.client, self.topic, &assignments, &epochs);
         let consumer = (!waits).then(open);
         Ok(Turn {
             consumer,
@@ -199,8 +216,41 @@ impl Reader<'_> {
             last_commit: clock::now(),
             wrote: false,
             assigned: partitions.to_vec(),
+            continued,
             complete_at: (!gaps.is_empty()).then(|| clock::now() + GAPS_EVERY),
         })
+    }
+
+    /// Says once that a new group skips the existing records, unless the user has chosen that.
+    fn tell_begin(&self, known: &Known) {
+        let existing = known.values().map(|(bounds, _)| bounds.end - bounds.start);
+        let existing: i64 = existing.sum();
+        if self.tells_begin.take() && self.had_offsets.get() == Some(false) && existing > 0 {
+            output::note(format_args!(
+                "group `{}` has no offsets in `{}`: it starts with new records; -o start reads the {} \
+                 that exist already",
+                self.group,
+                self.topic.name,
+                human::plural(existing.unsigned_abs(), "record")
+            ));
+        }
+    }
+
+    /// Where to start in a partition without a committed offset. `begin` is the start position there.
+    ///
+    /// All records of a partition that is newer than the group's offsets are new to the group, and count as its lag.
+    fn first_offset(&self, partition: i32, bounds: Bounds, begin: i64) -> i64 {
+        let is_added_since_start = self.topic.partition(partition).is_none();
+        let has_read_topic = self.had_offsets.get() == Some(true);
+        if is_added_since_start || (has_read_topic && self.begin == Position::End) {
+            return bounds.start;
+        }
+        if let Some(asked) = self.begin.outside(begin) {
+            output::warn(format_args!(
+                "partition {partition} has {bounds}, not {asked}: reading from {begin}"
+            ));
+        }
+        begin
     }
 
     /// Where to continue after the committed offset. `begin` is the start position of a partition without one.
@@ -278,20 +328,23 @@ impl Reader<'_> {
                 .map_or(GAPS_EVERY, |timeout| timeout.saturating_sub(idle));
             let gathered = clock::now().saturating_duration_since(turn.last_commit);
             let until_commit = COMMIT_EVERY.saturating_sub(gathered);
-            let dirty = !turn.uncommitted().is_empty();
+            let dirty = self.output.has_marks() || !turn.uncommitted().is_empty();
             let complete_at = turn.complete_at;
             let until_complete =
                 complete_at.map_or(GAPS_EVERY, |at| at.saturating_duration_since(clock::now()));
             let backlog = turn.consumer.as_ref().map(Consumer::backlog);
             let timed_out = backlog.unwrap_or_default().idle(until_timeout);
             tokio::select! {
-                asked = stop.wait() => return asked.map(|()| Stop::Finished),
+                asked = stop.wait() => return asked.map(|()| Stop::Interrupted),
                 ended = heartbeats.ended() => {
                     ended?;
                     return Ok(Stop::Rebalance);
                 }
+                // When its leader joins again, the group assigns the new partitions.
+                _ = self.watch.grown(), if !self.is_read => return Ok(Stop::Rebalance),
+                () = self.output.drained(), if self.is_read => return Ok(Stop::Finished),
                 () = clock::pause(until_commit), if dirty => {
-                    match turn.commit(member).await {
+                    match turn.commit(member, &mut self.output).await {
                         Ok(()) => {}
                         Err(error) if is_stale(&error) => return Ok(Stop::Rebalance),
                         Err(error) => return Err(error.into()),
@@ -302,34 +355,44 @@ impl Reader<'_> {
                         return Ok(Stop::Rebalance);
                     }
                 }
-                idle = timed_out, if self.timeout.is_some() => return Ok(idle.map(|()| Stop::Finished)?),
-                delivery = turn.next() => {
+                idle = timed_out, if self.timeout.is_some() && !self.is_read => {
+                    idle?;
+                    self.is_read = true;
+                }
+                delivery = turn.next(), if !self.is_read => {
                     last_delivery = clock::now();
-                    let delivery = match delivery {
-                        None => return Ok(Stop::Finished),
+                    match delivery {
+                        None => self.is_read = true,
                         Some(Err(error)) if is_gone(&error) => {
-                            if self.skip_deleted(member, turn, error).await? {
-                                continue;
+                            if !self.skip_deleted(member, turn, error).await? {
+                                return Ok(Stop::Rebalance);
                             }
-                            return Ok(Stop::Rebalance);
                         }
-                        Some(delivery) => delivery?,
-                    };
-                    // A closed pipe ends the write, and only the write knows how many bytes were written.
-                    let mut printing = pin!(self.print(&delivery, turn));
-                    let printed = tokio::select! {
-                        biased;
-                        printed = &mut printing => printed?,
-                        () = stop.signal() => tokio::select! {
-                            biased;
-                            printed = &mut printing => printed.map(|_| Printed::Enough)?,
-                            () = clock::pause(LAST_WRITE_WAIT) => Printed::Enough,
-                        },
-                    };
-                    if printed == Printed::Enough {
-                        return Ok(Stop::Finished);
+                        Some(delivery) => {
+                            if !self.print_until_signal(&delivery?, turn, stop).await? {
+                                return Ok(Stop::Interrupted);
+                            }
+                        }
                     }
                 }
+            }
+        }
+    }
+
+    /// Returns false after a signal. A closed pipe ends the write by itself.
+    async fn print_until_signal(
+        &mut self,
+        delivery: &Delivery,
+        turn: &mut Turn,
+        stop: &mut StopSignal,
+    ) -> Result<bool, Failure> {
+        let mut printing = pin!(self.print(delivery, turn));
+        tokio::select! {
+            biased;
+            printed = &mut printing => printed.map(|()| true),
+            () = stop.signal() => {
+                let printed = timeout(LAST_WRITE_WAIT, printing).await;
+                printed.unwrap_or(Ok(())).map(|()| false)
             }
         }
     }
@@ -337,7 +400,7 @@ impl Reader<'_> {
     /// Continues after records that were deleted before they were read. Returns false if the group has started a
     /// new generation.
     async fn skip_deleted(
-        &self,
+        &mut self,
         member: &Member,
         turn: &mut Turn,
         error: ClientError,
@@ -352,44 +415,52 @@ impl Reader<'_> {
     }
 
     /// Commits, and determines the start offsets again. Returns false if the group has started a new generation.
-    async fn begin_again(&self, member: &Member, turn: &mut Turn) -> Result<bool, Failure> {
-        match turn.commit(member).await {
+    async fn begin_again(&mut self, member: &Member, turn: &mut Turn) -> Result<bool, Failure> {
+        match turn.commit(member, &mut self.output).await {
             Ok(()) => {}
             Err(error) if is_stale(&error) => return Ok(false),
             Err(error) => return Err(error.into()),
         }
         let partitions = turn.assigned.clone();
         *turn = self.begin(member, &partitions).await?;
+        self.output.keep_marks(&turn.continued);
         Ok(true)
     }
 
-    /// Prints the requested records of `delivery`. Positions advance with the written output.
-    async fn print(&mut self, delivery: &Delivery, turn: &mut Turn) -> Result<Printed, Failure> {
+    /// Prints the requested records of `delivery`.
+    async fn print(&mut self, delivery: &Delivery, turn: &mut Turn) -> Result<(), Failure> {
+        let partition = delivery.partition;
+        let at = |offset| Checkpoint {
+            offset,
+            leader_epoch: delivery.leader_epoch,
+        };
         let mut records = self.renderer.decoding.records(delivery);
         loop {
-            let filled = self.renderer.fill(delivery.partition, &mut records);
-            if !self.renderer.buffer.is_empty() {
-                self.writer.write(&mut self.renderer.buffer).await?;
-                turn.wrote_up_to(delivery, self.renderer.next);
+            let filled = self.renderer.fill(partition, &mut records);
+            for &(length, next) in &self.renderer.ends {
+                self.output.mark(length, partition, at(next));
             }
-            match filled? {
-                Filled::Full => {}
-                Filled::Done => {
-                    turn.wrote_up_to(delivery, delivery.next);
-                    return Ok(Printed::More);
-                }
-                Filled::Enough => return Ok(Printed::Enough),
+            if matches!(filled, Ok(Filled::Done)) {
+                self.output
+                    .mark(self.renderer.buffer.len(), partition, at(delivery.next));
+            }
+            self.output.write(&mut self.renderer.buffer).await?;
+            turn.advance(&mut self.output);
+            let filled = filled?;
+            if filled != Filled::Full {
+                self.is_read = filled == Filled::Enough;
+                return Ok(());
             }
         }
     }
 
     /// The last commit before the partitions are revoked.
-    async fn give_back(&self, member: &Member, turn: &mut Turn) -> Result<(), Failure> {
-        let left = turn.uncommitted();
-        match turn.commit(member).await {
+    async fn give_back(&mut self, member: &Member, turn: &mut Turn) -> Result<(), Failure> {
+        match turn.commit(member, &mut self.output).await {
             Ok(()) => Ok(()),
             Err(error) if is_stale(&error) => {
                 if turn.wrote {
+                    let left = turn.uncommitted();
                     let places = left.keys().map(|partition| {
                         let from = turn.committed.get(partition);
                         let from =
@@ -425,107 +496,4 @@ fn is_stale(error: &ClientError) -> bool {
                 | ErrorCode::REBALANCE_IN_PROGRESS
         )
     )
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Printed {
-    More,
-    Enough,
-}
-
-/// The partitions of one generation, and the position in each.
-struct Turn {
-    /// `None`: no partitions, and no end to wait for.
-    consumer: Option<Consumer>,
-    /// The next offset to read: all records before it were written to the output.
-    positions: BTreeMap<i32, Checkpoint>,
-    /// The committed offsets.
-    committed: BTreeMap<i32, Checkpoint>,
-    last_commit: Instant,
-    /// Records were written since the last commit.
-    wrote: bool,
-    /// All partitions that are assigned to this member.
-    assigned: Vec<i32>,
-    /// When to retry partitions without a leader; `None`: all partitions are being read.
-    complete_at: Option<Instant>,
-}
-
-impl Turn {
-    async fn next(&mut self) -> Option<Result<Delivery, ClientError>> {
-        match &mut self.consumer {
-            Some(consumer) => consumer.next().await,
-            None => std::future::pending().await,
-        }
-    }
-
-    fn wrote_up_to(&mut self, delivery: &Delivery, offset: i64) {
-        let position = Checkpoint {
-            offset,
-            leader_epoch: delivery.leader_epoch,
-        };
-        self.positions.insert(delivery.partition, position);
-        self.wrote = true;
-    }
-
-    /// Offsets to commit. The start position of a partition is committed too, so that the group continues there
-    /// even if no record arrived.
-    fn uncommitted(&self) -> BTreeMap<i32, Checkpoint> {
-        let changed = |(partition, position): &(&i32, &Checkpoint)| {
-            self.committed.get(partition) != Some(*position)
-        };
-        let changed = self.positions.iter().filter(changed);
-        changed
-            .map(|(partition, position)| (*partition, *position))
-            .collect()
-    }
-
-    async fn commit(&mut self, member: &Member) -> Result<(), ClientError> {
-        let offsets = self.uncommitted();
-        if !offsets.is_empty() {
-            member.commit(&offsets).await?;
-            self.committed.extend(offsets);
-            self.wrote = false;
-        }
-        self.last_commit = clock::now();
-        Ok(())
-    }
-}
-
-/// Standard output, written by another thread: a slow reader must not delay heartbeats.
-struct Writer {
-    /// `None` during a write, and after a cancelled one.
-    out: Option<Out>,
-    terminal: bool,
-}
-
-impl Writer {
-    fn stdout() -> Self {
-        let out = Out::stdout();
-        Self {
-            terminal: out.is_terminal(),
-            out: Some(out),
-        }
-    }
-
-    fn is_terminal(&self) -> bool {
-        self.terminal
-    }
-
-    /// Writes all of `buffer` and clears it. After this was cancelled, nothing may be written.
-    async fn write(&mut self, buffer: &mut Vec<u8>) -> Result<(), Failure> {
-        let mut out = self
-            .out
-            .take()
-            .expect("there is no write after a cancelled one");
-        let mut piece = std::mem::take(buffer);
-        let writing = tokio::task::spawn_blocking(move || {
-            let written = out.bytes(&piece).and_then(|()| out.flush());
-            piece.clear();
-            (out, piece, written)
-        });
-        let (out, piece, written) = writing.await.expect("a write does not panic");
-        self.out = Some(out);
-        *buffer = piece;
-        written
-    }
 }

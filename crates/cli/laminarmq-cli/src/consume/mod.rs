@@ -5,7 +5,10 @@ pub(super) mod export;
 mod export_file;
 mod export_format;
 mod export_line;
+mod following;
 mod group;
+mod group_output;
+mod group_turn;
 mod last_per_key;
 mod offsets;
 mod ordered;
@@ -16,7 +19,7 @@ use std::time::Duration;
 
 use clap::Args;
 use laminarmq_admin::positions;
-use laminarmq_client::{Assignment, Client, Consumer, Missing, Topic};
+use laminarmq_client::{Assignment, Client, Missing, Topic};
 use laminarmq_query::merge::Order;
 use laminarmq_schema::TopLevelBytes;
 use laminarmq_text::failure::Failure;
@@ -25,6 +28,7 @@ use laminarmq_text::print::filter::{Filter, FilterArgs};
 use laminarmq_text::print::format::Format;
 
 use self::decoding::Decoding;
+use self::following::Following;
 use self::last_per_key::LastPerKey;
 use self::offsets::OffsetSpec;
 use self::render::Renderer;
@@ -54,8 +58,8 @@ Examples:
 
 A search reads from the start to the present end, unless -o is given; then -e stops it at the end.
 
-With -g, offsets are committed after their records were printed, and -o is only the start position
-in partitions without a committed offset.
+With -g, offsets are committed after their records were printed, and taken from a pipe. -o is only
+the start position in partitions without a committed offset. Added partitions are read from their start.
 
 Format tokens:  %s value     %k key      %h headers    %T timestamp (ms)   %% percent
                 %S its size  %K its size %t topic      %p partition        %o offset
@@ -147,6 +151,11 @@ impl ConsumeArgs {
         })
     }
 
+    /// Whether the command reads the whole topic without an end, and so also the partitions that are added.
+    fn follows_topic(&self) -> bool {
+        self.partition.is_empty() && !self.stops_at_end() && self.offset().open_position().is_some()
+    }
+
     fn stops_at_end(&self) -> bool {
         let searches_all = self.search_flag().is_some() && self.offset.is_none() && !self.follow;
         self.exit_at_end || self.last_per_key || searches_all || self.order.is_some()
@@ -200,7 +209,7 @@ pub(super) async fn run(mut args: ConsumeArgs) -> Result<(), Failure> {
             let printed = range.print(&filter, &mut renderer, &mut out).await;
             printed.map(|()| Ended::Input)
         } else {
-            let consumer = Consumer::open_rewinding(&client, &topic, &assignments, &[].into());
+            let consumer = Following::open(&client, &topic, &assignments, args.follows_topic());
             print(consumer, args.timeout, &filter, &mut renderer, &mut out).await
         }
     };
@@ -275,23 +284,16 @@ enum Ended {
 
 /// Prints the records that match, as they arrive.
 async fn print(
-    mut consumer: Consumer,
+    mut consumer: Following<'_>,
     timeout: Option<Duration>,
     filter: &Filter,
     renderer: &mut Renderer<'_>,
     out: &mut Out,
 ) -> Result<Ended, Failure> {
-    loop {
-        let idle = consumer.backlog().idle(timeout.unwrap_or_default());
-        let delivery = tokio::select! {
-            idle = idle, if timeout.is_some() => idle.err().map(Err),
-            delivery = consumer.next() => delivery,
-        };
-        let Some(delivery) = delivery else {
-            return Ok(Ended::Input);
-        };
-        if !renderer.print(&delivery?, |record| filter.matches(record), out)? {
+    while let Some(delivery) = consumer.next(timeout).await? {
+        if !renderer.print(&delivery, |record| filter.matches(record), out)? {
             return Ok(Ended::Count);
         }
     }
+    Ok(Ended::Input)
 }

@@ -35,8 +35,8 @@ pub(super) struct Renderer<'a> {
     count_max: Option<u64>,
     /// Rendered output that was not written yet.
     pub(super) buffer: Vec<u8>,
-    /// The offset after the last rendered record.
-    pub(super) next: i64,
+    /// For each record of the last [`Self::fill`], the length of the buffer after it, and the next offset.
+    pub(super) ends: Vec<(usize, i64)>,
     /// The number of records that were rendered.
     pub(super) count: u64,
 }
@@ -61,7 +61,7 @@ impl<'a> Renderer<'a> {
             },
             count_max: args.num,
             buffer: Vec::with_capacity(2 * OUTPUT_BYTES),
-            next: 0,
+            ends: Vec::new(),
             count: 0,
         }
     }
@@ -73,6 +73,7 @@ impl<'a> Renderer<'a> {
         partition: i32,
         records: &mut impl Iterator<Item = Result<Record, ClientError>>,
     ) -> Result<Filled, ClientError> {
+        self.ends.clear();
         while self.count_max != Some(self.count) {
             if self.buffer.len() >= OUTPUT_BYTES {
                 return Ok(Filled::Full);
@@ -81,7 +82,7 @@ impl<'a> Renderer<'a> {
                 return Ok(Filled::Done);
             };
             self.record(partition, &record);
-            self.next = record.offset + 1;
+            self.ends.push((self.buffer.len(), record.offset + 1));
             self.count += 1;
         }
         Ok(Filled::Enough)
@@ -170,10 +171,10 @@ mod tests {
         let mut renderer = Renderer::new(&args, false);
         let records = &mut records(100);
         assert_eq!(renderer.fill(0, records).ok(), Some(Filled::Full));
-        assert_eq!((renderer.buffer.len(), renderer.next), (OUTPUT_BYTES, 64));
+        assert_eq!(renderer.ends.last(), Some(&(OUTPUT_BYTES, 64)));
         renderer.buffer.clear();
         assert_eq!(renderer.fill(0, records).ok(), Some(Filled::Done));
-        assert_eq!((renderer.buffer.len(), renderer.next), (36 * 1024, 100));
+        assert_eq!(renderer.ends.last(), Some(&(36 * 1024, 100)));
     }
 
     #[test]
@@ -182,7 +183,7 @@ mod tests {
         let mut renderer = Renderer::new(&args, false);
         assert_eq!(renderer.fill(0, &mut records(3)).ok(), Some(Filled::Done));
         assert_eq!(renderer.fill(1, &mut records(3)).ok(), Some(Filled::Enough));
-        assert_eq!((renderer.buffer.len(), renderer.next), (5 * 1024, 2));
+        assert_eq!(renderer.ends, [(4 * 1024, 1), (5 * 1024, 2)]);
         assert_eq!(renderer.fill(1, &mut records(3)).ok(), Some(Filled::Enough));
         assert_eq!(renderer.buffer.len(), 5 * 1024);
     }
@@ -194,6 +195,6 @@ mod tests {
         let error = ClientError::NoSuchGroup(String::new());
         let mut records = records(2).chain([Err(error)]);
         renderer.fill(0, &mut records).expect_err("the third");
-        assert_eq!((renderer.buffer.len(), renderer.next), (2 * 1024, 2));
+        assert_eq!(renderer.ends, [(1024, 1), (2 * 1024, 2)]);
     }
 }

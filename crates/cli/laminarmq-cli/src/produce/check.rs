@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use laminarmq_client::{ClientError, Refused, Summary, clock};
+use laminarmq_client::{Refused, Summary, clock};
 use laminarmq_input::chunk::Chunk;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::input::Input;
@@ -169,17 +169,16 @@ impl<'a> Check<'a> {
     }
 
     /// The number of partitions is known only once the topic exists.
-    pub(super) fn compare_partitions(&mut self, count: usize) -> Result<(), End> {
+    pub(super) async fn compare_partitions(&mut self, writer: &mut Writer<'_>) -> Result<(), End> {
         let named = self
             .highest_partition
             .filter(|_| self.args.partition.is_none());
-        let Some((partition, tag)) = named.filter(|(partition, _)| *partition >= count) else {
+        let Some((partition, tag)) = named else {
             return Ok(());
         };
-        let error = ClientError::NoSuchPartition {
-            topic: self.args.topic.clone(),
-            partition: i32::try_from(partition).unwrap_or(i32::MAX),
-            count,
+        let providing = writer.partitions.provide(&mut writer.producer, partition);
+        let Err(error) = providing.await else {
+            return Ok(());
         };
         self.refused.push(Refused { tag, error });
         Err(End::Invalid { is_complete: false })

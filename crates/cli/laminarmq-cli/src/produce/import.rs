@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use laminarmq_client::{Client, Stopped, Summary, partition_of_key};
+use laminarmq_client::{Client, ClientError, Missing, Stopped, Summary, partition_of_key};
 use laminarmq_input::chunk::Chunk;
 use laminarmq_input::record::{Parsed, Parser};
 use laminarmq_input::splitter::Line;
@@ -17,10 +17,12 @@ use laminarmq_text::output::{self, Out, human};
 use serde::Deserialize;
 use serde_json::json;
 
+use super::partitions;
 use super::reading::JsonInputArgs;
 use crate::age_limit::AgeLimit;
 use crate::interrupt::Interrupt;
 use crate::topic_config::{TopicConfig, visible_configs};
+use crate::transfer::finished_jobs::{self, ALL_JOBS};
 use crate::transfer::{
     Item, Now, Origin, Reading, Route, Source, Transfer, codec_field, find_or_create,
 };
@@ -51,6 +53,9 @@ pub(crate) struct ImportArgs {
     /// Import even if the topic already has other records
     #[arg(long)]
     append: bool,
+    /// Import the export of a queue into a queue even if it has finished jobs, which workers then run again
+    #[arg(long)]
+    all_jobs: bool,
     #[command(flatten)]
     reading: JsonInputArgs,
     #[command(flatten)]
@@ -147,7 +152,36 @@ async fn open(
 ) -> Result<(Transfer, usize), Failure> {
     let client = args.brokers.connect().await?;
     let config = first.and_then(TopicConfig::from_line);
-    let (topic, suspension) = find_or_create(&client, &args.topic, config.as_ref()).await?;
+    if !args.all_jobs
+        && config
+            .as_ref()
+            .is_some_and(|config| config.has_finished_jobs)
+        && finished_jobs::takes_jobs(&client, &args.topic).await?
+    {
+        let what = "the export has jobs that its queue had finished";
+        return Err(Failure::failed(what).hint(format_args!(
+            "`laminarmq topic copy` leaves them out; {ALL_JOBS}"
+        )));
+    }
+    let found = client.topic(&args.topic, Missing::Refuse).await;
+    let is_new = matches!(found, Err(ClientError::NoSuchTopic(_)));
+    let (mut topic, suspension) = find_or_create(&client, &args.topic, config.as_ref()).await?;
+    // The output of `consume --json` does not say how many partitions its topic has.
+    if let Some(file) = file.filter(|_| is_new && config.is_none() && input.length().is_some()) {
+        let mut count = 0;
+        let counting = read_ahead(args, file, |record| {
+            count = count.max(
+                record
+                    .partition
+                    .map_or(0, |partition| partition.saturating_add(1)),
+            );
+            Ok(())
+        });
+        counting.await?;
+        if count > topic.partitions.len() && count <= partitions::CREATED_MAX {
+            topic = partitions::grow(&client, &args.topic, count).await?;
+        }
+    }
     // A pipe can be read only once, so its import stops at the first record that is too old.
     if let Some(file) = file.filter(|_| input.length().is_some()) {
         tokio::select! {
@@ -292,13 +326,26 @@ fn group_part(file: Option<&Path>) -> Cow<'_, str> {
     name.map_or(Cow::Borrowed("stdin"), |name| name.to_string_lossy())
 }
 
-/// Reads a file to its end or its first invalid line, and fails if the topic would delete one of its records at once.
+/// Fails if the topic would delete one of the records of a file at once.
 async fn check_ages(args: &ImportArgs, client: &Client, file: &Path) -> Result<(), Failure> {
     let limit = AgeLimit::of(&args.topic, &visible_configs(client, &args.topic).await?);
     let now_ms = Now::read().wall_ms;
     if limit.oldest_ms(now_ms).is_none() {
         return Ok(());
     }
+    let checking = read_ahead(args, file, |record| match record.timestamp {
+        Some(timestamp) if limit.is_expired(timestamp, now_ms) => Err(limit.failure()),
+        _ => Ok(()),
+    });
+    checking.await
+}
+
+/// Passes the records of a file to `visit`, up to its first invalid line.
+async fn read_ahead(
+    args: &ImportArgs,
+    file: &Path,
+    mut visit: impl FnMut(&Parsed<'_>) -> Result<(), Failure>,
+) -> Result<(), Failure> {
     let mut input = Input::open(Some(file), args.reading.options())?;
     let mut parser = args.reading.parser();
     while let Ok(Some(chunk)) = input.next().await {
@@ -309,10 +356,7 @@ async fn check_ages(args: &ImportArgs, client: &Client, file: &Path) -> Result<(
             let Ok(parsed) = parser.parse(line) else {
                 return Ok(());
             };
-            let timestamp = parsed.and_then(|record| record.timestamp);
-            if timestamp.is_some_and(|timestamp| limit.is_expired(timestamp, now_ms)) {
-                return Err(limit.failure());
-            }
+            parsed.iter().try_for_each(&mut visit)?;
         }
     }
     Ok(())

@@ -10,6 +10,7 @@ pub(super) mod import;
 #[cfg(test)]
 mod input_tests;
 mod outcome;
+mod partitions;
 mod reading;
 mod schemas;
 mod writer;
@@ -36,6 +37,7 @@ use self::conventions::Conventions;
 use self::csv_args::CsvArgs;
 pub(super) use self::destination::{Destination, Due};
 use self::outcome::{End, Outcome};
+use self::partitions::Partitions;
 use self::reading::Reading;
 use self::writer::Writer;
 use super::interrupt::Interrupt;
@@ -328,7 +330,7 @@ pub(super) async fn write(args: &mut ProduceArgs) -> Result<(Outcome, bool), Fai
         return Ok((check.into_outcome(end), true));
     }
     let mut writer = open_writer(args, reading, &client).await?;
-    if let Err(end) = check.compare_partitions(writer.partitions) {
+    if let Err(end) = check.compare_partitions(&mut writer).await {
         return Ok((check.into_outcome(end), true));
     }
     if let Err(end) = check.compare_ages(&mut writer).await {
@@ -353,12 +355,11 @@ async fn open_writer<'a>(
     reading: Reading,
     client: &Client,
 ) -> Result<Writer<'a>, Failure> {
-    let topic = client
-        .topic(&args.topic, args.destination.if_missing())
-        .await?;
+    let missing = args.destination.if_missing();
+    let (partitions, topic) = Partitions::find(client, &args.topic, missing).await?;
     let partition = args.partition(&topic)?;
     let mut conventions = args.conventions;
-    if topic.partitions.len() > 1 && matches!(args.destination, Destination::Topic) {
+    if matches!(args.destination, Destination::Topic) {
         conventions.follow_configs(client, &args.topic).await;
     }
     let options = ProducerOptions {
@@ -376,7 +377,7 @@ async fn open_writer<'a>(
         args,
         headers: headers.collect(),
         partition,
-        partitions: topic.partitions.len(),
+        partitions,
         reading,
         producer: Producer::open(client, &topic, options).await?,
         next_line: 1,

@@ -1,7 +1,7 @@
 //! The result of an import, and the line to continue with after it stopped.
 
-use laminarmq_client::{Acks, Duplicates, Refused, Summary, Written};
-use laminarmq_query::quoting::shell_flag;
+use laminarmq_client::{Acks, ClientError, Duplicates, Refused, Summary, Written};
+use laminarmq_query::quoting::{shell_flag, shell_operand};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out, human};
 use serde_json::{Value, json};
@@ -124,12 +124,15 @@ impl Outcome {
         }
         let refused = || format!("{} rejected: {}", count_refused(summary), name(summary));
         let up_to = next - 1;
+        let more_partitions = advise_partitions(summary);
         match self.end {
             End::Invalid { is_complete } => {
                 let at_least = if is_complete { "" } else { "at least " };
-                Some(Failure::failed(format_args!("{at_least}{}", refused())).hint(
-                    "nothing was written; fix the file, or write the other lines with --on-error skip",
-                ))
+                let remedy = more_partitions
+                    .as_deref()
+                    .unwrap_or("fix the file, or write the other lines with --on-error skip");
+                let failure = Failure::failed(format_args!("{at_least}{}", refused()));
+                Some(failure.hint(format_args!("nothing was written; {remedy}")))
             }
             End::Unreadable(failure) if next > args.from_line => Some(failure.also(format_args!(
                 "all lines up to {up_to} are written{}; {go_on}",
@@ -148,9 +151,12 @@ impl Outcome {
                 Some(Failure::failed(refused()).hint("all other lines are written"))
             }
             End::Refused | End::Broken => {
-                let skip = match args.on_error {
-                    OnError::Stop => "; --on-error skip continues after such lines",
-                    OnError::Skip => "",
+                let skip = match (more_partitions, args.on_error) {
+                    (Some(advice), _) => format!("; {advice}"),
+                    (None, OnError::Stop) => {
+                        String::from("; --on-error skip continues after such lines")
+                    }
+                    (None, OnError::Skip) => String::new(),
                 };
                 Some(Failure::failed(refused()).hint(format_args!(
                     "all other lines up to {up_to} are written; {go_on}{skip}"
@@ -183,6 +189,25 @@ pub(crate) fn warn_of_removed_originals(args: &ProduceArgs, duplicates: Duplicat
         };
         output::warn(format_args!("{what}; {remedy}"));
     }
+}
+
+/// The remedy for records that are valid, except that the topic lacks their partitions.
+fn advise_partitions(summary: &Summary) -> Option<String> {
+    let lacking = summary
+        .refused
+        .iter()
+        .filter_map(|refused| match &refused.error {
+            ClientError::NoSuchPartition {
+                topic, partition, ..
+            } => Some((*partition, topic)),
+            _ => None,
+        });
+    let (partition, topic) = lacking.max()?;
+    Some(format!(
+        "`laminarmq topic add-partitions -p {} {}` adds the partitions that the records name",
+        i64::from(partition) + 1,
+        shell_operand(topic)
+    ))
 }
 
 fn except(summary: &Summary) -> String {

@@ -14,6 +14,7 @@ use laminarmq_text::output;
 use tokio::time::timeout;
 
 use super::outcome::End;
+use super::partitions::Partitions;
 use super::reading::Reading;
 use super::{OnError, ProduceArgs};
 use crate::age_limit::AgeLimit;
@@ -24,8 +25,7 @@ pub(super) struct Writer<'a> {
     pub(super) args: &'a ProduceArgs,
     pub(super) headers: Vec<(&'a str, Option<&'a [u8]>)>,
     pub(super) partition: Option<usize>,
-    /// Number of partitions of the topic.
-    pub(super) partitions: usize,
+    pub(super) partitions: Partitions,
     pub(super) reading: Reading,
     pub(super) producer: Producer,
     /// The first line that was not processed.
@@ -69,6 +69,7 @@ impl Writer<'_> {
     }
 
     pub(super) async fn send(&mut self, chunk: &Chunk) -> Result<(), End> {
+        self.partitions.follow(&mut self.producer).await;
         let now = clock::now();
         let timestamp = clock::wall_ms();
         for (number, line) in (chunk.first..).zip(&chunk.lines) {
@@ -140,12 +141,10 @@ impl Writer<'_> {
     ) -> Result<(), End> {
         let null_empty = self.args.null_empty || self.args.tombstone;
         let partition = self.partition.or(parsed.partition);
-        if let Some(partition) = partition.filter(|partition| *partition >= self.partitions) {
-            let error = ClientError::NoSuchPartition {
-                topic: self.args.topic.clone(),
-                partition: i32::try_from(partition).unwrap_or(i32::MAX),
-                count: self.partitions,
-            };
+        if let Some(partition) = partition.filter(|named| *named >= self.producer.partitions())
+            // Boxed, so that the future of all other records stays small.
+            && let Err(error) = Box::pin(self.partitions.provide(&mut self.producer, partition)).await
+        {
             self.producer.refuse(number, error);
             return Ok(());
         }
@@ -190,8 +189,10 @@ impl Writer<'_> {
             value: (parsed.value.as_deref()).filter(|value| !(null_empty && value.is_empty())),
             headers,
         };
-        let partition =
-            partition.or_else(|| self.conventions.partition(record.key, self.partitions));
+        let partition = partition.or_else(|| {
+            self.conventions
+                .partition(record.key, self.producer.partitions())
+        });
         let pushed = self.producer.push(&record, partition, number, now);
         pushed.await.map_err(|Stopped| End::Broken)
     }

@@ -15,8 +15,9 @@ use serde_json::json;
 
 use crate::brokers::TargetArgs;
 use crate::interrupt::Interrupt;
-use crate::isolation::{IsolationArgs, warn_of_open_transactions};
+use crate::isolation::{IsolationArgs, await_open_transactions, check_complete};
 use crate::topic_config::TopicConfig;
+use crate::transfer::finished_jobs::{self, ALL_JOBS, UnfinishedJobs};
 use crate::transfer::{
     Item, Losses, Now, Origin, Outcome, Reading, Route, Source, Transfer, copy_group,
     find_or_create,
@@ -39,7 +40,10 @@ one rejects records that are older than its retention.
 Run the same command again to continue after an interruption, or to copy the records that are new
 since then: none is lost or repeated. This needs the same number of partitions. From a compacted
 topic, records may be repeated after a crash. The command fails if the source has another history
-than the copy, as after a restore.";
+than the copy, as after a restore, or if an open transaction holds back records.
+
+A queue gets only the unfinished jobs of another one. The command fails if finished jobs are
+between them.";
 
 #[derive(Debug, Args)]
 pub(crate) struct CopyArgs {
@@ -54,6 +58,9 @@ pub(crate) struct CopyArgs {
     /// Copy even if the destination topic already has records
     #[arg(long)]
     append: bool,
+    /// From a queue to a queue, also copy the finished jobs, which workers then run again
+    #[arg(long)]
+    all_jobs: bool,
     #[command(flatten)]
     isolation: IsolationArgs,
     #[command(flatten)]
@@ -96,9 +103,15 @@ pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
     };
     let from = source.topic(&args.from, Missing::Refuse).await?;
     let config = TopicConfig::of(&source, &from).await?;
+    let open_transactions = await_open_transactions(&source, &from).await?;
+    let mut bounds = source.bounds(&from.name, &from.numbers()).await?;
+    let skips_finished = !args.all_jobs
+        && finished_jobs::is_queue(&config)
+        && finished_jobs::takes_jobs(&target, &args.to).await?;
+    if skips_finished {
+        bounds = unfinished_bounds(&source, &from.name, &bounds).await?;
+    }
     let (to, suspension) = find_or_create(&target, &args.to, Some(&config)).await?;
-    let open_transactions = warn_of_open_transactions(&source, &from).await?;
-    let bounds = source.bounds(&from.name, &from.numbers()).await?;
     let route = Route {
         client: &target,
         topic: &to,
@@ -113,15 +126,10 @@ pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
         append: args.append,
     };
     let transfer = Transfer::open(route).await?;
-    let assignments = bounds.iter().map(|(&partition, &(start, end))| Assignment {
-        partition,
-        from: transfer.position(partition).unwrap_or(start),
-        to: Some(end),
-    });
-    let assignments: Vec<_> = assignments.collect();
+    let assignments = assign(&transfer, &bounds);
     let total = assignments.iter().map(|a| a.to.unwrap_or(a.from) - a.from);
     let total = total.filter(|count| *count > 0).sum::<i64>();
-    let mut copier = Copier::new(transfer, &from.name, &config);
+    let mut copier = Copier::new(transfer, &from.name, &config, skips_finished);
     let progress = Progress::new("copying", Unit::Records, total.unsigned_abs());
     let end = copier
         .copy_all(&source, &assignments, &mut interrupt, &progress)
@@ -138,12 +146,47 @@ pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
         "to": args.to,
         "records": outcome.summary.records(),
         "refused": outcome.summary.refused_count,
-        "complete": is_read && outcome.is_clean(),
+        "complete": is_read && outcome.is_clean() && open_transactions.is_empty(),
         "open_transactions": open_transactions,
     });
     copier.losses.add_to(&mut object);
     report(args, &outcome, &object)?;
-    failure(args, outcome, end, is_resumable).map_or(Ok(()), Err)
+    failure(args, outcome, end, is_resumable).map_or(Ok(()), Err)?;
+    check_complete("copy", &open_transactions)
+}
+
+/// Narrows the bounds of a queue to its unfinished jobs.
+async fn unfinished_bounds(
+    source: &Client,
+    queue: &str,
+    bounds: &BTreeMap<i32, (i64, i64)>,
+) -> Result<BTreeMap<i32, (i64, i64)>, Failure> {
+    let jobs = UnfinishedJobs::find(source, queue, bounds).await;
+    let jobs = jobs.map_err(|error| Failure::from(error).also(ALL_JOBS))?;
+    if let Some(partition) = jobs.mixed_partition {
+        let what = format_args!(
+            "partition {partition} of queue `{queue}` has finished jobs between its unfinished ones"
+        );
+        return Err(Failure::failed(what).hint(format_args!(
+            "let the older jobs finish, or use `laminarmq topic restore --as`, which keeps all outcomes; {ALL_JOBS}"
+        )));
+    }
+    if jobs.bounds != *bounds {
+        output::note(format_args!(
+            "the finished jobs of `{queue}` are left out; {ALL_JOBS}"
+        ));
+    }
+    Ok(jobs.bounds)
+}
+
+/// The records within these bounds that are not copied yet.
+fn assign(transfer: &Transfer, bounds: &BTreeMap<i32, (i64, i64)>) -> Vec<Assignment> {
+    let assignments = bounds.iter().map(|(&partition, &(start, end))| Assignment {
+        partition,
+        from: transfer.position(partition).unwrap_or(start),
+        to: Some(end),
+    });
+    assignments.collect()
 }
 
 /// Says so if the partitions of a complete copy do not end where those of the source did.
@@ -171,9 +214,10 @@ fn reading(source: &Client, config: &TopicConfig) -> Reading {
 }
 
 impl Copier {
-    fn new(transfer: Transfer, topic: &str, config: &TopicConfig) -> Self {
+    /// With `skips_finished`, the gaps since the last run are finished jobs, and no loss.
+    fn new(transfer: Transfer, topic: &str, config: &TopicConfig, skips_finished: bool) -> Self {
         let mut losses = Losses::new(topic, "copied", config.cleanup(), transfer.read_ms());
-        for (partition, offsets) in transfer.gaps() {
+        for (partition, offsets) in transfer.gaps().into_iter().filter(|_| !skips_finished) {
             losses.gap(partition, offsets);
         }
         Self {

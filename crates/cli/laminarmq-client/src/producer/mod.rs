@@ -207,6 +207,20 @@ impl Producer {
         self.target.client_id = client_id;
     }
 
+    /// The number of partitions that it writes to.
+    pub fn partitions(&self) -> usize {
+        self.partitions
+    }
+
+    /// Also writes to the partitions that were added to `topic`. Keys then select other partitions, as they do in a new producer.
+    pub async fn include_partitions(&mut self, topic: &Topic) {
+        if topic.partitions.len() > self.partitions {
+            self.keyless = self.target.client.writable(topic).await;
+            self.partitions = topic.partitions.len();
+            self.sticky.0 %= self.keyless.len();
+        }
+    }
+
     /// Sets the codec for the following records. A batch is compressed if any of its records has a codec.
     pub fn set_codec(&mut self, codec: Compression) {
         self.options.codec = codec;

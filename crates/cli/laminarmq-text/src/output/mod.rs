@@ -11,6 +11,7 @@ pub mod page;
 pub mod progress;
 pub mod shown;
 pub mod table;
+pub mod tracked;
 
 use std::fmt::Display;
 use std::io::{self, BufWriter, IsTerminal as _, Write as _};

@@ -94,11 +94,12 @@ impl Reader {
             .await?;
         for (partition, place) in places {
             if let Some(place) = self.unless_unavailable(partition, place)? {
-                let committed = committed
-                    .as_ref()
-                    .and_then(|offsets| offsets.get(&partition));
-                let offset =
-                    committed.map_or(place.offset, |offset| place.bounds.start.max(*offset));
+                let offset = match committed.as_ref().map(|offsets| offsets.get(&partition)) {
+                    Some(Some(offset)) => place.bounds.start.max(*offset),
+                    // The group has read the topic, so all records of an added partition are new to it.
+                    Some(None) if self.beginning.position == Position::End => place.bounds.start,
+                    Some(None) | None => place.offset,
+                };
                 self.cursor.set(partition, offset);
             }
         }
