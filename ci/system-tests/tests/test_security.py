@@ -109,6 +109,25 @@ def test_commands_reject_such_a_denial_and_report_stored_ones(secured):
     secured.call("DELETE", "acls", **DENIAL | {"principal": "User:till", "name": "odd*"})
 
 
+def test_a_grant_reports_what_was_there(secured):
+    def grant(**more):
+        resources = [{"resource_type": "topic", "name": "pub*"}]
+        result = secured.call("POST", "acls/grants", {"principal": "User:press", "resources": resources} | more)
+        assert {(acl["name"], acl["pattern"]) for acl in result["created"] + result["existing"]} == {("pub", "prefixed")}
+        return [[acl["operation"] for acl in result[part]] for part in ("created", "existing")]
+
+    assert grant(operations=["write"], dry_run=True) == grant(operations=["write"]) == [["write"], []]
+    create = ["acl", "create", "--principal", "press", "--produce", "--topic-prefix", "pub"]
+    lines = run_as_admin(secured, *create, "--dry-run").stdout.splitlines()
+    assert lines[0] == "would create 2 ACLs" and "already there: 1 ACL" in lines
+    assert grant(produce=True) == [["create", "describe"], ["write"]]
+    again = json.loads(run_as_admin(secured, *create, "--json").stdout)
+    assert not again["created"] and again["existing"] == again["acls"] and len(again["acls"]) == 3
+
+    idle = {"principal": "User:press", "produce": True, "resources": [{"resource_type": "group", "name": "g"}]}
+    assert secured.send("POST", "/v1/acls/grants", idle).status == 422
+
+
 def test_a_denial_of_a_subject_points_to_its_topic(secured):
     Registry(secured).register("my subject-value", "int")
     assert (

@@ -247,6 +247,7 @@ ADMINISTRATION = {
     "deleteUser": ("DELETE", "/v1/users/admin"),
     "listAcls": ("GET", "/v1/acls"),
     "createAcl": ("POST", "/v1/acls", ACL),
+    "grant": ("POST", "/v1/acls/grants", {"principal": "User:other", "consume": True, "resources": [{"resource_type": "group", "name": "g"}]}),
     "deleteAcl": ("DELETE", f"/v1/acls?{ACL_QUERY}"),
     "explain": ("GET", f"/v1/acls/explanation?{ACL_QUERY}"),
 }

@@ -3,15 +3,14 @@
 mod create;
 mod delete;
 mod explain;
-mod flaws;
 mod list;
-pub(super) mod requests;
 pub(super) mod rule;
 mod selection;
-pub(super) mod spread;
 
 use clap::Subcommand;
+use laminarmq_admin::spread::Nodes;
 use laminarmq_text::failure::Failure;
+use laminarmq_text::output;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum AclCommand {
@@ -46,5 +45,14 @@ pub(super) async fn run(command: AclCommand) -> Result<(), Failure> {
         AclCommand::List(args) => list::run(&args).await,
         AclCommand::Delete(args) => delete::run(&args).await,
         AclCommand::Explain(args) => explain::run(&args).await,
+    }
+}
+
+/// Waits until the nodes have a change of users or ACLs, and warns of those that do not confirm it.
+pub(super) async fn await_change(nodes: &Nodes) {
+    for node in nodes.wait().await {
+        output::warn(format_args!(
+            "node {node} has not confirmed the change; it gets it as soon as it reaches the other nodes"
+        ));
     }
 }

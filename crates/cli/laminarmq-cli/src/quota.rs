@@ -1,9 +1,9 @@
 //! `laminarmq quota`: limits of bytes and requests, for users and client ids.
 
-pub(super) mod entity;
-pub(super) mod requests;
+mod entity;
 
 use clap::{Args, Subcommand};
+use laminarmq_admin::quotas::{self, CONSUME, PRODUCE, Quota, REQUESTS};
 use laminarmq_client::Client;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
@@ -11,7 +11,6 @@ use laminarmq_text::output::{self, Out};
 use serde_json::Value;
 
 use self::entity::EntityArgs;
-use self::requests::{CONSUME, PRODUCE, Quota, REQUESTS};
 use super::{BrokerArgs, JsonArgs, rate};
 use crate::values::quantity;
 
@@ -146,10 +145,10 @@ async fn set(args: &SetArgs) -> Result<(), Failure> {
             .hint("add --produce, --consume or --request-percent, for example `--produce 10MB`"));
     }
     let client = args.common.connect().await?;
-    let quota = requests::alter(&client, entity, &changes).await?;
+    let quota = quotas::alter(&client, entity, &changes).await?;
     let mut out = Out::stdout();
     if args.common.json.json {
-        out.json(&quota.json())?;
+        out.json(&json(&quota))?;
     } else {
         let limits = changes
             .iter()
@@ -162,10 +161,10 @@ async fn set(args: &SetArgs) -> Result<(), Failure> {
 
 async fn list(args: &Common) -> Result<(), Failure> {
     let client = args.connect().await?;
-    let quotas = requests::describe(&client, &args.entity.entity()).await?;
+    let quotas = quotas::describe(&client, &args.entity.entity()).await?;
     let mut out = Out::stdout();
     if args.json.json {
-        out.json(&quotas.iter().map(Quota::json).collect())?;
+        out.json(&quotas.iter().map(json).collect())?;
     } else if quotas.is_empty() {
         output::note("no quotas found; `laminarmq quota set` creates one");
     } else {
@@ -181,23 +180,23 @@ async fn delete(args: &DeleteArgs) -> Result<(), Failure> {
         (CONSUME, args.consume),
         (REQUESTS, args.request_percent),
     ];
-    let is_all = chosen.iter().all(|(_, is_chosen)| !is_chosen);
+    let keys = Vec::from_iter(
+        chosen
+            .into_iter()
+            .filter_map(|(key, is_chosen)| is_chosen.then_some(key)),
+    );
     let client = args.common.connect().await?;
-    let quotas = requests::describe(&client, &entity).await?;
-    let present = quotas.iter().filter(|it| it.entity == entity);
-    let keys = present.flat_map(|it| it.values.keys().map(String::as_str));
-    let keys: Vec<_> = keys
-        .filter(|key| is_all || chosen.contains(&(*key, true)))
-        .collect();
-    if keys.is_empty() {
-        let what = format!("there is no such quota for {entity}");
+    let plan = quotas::plan_delete(&client, entity, &keys).await?;
+    let quota = &plan.quota;
+    if quota.values.is_empty() {
+        let what = format!("there is no such quota for {}", quota.entity);
         return Err(Failure::failed(what).hint("`laminarmq quota list` shows the quotas"));
     }
-    let changes: Vec<_> = keys.iter().map(|key| (*key, None)).collect();
-    let quota = requests::alter(&client, entity, &changes).await?;
+    plan.apply(&client).await?;
+    let keys = Vec::from_iter(quota.values.keys().map(String::as_str));
     let mut out = Out::stdout();
     if args.common.json.json {
-        let mut json = quota.entity.json();
+        let mut json = entity::json(&quota.entity);
         json.insert("deleted".to_owned(), keys.into());
         out.json(&Value::Object(json))?;
     } else {
@@ -205,6 +204,25 @@ async fn delete(args: &DeleteArgs) -> Result<(), Failure> {
         out.line(format_args!("deleted {keys} for {}", quota.entity))?;
     }
     out.flush()
+}
+
+fn json(quota: &Quota) -> Value {
+    let mut json = entity::json(&quota.entity);
+    let value = |key: &str| quota.values.get(key).copied();
+    for key in [PRODUCE, CONSUME] {
+        json.insert(key.to_owned(), value(key).map(whole).into());
+    }
+    json.insert(REQUESTS.to_owned(), value(REQUESTS).into());
+    Value::Object(json)
+}
+
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "it saturates"
+)]
+fn whole(bytes: f64) -> u64 {
+    bytes.round() as u64
 }
 
 fn table(quotas: &[Quota]) -> Table {
@@ -217,7 +235,7 @@ fn table(quotas: &[Quota]) -> Table {
     ]);
     for quota in quotas {
         let limits = [PRODUCE, CONSUME, REQUESTS].map(|it| text(it, quota.values.get(it).copied()));
-        table.row(quota.entity.cells().into_iter().chain(limits));
+        table.row(entity::cells(&quota.entity).into_iter().chain(limits));
     }
     table
 }
@@ -225,7 +243,7 @@ fn table(quotas: &[Quota]) -> Table {
 fn text(key: &str, value: Option<f64>) -> String {
     match (key, value) {
         (REQUESTS, Some(percent)) => format!("{percent}%"),
-        _ => rate::bytes_text(value.map(requests::whole)),
+        _ => rate::bytes_text(value.map(whole)),
     }
 }
 

@@ -1,6 +1,5 @@
 //! `laminarmq user`: the users who log in with passwords.
 
-pub(super) mod credentials;
 mod delete;
 mod list;
 mod password;

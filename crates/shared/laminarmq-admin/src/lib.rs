@@ -14,6 +14,7 @@
     reason = "an internal crate: comments only where the name does not say it"
 )]
 
+pub mod acls;
 mod address;
 pub mod clock;
 pub mod consumer_protocol;
@@ -23,10 +24,13 @@ mod isolation;
 mod options;
 pub mod plan;
 pub mod positions;
+pub mod quotas;
 mod requests;
 mod routing;
 mod security;
+pub mod spread;
 mod transport;
+pub mod users;
 mod versions;
 
 pub use address::BrokerAddress;

@@ -1,24 +1,16 @@
 //! Lists, creates, deletes and explains ACLs.
 
 use super::call::Call;
-use super::gateway::only;
 use super::operation::{Json, NoParameters};
 use super::problem::Problem;
-use laminarmq_broker_node::cluster::control::Request;
-use laminarmq_broker_node::cluster::control::explain::{
-    self, ExplainRequest, Question, Reason, Rule,
-};
-use laminarmq_broker_services::security::explain::flaw;
+use laminarmq_admin::acls::{self, CLUSTER_NAME, CreateError, Selection, USER_PREFIX, WILDCARD};
+use laminarmq_control::explain::{Question, Reason};
 use laminarmq_kafka::ErrorCode;
-use laminarmq_kafka::messages::create_acls::AclCreation;
-use laminarmq_kafka::messages::delete_acls::DeleteAclsFilter;
-use laminarmq_kafka::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
-use laminarmq_metadata::CLUSTER_RESOURCE;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The code with which a filter selects all.
-const ANY: i8 = 1;
+/// Each resource is multiplied by the operations and by the name of the user.
+const GRANT_RESOURCES_MAX: usize = 100;
 
 /// Defines names for the codes of Kafka's protocol.
 macro_rules! names {
@@ -60,33 +52,43 @@ pub(super) struct Acl {
 }
 
 impl Acl {
-    fn of(rule: Rule) -> Option<Self> {
+    fn of(acl: acls::Acl) -> Option<Self> {
         Some(Self {
-            principal: rule.principal,
-            permission: Permission::of(rule.permission),
-            operation: Operation::of(rule.operation)?,
-            resource_type: ResourceType::of(rule.resource_type)?,
-            name: Some(rule.name),
-            pattern: Pattern::of(rule.pattern_type),
-            host: Some(rule.host),
+            principal: acl.principal,
+            permission: Permission::of(acl.permission),
+            operation: Operation::of(acl.operation)?,
+            resource_type: ResourceType::of(acl.pattern.resource_type)?,
+            name: Some(acl.pattern.name),
+            pattern: Pattern::of(acl.pattern.pattern_type),
+            host: Some(acl.host),
         })
     }
 
-    fn into_creation(self) -> AclCreation {
-        let default_name = if self.resource_type == ResourceType::Cluster {
-            CLUSTER_RESOURCE
-        } else {
-            ""
-        };
-        AclCreation {
-            resource_type: self.resource_type as i8,
-            resource_name: self.name.unwrap_or_else(|| default_name.to_owned()),
-            resource_pattern_type: self.pattern.unwrap_or(Pattern::Literal) as i8,
+    fn all(acls: Vec<acls::Acl>) -> Vec<Self> {
+        acls.into_iter().filter_map(Self::of).collect()
+    }
+
+    fn with_defaults(self) -> acls::Acl {
+        acls::Acl {
             principal: self.principal,
-            host: self.host.unwrap_or_else(|| "*".to_owned()),
+            pattern: pattern(
+                self.resource_type,
+                self.name,
+                self.pattern.unwrap_or(Pattern::Literal),
+            ),
+            permission: self.permission.unwrap_or(Permission::Allow) as i8,
             operation: self.operation as i8,
-            permission_type: self.permission.unwrap_or(Permission::Allow) as i8,
+            host: self.host.unwrap_or_else(|| WILDCARD.to_owned()),
         }
+    }
+}
+
+fn pattern(resource_type: ResourceType, name: Option<String>, kind: Pattern) -> acls::Pattern {
+    let of_cluster = (resource_type == ResourceType::Cluster).then(|| CLUSTER_NAME.to_owned());
+    acls::Pattern {
+        resource_type: resource_type as i8,
+        name: name.or(of_cluster).unwrap_or_default(),
+        pattern_type: kind as i8,
     }
 }
 
@@ -104,38 +106,18 @@ struct Flaw {
 }
 
 pub(super) async fn list(call: Call, _: NoParameters, (): ()) -> Result<Json<Acls>, Problem> {
-    let request = DescribeAclsRequest {
-        resource_type_filter: ANY,
-        resource_name_filter: None,
-        pattern_type_filter: ANY,
-        principal_filter: None,
-        host_filter: None,
-        operation: ANY,
-        permission_type: ANY,
-    };
-    let response = call.ask(3, &request).await?;
-    Problem::check(response.error_code, response.error_message)?;
-    let rules = response.resources.into_iter().flat_map(|resource| {
-        resource.acls.into_iter().map(move |entry| Rule {
-            resource_type: resource.resource_type,
-            pattern_type: resource.pattern_type,
-            name: resource.resource_name.clone(),
-            principal: entry.principal,
-            host: entry.host,
-            operation: entry.operation,
-            permission: entry.permission_type,
-        })
-    });
-    let rules = Vec::from_iter(rules);
-    let flaws = rules.iter().filter_map(|rule| {
+    let admin = call.admin();
+    let all = acls::list(&admin).await?;
+    let flaws = acls::stored_flaws(&admin, &all).await;
+    let flaws = flaws.into_iter().filter_map(|flaw| {
         Some(Flaw {
-            reason: flaw(call.node(), rule)?,
-            acl: Acl::of(rule.clone())?,
+            acl: Acl::of(flaw.acl)?,
+            reason: flaw.reason,
         })
     });
     Ok(Json(Acls {
         flaws: flaws.collect(),
-        acls: rules.into_iter().filter_map(Acl::of).collect(),
+        acls: Acl::all(all),
     }))
 }
 
@@ -144,36 +126,122 @@ pub(super) async fn create(
     _: NoParameters,
     Json(acl): Json<Acl>,
 ) -> Result<(), Problem> {
-    let request = CreateAclsRequest {
-        creations: vec![acl.into_creation()],
-    };
-    let result = only(call.ask(3, &request).await?.results)?;
-    Problem::check(result.error_code, result.error_message)
+    Ok(acls::create(&call.admin(), &[acl.with_defaults()]).await?)
 }
 
 pub(super) async fn delete(call: Call, acl: Acl, (): ()) -> Result<(), Problem> {
-    let rule = acl.into_creation();
-    let filter = DeleteAclsFilter {
-        resource_type_filter: rule.resource_type,
-        resource_name_filter: Some(rule.resource_name),
-        pattern_type_filter: rule.resource_pattern_type,
-        principal_filter: Some(rule.principal),
-        host_filter: Some(rule.host),
-        operation: rule.operation,
-        permission_type: rule.permission_type,
-    };
-    let request = DeleteAclsRequest {
-        filters: vec![filter],
-    };
-    let result = only(call.ask(3, &request).await?.filter_results)?;
-    Problem::check(result.error_code, result.error_message)?;
-    let deleted = only(result.matching_acls).map_err(|_| {
-        Problem::kafka(
-            ErrorCode::RESOURCE_NOT_FOUND,
-            Some("there is no such ACL".to_owned()),
-        )
+    if acls::delete(&call.admin(), &[acl.with_defaults()]).await? > 0 {
+        return Ok(());
+    }
+    let detail = "there is no such ACL".to_owned();
+    Err(Problem::kafka(ErrorCode::RESOURCE_NOT_FOUND, Some(detail)))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Grant {
+    /// `User:NAME`, or `User:*` for all.
+    principal: String,
+    /// By default `allow`.
+    permission: Option<Permission>,
+    /// What a producer needs: write, describe and create on topics, and write and describe on transactional ids.
+    #[serde(default)]
+    produce: bool,
+    /// What a consumer needs: read and describe on topics, and read on groups.
+    #[serde(default)]
+    consume: bool,
+    #[serde(default)]
+    operations: Vec<Operation>,
+    resources: Vec<Resource>,
+    /// An IP address, a CIDR range, or by default `*`.
+    host: Option<String>,
+    #[serde(default)]
+    dry_run: bool,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(inline)]
+struct Resource {
+    resource_type: ResourceType,
+    /// A name, a prefix followed by `*`, or `*` for all. The cluster needs none.
+    name: Option<String>,
+}
+
+impl Resource {
+    fn pattern(&self) -> acls::Pattern {
+        let prefix = self.name.as_deref().and_then(|name| name.strip_suffix('*'));
+        match prefix.filter(|prefix| !prefix.is_empty()) {
+            Some(prefix) => pattern(
+                self.resource_type,
+                Some(prefix.to_owned()),
+                Pattern::Prefixed,
+            ),
+            None => pattern(self.resource_type, self.name.clone(), Pattern::Literal),
+        }
+    }
+}
+
+impl Grant {
+    fn selection(&self) -> Result<Selection, Problem> {
+        if self.resources.len() > GRANT_RESOURCES_MAX {
+            return Err(Problem::invalid(format!(
+                "name at most {GRANT_RESOURCES_MAX} resources in one request"
+            )));
+        }
+        let user = self.principal.strip_prefix(USER_PREFIX);
+        let user = user.ok_or_else(|| Problem::invalid("write the principal as User:NAME"))?;
+        let is_named = |known: &acls::Operation| {
+            self.operations
+                .iter()
+                .any(|named| *named as i8 == *known as i8)
+        };
+        let is_known =
+            |named: &Operation| acls::Operation::all().any(|known| known as i8 == *named as i8);
+        if !self.operations.iter().all(is_known) {
+            return Err(Problem::invalid(
+                "no request needs the operations of delegation tokens or of two-phase commits",
+            ));
+        }
+        Ok(Selection {
+            users: vec![user.to_owned()],
+            produce: self.produce,
+            consume: self.consume,
+            operations: acls::Operation::all().filter(is_named).collect(),
+            patterns: self.resources.iter().map(Resource::pattern).collect(),
+            hosts: Vec::from_iter(self.host.clone()),
+        })
+    }
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Granted {
+    /// In a dry run, those that would be created.
+    created: Vec<Acl>,
+    existing: Vec<Acl>,
+}
+
+pub(super) async fn grant(
+    call: Call,
+    _: NoParameters,
+    Json(grant): Json<Grant>,
+) -> Result<Json<Granted>, Problem> {
+    let selection = grant.selection()?;
+    let permission = grant.permission.unwrap_or(Permission::Allow) as i8;
+    let admin = call.admin();
+    let planned = acls::plan_create(&admin, &selection, permission).await;
+    let plan = planned.map_err(|error| match error {
+        CreateError::Incomplete(incomplete) => Problem::invalid(incomplete.to_string()),
+        CreateError::Flaw(flaw) => Problem::invalid(format!("{flaw}: {}", flaw.reason)),
+        CreateError::Client(error) => error.into(),
     })?;
-    Problem::check(deleted.error_code, deleted.error_message)
+    if !grant.dry_run {
+        plan.apply(&admin).await?;
+    }
+    Ok(Json(Granted {
+        created: Acl::all(plan.new),
+        existing: Acl::all(plan.existing),
+    }))
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -225,16 +293,11 @@ pub(super) async fn explain(
         resource_type: asked.resource_type as i8,
         name: asked.name,
     };
-    let decision: explain::Explanation = call
-        .control(
-            call.node().node_id,
-            &Request::Explain(ExplainRequest::Decision(question)),
-        )
-        .await?;
+    let decision = acls::explain(&call.admin(), question).await?;
     let (reason, acl) = match decision.reason {
         Reason::AuthorizerOff => (Ground::NoLogins, None),
         Reason::SuperUser => (Ground::SuperUser, None),
-        Reason::Rule(rule) => (Ground::Acl, Acl::of(rule)),
+        Reason::Rule(rule) => (Ground::Acl, Acl::of(rule.into())),
         Reason::NoRule => (Ground::NoAcl, None),
     };
     Ok(Json(Explanation {

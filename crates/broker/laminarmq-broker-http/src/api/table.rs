@@ -133,6 +133,7 @@ fn of_access() -> Vec<Operation> {
         DELETE "/v1/users/{user}" deleteUser "Delete a user" => users::delete;
         GET "/v1/acls" listAcls "List the ACLs" => acls::list;
         POST "/v1/acls" createAcl "Create an ACL" => acls::create;
+        POST "/v1/acls/grants" grant "Create the ACLs of a role or of operations, and report those that exist" => acls::grant;
         DELETE "/v1/acls" deleteAcl "Delete an ACL" => acls::delete;
         GET "/v1/acls/explanation" explain "Name the rule that decides a request" => acls::explain;
     }

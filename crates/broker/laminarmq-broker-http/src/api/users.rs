@@ -1,21 +1,12 @@
 //! The users that have a password.
 
 use super::call::Call;
-use super::gateway::only;
 use super::operation::{Json, NoParameters};
 use super::problem::Problem;
-use laminarmq_broker_node::base::supervisor::blocking;
+use laminarmq_admin::users;
 use laminarmq_broker_services::security::access::{Cluster, op};
-use laminarmq_broker_services::security::logins::hash_of;
 use laminarmq_kafka::ErrorCode;
-use laminarmq_kafka::messages::alter_user_scram_credentials::{
-    ScramCredentialDeletion, ScramCredentialUpsertion,
-};
-use laminarmq_kafka::messages::{
-    AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest,
-};
-use laminarmq_metadata::ScramMechanism;
-use laminarmq_security::sasl::scram::{ITERATIONS_DEFAULT, generate_salt, salted_password};
+use laminarmq_security::Secret;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -32,15 +23,9 @@ struct User {
 }
 
 pub(super) async fn list(call: Call, _: NoParameters, (): ()) -> Result<Json<Users>, Problem> {
-    let request = DescribeUserScramCredentialsRequest { users: None };
-    let response = call.ask(0, &request).await?;
-    Problem::check(response.error_code, response.error_message)?;
+    let names = users::describe(&call.admin(), &[]).await?.into_keys();
     Ok(Json(Users {
-        users: response
-            .results
-            .into_iter()
-            .map(|result| User { name: result.user })
-            .collect(),
+        users: names.map(|name| User { name }).collect(),
     }))
 }
 
@@ -73,27 +58,7 @@ pub(super) async fn set(
     if call.node().image().security().users.get(&user).is_none() {
         check_new_name(&user)?;
     }
-    let upsertions = blocking(move || {
-        ScramMechanism::ALL.map(|mechanism| {
-            let salt = generate_salt();
-            let salted =
-                salted_password(hash_of(mechanism), &password, &salt, ITERATIONS_DEFAULT).to_vec();
-            ScramCredentialUpsertion {
-                name: user.clone(),
-                mechanism: mechanism as i8,
-                iterations: ITERATIONS_DEFAULT.cast_signed(),
-                salt: salt.into(),
-                salted_password: salted.into(),
-            }
-        })
-    })
-    .await
-    .ok_or_else(|| Problem::unavailable("the node is stopping"))?;
-    let request = AlterUserScramCredentialsRequest {
-        upsertions: upsertions.into(),
-        deletions: Vec::new(),
-    };
-    alter(&call, &request).await
+    Ok(users::set(&call.admin(), &user, &Secret::new(password)).await?)
 }
 
 /// Rejects the names that only Kafka's clients could log in with. The service checks the rules for all users.
@@ -114,34 +79,10 @@ fn check_new_name(name: &str) -> Result<(), Problem> {
 
 pub(super) async fn delete(call: Call, OfUser { user }: OfUser, (): ()) -> Result<(), Problem> {
     call.context().permit(op::Describe, Cluster)?;
-    let mechanisms = call
-        .node()
-        .image()
-        .security()
-        .users
-        .get(&user)
-        .map(|credentials| Vec::from_iter(credentials.keys().copied()));
-    let mechanisms = mechanisms.ok_or_else(|| {
-        Problem::kafka(
-            ErrorCode::RESOURCE_NOT_FOUND,
-            Some("there is no such user".to_owned()),
-        )
-    })?;
-    let deletions = mechanisms
-        .into_iter()
-        .map(|mechanism| ScramCredentialDeletion {
-            name: user.clone(),
-            mechanism: mechanism as i8,
-        })
-        .collect();
-    let request = AlterUserScramCredentialsRequest {
-        deletions,
-        upsertions: Vec::new(),
+    let admin = call.admin();
+    let Some(plan) = users::plan_delete(&admin, &[user.as_str()]).await?.pop() else {
+        let detail = "there is no such user".to_owned();
+        return Err(Problem::kafka(ErrorCode::RESOURCE_NOT_FOUND, Some(detail)));
     };
-    alter(&call, &request).await
-}
-
-async fn alter(call: &Call, request: &AlterUserScramCredentialsRequest) -> Result<(), Problem> {
-    let result = only(call.ask(0, request).await?.results)?;
-    Problem::check(result.error_code, result.error_message)
+    Ok(plan.apply(&admin).await?)
 }

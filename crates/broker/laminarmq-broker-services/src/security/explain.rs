@@ -33,7 +33,7 @@ pub(crate) fn handle(
 }
 
 /// Says why, if this is a denial that can never match.
-pub fn flaw(node: &NodeContext, rule: &Rule) -> Option<String> {
+fn flaw(node: &NodeContext, rule: &Rule) -> Option<String> {
     let pattern = ResourcePattern {
         resource_type: ResourceType::from_code(rule.resource_type)?,
         pattern_type: PatternType::from_code(rule.pattern_type)?,

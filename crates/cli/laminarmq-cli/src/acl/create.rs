@@ -1,21 +1,19 @@
 //! `laminarmq acl create`.
 
-use std::collections::BTreeSet;
-
 use clap::Args;
-use laminarmq_client::Client;
-use laminarmq_kafka::ErrorCode;
-use laminarmq_kafka::messages::DescribeUserScramCredentialsRequest;
-use laminarmq_kafka::messages::describe_user_scram_credentials::UserName;
+use laminarmq_admin::acls::{
+    self, ALLOW, Acl, CreateError, CreatePlan, DENY, GROUP, LITERAL, Pattern, Selection, TOPIC,
+    WILDCARD,
+};
+use laminarmq_admin::spread::Nodes;
+use laminarmq_admin::users;
 use laminarmq_query::quoting::shell_flag;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out, human};
 use serde_json::{Value, json};
 
-use super::rule::{self, ALLOW, Acl, DENY, GROUP, LITERAL, Pattern, TOPIC, WILDCARD};
-use super::selection::Selection;
-use super::spread::Nodes;
-use super::{flaws, requests};
+use super::selection::{SelectionArgs, usage};
+use super::{await_change, rule};
 use crate::{BrokerArgs, JsonArgs};
 
 pub(super) const EXAMPLES: &str = "\
@@ -30,7 +28,7 @@ What no ACL allows is denied, and a denial wins. Without --host, an ACL applies 
 #[derive(Debug, Args)]
 pub(crate) struct CreateArgs {
     #[command(flatten)]
-    selection: Selection,
+    selection: SelectionArgs,
     /// Deny instead of allow
     #[arg(long)]
     deny: bool,
@@ -44,23 +42,29 @@ pub(crate) struct CreateArgs {
 }
 
 pub(super) async fn run(args: &CreateArgs) -> Result<(), Failure> {
-    let selection = &args.selection;
+    let selection = &args.selection.selection();
     if selection.users.is_empty() {
         let hint = "add --principal NAME; --user is the login of this command";
         return Err(Failure::usage("no user is named").hint(hint));
     }
-    selection.check_complete()?;
-    let acls = Vec::from_iter(selection.expand(if args.deny { DENY } else { ALLOW }));
+    selection
+        .check_complete()
+        .map_err(|incomplete| usage(&incomplete))?;
     let client = args.brokers.connect().await?;
-    flaws::reject(&client, &acls).await?;
+    let planned = acls::plan_create(&client, selection, if args.deny { DENY } else { ALLOW }).await;
+    let plan = planned.map_err(|error| match error {
+        CreateError::Incomplete(incomplete) => usage(&incomplete),
+        CreateError::Flaw(flaw) => Failure::failed(&flaw).hint(&flaw.reason),
+        CreateError::Client(error) => error.into(),
+    })?;
     if !args.dry_run {
         let nodes = Nodes::connect(&client).await;
-        requests::create(&client, &acls).await?;
-        nodes.wait().await;
+        plan.apply(&client).await?;
+        await_change(&nodes).await;
     }
-    let printed = print(args, &acls);
-    warnings(args).into_iter().for_each(output::warn);
-    for user in unknown_users(&client, &selection.users).await {
+    let printed = print(args, &plan);
+    warnings(args, selection).into_iter().for_each(output::warn);
+    for user in users::without_password(&client, &selection.users).await {
         output::warn(format_args!(
             "there is no user `{user}` with a password; the ACLs apply to a later one, and to a certificate or token with that name"
         ));
@@ -68,36 +72,37 @@ pub(super) async fn run(args: &CreateArgs) -> Result<(), Failure> {
     printed
 }
 
-fn print(args: &CreateArgs, acls: &[Acl]) -> Result<(), Failure> {
+fn print(args: &CreateArgs, plan: &CreatePlan) -> Result<(), Failure> {
     let mut out = Out::stdout();
     if args.json.json {
-        let acls: Value = acls.iter().map(Acl::json).collect();
-        out.json(&json!({ "created": !args.dry_run, "acls": acls }))?;
+        let list = |acls: &[Acl]| Value::from_iter(acls.iter().map(rule::json));
+        out.json(&json!({
+            "created": !args.dry_run && !plan.new.is_empty(),
+            "acls": list(&plan.all()),
+            "existing": list(&plan.existing),
+        }))?;
+        return out.flush();
+    }
+    let verb = if args.dry_run {
+        "would create"
     } else {
-        let verb = if args.dry_run {
-            "would create"
-        } else {
-            "created"
-        };
-        out.line(format_args!(
-            "{verb} {}",
-            human::plural(acls.len() as u64, "ACL")
-        ))?;
-        out.table(&rule::table(acls))?;
+        "created"
+    };
+    for (title, acls) in [(verb, &plan.new), ("already there:", &plan.existing)] {
+        if !acls.is_empty() {
+            let count = human::plural(acls.len() as u64, "ACL");
+            out.line(format_args!("{title} {count}"))?;
+            out.table(&rule::table(acls))?;
+        }
     }
     out.flush()
 }
 
 /// What is valid, and probably not what was meant.
-fn warnings(args: &CreateArgs) -> Vec<String> {
-    let selection = &args.selection;
-    let mut warnings: Vec<_> = selection
-        .patterns()
-        .iter()
-        .filter_map(star_warning)
-        .collect();
+fn warnings(args: &CreateArgs, selection: &Selection) -> Vec<String> {
+    let mut warnings: Vec<_> = selection.patterns.iter().filter_map(star_warning).collect();
     if args.deny {
-        warnings.extend(selection.patterns().iter().filter_map(subject_warning));
+        warnings.extend(selection.patterns.iter().filter_map(subject_warning));
     }
     let is_allowing_consumer = selection.consume && !args.deny;
     let others = [
@@ -144,21 +149,4 @@ fn subject_warning(pattern: &Pattern) -> Option<String> {
     (pattern.resource_type == TOPIC).then(|| {
         format!("this does not apply to the subject `{name}` of the schema registry, which has the rights of the topic `{topic}`")
     })
-}
-
-async fn unknown_users(client: &Client, users: &[String]) -> Vec<String> {
-    let named = users
-        .iter()
-        .filter(|it| ![WILDCARD, "ANONYMOUS"].contains(&it.as_str()));
-    let named = BTreeSet::from_iter(named.cloned());
-    if named.is_empty() {
-        return Vec::new();
-    }
-    let users = Some(named.into_iter().map(|name| UserName { name }).collect());
-    let response = client
-        .ask(&DescribeUserScramCredentialsRequest { users })
-        .await;
-    let results = response.into_iter().flat_map(|it| it.results);
-    let unknown = results.filter(|it| it.error_code == ErrorCode::RESOURCE_NOT_FOUND);
-    unknown.map(|it| it.user).collect()
 }

@@ -1,15 +1,15 @@
 //! `laminarmq acl delete`.
 
 use clap::Args;
+use laminarmq_admin::acls::{self, ALLOW, Acl, DENY, DeletePlan, Selection};
+use laminarmq_admin::spread::Nodes;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::{self, Out, human};
 use serde_json::{Value, json};
 
-use super::requests;
-use super::rule::{self, Acl};
-use super::selection::{Permissions, Reach, Selection};
-use super::spread::Nodes;
+use super::selection::{Permissions, SelectionArgs};
+use super::{await_change, rule};
 use crate::confirm::ConfirmArgs;
 use crate::{BrokerArgs, JsonArgs};
 
@@ -25,7 +25,7 @@ grant rights, so only --deny and --all select denials.";
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
     #[command(flatten)]
-    selection: Selection,
+    selection: SelectionArgs,
     #[command(flatten)]
     permissions: Permissions,
     /// All ACLs of the cluster
@@ -43,34 +43,39 @@ pub(crate) struct DeleteArgs {
 }
 
 pub(super) async fn run(args: &DeleteArgs) -> Result<(), Failure> {
-    let has_filter = args.selection != Selection::default() || args.permissions.is_given();
+    let selection = args.selection.selection();
+    let permissions = args.permissions.codes();
+    let has_filter = selection != Selection::default() || permissions.is_some();
     if has_filter == args.all {
         let hint = "give either flags such as --principal NAME and --topic NAME, or --all";
         return Err(Failure::usage("it is unclear which ACLs to delete").hint(hint));
     }
     let client = args.brokers.connect().await?;
-    let acls = select(args, requests::list(&client).await?)?;
+    let permissions = permissions.or_else(|| args.all.then(|| vec![ALLOW, DENY]));
+    let plan = acls::plan_delete(&client, &selection, permissions.as_deref()).await?;
+    check(args, &plan)?;
+    let acls = &plan.acls;
     let count = human::plural(acls.len() as u64, "ACL");
     let mut out = Out::stdout();
     if acls.is_empty() {
-        report(args, &acls, false, "no ACL matches", &mut out)?;
+        report(args, acls, false, "no ACL matches", &mut out)?;
         return out.flush();
     }
-    let mut plan = Page::default();
-    plan.line(format_args!("{count} to delete"));
-    plan.table(rule::table(&acls));
+    let mut page = Page::default();
+    page.line(format_args!("{count} to delete"));
+    page.table(rule::table(acls));
     let decision = args
         .confirm
-        .decide(&plan, &format!("Delete {count}?"), args.json, &mut out)?;
+        .decide(&page, &format!("Delete {count}?"), args.json, &mut out)?;
     if decision.applies() {
         let nodes = Nodes::connect(&client).await;
-        requests::delete(&client, &acls).await?;
-        nodes.wait().await;
+        plan.apply(&client).await?;
+        await_change(&nodes).await;
     }
     if decision.applies() || args.json.json {
         report(
             args,
-            &acls,
+            acls,
             decision.applies(),
             &format!("deleted {count}"),
             &mut out,
@@ -79,28 +84,21 @@ pub(super) async fn run(args: &DeleteArgs) -> Result<(), Failure> {
     decision.finish("delete the listed ACLs", &mut out)
 }
 
-/// Also says what stays although it might be expected to go.
-fn select(args: &DeleteArgs, mut acls: Vec<Acl>) -> Result<Vec<Acl>, Failure> {
-    args.selection.retain(&mut acls, Reach::Applying);
-    let granting = acls.iter().filter(|it| !it.denies()).count();
-    args.selection.retain(&mut acls, Reach::Exact);
-    let wider = granting - acls.iter().filter(|it| !it.denies()).count();
-    if wider > 0 && (args.permissions.allow || !args.permissions.deny) {
-        let count = human::plural(wider as u64, "ACL");
+/// Says what stays although it might be expected to go.
+fn check(args: &DeleteArgs, plan: &DeletePlan) -> Result<(), Failure> {
+    if plan.wider > 0 {
+        let count = human::plural(plan.wider as u64, "ACL");
         output::warn(format_args!(
             "this keeps {count} with another prefix, a wildcard or the operation `all`, which may still allow it; `laminarmq acl list` with these flags shows them"
         ));
     }
-    if args.permissions.is_given() {
-        acls.retain(|it| args.permissions.include(it));
-    } else if !args.all && acls.iter().any(Acl::denies) {
+    if plan.keeps_denials {
         output::note("note: ACLs that deny are kept; --deny selects them");
-        acls.retain(|it| !it.denies());
     }
-    if acls.is_empty() && !args.if_exists {
+    if plan.acls.is_empty() && !args.if_exists {
         return Err(Failure::failed("no ACL matches").hint("`laminarmq acl list` lists all"));
     }
-    Ok(acls)
+    Ok(())
 }
 
 fn report(
@@ -113,6 +111,6 @@ fn report(
     if !args.json.json {
         return out.line(text);
     }
-    let acls: Value = acls.iter().map(Acl::json).collect();
+    let acls: Value = acls.iter().map(rule::json).collect();
     out.json(&json!({ "deleted": is_deleted, "acls": acls }))
 }

@@ -3,15 +3,15 @@
 use std::net::IpAddr;
 
 use clap::Args;
-use laminarmq_control::explain::{ExplainRequest, Explanation, Question, Reason};
-use laminarmq_control::messages::Request;
+use laminarmq_admin::acls::{self, Acl, CLUSTER, LITERAL, Operation, Pattern, Selection};
+use laminarmq_control::explain::{Explanation, Question, Reason};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::Out;
 use laminarmq_text::output::page::Page;
 use serde_json::{Value, json};
 
-use super::rule::{self, Acl, CLUSTER, LITERAL, Operation, Pattern};
-use super::selection::Selection;
+use super::rule;
+use super::selection::{SelectionArgs, usage};
 use crate::brokers::control;
 use crate::{BrokerArgs, JsonArgs, spellings};
 
@@ -32,7 +32,7 @@ Without --host it decides for the address of this command. The exit code is 0 fo
 )]
 pub(crate) struct ExplainArgs {
     #[command(flatten)]
-    selection: Selection,
+    selection: SelectionArgs,
     #[command(flatten)]
     brokers: BrokerArgs,
     #[command(flatten)]
@@ -40,14 +40,13 @@ pub(crate) struct ExplainArgs {
 }
 
 pub(super) async fn run(args: &ExplainArgs) -> Result<(), Failure> {
-    let questions = questions(&args.selection)?;
+    let questions = questions(&args.selection.selection())?;
     let client = args.brokers.connect().await?;
     control::require(&client, "explain its decisions").await?;
     let mut page = Page::default();
     let mut values = Vec::new();
     for question in questions {
-        let request = Request::Explain(ExplainRequest::Decision(question.clone()));
-        let explanation = control::ask(&client, &request).await?;
+        let explanation = acls::explain(&client, question.clone()).await?;
         let decision = Decision::new(question, explanation);
         decision.describe(&mut page);
         values.push(decision.json());
@@ -62,8 +61,10 @@ pub(super) async fn run(args: &ExplainArgs) -> Result<(), Failure> {
 }
 
 fn questions(selection: &Selection) -> Result<Vec<Question>, Failure> {
-    selection.check_complete()?;
-    let patterns = selection.patterns();
+    selection
+        .check_complete()
+        .map_err(|incomplete| usage(&incomplete))?;
+    let patterns = &selection.patterns;
     if patterns.iter().any(|it| it.pattern_type != LITERAL) {
         let hint = "name one, such as --topic orders";
         return Err(Failure::usage("a request is about a resource, not a prefix").hint(hint));
@@ -81,14 +82,14 @@ fn questions(selection: &Selection) -> Result<Vec<Question>, Failure> {
     let mut principals: Vec<_> = selection
         .users
         .iter()
-        .map(|it| Some(rule::principal(it)))
+        .map(|it| Some(acls::principal(it)))
         .collect();
     if principals.is_empty() {
         principals.push(None);
     }
     let mut questions = Vec::new();
     for principal in &principals {
-        for pattern in &patterns {
+        for pattern in patterns {
             let mut operations = selection.operations_on(pattern.resource_type);
             // A producer needs no right to create a topic that exists.
             if selection.operations.is_empty() {
@@ -117,7 +118,7 @@ struct Decision {
 impl Decision {
     fn new(question: Question, explanation: Explanation) -> Self {
         Self {
-            operation: rule::operation_word(question.operation),
+            operation: acls::operation_word(question.operation),
             resource: Pattern {
                 resource_type: question.resource_type,
                 name: question.name,
@@ -215,7 +216,7 @@ Reason::NoRule => "no ACL allows it",
                 Reason::Rule(_) => "acl",
                 Reason::NoRule => "no_acl",
             },
-            "acl": self.acl().as_ref().map(Acl::json),
+            "acl": self.acl().as_ref().map(rule::json),
             "command": self.remedy(),
         })
     }

@@ -1,12 +1,12 @@
 //! `laminarmq acl list`.
 
 use clap::Args;
+use laminarmq_admin::acls::{self, Reach};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out};
 
-use super::rule::{self, Acl};
-use super::selection::{Permissions, Reach, Selection};
-use super::{flaws, requests};
+use super::rule;
+use super::selection::{Permissions, SelectionArgs};
 use crate::{BrokerArgs, JsonArgs};
 
 pub(super) const EXAMPLES: &str = "\
@@ -19,7 +19,7 @@ Examples:
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
     #[command(flatten)]
-    selection: Selection,
+    selection: SelectionArgs,
     #[command(flatten)]
     permissions: Permissions,
     /// Leave out ACLs that apply by a prefix, a wildcard or the operation `all`
@@ -33,24 +33,28 @@ pub(crate) struct ListArgs {
 
 pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
-    let mut acls = requests::list(&client).await?;
+    let mut acls = acls::list(&client).await?;
     let has_none = acls.is_empty();
     let reach = if args.exact {
         Reach::Exact
     } else {
         Reach::Applying
     };
-    args.selection.retain(&mut acls, reach);
-    acls.retain(|it| !args.permissions.is_given() || args.permissions.include(it));
+    args.selection.selection().retain(&mut acls, reach);
+    if let Some(codes) = args.permissions.codes() {
+        acls.retain(|acl| codes.contains(&acl.permission));
+    }
     let mut out = Out::stdout();
     if args.json.json {
-        out.json(&acls.iter().map(Acl::json).collect())?;
+        out.json(&acls.iter().map(rule::json).collect())?;
     } else if has_none && out.is_terminal() {
         output::note("no ACLs yet: `laminarmq acl create --help` shows how to allow something");
     } else {
         out.table(&rule::table(&acls))?;
     }
     out.flush()?;
-    flaws::warn(&client, &acls).await;
+    for flaw in acls::stored_flaws(&client, &acls).await {
+        output::warn(format_args!("{flaw}: {}", flaw.reason));
+    }
     Ok(())
 }

@@ -8,6 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::Args;
+use laminarmq_admin::acls::{self, Acl};
+use laminarmq_admin::quotas::{self, Entity};
+use laminarmq_admin::users;
 use laminarmq_client::{
     Acks, Assignment, Client, ClientError, Consumer, Missing, NewTopic, Producer, ProducerOptions,
     clock,
@@ -21,11 +24,6 @@ use super::hold::Hold;
 use super::moved::{Acls, Moved};
 use super::names::named;
 use super::nodes::Nodes;
-use crate::acl::requests as acls;
-use crate::acl::rule::Acl;
-use crate::quota::entity::Entity;
-use crate::quota::requests as quotas;
-use crate::user::credentials;
 
 #[derive(Debug, Clone, Copy, Args)]
 pub(super) struct GrantArgs {
@@ -68,8 +66,8 @@ impl GrantArgs {
 
 /// The users with passwords that only `one` has, if both clusters list theirs.
 async fn users_only_in(one: &Client, other: &Client) -> Option<String> {
-    let of_other = credentials::describe(other, &[]).await.ok()?;
-    let users = credentials::describe(one, &[]).await.ok()?.into_keys();
+    let of_other = users::describe(other, &[]).await.ok()?;
+    let users = users::describe(one, &[]).await.ok()?.into_keys();
     let users = Vec::from_iter(users.filter(|user| !of_other.contains_key(user)));
     (!users.is_empty()).then(|| named(&users, ", "))
 }

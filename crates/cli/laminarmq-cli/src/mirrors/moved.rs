@@ -5,13 +5,13 @@
 
 use std::collections::BTreeSet;
 
+use laminarmq_admin::acls::{Acl, GROUP, Operation, Pattern, TOPIC, TRANSACTIONAL_ID};
 use laminarmq_client::{Client, Coordinator, SHARE};
 use laminarmq_control::mirrors::{CLIENT_ID, MirrorView, Phase};
 
 use super::groups;
 use super::hold::Hold;
 use super::shares::starts_of;
-use crate::acl::rule::{Acl, GROUP, Operation, Pattern, TOPIC, TRANSACTIONAL_ID};
 
 /// No client has this address, so a denial for it only closes its resources under `--acl-mode allow-if-none`.
 const NO_HOST: &str = "0.0.0.0";
@@ -168,8 +168,8 @@ impl Moved {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::acl::rule::{ALLOW, CLUSTER, DENY, LITERAL, PREFIXED};
     use clap::ValueEnum;
+    use laminarmq_admin::acls::{ALLOW, CLUSTER, DENY, LITERAL, PREFIXED};
 
     /// Reads lists such as "+app read topic pay*, -app all group g".
     fn parse(text: &str) -> BTreeSet<Acl> {

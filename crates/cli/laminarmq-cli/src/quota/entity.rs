@@ -1,8 +1,7 @@
 //! To whom a quota applies.
 
-use std::fmt;
-
 use clap::Args;
+use laminarmq_admin::quotas::{Entity, Name};
 use laminarmq_text::failure::Failure;
 use serde_json::{Map, Value};
 
@@ -20,18 +19,6 @@ pub(super) struct EntityArgs {
     /// Each client id without a quota of its own
     #[arg(long, conflicts_with = "client_id")]
     default_client_id: bool,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Name {
-    Default,
-    Exact(String),
-}
-
-#[derive(Debug, Default, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Entity {
-    pub(super) user: Option<Name>,
-    pub(super) client_id: Option<Name>,
 }
 
 impl EntityArgs {
@@ -55,58 +42,28 @@ impl EntityArgs {
     }
 }
 
-impl Entity {
-    /// The user and the client id: each is a name, `true` for the default, or null. Mirrors store this, so it never changes.
-    pub(crate) fn identity(&self) -> [Value; 2] {
-        [&self.user, &self.client_id].map(|part| match part {
-            Some(Name::Exact(name)) => name.as_str().into(),
-            Some(Name::Default) => true.into(),
-            None => Value::Null,
-        })
-    }
-
-    /// The user and the client id, for a table.
-    pub(super) fn cells(&self) -> [String; 2] {
-        [&self.user, &self.client_id].map(|name| match name {
-            None => "-".to_owned(),
-            Some(Name::Default) => "<default>".to_owned(),
-            Some(Name::Exact(name)) if name == "-" || name == "<default>" => format!("{name:?}"),
-            Some(Name::Exact(name)) => name.clone(),
-        })
-    }
-
-    /// Has the names of the flags.
-    pub(super) fn json(&self) -> Map<String, Value> {
-        let mut json = Map::new();
-        for (field, name) in [("principal", &self.user), ("client_id", &self.client_id)] {
-            let is_default = *name == Some(Name::Default);
-            json.insert(field.to_owned(), name.as_ref().and_then(Name::exact).into());
-            json.insert(format!("default_{field}"), is_default.into());
-        }
-        json
-    }
+/// The user and the client id, for a table.
+pub(super) fn cells(entity: &Entity) -> [String; 2] {
+    [&entity.user, &entity.client_id].map(|name| match name {
+        None => "-".to_owned(),
+        Some(Name::Default) => "<default>".to_owned(),
+        Some(Name::Exact(name)) if name == "-" || name == "<default>" => format!("{name:?}"),
+        Some(Name::Exact(name)) => name.clone(),
+    })
 }
 
-impl Name {
-    pub(super) fn exact(&self) -> Option<String> {
-        match self {
-            Self::Default => None,
-            Self::Exact(name) => Some(name.clone()),
-        }
+/// Has the names of the flags.
+pub(super) fn json(entity: &Entity) -> Map<String, Value> {
+    let mut json = Map::new();
+    for (field, name) in [
+        ("principal", &entity.user),
+        ("client_id", &entity.client_id),
+    ] {
+        let is_default = *name == Some(Name::Default);
+        json.insert(field.to_owned(), name.as_ref().and_then(Name::exact).into());
+        json.insert(format!("default_{field}"), is_default.into());
     }
-}
-
-impl fmt::Display for Entity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let parts = [("user", &self.user), ("client id", &self.client_id)];
-        let parts = parts.into_iter().filter_map(|(kind, name)| {
-            Some(match name.as_ref()? {
-                Name::Default => format!("the default {kind}"),
-                Name::Exact(name) => format!("the {kind} `{}`", name.escape_debug()),
-            })
-        });
-        f.write_str(&parts.collect::<Vec<_>>().join(" with "))
-    }
+    json
 }
 
 /// Accepts the form that ACLs have too.

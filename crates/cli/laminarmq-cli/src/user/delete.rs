@@ -3,6 +3,9 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
+use laminarmq_admin::acls::Acl;
+use laminarmq_admin::spread::Nodes;
+use laminarmq_admin::users::{self, DeletePlan};
 use laminarmq_client::Client;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_text::failure::Failure;
@@ -10,9 +13,7 @@ use laminarmq_text::output::page::Page;
 use laminarmq_text::output::{self, Out, human};
 use serde_json::{Value, json};
 
-use super::credentials::{self, Users};
-use crate::acl::rule::{self, Acl};
-use crate::acl::{requests, spread::Nodes};
+use crate::acl::{await_change, rule};
 use crate::confirm::ConfirmArgs;
 use crate::{BrokerArgs, JsonArgs, login, spellings};
 
@@ -47,9 +48,12 @@ pub(super) async fn run(args: &DeleteArgs) -> Result<(), Failure> {
             .map(String::as_str)
             .collect::<BTreeSet<_>>(),
     );
-    let users = credentials::describe(&client, &names).await?;
+    let plans = users::plan_delete(&client, &names).await?;
     let mut out = Out::stdout();
-    for name in names.iter().filter(|it| !users.contains_key(**it)) {
+    for name in names
+        .iter()
+        .filter(|name| plans.iter().all(|plan| plan.name != **name))
+    {
         match (args.if_exists, args.json.json) {
             (false, _) => {
                 let what = format_args!("there is no user `{name}`");
@@ -59,63 +63,57 @@ pub(super) async fn run(args: &DeleteArgs) -> Result<(), Failure> {
             (true, false) => out.line(format_args!("there is no user `{name}`"))?,
         }
     }
-    if users.is_empty() {
+    if plans.is_empty() {
         return out.flush();
     }
-    // A node without logins lists no ACLs.
-    let acls = requests::list(&client).await.unwrap_or_default();
-    let question = format!("Delete {}?", human::plural(users.len() as u64, "user"));
-    let plan = plan(&client, &users, &acls);
-    let decision = args.confirm.decide(&plan, &question, args.json, &mut out)?;
+    let own = login::effective(&client).user;
+    let own = own.as_deref();
+    let question = format!("Delete {}?", human::plural(plans.len() as u64, "user"));
+    let decision = args
+        .confirm
+        .decide(&page(&plans, own), &question, args.json, &mut out)?;
     if decision.applies() {
-        let deleted = delete(&client, &users, &acls, args.json, &mut out).await;
+        let deleted = delete(&client, plans, own, args.json, &mut out).await;
         return deleted.and(out.flush());
     }
-    for name in users.keys().filter(|_| args.json.json) {
-        out.json(&result(name, false, &acls))?;
+    for plan in plans.iter().filter(|_| args.json.json) {
+        out.json(&result(plan, false))?;
     }
     decision.finish("delete the listed users", &mut out)
 }
 
-fn acls_of<'a>(name: &str, acls: &'a [Acl]) -> Vec<&'a Acl> {
-    acls.iter().filter(|it| it.user() == Some(name)).collect()
-}
-
-fn plan(client: &Client, users: &Users, acls: &[Acl]) -> Page {
-    let mut plan = Page::default();
-    let own = login::effective(client).user;
-    for name in users.keys() {
-        plan.paragraph();
-        plan.line(if own.as_ref() == Some(name) {
+fn page(plans: &[DeletePlan], own: Option<&str>) -> Page {
+    let mut page = Page::default();
+    for plan in plans {
+        let name = plan.name.as_str();
+        page.paragraph();
+        page.line(if own == Some(name) {
             format!("user `{name}` to delete; this command has logged in as that user")
         } else {
             format!("user `{name}` to delete")
         });
-        let acls = acls_of(name, acls);
-        if !acls.is_empty() {
-            plan.line("these ACLs remain:");
-            plan.table(rule::table(acls));
+        if !plan.remaining_acls.is_empty() {
+            page.line("these ACLs remain:");
+            page.table(rule::table(&plan.remaining_acls));
         }
     }
-    plan
+    page
 }
 
 async fn delete(
     client: &Client,
-    users: &Users,
-    acls: &[Acl],
+    mut plans: Vec<DeletePlan>,
+    own: Option<&str>,
     json: JsonArgs,
     out: &mut Out,
 ) -> Result<(), Failure> {
     let nodes = Nodes::connect(client).await;
-    let own = login::effective(client).user;
+    let is_own = |plan: &DeletePlan| own == Some(plan.name.as_str());
     // The deletion of its own user ends the connections of this command, so that comes last.
-    let mut users = Vec::from_iter(users);
-    users.sort_by_key(|(name, _)| own.as_ref() == Some(name));
-    for (name, credentials) in &users {
-        let deleted = credentials::delete(client, name, credentials).await;
-        deleted.map_err(|error| {
-            if own.as_ref() == Some(name) && error.code() != Some(ErrorCode::POLICY_VIOLATION) {
+    plans.sort_by_key(is_own);
+    for plan in &plans {
+        plan.apply(client).await.map_err(|error| {
+            if is_own(plan) && error.code() != Some(ErrorCode::POLICY_VIOLATION) {
                 Failure::from(error)
                     .also("the deletion of its own user may have logged this command out")
             } else {
@@ -123,34 +121,33 @@ async fn delete(
             }
         })?;
         if json.json {
-            out.json(&result(name, true, acls))?;
+            out.json(&result(plan, true))?;
         } else {
-            out.line(format_args!("deleted user `{name}`"))?;
+            out.line(format_args!("deleted user `{}`", plan.name))?;
         }
     }
-    if users.iter().all(|(name, _)| own.as_ref() != Some(name)) {
-        nodes.wait().await;
+    if !plans.iter().any(is_own) {
+        await_change(&nodes).await;
     }
     out.flush()?;
-    users
-        .iter()
-        .for_each(|(name, _)| note_remaining(name, acls));
+    plans.iter().for_each(note_remaining);
     Ok(())
 }
 
-fn result(name: &str, is_deleted: bool, acls: &[Acl]) -> Value {
-    let remaining: Value = acls_of(name, acls).into_iter().map(Acl::json).collect();
-    json!({ "user": name, "deleted": is_deleted, "remaining_acls": remaining })
+fn result(plan: &DeletePlan, is_deleted: bool) -> Value {
+    let remaining: Value = plan.remaining_acls.iter().map(rule::json).collect();
+    json!({ "user": plan.name, "deleted": is_deleted, "remaining_acls": remaining })
 }
 
-fn note_remaining(name: &str, acls: &[Acl]) {
-    let acls = acls_of(name, acls);
+fn note_remaining(plan: &DeletePlan) {
+    let name = &plan.name;
+    let acls = &plan.remaining_acls;
     if acls.is_empty() {
         return;
     }
     let principal = rule::principal_argument(name);
     let mut words = vec!["acl", "delete", "--principal", &principal];
-    if acls.iter().any(|it| it.denies()) {
+    if acls.iter().any(Acl::denies) {
         words.extend(["--allow", "--deny"]);
     }
     let command = spellings::command_line(&Vec::from_iter(words.into_iter().map(Into::into)));

@@ -1,12 +1,12 @@
 //! `laminarmq user list`.
 
 use clap::Args;
+use laminarmq_admin::users::{self, mechanism_name};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{self, Out};
 use serde_json::{Value, json};
 
-use super::credentials::{self, mechanism_name};
 use crate::{BrokerArgs, JsonArgs};
 
 pub(super) const EXAMPLES: &str = "\
@@ -26,7 +26,7 @@ pub(crate) struct ListArgs {
 
 pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
-    let users = credentials::describe(&client, &[]).await?;
+    let users = users::describe(&client, &[]).await?;
     let mut out = Out::stdout();
     if args.json.json {
         let users = users.iter().map(|(name, credentials)| {

@@ -10,6 +10,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use laminarmq_admin::spread::Nodes;
+use laminarmq_admin::{acls, users};
 use laminarmq_client::{Client, ClientError, SecurityError};
 use laminarmq_control::SecurityProtocol;
 use laminarmq_query::quoting::{shell_flag, shell_operand};
@@ -18,10 +20,9 @@ use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out};
 use serde_json::json;
 
-use super::credentials;
 use super::settings::{Library, MECHANISM, Settings};
 use super::trust::{Trust, warn_about_host};
-use crate::acl::{requests, rule, spread::Nodes};
+use crate::acl::{await_change, rule};
 use crate::{BrokerArgs, JsonArgs, login};
 
 pub(super) const CREATE_EXAMPLES: &str = "\
@@ -94,8 +95,8 @@ pub(super) async fn run(args: &PasswordArgs, verb: Verb) -> Result<(), Failure> 
     }
     let is_now_private = text.is_some() && make_stdout_private();
 
-    credentials::set(&client, name, &password).await?;
-    nodes.wait().await;
+    users::set(&client, name, &password).await?;
+    await_change(&nodes).await;
     let printed = print(args, verb, &settings, text.as_deref());
     let again = format!("laminarmq user password {}", shell_operand(name));
     printed.map_err(|_| {
@@ -167,16 +168,22 @@ fn is_about_tls(failure: &Failure) -> bool {
 }
 
 async fn check_existence(client: &Client, name: &str, verb: Verb) -> Result<(), Failure> {
-    let exists = !credentials::describe(client, &[name]).await?.is_empty();
+    let exists = !users::describe(client, &[name]).await?.is_empty();
     match (verb, exists) {
         (Verb::Create, true) => {
             let replace = format!("laminarmq user password {}", shell_operand(name));
             let hint = format_args!("`{replace}` replaces the password");
             Err(Failure::failed(format_args!("user `{name}` already exists")).hint(hint))
         }
-        (Verb::Replace, false) => Err(credentials::no_such_user(name)),
+        (Verb::Replace, false) => Err(no_such_user(name)),
         (Verb::Create, false) | (Verb::Replace, true) => Ok(()),
     }
+}
+
+fn no_such_user(name: &str) -> Failure {
+    let create = format!("laminarmq user create {}", shell_operand(name));
+    let hint = format_args!("`laminarmq user list` lists the users, `{create}` creates this one");
+    Failure::failed(format_args!("there is no user `{name}`")).hint(hint)
 }
 
 async fn settings<'a>(
@@ -244,7 +251,7 @@ fn print(
 
 /// ACLs of a deleted user with the same name apply again, which may be a surprise.
 async fn note_rights(client: &Client, name: &str) {
-    let acls = requests::list(client).await.unwrap_or_default();
+    let acls = acls::list(client).await.unwrap_or_default();
     let principal = shell_flag("--principal", &rule::principal_argument(name));
     let command = |verb| format!("laminarmq acl {verb} {principal}");
     output::note(if acls.iter().any(|it| it.user() == Some(name)) {

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
+use laminarmq_admin::acls;
 use laminarmq_client::{CLIENT_ID, Client, ClientError, Coordinator, Missing, SHARE, clock};
 use laminarmq_control::mirrors::shares::LedgerState;
 use laminarmq_control::mirrors::{MirrorView, PartitionId, Phase};
 
 use super::VerifyArgs;
-use crate::acl::requests as acls;
 use crate::mirrors::hold::Hold;
 use crate::mirrors::limits::SETTINGS_INTERVAL;
 use crate::mirrors::nodes::{Nodes, patiently};

@@ -1,12 +1,16 @@
-//! Reads and changes ACLs, with Kafka's requests.
+//! Reads, changes and explains ACLs.
 
-use laminarmq_client::{Client, ClientError};
+use std::collections::BTreeSet;
+
+use laminarmq_control::explain::{ExplainRequest, Explanation, Question, Rule};
+use laminarmq_control::messages::Request;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::create_acls::AclCreation;
 use laminarmq_kafka::messages::delete_acls::DeleteAclsFilter;
 use laminarmq_kafka::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
 
 use super::rule::{Acl, Pattern};
+use crate::{Admin, ClientError};
 
 /// In a filter, the code that selects all values.
 const ANY: i8 = 1;
@@ -15,7 +19,7 @@ const ANY: i8 = 1;
 const ACLS_PER_REQUEST: usize = 10_000;
 
 /// Returns all ACLs, sorted.
-pub(crate) async fn list(client: &Client) -> Result<Vec<Acl>, ClientError> {
+pub async fn list(admin: &Admin) -> Result<Vec<Acl>, ClientError> {
     let request = DescribeAclsRequest {
         resource_type_filter: ANY,
         resource_name_filter: None,
@@ -25,7 +29,7 @@ pub(crate) async fn list(client: &Client) -> Result<Vec<Acl>, ClientError> {
         operation: ANY,
         permission_type: ANY,
     };
-    let response = client.ask(&request).await?;
+    let response = admin.ask(&request).await?;
     check(
         "cannot list the ACLs",
         [(response.error_code, response.error_message)],
@@ -49,7 +53,7 @@ pub(crate) async fn list(client: &Client) -> Result<Vec<Acl>, ClientError> {
     Ok(acls)
 }
 
-pub(crate) async fn create(client: &Client, acls: &[Acl]) -> Result<(), ClientError> {
+pub async fn create(admin: &Admin, acls: &[Acl]) -> Result<(), ClientError> {
     let creation = |acl: &Acl| AclCreation {
         resource_type: acl.pattern.resource_type,
         resource_name: acl.pattern.name.clone(),
@@ -61,7 +65,7 @@ pub(crate) async fn create(client: &Client, acls: &[Acl]) -> Result<(), ClientEr
     };
     for (at, part) in acls.chunks(ACLS_PER_REQUEST).enumerate() {
         let creations = part.iter().map(creation).collect();
-        let results = client.ask(&CreateAclsRequest { creations }).await?.results;
+        let results = admin.ask(&CreateAclsRequest { creations }).await?.results;
         let what = if at > 0 || results.iter().any(|it| it.error_code.is_none()) {
             "only some of the ACLs were created"
         } else {
@@ -77,8 +81,8 @@ pub(crate) async fn create(client: &Client, acls: &[Acl]) -> Result<(), ClientEr
     Ok(())
 }
 
-/// Deletes exactly these ACLs, and no others that were created since they were listed. Denials go last.
-pub(crate) async fn delete(client: &Client, acls: &[Acl]) -> Result<(), ClientError> {
+/// Deletes exactly these ACLs, and no others that were created since they were listed. Denials go last. Returns how many of them existed.
+pub async fn delete(admin: &Admin, acls: &[Acl]) -> Result<usize, ClientError> {
     let filter = |acl: &&Acl| DeleteAclsFilter {
         resource_type_filter: acl.pattern.resource_type,
         resource_name_filter: Some(acl.pattern.name.clone()),
@@ -90,20 +94,72 @@ pub(crate) async fn delete(client: &Client, acls: &[Acl]) -> Result<(), ClientEr
     };
     let mut acls = Vec::from_iter(acls);
     acls.sort_by_key(|it| it.denies());
+    let mut deleted = 0;
     for part in acls.chunks(ACLS_PER_REQUEST) {
         let filters = part.iter().map(filter).collect();
-        for result in client
+        for result in admin
             .ask(&DeleteAclsRequest { filters })
             .await?
             .filter_results
         {
+            deleted += result.matching_acls.len();
             let matching = result.matching_acls.into_iter();
             let errors = matching.map(|it| (it.error_code, it.error_message));
             let errors = errors.chain([(result.error_code, result.error_message)]);
             check("cannot delete all of the ACLs", errors)?;
         }
     }
-    Ok(())
+    Ok(deleted)
+}
+
+/// A node decides, with the authorizer that decides its requests.
+pub async fn explain(admin: &Admin, question: Question) -> Result<Explanation, ClientError> {
+    let request = Request::Explain(ExplainRequest::Decision(question));
+    admin.control_any(&request).await
+}
+
+/// A denial that can never match.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("the denial of {} on {} for `{}` can never match", super::operation_word(.acl.operation), .acl.pattern.text(), .acl.principal)]
+pub struct Flaw {
+    pub acl: Acl,
+    pub reason: String,
+}
+
+/// The flaws of those of these stored ACLs that have one. Kafka cannot tell, and then there are none.
+pub async fn stored_flaws(admin: &Admin, acls: &[Acl]) -> Vec<Flaw> {
+    if !acls.iter().any(Acl::denies) {
+        return Vec::new();
+    }
+    let request = Request::Explain(ExplainRequest::StoredFlaws);
+    let stored: Vec<(Rule, String)> = admin.control_any(&request).await.unwrap_or_default();
+    let flaws = stored.into_iter().map(|(rule, reason)| Flaw {
+        acl: rule.into(),
+        reason,
+    });
+    flaws.filter(|flaw| acls.contains(&flaw.acl)).collect()
+}
+
+/// The same for ACLs that are not stored yet.
+pub(super) async fn first_flaw(admin: &Admin, acls: &BTreeSet<Acl>) -> Option<Flaw> {
+    // Each request takes a connection, and a flaw is in the user or in the resource.
+    let mut users = BTreeSet::new();
+    let mut patterns = BTreeSet::new();
+    for acl in acls {
+        if !acl.denies() {
+            continue;
+        }
+        let has_new_user = users.insert(&acl.principal);
+        if !patterns.insert(&acl.pattern) && !has_new_user {
+            continue;
+        }
+        let request = Request::Explain(ExplainRequest::Flaw(acl.into()));
+        if let Ok(Some(reason)) = admin.control_any::<Option<String>>(&request).await {
+            let acl = acl.clone();
+            return Some(Flaw { acl, reason });
+        }
+    }
+    None
 }
 
 fn check(

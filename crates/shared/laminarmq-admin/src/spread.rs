@@ -1,75 +1,67 @@
 //! Waits until all nodes have a change of users or ACLs, so that the next command of a script can rely on it.
 //!
 //! A node responds to an empty AlterUserScramCredentials request once it has all earlier changes. The change is safe without this
-//! wait, so no failure here is one of the command.
+//! wait, so nothing here fails.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use laminarmq_client::{BrokerAddress, Client, Node};
 use laminarmq_kafka::messages::AlterUserScramCredentialsRequest;
-use laminarmq_text::output;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
+
+use crate::{Admin, BrokerAddress, Node};
 
 const CONNECT_WAIT: Duration = Duration::from_secs(3);
 const CHANGE_WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
-pub(crate) struct Nodes {
-    client: Client,
+pub struct Nodes {
+    admin: Admin,
     all: Vec<Node>,
     connected: BTreeSet<i32>,
 }
 
 impl Nodes {
-    /// Comes before the change, which may be that of the password with which this command logs in.
-    pub(crate) async fn connect(client: &Client) -> Self {
-        let all = client
-            .cluster()
-            .await
-            .map(|it| it.nodes)
-            .unwrap_or_default();
+    /// Comes before the change, which may be that of the password with which the caller logs in.
+    pub async fn connect(admin: &Admin) -> Self {
+        let all = admin.cluster().await.map(|it| it.nodes).unwrap_or_default();
         let mut connecting = JoinSet::new();
         for node in all.iter().filter(|_| all.len() > 1) {
-            let client = client.clone();
+            let admin = admin.clone();
             let node = [node.clone()];
             connecting.spawn(async move {
-                let silent = timeout(CONNECT_WAIT, client.silent(&node)).await;
+                let silent = timeout(CONNECT_WAIT, admin.silent(&node)).await;
                 silent.is_ok_and(|it| it.is_empty()).then_some(node[0].id)
             });
         }
         let connected = connecting.join_all().await.into_iter().flatten().collect();
-        let client = client.clone();
+        let admin = admin.clone();
         Self {
-            client,
+            admin,
             all,
             connected,
         }
     }
 
-    pub(crate) fn addresses(&self) -> impl Iterator<Item = &BrokerAddress> {
+    pub fn addresses(&self) -> impl Iterator<Item = &BrokerAddress> {
         self.all.iter().map(|it| &it.address)
     }
 
-    pub(crate) async fn wait(&self) {
+    /// Returns the nodes that have not confirmed the change.
+    pub async fn wait(&self) -> BTreeSet<i32> {
         let mut waiting = JoinSet::new();
         for node in self.all.iter().filter(|_| self.all.len() > 1) {
-            let client = self.client.clone();
+            let admin = self.admin.clone();
             let node = node.clone();
             let is_connected = self.connected.contains(&node.id);
             waiting.spawn(async move {
                 let request = AlterUserScramCredentialsRequest::default();
-                let response = timeout(CHANGE_WAIT, client.ask_node(&node, &request));
+                let response = timeout(CHANGE_WAIT, admin.ask_node(&node, &request));
                 let has_change = is_connected && matches!(response.await, Ok(Ok(_)));
                 (!has_change).then_some(node.id)
             });
         }
-        let late: BTreeSet<_> = waiting.join_all().await.into_iter().flatten().collect();
-        for node in late {
-            output::warn(format_args!(
-                "node {node} has not confirmed the change; it gets it as soon as it reaches the other nodes"
-            ));
-        }
+        waiting.join_all().await.into_iter().flatten().collect()
     }
 }
