@@ -12,14 +12,9 @@ use serde_json::{Value, json};
 const BLOCKED_LEADER_HINT: &str = "if `laminarmq cluster health` reports full disks, lower the retention, or run \
     `laminarmq topic trim` with an offset or `--to end`";
 
-/// Whether a leader does not know the end of its partition. That lasts while most replicas have no space for its entries.
-pub(super) fn is_leader_blocked(error: &ClientError) -> bool {
-    error.code() == Some(ErrorCode::OFFSET_NOT_AVAILABLE)
-}
-
 /// The failure of a command that has got this error from all partitions.
 pub(super) fn failure(error: ClientError) -> Failure {
-    if is_leader_blocked(&error) {
+    if error.is_leader_blocked() {
         Failure::from(error).hint(BLOCKED_LEADER_HINT)
     } else {
         error.into()
@@ -75,7 +70,7 @@ impl Gaps {
         for (partition, error) in missing {
             let reason = match error {
                 ClientError::NoLeader { .. } => Reason::NoLeader,
-                error if is_leader_blocked(&error) => Reason::BlockedLeader,
+                error if error.is_leader_blocked() => Reason::BlockedLeader,
                 error => Reason::Other(error.to_string()),
             };
             let named = self.partitions.entry((topic.to_owned(), reason));
@@ -99,7 +94,7 @@ impl Gaps {
         self.nodes.insert(node, reason.to_string());
     }
 
-    pub(super) fn has_blocked_leaders(&self) -> bool {
+    fn has_blocked_leaders(&self) -> bool {
         self.partitions
             .keys()
             .any(|(_, reason)| *reason == Reason::BlockedLeader)

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use laminarmq_admin::losses::JobLoss;
 use laminarmq_client::{Client, Node, SettingChange};
 use laminarmq_control::losses::{
     ConfigChange, ConfigLoss, ConfigLosses, ConfigTarget, LossCause, OffsetGaps,
@@ -87,6 +88,22 @@ fn counted(loss: &ConfigLoss) -> String {
 pub(crate) fn up_to(offsets: u64) -> String {
     let bound = if offsets > 0 { "up to " } else { "" };
     format!("{bound}{}", human::plural(offsets, "record"))
+}
+
+/// Warns if the topic is a queue that loses jobs.
+pub(crate) fn warn_of_jobs(topic: &str, loss: Option<JobLoss>) {
+    let Some(JobLoss { count, is_exact }) = loss else {
+        return;
+    };
+    let bound = if is_exact { "" } else { "up to " };
+    let jobs = match count {
+        Some(0) => return,
+        Some(count) => format!("{bound}{}", human::plural(count, "unfinished job")),
+        None => String::from("an unknown number of unfinished jobs"),
+    };
+    output::warn(format_args!(
+        "`{topic}` is a queue, and the records to delete include {jobs}"
+    ));
 }
 
 /// The gaps in the offsets of topics. Where they are unknown, all offsets count as records.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use laminarmq_admin::Compacted;
 use laminarmq_kafka::{ApiKey, ErrorCode};
 
 use crate::fake_broker::{FakeBroker, Fault};
@@ -17,13 +18,15 @@ async fn start() -> (FakeBroker, Client) {
 async fn deletions_find_their_leader_and_are_tried_again() {
     let (broker, client) = start().await;
     let below = BTreeMap::from([(0, 5), (2, 7)]);
-    let starts = client.delete_records("t", &below).await;
+    let starts = client.delete_records("t", &below, Compacted::Trim).await;
     assert_eq!(starts.complete().expect("deleted"), below);
     broker.move_leader();
     broker.fault(ApiKey::DeleteRecords, Fault::DropAnswer);
-    let starts = client.delete_records("t", &below).await;
+    let starts = client.delete_records("t", &below, Compacted::Trim).await;
     assert_eq!(starts.complete().expect("deleted"), below);
-    let nothing = client.delete_records("t", &BTreeMap::new()).await;
+    let nothing = client
+        .delete_records("t", &BTreeMap::new(), Compacted::Trim)
+        .await;
     assert_eq!(nothing.complete().expect("nothing to do"), BTreeMap::new());
 }
 
@@ -32,7 +35,9 @@ async fn permanent_error_is_returned() {
     let (broker, client) = start().await;
     let code = ErrorCode::OFFSET_OUT_OF_RANGE;
     broker.fault(ApiKey::DeleteRecords, Fault::Refuse(code));
-    let refused = client.delete_records("t", &BTreeMap::from([(0, 5)])).await;
+    let refused = client
+        .delete_records("t", &BTreeMap::from([(0, 5)]), Compacted::Trim)
+        .await;
     assert_eq!(refused.missing[&0].code(), Some(code));
 }
 

@@ -304,6 +304,11 @@ impl ClientError {
         }
     }
 
+    /// Whether a leader does not know the end of its partition. That lasts while most replicas have no space for its entries.
+    pub fn is_leader_blocked(&self) -> bool {
+        self.code() == Some(ErrorCode::OFFSET_NOT_AVAILABLE)
+    }
+
     /// Whether the topic already exists.
     pub fn is_already_there(&self) -> bool {
         let there = ErrorCode::TOPIC_ALREADY_EXISTS;

@@ -21,6 +21,7 @@ pub mod consumer_protocol;
 mod error;
 pub mod groups;
 mod isolation;
+pub mod losses;
 mod options;
 pub mod plan;
 pub mod positions;
@@ -30,6 +31,7 @@ mod routing;
 mod security;
 pub mod spread;
 mod transport;
+pub mod trim;
 pub mod users;
 mod versions;
 
@@ -48,6 +50,7 @@ pub use requests::groups::{
 };
 pub use requests::offsets::{Checkpoint, Span};
 pub use requests::reassignments::Moves;
+pub use requests::records::Compacted;
 pub use requests::share_groups::ShareOffsets;
 pub use requests::sizes::Place;
 pub use requests::topics::{Created, NewTopic};

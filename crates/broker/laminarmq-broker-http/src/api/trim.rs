@@ -1,19 +1,12 @@
-//! Deletes the records before a position. All partitions are checked before one is changed.
+//! Deletes the records before a position.
 
-use std::collections::BTreeMap;
-
-use laminarmq_admin::positions;
-use laminarmq_control::losses::OffsetGaps;
-use laminarmq_control::messages::Request;
-use laminarmq_control::usage::UsageRequest;
-use laminarmq_kafka::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
-use laminarmq_kafka::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
-use laminarmq_metadata::TopicImage;
+use laminarmq_admin::losses::JobLoss;
+use laminarmq_admin::trim::{self, TrimError, plan_trim};
+use laminarmq_admin::{Compacted, Missing, plan};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::call::{Call, partitions};
-use super::gateway::{ByPartition, LeaderQuery, all, timeout_ms};
+use super::call::Call;
 use super::operation::Json;
 use super::parameters::OfTopic;
 use super::positions::{GivenPosition, OffsetChange};
@@ -29,6 +22,8 @@ pub(super) struct Trim {
     /// Only says what would be deleted.
     #[serde(default)]
     dry_run: bool,
+    /// From a dry run. Records that the dry run has not counted are kept.
+    plan: Option<String>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -36,93 +31,62 @@ pub(super) struct Trimmed {
     /// The deleted offsets, without large gaps such as that of a restore.
     records: u64,
     partitions: Vec<OffsetChange>,
+    /// Their leaders do not know their ends, as on full disks. They are trimmed too, but their records are not counted.
+    blocked_partitions: Vec<i32>,
+    /// Null unless the topic is a queue.
+    unfinished_jobs: Option<JobLoss>,
+    /// Null unless it is a dry run.
+    plan: Option<String>,
 }
 
 pub(super) async fn handle(
     call: Call,
     OfTopic { topic }: OfTopic,
-    Json(trim): Json<Trim>,
+    Json(given): Json<Trim>,
 ) -> Result<Json<Trimmed>, Problem> {
-    let topic = call.topic(&topic)?;
-    let numbers = partitions(&topic, trim.partition)?;
-    let to = trim.before.0;
-    let isolation = positions::isolation_for(to);
     let admin = call.admin();
-    let name = &topic.topic.name;
-    let places = positions::look_up(&admin, &call, name, &numbers, &[to], isolation).await?;
-    let places = places.complete()?;
-    let mut targets = BTreeMap::new();
-    for (&partition, (bounds, found)) in &places {
-        to.check(*bounds, found, call.node().env.now_ms())
-            .map_err(|why| Problem::mistake(partition, &why).about("nothing was deleted"))?;
-        targets.insert(partition, to.resolve(*bounds, found));
+    let topic = admin.topic(&topic, Missing::Refuse).await?;
+    let request = trim::Trim {
+        partitions: given.partition.as_slice(),
+        to: given.before.0,
+        compacted: Compacted::Reject,
+    };
+    let planned = plan_trim(&admin, &call, &topic, request).await;
+    let mut planned = planned.map_err(problem)?;
+    if let Some((_, error)) = planned.missing.pop_first() {
+        return Err(error.into());
     }
-    let request = Request::Usage(UsageRequest::Gaps(topic.topic.name.clone()));
-    let responses = call.control_all::<BTreeMap<i32, OffsetGaps>>(request).await;
-    let mut gaps = BTreeMap::from_iter(responses.into_values().flatten().flatten());
-    if !trim.dry_run {
-        targets = all(call
-            .ask_leaders(&topic, numbers, &DeleteBefore(targets))
-            .await)?;
+    if let Some(text) = &given.plan {
+        planned.limit_to(&plan::decode(text)?)?;
     }
-    let records = targets.iter().map(|(partition, to)| {
-        let gaps = gaps.remove(partition).unwrap_or_default();
-        gaps.records_between(places[partition].0.start, *to)
-    });
-    let records = records.fold(0, u64::saturating_add);
-    let changes = targets.into_iter().map(|(partition, to)| OffsetChange {
-        partition,
-        from: Some(places[&partition].0.start),
-        to,
+    let partitions = if given.dry_run {
+        planned.partitions.clone()
+    } else {
+        let trimmed = planned.apply(&admin).await.map_err(problem)?;
+        trimmed.complete()?.into_values().collect()
+    };
+    let changes = partitions.iter().map(|trim| OffsetChange {
+        partition: trim.partition,
+        from: Some(trim.before.start),
+        to: trim.start,
     });
     Ok(Json(Trimmed {
-        records,
+        records: trim::deleted(&partitions),
         partitions: changes.collect(),
+        blocked_partitions: planned.blocked.keys().copied().collect(),
+        unfinished_jobs: planned.jobs,
+        plan: given.dry_run.then(|| plan::encode(&planned.extent())),
     }))
 }
 
-struct DeleteBefore(BTreeMap<i32, i64>);
-
-impl LeaderQuery for DeleteBefore {
-    type Request = DeleteRecordsRequest;
-    type Result = i64;
-    const VERSION: i16 = 2;
-
-    fn request(&self, topic: &TopicImage, partitions: &[i32]) -> DeleteRecordsRequest {
-        let partitions = partitions
-            .iter()
-            .map(|partition| DeleteRecordsPartition {
-                partition_index: *partition,
-                offset: self.0[partition],
-            })
-            .collect();
-        DeleteRecordsRequest {
-            topics: vec![DeleteRecordsTopic {
-                name: topic.topic.name.clone(),
-                partitions,
-            }],
-            timeout_ms: timeout_ms(),
+fn problem(error: TrimError) -> Problem {
+    match error {
+        TrimError::Client(error) => error.into(),
+        TrimError::Mistake { partition, mistake } => {
+            Problem::mistake(partition, &mistake).about("nothing was deleted")
         }
-    }
-
-    fn results(&self, response: DeleteRecordsResponse) -> ByPartition<i64> {
-        let explain = |code| {
-            (code == laminarmq_kafka::ErrorCode::POLICY_VIOLATION).then(|| {
-                "the topic has cleanup.policy=compact; add `delete` to it first".to_owned()
-            })
-        };
-        let partitions = response
-            .topics
-            .into_iter()
-            .flat_map(|topic| topic.partitions);
-        partitions
-            .map(|result| {
-                (
-                    result.partition_index,
-                    Problem::check(result.error_code, explain(result.error_code))
-                        .map(|()| result.low_watermark),
-                )
-            })
-            .collect()
+        TrimError::StillBlocked(error) => Problem::unavailable(format!(
+            "{error}; its leader waits for a majority with free space, or for its tier; see /v1/cluster, and try again"
+        )),
     }
 }

@@ -175,7 +175,8 @@ async fn delete_matching(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure
 }
 
 async fn freed_by(client: &Client, names: impl Iterator<Item = &String>) -> FreedByTopic {
-    FreedByTopic::ask(client, &Vec::from_iter(names.cloned().map(Deletion::Topic))).await
+    let deletions = Vec::from_iter(names.cloned().map(Deletion::Topic));
+    FreedByTopic(laminarmq_admin::losses::freed_space(client, &deletions).await)
 }
 
 fn table(topics: &[Topic], counts: &[Option<u64>]) -> Table {

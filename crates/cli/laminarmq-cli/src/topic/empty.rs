@@ -1,10 +1,10 @@
 //! `laminarmq topic empty`.
-//!
-//! The end offsets are fixed when the records are listed, so records that arrive later are kept.
 
 use std::collections::BTreeMap;
 
 use clap::Args;
+use laminarmq_admin::losses::freed_space;
+use laminarmq_admin::trim::{TrimPlan, deleted, plan_emptying};
 use laminarmq_client::{Client, Topic};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::Out;
@@ -14,13 +14,11 @@ use serde_json::{Value, json};
 
 use super::existing;
 use super::freed_space::FreedByTopic;
-use super::trim::{self, Row};
+use super::trim;
 use crate::confirm::ConfirmArgs;
 use crate::gaps::Gaps;
-use crate::losses::{GapsByPartition, up_to};
-use crate::offset_position::Bounds;
+use crate::losses::{up_to, warn_of_jobs};
 use crate::pattern::{self, Patterns};
-use crate::queues::losses;
 use crate::{BrokerArgs, JsonArgs, names};
 
 pub(super) const EXAMPLES: &str = "\
@@ -57,46 +55,44 @@ pub(super) async fn run(args: &EmptyArgs) -> Result<(), Failure> {
 async fn empty(args: &EmptyArgs, out: &mut Out) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
     let topics = select(&client, args).await?;
-    let listed = list(&client, &topics).await?;
-    let total = listed.iter().map(|rows| trim::deleted(rows)).sum();
+    let plans = plan_emptying(&client, &topics).await?;
+    let mut gaps = Gaps::default();
+    for plan in &plans {
+        gaps.partitions(&plan.topic.name, plan.missing.clone());
+        warn_of_jobs(&plan.topic.name, plan.jobs);
+    }
+    gaps.report("nothing was deleted: the list of records is incomplete")?;
+    let total = plans.iter().map(|plan| deleted(&plan.partitions)).sum();
     let count = up_to(total);
-    let mut plan = Page::default();
-    plan.line(format_args!("{count} to delete"));
-    plan.table(table(&topics, &listed));
+    let mut page = Page::default();
+    page.line(format_args!("{count} to delete"));
+    page.table(table(&plans));
     let confirm = ConfirmArgs {
         yes: args.confirm.yes || total == 0,
         ..args.confirm
     };
-    let removals = topics
-        .iter()
-        .zip(&listed)
-        .map(|(topic, rows)| (&topic.name, trim::removal(rows)));
-    losses::warn(&client, removals.collect()).await;
     let question = format!("Delete {count} permanently?");
-    let decision = confirm.decide(&plan, &question, args.json, out)?;
-    if decision.applies() {
-        existing::check_not_replaced(&client, &topics).await?;
-    }
-    let deletions = topics
-        .iter()
-        .zip(&listed)
-        .flat_map(|(topic, rows)| trim::deletions(&topic.name, rows));
-    let freed = FreedByTopic::ask(&client, &Vec::from_iter(deletions)).await;
+    let decision = confirm.decide(&page, &question, args.json, out)?;
+    let deletions = Vec::from_iter(plans.iter().flat_map(TrimPlan::deletions));
+    let freed = FreedByTopic(freed_space(&client, &deletions).await);
     let mut gaps = Gaps::default();
-    for (topic, mut rows) in topics.iter().zip(listed) {
-        let partitions = rows.len();
-        if decision.applies() {
-            rows = trim::apply(&client, &topic.name, rows, &mut gaps).await?;
-        }
+    for plan in &plans {
+        let topic = &plan.topic;
+        let partitions = plan.partitions.len();
+        let rows = if decision.applies() {
+            trim::apply(&client, plan, &mut gaps).await?
+        } else {
+            plan.partitions.clone()
+        };
         if args.json.json {
             out.json(&json!({
                 "topic": topic.name,
                 "emptied": decision.applies() && rows.len() == partitions,
                 "space": freed.json(&topic.name),
-                "partitions": rows.iter().map(Row::json).collect::<Value>(),
+                "partitions": rows.iter().map(trim::row_json).collect::<Value>(),
             }))?;
         } else if decision.applies() {
-            let count = up_to(trim::deleted(&rows));
+            let count = up_to(deleted(&rows));
             out.line(format_args!("deleted {count} of topic `{}`", topic.name))?;
         }
         if decision.applies() && rows.len() == partitions {
@@ -131,38 +127,17 @@ async fn select(client: &Client, args: &EmptyArgs) -> Result<Vec<Topic>, Failure
     Ok(topics.into_values().collect())
 }
 
-/// The partitions of each topic, trimmed to their current end. Fails unless all leaders respond.
-async fn list(client: &Client, topics: &[Topic]) -> Result<Vec<Vec<Row>>, Failure> {
-    let names = Vec::from_iter(topics.iter().map(|topic| topic.name.as_str()));
-    let skipped = GapsByPartition::ask(client, &names).await;
-    let mut listed = Vec::new();
-    for topic in topics {
-        let bounds = client.known_bounds(&topic.name, &topic.numbers()).await;
-        let mut gaps = Gaps::default();
-        gaps.partitions(&topic.name, bounds.missing);
-        gaps.report("nothing was deleted: the list of records is incomplete")?;
-        let row = |(partition, (start, end))| Row {
-            partition,
-            before: Bounds { start, end },
-            start: end,
-            skipped: skipped.of(&topic.name, partition),
-        };
-        listed.push(bounds.found.into_iter().map(row).collect());
-    }
-    Ok(listed)
-}
-
-fn table(topics: &[Topic], listed: &[Vec<Row>]) -> Table {
+fn table(plans: &[TrimPlan]) -> Table {
     let mut table = Table::new(&[
         ("TOPIC", Align::Left),
         ("PARTITIONS", Align::Right),
         ("RECORDS", Align::Right),
     ]);
-    for (topic, rows) in topics.iter().zip(listed) {
+    for plan in plans {
         table.row([
-            topic.name.clone(),
-            rows.len().to_string(),
-            trim::deleted(rows).to_string(),
+            plan.topic.name.clone(),
+            plan.partitions.len().to_string(),
+            deleted(&plan.partitions).to_string(),
         ]);
     }
     table

@@ -1,61 +1,18 @@
 //! Reports the disk space that a deletion returns.
-//!
-//! It never makes the command fail: the broker may be a Kafka, and deletions are how an operator frees a full disk.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use laminarmq_client::Client;
-use laminarmq_control::messages::Request;
-use laminarmq_control::usage::{Deletion, FreedSpace, UsageRequest};
+use laminarmq_control::usage::FreedSpace;
 use laminarmq_text::output::{self, human};
 use serde_json::{Value, json};
-use tokio::time::timeout;
-
-use crate::brokers::control;
-use crate::disks;
-
-/// The part of a request that its deletions may take, in bytes.
-const REQUEST_BYTES_MAX: usize = 60 << 10;
-
-/// A node that hangs delays the deletion by at most this time.
-const WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// Smaller amounts are not worth a line.
 const REPORTED_BYTES_MIN: u64 = 1 << 20;
 
 /// The sums over the nodes that respond, by topic.
-#[derive(Default)]
-pub(super) struct FreedByTopic(BTreeMap<String, FreedSpace>);
+pub(super) struct FreedByTopic(pub(super) BTreeMap<String, FreedSpace>);
 
 impl FreedByTopic {
-    /// Call it before the deletion.
-    pub(super) async fn ask(client: &Client, deletions: &[Deletion]) -> Self {
-        let asking = timeout(WAIT_MAX, Self::ask_nodes(client, deletions));
-        asking.await.ok().flatten().unwrap_or_default()
-    }
-
-    async fn ask_nodes(client: &Client, deletions: &[Deletion]) -> Option<Self> {
-        if !control::is_available(client).await.ok()? {
-            return None;
-        }
-        let nodes = client.cluster().await.ok()?.nodes;
-        let mut sums = Self::default();
-        let longest = deletions
-            .iter()
-            .map(|deletion| json!(deletion).to_string().len() + 1)
-            .max()?;
-        for some in deletions.chunks((REQUEST_BYTES_MAX / longest).max(1)) {
-            let request = Request::Usage(UsageRequest::FreedBy(some.to_vec()));
-            let responses =
-                disks::ask_each::<BTreeMap<String, FreedSpace>>(client, &nodes, &request).await;
-            for (topic, space) in responses.into_values().flatten().flatten() {
-                *sums.0.entry(topic).or_default() += space;
-            }
-        }
-        Some(sums)
-    }
-
     /// Null if it is unknown.
     pub(super) fn json(&self, topic: &str) -> Value {
         json!(self.0.get(topic))

@@ -2,7 +2,6 @@
 
 mod add_partitions;
 mod alter_config;
-mod blocked_trim;
 mod copy;
 mod create;
 mod delete;

@@ -1,26 +1,28 @@
 //! `laminarmq topic trim`.
 
-use std::collections::BTreeMap;
-
 use clap::Args;
-use laminarmq_admin::positions;
-use laminarmq_client::{Client, clock};
-use laminarmq_control::losses::OffsetGaps;
-use laminarmq_control::usage::Deletion;
+use laminarmq_admin::Compacted;
+use laminarmq_admin::losses::freed_space;
+use laminarmq_admin::trim::{PartitionTrim, Trim, TrimError, TrimPlan, deleted, plan_trim};
+use laminarmq_client::Client;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::Out;
 use laminarmq_text::output::table::{Align, Table};
+use laminarmq_text::output::{self, Out, human};
 use serde_json::{Value, json};
 
+use super::existing;
 use super::freed_space::FreedByTopic;
-use super::{blocked_trim, existing};
 use crate::backup::missed_points;
 use crate::confirm::ConfirmArgs;
-use crate::gaps::{self, Gaps, is_leader_blocked};
-use crate::losses::{GapsByPartition, up_to};
-use crate::offset_position::{self, Bounds, Position};
-use crate::queues::losses::{self, Removal};
+use crate::gaps::{self, Gaps};
+use crate::losses::{up_to, warn_of_jobs};
+use crate::offset_position::{self, Position};
+use crate::topic_log::Reader;
 use crate::{BrokerArgs, JsonArgs};
+
+const STILL_BLOCKED_HINT: &str = "either its leader has batches that a majority of the replicas cannot store, or it has lost records \
+    and waits for its tier; `laminarmq cluster health` names the cause: start the nodes that are down, or free other space on the \
+    full disks, or bring back the store of the backup, and try again";
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -61,48 +63,28 @@ pub(crate) struct TrimArgs {
 }
 
 pub(super) async fn run(args: &TrimArgs) -> Result<(), Failure> {
-    let isolation = offset_position::isolation_for(args.to);
-    let client = args.brokers.connect_with(isolation).await?;
+    let client = args.brokers.connect().await?;
     let topic = existing::topic(&client, &args.name).await?;
-    let chosen = positions::choose(&topic, &args.partition)?;
+    let trim = Trim {
+        partitions: &args.partition,
+        to: args.to,
+        compacted: Compacted::Trim,
+    };
+    let plan = plan_trim(&client, &Reader(&client), &topic, trim).await;
+    let plan = plan.map_err(|error| failure(&topic.name, error))?;
+    warn_of_jobs(&topic.name, plan.jobs);
+    let question = "Delete these records permanently?";
+    let losses = Vec::from_iter(loss(&plan, args.confirm.dry_run));
+    let decision = args.confirm.warn_and_ask(&losses, question);
+    decision.finish("delete these records", &mut Out::stdout())?;
+    let freed = FreedByTopic(freed_space(&client, &plan.deletions()).await);
     let mut gaps = Gaps::default();
-    let mut known =
-        offset_position::look_up(&client, &topic.name, &chosen, [args.to], &mut gaps).await;
-    let is_blocked = gaps.has_blocked_leaders() || known.as_ref().is_err_and(is_leader_blocked);
-    if is_blocked && !args.confirm.dry_run {
-        confirm(args, "an unknown number of records")?;
-        if blocked_trim::run(&client, &topic.name, &chosen, args.to).await? {
-            gaps = Gaps::default();
-            known =
-                offset_position::look_up(&client, &topic.name, &chosen, [args.to], &mut gaps).await;
-        }
-    }
-    let known = known.map_err(gaps::failure)?;
-    let skipped = GapsByPartition::ask(&client, &[&topic.name]).await;
-    let mut rows = Vec::new();
-    for (&partition, (bounds, found)) in &known {
-        let target = args.to.resolve(*bounds, found);
-        if let Err(mistake) = args.to.check(*bounds, found, clock::wall_ms()) {
-            let what = format_args!("partition {partition} of `{}` {mistake}", topic.name);
-            return Err(Failure::failed(what)
-                .hint("name an offset that is there, or other partitions with --partition"));
-        }
-        rows.push(Row {
-            partition,
-            before: *bounds,
-            start: target,
-            skipped: skipped.of(&topic.name, partition),
-        });
-    }
-    losses::warn(&client, vec![(&topic.name, removal(&rows))]).await;
-    // The report of a dry run has the count, and a blocked trim has asked already.
-    if deleted(&rows) > 0 && !args.confirm.dry_run && !is_blocked {
-        confirm(args, &up_to(deleted(&rows)))?;
-    }
-    let freed = FreedByTopic::ask(&client, &deletions(&topic.name, &rows)).await;
-    if !args.confirm.dry_run {
-        rows = apply(&client, &topic.name, rows, &mut gaps).await?;
-    }
+    let rows = if decision.applies() {
+        apply(&client, &plan, &mut gaps).await?
+    } else {
+        gaps.partitions(&topic.name, plan.missing);
+        plan.partitions
+    };
     report(args, &rows, &freed)?;
     if gaps.is_empty() {
         freed.report(&topic.name, args.confirm.dry_run);
@@ -110,90 +92,71 @@ pub(super) async fn run(args: &TrimArgs) -> Result<(), Failure> {
     gaps.report("only some partitions were trimmed")
 }
 
-/// Fails if the user declines.
-fn confirm(args: &TrimArgs, amount: &str) -> Result<(), Failure> {
-    let loss = format!("topic `{}` loses {amount}", args.name);
-    let decision = (args.confirm).warn_and_ask(&[loss], "Delete these records permanently?");
-    decision.finish("delete these records", &mut Out::stdout())
+fn loss(plan: &TrimPlan, is_dry_run: bool) -> Option<String> {
+    let blocked = human::plural(plan.blocked.len() as u64, "blocked partition");
+    let unknown = format!("an unknown number of records in {blocked}");
+    let amount = match (deleted(&plan.partitions), plan.blocked.is_empty()) {
+        (0, true) => return None,
+        // The report of a dry run has the count.
+        (_, true) if is_dry_run => return None,
+        (records, true) => up_to(records),
+        (0, false) => unknown,
+        (records, false) => format!("{}, and {unknown}", up_to(records)),
+    };
+    Some(format!("topic `{}` loses {amount}", plan.topic.name))
 }
 
-/// Deletes the records before the start of each row. Returns the rows of the partitions that have this start or a later
-/// one now, and adds the others to `gaps`. Fails if there are none.
+fn failure(topic: &str, error: TrimError) -> Failure {
+    match error {
+        TrimError::Client(error) if error.is_leader_blocked() => gaps::failure(error),
+        TrimError::Client(error) => existing::failure(error),
+        TrimError::StillBlocked(error) => Failure::from(error).hint(STILL_BLOCKED_HINT),
+        TrimError::Mistake { partition, mistake } => {
+            Failure::failed(format_args!("partition {partition} of `{topic}` {mistake}"))
+                .hint("name an offset that is there, `end`, or other partitions with --partition")
+        }
+    }
+}
+
+/// Returns the trimmed partitions, and adds the others to `gaps`.
 pub(super) async fn apply(
     client: &Client,
-    topic: &str,
-    mut rows: Vec<Row>,
+    plan: &TrimPlan,
     gaps: &mut Gaps,
-) -> Result<Vec<Row>, Failure> {
-    let changed = rows.iter().filter(|row| row.start > row.before.start);
-    let below: BTreeMap<i32, i64> = changed.map(|row| (row.partition, row.start)).collect();
-    let deleted =
-        missed_points::watch(client, &[topic], client.delete_records(topic, &below)).await;
-    rows.retain(|row| !deleted.missing.contains_key(&row.partition));
-    if rows.is_empty()
-        && let Some(error) = deleted.missing.values().next()
-    {
-        return Err(existing::failure(error.clone()));
+) -> Result<Vec<PartitionTrim>, Failure> {
+    let topic = plan.topic.name.as_str();
+    let trimmed = missed_points::watch(client, &[topic], plan.apply(client)).await;
+    let trimmed = trimmed.map_err(|error| failure(topic, error))?;
+    for (partition, trim) in &trimmed.found {
+        if plan.blocked.contains_key(partition) {
+            output::note(format_args!(
+                "partition {partition} was blocked, and was trimmed to offset {}; the counts below leave that out",
+                trim.before.start
+            ));
+        }
     }
-    for row in &mut rows {
-        row.start = *deleted.found.get(&row.partition).unwrap_or(&row.start);
-    }
-    gaps.partitions(topic, deleted.missing);
-    Ok(rows)
+    gaps.partitions(topic, trimmed.missing);
+    Ok(trimmed.found.into_values().collect())
 }
 
-/// Number of deleted records in all these partitions.
-pub(super) fn deleted(rows: &[Row]) -> u64 {
-    rows.iter().map(Row::deleted).sum()
+pub(super) fn row_json(row: &PartitionTrim) -> Value {
+    json!({
+        "partition": row.partition,
+        "old_start_offset": row.before.start,
+        "new_start_offset": row.start,
+        "end_offset": row.before.end,
+        "deleted": row.deleted(),
+    })
 }
 
-pub(super) fn removal(rows: &[Row]) -> Removal {
-    Removal::Before(rows.iter().map(|row| (row.partition, row.start)).collect())
-}
-
-pub(super) fn deletions(topic: &str, rows: &[Row]) -> Vec<Deletion> {
-    let deletion = |row: &Row| Deletion::Records {
-        topic: topic.to_owned(),
-        partition: row.partition,
-        before: row.start.max(0).unsigned_abs(),
-    };
-    rows.iter().map(deletion).collect()
-}
-
-/// A trimmed partition.
-pub(super) struct Row {
-    pub(super) partition: i32,
-    pub(super) before: Bounds,
-    /// The new log start offset.
-    pub(super) start: i64,
-    pub(super) skipped: OffsetGaps,
-}
-
-impl Row {
-    /// Number of deleted offsets outside of large gaps. It can include records that compaction removed earlier.
-    fn deleted(&self) -> u64 {
-        self.skipped.records_between(self.before.start, self.start)
-    }
-
-    pub(super) fn json(&self) -> Value {
-        json!({
-            "partition": self.partition,
-            "old_start_offset": self.before.start,
-            "new_start_offset": self.start,
-            "end_offset": self.before.end,
-            "deleted": self.deleted(),
-        })
-    }
-}
-
-fn report(args: &TrimArgs, rows: &[Row], freed: &FreedByTopic) -> Result<(), Failure> {
+fn report(args: &TrimArgs, rows: &[PartitionTrim], freed: &FreedByTopic) -> Result<(), Failure> {
     let mut out = Out::stdout();
     if args.json.json {
         out.json(&json!({
             "topic": args.name,
             "trimmed": !args.confirm.dry_run,
             "space": freed.json(&args.name),
-            "partitions": rows.iter().map(Row::json).collect::<Value>(),
+            "partitions": rows.iter().map(row_json).collect::<Value>(),
         }))?;
         return out.flush();
     }

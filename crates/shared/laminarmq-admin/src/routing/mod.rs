@@ -401,6 +401,15 @@ impl Topic {
         led.collect()
     }
 
+    /// Fails if another topic has had this name when a plan was made.
+    pub(crate) fn check_id(&self, planned: &str) -> Result<(), ClientError> {
+        if self.id.to_string() == planned {
+            return Ok(());
+        }
+        let what = format!("topic `{}` was deleted and created again", self.name);
+        Err(ClientError::PlanOutdated { what })
+    }
+
     /// The indexes of all partitions.
     pub fn numbers(&self) -> Vec<i32> {
         let numbers = self.partitions.iter().map(|partition| partition.index);
