@@ -1,7 +1,10 @@
-"""Tiers, mirrors and the ids of jobs survive an upgrade, and the way back.
+"""Health, tiers, mirrors and the ids of jobs survive an upgrade, and the way back.
 
 OLD_BIN names the binary of the previous release. Without it, the nodes are only restarted.
 """
+
+import json
+import subprocess
 
 import mirrors
 import pytest
@@ -129,3 +132,27 @@ def test_tiers_mirrors_and_ids_of_jobs_continue_with_either_version(tmp_path, si
                 feature.check(nodes[0])
         eventually("a point", lambda: nodes[0].run("backup", "now", status=None).returncode == 0)
         backup.run("backup", "verify")
+
+
+@pytest.mark.long
+def test_health_of_either_version_judges_nodes_of_both(tmp_path):
+    def agree(is_healthy):
+        reports = [node.get("cluster") for node in nodes]
+        for binary in OLD_BINARY, BINARY:
+            words = [binary, "cluster", "health", "--json", "-b", nodes[0].kafka]
+            reports.append(json.loads(subprocess.run(words, capture_output=True, timeout=120).stdout))
+        if is_healthy:
+            return all(report["healthy"] and report.get("nodes_that_may_stop") != [] for report in reports)
+        return all("mails/0" in str(report["problems"]) for report in reports)
+
+    with cluster(tmp_path, 3, binary=OLD_BINARY) as nodes:
+        nodes[0].restart(BINARY)
+        eventually("health in a mixed cluster", lambda: agree(True))
+        # This topic takes no dead letters.
+        nodes[0].create("dlq.mails")
+        nodes[0].append(nodes[0].create("mails", configs={"queue.enable": "true"}), [{"value": "bad"}])
+        [job] = eventually("the job", lambda: nodes[0].call("POST", "queues/mails/receive", lease=600)["jobs"])
+        nodes[0].call("POST", f"queues/mails/leases/{job['receipt']}/reject")
+        for leader in "2", "1":
+            nodes[0].run("topic", "move", "mails", "-p", "0", "--to", leader)
+            eventually(f"the problem of node {leader}", lambda: agree(False))

@@ -529,6 +529,21 @@ def test_no_node_may_stop_if_a_topic_needs_all_replicas(trio):
         trio[0].call("DELETE", "topics/ledger")
 
 
+def test_a_full_queue_fails_health_and_lets_nodes_stop(trio, tmp_path):
+    def reported():
+        health = command_health(trio[0], tmp_path)
+        return [it["partitions"] for it in health["problems"]] == [["bounded/0"]] and health
+
+    trio[0].call("POST", "queues", {"name": "bounded", "partitions": 1, "max_bytes": 10_000})
+    try:
+        eventually("a full queue", lambda: trio[0].send("POST", "/v1/queues/bounded/jobs", b"x" * 4000).status == 507)
+        eventually("ready jobs", lambda: "wait for workers" in str(trio[1].get("cluster")["problems"]))
+        health = eventually("the report", reported)
+        assert not health["healthy"] and health["nodes_that_may_stop"] == [1, 2, 3]
+    finally:
+        trio[0].call("DELETE", "topics/bounded")
+
+
 def test_wait_outlasts_a_start_and_ends_with_its_time(tmp_path):
     with cluster(tmp_path) as [node]:
         node.kill()

@@ -69,7 +69,7 @@ pub(super) async fn run(args: &ConfirmTimeArgs) -> Result<(), Failure> {
 async fn list(client: &Client) -> Result<(Vec<Listed>, Gaps), Failure> {
     let (reports, gaps) = disks::permitted_reports(client, "its clock").await?;
     let listed = reports.into_iter();
-    let listed = listed.filter_map(|(node, report)| Some((node, report.clock?)));
+    let listed = listed.filter_map(|(node, report)| Some((node, report.clock()?)));
     Ok((listed.collect(), gaps))
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use laminarmq_client::{Client, Node};
-use laminarmq_control::messages::{Loss, LostPartitions, Request};
+use laminarmq_control::messages::{Loss, LostPartitions, Request, is_internal};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::{Out, human};
@@ -81,7 +81,9 @@ async fn list(client: &Client) -> Result<(Vec<Listed>, Gaps), Failure> {
     let (reports, gaps) = disks::permitted_reports(client, "lost partitions").await?;
     let mut listed = Vec::new();
     for (node, report) in reports {
-        listed.extend(report.lost.into_iter().map(|lost| (node.clone(), lost)));
+        let mut lost = Vec::from_iter(report.lost());
+        lost.sort_by_key(|lost| (is_internal(&lost.topic), lost.topic.clone()));
+        listed.extend(lost.into_iter().map(|lost| (node.clone(), lost.clone())));
     }
     Ok((listed, gaps))
 }

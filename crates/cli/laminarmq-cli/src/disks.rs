@@ -6,17 +6,18 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use laminarmq_client::{Client, Node};
-use laminarmq_control::messages::{ControlError, DiskReport, Request};
+use laminarmq_control::health::NodeReport;
+use laminarmq_control::messages::{ControlError, Request};
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 
 use super::brokers::control;
 
 /// The response of each node.
-pub(super) type Reports = BTreeMap<i32, Result<DiskReport, ControlError>>;
+pub(super) type Reports = BTreeMap<i32, Result<NodeReport, ControlError>>;
 
 pub(super) async fn reports(client: &Client, nodes: &[Node]) -> Reports {
-    ask_each(client, nodes, &Request::Disk).await
+    ask_each(client, nodes, &Request::Health).await
 }
 
 /// Sends a request to all of these nodes at the same time.
@@ -44,7 +45,7 @@ pub(super) async fn ask_each<T: DeserializeOwned + Send + 'static>(
 pub(super) async fn permitted_reports(
     client: &Client,
     subject: &str,
-) -> Result<(Vec<(Node, DiskReport)>, Gaps), Failure> {
+) -> Result<(Vec<(Node, NodeReport)>, Gaps), Failure> {
     control::require(client, &format!("report {subject}")).await?;
     let nodes = client.cluster().await?.nodes;
     let mut results = reports(client, &nodes).await;

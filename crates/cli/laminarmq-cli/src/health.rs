@@ -1,15 +1,15 @@
-//! `laminarmq cluster health`. The rules are those of [`laminarmq_control::health`].
+//! `laminarmq cluster health`, which prints the result of [`Health::check`].
 
 mod disks;
-mod nodes;
-mod observe;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use laminarmq_admin::health::{FindingView, Health, Observation};
 use laminarmq_client::clock;
-use laminarmq_control::health::{Findings, Kind, Observation, PartitionView};
+use laminarmq_control::health::Kind;
 use laminarmq_control::messages::BlockedNode;
+use laminarmq_control::tokens::Adoption;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out, human};
 use serde_json::{Value, json};
@@ -17,52 +17,55 @@ use serde_json::{Value, json};
 use super::bootstrap::RETRY_PAUSE;
 use super::{BrokerArgs, moves};
 use crate::transactions::Open;
-use observe::Survey;
+
+/// The kinds that the text describes in more detail than their summaries.
+const DETAILED: [Kind; 12] = [
+    Kind::NoController,
+    Kind::LaggingVoter,
+    Kind::NodeDown,
+    Kind::SlowDisk,
+    Kind::Corrupt,
+    Kind::UnknownDisk,
+    Kind::Leaderless,
+    Kind::UnderReplicated,
+    Kind::MissingDirectory,
+    Kind::SharedAddress,
+    Kind::BlockedNode,
+    Kind::OverdueTransaction,
+];
 
 pub(super) async fn run(
     brokers: &BrokerArgs,
     wait: Duration,
     as_json: bool,
 ) -> Result<(), Failure> {
-    let (survey, found) = check_until_healthy(brokers, wait).await?;
+    let health = check_until_healthy(brokers, wait).await?;
     let mut out = Out::stdout();
     if as_json {
-        out.json(&health_json(&survey, &found))?;
+        out.json(&health_json(&health))?;
     } else {
-        health_text(&survey.seen, &found, &mut out)?;
-        print_remarks(&survey, &found, &mut out)?;
+        health_text(&health, &mut out)?;
+        print_remarks(&health, &mut out)?;
     }
     out.flush()?;
-    if let Some(reason) = &survey.denial {
+    if let Some(reason) = health.seen.denials.values().next() {
         output::warn(format_args!(
             "disks, memory and other users' topics were not checked: {reason}"
         ));
     }
-    if found.is_healthy() {
+    if health.is_healthy() {
         return Ok(());
     }
-    Err(Failure::failed("the cluster is not healthy").hint(hint(&survey.seen, &found)))
-}
-
-fn hint(seen: &Observation, found: &Findings) -> &'static str {
-    // A bootstrap broker has responded, so not all nodes can be down.
-    if !seen.nodes.is_empty() && found.nodes.len() == seen.nodes.len() {
-        return "a broker responds, but none at the addresses that its listener advertises; name another listener with -b, or correct \
-                the advertised addresses";
-    }
-    found.hint()
+    Err(Failure::failed("the cluster is not healthy").hint(health.hint()))
 }
 
 /// Returns the last result. It also waits for brokers that do not accept connections yet.
-async fn check_until_healthy(
-    brokers: &BrokerArgs,
-    wait: Duration,
-) -> Result<(Survey, Findings), Failure> {
+async fn check_until_healthy(brokers: &BrokerArgs, wait: Duration) -> Result<Health, Failure> {
     let began = clock::now();
     loop {
         let result = check(brokers).await;
         let is_final = match &result {
-            Ok((_, found)) => found.is_healthy(),
+            Ok(health) => health.is_healthy(),
             Err(failure) => matches!(failure, Failure::Usage(_)),
         };
         if is_final || clock::now() - began >= wait {
@@ -72,102 +75,89 @@ async fn check_until_healthy(
     }
 }
 
-async fn check(brokers: &BrokerArgs) -> Result<(Survey, Findings), Failure> {
-    let survey = Survey::take(&brokers.connect().await?).await?;
-    let found = Findings::of(&survey.seen);
-    Ok((survey, found))
+async fn check(brokers: &BrokerArgs) -> Result<Health, Failure> {
+    let client = brokers.connect().await?;
+    Ok(Health::check(&client).await?)
 }
 
-fn health_json(survey: &Survey, found: &Findings) -> Value {
-    let down = found
-        .nodes
-        .iter()
-        .map(|(node, reason)| json!({ "node": node, "reason": reason }));
-    let backup = found
-        .backups
-        .best()
-        .map(|(_, it)| json!({ "location": it.settings.location, "age_ms": it.age_ms }));
+fn long_transactions(seen: &Observation) -> Vec<Open> {
+    Open::all(seen.transactions.clone())
+}
+
+fn reasons_json<'a>(reasons: impl IntoIterator<Item = (&'a i32, &'a String)>) -> Value {
+    let describe = |(node, reason)| json!({ "node": node, "reason": reason });
+    reasons.into_iter().map(describe).collect()
+}
+
+fn health_json(health: &Health) -> Value {
+    let seen = &health.seen;
+    let backup = (seen.backup()).map(
+        |(_, report)| json!({ "location": report.settings.location, "age_ms": report.age_ms }),
+    );
+    let tls = seen.adoption.as_ref().map(|adoption| match adoption {
+        Adoption::Plaintext => "off",
+        Adoption::Incomplete(_) => "incomplete",
+        Adoption::Complete => "required",
+    });
     json!({
-        "healthy": found.is_healthy(),
-        "problems": found.problems(),
-        "reminders": found.reminders(),
+        "healthy": health.is_healthy(),
+        "problems": FindingView::list(health.problems()),
+        "reminders": FindingView::list(health.reminders()),
         "backup": backup,
-        "controller": survey.seen.controller,
-        "nodes": survey.seen.nodes.len(),
-        "nodes_down": down.collect::<Vec<_>>(),
-        "broken_links": found.broken_links,
-        "leaderless_partitions": found.leaders,
-        "under_replicated_partitions": found.replicas,
-        "partitions_without_directory": found.directories,
-        "lagging_metadata_voters": found.voters,
-        "shared_addresses": found.addresses,
-        "blocked_nodes": found.blocked,
-        "slow_disks": disks::slow_json(found),
-        "corrupt_replicas": disks::corrupt_json(found),
-        "unknown_disks": disks::unknown_json(found),
-        "tls_between_nodes": survey.links.name(),
-        "nodes_without_key": survey.links.without_key(),
-        "long_transactions": survey.transactions.iter().map(Open::json).collect::<Vec<_>>(),
-        "moving_partitions": survey.moving,
-        "nodes_that_may_stop": may_stop(&survey.seen, found),
+        "controller": seen.controller,
+        "nodes": seen.nodes.len(),
+        "nodes_down": reasons_json(&seen.silent),
+        "broken_links": seen.broken_links(),
+        "leaderless_partitions": seen.leaderless(),
+        "under_replicated_partitions": seen.under_replicated(),
+        "partitions_without_directory": seen.without_directory(),
+        "lagging_metadata_voters": seen.lagging_voters(),
+        "shared_addresses": seen.shared_addresses(),
+        "blocked_nodes": seen.blocked(),
+        "slow_disks": disks::slow_json(seen),
+        "corrupt_replicas": disks::corrupt_json(seen),
+        "unknown_disks": reasons_json(&seen.unreported),
+        "tls_between_nodes": tls,
+        "nodes_without_key": seen.without_key(),
+        "long_transactions": Vec::from_iter(long_transactions(seen).iter().map(Open::json)),
+        "moving_partitions": seen.moving,
+        "nodes_that_may_stop": health.may_stop(),
     })
 }
 
 /// Prints what is worth knowing in a healthy cluster too.
-fn print_remarks(survey: &Survey, found: &Findings, out: &mut Out) -> Result<(), Failure> {
-    if !survey.moving.is_empty() {
-        let count = human::plural(survey.moving.len() as u64, "partition");
-        out.line(format_args!(
-            "  {count} moving: {}",
-            survey.moving.join(" ")
-        ))?;
-    }
-    for transaction in &survey.transactions {
+fn print_remarks(health: &Health, out: &mut Out) -> Result<(), Failure> {
+    let seen = &health.seen;
+    print_partitions("moving", &seen.moving, out)?;
+    for transaction in long_transactions(seen) {
         out.line(format_args!("  {}", transaction.summary()))?;
     }
-    if let Some((_, report)) = found.backups.best() {
+    if let Some((_, report)) = seen.backup() {
         let age = report.age_ms.map_or("none is known".to_owned(), |ms| {
             format!("{} ago", human::elapsed(ms / 1000))
         });
         out.line(format_args!("  last complete restore point: {age}"))?;
     }
-    for reminder in found.reminders() {
-        out.line(format_args!(
-            "  {} {}",
-            reminder.summary, reminder.next_step
-        ))?;
+    for reminder in health.reminders() {
+        out.line(format_args!("  {reminder}"))?;
     }
-    survey.links.print(out)?;
-    if survey.seen.nodes.len() > 1 {
-        out.line(format_args!("  {}", advice(&survey.seen, found)))?;
+    if seen.nodes.len() > 1 {
+        out.line(format_args!("  {}", advice(health)))?;
     }
     Ok(())
 }
 
-fn has_detailed_lines(kind: Kind) -> bool {
-    !matches!(
-        kind,
-        Kind::BrokenLink
-            | Kind::SecondCluster
-            | Kind::Compaction
-            | Kind::ConnectionLimit
-            | Kind::WaitingRequests
-            | Kind::Clock
-            | Kind::Certificate
-            | Kind::FullDisk
-            | Kind::LostRecords
-            | Kind::FullShare
-            | Kind::TooFewReplicas
-            | Kind::Queue
-            | Kind::Mirror
-            | Kind::TieredStorage
-            | Kind::Backup
-            | Kind::Hidden
-    )
+fn print_partitions(what: &str, names: &[String], out: &mut Out) -> Result<(), Failure> {
+    if names.is_empty() {
+        return Ok(());
+    }
+    let count = human::plural(names.len() as u64, "partition");
+    out.line(format_args!("  {count} {what}: {}", names.join(" ")))
 }
 
-fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<(), Failure> {
-    if found.is_healthy() {
+fn health_text(health: &Health, out: &mut Out) -> Result<(), Failure> {
+    let seen = &health.seen;
+    if health.is_healthy() {
         let nodes = human::plural(seen.nodes.len() as u64, "node");
         let partitions = human::plural(seen.partitions.len() as u64, "partition");
         return out.line(format_args!(
@@ -175,46 +165,37 @@ fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<()
         ));
     }
     out.line("not healthy")?;
-    if found.controller {
+    if seen.lacks_controller() {
         out.line("  no controller")?;
     }
-    if !found.voters.is_empty() {
+    let voters = moves::list(&seen.lagging_voters());
+    if !voters.is_empty() {
         out.line(format_args!(
-            "  voters of the metadata that are not in sync: {}",
-            moves::list(&found.voters)
+            "  voters of the metadata that are not in sync: {voters}"
         ))?;
     }
-    for (node, reason) in &found.nodes {
+    for (node, reason) in &seen.silent {
         out.line(format_args!("  node {node} is down: {reason}"))?;
     }
-    for problem in found.problems() {
-        if !has_detailed_lines(problem.kind) {
-            out.line(format_args!("  {} {}", problem.summary, problem.next_step))?;
-        }
+    for problem in health
+        .problems()
+        .filter(|problem| !DETAILED.contains(&problem.kind))
+    {
+        out.line(format_args!("  {problem}"))?;
     }
-    for line in disks::lines(found) {
+    for line in disks::lines(seen) {
         out.line(format_args!("  {line}"))?;
     }
-    for (what, places) in [
-        ("without a leader", &found.leaders),
-        ("with replicas missing", &found.replicas),
-    ] {
-        if !places.is_empty() {
-            let count = human::plural(places.len() as u64, "partition");
-            out.line(format_args!("  {count} {what}: {}", places.join(" ")))?;
-        }
+    print_partitions("without a leader", &seen.leaderless(), out)?;
+    print_partitions("with replicas missing", &seen.under_replicated(), out)?;
+    for (node, names) in seen.without_directory() {
+        let what = format!("offline until the previous data directory of node {node} returns");
+        print_partitions(&what, &names, out)?;
     }
-    for (node, places) in &found.directories {
-        let count = human::plural(places.len() as u64, "partition");
-        let places = places.join(" ");
-        out.line(format_args!(
-            "  {count} offline until the previous data directory of node {node} returns: {places}"
-        ))?;
-    }
-    for shared in &found.addresses {
+    for shared in seen.shared_addresses() {
         out.line(format_args!("  {}", shared.problem()))?;
     }
-    for BlockedNode { node, reason, .. } in &found.blocked {
+    for BlockedNode { node, reason, .. } in seen.blocked() {
         out.line(format_args!(
             "  the drain or removal of node {node} cannot end: {reason}"
         ))?;
@@ -222,68 +203,14 @@ fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<()
     Ok(())
 }
 
-/// A failing backup, tier or compaction, a limit that is too low and a disk that is too small for further replicas are no reason
-/// against a restart, and often need one.
-fn allows_restarts(found: &Findings) -> bool {
-    found.problems().iter().all(|problem| {
-        matches!(
-            problem.kind,
-            Kind::Backup
-                | Kind::TieredStorage
-                | Kind::Compaction
-                | Kind::ConnectionLimit
-                | Kind::TooFewReplicas
-        )
-    })
-}
-
-/// The partitions whose `min.insync.replicas` needs all of their in-sync replicas, although a majority does not.
-fn without_spare_replica<'a>(
-    seen: &'a Observation,
-    found: &Findings,
-) -> impl Iterator<Item = &'a PartitionView> {
-    seen.partitions.iter().filter(|partition| {
-        let min = found.min_in_sync.get(&partition.topic);
-        let in_sync = partition.in_sync.len();
-        in_sync >= 3 && min.is_some_and(|min| *min as usize >= in_sync)
-    })
-}
-
-/// The nodes of which any one may stop now: each partition keeps a majority of its replicas and its `min.insync.replicas`, and the metadata a majority.
-fn may_stop(seen: &Observation, found: &Findings) -> Vec<i32> {
-    if !allows_restarts(found) {
-        return Vec::new();
-    }
-    let all: Vec<_> = seen.nodes.keys().copied().collect();
-    let voters = seen.members.as_ref().map_or_else(
-        || all.clone(),
-        |members| {
-            members
-                .registry
-                .voters
-                .iter()
-                .map(|node| node.get())
-                .collect()
-        },
-    );
-    let groups = seen
-        .partitions
-        .iter()
-        .map(|it| &it.in_sync)
-        .chain([&voters]);
-    let mut needed: BTreeSet<_> = groups.filter(|nodes| nodes.len() < 3).flatten().collect();
-    needed.extend(without_spare_replica(seen, found).flat_map(|partition| &partition.in_sync));
-    all.into_iter()
-        .filter(|node| !needed.contains(node))
-        .collect()
-}
-
-fn advice(seen: &Observation, found: &Findings) -> String {
-    let may_stop = &may_stop(seen, found)[..];
-    let blocked = without_spare_replica(seen, found).map(|partition| &partition.topic);
+fn advice(health: &Health) -> String {
+    let may_stop = &health.may_stop()[..];
+    let blocked = health
+        .without_spare_replica()
+        .map(|partition| &partition.topic);
     let blocked = Vec::from_iter(BTreeSet::from_iter(blocked));
     match may_stop {
-        _ if !allows_restarts(found) => String::from("no further node may stop now"),
+        _ if !health.allows_restarts() => String::from("no further node may stop now"),
         _ if !blocked.is_empty() => {
             let allowed = match may_stop {
                 [] => String::from("no node may stop now"),
@@ -292,7 +219,7 @@ fn advice(seen: &Observation, found: &Findings) -> String {
             let topics = moves::list(&blocked);
             format!("{allowed}: min.insync.replicas would block writes to {topics}; lower it first")
         }
-        _ if may_stop.len() == seen.nodes.len() => String::from("any one node may stop now"),
+        _ if may_stop.len() == health.seen.nodes.len() => String::from("any one node may stop now"),
         [] => String::from(
             "a node that stops takes partitions or the metadata offline: they have fewer than three replicas",
         ),
@@ -300,28 +227,5 @@ fn advice(seen: &Observation, found: &Findings) -> String {
             "one of the nodes {} may stop now; the others have data with fewer than three replicas",
             moves::list(some)
         ),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn no_node_may_stop_that_min_insync_replicas_needs() {
-        let seen = Observation {
-            nodes: (1..=4).map(|node| (node, String::new())).collect(),
-            partitions: vec![PartitionView {
-                topic: "ledger".to_owned(),
-                in_sync: vec![1, 2, 3],
-                ..PartitionView::default()
-            }],
-            ..Observation::default()
-        };
-        let mut found = Findings::default();
-        assert_eq!(advice(&seen, &found), "any one node may stop now");
-        found.min_in_sync.insert("ledger".to_owned(), 3);
-        assert_eq!(may_stop(&seen, &found), [4]);
-        assert!(advice(&seen, &found).contains("block writes to ledger"));
     }
 }

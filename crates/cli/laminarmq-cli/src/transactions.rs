@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use laminarmq_client::{Abort, TransactionCoordinator, TransactionPhase, clock};
-use laminarmq_control::health::{self, TransactionView};
+use laminarmq_control::health;
 use laminarmq_kafka::messages::describe_transactions::TransactionState;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
@@ -150,16 +150,8 @@ impl Open {
         millis(self.state.transaction_timeout_ms.into())
     }
 
-    pub(super) fn is_overdue(&self) -> bool {
+    fn is_overdue(&self) -> bool {
         health::is_overdue(self.age, self.timeout())
-    }
-
-    pub(super) fn view(&self) -> TransactionView {
-        TransactionView {
-            id: self.state.transactional_id.clone(),
-            age: self.age,
-            timeout: self.timeout(),
-        }
     }
 
     fn partitions(&self) -> Vec<String> {

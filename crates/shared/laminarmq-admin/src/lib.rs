@@ -20,6 +20,7 @@ pub mod clock;
 pub mod consumer_protocol;
 mod error;
 pub mod groups;
+pub mod health;
 mod isolation;
 pub mod losses;
 mod options;

@@ -21,7 +21,6 @@ pub mod restores;
 mod security_protocol;
 #[cfg(target_os = "macos")]
 pub mod sysctl;
-mod tiering;
 pub mod tokens;
 pub mod usage;
 

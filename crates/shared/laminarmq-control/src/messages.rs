@@ -6,10 +6,6 @@
 //! response  u32 length, JSON: {"Ok": ...} or {"Err": ...}; jobs for another node may have an attachment too
 //! ```
 
-use crate::health::{
-    ExpiringCertificate, FailedCompaction, QueueTrouble, ReplicationReport, SecondCluster,
-    TierTrouble,
-};
 use crate::limits::CONTROL_REQUEST_BYTES_MAX;
 use crate::queues::{self, shares};
 use crate::{authorities, backup, explain, mirrors, restores, tokens, usage};
@@ -80,8 +76,9 @@ pub enum Request {
         replicas: u16,
         dry_run: bool,
     },
-    /// Returns a [`DiskReport`] of the node that responds. A single node responds too.
-    Disk,
+    /// Returns the [`NodeReport`](crate::health::NodeReport) of the node that responds. A single node responds too.
+    #[serde(rename = "Disk")]
+    Health,
     /// Starts to discard the lost records of one segment, on the leader of the partition. Returns nothing.
     Discard {
         topic: String,
@@ -149,48 +146,6 @@ pub struct ClientConnection {
     pub protocol: String,
 }
 
-/// What is wrong on a node.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct DiskReport {
-    pub node: i32,
-    pub slow: Option<SlowDisk>,
-    pub corrupt: Vec<CorruptReplica>,
-    pub lost: Vec<LostPartitions>,
-    /// Whether the file system has too few inodes for an internal topic.
-    pub lacks_inodes: bool,
-    /// The `min.insync.replicas` of the topics that the caller may describe, where it is more than a majority of three.
-    pub min_in_sync: BTreeMap<String, u32>,
-    /// Partitions as `topic/number` whose replica here knows no leader. Other nodes may still name this one.
-    pub leaderless: BTreeSet<String>,
-    /// The nodes from which it receives no heartbeats.
-    pub unreachable: BTreeSet<i32>,
-    /// Its limit, while clients wait for a connection.
-    pub connection_limit: Option<ConnectionLimit>,
-    pub long_waits: Vec<LongWait>,
-    #[serde(default)]
-    pub second_cluster: Option<SecondCluster>,
-    #[serde(default)]
-    pub compactions: Vec<FailedCompaction>,
-    pub clock: Option<ClockReport>,
-    #[serde(default)]
-    pub certificates: Vec<ExpiringCertificate>,
-    pub growth: Option<Growth>,
-    pub full_shares: Vec<Share>,
-    pub hidden: Hidden,
-    pub queues: Vec<QueueTrouble>,
-    /// The problems of mirrors.
-    pub mirrors: BTreeSet<String>,
-    pub backup: Option<backup::BackupReport>,
-    /// The location of the cluster's backup, if this node lacks the setting.
-    pub abandoned_backup: Option<String>,
-    pub restored: backup::RestoredTopics,
-    pub tiers: Vec<TierTrouble>,
-    #[serde(default)]
-    pub replication: ReplicationReport,
-    /// The values of the settings that should be the same on all nodes.
-    pub settings: BTreeMap<String, String>,
-}
-
 /// The time of a node is in doubt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockReport {
@@ -213,18 +168,8 @@ pub enum ClockDoubt {
     Unconfirmed,
 }
 
-/// A request has waited too long for a resource of its node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LongWait {
-    pub resource: Resource,
-    pub seconds: u64,
-    /// For memory: the clients that hold the most of it, the largest first.
-    pub holders: Vec<Holder>,
-}
-
 /// What requests share, and wait for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Resource {
     RequestMemory,
     ResponseMemory,
@@ -234,9 +179,6 @@ pub enum Resource {
     Administration,
     /// The mailboxes of the shards.
     Shards,
-    /// One that a later version knows.
-    #[serde(other)]
-    Other,
 }
 
 impl Resource {
@@ -248,12 +190,11 @@ impl Resource {
             Self::BatchJobs => "batch_jobs",
             Self::Administration => "administration",
             Self::Shards => "shards",
-            Self::Other => "other",
         }
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Holder {
     /// Its address, with its user and its client id if it has them.
     pub client: String,
@@ -261,19 +202,17 @@ pub struct Holder {
 }
 
 /// The number of client connections that a node serves.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConnectionLimit {
     pub connections: usize,
     pub set_by: LimitSource,
 }
 
 /// The lowest of the limits on connections.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LimitSource {
     Memory,
     OpenFiles,
-    #[serde(other)]
     Setting,
 }
 
@@ -288,16 +227,6 @@ impl ConnectionLimit {
             LimitSource::Setting => "close connections, or raise --max-connections",
         }
     }
-}
-
-/// A disk that is full within a day, if its topics go on growing as in the last minutes.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Growth {
-    pub seconds_left: u64,
-    /// The topics that take most of the space until then, the largest first. Only those that the caller may describe.
-    pub topics: Vec<String>,
-    /// Whether tiered topics are among the largest, because their uploads are stalled or slower than their producers.
-    pub awaits_uploads: bool,
 }
 
 /// Partitions of one topic that have lost records, which no other replica can restore.
@@ -320,26 +249,12 @@ impl LostPartitions {
 }
 
 /// A share of the memory for state that clients leave behind.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Share {
     Groups,
     TransactionalIds,
     Producers,
     Schemas,
-    /// One of a later version.
-    #[serde(other)]
-    Other,
-}
-
-/// The numbers of the problems in topics and transactions that the caller may not describe.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Hidden {
-    /// Partitions of the whole cluster.
-    pub leaderless: usize,
-    pub under_replicated: usize,
-    /// Transactions that the node coordinates.
-    pub overdue: usize,
 }
 
 /// A disk that hangs, or has hung a short time ago.

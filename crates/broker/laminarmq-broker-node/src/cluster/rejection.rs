@@ -11,7 +11,8 @@ use crate::base::node_id::NodeId;
 use crate::cluster::peer::Rejection;
 use crate::cluster::trust::Standing;
 use crate::limits::{REJECTED_CHECK_EVERY, REJECTED_WAIT_MAX};
-use laminarmq_control::health::ForeignNode;
+use laminarmq_types::ids;
+use std::net::IpAddr;
 use tokio::time::interval;
 
 /// The handshake cannot keep two clusters with one id apart, so the second one must not run at the address.
@@ -42,16 +43,13 @@ pub(super) fn check_not_expected(cluster: &Cluster) -> Result<(), BootstrapError
 }
 
 /// The nodes of other clusters that expect one of their own at the address of this node. It may have begun a cluster while they were down.
-pub fn foreign_nodes(cluster: &Cluster) -> Vec<ForeignNode> {
+pub fn foreign_nodes(cluster: &Cluster) -> Vec<(ids::NodeId, IpAddr)> {
     // The key of a member may not have arrived yet, and a removed node stops by itself.
     let is_own = |node| {
         node != cluster.me && (cluster.nodes.contains(node) || cluster.nodes.was_removed(node))
     };
     let strangers = cluster.peers.strangers().into_iter();
-    strangers
-        .filter(|(node, _)| !is_own(*node))
-        .map(|(node, host)| ForeignNode { node, host })
-        .collect()
+    strangers.filter(|(node, _)| !is_own(*node)).collect()
 }
 
 /// Fails if this node was removed, has begun a second cluster with the id of the first, cannot register its key, or is too new for the others.

@@ -17,7 +17,7 @@ mod reclaim;
 
 use crate::NodeContext;
 use crate::retention::{Check, Checks};
-pub(crate) use health::failures;
+pub(crate) use health::findings;
 use health::lock_failures;
 use laminarmq::FileEnv;
 use laminarmq_broker_node::base::supervisor::Work;

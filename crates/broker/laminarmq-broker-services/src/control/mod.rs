@@ -3,7 +3,7 @@
 pub mod node_port;
 
 use crate::membership::{Consent, replication};
-use crate::monitoring::{connections, usage};
+use crate::monitoring::{self, connections, usage};
 use crate::queues::{declared, leaders};
 use crate::security::access::{Cluster, Denied, Permit, Topic, op};
 use crate::security::audit::Outcome;
@@ -58,7 +58,7 @@ fn name(request: &Request) -> &'static str {
         Request::Progress(_) => "DescribeMoves",
         Request::Rebalance { .. } => "Rebalance",
         Request::AlterReplication { .. } => "AlterReplication",
-        Request::Disk => "DescribeDisk",
+        Request::Health => "DescribeDisk",
         Request::Discard { .. } => "DiscardCorrupt",
         Request::DiscardLost { .. } => "DiscardLost",
         Request::ConfirmTime => "ConfirmTime",
@@ -166,7 +166,7 @@ async fn handle(
             let ended = sessions::end(context, expires_ms);
             json!(ended.map_err(|error| ControlError::Unavailable(error.to_string()))?)
         }
-        Request::Disk => json!(disks::report(context, describe()?).await),
+        Request::Health => json!(monitoring::report(context, describe()?).await),
         Request::Discard {
             topic,
             partition,

@@ -10,7 +10,7 @@ use laminarmq_broker_node::limits::{
     GROWTH_FIRST_SAMPLE, GROWTH_HORIZON, GROWTH_INTERVAL, GROWTH_SAMPLES, GROWTH_TOPICS_NAMED,
     GROWTH_WINDOW_MIN, SHORTAGE_FREE_PART, UPLOAD_LAG_MAX,
 };
-use laminarmq_control::messages::Growth;
+use laminarmq_control::health::{Finding, Kind};
 use laminarmq_metadata::TopicImage;
 use laminarmq_types::retention::Retention;
 use laminarmq_types::topic_names::is_internal;
@@ -160,7 +160,7 @@ fn record(node: &NodeContext) {
 }
 
 /// Returns nothing unless the disk fills within the horizon. One that is full already is a problem of its own.
-pub(super) fn forecast(caller: RequestContext<'_>) -> Option<Growth> {
+pub(super) fn forecast(caller: RequestContext<'_>) -> Option<Finding> {
     let node = caller.node;
     let space =
         Some(node.disk.space.numbers()).filter(|space| space.is_open && space.measure.total > 0)?;
@@ -188,14 +188,35 @@ pub(super) fn forecast(caller: RequestContext<'_>) -> Option<Growth> {
             .may_in(&image, op::Describe, Topic(trend.topic))
             .is_some()
     });
-    Some(Growth {
+    let topics = Vec::from_iter(visible.take(GROWTH_TOPICS_NAMED).map(|trend| trend.topic));
+    Some(describe(
+        node.node_id,
         seconds_left,
-        topics: visible
-            .take(GROWTH_TOPICS_NAMED)
-            .map(|trend| trend.topic.to_owned())
-            .collect(),
+        &topics,
         awaits_uploads,
-    })
+    ))
+}
+
+/// `awaits_uploads`: tiered topics are among those that grow most.
+fn describe(node: i32, seconds_left: u64, topics: &[&str], awaits_uploads: bool) -> Finding {
+    let time = match seconds_left.div_ceil(60).max(2) {
+        minutes @ ..120 => format!("{minutes} minutes"),
+        minutes => format!("{} hours", minutes.div_ceil(60)),
+    };
+    let mut summary =
+        format!("at its present growth, the disk of node {node} is full within {time}");
+    if !topics.is_empty() {
+        summary = format!("{summary}; these topics grow most: {}", topics.join(", "));
+    }
+    if !awaits_uploads {
+        let step = "add space, or limit the topics with retention.bytes or a shorter retention";
+        return Finding::new(Kind::FillingDisk, summary, step);
+    }
+    Finding::new(
+        Kind::FillingDisk,
+        format!("uploads to tiered storage are stalled or slower than the producers: {summary}"),
+        "producers are rejected from then on; check the store with `laminarmq backup status`, add space, or slow down the producers",
+    )
 }
 
 /// Leaves out the tiered topics whose uploads keep up. `None`: the samples cover too short a time.

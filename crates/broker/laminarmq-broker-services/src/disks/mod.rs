@@ -12,13 +12,14 @@ pub mod watchdog;
 pub(crate) use losses::discard_partitions;
 
 use self::logs::all_logs;
-use super::monitoring::health;
-use super::queues::troubles::queue_troubles;
-use super::security::access::{Cluster, Permit, Topic, op};
-use super::{NodeContext, RequestContext, backup, configs, mirrors};
+use super::monitoring::health::name_for;
+use super::security::access::{Permit, Topic, op};
+use super::{NodeContext, RequestContext};
 use laminarmq_broker_node::base::supervisor::blocking;
-use laminarmq_broker_node::cluster::control::{ControlError, CorruptReplica, DiskReport, SlowDisk};
+use laminarmq_broker_node::cluster::control::{ControlError, CorruptReplica, SlowDisk};
 use laminarmq_broker_node::limits::DISK_REPORT_WAIT_MAX;
+use laminarmq_control::health::{Finding, disks};
+use laminarmq_metadata::Image;
 use laminarmq_metadata::cluster::DiskState;
 use laminarmq_replica::{Damage, DiscardError, GroupId};
 use laminarmq_shard::Input;
@@ -29,19 +30,32 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// Describes what is wrong on this node. It waits only briefly for shards and coordinators, which may be blocked.
-pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster>) -> DiskReport {
+pub(crate) async fn findings(context: RequestContext<'_>, image: &Image) -> Vec<Finding> {
     let node = context.node;
-    let image = context.node.image();
+    let id = node.node_id;
+    let mut found = disks::corrupt(id, &corrupt_replicas(context, image).await);
+    found.extend(disks::lost(id, &losses::report(context, image)));
+    found.extend(slow_disk(node).map(|disk| disks::slow(id, disk)));
+    found.extend(growth::forecast(context));
+    let space = Arc::clone(&node.disk.space);
+    let inodes = blocking(move || space.lacks_inodes());
+    if matches!(timeout(DISK_REPORT_WAIT_MAX, inodes).await, Ok(Some(true))) {
+        found.push(disks::without_inodes(id));
+    }
+    found
+}
+
+async fn corrupt_replicas(context: RequestContext<'_>, image: &Image) -> Vec<CorruptReplica> {
+    let node = context.node;
     let deadline = Instant::now() + DISK_REPORT_WAIT_MAX;
     let mut corrupt = Vec::new();
-    for (topic, partition, group) in all_logs(&image) {
+    for (topic, partition, group) in all_logs(image) {
         let status = node.router.route(group).map(|it| it.watch.status());
         let Some(status) = status.filter(|it| it.corrupt_segments > 0) else {
             continue;
         };
         let mut replica = CorruptReplica {
-            topic: health::name_for(context, &image, topic).to_owned(),
+            topic: name_for(context, image, topic).to_owned(),
             partition: partition.cast_signed(),
             is_internal: is_internal(topic),
             segments: status.corrupt_segments,
@@ -60,44 +74,7 @@ pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster
         }
         corrupt.push(replica);
     }
-    let coordinators = async {
-        (
-            health::full_shares(node).await,
-            health::hidden(context).await,
-        )
-    };
-    let (full_shares, hidden) = timeout(DISK_REPORT_WAIT_MAX, coordinators)
-        .await
-        .unwrap_or_default();
-    let space = Arc::clone(&node.disk.space);
-    let inodes = blocking(move || space.lacks_inodes());
-    DiskReport {
-        node: node.node_id,
-        slow: slow_disk(node),
-        corrupt,
-        lost: losses::report(context, &image),
-        lacks_inodes: matches!(timeout(DISK_REPORT_WAIT_MAX, inodes).await, Ok(Some(true))),
-        min_in_sync: health::high_min_in_sync(context),
-        leaderless: health::leaderless_replicas(context),
-        unreachable: health::unreachable_peers(node),
-        connection_limit: health::reached_connection_limit(node),
-        long_waits: crate::monitoring::waits::report(node),
-        second_cluster: health::second_cluster(node),
-        compactions: crate::compaction::failures(context, &image).await,
-        clock: crate::clock_checks::report(node),
-        certificates: crate::security::certificates::expiring(node),
-        growth: growth::forecast(context),
-        full_shares,
-        hidden,
-        queues: queue_troubles(context),
-        mirrors: mirrors::problems(context),
-        backup: backup::report(context),
-        abandoned_backup: backup::abandoned_location(node),
-        restored: backup::restored_topics(context),
-        tiers: crate::tiering::health::troubles(context, &image),
-        replication: crate::membership::replication::report(context).await,
-        settings: configs::shared_settings(node),
-    }
+    corrupt
 }
 
 fn slow_disk(node: &NodeContext) -> Option<SlowDisk> {

@@ -4,6 +4,7 @@ pub mod balancer;
 pub mod feature_levels;
 pub mod quorum;
 pub mod replication;
+pub(crate) mod replication_health;
 
 use super::RequestContext;
 use super::security::access::{self, Permit, op};

@@ -1,4 +1,4 @@
-//! Changes of replication factors by clients, and the report of the topics that lack replicas.
+//! Changes of replication factors by clients.
 //!
 //! The choice of a lower factor is recorded before its moves, or the balancer would undo them. That of a higher one is recorded once all
 //! partitions are getting it, so that a topic whose change has failed still follows the default.
@@ -7,13 +7,10 @@ use super::{Handled, MayAlter, founded_cluster, list, observe, start_all, start_
 use crate::security::access::{Topic as TopicName, op};
 use crate::{NodeContext, RequestContext};
 use laminarmq_broker_engine::controller::LevelRequest;
-use laminarmq_broker_node::cluster::ReplicaSizes;
 use laminarmq_broker_node::cluster::control::{ControlError, PartitionMove};
 use laminarmq_broker_node::limits::REPLICAS_MAX;
 use laminarmq_control::backup::TopicSample;
-use laminarmq_control::health::ReplicationReport;
-use laminarmq_control::limits::{REMINDED_TOPICS_MAX, SAMPLED_TOPICS_MAX};
-use laminarmq_metadata::balance::{self, PlannedMove, Shortage};
+use laminarmq_metadata::balance::{self, PlannedMove};
 use laminarmq_metadata::topics::ReplicationOrigin;
 use laminarmq_metadata::{Image, MoveError, Topic};
 use laminarmq_types::ShardError;
@@ -160,38 +157,6 @@ pub(super) async fn finalize_before_growth(
     let request = LevelRequest::Finalize(FeatureLevel::SUPPORTED);
     let finalized = node.controller.finalize_level(request).await;
     finalized.map(drop).map_err(ControlError::unavailable)
-}
-
-/// Describes the topics that have fewer replicas than they should.
-pub(crate) async fn report(context: RequestContext<'_>) -> ReplicationReport {
-    let node = context.node;
-    let image = node.image();
-    let mut view = observe(node, &image, &ReplicaSizes::default());
-    let mut shortages = view.shortages();
-    // The sizes take a request to each node, and only tell what a partition waits for.
-    if !shortages.is_empty() {
-        let sizes = node.cluster.replica_sizes(&node.router).await;
-        view = observe(node, &image, &sizes);
-        shortages = view.shortages();
-    }
-    let (copying, waiting): (Vec<_>, Vec<_>) = shortages
-        .iter()
-        .partition(|shortage| shortage.awaited.is_empty());
-    let topics_of = |shortages: &[&Shortage<'_>]| {
-        let topics = shortages.iter().map(|shortage| shortage.topic);
-        sample(context, topics, SAMPLED_TOPICS_MAX)
-    };
-    let (older, default) = view.older_intolerant_topics();
-    ReplicationReport {
-        copying: topics_of(&copying),
-        waiting: topics_of(&waiting),
-        waiting_bytes: (waiting.iter().map(|shortage| shortage.bytes)).fold(0, u64::saturating_add),
-        awaited_nodes: (waiting.iter().flat_map(|shortage| &shortage.awaited))
-            .copied()
-            .collect(),
-        older: sample(context, older.into_iter(), REMINDED_TOPICS_MAX),
-        default,
-    }
 }
 
 /// Counts the different topics, and names the first ones that the caller may describe.

@@ -8,7 +8,7 @@ mod shares;
 mod state;
 mod steps;
 
-pub(crate) use reports::problems;
+pub(crate) use reports::findings;
 pub use reports::{describe, list};
 pub use state::MirrorReports;
 

@@ -3,6 +3,7 @@
 use super::state::Received;
 use crate::security::access::{Cluster, Permit, Topic, op};
 use crate::{NodeContext, RequestContext};
+use laminarmq_control::health::{Finding, Kind};
 use laminarmq_control::messages::ControlError;
 use laminarmq_control::mirrors::{ITEMS_MAX, MirrorView, REMARKS_MAX, Remark, RunReport};
 use laminarmq_kafka::Uuid;
@@ -117,7 +118,7 @@ pub fn list(context: RequestContext<'_>, _: Permit<op::Describe, Cluster>) -> Ve
 }
 
 /// The first of the problems, for health.
-pub(crate) fn problems(context: RequestContext<'_>) -> BTreeSet<String> {
+pub(crate) fn findings(context: RequestContext<'_>) -> Vec<Finding> {
     let views = views_for(context);
     let problems = views
         .iter()
@@ -127,10 +128,12 @@ pub(crate) fn problems(context: RequestContext<'_>) -> BTreeSet<String> {
     let unfinished = has_unfinished_promotion(context.node)
         .then(|| "partitions of a promoted mirror still reject producers; run `laminarmq mirror promote --force --topics TOPIC` \
          for the promoted topics".to_owned());
+    let step = "`laminarmq mirror status` shows the state of each topic";
     distinct
         .into_iter()
         .take(REMARKS_MAX)
         .chain(unfinished)
+        .map(|summary| Finding::new(Kind::Mirror, summary, step))
         .collect()
 }
 

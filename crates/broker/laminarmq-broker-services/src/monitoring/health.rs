@@ -1,4 +1,4 @@
-//! What this node knows for the [rules of health](laminarmq_control::health).
+//! The facts and the findings of this node's report of health that belong to no feature.
 
 use crate::context::{NodeContext, RequestContext};
 use crate::metadata::{NoLeader, describe_partitions, unreachable_nodes};
@@ -8,8 +8,8 @@ use laminarmq_broker_engine::coordinators::ServiceRequest;
 use laminarmq_broker_node::cluster::foreign_nodes;
 use laminarmq_broker_node::disk::data_dir::is_recovered;
 use laminarmq_broker_node::limits::LEADERLESS_REPORTED_MAX;
-use laminarmq_control::health::{PartitionView, SecondCluster, is_overdue};
-use laminarmq_control::messages::{ConnectionLimit, Hidden, Share};
+use laminarmq_control::health::{Finding, Hidden, Kind, PartitionView, is_overdue};
+use laminarmq_control::messages::Share;
 use laminarmq_coordinator::transactions::{Description, StateName};
 use laminarmq_metadata::{Image, TopicImage};
 use laminarmq_types::topic_names::is_internal;
@@ -66,7 +66,7 @@ pub fn partitions_of<'a>(
         })
 }
 
-/// See [`DiskReport::min_in_sync`](laminarmq_control::messages::DiskReport::min_in_sync).
+/// See [`Facts::min_in_sync`](laminarmq_control::health::Facts::min_in_sync).
 pub(crate) fn high_min_in_sync(caller: RequestContext<'_>) -> BTreeMap<String, u32> {
     let image = caller.node.image();
     let topics = image
@@ -79,7 +79,7 @@ pub(crate) fn high_min_in_sync(caller: RequestContext<'_>) -> BTreeMap<String, u
         .collect()
 }
 
-/// See [`DiskReport::leaderless`](laminarmq_control::messages::DiskReport::leaderless). Only of topics that the caller may describe.
+/// See [`Facts::leaderless`](laminarmq_control::health::Facts::leaderless). Only of topics that the caller may describe.
 pub(crate) fn leaderless_replicas(caller: RequestContext<'_>) -> BTreeSet<String> {
     let image = caller.node.image();
     let mut names = BTreeSet::new();
@@ -116,25 +116,50 @@ pub(crate) fn name_for<'a>(context: RequestContext<'_>, image: &Image, topic: &'
 /// A cluster that has begun by accident has only its first node, and perhaps another one that has lost its directory too.
 const ACCIDENTAL_NODES_MAX: usize = 2;
 
-pub(crate) fn second_cluster(node: &NodeContext) -> Option<SecondCluster> {
-    let callers = foreign_nodes(&node.cluster);
-    let is_small = node.cluster.nodes.with(|registry| {
+/// Another cluster expects one of its nodes at the address of this one. Either this node has started without its data directory
+/// and has begun a second cluster, or the other cluster has a wrong address.
+pub(crate) fn second_cluster(context: &NodeContext) -> Option<Finding> {
+    let callers = foreign_nodes(&context.cluster).into_iter();
+    let callers = Vec::from_iter(callers.map(|(node, host)| format!("node {node} at {host}")));
+    if callers.is_empty() {
+        return None;
+    }
+    let node = context.node_id;
+    let summary = format!(
+        "another cluster ({}) expects one of its nodes at the address of node {node}",
+        callers.join(", ")
+    );
+    let otherwise = format!(
+        "stop those nodes, remove the address from their cluster, or give node {node} another --cluster-listen"
+    );
+    let is_small = context.cluster.nodes.with(|registry| {
         registry.founders.len() == 1 && registry.nodes.len() <= ACCIDENTAL_NODES_MAX
     });
     // The lost nodes of a recovered cluster may return, and call its addresses.
-    let may_be_accident = is_small && !is_recovered(&node.cluster_id);
-    (!callers.is_empty()).then_some(SecondCluster {
-        callers,
-        may_be_accident,
-    })
+    if !is_small || is_recovered(&context.cluster_id) {
+        return Some(Finding::new(Kind::SecondCluster, summary, otherwise).problem_if(false));
+    }
+    let summary = format!(
+        "{summary}, which may have started without its data directory and begun a second cluster"
+    );
+    let step = format!(
+        "if so, save the records that node {node} has accepted since then with `laminarmq topic copy TOPIC NEW --to-brokers \
+         HOST:PORT`, and restart it with its previous directory (is the disk mounted?); if that is lost, restart it with an \
+         empty one, --join with the address of one of those nodes, and --join-token-file if they are secured; a cluster of \
+         two needs `laminarmq cluster recover` instead; if node {node} never belonged to them, {otherwise}"
+    );
+    Some(Finding::new(Kind::SecondCluster, summary, step))
 }
 
-pub(crate) fn reached_connection_limit(node: &NodeContext) -> Option<ConnectionLimit> {
+pub(crate) fn connection_limit(node: &NodeContext) -> Option<Finding> {
     let clients = &node.clients;
-    clients
-        .admission
-        .keeps_clients_waiting()
-        .then_some(clients.limit)
+    clients.admission.keeps_clients_waiting().then(|| {
+        let summary = format!(
+            "node {} has reached its limit of {} connections, so further clients wait",
+            node.node_id, clients.limit.connections
+        );
+        Finding::new(Kind::ConnectionLimit, summary, clients.limit.next_step())
+    })
 }
 
 /// Counts the problems that the caller cannot find with Kafka's requests.
@@ -185,7 +210,7 @@ pub fn age(started_ms: i64, now_ms: i64) -> Duration {
 }
 
 /// The shares of this node's memory that reject new state.
-pub(crate) async fn full_shares(node: &NodeContext) -> Vec<Share> {
+pub(crate) async fn full_shares(node: &NodeContext) -> Vec<Finding> {
     let mut full = node
         .groups
         .call(ServiceRequest::FullShares)
@@ -198,5 +223,34 @@ pub(crate) async fn full_shares(node: &NodeContext) -> Vec<Share> {
             .then_some(Share::Producers),
     );
     full.extend(node.schemas.catalog.is_full().then_some(Share::Schemas));
-    full
+    let describe = |share| {
+        let (what, step) = share_texts(share);
+        let id = node.node_id;
+        let summary =
+            format!("the memory of node {id} for {what} is full, so new ones are rejected");
+        Finding::new(Kind::FullShare, summary, step)
+    };
+    full.into_iter().map(describe).collect()
+}
+
+/// What a share holds, and how to make room in it.
+fn share_texts(share: Share) -> (&'static str, &'static str) {
+    match share {
+        Share::Groups => (
+            "groups",
+            "delete unused groups, lower --offsets-retention, or raise --memory",
+        ),
+        Share::TransactionalIds => (
+            "transactional ids",
+            "reuse ids, lower --transactional-id-expiry, or raise --memory",
+        ),
+        Share::Producers => (
+            "idempotent producers",
+            "reuse producers in the applications, or raise --memory",
+        ),
+        Share::Schemas => (
+            "schemas",
+            "delete unused subjects permanently, or raise --memory",
+        ),
+    }
 }

@@ -7,6 +7,7 @@ pub mod health;
 mod history;
 mod in_sync;
 mod readings;
+mod report;
 pub mod resources;
 pub mod search;
 mod series;
@@ -16,5 +17,6 @@ pub mod usage;
 pub mod waits;
 
 pub use history::whole;
+pub(crate) use report::report;
 pub use state::Behind;
 pub(crate) use state::{EndOffsets, Monitoring, TopicSize, TopicSizes};

@@ -1,58 +1,52 @@
 //! Selects from the reports of the share groups what matters for the health of the cluster.
 //!
-//! Jobs without workers and dropped records are matters of an application. They have alerts, and must not hold up a rolling restart.
+//! Jobs without workers and dropped records are matters of an application, and have alerts. They fail health only once the queue
+//! rejects new jobs, and even then a node may stop.
 
 use crate::RequestContext;
 use crate::queues::reports::QueueReport;
 use crate::security::access::{Group, Topic, op};
-use laminarmq_control::health::{QueueCause, QueueTrouble};
-use laminarmq_shard::queues::{Progress, Stall};
+use laminarmq_control::health::{self, Finding, NAMED_MAX, Severity, Subject};
+use laminarmq_shard::queues::Stall;
 use laminarmq_types::queues::{Kind, Order};
 use std::cmp::Reverse;
 
-/// Maximum number of partitions that a node names for each cause. The metrics have all.
-const NAMED_MAX: usize = 5;
+type Check = fn(RequestContext<'_>, &QueueReport) -> Option<Finding>;
 
-pub(crate) fn queue_troubles(caller: RequestContext<'_>) -> Vec<QueueTrouble> {
+/// It names only the first partitions for each check. The metrics have all.
+pub(crate) fn findings(caller: RequestContext<'_>) -> Vec<Finding> {
     let reports = caller.node.queues.reports.latest();
-    let stalled = reports
-        .iter()
-        .filter_map(|it| Some((it, stall(caller, it)?)));
-    let rejecting = reports
-        .iter()
-        .filter_map(|report| Some((report, rejection(&report.progress)?)));
-    let dead_letters = reports
-        .iter()
-        .filter_map(|it| Some((it, dead_letters(caller, it)?)));
-    let mut kept = Vec::from_iter(
-        reports
-            .iter()
-            .filter_map(|it| Some((it, kept_bytes(caller, it)?))),
-    );
+    let checks: [Check; 4] = [stall, rejection, backlog, dead_letters];
+    let mut found = Vec::new();
+    for check in checks {
+        let failed = reports.iter().filter_map(|report| check(caller, report));
+        found.extend(failed.take(NAMED_MAX));
+    }
+    let kept = reports.iter();
+    let mut kept =
+        Vec::from_iter(kept.filter_map(|report| Some((report, kept_bytes(caller, report)?))));
     kept.sort_by_key(|(_, bytes)| Reverse(*bytes));
-    let oldest = kept.into_iter().map(|(report, log_bytes)| {
-        let offset = report.progress.start_offset.get();
-        (report, QueueCause::OldestJob { offset, log_bytes })
-    });
-    let named = stalled
-        .take(NAMED_MAX)
-        .chain(rejecting.take(NAMED_MAX))
-        .chain(dead_letters.take(NAMED_MAX))
-        .chain(oldest.take(NAMED_MAX));
-    let no_room = caller.node.is_disk_kept_for_jobs().then(|| QueueTrouble {
-        subject: format!("node {}", caller.node.node_id),
-        cause: QueueCause::NoRoom,
-    });
-    named
-        .map(|(report, cause)| QueueTrouble {
-            subject: subject(caller, report),
-            cause,
-        })
-        .chain(no_room)
-        .collect()
+    for (report, log_bytes) in kept.into_iter().take(NAMED_MAX) {
+        let what = format!(
+            "has {} MiB, and its unfinished job at offset {} keeps all later records",
+            log_bytes.div_ceil(1 << 20),
+            report.progress.start_offset.get()
+        );
+        let step = "let workers finish the oldest jobs, which `laminarmq queue peek` shows, or remove all with `laminarmq queue purge`";
+        found.push(describe(caller, report, &what, step).about(Subject::OldestJob));
+    }
+    if caller.node.is_disk_kept_for_jobs() {
+        let summary = format!(
+            "the queues of node {} reject new jobs, because the rest of its disk is needed to finish those that they have",
+            caller.node.node_id
+        );
+        let step = "run workers, or make the disk larger";
+        found.push(Finding::new(health::Kind::Queue, summary, step).about(Subject::Space));
+    }
+    found
 }
 
-fn stall(caller: RequestContext<'_>, report: &QueueReport) -> Option<QueueCause> {
+fn stall(caller: RequestContext<'_>, report: &QueueReport) -> Option<Finding> {
     let stall = report.progress.stall?;
     let image = caller.node.image();
     let order = image
@@ -61,20 +55,36 @@ fn stall(caller: RequestContext<'_>, report: &QueueReport) -> Option<QueueCause>
     // Any long backlog fills the lookahead of an ordered queue. That ends by itself while workers finish jobs.
     let is_backlog =
         stall == Stall::TooManyUnfinished && order == Order::Key && report.progress.held > 0;
-    (!is_backlog).then(|| QueueCause::Stalled {
-        reason: stall.to_string(),
-    })
+    let what = format!("takes up no further jobs, because {stall}");
+    let step = "check why its workers do not finish their jobs, and the log of the node; raise --memory if that is full";
+    (!is_backlog).then(|| describe(caller, report, &what, step))
 }
 
-/// A full queue whose jobs can be delivered only waits for its workers.
-fn rejection(progress: &Progress) -> Option<QueueCause> {
-    let is_stuck = progress.is_full && progress.held == 0 && !progress.can_deliver;
-    is_stuck
-        .then_some(QueueCause::Full)
-        .or(progress.is_out_of_ids.then_some(QueueCause::OutOfIds))
+/// Whether workers can free some of its space.
+fn has_work(report: &QueueReport) -> bool {
+    report.progress.held > 0 || report.progress.can_deliver
 }
 
-fn dead_letters(caller: RequestContext<'_>, report: &QueueReport) -> Option<QueueCause> {
+/// A rejection that no worker can end.
+fn rejection(caller: RequestContext<'_>, report: &QueueReport) -> Option<Finding> {
+    if report.progress.is_full && !has_work(report) {
+        let what = "rejects new jobs, because jobs that workers cannot take yet fill it";
+        let step = "raise its limit with `laminarmq queue alter --max-bytes`, or remove jobs with `laminarmq queue cancel`";
+        return Some(describe(caller, report, what, step));
+    }
+    let what = "rejects jobs with new ids, because it can remember no more";
+    let step = "shorten its window with `laminarmq queue alter --id-window`, or raise --memory";
+    (report.progress.is_out_of_ids).then(|| describe(caller, report, what, step))
+}
+
+fn backlog(caller: RequestContext<'_>, report: &QueueReport) -> Option<Finding> {
+    let what = "rejects new jobs, because jobs that wait for workers fill it";
+    let step = "run more workers, or raise its limit with `laminarmq queue alter --max-bytes`";
+    (report.progress.is_full && has_work(report))
+        .then(|| describe(caller, report, what, step).with_severity(Severity::Problem))
+}
+
+fn dead_letters(caller: RequestContext<'_>, report: &QueueReport) -> Option<Finding> {
     let error = report.dead_letter_error.as_deref()?;
     // The error names the destination.
     let reason = if is_visible(caller, report) {
@@ -82,10 +92,10 @@ fn dead_letters(caller: RequestContext<'_>, report: &QueueReport) -> Option<Queu
     } else {
         "an administrator can see why"
     };
-    Some(QueueCause::DeadLetters {
-        count: report.progress.failed,
-        reason: reason.to_owned(),
-    })
+    let count = report.progress.failed;
+    let what = format!("cannot store its dead letters, of which it has {count}: {reason}");
+    let step = "the jobs are kept; their destination must exist, have a leader and room, and have errors.deadletterqueue.group.enable=true";
+    Some(describe(caller, report, &what, step))
 }
 
 /// The size of the log, if unfinished jobs limit its trims.
@@ -106,18 +116,16 @@ fn is_visible(caller: RequestContext<'_>, report: &QueueReport) -> bool {
         && (report.kind == Kind::Queue || caller.may(op::Describe, Group(&report.group)).is_some())
 }
 
-fn subject(caller: RequestContext<'_>, report: &QueueReport) -> String {
-    let QueueReport {
-        topic,
-        partition,
-        group,
-        ..
-    } = report;
-    match report.kind {
-        _ if !is_visible(caller, report) => {
-            "a queue or share group that this user may not describe".to_owned()
-        }
-        Kind::Queue => format!("queue {topic}/{partition}"),
-        Kind::Plain => format!("share group {group:?} in {topic}/{partition}"),
+/// `what` follows the name of the queue or share group.
+fn describe(caller: RequestContext<'_>, report: &QueueReport, what: &str, step: &str) -> Finding {
+    if !is_visible(caller, report) {
+        let summary = format!("a queue or share group that this user may not describe {what}");
+        return Finding::new(health::Kind::Queue, summary, step);
     }
+    let partition = format!("{}/{}", report.topic, report.partition);
+    let summary = match report.kind {
+        Kind::Queue => format!("queue {partition} {what}"),
+        Kind::Plain => format!("share group {:?} in {partition} {what}", report.group),
+    };
+    Finding::new(health::Kind::Queue, summary, step).about(Subject::Partitions(vec![partition]))
 }

@@ -6,6 +6,6 @@ mod managed;
 mod notice;
 mod reload;
 
-pub(crate) use health::expiring;
+pub(crate) use health::findings;
 pub use managed::Managed;
 pub use reload::watch_files;

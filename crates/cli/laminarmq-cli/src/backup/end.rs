@@ -28,7 +28,7 @@ pub(crate) struct EndArgs {
 
 pub(super) async fn run(args: &EndArgs) -> Result<(), Failure> {
     let client = survey::connect(&args.brokers).await?;
-    if let Some((node, _)) = survey::findings(&client).await?.backups.best() {
+    if let Some((node, _)) = survey::health(&client).await?.seen.backup() {
         let failure = Failure::failed(format_args!("node {node} still has the setting `backup`"));
         return Err(failure.hint("restart all nodes without it first"));
     }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::Args;
+use laminarmq_admin::health::{FindingView, Health};
 use laminarmq_control::backup::{BackupReport, OtherHistory};
-use laminarmq_control::health::Findings;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{Out, human};
 use serde_json::{Value, json};
@@ -36,12 +36,12 @@ pub(super) async fn run(args: &StatusArgs) -> Result<(), Failure> {
     if args.json.json {
         out.json(&status_json(&report, &found))?;
     } else {
-        for (name, value) in facts(&report, found.backups.tier_bytes()) {
+        for (name, value) in facts(&report, found.seen.tier_bytes()) {
             out.line(format_args!("{name:<14} {value}"))?;
         }
-        for problem in found.backup_problems().iter().chain(&found.reminders()) {
+        for problem in found.backup_problems().chain(found.reminders()) {
             out.line("")?;
-            out.line(format_args!("{} {}", problem.summary, problem.next_step))?;
+            out.line(format_args!("{problem}"))?;
         }
     }
     out.flush()?;
@@ -122,11 +122,11 @@ fn describe_other(history: &OtherHistory) -> String {
     )
 }
 
-fn status_json(report: &BackupReport, found: &Findings) -> Value {
+fn status_json(report: &BackupReport, found: &Health) -> Value {
     json!({
         "healthy": found.has_healthy_backup(),
-        "problems": found.backup_problems(),
-        "reminders": found.reminders(),
+        "problems": FindingView::list(found.backup_problems()),
+        "reminders": FindingView::list(found.reminders()),
         "location": report.settings.location,
         "encrypted": report.settings.key_id.is_some(),
         "interval_ms": report.settings.interval_ms,
@@ -135,7 +135,7 @@ fn status_json(report: &BackupReport, found: &Findings) -> Value {
         "last_point": report.last_point,
         "age_ms": report.age_ms,
         "stored_bytes": report.stored_bytes,
-        "tier_bytes": found.backups.tier_bytes(),
+        "tier_bytes": found.seen.tier_bytes(),
         "other_histories": report.other_histories,
         "last_error": report.error,
         "excluded_topics": report.excluded,

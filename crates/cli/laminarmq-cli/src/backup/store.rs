@@ -120,8 +120,8 @@ impl StoreArgs {
         if self.location()?.is_some() && !self.brokers.is_given() {
             return Ok(None);
         }
-        let found = survey::findings(&survey::connect(&self.brokers).await?).await?;
-        Ok(found.backups.best().map(|(_, report)| report.clone()))
+        let found = survey::health(&survey::connect(&self.brokers).await?).await?;
+        Ok(found.seen.backup().map(|(_, report)| report.clone()))
     }
 
     /// Asks the cluster for a point, unless only the store was named. Returns whether it has accepted that.

@@ -1,24 +1,35 @@
 //! Prints slow disks and corrupt segments.
 
-use laminarmq_control::health::{Findings, corrupt_step, slow_step};
+use laminarmq_admin::health::Observation;
+use laminarmq_control::health::disks::{corrupt_step, slow_step};
 use laminarmq_control::messages::{CorruptReplica, SlowDisk};
 use laminarmq_text::output::human;
 use serde_json::{Value, json};
 
 use crate::disks;
 
-pub(super) fn lines(found: &Findings) -> impl Iterator<Item = String> {
-    let slow = found.slow_disks.iter().map(|(node, disk)| {
-            let operation = &disk.operation;
-let seconds = disk.seconds;
-let step = slow_step(disk);
-            if disk.is_hung {
-format!("the disk of node {node} hangs: {operation} has not returned for {seconds} s; {step}")
-} else {
-format!("the disk of node {node} is slow: {operation} took {seconds} s; {step}")
+fn slow_disks(seen: &Observation) -> impl Iterator<Item = (i32, &SlowDisk)> {
+    let reports = seen.reports.values();
+    reports.filter_map(|report| Some((report.node, report.slow_disk()?)))
 }
-        });
-    let corrupt = found.corrupt.iter().map(|(node, replica)| {
+
+fn corrupt_replicas(seen: &Observation) -> impl Iterator<Item = (i32, &CorruptReplica)> {
+    let reports = seen.reports.values();
+    reports.flat_map(|report| report.corrupt().map(|replica| (report.node, replica)))
+}
+
+pub(super) fn lines(seen: &Observation) -> impl Iterator<Item = String> {
+    let slow = slow_disks(seen).map(|(node, disk)| {
+        let operation = &disk.operation;
+        let seconds = disk.seconds;
+        let state = if disk.is_hung {
+            format!("hangs: {operation} has not returned for {seconds} s")
+        } else {
+            format!("is slow: {operation} took {seconds} s")
+        };
+        format!("the disk of node {node} {state}; {}", slow_step(disk))
+    });
+    let corrupt = corrupt_replicas(seen).map(|(node, replica)| {
         let segments = human::plural(replica.segments.into(), "corrupt segment");
         let lost = if replica.lost.is_empty() {
             String::new()
@@ -30,14 +41,14 @@ format!("the disk of node {node} is slow: {operation} took {seconds} s; {step}")
         let step = corrupt_step(replica);
         format!("node {node} has {segments} of {topic}/{partition}{lost}: {step}")
     });
-    let unknown = found.unknown_disks.iter().map(|(node, reason)| {
+    let unknown = seen.unreported.iter().map(|(node, reason)| {
         format!("the state of the disk of node {node} is unknown: {reason}; check its log")
     });
     slow.chain(corrupt).chain(unknown)
 }
 
-pub(super) fn slow_json(found: &Findings) -> Value {
-    let disk = |(node, disk): &(i32, SlowDisk)| {
+pub(super) fn slow_json(seen: &Observation) -> Value {
+    let disk = |(node, disk): (i32, &SlowDisk)| {
         json!({
             "node": node,
             "state": if disk.is_hung { "hung" } else { "recovering" },
@@ -46,11 +57,11 @@ pub(super) fn slow_json(found: &Findings) -> Value {
             "next_step": slow_step(disk),
         })
     };
-    found.slow_disks.iter().map(disk).collect()
+    slow_disks(seen).map(disk).collect()
 }
 
-pub(super) fn corrupt_json(found: &Findings) -> Value {
-    let replica = |(node, replica): &(i32, CorruptReplica)| {
+pub(super) fn corrupt_json(seen: &Observation) -> Value {
+    let replica = |(node, replica): (i32, &CorruptReplica)| {
         json!({
             "node": node,
             "topic": replica.topic,
@@ -61,10 +72,5 @@ pub(super) fn corrupt_json(found: &Findings) -> Value {
             "next_step": corrupt_step(replica),
         })
     };
-    found.corrupt.iter().map(replica).collect()
-}
-
-pub(super) fn unknown_json(found: &Findings) -> Value {
-    let node = |(node, reason): &(i32, String)| json!({ "node": node, "reason": reason });
-    found.unknown_disks.iter().map(node).collect()
+    corrupt_replicas(seen).map(replica).collect()
 }

@@ -183,7 +183,7 @@ impl Subject {
         let mut silent = None;
         for node in &self.nodes {
             let replicas = match reports.remove(&node.id).expect("each node was asked") {
-                Ok(report) => report.corrupt,
+                Ok(report) => Vec::from_iter(report.corrupt().cloned()),
                 Err(error) => {
                     silent = Some(format!(
                         "node {} does not respond, and may have a copy; start it ({error})",

@@ -136,7 +136,7 @@ async fn the_port_for_nodes_serves_nothing_before_the_proof() {
         directory: "d".to_owned(),
         level: None,
     };
-    for request in [Request::Locate, Request::Describe, Request::Disk, join] {
+    for request in [Request::Locate, Request::Describe, Request::Health, join] {
         match plaintext(port, &request).await {
             Err(ControlError::Denied(text)) => assert!(!text.contains(&cluster_id)),
             other => panic!("{request:?}: {other:?}"),
@@ -429,7 +429,7 @@ async fn a_running_cluster_adopts_keys_and_no_restart_undoes_it() {
             plaintext(nodes.node_port(node), &Request::Describe)
                 .await
                 .unwrap();
-            let denied = plaintext(nodes.node_port(node), &Request::Disk).await;
+            let denied = plaintext(nodes.node_port(node), &Request::Health).await;
             assert!(matches!(denied, Err(ControlError::Denied(_))), "{denied:?}");
         }
     }

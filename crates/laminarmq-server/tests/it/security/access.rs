@@ -79,7 +79,7 @@ fn secured_node_serves_plain_nodes_only_locate_and_describe() {
     let others = [
         join,
         Request::SetState { node, state },
-        Request::Disk,
+        Request::Health,
         Request::Token(TokenRequest::List),
     ];
     for request in others {

@@ -1,100 +1,15 @@
-//! What is wrong with the backup of a cluster.
+//! What is wrong with the backup, as one node knows it.
 
 use crate::backup::{BackupReport, BackupSettings};
-use crate::health::{Findings, Kind, Problem};
+use crate::health::{Finding, Kind};
 use crate::limits::{
     BACKUP_DELAY_MAX, BACKUP_DELAY_MIN, BACKUP_GRACE_MAX, BACKUP_GRACE_MIN, BACKUP_INTERVALS_MAX,
 };
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// What is wrong, and the next step.
-type Trouble = (String, &'static str);
-
-#[derive(Debug, Default)]
-pub struct BackupReports {
-    /// The report of each node that responds. `None`: the node has no backup.
-    pub(crate) by_node: BTreeMap<i32, Option<BackupReport>>,
-    /// The location of an earlier backup. It matters only if no node has one.
-    pub(crate) abandoned: Option<String>,
-}
-
-impl BackupReports {
-    /// That of the leader, or else the one with the newest point. `None`: no node has a backup.
-    pub fn best(&self) -> Option<(i32, &BackupReport)> {
-        let reports = self
-            .by_node
-            .iter()
-            .filter_map(|(node, report)| Some((*node, report.as_ref()?)));
-        reports.min_by_key(|(_, report)| (!report.is_leader, report.age_ms.unwrap_or(u64::MAX)))
-    }
-
-    /// The size of all tiers whose leaders have reported.
-    pub fn tier_bytes(&self) -> u64 {
-        let sizes = self.by_node.values().flatten();
-        sizes.fold(0, |sum, report| sum.saturating_add(report.tier_bytes))
-    }
-
-    pub(crate) fn troubles(&self) -> Vec<Trouble> {
-        let Some((reference, best)) = self.best() else {
-            return self
-                .abandoned
-                .as_deref()
-                .map(abandoned)
-                .into_iter()
-                .collect();
-        };
-        let differences = self.by_node.iter().filter_map(|(node, report)| {
-            let summary = match report {
-                None => {
-                    format!("node {node} lacks the setting `backup`, which node {reference} has")
-                }
-                Some(report) => {
-                    let setting = report.settings.difference(&best.settings)?;
-                    format!("nodes {node} and {reference} differ in {setting}")
-                }
-            };
-            Some((
-                summary,
-                "restart the nodes with the same settings for the backup, one at a time",
-            ))
-        });
-        let is_cut_off =
-            |report: &Option<BackupReport>| report.as_ref().is_some_and(|it| it.is_cut_off);
-        let cut_off = self.by_node.iter().filter(|(_, report)| is_cut_off(report)).map(|(node, _)| {
-            (
-                format!("node {node} cannot reach the store of the backup, although others can"),
-                "check its network, its firewall and AWS_ENDPOINT_URL; meanwhile other nodes lead its partitions, and the balancer moves the tiered ones without another replica if a node has room for them",
-            )
-        });
-        differences.chain(cut_off).chain(best.troubles()).collect()
-    }
-}
-
-impl Findings {
-    /// Those of [`Self::problems`] that concern the backup.
-    pub fn backup_problems(&self) -> Vec<Problem> {
-        let mut problems = self.problems();
-        problems.retain(|problem| problem.kind == Kind::Backup);
-        problems
-    }
-
-    /// Whether there is a backup, and it works. Unlike the health of the cluster, it does not wait for an error to last.
-    pub fn has_healthy_backup(&self) -> bool {
-        let best = self.backups.best();
-        best.is_some_and(|(_, report)| report.error.is_none()) && self.backups.troubles().is_empty()
-    }
-}
-
-fn abandoned(location: &str) -> Trouble {
-    (
-        format!("the backup to {location} has stopped, because no node has the setting `backup`"),
-        "restart the nodes with that setting, or run `laminarmq backup end` if the cluster needs no backup",
-    )
-}
-
 impl BackupSettings {
-    fn difference(&self, other: &Self) -> Option<&'static str> {
+    /// Names the first setting that differs.
+    pub fn difference(&self, other: &Self) -> Option<&'static str> {
         [
             (self.location != other.location, "the setting `backup`"),
             (self.key_id != other.key_id, "the key of `backup-key-file`"),
@@ -125,20 +40,22 @@ impl BackupReport {
     }
 
     pub fn is_failing(&self) -> bool {
-        self.troubles().next().is_some()
+        self.problems().next().is_some()
     }
 
-    fn troubles(&self) -> impl Iterator<Item = Trouble> {
+    pub fn problems(&self) -> impl Iterator<Item = Finding> {
         let upkeep = self.upkeep_error.as_ref().map(|error| {
             (
                 format!("the check and expiry of the backup have failed: {error}"),
                 "resolve that; the cluster retries, at once after `laminarmq backup now`; `laminarmq backup verify` checks a point",
             )
         });
-        self.missing_point().into_iter().chain(upkeep)
+        let texts = self.missing_point().into_iter().chain(upkeep);
+        texts.map(|(summary, step)| Finding::new(Kind::Backup, summary, step))
     }
 
-    fn missing_point(&self) -> Option<Trouble> {
+    /// Returns the summary and the next step.
+    fn missing_point(&self) -> Option<(String, &'static str)> {
         let grace = Duration::from_millis(self.settings.interval_ms)
             .clamp(BACKUP_GRACE_MIN, BACKUP_GRACE_MAX);
         let is_overdue = self.time_without_point() > self.settings.age_max()
@@ -199,18 +116,5 @@ mod tests {
         };
         assert!(!failing(1000).is_failing());
         assert!(failing(MINUTE).is_failing());
-    }
-
-    #[test]
-    fn a_restarted_follower_does_not_hide_a_problem() {
-        let leader = BackupReport {
-            is_leader: true,
-            ..report(60 * MINUTE, None)
-        };
-        let reports = BackupReports {
-            by_node: [(1, Some(report(0, None))), (2, Some(leader))].into(),
-            abandoned: None,
-        };
-        assert_eq!(reports.troubles().len(), 1);
     }
 }

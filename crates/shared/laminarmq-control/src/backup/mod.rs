@@ -1,6 +1,6 @@
 //! The requests about the continuous backup, and what nodes report of it. Times are milliseconds since 1970.
 
-pub(crate) mod health;
+mod health;
 
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -1,13 +1,21 @@
 //! Describes nodes whose time is in doubt.
 
+use super::{Finding, Kind, Subject};
 use crate::messages::{ClockDoubt, ClockReport};
 
-pub(super) fn is_problem(report: &ClockReport) -> bool {
-    report.doubt != ClockDoubt::Unconfirmed || report.held_partitions > 0
+impl ClockReport {
+    /// It is only a reminder while the time holds back no records, and no other node contradicts it.
+    pub fn finding(self, node: i32) -> Finding {
+        let (summary, step) = texts(node, &self);
+        Finding::new(Kind::Clock, summary, step)
+            .at(node)
+            .about(Subject::Clock(self))
+            .problem_if(self.doubt != ClockDoubt::Unconfirmed || self.held_partitions > 0)
+    }
 }
 
 /// Returns the summary and the next step.
-pub(super) fn texts(node: i32, report: &ClockReport) -> (String, &'static str) {
+fn texts(node: i32, report: &ClockReport) -> (String, &'static str) {
     match report.doubt {
         ClockDoubt::Outvoted { ahead_ms } => (
             format!(

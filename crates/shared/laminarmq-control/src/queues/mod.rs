@@ -5,7 +5,6 @@
 
 mod description;
 mod error;
-pub(crate) mod health;
 mod job_id;
 mod jobs;
 mod requests;

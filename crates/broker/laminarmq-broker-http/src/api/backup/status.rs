@@ -2,13 +2,12 @@
 
 use super::points::RestorePoint;
 use crate::api::call::Call;
-use crate::api::health::Finding;
 use crate::api::operation::{Json, NoParameters};
 use crate::api::problem::Problem;
-use laminarmq_broker_node::cluster::control::{DiskReport, Request};
+use laminarmq_admin::health::{FindingView, Health};
 use laminarmq_broker_services::security::access::{Cluster, op};
 use laminarmq_control::backup::{BackupReport, TopicSample};
-use laminarmq_control::health::{self, Findings, Observation};
+use laminarmq_control::health::{Finding, Kind};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -17,9 +16,9 @@ pub(in crate::api) struct BackupStatus {
     /// Whether there is a backup, it has no problem, and its last attempt has written a complete point.
     healthy: bool,
     /// As in `/v1/cluster`, but only those of the backup, and the lack of a leader to write it.
-    problems: Vec<Finding>,
+    problems: Vec<FindingView>,
     /// As in `/v1/cluster`.
-    reminders: Vec<Finding>,
+    reminders: Vec<FindingView>,
     /// Null if no node that responds has one.
     backup: Option<BackupDetails>,
     unfinished_restores: SomeTopics,
@@ -94,13 +93,12 @@ impl BackupDetails {
 }
 
 /// The leader of the metadata writes the points, so without it no node reports a failed attempt.
-fn lack_of_leader(found: &Findings, silent_nodes: &[i32]) -> Option<health::Problem> {
-    let (_, report) = found.backups.best()?;
-    (!report.is_leader && !silent_nodes.is_empty()).then(|| health::Problem {
-        kind: health::Kind::Backup,
-        summary: "No node that responds leads the metadata, which restore points need.".to_owned(),
-        next_step: "Start the nodes that are down. The backup then continues by itself.".to_owned(),
-    })
+fn lack_of_leader(found: &Health, silent_nodes: &[i32]) -> Option<Finding> {
+    let (_, report) = found.seen.backup()?;
+    let summary = "no node that responds leads the metadata, which restore points need";
+    let step = "start the nodes that are down. The backup then continues by itself";
+    (!report.is_leader && !silent_nodes.is_empty())
+        .then(|| Finding::new(Kind::Backup, summary, step))
 }
 
 pub(in crate::api) async fn describe(
@@ -109,36 +107,26 @@ pub(in crate::api) async fn describe(
     (): (),
 ) -> Result<Json<BackupStatus>, Problem> {
     call.context().permit(op::Describe, Cluster)?;
-    let mut seen = Observation::default();
-    let mut silent_nodes = Vec::new();
-    for (node, report) in call.control_all::<DiskReport>(Request::Disk).await {
-        match report {
-            Ok(report) => drop(seen.reports.insert(node, Ok(report))),
-            Err(_) => silent_nodes.push(node),
-        }
-    }
+    let found = Health::of_backup(&call.admin()).await?;
+    let seen = &found.seen;
+    let mut silent_nodes = Vec::from_iter(seen.without_report().map(|(node, _)| *node));
+    silent_nodes.sort_unstable();
     call.check_login()?;
     if seen.reports.is_empty() {
         return Err(Problem::unavailable(
             "no node has reported the state of the backup; see /v1/cluster, and try again",
         ));
     }
-    let found = Findings::of(&seen);
+    let restored = seen.restored();
     let stop = lack_of_leader(&found, &silent_nodes);
     Ok(Json(BackupStatus {
         healthy: found.has_healthy_backup() && stop.is_none(),
-        problems: stop
-            .into_iter()
-            .chain(found.backup_problems())
-            .map(Finding::from)
-            .collect(),
-        reminders: found.reminders().into_iter().map(Finding::from).collect(),
-        backup: found
-            .backups
-            .best()
-            .map(|(_, report)| BackupDetails::new(report.clone(), found.backups.tier_bytes())),
-        unfinished_restores: found.restored.unfinished.into(),
-        suspended_topics: found.restored.suspended.into(),
+        problems: FindingView::list(stop.iter().chain(found.backup_problems())),
+        reminders: FindingView::list(found.reminders()),
+        backup: (seen.backup())
+            .map(|(_, report)| BackupDetails::new(report.clone(), seen.tier_bytes())),
+        unfinished_restores: restored.unfinished.into(),
+        suspended_topics: restored.suspended.into(),
         silent_nodes,
     }))
 }

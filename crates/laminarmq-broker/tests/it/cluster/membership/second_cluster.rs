@@ -54,9 +54,13 @@ async fn majority_goes_on_if_its_contact_has_begun_a_second_cluster() {
     let majority = continued(starting).await;
     let contact = second.contact(1);
     until("the report of both callers", async || {
-        let report = control::call::<control::DiskReport>(&contact, &Request::Disk).await;
-        let found = report.unwrap().0.second_cluster;
-        found.is_some_and(|found| found.may_be_accident && found.callers.len() == 2)
+        let report = control::call::<control::health::NodeReport>(&contact, &Request::Health).await;
+        report.unwrap().0.findings.iter().any(|finding| {
+            let callers = finding.summary.matches(" at 127.").count();
+            finding.kind == control::health::Kind::SecondCluster
+                && finding.is_problem()
+                && callers == 2
+        })
     })
     .await;
     second.stop_all().await;

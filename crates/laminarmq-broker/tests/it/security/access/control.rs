@@ -38,7 +38,7 @@ fn needs(request: &Request) -> Needs {
         Request::Describe
         | Request::Locate
         | Request::Progress(_)
-        | Request::Disk
+        | Request::Health
         | Request::Mirror(MirrorRequest::List)
         | Request::Backup(BackupRequest::AwaitPoint(_))
         | Request::Connections { .. }
@@ -222,7 +222,7 @@ fn requests() -> Vec<Request> {
 
 fn disk_requests() -> Vec<Request> {
     vec![
-        Request::Disk,
+        Request::Health,
         Request::Discard {
             topic: SECRET.to_owned(),
             partition: 0,

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::messages::Registry;
+use laminarmq_control::messages::Registry;
+
+use super::{Observation, join};
 
 /// An address that stands for several nodes.
 #[derive(Debug, PartialEq, Eq, Serialize)]
@@ -23,13 +25,20 @@ impl SharedAddress {
         format!(
             "nodes {} advertise one address, {address}, which reaches only one of them; restart them with {setting} set to an \
              address of their own, or run `laminarmq cluster remove` for one that is gone",
-            Vec::from_iter(self.nodes.iter().map(i32::to_string)).join(",")
+            join(&self.nodes, ",")
         )
     }
 }
 
+impl Observation {
+    pub fn shared_addresses(&self) -> Vec<SharedAddress> {
+        let registry = self.members.as_ref().map(|members| &members.registry);
+        find_shared(&self.nodes, &self.responders, registry)
+    }
+}
+
 /// `responders` has the node that responds at the address of each node, where that is known.
-pub(super) fn find_shared(
+fn find_shared(
     nodes: &BTreeMap<i32, String>,
     responders: &BTreeMap<i32, i32>,
     registry: Option<&Registry>,
@@ -60,25 +69,29 @@ fn group(
     addresses: impl Iterator<Item = (i32, String)>,
     setting: &'static str,
 ) -> Vec<SharedAddress> {
-    let mut by_address = BTreeMap::<_, Vec<_>>::new();
+    let mut by_address = BTreeMap::<_, SharedAddress>::new();
     for (node, address) in addresses.filter(|(_, it)| !it.is_empty()) {
-        let nodes = by_address.entry(address.to_ascii_lowercase()).or_default();
-        nodes.push(node);
-    }
-    let shared = by_address.into_iter().filter(|(_, nodes)| nodes.len() > 1);
-    shared
-        .map(|(address, nodes)| SharedAddress {
+        let address = address.to_ascii_lowercase();
+        // A node that observes does not try the addresses for clients, so only this shows it that the two reach one node.
+        let key = match address.strip_prefix("localhost:") {
+            Some(port) => format!("127.0.0.1:{port}"),
+            None => address.clone(),
+        };
+        let shared = by_address.entry(key).or_insert_with(|| SharedAddress {
             address,
-            nodes,
+            nodes: Vec::new(),
             setting,
-        })
-        .collect()
+        });
+        shared.nodes.push(node);
+    }
+    let all = by_address.into_values();
+    all.filter(|shared| shared.nodes.len() > 1).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::messages::NodeId;
+    use laminarmq_control::messages::NodeId;
 
     fn shared(addresses: [(&str, u16); 3], responders: &[(i32, i32)]) -> Vec<Vec<i32>> {
         let node = |(id, (host, port)): (i32, (&str, u16))| (id, format!("{host}:{port}"));
@@ -92,6 +105,10 @@ mod tests {
         let distinct = [("a", 1), ("b", 1), ("a", 2)];
         assert!(shared(distinct, &[(1, 1), (2, 2), (3, 3)]).is_empty());
         assert_eq!(shared([("a", 1), ("b", 1), ("A", 1)], &[]), [[1, 3]]);
+        assert_eq!(
+            shared([("localhost", 1), ("127.0.0.1", 1), ("localhost", 2)], &[]),
+            [[1, 2]]
+        );
         assert_eq!(shared(distinct, &[(1, 1), (2, 1), (3, 3)]), [[1, 2]]);
         assert_eq!(shared(distinct, &[(2, 3), (3, 2)]), [[2, 3]]);
     }
