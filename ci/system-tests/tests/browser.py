@@ -32,6 +32,27 @@ class Console:
     def go(self, address):
         self.page.goto(f"{self.url}/#/{address}")
 
+    def open(self, address):
+        """Waits until the page of a named thing, or of a list, has replaced the previous one."""
+        self.go(address)
+        names = address.split("?")[0].split("/")
+        expect(self.page.get_by_role("heading", level=1)).to_have_text(names[1] if names[1:] else names[0].capitalize())
+
+    def window(self, url):
+        """For the node with that URL. It has its own cookies and its own clock."""
+        return new_console(self.page.context.browser, url, self.name)
+
+    def row(self, text):
+        return self.page.get_by_role("row").filter(has_text=text)
+
+    def open_dialog(self, name):
+        self.press(name)
+        expect(self.page.get_by_role("dialog")).to_be_visible()
+
+    def failure(self):
+        """The error of the last submission of the dialog."""
+        return self.page.locator("dialog form > .problem")
+
     def sees(self, text):
         expect(self.page.get_by_text(text).locator("visible=true").first).to_be_visible()
 
@@ -67,16 +88,30 @@ class Console:
         assert self.page.evaluate("[window.ran, document.querySelectorAll('main img, main script').length]") == [None, 0]
 
 
+def new_console(browser, url, name):
+    context = browser.new_context(timezone_id="Europe/Berlin")
+    if source := os.environ.get("CONSOLE_SOURCE"):
+        files = re.compile(r"/console/[\w-]+\.(js|css)$")
+        context.route(files, lambda route: route.fulfill(path=Path(source, Path(route.request.url).name)))
+    return Console(context.new_page(), url, name)
+
+
 @contextlib.contextmanager
 def console_of(url, name):
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=FLAGS)
-        context = browser.new_context(timezone_id="Europe/Berlin")
-        if source := os.environ.get("CONSOLE_SOURCE"):
-            files = re.compile(r"/console/[\w-]+\.(js|css)$")
-            context.route(files, lambda route: route.fulfill(path=Path(source, Path(route.request.url).name)))
-        yield Console(context.new_page(), url, name)
+        yield new_console(browser, url, name)
         browser.close()
+
+
+def lose_next_response(page, pattern):
+    """The broker serves the request."""
+
+    def lose(route):
+        route.fetch()
+        route.abort()
+
+    page.route(pattern, lose, times=1)
 
 
 def log_in(console, user=ADMIN):

@@ -75,7 +75,7 @@ def hostile_records(console, node):
     console.check("hostile")
     console.page.get_by_role("button", name="Show all").click()
     eventually("the whole line", lambda: console.page.evaluate("document.querySelector('main').textContent.length") > 1_047_000)
-    console.press("Trim")
+    console.open_dialog("Trim")
     console.enter("Position", "end")
     console.sees("This deletes up to 3 records")
     console.submit("Delete records")

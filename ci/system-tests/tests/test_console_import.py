@@ -7,7 +7,7 @@ import random
 
 import pytest
 from brokers import cluster, eventually, known_to_all, values
-from browser import console_of, log_in, nginx
+from browser import console_of, log_in, lose_next_response, nginx
 from playwright.sync_api import expect
 
 pytestmark = pytest.mark.long
@@ -28,16 +28,15 @@ def a_spreadsheet_gets_a_preview(console, node):
     text = "Customers in May;;\r\nid;name;city\r\n1;Ada Lovelace;London\r\n2;Zoë Müller;Köln\r\n"
     choose(console, "people", "people.csv", text.encode("cp1252"))
     console.sees("it is not UTF-8 (“Encoding” names another encoding")
-    console.page.get_by_text("More options").click()
     console.enter("Encoding", "windows-1252")
     console.sees("Columns, from line 2: id, name, city")
     console.page.get_by_text("More options").click()
     console.enter("Key from", "Id")
-    console.sees("no column for the key (it has `id`, `name`, `city`)")
+    console.sees("no column for the key (it has “id”, “name”, “city”)")
     expect(import_button(console)).to_be_disabled()
     console.enter("Key from", "id")
     console.sees("Preview: 2 records")
-    console.sees("(`Customers in May`) are skipped")
+    console.sees("(“Customers in May”) are skipped")
     console.errors.clear()
     console.check("import")
     assert node.read("topics/people/records") == []
@@ -99,16 +98,12 @@ def test_a_preview_repeats_a_part_a_few_times(tmp_path):
 
 @pytest.mark.parametrize("size", [1, 3])
 def test_an_interrupted_import_without_keys_stores_each_record_once(tmp_path, size):
-    def lose_response(route):
-        route.fetch()
-        route.abort()
-
     with cluster(tmp_path, size) as nodes, console_of(nodes[0].url, f"import-resumed-{size}") as console:
         node = nodes[0]
         path = node.create("resumed", 3)
         known_to_all(nodes, "resumed")
         choose(console, "resumed", "a.txt", b"a\nb\nc")
-        console.page.route("**/records?format=*", lose_response, times=1)
+        lose_next_response(console.page, "**/records?format=*")
         console.press("Import")
         console.sees("Import continues there")
         console.submit("Import")
@@ -201,5 +196,4 @@ def test_a_full_disk_is_named_instead_of_the_registry(tmp_path):
         console.go("topics")
         console.sees("is full, so it rejects writes")
         choose(console, "full", "a.txt", b"a")
-        console.press("Import")
         expect(console.page.get_by_role("dialog")).to_contain_text("is full, so it rejects writes")

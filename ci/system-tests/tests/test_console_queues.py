@@ -212,11 +212,11 @@ def test_a_job_is_replaced_and_a_duplicate_is_reported(tmp_path):
         queue = Queue.create([node], "mails")
         queue.send("at ten", id="visit/4", delay=3600)
         console.go("topics/mails/records/0/0")
-        console.press("Edit and send")
-        console.sees("Replace the jobs with this id")
-        console.page.get_by_role("dialog").get_by_role("textbox", name="Value", exact=True).fill("at eleven")
-        console.submit("Write")
-        console.sees("Cancelled 1 job with this id")
+        console.open_dialog("Edit and send")
+        console.enter("Value", "at eleven")
+        console.check("replace")
+        console.submit("Replace")
+        console.sees("Replaced the job 0-0")
         queue.reaches(delayed=1)
         assert node.get(f"{queue.path}/jobs/id:visit%2F4")["record"]["value"] == "at eleven"
 
@@ -230,35 +230,27 @@ def test_a_job_is_replaced_and_a_duplicate_is_reported(tmp_path):
         console.press("Send")
         console.sees("Nothing was stored, because the purged job 0-1 has this id")
         console.check("duplicate")
-        console.page.get_by_label("Replace the jobs").check()
+        console.page.get_by_label("Free the id").check()
         console.submit("Send")
         queue.reaches(ready=1)
 
 
-def test_a_replacement_cancels_no_other_job_and_stops_if_it_cannot_succeed(tmp_path):
+def test_a_replacement_cannot_take_the_id_of_another_job(tmp_path):
     with cluster(tmp_path) as [node], console_of(node.url, "replacements") as console:
         queue = Queue.create([node], "mails")
         for id in "first", "second":
             queue.send("job", id=id, delay=3600)
+        before = queue.peek()
         console.go("topics/mails/records/0/0")
-        console.press("Edit and send")
-        console.sees("Replace the jobs with this id")
-        headers = console.page.get_by_role("dialog").get_by_role("textbox", name="Headers")
-        original = headers.input_value()
-        headers.fill(original.replace("first", "second"))
+        console.open_dialog("Edit and send")
+        console.enter("Headers", "laminarmq-id=second")
+        console.press("Replace")
+        expect(console.failure()).to_contain_text("id")
+        console.press("Write a copy instead")
+        console.enter("Headers", "laminarmq-id=second")
         console.press("Write")
         console.sees("Nothing was stored, because the job 0-1 has this id")
-
-        headers.fill(original)
-        for header, message in [
-            ({"laminarmq-search-complete": "false"}, "further ones may be left"),
-            ({"laminarmq-id-kept-by": "0-7"}, "the finished job 0-7 keeps the id"),
-        ]:
-            response = {"status": 204, "headers": {"laminarmq-cancelled-jobs": "2"} | header}
-            console.page.route("**/jobs/id*", lambda route, _request, response=response: route.fulfill(**response), times=1)
-            console.press("Write")
-            console.sees(f"Cancelled 2 jobs with this id. Nothing was sent, because {message}")
-        queue.reaches(delayed=2)
+        assert queue.peek() == before
 
 
 def test_settings_are_shown_and_changed(tmp_path):

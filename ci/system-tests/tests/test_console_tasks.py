@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 from brokers import ADMIN, cluster, eventually, kafka_settings, known_to_all, values
-from browser import Console, console_of, log_in, nginx
+from browser import Console, console_of, log_in, lose_next_response, nginx
 from confluent_kafka import Producer
 from playwright.sync_api import expect
 from registry import Registry, record
@@ -145,7 +145,7 @@ def write_records(console, node):
     console.sees("int64 -42")
     for action, fields, count in [("Edit and send", {"Value": '{"id": 2}'}, 2), ("Write tombstone", {}, 3)]:
         console.press("Details")
-        console.press(action)
+        console.open_dialog(action)
         fill_in(console, **fields)
         console.submit("Write")
         console.sees(f"{count} records; there")
@@ -157,7 +157,7 @@ def write_records(console, node):
         None,
     ]
     console.go("topics/payments/records/0/0")
-    console.press("Edit and send")
+    console.open_dialog("Edit and send")
     fill_in(console, Topic="copies")
     console.submit("Write")
     assert node.read("topics/copies/records")[0]["value_base64"] == written[0]["value_base64"]
@@ -207,7 +207,7 @@ def edits_keep_types(console, node):
         node.call("POST", path, {"note": "x1", **more}, encode="value", schema_message="Cancelled")
         console.go(f"topics/{kind}/records/0/0")
         expect(console.page.get_by_role("heading", level=1)).to_have_text(kind)
-        console.press("Edit and send")
+        console.open_dialog("Edit and send")
         fill_in(console, Value=console.page.input_value("dialog [name=value]").replace("x1", "x2"))
         console.submit("Write")
         before, after = (base64.b64decode(stored["value_base64"]) for stored in node.read(path))
@@ -215,17 +215,13 @@ def edits_keep_types(console, node):
 
 
 def an_interrupted_import_stores_each_record_once(console, node):
-    def lose_response(route):
-        route.fetch()
-        route.abort()
-
     path = node.create("resumed", 3)
     console.go("topics/resumed")
     expect(console.page.get_by_role("heading", level=1)).to_have_text("resumed")
     console.press("Import")
     console.page.get_by_label("File").set_input_files({"name": "a.csv", "mimeType": "text/csv", "buffer": b"id\n1\n2\n3"})
     fill_in(console, Key_from="id")
-    console.page.route("**/records?format=*", lose_response, times=1)
+    lose_next_response(console.page, "**/records?format=*")
     console.press("Import")
     console.sees("Import continues there")
     console.submit("Import")

@@ -383,6 +383,7 @@ def test_table_has_every_route_that_deletes(shared):
 def press(button, **fields):
     def open_dialog(console):
         console.page.get_by_role("button", name=button, exact=True).first.click()
+        expect(console.page.get_by_role("dialog")).to_be_visible()
         for label, value in fields.items():
             console.enter(label.replace("_", " "), value)
 
@@ -448,7 +449,7 @@ def test_dialog_saves_no_loss_that_it_has_not_shown(shared, console, tmp_path):
         console.page.get_by_label("Value").evaluate(
             "it => { it.value = '7 d'; it.dispatchEvent(new Event('input', {bubbles: true})); it.form.requestSubmit(); }"
         )
-        console.sees("To confirm, press")
+        console.sees("Nothing is changed")
         console.sees(re.compile(BY_AGE))
         assert made.state() == before
 

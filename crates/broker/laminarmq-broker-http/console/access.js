@@ -2,9 +2,10 @@
 
 import { aclCard, explanationCard, forAdministrators, grantAccess } from "./acls.js";
 import { get, path, send } from "./api.js";
+import { confirmDanger } from "./confirm.js";
 import { button, card, h, heading, links, notify, problem, stack, table, update } from "./dom.js";
 import { bytes, count, duration } from "./format.js";
-import { ask, confirmDanger, field } from "./forms.js";
+import { ask, field } from "./forms.js";
 import { filtered } from "./live.js";
 import { loadNodes } from "./nodes.js";
 

@@ -1,6 +1,7 @@
 // ACLs, and the rule that decides a request.
 
 import { get, send, withQuery } from "./api.js";
+import { confirmDanger } from "./confirm.js";
 import {
   badge,
   button,
@@ -15,7 +16,7 @@ import {
   update,
   warning,
 } from "./dom.js";
-import { ask, choice, confirmDanger, field, form, withDependent, withPreview } from "./forms.js";
+import { ask, choice, field, form, withDependent, withPreview } from "./forms.js";
 import { filtered } from "./live.js";
 import { needing } from "./permissions.js";
 
@@ -46,6 +47,15 @@ export const forAdministrators = (control) => needing(control, ["Alter", "cluste
 function principal(typed) {
   const name = typed.trim();
   return name === "" || name.includes(":") ? name : `User:${name}`;
+}
+
+/**
+ * A name that ends with * is a prefix. Alone, * is the literal that matches all names.
+ * @param {string} typed
+ */
+function patternOf(typed) {
+  const prefix = typed.trim().match(/^(.+)\*$/)?.[1];
+  return { name: prefix ?? typed.trim(), pattern: prefix ? "prefixed" : "literal" };
 }
 
 /** @param {Acl} acl */
@@ -123,20 +133,18 @@ function create(topic, reload) {
       choice("Permission", "permission", ["allow", "deny"]),
       choice("Operation", "operation", [...OPERATIONS, "all"]),
     ),
-    choice("Resource", "resource_type", RESOURCES),
     pair(
-      field("Name, or * for all", "name", { value: topic }),
-      choice("The name is", "pattern", [
-        ["literal", "the whole name"],
-        ["prefixed", "a prefix"],
-      ]),
+      choice("Resource", "resource_type", RESOURCES),
+      field("Name, a prefix with *, or * for all", "name", { value: topic }),
     ),
   ];
   ask({ title: "Create ACL", action: "Create" }, fields, async (values) => {
+    const { name, pattern } = patternOf(values.name);
     await send("POST", "acls", {
       ...values,
       principal: principal(values.principal),
-      name: values.name.trim() || null,
+      name: name || null,
+      pattern,
       host: values.host.trim() || null,
     });
     reload();
@@ -171,18 +179,14 @@ function rulesOf({ user, role, topic, group, transactional_id: transactionalId }
         ];
   return rights
     .filter(([, , name]) => name.trim())
-    .map(([operation, type, typed]) => {
-      const prefix = typed.trim().match(/^(.+)\*$/)?.[1];
-      return {
-        principal: principal(user),
-        permission: "allow",
-        operation,
-        resource_type: type,
-        name: prefix ?? typed.trim(),
-        pattern: prefix ? "prefixed" : "literal",
-        host: "*",
-      };
-    });
+    .map(([operation, type, typed]) => ({
+      principal: principal(user),
+      permission: "allow",
+      operation,
+      resource_type: type,
+      ...patternOf(typed),
+      host: "*",
+    }));
 }
 
 /**

@@ -19,6 +19,7 @@ import {
 } from "./dom.js";
 import { bytes, count, duration, time } from "./format.js";
 import { live } from "./live.js";
+import { worded } from "./messages.js";
 import { needing } from "./permissions.js";
 import { restoreList, restoreTopic } from "./restore.js";
 import { asBlocksOnPhones } from "./traits.js";
@@ -133,7 +134,7 @@ function troubles({ problems, backup }) {
 function verdict(state) {
   const { backup } = state;
   const items = troubles(state).map((found) =>
-    h("li", {}, h("p", { class: "bad" }, found.summary), hint(found.next_step)),
+    h("li", {}, h("p", { class: "bad" }, worded(found.summary)), hint(worded(found.next_step))),
   );
   const notes = warnings(state).map(warning);
   if (!backup && items.length === 0) return notes;
@@ -162,7 +163,7 @@ function warnings({ backup, reminders, silent_nodes, unfinished_restores, suspen
     ),
     ...reminders
       .filter((found) => !listed[found.kind]?.names.length)
-      .map((found) => `${found.summary} ${found.next_step}`),
+      .map((found) => `${worded(found.summary)} ${worded(found.next_step)}`),
   ];
   if (backup?.unprotected) {
     const { from_ms, to_ms } = backup.unprotected;

@@ -1,9 +1,10 @@
 // The configs of a topic or of a node.
 
-import { get, isTemporary, send } from "./api.js";
+import { dryRun, get, isTemporary, send, withQuery } from "./api.js";
+import { confirmPlan } from "./confirm.js";
 import { badge, button, h, hint, notify, table, warning } from "./dom.js";
 import { plural } from "./format.js";
-import { ask, field, withPreview } from "./forms.js";
+import { field } from "./forms.js";
 import { filtered } from "./live.js";
 import { needing } from "./permissions.js";
 import { withUnit, withoutUnit } from "./units.js";
@@ -43,45 +44,23 @@ function lossWarning(loss) {
 }
 
 /**
- * One warning for each topic that would lose records.
+ * The plan of a change, with a warning for each topic that would lose records.
  * @param {string} target the path that changes the configs
  * @param {ConfigChanges} changes
+ * @returns {Promise<Plan>}
  */
-export async function lossWarnings(target, changes) {
-  if (Object.keys(changes).length === 0) return [];
+export async function planConfigs(target, changes) {
+  /** @param {Query} step */
+  const change = (step) => send("PATCH", withQuery(target, step), changes);
   try {
-    /** @type {{topics: TopicLoss[]}} */
-    const { topics } = await send("POST", `${target}/preview`, changes);
-    return topics.map(lossWarning);
+    const { effect, apply } = await dryRun(change);
+    return { view: effect.topics.map(lossWarning), apply };
   } catch (error) {
     // A shorter retention is how an operator frees a full disk, so it must stay possible.
     if (!isTemporary(error)) throw error;
-    return [warning("The broker cannot say now whether this deletes records.")];
+    const view = warning("The broker cannot say now whether this deletes records.");
+    return { view, apply: () => change({}) };
   }
-}
-
-/**
- * A dialog that shows what a change would delete, and makes none whose loss it has not shown.
- * @param {{title: string, action: string}} labels
- * @param {Child} fields
- * @param {string} target the path that changes the configs
- * @param {(values: Values) => ConfigChanges} changesOf
- * @param {(values: Values) => Promise<void>} apply makes the change
- */
-export function askToChange(labels, fields, target, changesOf, apply) {
-  let previewed = "";
-  const content = withPreview(fields, async (values) => {
-    const warnings = await lossWarnings(target, changesOf(values));
-    previewed = JSON.stringify(values);
-    return warnings;
-  });
-  ask(labels, content, async (values) => {
-    const changes = changesOf(values);
-    if (previewed !== JSON.stringify(values) && (await lossWarnings(target, changes)).length > 0) {
-      throw new Error(`This can delete records. To confirm, press “${labels.action}” again.`);
-    }
-    await apply(values);
-  });
 }
 
 /**
@@ -98,13 +77,14 @@ export function configList(signal, source, target, right = ["AlterConfigs", "clu
    * @param {(values: Values) => string | null} valueOf
    */
   function change({ name }, action, content, valueOf) {
-    /** @param {Values} values */
-    const changesOf = (values) => ({ [name]: valueOf(values) });
-    askToChange({ title: name, action }, content, target, changesOf, async (values) => {
-      await send("PATCH", target, changesOf(values));
+    async function done() {
       await list.refresh();
       notify(`${name} is changed.`);
-    });
+    }
+    confirmPlan({ title: name, action, kind: "primary" }, content, async (values) => ({
+      ...(await planConfigs(target, { [name]: valueOf(values) })),
+      done,
+    }));
   }
 
   /** @param {Config} config */

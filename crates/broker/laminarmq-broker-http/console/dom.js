@@ -77,19 +77,44 @@ export function notify(text) {
 }
 
 /**
+ * Runs the action of a button or a form, unless it is running already.
+ * @param {HTMLElement} control
+ * @param {() => unknown} action
+ * @param {(message: string) => void} onError
+ */
+export async function runOnce(control, action, onError) {
+  if (control.ariaBusy) return;
+  control.ariaBusy = "true";
+  try {
+    await action();
+  } catch (error) {
+    onError(messageOf(error));
+  }
+  control.ariaBusy = null;
+}
+
+/**
+ * Ignores the second half of a double click on a button, and the repetitions of a held key. The
+ * first action may have finished by then, and put another button at that place.
+ * @param {MouseEvent | KeyboardEvent} event
+ */
+export function ignoreRepetition(event) {
+  const isRepeated = "repeat" in event ? event.repeat && event.key === "Enter" : event.detail > 1;
+  const controls = "repeat" in event ? "button, input" : "button";
+  if (!isRepeated || !(event.target instanceof Element) || !event.target.closest(controls)) return;
+  event.preventDefault();
+  event.stopPropagation();
+}
+
+/**
  * An error of the action is shown as a notice.
  * @param {string} label
  * @param {() => unknown} action
  */
 export function button(label, action, kind = "") {
-  async function click() {
-    try {
-      await action();
-    } catch (error) {
-      notify(messageOf(error));
-    }
-  }
-  return h("button", { type: "button", class: kind, click }, label);
+  const control = h("button", { type: "button", class: kind }, label);
+  control.addEventListener("click", () => runOnce(control, action, notify));
+  return control;
 }
 
 /**

@@ -71,7 +71,7 @@ function explainSize(error, size) {
   if (!(error instanceof Problem) || error.status !== 413 || error.hasDetail) return error;
   return new Error(
     `A proxy has rejected a request of ${bytes(size)}. Decompress the file if it is compressed, ` +
-      "raise the limit of the proxy (client_max_body_size in nginx), or use `laminarmq produce`.",
+      "raise the limit of the proxy (client_max_body_size in nginx), or use “laminarmq produce”.",
   );
 }
 

@@ -1,8 +1,8 @@
 // Fields, forms and dialogs.
 
-import { bar, button, h, messageOf, problem, sleep, update } from "./dom.js";
+import { bar, button, h, problem, runOnce, sleep, update } from "./dom.js";
 
-const TYPING_PAUSE_MS = 200;
+export const TYPING_PAUSE_MS = 200;
 
 /**
  * @param {string} label
@@ -74,11 +74,12 @@ export function withDependent(selector, fields) {
  * @param {HTMLFormElement} form
  * @returns {Values}
  */
-const valuesOf = (form) =>
+export const valuesOf = (form) =>
   Object.fromEntries([...new FormData(form)].map(([name, value]) => [name, String(value)]));
 
 /**
- * Fields of a form, followed by what their values would do once they are complete.
+ * Fields of a form, followed by what their values would do once they are complete. A change that
+ * can lose something needs `confirmPlan` instead.
  * @param {Child} fields
  * @param {(values: Values) => Promise<Child>} preview
  */
@@ -109,18 +110,13 @@ export function withPreview(fields, preview) {
 export function form(kind, content, buttons, submit) {
   const failure = problem("");
   const element = h("form", { class: kind }, content, failure, bar(buttons));
-  let isBusy = false;
-  element.addEventListener("submit", async (event) => {
-    event.preventDefault();
-    if (isBusy) return;
-    isBusy = true;
+  function run() {
     update(failure);
-    try {
-      await submit(valuesOf(element));
-    } catch (error) {
-      update(failure, messageOf(error));
-    }
-    isBusy = false;
+    return submit(valuesOf(element));
+  }
+  element.addEventListener("submit", (event) => {
+    event.preventDefault();
+    runOnce(element, run, (message) => update(failure, message));
   });
   return element;
 }
@@ -138,23 +134,14 @@ export function ask({ title, action, kind = "primary" }, content, submit) {
     closing.abort();
     dialog.remove();
   });
-  const buttons = [button("Cancel", () => dialog.close()), h("button", { class: kind }, action)];
-  dialog.append(
-    form("stack", [h("h2", {}, title), content], buttons, async (values) => {
-      await submit(values, closing.signal);
-      dialog.close();
-    }),
-  );
+  const control = h("button", { class: kind }, action);
+  const buttons = [button("Cancel", () => dialog.close()), control];
+  const element = form("stack", [h("h2", {}, title), content], buttons, async (values) => {
+    await submit(values, closing.signal);
+    dialog.close();
+  });
+  dialog.append(element);
   document.body.append(dialog);
   dialog.showModal();
-}
-
-/**
- * Asks before something that cannot be undone.
- * @param {string} action
- * @param {string} consequence
- * @param {() => unknown} submit
- */
-export function confirmDanger(action, consequence, submit) {
-  ask({ title: action, action, kind: "danger" }, h("p", {}, consequence), submit);
+  return { form: element, submit: control, closed: closing.signal };
 }

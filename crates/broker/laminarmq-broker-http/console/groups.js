@@ -1,6 +1,7 @@
 // Groups and open transactions.
 
-import { get, path, send, withQuery } from "./api.js";
+import { get, path, planDeletion, withQuery } from "./api.js";
+import { confirmPlan } from "./confirm.js";
 import {
   badge,
   bar,
@@ -16,7 +17,7 @@ import {
   update,
 } from "./dom.js";
 import { count, duration, plural, time } from "./format.js";
-import { checkbox, choice, confirmDanger, controlOf } from "./forms.js";
+import { checkbox, choice, controlOf } from "./forms.js";
 import { historyCharts } from "./history.js";
 import { live, searchable } from "./live.js";
 import { deleteOffsets, resetOffsets, skipRecords } from "./offsets.js";
@@ -236,7 +237,11 @@ function diagnosis(group, after) {
 
 /** @param {GroupPartition} row */
 const nextRecords = ({ topic, partition, committed }) =>
-  withQuery(path`#/topics/${topic}`, { partition, kind: "offset", offset: committed ?? 0 });
+  withQuery(path`#/topics/${topic}`, {
+    partition,
+    kind: committed === null ? "start" : "offset",
+    offset: committed ?? undefined,
+  });
 
 /**
  * @param {Group} group
@@ -256,9 +261,9 @@ const partitions = (group, reload, after) =>
       "wrap",
     ],
     ["Partition", (row) => row.partition, "number"],
-    ["Committed", (row) => count(row.committed), "number"],
-    ["End", (row) => count(row.end_offset), "number"],
     ["Lag", (row) => count(row.unread), "number"],
+    ["Committed", (row) => (row.committed === null ? "none" : count(row.committed)), "number"],
+    ["End", (row) => count(row.end_offset), "number"],
     ["Member", (row) => row.member, "mono clip"],
     [
       "",
@@ -289,12 +294,13 @@ const members = (group) =>
   ]);
 
 /** @param {Group} group */
-function remove({ name, partitions }) {
-  const consequence =
-    `This deletes the offsets of ${name} in ${plural(partitions.length, "partition")}. ` +
-    "Its consumers then begin where auto.offset.reset says.";
-  confirmDanger("Delete group", consequence, async () => {
-    await send("DELETE", path`groups/${name}`);
-    location.hash = "#/groups";
+function remove({ name }) {
+  confirmPlan({ title: "Delete group", action: "Delete group" }, null, async () => {
+    const { effect, apply } = await planDeletion(path`groups/${name}`);
+    const consequence =
+      `This deletes the offsets of ${name} in ${plural(effect.offsets, "partition")}. ` +
+      "Its consumers then begin where auto.offset.reset says.";
+    const done = () => location.assign("#/groups");
+    return { view: h("p", {}, consequence), apply, done };
   });
 }

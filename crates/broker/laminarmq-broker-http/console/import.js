@@ -1,7 +1,6 @@
 // Appends the records of a file, after a preview of all of it.
 
-import { isTemporary, path, request, withQuery } from "./api.js";
-import { keyOf } from "./content.js";
+import { isTemporary } from "./api.js";
 import {
   button,
   h,
@@ -16,137 +15,10 @@ import {
   warning,
 } from "./dom.js";
 import { readParts } from "./files.js";
-import { count, plural } from "./format.js";
-import { ask, checkbox, choice, controlOf, field } from "./forms.js";
+import { plural } from "./format.js";
+import { TYPING_PAUSE_MS, ask, checkbox, choice, controlOf, field } from "./forms.js";
 import { KINDS, checkRecords, forDialog, previewOf } from "./preview.js";
-import { acceptsIds, encodedParts, exactJson, latestSchema } from "./write.js";
-
-/** Even with three bytes for a character, a request fits into a batch and passes nginx. */
-const REQUEST_CHARS = 250_000;
-const REQUEST_LINES = 5000;
-const TYPING_PAUSE_MS = 200;
-
-/**
- * Exported records keep their bytes if the topic has their schemas, or none.
- * @param {string} topic
- * @param {FileContent} content
- * @returns {Promise<{lines: string[], query: Query}>}
- */
-async function prepare(topic, content) {
-  const [keySchema, valueSchema] = await Promise.all([
-    latestSchema(topic, "key"),
-    latestSchema(topic, "value"),
-  ]);
-  const records = content.records.map(({ record }) => record);
-  /** @param {Valued[]} contents */
-  const idsOf = (contents) =>
-    contents
-      .filter((part) => (part.value_base64 ?? part.value ?? null) !== null)
-      .map((part) => part.value_decoded?.schema_id);
-  const encodesKeys = !(await acceptsIds(keySchema, idsOf(records.map(keyOf))));
-  const encodesValues = !(await acceptsIds(valueSchema, idsOf(records)));
-  const [message, ...others] = new Set(
-    records.flatMap(({ value_decoded: decoded }) => (decoded ? [decoded.message] : [])),
-  );
-  if (encodesValues && others.length > 0) {
-    throw new Error("The file has several Protobuf messages. Register its schema for this topic.");
-  }
-  // The topic may have other partitions, and its retention could delete records with old times.
-  const lines = records.map((record) => {
-    const key = bytesOrJson(keyOf(record), encodesKeys);
-    const value = bytesOrJson(record, encodesValues);
-    const { headers } = record;
-    return JSON.stringify({ key: key.value, key_base64: key.value_base64, ...value, headers });
-  });
-  const encode = encodedParts(encodesKeys, encodesValues);
-  const rows = content.csv ? "true" : undefined;
-  return { lines, query: { format: "records", encode, schema_message: message, csv_rows: rows } };
-}
-
-/**
- * @param {Valued} part
- * @param {boolean} isEncoded whether the broker encodes it with the schema of the topic
- * @returns {Valued}
- */
-function bytesOrJson(part, isEncoded) {
-  const json = isEncoded ? exactJson(part) : undefined;
-  if (json !== undefined) return { value: json };
-  return { value: part.value, value_base64: part.value_base64 };
-}
-
-/** The import of one file. After an error, it continues where it was. */
-class Upload {
-  stored = 0;
-  /** Whether the request after the stored records may have been stored too. */
-  isUncertain = false;
-  /** Counts requests, so that those without keys go to the partitions in turn. */
-  #sequence = 0;
-  #producer = `console-${crypto.getRandomValues(new BigUint64Array(1))}`;
-
-  /**
-   * @param {string} topic
-   * @param {FileContent} content
-   * @param {{lines: string[], query: Query}} prepared
-   */
-  constructor(topic, { records, limits }, { lines, query }) {
-    this.target = path`topics/${topic}/records`;
-    this.records = records;
-    this.batchBytesMax = limits?.batch_bytes ?? Infinity;
-    this.lines = lines;
-    this.query = query;
-  }
-
-  /**
-   * @param {AbortSignal} stopped
-   * @param {() => void} onProgress
-   */
-  async run(stopped, onProgress) {
-    while (this.stored < this.lines.length && !stopped.aborted) {
-      const batch = this.#nextBatch();
-      this.isUncertain = true;
-      // A request that has failed may be stored all the same, in all or some of its partitions.
-      const once = { producer: this.#producer, sequence: this.#sequence };
-      const target = withQuery(this.target, { ...this.query, ...once });
-      await request(target, { method: "POST", body: batch.join("\n") }).catch((error) => {
-        this.isUncertain = isTemporary(error);
-        throw new Error(this.#explain(error));
-      });
-      this.isUncertain = false;
-      this.stored += batch.length;
-      this.#sequence += 1;
-      onProgress();
-    }
-  }
-
-  /** All of its records may go to the same partition. */
-  #nextBatch() {
-    const batch = this.lines.slice(this.stored, this.stored + REQUEST_LINES);
-    let [chars, size] = [0, 0];
-    const excess = batch.findIndex((line, index) => {
-      chars += line.length;
-      size += this.records[this.stored + index].batch_bytes;
-      return index > 0 && (chars > REQUEST_CHARS || size > this.batchBytesMax);
-    });
-    return excess < 0 ? batch : batch.slice(0, excess);
-  }
-
-  /** Says which records are in the topic. */
-  outcome() {
-    if (this.stored === 0)
-      return `${this.isUncertain ? "Some records may be" : "Nothing is"} stored`;
-    const first = this.stored === 1 ? "record is" : `${count(this.stored)} records are`;
-    return `The first ${first} stored${this.isUncertain ? ", and maybe some of the next" : ""}`;
-  }
-
-  /** @param {Error} error */
-  #explain(error) {
-    const cause = error.message.replace(
-      /^Nothing was stored, because of line (\d+)/,
-      (_, line) => `Line ${this.records[this.stored + Number(line) - 1].line} of the file`,
-    );
-    return `${cause}. ${this.outcome()}.${this.isUncertain ? " Import continues there." : ""}`;
-  }
-}
+import { Upload, prepare } from "./upload.js";
 
 /**
  * Another file or other options start a new import, which would repeat the stored records.
@@ -175,14 +47,17 @@ function optionFields() {
       h("summary", {}, "More options"),
       stack(
         pair(
-          field("Encoding", "encoding", detected),
+          field("Encoding", "encoding", { placeholder: "UTF-8, or by the byte order mark" }),
           field("Lines to skip", "skip_lines", { type: "number", min: 0, ...detected }),
         ),
         pair(
           field("Separator", "csv_separator", detected),
           choice("Spaces", "csv_spaces", [["", "detected"], "keep", "trim"]),
         ),
-        field("Column names", "columns", { placeholder: "from the header" }),
+        pair(
+          field("Column names", "columns", { placeholder: "from the header" }),
+          choice("Decimal mark", "csv_decimal", [["", "detected"], "point", "comma"]),
+        ),
       ),
     ),
   ];
@@ -190,7 +65,7 @@ function optionFields() {
 
 /**
  * @param {Element} fields
- * @returns {Query}
+ * @returns {Values}
  */
 function optionsIn(fields) {
   const controls = /** @type {NodeListOf<HTMLInputElement>} */ (fields.querySelectorAll("[name]"));
@@ -199,12 +74,25 @@ function optionsIn(fields) {
 }
 
 /**
- * @param {AsyncIterable<FilePart>} parts
- * @param {(content: FileContent, isComplete: boolean) => void} show
+ * Unfolds the options if the message advises one of them.
+ * @param {Element} options
+ * @param {string} message
+ */
+function revealAdvised(options, message) {
+  for (const label of options.querySelectorAll("details label")) {
+    if (message.includes(`“${label.firstChild?.textContent}”`)) {
+      label.closest("details")?.setAttribute("open", "");
+    }
+  }
+}
+
+/**
+ * @param {AsyncIterable<FilePart>} parts at least one
+ * @param {(content: FileContent) => void} show
  */
 async function collect(parts, show) {
-  /** @type {FileContent | null} */
-  let content = null;
+  /** @type {FileContent | undefined} */
+  let content;
   for await (const part of parts) {
     checkRecords(part);
     if (content) {
@@ -212,9 +100,9 @@ async function collect(parts, show) {
       content.warnings = { ...part.warnings, ...content.warnings };
     }
     content ??= part;
-    show(content, part.next === null);
+    show(content);
   }
-  return content;
+  return /** @type {FileContent} */ (content);
 }
 
 /**
@@ -230,10 +118,12 @@ export function importFile(topic, onWritten) {
   const state = stack(usual);
   const fields = h("div", { class: "stack", input: read }, input, options, columns);
   let reading = new AbortController();
-  /** @type {FileContent | null} */
-  let content = null;
-  /** @type {Upload | null} */
+  /**
+   * That of the present input, once all of its records are checked.
+   * @type {Upload | null}
+   */
   let upload = null;
+  let isStarted = false;
   /** @type {Upload | null} */
   let earlier = null;
   let running = new AbortController();
@@ -242,67 +132,78 @@ export function importFile(topic, onWritten) {
     running.abort();
     running = new AbortController();
     if (upload && (upload.stored > 0 || upload.isUncertain)) earlier = upload;
-    if (upload) update(state, usual, earlier && leftovers(earlier));
+    if (isStarted) update(state, usual, earlier && leftovers(earlier));
     upload = null;
-    fields.closest("form")?.querySelector(":scope > .problem")?.replaceChildren();
+    isStarted = false;
+    dialog.form.querySelector(":scope > .problem")?.replaceChildren();
+    dialog.submit.disabled = true;
   }
 
-  /** @param {boolean} isReady whether the preview has all records, and all are valid */
-  const offerImport = (isReady) =>
-    fields.closest("form")?.querySelector("button.primary")?.toggleAttribute("disabled", !isReady);
+  /**
+   * @param {File} file
+   * @param {AbortSignal} signal
+   */
+  async function check(file, signal) {
+    const { csv_decimal: decimal, ...given } = optionsIn(options);
+    const content = await collect(readParts(topic, file, given, signal), (found) => {
+      signal.throwIfAborted();
+      update(preview, previewOf(found, false));
+      update(
+        columns,
+        found.csv?.columns.map((value) => h("option", { value })),
+      );
+    });
+    const checked = new Upload(topic, content, await prepare(topic, content, decimal));
+    await checked.check(signal);
+    signal.throwIfAborted();
+    update(preview, previewOf(content, true));
+    upload = checked;
+    dialog.submit.disabled = content.records.length === 0;
+  }
 
   async function read() {
     reading.abort();
     reading = new AbortController();
-    const { signal } = reading;
+    const signal = AbortSignal.any([reading.signal, dialog.closed]);
     const [file] = controlOf(input).files ?? [];
     abandonUpload();
-    offerImport(false);
     update(preview, file && hint("Reading…"));
     if (!file) return;
     await sleep(TYPING_PAUSE_MS);
     try {
-      content = await collect(
-        readParts(topic, file, optionsIn(options), signal),
-        (found, isAll) => {
-          signal.throwIfAborted();
-          update(preview, previewOf(found, isAll));
-          update(
-            columns,
-            found.csv?.columns.map((value) => h("option", { value })),
-          );
-        },
-      );
-      offerImport(Boolean(content?.records.length));
+      await check(file, signal);
     } catch (error) {
       if (signal.aborted) return;
       const again = isTemporary(error) && button("Read again", read);
       update(preview, problem(forDialog(messageOf(error))), again);
     }
+    revealAdvised(options, preview.textContent);
   }
 
-  ask(
+  /**
+   * @param {Values} values
+   * @param {AbortSignal} closed
+   */
+  async function submit(values, closed) {
+    const current = upload;
+    if (!current) throw new Error("Nothing is imported. Wait for the preview.");
+    const changed = running.signal;
+    if (!isStarted && earlier && values.skip_stored === "true") {
+      current.stored = Math.min(earlier.stored, current.lines.length);
+    }
+    isStarted = true;
+    const show = () => changed.aborted || update(state, hint(current.progress()));
+    show();
+    await current.run(AbortSignal.any([closed, changed]), show);
+    if (changed.aborted) throw new Error("The import has stopped, because its input has changed.");
+    notify(current.progress());
+    onWritten();
+  }
+
+  const dialog = ask(
     { title: `Import into ${topic}`, action: "Import" },
     [fields, preview, state],
-    async (values, closed) => {
-      if (!content) return;
-      const changed = running.signal;
-      const current = upload ?? new Upload(topic, content, await prepare(topic, content));
-      if (!upload && earlier && values.skip_stored === "true") {
-        current.stored = Math.min(earlier.stored, current.lines.length);
-      }
-      const progress = () =>
-        `Imported ${count(current.stored)} of ${plural(current.lines.length, "record")}.`;
-      const show = () => changed.aborted || update(state, hint(progress()));
-      if (!changed.aborted) upload = current;
-      show();
-      await current.run(AbortSignal.any([closed, changed]), show);
-      if (changed.aborted)
-        throw new Error("The import has stopped, because its input has changed.");
-      notify(progress());
-      onWritten();
-    },
+    submit,
   );
-  offerImport(false);
-  fields.closest("dialog")?.addEventListener("close", () => reading.abort());
+  dialog.submit.disabled = true;
 }

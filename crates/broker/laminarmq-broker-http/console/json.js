@@ -82,3 +82,14 @@ export function jsonParts(text) {
   }
   return parts.filter(Boolean);
 }
+
+/**
+ * The names and values of a valid object.
+ * @param {string} text
+ * @returns {[name: string, json: string][]}
+ */
+export const jsonMembers = (text) =>
+  jsonParts(text).map((member) => {
+    const [[name]] = member.matchAll(TOKEN);
+    return [JSON.parse(name), member.slice(name.length + ":".length)];
+  });

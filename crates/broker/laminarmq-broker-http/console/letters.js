@@ -1,18 +1,11 @@
 // Dead letters: why their jobs have failed, and the way back into their queue.
 
 import { path, send, withQuery } from "./api.js";
-import { button, h, link, notify, table, update } from "./dom.js";
+import { badge, button, h, link, notify, table, update } from "./dom.js";
 import { count, plural, time } from "./format.js";
 import { ask, choice } from "./forms.js";
-import {
-  cancelButton,
-  content,
-  deliveryCount,
-  finishedBadge,
-  jobLink,
-  positionOf,
-  workerRights,
-} from "./jobs.js";
+import { positionOf } from "./job-ids.js";
+import { cancelButton, content, deliveryCount, editButton, jobLink, workerRights } from "./jobs.js";
 import { needing } from "./permissions.js";
 
 /**
@@ -48,8 +41,14 @@ function cause({ dead_letter: origin }) {
 
 /** @param {Job} letter */
 function failure({ dead_letter: origin, timestamp }) {
-  const from = origin && `${origin.job ? `Job ${origin.job} of` : "From"} ${origin.queue}`;
-  return [time(timestamp), origin && h("div", {}, link(path`#/queues/${origin.queue}`, from))];
+  if (!origin) return time(timestamp);
+  const queue = link(path`#/queues/${origin.queue}`, origin.queue);
+  const [partition, offset] = origin.job?.split("-") ?? [];
+  const job = link(
+    path`#/topics/${origin.queue}/records/${partition}/${offset}`,
+    `Job ${origin.job}`,
+  );
+  return [time(timestamp), h("div", {}, origin.job ? [job, " of "] : "From ", queue)];
 }
 
 /**
@@ -67,7 +66,7 @@ function redriveButton(letters, letter) {
     notify(
       moved > 0 ? `Moved the job back into ${queue}.` : `The letter stays, because ${reason}.`,
     );
-    letters.onChange();
+    await letters.onChange();
   }
   return queue && needingRedrive(button("Redrive", redrive, "small"), letters, queue);
 }
@@ -81,10 +80,13 @@ export function letterTable(letters, rows, empty) {
   const { name, onChange } = letters;
   /** @param {Job} letter */
   const actions = (letter) =>
-    finishedBadge(letter) || [
-      redriveButton(letters, letter),
-      cancelButton(name, letter, onChange, "letter"),
-    ];
+    letter.state === "finished"
+      ? badge("redriven or discarded", "muted")
+      : [
+          redriveButton(letters, letter),
+          letter.dead_letter && editButton(name, letter, onChange),
+          cancelButton(name, letter, onChange, "letter"),
+        ];
   const list = table("Dead letters", rows, empty, [
     ["Letter", (letter) => jobLink(name, letter)],
     ["Cause", cause, "wrap"],

@@ -7,6 +7,8 @@ import { count } from "./format.js";
 import { controlOf, field } from "./forms.js";
 
 const REFRESH_MS = 3000;
+/** An update would take a selection away, but a page must not stay out of date for long. */
+const SELECTION_PAUSE_MS = 15_000;
 const ROWS_MAX = 500;
 
 /**
@@ -21,6 +23,7 @@ export function live(signal, load, show) {
   let shown = "";
   let newest = 0;
   let timer = 0;
+  let loadedAt = 0;
 
   async function refresh() {
     clearTimeout(timer);
@@ -39,12 +42,14 @@ export function live(signal, load, show) {
       update(element, "data" in result ? show(result.data) : problem(result.error));
     }
     shown = text;
+    loadedAt = performance.now();
     timer = setTimeout(refreshIfSeen, REFRESH_MS);
   }
 
   function refreshIfSeen() {
     if (signal.aborted) return;
-    if (isLookedAt(element)) refresh();
+    const isPaused = hasSelection(element) && performance.now() - loadedAt < SELECTION_PAUSE_MS;
+    if (isLookedAt() && !isPaused) refresh();
     else timer = setTimeout(refreshIfSeen, REFRESH_MS);
   }
 
@@ -52,14 +57,13 @@ export function live(signal, load, show) {
   return Object.assign(element, { refresh });
 }
 
-/**
- * Whether an update would be seen, and would not take a selection or the opener of a dialog away.
- * @param {Element} element
- */
-function isLookedAt(element) {
+/** Whether an update would be seen, and would not take the opener of a dialog away. */
+const isLookedAt = () => !document.hidden && !document.querySelector("dialog");
+
+/** @param {Element} element */
+function hasSelection(element) {
   const selection = getSelection();
-  const isSelected = selection?.isCollapsed === false && element.contains(selection.anchorNode);
-  return !document.hidden && !isSelected && !document.querySelector("dialog");
+  return selection?.isCollapsed === false && element.contains(selection.anchorNode);
 }
 
 /**

@@ -18,7 +18,7 @@ function authorizationOf({ user, password, token }) {
  * @param {string} name
  * @returns {Promise<any>}
  */
-const setting = async (name) => (await fetch(`console/${name}.json`)).json();
+const setting = (name) => get(`../console/${name}.json`);
 
 /** @returns {Promise<string[]>} none if the broker needs no login, or takes certificates */
 export const loginMethods = () => setting("logins");

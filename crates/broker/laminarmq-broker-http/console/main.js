@@ -3,7 +3,7 @@
 import { accessPage } from "./access.js";
 import { credentials, hasStatus } from "./api.js";
 import { backupsPage } from "./backups.js";
-import { button, h, links, notify, problem, update, warning } from "./dom.js";
+import { button, h, ignoreRepetition, links, notify, problem, update, warning } from "./dom.js";
 import { splitOnce } from "./format.js";
 import { groupPage, groupsPage } from "./groups.js";
 import { currentSession, logOut, loginForm, loginMethods } from "./login.js";
@@ -142,4 +142,6 @@ onLogoutElsewhere(forgetUser);
 update(part("#zone"), zoneSwitch(route));
 addEventListener("hashchange", route);
 addEventListener("keydown", focusSearchOnSlash);
+addEventListener("click", ignoreRepetition, { capture: true });
+addEventListener("keydown", ignoreRepetition, { capture: true });
 route();

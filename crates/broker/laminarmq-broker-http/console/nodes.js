@@ -1,9 +1,10 @@
 // The list of nodes, and the moves of partitions between them.
 
 import { get, path, send } from "./api.js";
+import { confirmDanger } from "./confirm.js";
 import { button, card, heading, link, notify, table, update } from "./dom.js";
 import { bytes, count, plural } from "./format.js";
-import { ask, checkbox, confirmDanger, withPreview } from "./forms.js";
+import { ask, checkbox, withPreview } from "./forms.js";
 import { live } from "./live.js";
 import { gauge, healthBadge, stateBadge } from "./node.js";
 import { needing } from "./permissions.js";

@@ -1,9 +1,10 @@
 // Dialogs that change the offsets of a group.
 
-import { get, path, send, withQuery } from "./api.js";
-import { h, notify, pair, problem, table } from "./dom.js";
+import { get, path, planDeletion, planPost, withQuery } from "./api.js";
+import { confirmPlan } from "./confirm.js";
+import { h, notify, pair, table } from "./dom.js";
 import { count, plural } from "./format.js";
-import { ask, choice, field, withPreview } from "./forms.js";
+import { choice, field } from "./forms.js";
 import { partitionOrAll, position, positionFields } from "./position.js";
 import { preview } from "./record.js";
 
@@ -16,10 +17,6 @@ const KINDS = [
 ];
 
 /** @param {Group} group */
-const membersWarning = (group) =>
-  group.members.length > 0 && problem("The group has members. Stop them first.");
-
-/** @param {Group} group */
 function topicChoice(group, selected = "") {
   const topics = [...new Set(group.partitions.map((row) => row.topic))];
   return topics.length > 0
@@ -27,13 +24,31 @@ function topicChoice(group, selected = "") {
     : field("Topic", "topic", { required: true });
 }
 
-/** @param {OffsetChange} change */
-function effect({ from, to }) {
-  if (from === null) return "first offset";
-  if (from === to) return "none";
-  return from > to
-    ? `reads ${plural(from - to, "record")} again`
-    : `skips ${plural(to - from, "record")}`;
+/**
+ * @param {Group} group
+ * @param {{topic: string, partition: number | null, to: string}} reset
+ * @returns {Promise<DryRun<Reset>>}
+ */
+const planReset = (group, reset) => planPost(path`groups/${group.name}/reset`, reset);
+
+/** @param {Reset} reset */
+function resetView({ partitions, skipped, repeated }) {
+  const effects = [
+    skipped > 0 && `skips ${plural(skipped, "record")}`,
+    repeated > 0 && `reads ${plural(repeated, "record")} again`,
+  ];
+  return [
+    h(
+      "p",
+      {},
+      `The group ${effects.filter(Boolean).join(", and ") || "skips and repeats no records"}.`,
+    ),
+    table("Preview", partitions, "", [
+      ["Partition", (change) => change.partition, "number"],
+      ["From", (change) => (change.from === null ? "none" : count(change.from)), "number"],
+      ["To", (change) => count(change.to), "number"],
+    ]),
+  ];
 }
 
 /**
@@ -42,14 +57,6 @@ function effect({ from, to }) {
  * @param {GroupPartition} [only]
  */
 export function resetOffsets(group, reload, only) {
-  /** @type {(values: Values, options: object) => Promise<{partitions: OffsetChange[]}>} */
-  const run = (values, options) =>
-    send("POST", path`groups/${group.name}/reset`, {
-      topic: values.topic,
-      partition: partitionOrAll(values.partition),
-      to: position(values),
-      ...options,
-    });
   const partition = field("Partition", "partition", {
     type: "number",
     min: 0,
@@ -60,23 +67,18 @@ export function resetOffsets(group, reload, only) {
     pair(topicChoice(group, only?.topic), partition),
     positionFields("Position", KINDS),
   ];
-  const content = withPreview(fields, async (values) =>
-    table("Preview", (await run(values, { dry_run: true })).partitions, "", [
-      ["Partition", (change) => change.partition, "number"],
-      ["From", (change) => count(change.from), "number"],
-      ["To", (change) => count(change.to), "number"],
-      ["Effect", effect, "wrap"],
-    ]),
-  );
-  ask(
-    { title: "Reset offsets", action: "Reset" },
-    [membersWarning(group), content],
-    async (values) => {
-      await run(values, {});
-      notify("The offsets are reset.");
-      reload();
-    },
-  );
+  function done() {
+    notify("The offsets are reset.");
+    reload();
+  }
+  confirmPlan({ title: "Reset offsets", action: "Reset" }, fields, async (values) => {
+    const { effect, apply } = await planReset(group, {
+      topic: values.topic,
+      partition: partitionOrAll(values.partition),
+      to: position(values),
+    });
+    return { view: resetView(effect), apply, done };
+  });
 }
 
 /**
@@ -85,15 +87,7 @@ export function resetOffsets(group, reload, only) {
  * @param {() => unknown} reload
  * @param {GroupPartition} row
  */
-export function skipRecords(group, reload, { topic, partition, committed }) {
-  /** @param {Values} values */
-  async function skipped({ amount }) {
-    const query = { partition, offset: committed ?? 0, limit: amount, decode: "true" };
-    /** @type {RecordPage} */
-    const { records } = await get(withQuery(path`topics/${topic}/records`, query));
-    if (records.length === 0) throw new Error("No record follows the committed offset.");
-    return records;
-  }
+export function skipRecords(group, reload, { topic, partition }) {
   const amount = field("Records", "amount", {
     type: "number",
     min: 1,
@@ -101,26 +95,28 @@ export function skipRecords(group, reload, { topic, partition, committed }) {
     value: 1,
     required: true,
   });
-  const content = withPreview(amount, async (values) =>
-    table("Skipped records", await skipped(values), "", [
+  const title = `Skip in partition ${partition} of ${topic}`;
+  confirmPlan({ title, action: "Skip" }, amount, async (values) => {
+    // A trim may have moved the start beyond the committed offset.
+    const [{ from, to: start }] = (await planReset(group, { topic, partition, to: "start" })).effect
+      .partitions;
+    const offset = Math.max(from ?? 0, start);
+    const query = { partition, offset, limit: values.amount, decode: "true" };
+    /** @type {RecordPage} */
+    const { records } = await get(withQuery(path`topics/${topic}/records`, query));
+    if (records.length === 0) throw new Error("No record follows the committed offset.");
+    const to = String(records[records.length - 1].offset + 1);
+    const { apply } = await planReset(group, { topic, partition, to });
+    const view = table("Skipped records", records, "", [
       ["Offset", (record) => record.offset, "number"],
       ["Value", preview, "mono clip wide"],
-    ]),
-  );
-  const title = `Skip in partition ${partition} of ${topic}`;
-  ask(
-    { title, action: "Skip", kind: "danger" },
-    [membersWarning(group), content],
-    async (values) => {
-      const records = await skipped(values);
-      const offset = records[records.length - 1].offset + 1;
-      await send("POST", path`groups/${group.name}/offsets`, {
-        offsets: [{ topic, partition, offset }],
-      });
+    ]);
+    function done() {
       notify(`Skipped ${plural(records.length, "record")}.`);
       reload();
-    },
-  );
+    }
+    return { view, apply, done };
+  });
 }
 
 /**
@@ -128,19 +124,18 @@ export function skipRecords(group, reload, { topic, partition, committed }) {
  * @param {() => unknown} reload
  */
 export function deleteOffsets(group, reload) {
-  const content = [
-    topicChoice(group),
-    h("p", {}, "In this topic, the group then begins where auto.offset.reset says."),
-  ];
-  ask(
-    { title: "Delete offsets", action: "Delete offsets", kind: "danger" },
-    content,
-    async ({ topic }) => {
-      await send("DELETE", path`groups/${group.name}/offsets/${topic}`);
+  const labels = { title: "Delete offsets", action: "Delete offsets" };
+  confirmPlan(labels, topicChoice(group), async ({ topic }) => {
+    const { effect, apply } = await planDeletion(path`groups/${group.name}/offsets/${topic}`);
+    const consequence =
+      `This deletes the offsets in ${plural(effect.offsets, "partition")}. ` +
+      "In this topic, the group then begins where auto.offset.reset says.";
+    function done() {
       notify(`Deleted the offsets in ${topic}.`);
       // A group without members ends with its last offset.
       if (group.partitions.every((row) => row.topic === topic)) location.hash = "#/groups";
       else reload();
-    },
-  );
+    }
+    return { view: h("p", {}, consequence), apply, done };
+  });
 }

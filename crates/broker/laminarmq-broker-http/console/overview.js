@@ -5,6 +5,7 @@ import { badge, card, facts, h, hint, link, update, warning } from "./dom.js";
 import { count, duration } from "./format.js";
 import { historyCharts } from "./history.js";
 import { live } from "./live.js";
+import { worded } from "./messages.js";
 import { moveList, nodeList } from "./nodes.js";
 import { firstRecord } from "./topics.js";
 
@@ -34,7 +35,7 @@ export function overviewPage({ root, signal, session }) {
  */
 function health(state, topics) {
   const problems = state.problems.map((found) =>
-    h("li", {}, h("p", {}, found.summary), hint(found.next_step)),
+    h("li", {}, h("p", {}, worded(found.summary)), hint(worded(found.next_step))),
   );
   const verdict = state.healthy
     ? [
@@ -46,7 +47,7 @@ function health(state, topics) {
     "section",
     { class: `card ${state.healthy ? "healthy" : "unhealthy"}` },
     verdict,
-    state.reminders.map((found) => warning(`${found.summary} ${found.next_step}`)),
+    state.reminders.map((found) => warning(`${worded(found.summary)} ${worded(found.next_step)}`)),
     facts({
       Nodes: state.nodes,
       Topics: count(topics),

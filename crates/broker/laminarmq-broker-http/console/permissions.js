@@ -112,7 +112,7 @@ function denial(rights, found) {
   const [noun, pronoun] = missing.length === 1 ? ["right", "it"] : ["rights", "them"];
   return (
     `${principal} lacks the ${noun} ${missing.map(describe).join(" and ")}. ` +
-    `An administrator can grant ${pronoun} under Access, or with laminarmq acl create.`
+    `An administrator can grant ${pronoun} on the page Access.`
   );
 }
 

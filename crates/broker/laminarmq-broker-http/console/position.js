@@ -3,6 +3,8 @@
 import { BROWSER_ZONE, chosenZone, localTime, parseTime } from "./format.js";
 import { choice, field, withDependent } from "./forms.js";
 
+const PARTITIONS_NAMED = 12;
+
 /** @param {string} [instant] */
 function fieldText(instant) {
   const milliseconds = parseTime(instant ?? "");
@@ -71,6 +73,13 @@ export function position({ kind, offset, time }) {
 /** @param {number[]} numbers */
 export const partitionChoice = (numbers, selected = "") =>
   choice("Partition", "partition", [["", "all"], ...numbers.map(String)], selected);
+
+/** @param {(number | undefined)[]} numbers */
+export function partitionList(numbers) {
+  const named = numbers.toSorted((a = 0, b = 0) => a - b).slice(0, PARTITIONS_NAMED);
+  const rest = numbers.length > named.length ? ` and ${numbers.length - named.length} more` : "";
+  return `partition${numbers.length === 1 ? "" : "s"} ${named.join(", ")}${rest}`;
+}
 
 /** @param {Topic} topic */
 export const partitionNumbers = (topic) => topic.partition_states.map((state) => state.partition);

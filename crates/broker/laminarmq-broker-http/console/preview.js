@@ -2,6 +2,7 @@
 
 import { h, hint, table, warning } from "./dom.js";
 import { capitalized, count, plural, reworded } from "./format.js";
+import { worded } from "./messages.js";
 
 const SHOWN_RECORDS = 5;
 const SHOWN_CHARS = 200;
@@ -35,16 +36,18 @@ const ADVICE = [
   [/--columns( a,b,c)?/g, "“Column names”"],
   [/--csv-separator '([^']+)'/, "$1 in “Separator”"],
   [/--csv-spaces (keep|trim)/g, "“$1” in “Spaces”"],
+  [/--csv-decimal (point|comma)/g, "“$1” in “Decimal mark”"],
+  [/ \(csv_decimal over HTTP\)/, ""],
   [/e\.g\. --encoding /g, "such as "],
   [/--encoding ((?:utf|windows)-\w+)/g, "$1 in “Encoding”"],
   [/--encoding/g, "“Encoding”"],
   [/--input json-values/g, "“JSON values” in “Content”"],
-  [/records of `consume --json`/g, "exported records"],
+  [/records of “consume --json”/g, "exported records"],
 ];
 
 /** @param {string} message */
 export function forDialog(message) {
-  return `${capitalized(reworded(message, ADVICE)).replace(/\.$/, "")}.`;
+  return `${capitalized(reworded(worded(message), ADVICE)).replace(/\.$/, "")}.`;
 }
 
 /**
@@ -68,7 +71,7 @@ function flawOf({ record, batch_bytes: size }, limits) {
   if (sent <= limits.request_bytes) return null;
   return (
     `it needs ${count(sent)} bytes as JSON, and a request has at most ` +
-    `${count(limits.request_bytes)}. Shorten it, or use \`laminarmq produce\``
+    `${count(limits.request_bytes)}. Shorten it, or use “laminarmq produce”`
   );
 }
 

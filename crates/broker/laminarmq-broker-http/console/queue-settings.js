@@ -1,7 +1,8 @@
 // The settings of a queue, and the dialog that changes them.
 
 import { path, send } from "./api.js";
-import { askToChange } from "./configs.js";
+import { planConfigs } from "./configs.js";
+import { confirmPlan } from "./confirm.js";
 import { button, card, facts, heading, hint, notify, pair } from "./dom.js";
 import { bytes, count, duration } from "./format.js";
 import { field } from "./forms.js";
@@ -70,21 +71,20 @@ function changeSettings(queue, refresh) {
   const note = hint(
     "Waits and leases that have begun keep their times. 0 held jobs means no limit.",
   );
-  const configs = path`topics/${queue.name}/configs`;
-  const labels = { title: "Change settings", action: "Save" };
-  /** @param {Values} values */
-  const retentionOf = (values) => retention(changesIn(values, queue).max_bytes);
-  askToChange(labels, [rows, note], configs, retentionOf, async (values) => {
-    const changes = changesIn(values, queue);
-    if (Object.keys(changes).length === 0) return;
-    // The route of a queue cannot remove a limit.
-    const numbers = Object.entries(changes).filter(([, value]) => value !== null);
-    if (numbers.length > 0) {
-      await send("PATCH", path`queues/${queue.name}`, Object.fromEntries(numbers));
-    }
-    if (changes.max_bytes === null) await send("PATCH", configs, retention(null));
+  function done() {
     notify(`Changed the settings of ${queue.name}.`);
     refresh();
+  }
+  /** @type {import("./confirm.js").Labels} */
+  const labels = { title: "Change settings", action: "Save", kind: "primary" };
+  confirmPlan(labels, [rows, note], async (values) => {
+    const { max_bytes: size, ...others } = changesIn(values, queue);
+    const resizing = size === undefined ? undefined : await planSize(queue.name, size);
+    async function apply() {
+      if (Object.keys(others).length > 0) await send("PATCH", path`queues/${queue.name}`, others);
+      await resizing?.apply();
+    }
+    return { view: resizing?.view, apply, done };
   });
 }
 
@@ -92,7 +92,7 @@ function changeSettings(queue, refresh) {
  * Leaves out the other settings, so that they keep following their defaults. Null is no limit.
  * @param {Values} values
  * @param {Queue} queue
- * @returns {Record<string, number | null>}
+ * @returns {Partial<QueueSettings>}
  */
 function changesIn(values, queue) {
   const changes = SETTINGS.flatMap(({ name }) => {
@@ -104,7 +104,8 @@ function changesIn(values, queue) {
 
 /**
  * The size of a partition is also the retention of the topic, which deletes finished jobs.
- * @param {number | null | undefined} size undefined if it is not changed
- * @returns {ConfigChanges}
+ * @param {string} queue
+ * @param {number | null} size
  */
-const retention = (size) => (size === undefined ? {} : { "retention.bytes": String(size ?? -1) });
+const planSize = (queue, size) =>
+  planConfigs(path`topics/${queue}/configs`, { "retention.bytes": String(size ?? -1) });

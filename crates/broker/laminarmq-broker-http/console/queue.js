@@ -1,6 +1,6 @@
 // One queue: its state, its jobs and dead letters, and what an operator can do with them.
 
-import { get, path, request, send, withQuery } from "./api.js";
+import { get, path, send, withQuery } from "./api.js";
 import {
   bar,
   button,
@@ -11,21 +11,23 @@ import {
   hint,
   link,
   notify,
-  pair,
   problem,
   stack,
   table,
   update,
   warning,
 } from "./dom.js";
-import { count, duration, plural } from "./format.js";
-import { area, ask, checkbox, field, form } from "./forms.js";
+import { count, duration } from "./format.js";
+import { field, form } from "./forms.js";
 import { DEAD_LETTER_LAYOUTS, historyCharts } from "./history.js";
-import { checkStored, replacementField, replacing } from "./job-ids.js";
-import { foundJobs, jobTable, oldestJobs, positionOf, workerRights } from "./jobs.js";
+import { sendJob } from "./job-changes.js";
+import { foundJobs } from "./job-search.js";
+import { jobTable, oldestJobs, workerRights } from "./jobs.js";
 import { letterTable, redriveAllButton } from "./letters.js";
 import { live } from "./live.js";
+import { worded } from "./messages.js";
 import { needing } from "./permissions.js";
+import { purge, remove } from "./queue-removal.js";
 import { settingsCard } from "./queue-settings.js";
 import { COUNT_COLUMNS, deadCount, oldestAge, unfinishedCount } from "./queues.js";
 
@@ -39,7 +41,7 @@ const mirrorSummary = (queue) => [
     "This queue is a mirror: it delivers no jobs until it is promoted. " +
       "Change its jobs in the source cluster.",
   ),
-  queue.problems.map(problem),
+  queue.problems.map(worded).map(problem),
   facts({ Unfinished: count(unfinishedCount(queue)), Oldest: oldestAge(queue) }),
   h("p", {}, link(path`#/topics/${queue.name}`, "See its records and the state of the mirror")),
 ];
@@ -111,7 +113,7 @@ function summary(queue, refresh) {
         ["Delete", "topic", name],
       ),
     ),
-    queue.problems.map(problem),
+    queue.problems.map(worded).map(problem),
     paused && warning("The queue is paused: it takes jobs, and delivers none until you resume it."),
     facts({
       ...(hasLetters ? {} : jobs),
@@ -131,7 +133,7 @@ function summary(queue, refresh) {
 async function togglePause({ name, paused }, refresh) {
   await send("POST", path`queues/${name}/${paused ? "resume" : "pause"}`);
   notify(paused ? `Resumed ${name}.` : `Paused ${name}.`);
-  refresh();
+  await refresh();
 }
 
 /**
@@ -235,83 +237,3 @@ const partitionTable = (queue) =>
     ...COUNT_COLUMNS,
     ["Start offset", (row) => count(row.start_offset), "number"],
   ]);
-
-/**
- * @param {Queue} queue
- * @param {() => unknown} refresh
- */
-function sendJob({ name, max_delay: max }, refresh) {
-  const fields = [
-    area("Value", "value", 8),
-    pair(
-      field("Key", "key"),
-      max > 0 && field("Delay in seconds", "delay", { type: "number", min: 0, max, step: "any" }),
-    ),
-    field("Id", "id", { placeholder: "none; a job with an id is stored once" }),
-    replacementField(),
-  ];
-  ask({ title: "Send job", action: "Send" }, fields, async ({ value, key, delay, id, replace }) => {
-    const target = withQuery(path`queues/${name}/jobs`, { key, delay, id, format: "value" });
-    const post = async () => {
-      /** @type {Place} */
-      const place = await request(target, { method: "POST", body: value });
-      checkStored(place);
-      return `Sent the job ${positionOf(place)}.`;
-    };
-    notify(await replacing(name, replace ? id : undefined, post));
-    refresh();
-  });
-}
-
-/** @param {Queue} queue */
-function unfinished(queue) {
-  const jobs = unfinishedCount(queue);
-  const noun = queue.dead_letter_queue === null ? "dead letter" : "unfinished job";
-  return jobs === null ? `all ${noun}s` : plural(jobs, noun);
-}
-
-/**
- * @param {Queue} queue
- * @param {() => unknown} refresh
- */
-function purge(queue, refresh) {
-  const consequence =
-    `This removes ${unfinished(queue)} from ${queue.name}, ` +
-    "including those that are held or delayed.";
-  const content = [
-    h("p", {}, consequence),
-    queue.dead_letter_queue !== null &&
-      checkbox("Free the ids of removed jobs, so that they can be sent again", "free_ids"),
-  ];
-  ask({ title: "Purge queue", action: "Purge queue", kind: "danger" }, content, async (values) => {
-    const purged = await send("POST", withQuery(path`queues/${queue.name}/purge`, values));
-    const ids = [
-      purged.freed_ids > 0 && ` Freed ${plural(purged.freed_ids, "id")}.`,
-      purged.taken_ids > 0 &&
-        ` The queue keeps ${plural(purged.taken_ids, "id")} for the id window.`,
-    ];
-    notify(`Removed ${plural(purged.removed, "job")}.${ids.filter(Boolean).join("")}`);
-    refresh();
-  });
-}
-
-/** @param {Queue} queue */
-function remove(queue) {
-  const { name, dead } = queue;
-  const content = [
-    h("p", {}, `This deletes the queue with ${unfinished(queue)}. It cannot be undone.`),
-    queue.dead_letter_queue !== null &&
-      checkbox(`Keep its dead letters (${count(dead)})`, "keep", dead !== 0),
-    field("Type the name of the queue", "name", { required: true }),
-  ];
-  ask(
-    { title: `Delete ${name}`, action: "Delete queue", kind: "danger" },
-    content,
-    async (values) => {
-      if (values.name.trim() !== name) throw new Error(`Type ${name} to delete the queue.`);
-      await send("DELETE", withQuery(path`queues/${name}`, { keep_dead_letters: values.keep }));
-      location.hash = "#/queues";
-      notify(`Deleted ${name}.`);
-    },
-  );
-}

@@ -5,6 +5,7 @@ import { badge, button, h, heading, hint, link, pair, table, update } from "./do
 import { count, duration } from "./format.js";
 import { ask, choice, field } from "./forms.js";
 import { searchable } from "./live.js";
+import { worded } from "./messages.js";
 import { needing, noneYet } from "./permissions.js";
 import { asBlocksOnPhones, mirrorStateName } from "./traits.js";
 
@@ -35,7 +36,7 @@ function status(queue) {
     estimated && badge("Estimated", "muted"),
   ];
   const shown = badges.some(Boolean) ? badges : badge("OK", "good");
-  return [h("span", { class: "badges" }, shown), problems.length > 0 && hint(problems[0])];
+  return [h("span", { class: "badges" }, shown), problems.length > 0 && hint(worded(problems[0]))];
 }
 
 /**

@@ -18,6 +18,14 @@ interface Part extends Valued {
   /** Whether the broker is to encode it with the topic's schema. */
   isEncoded?: boolean;
 }
+/** A record that is about to be written. */
+interface NewRecord {
+  key: Part;
+  value: Part;
+  headers: LogRecord["headers"];
+  /** The message of Protobuf; empty for the first. */
+  message: string;
+}
 interface LogRecord extends Valued {
   partition: number;
   offset: number;
@@ -86,6 +94,7 @@ interface Job extends LogRecord {
   deliveries: number | null;
   due?: number | null;
   last_error?: string | null;
+  replaced_by?: string;
   dead_letter?: DeadLetter;
   /** Set by the console: of the record, only the partition and the offset are known. */
   lacksRecord?: boolean;

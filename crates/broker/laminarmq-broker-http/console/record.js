@@ -4,6 +4,7 @@ import { get, path, withQuery } from "./api.js";
 import { asNumber, bytesOf, keyOf } from "./content.js";
 import { bar, button, card, download, facts, h, hint, link, stack, table, update } from "./dom.js";
 import { FORMATS, escaped, bytes, hex, hexDump, time } from "./format.js";
+import { editAndSend } from "./job-changes.js";
 import { prettyJson, readableJson, tryParse } from "./json.js";
 import { needing } from "./permissions.js";
 import { writeRecord } from "./write.js";
@@ -130,20 +131,18 @@ const headerTable = (headers) => [
 export function details(topic, record, onWritten) {
   const file = `${topic}-${record.partition}-${record.offset}`;
   const tombstone = { ...record, value: null, value_base64: undefined, value_decoded: undefined };
-  /**
-   * @param {string} label
-   * @param {LogRecord} original
-   */
-  const write = (label, original) =>
-    needing(
-      button(label, () => writeRecord(topic, onWritten, original), "small"),
-      ["Write", "topic", topic],
-    );
+  const edit = button("Edit and send", () => editAndSend(topic, record, onWritten), "small");
+  const erase = button(
+    "Write tombstone",
+    () => writeRecord(topic, onWritten, tombstone, record.partition),
+    "small",
+  );
+  const controls = record.key === null ? [edit] : [edit, erase];
   return stack(
     viewer("Value", record, file),
     viewer("Key", keyOf(record), `${file}-key`),
     record.headers.length > 0 && headerTable(record.headers),
-    bar(write("Edit and send", record), record.key !== null && write("Write tombstone", tombstone)),
+    bar(controls.map((control) => needing(control, ["Write", "topic", topic]))),
   );
 }
 

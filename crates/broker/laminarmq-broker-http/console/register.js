@@ -1,9 +1,10 @@
 // Dialogs that change the schema registry.
 
-import { get, inRegistry, path, send, withQuery } from "./api.js";
-import { h, hint, notify, pair, problem } from "./dom.js";
+import { Problem, get, inRegistry, path, send, withQuery } from "./api.js";
+import { confirmPlan } from "./confirm.js";
+import { h, hint, notify, pair, problem, warning } from "./dom.js";
 import { textLines } from "./files.js";
-import { FORMATS } from "./format.js";
+import { FORMATS, plural } from "./format.js";
 import { area, ask, choice, controlOf, field, withPreview } from "./forms.js";
 import { indentedJson } from "./json.js";
 
@@ -26,6 +27,14 @@ export const subjectAddress = (name, version) => withQuery(path`#/schemas/${name
 /** @param {SchemaVersion} version */
 export const schemaText = ({ schemaType, schema }) =>
   schemaType === "PROTOBUF" ? schema.replaceAll("\r\n", "\n").trimEnd() : indentedJson(schema);
+
+/** @param {string} subject */
+export const namingHint = (subject) =>
+  !/-(key|value)$/.test(subject) &&
+  warning(
+    `No topic uses this subject by default. For the values of a topic ${subject}, ` +
+      `name it ${subject}-value.`,
+  );
 
 /** @param {string} [subject] without it, the registry */
 const configPath = (subject) => inRegistry(subject ? path`config/${subject}` : "config");
@@ -117,7 +126,7 @@ export function registerSchema(base) {
   ];
   ask(
     { title: "Register schema", action: "Register" },
-    withPreview(fields, check),
+    withPreview(fields, async (values) => [await check(values), namingHint(values.subject.trim())]),
     async (values) => {
       const target = inRegistry(path`subjects/${values.subject.trim()}/versions`);
       const { subject, version, id } = await send("POST", target, bodyOf(values));
@@ -125,4 +134,33 @@ export function registerSchema(base) {
       location.hash = subjectAddress(subject, version);
     },
   );
+}
+
+/** @param {string} subject */
+export function deleteSubject(subject) {
+  const target = inRegistry(path`subjects/${subject}`);
+  /** @type {() => Promise<number[]>} */
+  const loadVersions = () => get(`${target}/versions`);
+  function done() {
+    location.hash = "#/schemas";
+    notify(`Deleted ${subject}.`);
+  }
+  confirmPlan({ title: `Delete ${subject}`, action: "Delete subject" }, null, async () => {
+    const versions = await loadVersions();
+    const consequence =
+      `This deletes ${plural(versions.length, "version")}. Stored records can still be read, ` +
+      "but new ones are not checked or encoded with this subject.";
+    // The registry has no plans.
+    async function apply() {
+      if ((await loadVersions()).some((version) => !versions.includes(version))) {
+        throw new Problem(
+          409,
+          "the subject has a new version, so nothing is deleted",
+          "plan_outdated",
+        );
+      }
+      await send("DELETE", target);
+    }
+    return { view: h("p", {}, consequence), apply, done };
+  });
 }

@@ -1,7 +1,8 @@
 // The restore of a topic: its plan, its progress, and the resumption of its expiry.
 
 import { get, path, send } from "./api.js";
-import { lossWarnings } from "./configs.js";
+import { planConfigs } from "./configs.js";
+import { confirmDanger, confirmPlan } from "./confirm.js";
 import {
   badge,
   bar,
@@ -41,7 +42,7 @@ const GROUPS = [
  */
 const ADVICE = [
   [
-    /run `laminarmq topic restore (\S+) --point (\d+) --as NEW`/,
+    /run “laminarmq topic restore (\S+) --point (\d+) --as NEW”/,
     "restore $1 from point $2 under a new name",
   ],
   [/\(--as\)/, "in “New name”"],
@@ -225,13 +226,11 @@ function restoreView(restore, reload) {
  * @param {() => unknown} reload
  */
 function moveButton(topic, group, reload) {
-  const text = [
-    `This moves ${group} to the offsets that it had in ${topic} at the restore point. `,
-    "It loses those that it has committed since. Stop its consumers first.",
-  ];
-  const labels = { title: "Move group", action: "Move group" };
+  const consequence =
+    `This moves ${group} to the offsets that it had in ${topic} at the restore point. ` +
+    "It loses those that it has committed since. Stop its consumers first.";
   const move = () =>
-    ask({ ...labels, kind: "danger" }, h("p", {}, text), async () => {
+    confirmDanger("Move group", consequence, async () => {
       await send("POST", path`restores/${topic}/groups`, { group });
       notify(`Moved the group ${group}.`);
       reload();
@@ -275,15 +274,17 @@ function unfinishedButtons({ topic, progress }, reload) {
  * @param {() => unknown} reload
  */
 function cancel(topic, reload) {
-  const text = h("p", {}, `This deletes the new topic ${topic}. The backup keeps its records.`);
-  ask({ title: "Cancel restore", action: "Delete topic", kind: "danger" }, text, async () => {
+  const view = h("p", {}, `This deletes the new topic ${topic}. The backup keeps its records.`);
+  // The plan of a deletion would be outdated by each batch that the restore copies.
+  async function apply() {
     // A topic that has become complete may have new records, which no point has yet.
     if ((await get(path`restores/${topic}`)).restored) {
       throw new Error("The restore has finished meanwhile. Delete the topic on its own page.");
     }
     await send("DELETE", path`topics/${topic}`);
     reload();
-  });
+  }
+  confirmPlan({ title: "Cancel restore", action: "Delete topic" }, null, () => ({ view, apply }));
 }
 
 /**
@@ -306,7 +307,6 @@ async function resumeExpiry(topic, reload) {
   const { configs } = await get(address);
   /** @param {string} name */
   const value = (name) => withUnit(name, configs.find((row) => row.name === name)?.value ?? "");
-  const changes = { "expiry.suspended": null };
   const policy = value("cleanup.policy");
   const limits = {
     "Retention time": value("retention.ms"),
@@ -320,11 +320,13 @@ async function resumeExpiry(topic, reload) {
         " first.",
       ]),
     policy.includes("compact") && h("p", {}, "Compaction removes the older values of each key."),
-    await lossWarnings(address, changes),
   ];
-  ask({ title: "Resume expiry", action: "Resume expiry", kind: "danger" }, content, async () => {
-    await send("PATCH", address, changes);
+  function done() {
     notify(`Resumed the expiry of ${topic}.`);
     reload();
-  });
+  }
+  confirmPlan({ title: "Resume expiry", action: "Resume expiry" }, content, async () => ({
+    ...(await planConfigs(address, { "expiry.suspended": null })),
+    done,
+  }));
 }

@@ -8,7 +8,15 @@ import { choice, form } from "./forms.js";
 import { prettyJson } from "./json.js";
 import { searchable } from "./live.js";
 import { needing, noneYet } from "./permissions.js";
-import { levelOf, registerSchema, schemaText, setLevel, subjectAddress } from "./register.js";
+import {
+  deleteSubject,
+  levelOf,
+  namingHint,
+  registerSchema,
+  schemaText,
+  setLevel,
+  subjectAddress,
+} from "./register.js";
 
 const PAGE = 100;
 /** The registry may have ended a page early if its schemas have this many characters. */
@@ -110,7 +118,12 @@ export async function subjectPage({ root, signal, query, reload, path: [, name] 
         button("New version", () => registerSchema(shown), "primary"),
         ["Write", "topic", topicOf(name)],
       ),
+      needing(
+        button("Delete", () => deleteSubject(name), "danger"),
+        ["DeleteRecords", "topic", topicOf(name)],
+      ),
     ),
+    namingHint(name),
     facts({
       Format: FORMATS[shown.schemaType],
       Version: [shown.version, shown.deleted && " (deleted)"],

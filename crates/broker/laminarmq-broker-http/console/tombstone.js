@@ -6,12 +6,11 @@ import { bytesOf, keyOf, toBase64 } from "./content.js";
 import { hint, messageOf, stack, update, warning } from "./dom.js";
 import { choice, controlOf } from "./forms.js";
 import { jsonParts, readableJson, tryParse } from "./json.js";
-import { partitionNumbers } from "./position.js";
+import { partitionList, partitionNumbers } from "./position.js";
 import { Reading, SEARCH_S, withDeadline } from "./reading.js";
 
 /** A browser has six connections to a host for all of its tabs. */
 const CONCURRENT_READS = 3;
-const PARTITIONS_NAMED = 12;
 
 /**
  * @typedef {object} Draft
@@ -34,13 +33,6 @@ const PARTITIONS_NAMED = 12;
  */
 
 /** @typedef {{label: string, targets: Target[]}} Option */
-
-/** @param {(number | undefined)[]} numbers */
-export function partitionList(numbers) {
-  const named = numbers.toSorted((a = 0, b = 0) => a - b).slice(0, PARTITIONS_NAMED);
-  const rest = numbers.length > named.length ? ` and ${numbers.length - named.length} more` : "";
-  return `partition${numbers.length === 1 ? "" : "s"} ${named.join(", ")}${rest}`;
-}
 
 /** @param {Target[]} targets */
 const listOf = (targets) => partitionList(targets.map((target) => target.partition));

@@ -1,7 +1,7 @@
 // One topic: its records, history, partitions, configs, groups and ACLs.
 
 import { aclCard } from "./acls.js";
-import { get, path, send } from "./api.js";
+import { get, path } from "./api.js";
 import { configList } from "./configs.js";
 import {
   badge,
@@ -12,28 +12,20 @@ import {
   heading,
   link,
   links,
-  notify,
   problem,
   sleep,
   table,
   update,
 } from "./dom.js";
-import { bytes, count, plural, short } from "./format.js";
-import { ask, field, withPreview } from "./forms.js";
+import { bytes, count, short } from "./format.js";
 import { groupTable } from "./groups.js";
 import { historyCharts } from "./history.js";
 import { live } from "./live.js";
 import { movePartition } from "./nodes.js";
 import { needing } from "./permissions.js";
-import {
-  partitionChoice,
-  partitionNumbers,
-  partitionOrAll,
-  position,
-  positionFields,
-} from "./position.js";
 import { recordCard } from "./record.js";
 import { recordsCard } from "./records.js";
+import { remove, resize, trim } from "./topic-changes.js";
 import { healthBadges, policyText, retentionText, traitNotes, troubleCard } from "./traits.js";
 
 /** @param {Visit} visit */
@@ -60,11 +52,11 @@ export async function topicPage(visit) {
       "h1",
       name,
       needing(
-        button("Trim", () => trim(topic, visit.reload)),
+        button("Trim", async () => trim(await load(), visit.reload)),
         ["DeleteRecords", "topic", name],
       ),
       needing(
-        button("Delete", async () => remove(await load().catch(() => topic)), "danger"),
+        button("Delete", () => remove(name), "danger"),
         ["Delete", "topic", name],
       ),
     ),
@@ -136,7 +128,7 @@ const replicas = (state) =>
  * @param {string} name
  * @param {() => Promise<Topic>} load
  */
-function partitions({ signal, session }, name, load) {
+function partitions({ signal, session, reload }, name, load) {
   const list = live(signal, load, (topic) =>
     table("Partitions", topic.partition_states, "", [
       [
@@ -166,126 +158,14 @@ function partitions({ signal, session }, name, load) {
       "h2",
       "Partitions",
       needing(
-        button("Add partitions", () => resize(name, "partitions", list.refresh)),
+        button("Add partitions", async () => resize(await load(), "partitions", reload)),
         ["Alter", "topic", name],
       ),
       needing(
-        button("Change replicas", () => resize(name, "replication_factor", list.refresh)),
+        button("Change replicas", async () => resize(await load(), "replication_factor", reload)),
         ["Alter", "cluster"],
       ),
     ),
     list,
-  );
-}
-
-const RESIZINGS = {
-  partitions: {
-    title: "Add partitions",
-    label: "Partitions in total",
-    effect: "Partitions cannot be removed again. Keys then go to other partitions than before.",
-  },
-  replication_factor: {
-    title: "Change replicas",
-    label: "Replicas of each partition",
-    effect: "New replicas copy all records from the leaders. Three survive the loss of one node.",
-  },
-};
-
-/**
- * @param {string} name
- * @param {keyof typeof RESIZINGS} property
- * @param {() => unknown} refresh
- */
-function resize(name, property, refresh) {
-  const { title, label, effect } = RESIZINGS[property];
-  const content = [
-    h("p", {}, effect),
-    field(label, "total", { type: "number", min: 1, required: true }),
-  ];
-  ask({ title, action: "Change" }, content, async ({ total }) => {
-    await send("PATCH", path`topics/${name}`, { [property]: Number(total) });
-    await refresh();
-  });
-}
-
-/**
- * @param {Topic} topic
- * @param {() => unknown} reload
- */
-function trim(topic, reload) {
-  /**
-   * @param {Values} values
-   * @param {{dry_run?: boolean}} options
-   */
-  async function run(values, options) {
-    const body = {
-      before: position(values),
-      partition: partitionOrAll(values.partition),
-      ...options,
-    };
-    const { records } = await send("POST", path`topics/${topic.name}/trim`, body);
-    return upTo(records);
-  }
-  const kinds = [
-    ["time", "before a time"],
-    ["offset", "before an offset"],
-    ["end", "all records"],
-  ];
-  const fields = [partitionChoice(partitionNumbers(topic)), positionFields("Position", kinds)];
-  const content = withPreview(fields, async (values) => {
-    const amount = await run(values, { dry_run: true });
-    return `This deletes ${amount} permanently, also unread ones and unfinished jobs.`;
-  });
-  ask(
-    { title: `Trim ${topic.name}`, action: "Delete records", kind: "danger" },
-    content,
-    async (values) => {
-      notify(`Deleted ${await run(values, {})}.`);
-      reload();
-    },
-  );
-}
-
-/**
- * Duplicate jobs, markers of transactions and compaction leave offsets without records.
- * @param {number} offsets
- */
-const upTo = (offsets) => `${offsets > 0 ? "up to " : ""}${plural(offsets, "record")}`;
-
-/**
- * Unlike the `records` of the topic, it leaves out a gap in the offsets. Null if it is unknown.
- * @param {Topic} topic
- * @returns {Promise<number | null>}
- */
-async function countRecords({ name, records }) {
-  if (!records) return records;
-  const trim = send("POST", path`topics/${name}/trim`, { before: "end", dry_run: true });
-  return (await trim.catch(() => ({ records }))).records;
-}
-
-/** @param {Topic} topic */
-async function remove(topic) {
-  const { name, partitions, total_bytes: size } = topic;
-  const records = await countRecords(topic);
-  const amount = records === null ? "all records" : `${upTo(records)} (${bytes(size)})`;
-  const content = [
-    h(
-      "p",
-      {},
-      `This deletes ${amount} in ${plural(partitions, "partition")}, `,
-      "the configs, the offsets of all groups, and the unfinished jobs of a queue. ",
-      "It cannot be undone.",
-    ),
-    field("Type the name of the topic", "name", { required: true }),
-  ];
-  ask(
-    { title: `Delete ${name}`, action: "Delete topic", kind: "danger" },
-    content,
-    async (values) => {
-      if (values.name.trim() !== name) throw new Error(`Type ${name} to delete the topic.`);
-      await send("DELETE", path`topics/${name}`);
-      location.hash = "#/topics";
-      notify(`Deleted ${name}.`);
-    },
   );
 }

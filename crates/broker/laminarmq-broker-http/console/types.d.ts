@@ -1,7 +1,7 @@
 // The parts of the API's responses that the console uses. /openapi.json describes them.
 
 type Child = Node | string | number | null | undefined | false | Child[];
-type Query = Record<string, string | number | undefined>;
+type Query = Record<string, string | number | boolean | undefined>;
 type Values = Record<string, string>;
 type Attributes = Record<string, string | number | boolean | undefined | EventListener>;
 type Column<T> = [title: Child, cell: (row: T) => Child, classes?: string];
@@ -63,11 +63,6 @@ interface TopicLoss {
   retention_bytes: number | null;
   compaction: boolean;
   end_of_tiering: boolean;
-}
-interface OffsetChange {
-  partition: number;
-  from: number | null;
-  to: number;
 }
 
 interface SchemaReference {
