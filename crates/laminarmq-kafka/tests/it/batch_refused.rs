@@ -462,7 +462,7 @@ fn compressed_streams() {
             decompressed_bytes_max: 1_000,
             ..BatchLimits::default()
         };
-        let error = validate(good.clone(), &limits).unwrap_err();
+        let error = validate(good, &limits).unwrap_err();
         assert_eq!(error, BatchError::DecompressedTooLarge { max: 1_000 });
         assert_eq!(error.error_code(), ErrorCode::MESSAGE_TOO_LARGE);
 

@@ -23,9 +23,10 @@ pub(super) async fn keep(node: &NodeContext) -> Infallible {
         tokio::select! {
             Ok(()) = images.changed() => {}
             () = pause(SPACE_CHECK_INTERVAL), if !groups.is_empty() => {}
-            else => return std::future::pending().await,
+            else => break,
         }
     }
+    std::future::pending().await
 }
 
 fn tiered_groups(image: &Image, node: u32) -> Vec<GroupId> {

@@ -31,7 +31,8 @@ fn run_until_killed(log: &Stream) {
     std::thread::scope(|threads| {
         for producer in 0..3 {
             threads.spawn(move || {
-                for batch in u64::from(std::process::id()) << 32 | producer << 30.. {
+                let first = u64::from(std::process::id()) << 32 | producer << 30;
+                for batch in first..u64::MAX {
                     let appended = log.append_batch((0..BATCH).map(|number| value(batch, number)));
                     report("appended", batch, appended.unwrap().wait().unwrap().start);
                 }
