@@ -26,6 +26,7 @@ pub mod losses;
 mod options;
 pub mod plan;
 pub mod positions;
+pub mod queues;
 pub mod quotas;
 mod requests;
 mod routing;

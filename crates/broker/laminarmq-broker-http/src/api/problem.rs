@@ -296,6 +296,7 @@ impl Problem {
             QueueError::Full(_) | QueueError::Job(JobRefusal::NoRoom) => {
                 (StatusCode::INSUFFICIENT_STORAGE, "queue_full")
             }
+            QueueError::PlanOutdated(what) => return ClientError::PlanOutdated { what }.into(),
             QueueError::Invalid(why) => return Self::invalid(why),
             QueueError::Denied(why) => return ControlError::Denied(why).into(),
             QueueError::Unavailable(why) => return Self::unavailable(why),

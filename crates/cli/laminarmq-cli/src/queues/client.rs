@@ -1,4 +1,4 @@
-//! Sends requests about queues to one node at a time, on connections that stay open. After a failure it uses the next node.
+//! Sends the requests of a worker to one node at a time, on connections that stay open. After a failure it uses the next node.
 //!
 //! A connection has one request in flight, so there are at most as many as the caller has had concurrent requests.
 
@@ -8,13 +8,12 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use laminarmq_client::{BrokerAddress, Client, ClientError, FrameConnection, clock};
-use laminarmq_control::limits::CONTROL_WAIT_MAX;
 use laminarmq_control::messages::{ControlError, Request};
-use laminarmq_control::queues::{QueueDescription, QueueError, QueuePage, QueueRequest};
+use laminarmq_control::queues::{QueueError, QueueRequest};
 use laminarmq_text::failure::Failure;
 use serde::de::DeserializeOwned;
 
-use super::limits::{RETRY_PAUSE_MAX, RETRY_PAUSE_MIN, RETRY_TIME};
+use super::limits::{RETRY_PAUSE_MAX, RETRY_PAUSE_MIN};
 use crate::brokers::control;
 
 pub(super) struct QueueClient {
@@ -75,39 +74,6 @@ impl QueueClient {
             self.leave(&node);
         }
         result
-    }
-
-    /// Repeats a request for some time, while `is_retriable` holds for its error.
-    pub(super) async fn retry<T: DeserializeOwned>(
-        &self,
-        request: QueueRequest,
-        is_retriable: fn(&QueueError) -> bool,
-    ) -> Result<T, QueueError> {
-        let mut retries = Retries::begin();
-        loop {
-            match self.call(request.clone(), CONTROL_WAIT_MAX).await {
-                Err(error) if is_retriable(&error) && retries.elapsed() < RETRY_TIME => {
-                    retries.pause().await;
-                }
-                result => return result,
-            }
-        }
-    }
-
-    pub(super) async fn list(&self) -> Result<Vec<QueueDescription>, QueueError> {
-        let mut queues = Vec::new();
-        let mut after = None;
-        loop {
-            let request = QueueRequest::List {
-                after: after.clone(),
-            };
-            let page: QueuePage = self.retry(request, QueueError::is_transient).await?;
-            queues.extend(page.queues);
-            if page.next <= after {
-                return Ok(queues);
-            }
-            after = page.next;
-        }
     }
 
     /// Uses the next node, because this one reaches no leader, or has outdated metadata.

@@ -44,7 +44,7 @@ pub(crate) struct ListArgs {
 
 pub(super) async fn list(args: &ListArgs) -> Result<(), Failure> {
     let client = QueueClient::new(args.brokers.connect().await?).await?;
-    let queues = client.list().await;
+    let queues = laminarmq_admin::queues::list(&client.cluster).await;
     let queues =
         queues.map_err(|error| Failure::failed(format_args!("cannot list the queues: {error}")))?;
     let mut out = Out::stdout();

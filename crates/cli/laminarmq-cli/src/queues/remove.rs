@@ -1,11 +1,12 @@
 //! `laminarmq queue purge` and `laminarmq queue delete`. Both show the jobs and ask, unless it is known that there are none.
+//! Without `--yes`, they remove no job that they have not shown.
 
 use std::slice;
 
 use clap::Args;
+use laminarmq_admin::queues;
 use laminarmq_control::queues::{
-    Counts, DEAD_LETTER_PREFIX, DeadLetters, Purged, QueueAction, QueueDescription, QueueError,
-    RemovedIds,
+    Counts, DeadLetters, Purged, QueueAction, QueueDescription, QueueError, RemovedIds,
 };
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
@@ -23,7 +24,7 @@ Examples:
   laminarmq queue purge dlq.mails --yes    remove the dead letters of `mails`
   laminarmq queue purge mails --free-ids   so that jobs with the same ids can be sent at once
 
-It removes ready, held, delayed and failed jobs, also those that arrive while it asks. Workers are
+It removes ready, held, delayed and failed jobs, but none that arrives while it asks. Workers are
 not stopped, and dead letters stay.";
 
 pub(super) const DELETE_EXAMPLES: &str = "\
@@ -31,7 +32,8 @@ Examples:
   laminarmq queue delete mails             asks if it has unfinished jobs or dead letters
   laminarmq queue delete mails --keep-dead-letters --yes
 
-`dlq.NAME` stays if another queue uses it. Deleted jobs cannot be recovered.";
+`dlq.NAME` stays if another queue uses it. Deleted jobs cannot be recovered. If jobs or dead letters
+arrive while it asks, it deletes nothing.";
 
 #[derive(Debug, Args)]
 pub(crate) struct PurgeArgs {
@@ -61,14 +63,15 @@ pub(crate) struct DeleteArgs {
 pub(super) async fn purge(args: &PurgeArgs) -> Result<(), Failure> {
     let queue = args.target.connect().await?;
     let ids = RemovedIds::free_if(args.free_ids);
-    let described = queue.describe().await?;
     let name = &queue.name;
+    let admin = &queue.client.cluster;
+    let planned = queue.explain(queues::plan_purge(admin, name).await).await?;
+    let described = planned.queue;
     let unfinished = described.counts.map(Counts::unfinished);
     let jobs = amount(unfinished, "unfinished job");
     if described.counts.is_some_and(|counts| counts.is_estimate) {
         output::note("the number of jobs is an estimate");
     }
-    // Without a question, a job that arrives now must not be removed.
     let has_nothing_to_do = unfinished == Some(0) && !args.confirm.yes && !args.free_ids;
     let confirm = ConfirmArgs {
         yes: args.confirm.yes || has_nothing_to_do,
@@ -88,8 +91,9 @@ pub(super) async fn purge(args: &PurgeArgs) -> Result<(), Failure> {
         &mut out,
     )?;
     let purged = if decision.applies() && !has_nothing_to_do {
-        let purge = queue.change::<Purged>(QueueAction::PurgeWith(ids));
-        let purged = missed_points::watch(&queue.client.cluster, &[name], purge).await;
+        let bounds = (!args.confirm.yes).then_some(planned.bounds);
+        let purge = queues::purge(admin, name, bounds, ids);
+        let purged = missed_points::watch(admin, &[name], purge).await;
         queue.explain(purged).await?
     } else {
         Purged::default()
@@ -129,7 +133,13 @@ pub(super) async fn delete(args: &DeleteArgs) -> Result<(), Failure> {
     let queue = args.target.connect().await?;
     let mut out = Out::stdout();
     let name = &queue.name;
-    let described: QueueDescription = match queue.ask(QueueAction::Describe).await {
+    let admin = &queue.client.cluster;
+    let dead_letters = if args.keep_dead_letters {
+        DeadLetters::Keep
+    } else {
+        DeadLetters::Delete
+    };
+    let planned = match queues::plan_deletion(admin, name, dead_letters).await {
         Err(QueueError::Unknown) if args.if_exists => {
             if args.target.json.json {
                 out.json(&json!({ "queue": name, "deleted": false }))?;
@@ -140,14 +150,13 @@ pub(super) async fn delete(args: &DeleteArgs) -> Result<(), Failure> {
         }
         result => queue.explain(result).await?,
     };
-    let (dead_letters, dead) = if args.keep_dead_letters
-        || described.policy.dead_letter_topic != Some(format!("{DEAD_LETTER_PREFIX}{name}"))
-    {
-        (DeadLetters::Keep, Some(0))
-    } else {
-        (DeadLetters::Delete, described.dead)
-    };
-    let unfinished = described.counts.map(Counts::unfinished);
+    let unfinished = planned.unfinished();
+    let dead = planned.dead;
+    for source in &planned.queue.sources {
+        output::warn(format_args!(
+            "queue `{source}` needs `{name}` for its dead letters"
+        ));
+    }
     let jobs = format!(
         "{} and {}",
         amount(unfinished, "unfinished job"),
@@ -160,14 +169,22 @@ pub(super) async fn delete(args: &DeleteArgs) -> Result<(), Failure> {
     };
     let question = format!("Delete queue `{name}` with {jobs}?");
     let decision = confirm.decide(
-        &plan(&described, &jobs),
+        &plan(&planned.queue, &jobs),
         &question,
         args.target.json,
         &mut out,
     )?;
     if decision.applies() {
-        let deletion = queue.change::<()>(QueueAction::Delete(dead_letters));
-        let deleted = missed_points::watch(&queue.client.cluster, &[name], deletion).await;
+        let deletion = async {
+            if args.confirm.yes {
+                queue
+                    .change(QueueAction::Delete(planned.bounds.dead_letters))
+                    .await
+            } else {
+                planned.bounds.apply(admin, name).await
+            }
+        };
+        let deleted = missed_points::watch(admin, &[name], deletion).await;
         queue.explain(deleted).await?;
     }
     if args.target.json.json {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
+use laminarmq_admin::queues;
 use laminarmq_control::queues::{QueueAction, QueueDescription, QueueError, QueueRequest};
 use laminarmq_text::failure::Failure;
 use serde::de::DeserializeOwned;
@@ -50,7 +51,8 @@ impl Queue {
         action: QueueAction,
         patience: Duration,
     ) -> Result<T, QueueError> {
-        self.client.call(self.request(action), patience).await
+        let request = QueueRequest::On(self.name.clone(), action);
+        self.client.call(request, patience).await
     }
 
     /// Sends a request that does no harm if it takes effect twice.
@@ -58,9 +60,7 @@ impl Queue {
         &self,
         action: QueueAction,
     ) -> Result<T, QueueError> {
-        self.client
-            .retry(self.request(action), QueueError::is_transient)
-            .await
+        queues::ask(&self.client.cluster, &self.name, action).await
     }
 
     /// Sends a request, and does not repeat it once it may have taken effect.
@@ -68,8 +68,7 @@ impl Queue {
         &self,
         action: QueueAction,
     ) -> Result<T, QueueError> {
-        let is_retriable = |error: &QueueError| matches!(error, QueueError::Unavailable(_));
-        self.client.retry(self.request(action), is_retriable).await
+        queues::change(&self.client.cluster, &self.name, action).await
     }
 
     pub(super) async fn describe(&self) -> Result<QueueDescription, Failure> {
@@ -102,6 +101,7 @@ impl Queue {
             QueueError::Unavailable(_) => {
                 failure.hint("`laminarmq cluster health` checks the cluster")
             }
+            QueueError::PlanOutdated(_) => failure.hint("run the command again"),
             QueueError::Unconfirmed(_) => failure.hint(
                 "`laminarmq queue list` or `queue job` shows whether the request has taken effect",
             ),
@@ -110,7 +110,7 @@ impl Queue {
     }
 
     async fn similar_name(&self) -> Option<String> {
-        let queues = timeout(SUGGESTION_WAIT_MAX, self.client.list())
+        let queues = timeout(SUGGESTION_WAIT_MAX, queues::list(&self.client.cluster))
             .await
             .ok()?
             .ok()?;
@@ -122,9 +122,5 @@ impl Queue {
         });
         let others = names.flatten().filter(|name| *name != self.name);
         suggest::nearest(&self.name, others).map(String::from)
-    }
-
-    fn request(&self, action: QueueAction) -> QueueRequest {
-        QueueRequest::On(self.name.clone(), action)
     }
 }

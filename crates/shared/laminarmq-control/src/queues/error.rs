@@ -33,6 +33,9 @@ pub enum QueueError {
     /// The request may have taken effect.
     #[error("{0}")]
     Unconfirmed(String),
+    /// The queue has changed since a plan was made. The text is a clause.
+    #[error("nothing was changed, because {0}")]
+    PlanOutdated(String),
     /// With the job that has taken its place.
     #[error("the job was replaced by job {0}")]
     Replaced(JobId),
@@ -41,6 +44,10 @@ pub enum QueueError {
 }
 
 impl QueueError {
+    pub fn recreated() -> Self {
+        Self::PlanOutdated("the queue was deleted and created again".to_owned())
+    }
+
     /// Whether the same request may succeed soon.
     pub fn is_transient(&self) -> bool {
         matches!(self, Self::Unavailable(_) | Self::Unconfirmed(_))

@@ -65,7 +65,7 @@ pub enum QueueAction {
 /// Where the jobs of a queue ended when it was described.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PurgeBounds {
-    /// That of the topic. A later queue with the same name is [unknown](super::QueueError::Unknown).
+    /// That of the topic. A later queue with the same name is not purged.
     pub id: [u8; 16],
     /// The end offset of each partition. Partitions that were added since are not purged.
     pub ends: Vec<i64>,

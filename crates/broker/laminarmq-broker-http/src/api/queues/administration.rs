@@ -1,4 +1,4 @@
-//! Creates, alters, pauses, purges, redrives and deletes queues.
+//! Creates, alters, pauses and redrives queues.
 
 use super::description::JobOrder;
 use crate::api::call::Call;
@@ -8,7 +8,7 @@ use crate::api::parameters::OfQueue;
 use crate::api::problem::Problem;
 use crate::api::seconds::Seconds;
 use laminarmq_broker_services::queues::declared;
-use laminarmq_control::queues::{self as messages, DeadLetters, JobId, Order, RemovedIds};
+use laminarmq_control::queues::{self as messages, JobId, Order};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::num::{NonZeroU16, NonZeroU32, NonZeroU64};
@@ -156,57 +156,6 @@ pub(in crate::api) async fn resume(
         &messages::QueueOptions::resume(),
     )
     .await?)
-}
-
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(in crate::api) struct Deletion {
-    queue: String,
-    keep_dead_letters: Option<bool>,
-}
-
-pub(in crate::api) async fn delete(call: Call, deletion: Deletion, (): ()) -> Result<(), Problem> {
-    let dead_letters = match deletion.keep_dead_letters {
-        Some(true) => DeadLetters::Keep,
-        Some(false) | None => DeadLetters::Delete,
-    };
-    Ok(declared::delete(call.checked_context()?, &deletion.queue, dead_letters).await?)
-}
-
-#[derive(Serialize, JsonSchema)]
-pub(in crate::api) struct Purged {
-    /// The number of jobs that were unfinished just before.
-    removed: u64,
-    /// Present if that number is an estimate.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    estimated: Option<bool>,
-    /// The number of ids of removed jobs that stay taken. Until the `id_window` ends, a job with such an id is a duplicate.
-    taken_ids: u64,
-    freed_ids: u64,
-}
-
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(in crate::api) struct Purge {
-    queue: String,
-    /// Lets new jobs have the ids of the removed ones at once, also of those that were cancelled or purged before.
-    #[serde(default)]
-    free_ids: bool,
-}
-
-pub(in crate::api) async fn purge(
-    call: Call,
-    Purge { queue, free_ids }: Purge,
-    _: EmptyBody,
-) -> Result<Json<Purged>, Problem> {
-    let ids = RemovedIds::free_if(free_ids);
-    let purged = declared::purge(call.checked_context()?, &queue, None, ids).await?;
-    Ok(Json(Purged {
-        removed: purged.jobs.unfinished(),
-        estimated: purged.jobs.is_estimate.then_some(true),
-        taken_ids: if free_ids { 0 } else { purged.id_count },
-        freed_ids: if free_ids { purged.id_count } else { 0 },
-    }))
 }
 
 #[derive(Deserialize, JsonSchema)]

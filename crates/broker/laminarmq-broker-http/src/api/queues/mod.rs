@@ -6,13 +6,15 @@ pub(crate) mod job_ids;
 mod jobs;
 mod letters;
 mod outcomes;
+mod removal;
 mod replace;
 pub(super) mod send;
 mod single_jobs;
 
-pub(super) use self::administration::{alter, create, delete, pause, purge, redrive, resume};
+pub(super) use self::administration::{alter, create, pause, redrive, resume};
 pub(super) use self::description::{describe, list};
 pub(super) use self::jobs::{peek, receive};
 pub(super) use self::outcomes::{accept, acknowledge, extend, postpone, reject, release};
+pub(super) use self::removal::{delete, purge};
 pub(super) use self::replace::{replace_job, replace_letter};
 pub(super) use self::single_jobs::{cancel, run_now, show};

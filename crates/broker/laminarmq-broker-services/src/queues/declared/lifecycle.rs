@@ -402,7 +402,7 @@ pub async fn purge(
     context.permit(op::DeleteRecords, Topic(name))?;
     queue.check_not_mirror()?;
     if bounds.is_some_and(|bounds| bounds.id != queue.id().0) {
-        return Err(QueueError::Unknown);
+        return Err(QueueError::recreated());
     }
     let clock = &context.node.env;
     let reports = progress(queue, clock.monotonic() + NODE_WAIT_MAX).await;
