@@ -156,6 +156,8 @@ counts! {
     purges: "purges",
     /// Acknowledged cancellations.
     cancelled_jobs: "cancelled jobs",
+    /// Batches that were sent to replace a job.
+    replacements: "replacements of jobs",
     /// Jobs that a producer sent again.
     repeated_ids: "jobs that were sent again with their id",
     /// Duplicates whose original had been cancelled or purged.

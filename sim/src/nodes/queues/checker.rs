@@ -110,6 +110,8 @@ pub(super) struct Checker {
     ids: Option<Ids>,
     /// The ends of the acknowledged purges.
     purges: Vec<(u64, Exchange)>,
+    /// The offsets of the jobs that were to be replaced, by the values of their replacements.
+    replaced: BTreeMap<String, u64>,
     pub(super) paused_since: Option<Time>,
 }
 
@@ -186,6 +188,7 @@ impl Checker {
             return Err(format!("job {offset} returns after an acknowledged accept"));
         }
         self.check_operations(offset, delivery)?;
+        self.check_replacement(content, exchange)?;
         if !self.job(offset).may_come_early {
             self.check_due_time(offset, delivery)?;
             self.check_reservation(offset, delivery)?;
@@ -225,6 +228,19 @@ impl Checker {
         Err(format!(
             "job {offset} is delivered after an acknowledged {operation}"
         ))
+    }
+
+    /// Workers get a job or its replacement, even if the operator had no response.
+    fn check_replacement(&mut self, content: &Content, by: Exchange) -> Result<(), Broken> {
+        let Some(&offset) = self.replaced.get(&content.value) else {
+            return Ok(());
+        };
+        let old = self.job(offset);
+        if old.accepted.is_some() || old.has_dead_letter {
+            return Err(format!("job {offset} was both finished and replaced"));
+        }
+        old.cancelled = old.cancelled.or(Some(by));
+        Ok(())
     }
 
     /// A job may be as early as the clock of its leader was ahead at its first delivery.
@@ -362,6 +378,11 @@ impl Checker {
         let job = self.job(offset);
         job.possible_cancellations += 1;
         job.was_to_be_removed = true;
+    }
+
+    pub(super) fn replacement_requested(&mut self, offset: u64, replacement: &Content) {
+        self.cancellation_requested(offset);
+        self.replaced.insert(replacement.value.clone(), offset);
     }
 
     /// `None`: the cancellation was refused.

@@ -20,7 +20,7 @@ use super::mover::Letters;
 use super::operator::PURGED_JOBS_MAX;
 use super::records::{decode, numbers, true_wall_ms};
 use super::redriver::Redrive;
-use super::setup::{ID_WINDOW, ORDERED};
+use super::setup::{DELAYED, ID_WINDOW, ORDERED};
 use super::skews::READING_MILLIS;
 use super::workers::WorkerCall;
 use crate::checkers::Broken;
@@ -53,6 +53,8 @@ pub(super) enum Caller {
     Purger(u64, RemovedIds),
     /// With the offset of the job.
     Canceller(u64, RemovedIds),
+    /// With the offset of the old job.
+    Replacer(u64),
     Redriver(Holder),
     Nobody,
 }
@@ -65,6 +67,11 @@ pub(super) enum Sender {
         producer: usize,
         jobs: Vec<Content>,
         sent: Time,
+    },
+    Replacer {
+        share: usize,
+        old: u64,
+        job: Content,
     },
     Mover(Letters),
     Redriver(Box<Redrive>),
@@ -253,6 +260,7 @@ impl World {
             (Caller::Redriver(holder), Some(Answer::Jobs(jobs))) => {
                 self.on_letters_leased(target, holder, jobs)?;
             }
+            (Caller::Replacer(old), Some(Answer::Job(Ok(_)))) => self.send_replacement(target, old),
             (Caller::Mover, Some(Answer::Jobs(jobs))) => self.send_letters(target, jobs)?,
             (Caller::Describer, Some(Answer::Progress(Some(progress)))) => {
                 self.on_progress(target, &progress);
@@ -354,6 +362,12 @@ impl World {
             Err(error) => {
                 self.counts.full_queues += u64::from(matches!(error, ShardError::QueueFull { .. }));
                 self.note(format_args!("a queue rejects a batch: {error}"));
+                if let Sender::Replacer { share, old, .. } = sender
+                    && matches!(error, ShardError::Unsuitable(_))
+                {
+                    let checker = &mut self.queues.shares[share].checker;
+                    checker.cancellation_answered(old, None);
+                }
                 return Ok(());
             }
         };
@@ -364,6 +378,7 @@ impl World {
                 jobs,
                 sent,
             } => self.on_jobs_stored(producer, appended, &jobs, sent),
+            Sender::Replacer { job, .. } => self.expect_jobs(DELAYED, offset, &[job]),
             Sender::Mover(letters) => self.on_letters_stored(letters, offset),
             Sender::Redriver(redrive) => self.on_redriven(redrive, offset),
         }

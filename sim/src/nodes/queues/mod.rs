@@ -9,6 +9,7 @@ mod operator;
 mod producers;
 mod records;
 mod redriver;
+mod replacer;
 mod setup;
 mod skews;
 mod workers;

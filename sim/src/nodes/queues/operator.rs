@@ -1,4 +1,4 @@
-//! An operator who purges, pauses and redrives queues, cancels jobs and transfers leaderships. The operator also
+//! An operator who purges, pauses and redrives queues, cancels and replaces jobs, and transfers leaderships. The operator also
 //! starts, resets and deletes a further group on their partitions.
 
 use std::ops::Range;
@@ -37,6 +37,7 @@ impl World {
             6..16 => self.begin_redrive(),
             16..24 if is_queue => self.pause_queue(target),
             24..50 if is_queue => (0..3).for_each(|_| self.act_on_job(target)),
+            50..60 if is_queue => (0..3).for_each(|_| self.prepare_replacement(target)),
             50..75 => self.transfer_share(target),
             _ => self.change_other_group(target),
         }

@@ -5,7 +5,8 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use laminarmq_kafka::batch::{
-    BatchBuilder, BatchLimits, CheckedBatch, Compression, NewRecord, Record, batches, validate,
+    BatchBuilder, BatchLimits, CheckedBatch, Compression, NewRecord, ProducerStamp, Record,
+    batches, validate,
 };
 use laminarmq_replica::Offset;
 
@@ -23,7 +24,16 @@ pub(super) fn true_wall_ms(time: Time) -> i64 {
 }
 
 pub(super) fn encode(jobs: &[Content], timestamp: i64, codec: Compression) -> CheckedBatch {
-    let mut builder = BatchBuilder::new(codec);
+    build(BatchBuilder::new(codec), jobs, timestamp)
+}
+
+pub(super) fn encode_stamped(job: &Content, timestamp: i64, stamp: ProducerStamp) -> CheckedBatch {
+    let mut builder = BatchBuilder::new(Compression::None);
+    builder.set_producer(Some(stamp));
+    build(builder, std::slice::from_ref(job), timestamp)
+}
+
+fn build(mut builder: BatchBuilder, jobs: &[Content], timestamp: i64) -> CheckedBatch {
     for job in jobs {
         let due = job.due.map(|it| true_wall_ms(it).to_string());
         let header = due.as_ref().map(|it| (DUE_HEADER, Some(it.as_bytes())));

@@ -13,7 +13,9 @@ use crate::test_cluster::{LONG, TestCluster};
 use crate::tests::{ONE, QUORUM};
 use crate::*;
 use laminarmq::MemEnv;
-use laminarmq_kafka::batch::{BatchBuilder, BatchLimits, Compression, NewRecord, validate};
+use laminarmq_kafka::batch::{
+    BatchBuilder, BatchLimits, Compression, NewRecord, ProducerStamp, validate,
+};
 use laminarmq_types::queues::delay::DUE_HEADER;
 use laminarmq_types::queues::limits::GROUPS_MAX;
 use laminarmq_types::queues::{Order, Outcome, Policy, Position, RemovedIds};
@@ -32,6 +34,7 @@ struct Queue {
     now: QueueTime,
     /// For the next batch.
     ids: Option<Box<BatchIds>>,
+    stamp: Option<ProducerStamp>,
 }
 
 fn amount(records_max: usize) -> Amount {
@@ -70,6 +73,7 @@ impl Queue {
             policy,
             now: QueueTime::default(),
             ids: None,
+            stamp: None,
         };
         if jobs > 0 {
             queue.send(vec![(None, None); jobs]).unwrap();
@@ -83,6 +87,7 @@ impl Queue {
         jobs: impl IntoIterator<Item = (Option<&'static str>, Option<i64>)>,
     ) -> Result<u64, ShardError> {
         let mut builder = BatchBuilder::new(Compression::None);
+        builder.set_producer(self.stamp.take());
         for (key, due_ms) in jobs {
             let due = due_ms.map(|it| it.to_string());
             let header = due.as_ref().map(|it| (DUE_HEADER, Some(it.as_bytes())));

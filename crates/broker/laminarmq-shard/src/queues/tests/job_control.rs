@@ -1,7 +1,8 @@
-//! Purges, single jobs, ids, reasons and busy keys.
+//! Purges, single jobs, replacements, ids, reasons and busy keys.
 
 use super::*;
 use laminarmq_replica::queues::{IDS_MAX, IdHash};
+use laminarmq_types::queues::replacement::producer_for_job;
 use laminarmq_types::queues::{JobAction, JobRefusal, JobState, Run, ids};
 
 impl Queue {
@@ -11,6 +12,16 @@ impl Queue {
             Answer::Cancelled(cancelled) => Ok(cancelled.job),
             _ => panic!("no job"),
         }
+    }
+
+    /// Sends a ready job instead of this one. A repetition has the same epoch.
+    fn send_instead(&mut self, offset: u64, epoch: i16) -> Result<u64, ShardError> {
+        self.stamp = Some(ProducerStamp {
+            id: producer_for_job(offset.cast_signed()),
+            epoch,
+            base_sequence: 0,
+        });
+        self.send([(None, None)])
     }
 
     fn send_ids(&mut self, ids: impl IntoIterator<Item = usize>) -> Result<u64, ShardError> {
@@ -78,6 +89,49 @@ fn delayed_job_is_cancelled_or_run_wherever_it_waits() {
             .notes
             .is_empty()
     );
+}
+
+#[test]
+fn delayed_job_is_replaced_once_wherever_it_waits() {
+    let mut queue = Queue::with_jobs_everywhere();
+    for (old, new) in [(1, 5210), (2000, 5211), (5205, 5212)] {
+        let prepared = queue.act(old, JobAction::PrepareReplacement).unwrap();
+        assert_eq!(prepared.due_ms, Some(60_000));
+        assert_eq!(queue.send_instead(old, 1), Ok(new));
+        assert_eq!(queue.send_instead(old, 1), Ok(new));
+        assert!(queue.send_instead(old, 2).is_err());
+        assert_eq!(
+            queue.act(old, JobAction::PrepareReplacement),
+            Err(JobRefusal::Finished)
+        );
+    }
+    queue.fail_over();
+    queue.pass(60_000);
+    let expected = (0..5213).filter(|offset| ![1, 2000, 5205].contains(offset));
+    assert!(queue.work_off(Outcome::Accept).into_iter().eq(expected));
+}
+
+#[test]
+fn replacement_is_rejected_unless_it_is_prepared_and_the_job_is_free() {
+    let mut queue = Queue::with(Policy::QUEUE, 2);
+    queue.act(0, JobAction::PrepareReplacement).unwrap();
+    assert_eq!(queue.take(LEASE, 1), [0]);
+    for old in [0, 1] {
+        let result = queue.send_instead(old, 0);
+        assert!(matches!(result, Err(ShardError::Unsuitable(_))), "{old}");
+    }
+    assert_eq!(queue.end(&[0], Outcome::Accept), Ok(()));
+    assert_eq!(queue.work_off(Outcome::Accept), [1]);
+}
+
+#[test]
+fn batch_alone_finishes_the_job_that_it_replaces() {
+    let mut queue = Queue::with(Policy::QUEUE, 2);
+    queue.act(0, JobAction::PrepareReplacement).unwrap();
+    assert_eq!(queue.send_instead(0, 0), Ok(2));
+    // The ledger forgets the removal, as if a change of leader had lost that entry.
+    queue.ask(Request::Reset(Position::Oldest));
+    assert_eq!(queue.work_off(Outcome::Accept), [1, 2]);
 }
 
 #[test]
