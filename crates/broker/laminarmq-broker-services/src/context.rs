@@ -44,22 +44,27 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use tokio::sync::{Semaphore, oneshot, watch};
 
-/// Serves a request of Kafka's protocol on this node. Its response is charged to the accounts, or else to the node.
-pub(crate) type Serve = for<'a> fn(
-    &'a NodeContext,
-    Caller,
-    Option<Accounts>,
-    Bytes,
-) -> BoxFuture<'a, Result<Bytes, RelayError>>;
+/// The handlers of Kafka's protocol, for the [internal client](crate::client). They import the services, so the services get them
+/// at the start of the node.
+pub trait KafkaHandlers: fmt::Debug + Send + Sync {
+    /// Takes a request without its length, and returns the response with it. That is charged to the accounts, or else to the node.
+    fn serve<'a>(
+        &self,
+        node: &'a NodeContext,
+        caller: Caller,
+        accounts: Option<Accounts>,
+        frame: Bytes,
+    ) -> BoxFuture<'a, Result<Bytes, RelayError>>;
 
-/// As [`Serve`], for the only batch of a produce request with `acks=all`, without encoding. It takes the id of the topic, and
-/// the timeout in milliseconds.
-pub(crate) type ServeBatch = for<'a> fn(
-    RequestContext<'a>,
-    Uuid,
-    &'a PartitionProduceData,
-    i32,
-) -> BoxFuture<'a, Result<ProduceResponse, RelayError>>;
+    /// Serves the only batch of a produce request with `acks=all`, without encoding it.
+    fn serve_batch<'a>(
+        &self,
+        context: RequestContext<'a>,
+        topic_id: Uuid,
+        batch: &'a PartitionProduceData,
+        timeout_ms: i32,
+    ) -> BoxFuture<'a, Result<ProduceResponse, RelayError>>;
+}
 
 /// State that all connections, services and tasks of a node share.
 #[derive(Debug)]
@@ -83,8 +88,7 @@ pub struct NodeContext {
     pub stopping: watch::Receiver<bool>,
     pub failure: FailStop,
     pub metrics: Arc<Metrics>,
-    pub serve: Serve,
-    pub serve_batch: ServeBatch,
+    pub handlers: &'static dyn KafkaHandlers,
 
     // One field for each feature that has state.
     pub backup: Option<Arc<Backup>>,

@@ -41,7 +41,9 @@ pub mod topics;
 pub mod transactions;
 
 pub use change::ChangeError;
-pub use context::{Caller, Clients, Disk, NodeContext, Origin, RequestBudgets, RequestContext};
+pub use context::{
+    Caller, Clients, Disk, KafkaHandlers, NodeContext, Origin, RequestBudgets, RequestContext,
+};
 pub use control::respond as respond_to_control;
 pub use laminarmq_types::access::Principal;
 pub use topic_ref::TopicRef;

@@ -458,8 +458,7 @@ impl Start {
             monitoring: Arc::default(),
             queues: engine.queues(),
             schemas: Schemas::new(self.memory.schema_bytes, self.memory.schema_jobs),
-            serve: relay::serve,
-            serve_batch: relay::serve_batch,
+            handlers: &relay::Handlers,
             disk: Disk {
                 topics: dir.topics(),
                 space: Arc::clone(dir.space()),

@@ -1,11 +1,10 @@
 //! Sends requests to this node or another on behalf of the caller, and repeats them while leaders and coordinators change.
 
 use super::call::Call;
-use super::problem::{Problem, Retry};
-use laminarmq_broker_node::cluster::RelayError;
+use super::problem::Problem;
 use laminarmq_broker_node::cluster::control::{self, ControlError};
+use laminarmq_broker_node::cluster::{Attempts, Effect, RelayError};
 use laminarmq_broker_node::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX};
-use laminarmq_broker_services::queues::leaders::{leader_of, may_retry};
 use laminarmq_broker_services::{RequestContext, metadata};
 
 use futures_util::future::{BoxFuture, join_all};
@@ -14,7 +13,6 @@ use laminarmq_kafka::{ErrorCode, Request};
 use laminarmq_metadata::TopicImage;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
-use std::time::Duration;
 use tokio::time::timeout;
 
 pub(super) type ByPartition<T> = BTreeMap<i32, Result<T, Problem>>;
@@ -25,9 +23,13 @@ pub(super) trait LeaderQuery: Sync {
     type Result: Send;
     const VERSION: i16;
 
-    /// Whether it is sent again after this error.
-    fn may_retry(&self, problem: &Problem) -> bool {
-        problem.retry <= Retry::IfIdempotent
+    fn effect(&self) -> Effect {
+        Effect::None
+    }
+
+    /// Can rule out a repetition that the error and the effect allow.
+    fn may_retry(&self, _: &Problem) -> bool {
+        true
     }
 
     fn request(&self, topic: &TopicImage, partitions: &[i32]) -> Self::Request;
@@ -137,7 +139,7 @@ impl Call {
     }
 
     pub(super) fn leader(&self, topic: &TopicImage, partition: i32) -> Option<i32> {
-        leader_of(self.node(), topic, partition)
+        self.node().leader_of(topic, partition)
     }
 
     /// Waits for leaders for a limited time.
@@ -153,44 +155,14 @@ impl Call {
             .cluster
             .has_port
             .then(|| self.accounts.dependency());
-        self.ask_leaders_repeatedly(topic, partitions, query).await
-    }
-
-    async fn ask_leaders_repeatedly<Q: LeaderQuery>(
-        &self,
-        topic: &TopicImage,
-        partitions: Vec<i32>,
-        query: &Q,
-    ) -> ByPartition<Q::Result> {
-        let deadline = self.deadline();
-        let mut results = ByPartition::new();
-        let mut pending = partitions;
-        loop {
-            for (partition, result) in self.ask_leaders_once(topic, &pending, query).await {
-                // A later rejection does not say that an earlier attempt has had no effect.
-                let earlier = results
-                    .get(&partition)
-                    .and_then(|result| result.as_ref().err());
-                let was_unconfirmed =
-                    earlier.is_some_and(|problem| problem.retry == Retry::IfIdempotent);
-                let is_rejected_again =
-                    |problem: &Problem| problem.retry == Retry::Always && query.may_retry(problem);
-                if !(was_unconfirmed && result.as_ref().is_err_and(is_rejected_again)) {
-                    results.insert(partition, result);
-                }
-            }
-            pending.retain(|partition| {
-                results[partition]
-                    .as_ref()
-                    .is_err_and(|problem| query.may_retry(problem))
-            });
-            if pending.is_empty()
-                || self.node().image().topic_by_id(topic.topic.id).is_none()
-                || !may_retry(self.node(), deadline).await
-            {
-                return results;
-            }
-        }
+        let attempt = move |pending: Vec<i32>| async move {
+            self.ask_leaders_once(topic, &pending, query).await
+        };
+        let may_retry = |problem: &Problem| {
+            query.may_retry(problem) && self.node().image().topic_by_id(topic.topic.id).is_some()
+        };
+        let deadline = self.node().deadline(self.leader_wait);
+        Attempts::run_each(query.effect(), deadline, partitions, attempt, may_retry).await
     }
 
     /// Returns a result for each partition.
@@ -205,13 +177,7 @@ impl Call {
                 .ask_leader(topic, self.leader(topic, *only), partitions, query)
                 .await;
         }
-        let mut by_leader = BTreeMap::<_, Vec<_>>::new();
-        for partition in partitions {
-            by_leader
-                .entry(self.leader(topic, *partition))
-                .or_default()
-                .push(*partition);
-        }
+        let by_leader = self.node().by_leader(topic, partitions);
         let asking = by_leader
             .iter()
             .map(|(leader, partitions)| self.ask_leader(topic, *leader, partitions, query));
@@ -250,10 +216,9 @@ impl Call {
                     .unwrap_or_else(|| RelayError::Unconfirmed.into()))
             });
         }
+        if results.len() > partitions.len() {
+            results.retain(|partition, _| partitions.contains(partition));
+        }
         results
-    }
-
-    fn deadline(&self) -> Duration {
-        self.node().env.monotonic() + self.leader_wait
     }
 }

@@ -3,8 +3,8 @@
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use laminarmq_admin::ClientError;
-use laminarmq_broker_node::cluster::RelayError;
 use laminarmq_broker_node::cluster::control::ControlError;
+use laminarmq_broker_node::cluster::{RelayError, Retry, Retryable};
 use laminarmq_broker_services::security::access::Denied;
 use laminarmq_broker_services::security::logins::{Ending, LoginError};
 use laminarmq_broker_services::security::throttles::Exceeded;
@@ -37,15 +37,10 @@ pub(crate) struct Problem {
     pub(super) retry_after: Option<u64>,
 }
 
-/// Whether the API itself may repeat a request.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Retry {
-    /// It has had no effect, and the leader or the coordinator may change soon.
-    Always,
-    /// It may have taken effect.
-    IfIdempotent,
-    #[default]
-    Never,
+impl Retryable for Problem {
+    fn retry(&self) -> Retry {
+        self.retry
+    }
 }
 
 impl Problem {
@@ -151,25 +146,13 @@ impl Problem {
 }
 
 fn classify(code: ErrorCode) -> (StatusCode, Retry) {
-    use ErrorCode as E;
-    match code {
-        E::NOT_LEADER_OR_FOLLOWER
-        | E::LEADER_NOT_AVAILABLE
-        | E::FENCED_LEADER_EPOCH
-        | E::UNKNOWN_LEADER_EPOCH
-        | E::OFFSET_NOT_AVAILABLE
-        | E::UNKNOWN_TOPIC_ID
-        | E::NOT_COORDINATOR
-        | E::COORDINATOR_NOT_AVAILABLE
-        | E::COORDINATOR_LOAD_IN_PROGRESS
-        | E::NOT_ENOUGH_REPLICAS => (StatusCode::SERVICE_UNAVAILABLE, Retry::Always),
-        E::REQUEST_TIMED_OUT | E::NOT_ENOUGH_REPLICAS_AFTER_APPEND => {
-            (StatusCode::GATEWAY_TIMEOUT, Retry::IfIdempotent)
-        }
-        // Another node may not have the latest metadata yet.
-        E::UNKNOWN_TOPIC_OR_PARTITION => (StatusCode::NOT_FOUND, Retry::Always),
-        _ => (final_status(code), Retry::Never),
-    }
+    let status = match code.retry() {
+        _ if code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => StatusCode::NOT_FOUND,
+        Retry::Always => StatusCode::SERVICE_UNAVAILABLE,
+        Retry::IfIdempotent => StatusCode::GATEWAY_TIMEOUT,
+        Retry::Never => final_status(code),
+    };
+    (status, code.retry())
 }
 
 fn final_status(code: ErrorCode) -> StatusCode {

@@ -90,7 +90,7 @@ impl InProcess {
     async fn negotiate(&self, node: i32, broker: &BrokerAddress) -> Result<Channel, ClientError> {
         let request = ApiVersionsRequest::default();
         // No request of the caller has been sent yet, so none has had an effect.
-        let response = self.call.context().ask(node, 0, &request).await;
+        let response = self.call.context().send(node, &request).await;
         let response = response.map_err(|_| client_error(broker, RelayError::NotServed))?;
         Ok(Channel::new(Arc::new(NodeLink {
             call: self.call.clone(),

@@ -14,7 +14,9 @@ use laminarmq_broker_node::limits::PRODUCE_WAIT_MAX;
 use laminarmq_broker_node::net::Timer;
 use laminarmq_broker_services::partitions::{Sent, Wait};
 use laminarmq_broker_services::security::throttles::Meter;
-use laminarmq_broker_services::{Caller, NodeContext, RequestContext, respond_to_control};
+use laminarmq_broker_services::{
+    Caller, KafkaHandlers, NodeContext, RequestContext, respond_to_control,
+};
 use laminarmq_kafka::messages::produce::{
     PartitionProduceData, ProduceResponse, TopicProduceResponse,
 };
@@ -24,62 +26,74 @@ use std::pin::pin;
 use std::sync::Arc;
 use tokio::time::timeout;
 
-/// Takes a request without its length, and returns the response with it.
-#[inline(never)]
-pub fn serve(
-    node: &NodeContext,
-    caller: Caller,
-    accounts: Option<Accounts>,
-    frame: Bytes,
-) -> BoxFuture<'_, Result<Bytes, RelayError>> {
-    Box::pin(async move {
-        let accounts = accounts.unwrap_or_else(|| node.budgets.open(None));
-        let (peer, _open) = Peer::for_one_request(caller, accounts);
-        respond(node, &peer, frame).await
-    })
+#[derive(Debug)]
+pub struct Handlers;
+
+impl KafkaHandlers for Handlers {
+    #[inline(never)]
+    fn serve<'a>(
+        &self,
+        node: &'a NodeContext,
+        caller: Caller,
+        accounts: Option<Accounts>,
+        frame: Bytes,
+    ) -> BoxFuture<'a, Result<Bytes, RelayError>> {
+        Box::pin(async move {
+            let accounts = accounts.unwrap_or_else(|| node.budgets.open(None));
+            let (peer, _open) = Peer::for_one_request(caller, accounts);
+            respond(node, &peer, frame).await
+        })
+    }
+
+    #[inline(never)]
+    fn serve_batch<'a>(
+        &self,
+        context: RequestContext<'a>,
+        topic_id: Uuid,
+        batch: &'a PartitionProduceData,
+        timeout_ms: i32,
+    ) -> BoxFuture<'a, Result<ProduceResponse, RelayError>> {
+        Box::pin(append_batch(context, topic_id, batch, timeout_ms))
+    }
 }
 
-/// As [`serve`], for the only batch of a produce request with `acks=all` that this node has made.
-#[inline(never)]
-pub fn serve_batch<'a>(
-    context: RequestContext<'a>,
+async fn append_batch(
+    context: RequestContext<'_>,
     topic_id: Uuid,
-    batch: &'a PartitionProduceData,
+    batch: &PartitionProduceData,
     timeout_ms: i32,
-) -> BoxFuture<'a, Result<ProduceResponse, RelayError>> {
-    Box::pin(async move {
-        let node = context.node;
-        if *node.stopping.borrow() {
-            return Err(RelayError::NotServed);
-        }
-        // The batch is checked as it would be on another node, which does not know the connection of the client.
-        let context = RequestContext::new(node, context.caller)
-            .with_client_id(Some(context.client_id))
-            .with_request("Produce");
-        node.metrics.requests.received(ApiKey::Produce);
-        let meter = Meter::default();
-        meter.admit_request(context).await;
-        let starting = pin!(start_batch(context, topic_id, batch));
-        let mut started = meter.timed(context, ApiKey::Produce, starting).await;
-        let wait = change_wait_of(timeout_ms, PRODUCE_WAIT_MAX);
-        // After the timeout, the result says so.
-        let _ = timeout(wait, started.ready()).await;
-        let result = started.take();
-        started.count(&node.metrics, &result);
-        let response = started.answer(result);
-        node.metrics
-            .requests
-            .code(ApiKey::Produce, response.error_code);
-        let topic = TopicProduceResponse {
-            name: String::new(),
-            topic_id,
-            partition_responses: vec![response],
-        };
-        Ok(ProduceResponse {
-            responses: vec![topic],
-            throttle_time_ms: meter.throttle_time_ms(node, ApiKey::Produce),
-            ..ProduceResponse::default()
-        })
+) -> Result<ProduceResponse, RelayError> {
+    let node = context.node;
+    if *node.stopping.borrow() {
+        return Err(RelayError::NotServed);
+    }
+    // The batch is checked as it would be on another node, which does not know the connection of the client.
+    let context = RequestContext::new(node, context.caller)
+        .with_client_id(Some(context.client_id))
+        .with_request("Produce");
+    node.metrics.requests.received(ApiKey::Produce);
+    let meter = Meter::default();
+    meter.admit_request(context).await;
+    let starting = pin!(start_batch(context, topic_id, batch));
+    let mut started = meter.timed(context, ApiKey::Produce, starting).await;
+    let wait = change_wait_of(timeout_ms, PRODUCE_WAIT_MAX);
+    // After the timeout, the result says so.
+    let _ = timeout(wait, started.ready()).await;
+    let result = started.take();
+    started.count(&node.metrics, &result);
+    let response = started.answer(result);
+    node.metrics
+        .requests
+        .code(ApiKey::Produce, response.error_code);
+    let topic = TopicProduceResponse {
+        name: String::new(),
+        topic_id,
+        partition_responses: vec![response],
+    };
+    Ok(ProduceResponse {
+        responses: vec![topic],
+        throttle_time_ms: meter.throttle_time_ms(node, ApiKey::Produce),
+        ..ProduceResponse::default()
     })
 }
 
@@ -187,7 +201,7 @@ pub fn responder(
         let node = node.upgrade()?;
         let caller = node.relayed_caller(&request)?;
         Some(Box::pin(async move {
-            match serve(&node, caller, None, request.frame).await {
+            match Handlers.serve(&node, caller, None, request.frame).await {
                 Ok(response) => response,
                 // An empty response would say that the request has had no effect. This one is invalid.
                 Err(RelayError::Unconfirmed) => Bytes::from_static(&[0]),

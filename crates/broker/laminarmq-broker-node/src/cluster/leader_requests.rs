@@ -1,11 +1,10 @@
-//! Takes a request to the leader of a partition, on this node or another.
+//! Takes a request in the encoding of an [`Rpc`] to the leader of a partition, on this node or another.
 //!
-//! A request is repeated only while it has certainly had no effect. After [`ShardError::Unconfirmed`], the caller decides whether
-//! a repetition is safe.
+//! Each counts as [`Effect::Cumulative`]. After [`ShardError::Unconfirmed`], the caller decides whether a repetition is safe.
 
 use super::rpc::RpcError;
-use super::{Cluster, LeaderCache, Rpc};
-use crate::limits::{PROPOSE_RETRY_WAIT, RPC_WAIT_MAX};
+use super::{Attempts, Cluster, Deadline, Effect, LeaderCache, Rpc};
+use crate::limits::RPC_WAIT_MAX;
 use bytes::Bytes;
 use laminarmq_replica::GroupId;
 use laminarmq_types::ShardError;
@@ -73,25 +72,19 @@ async fn follow_leader<T, F: Future<Output = Result<T, ShardError>>>(
     wait: Duration,
     attempt: impl Fn(NodeId) -> F,
 ) -> Result<T, ShardError> {
-    let mut changes = leaders.changes();
-    let mut at_timeout = ShardError::NotLeader;
-    let attempts = async {
-        loop {
-            changes.mark_unchanged();
-            if let Some(leader) = leaders.node(group) {
-                at_timeout = ShardError::Unconfirmed;
-                match attempt(leader).await {
-                    Err(ShardError::NotLeader | ShardError::NotAvailable) => {}
-                    result => return result,
-                }
-                at_timeout = ShardError::NotLeader;
-            }
-            // The known leader may have just lost its leadership. The new one is learned soon.
-            let _ = timeout(PROPOSE_RETRY_WAIT, changes.changed()).await;
+    let deadline = Deadline::after(wait, leaders);
+    let attempt = &attempt;
+    let at_leader = move || async move {
+        let leader = leaders.node(group).ok_or(ShardError::NotLeader)?;
+        match timeout(deadline.left(), attempt(leader)).await {
+            Ok(Err(ShardError::NotAvailable)) => Err(ShardError::NotLeader),
+            Ok(result) => result,
+            Err(_) => Err(ShardError::Unconfirmed),
         }
     };
-    let result = timeout(wait, attempts).await;
-    result.unwrap_or(Err(at_timeout))
+    Attempts::new(Effect::Cumulative)
+        .run(deadline, at_leader)
+        .await
 }
 
 #[cfg(test)]
@@ -110,7 +103,7 @@ mod tests {
         leaders.learn(GROUP, PartitionLeader { term, node });
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_request_follows_the_leader_until_one_accepts_it() {
         let (leaders, asked) = (LeaderCache::new(), Mutex::new(Vec::new()));
         let attempt = |node: NodeId| {
@@ -129,7 +122,7 @@ mod tests {
         assert_eq!(*asked.lock().unwrap(), [1, 2, 3]);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_request_that_may_have_had_an_effect_is_not_repeated() {
         let (leaders, asked) = (LeaderCache::new(), Mutex::new(0));
         elect(&leaders, 1);
@@ -142,7 +135,7 @@ mod tests {
         assert_eq!(*asked.lock().unwrap(), 1);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_timeout_says_whether_the_request_may_have_had_an_effect() {
         let (leaders, wait) = (LeaderCache::new(), Duration::from_millis(1));
         elect(&leaders, 1);

@@ -10,6 +10,7 @@
 //!   a request decides by the state of its own replica. Only the leader knows the in-sync replicas (ISR), and
 //!   sends them to the other nodes.
 
+mod attempts;
 mod bootstrap;
 mod client_addresses;
 #[doc(hidden)]
@@ -45,6 +46,7 @@ mod sizes;
 mod slow_disks;
 pub mod trust;
 
+pub use attempts::{Attempts, Deadline, Effect, Retry, Retryable};
 pub use bootstrap::was_replaced;
 pub(crate) use client_addresses::ClientAddresses;
 pub use detours::Detours;

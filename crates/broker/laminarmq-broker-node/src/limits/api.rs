@@ -18,6 +18,7 @@ pub const SEND_STALL_MAX: Duration = Duration::from_secs(30);
 /// Maximum time that a request waits for a leader or a coordinator, and for one of their responses.
 pub const LEADER_WAIT_MAX: Duration = Duration::from_secs(10);
 pub const RESPONSE_WAIT_MAX: Duration = Duration::from_secs(15);
+/// Maximum time between two attempts of a request to a leader.
 pub const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Maximum time for the part of a node in an overview.
 pub const NODE_WAIT_MAX: Duration = Duration::from_secs(3);

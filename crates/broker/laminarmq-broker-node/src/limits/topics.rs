@@ -30,7 +30,7 @@ pub const PROPOSE_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Interval at which a starting node retries to register its address.
 pub const REGISTER_RETRY_WAIT: Duration = Duration::from_secs(1);
 
-/// Maximum interval between checks for the leader to which a request is forwarded.
+/// Pause of a task that changes the metadata, while it waits for other nodes.
 pub const PROPOSE_RETRY_WAIT: Duration = Duration::from_millis(50);
 
 /// Maximum time to wait for the leaders of new partitions. Then the CreateTopics response is sent without

@@ -1,7 +1,12 @@
 //! The internal client: sends a request of Kafka's protocol to this node or another, on behalf of a caller.
 
 mod forwarded;
+mod leaders;
 pub mod produce;
+mod versions;
+
+pub(crate) use leaders::missing_response;
+pub use versions::InternalRequest;
 
 use super::RequestContext;
 use bytes::Bytes;
@@ -22,7 +27,8 @@ impl RequestContext<'_> {
         let response = match NodeId::new(node) {
             _ if node == own.node_id => timeout(
                 RESPONSE_WAIT_MAX,
-                (own.serve)(own, self.caller.clone(), self.accounts.cloned(), frame),
+                own.handlers
+                    .serve(own, self.caller.clone(), self.accounts.cloned(), frame),
             )
             .await
             .map_err(|_| RelayError::Unconfirmed)?,
@@ -53,6 +59,15 @@ impl RequestContext<'_> {
             let response = cluster.relay(other, &request, RESPONSE_WAIT_MAX).await?;
             Ok(response.slice(PREFIX.min(response.len())..))
         }
+    }
+
+    /// Makes one attempt at a node.
+    pub async fn send<R: InternalRequest>(
+        self,
+        node: i32,
+        request: &R,
+    ) -> Result<R::Response, RelayError> {
+        self.ask(node, R::VERSION, request).await
     }
 
     pub async fn ask<R: Request + Sync>(

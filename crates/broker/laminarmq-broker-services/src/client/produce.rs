@@ -12,9 +12,6 @@ use laminarmq_kafka::{ErrorCode, Uuid};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// The first version with topic ids, so that no batch reaches a new topic of the same name.
-pub const VERSION: i16 = 13;
-
 /// A queue does not take the jobs of this client for duplicates: they have the ids of the jobs that have failed.
 pub(crate) const REDRIVE_CLIENT_ID: &str = "laminarmq-redrive";
 
@@ -45,7 +42,6 @@ pub struct Append<Batches> {
 }
 
 impl<Batches: IntoIterator<Item = (i32, Bytes)>> Append<Batches> {
-    /// The request in [`VERSION`].
     pub fn into_request(self) -> ProduceRequest {
         let partition_data = self
             .batches
@@ -97,7 +93,7 @@ pub fn results(
 }
 
 impl RequestContext<'_> {
-    /// As [`Self::ask`], for a request from [`Append::into_request`]. A single batch for this node is not encoded.
+    /// As [`Self::send`], for a request from [`Append::into_request`]. A single batch for this node is not encoded.
     pub async fn produce(
         self,
         leader: i32,
@@ -107,11 +103,14 @@ impl RequestContext<'_> {
             && let [topic] = request.topic_data.as_slice()
             && let [batch] = topic.partition_data.as_slice()
         {
-            let serving = (self.node.serve_batch)(self, topic.topic_id, batch, request.timeout_ms);
+            let serving =
+                self.node
+                    .handlers
+                    .serve_batch(self, topic.topic_id, batch, request.timeout_ms);
             let served = timeout(RESPONSE_WAIT_MAX, serving).await;
             return served.unwrap_or(Err(RelayError::Unconfirmed));
         }
-        self.ask(leader, VERSION, request).await
+        self.send(leader, request).await
     }
 
     /// Makes one attempt, and succeeds once the batch is committed. After an error, it may be stored too.

@@ -1,8 +1,8 @@
 //! The rights for configs that make the broker write dead letters. It writes them as itself, so a user who directs them must be
 //! allowed to copy these records.
 
-use crate::security::access::{Denied, Group, Topic, op};
-use crate::{Caller, NodeContext, RequestContext, groups};
+use crate::security::access::{Denied, Topic, op};
+use crate::{Caller, NodeContext, RequestContext};
 use laminarmq_kafka::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
 };
@@ -138,19 +138,14 @@ async fn topics_of(node: &NodeContext, group: &str) -> Option<Vec<String>> {
         return Some(Vec::new());
     }
     let broker = RequestContext::new(node, &Caller::RELAYED_BROKER);
-    let coordinator = groups::coordinator(broker, broker.may(op::Describe, Group(group))?)?;
     let request = DescribeShareGroupOffsetsRequest {
         groups: vec![DescribeShareGroupOffsetsRequestGroup {
             group_id: group.to_owned(),
             topics: None,
         }],
     };
-    let described = broker
-        .ask(coordinator, 0, &request)
-        .await
-        .ok()?
-        .groups
-        .pop()?;
+    let described = broker.ask_coordinator(group, &request).await;
+    let described = described.ok()?.groups.pop()?;
     let names = described.topics.into_iter().map(|it| it.topic_name);
     described.error_code.is_none().then(|| names.collect())
 }

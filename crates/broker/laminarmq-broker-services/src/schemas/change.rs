@@ -6,6 +6,7 @@ use super::reading::{Unavailable, catch_up, job};
 use crate::schemas::state::Ticket;
 use crate::{NodeContext, RequestContext};
 use laminarmq_broker_node::base::env::pause;
+use laminarmq_broker_node::cluster::{Attempts, Effect};
 use laminarmq_broker_node::disk::data_dir::RestoreStep;
 use laminarmq_broker_node::limits::api::{LEADER_WAIT_MAX, RESPONSE_WAIT_MAX, RETRY_PAUSE};
 use laminarmq_kafka::ErrorCode;
@@ -45,39 +46,39 @@ pub async fn change(
     plan: impl Fn(&Catalog) -> Result<Plan, Error> + Send + Sync + 'static,
 ) -> Result<Applied, ChangeError> {
     let node = context.node;
-    let mut attempts = Attempts {
+    let mut pending = PendingChange {
         node,
         plan: Arc::new(plan),
         ticket: node.schemas.ticket(node.env.next_u64()),
-        failed_append: None,
+        appends: Attempts::new(Effect::Idempotent),
         audited: Audited::new(context, subject, action),
     };
     let result = timeout(RESPONSE_WAIT_MAX, async {
         let _turn = node.schemas.turn(subject).await;
-        attempts.run().await
+        pending.run().await
     })
     .await;
-    let result = match (result, attempts.failed_append) {
-        (Ok(Ok(applied)), _) => Ok(applied),
-        (Ok(Err(error)), None) | (Ok(Err(error @ ChangeError::Storage)), _) => Err(error),
-        (_, code) => Err(ChangeError::Unconfirmed(
-            code.unwrap_or(ErrorCode::REQUEST_TIMED_OUT),
-        )),
+    let code = pending.appends.error().copied();
+    let unconfirmed = ChangeError::Unconfirmed(code.unwrap_or(ErrorCode::REQUEST_TIMED_OUT));
+    let result = match result {
+        Ok(Err(_)) if pending.appends.may_have_had_effect() => Err(unconfirmed),
+        Ok(Err(ChangeError::Unconfirmed(_))) | Err(_) => Err(unconfirmed),
+        Ok(result) => result,
     };
-    result.inspect(|it| attempts.audited.applied(it))
+    result.inspect(|it| pending.audited.applied(it))
 }
 
-struct Attempts<'a> {
+struct PendingChange<'a> {
     node: &'a NodeContext,
     plan: Arc<Planner>,
     /// All attempts have its token. Only one of them can take effect, because it makes the others stale.
     ticket: Ticket<'a>,
-    /// Such an append may arrive later, even after the change was rejected.
-    failed_append: Option<ErrorCode>,
+    /// An unconfirmed append may arrive later, even after the change was rejected.
+    appends: Attempts<ErrorCode>,
     audited: Audited<'a>,
 }
 
-impl Attempts<'_> {
+impl PendingChange<'_> {
     async fn run(&mut self) -> Result<Applied, ChangeError> {
         catch_up(self.node, LEADER_WAIT_MAX).await?;
         let began = self.node.env.monotonic();
@@ -109,7 +110,7 @@ impl Attempts<'_> {
                 .await;
             self.audited.appending();
             if let Err(code) = log::append(self.node, &[entry]).await {
-                self.failed_append = Some(code);
+                self.appends.record(code);
                 let waited = self.node.env.monotonic().saturating_sub(began);
                 if code == ErrorCode::KAFKA_STORAGE_ERROR && waited > STORAGE_WAIT_MAX {
                     return Err(ChangeError::Storage);

@@ -1,19 +1,21 @@
 //! The only partition of the registry's topic, at its leader. Each function makes one attempt.
 
+use crate::client::missing_response;
 use crate::client::produce::{Append, AppendError};
 use crate::{Caller, NodeContext, RequestContext, metadata};
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use laminarmq_broker_node::cluster::RelayError;
 use laminarmq_broker_node::limits::api::{FETCH_BYTES, LEADER_WAIT_MAX, TAIL_WAIT};
+use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord};
 use laminarmq_kafka::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic};
 use laminarmq_kafka::messages::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
 use laminarmq_kafka::messages::{DeleteRecordsRequest, FetchRequest, ListOffsetsRequest};
-use laminarmq_kafka::{ErrorCode, Request};
+use laminarmq_metadata::TopicImage;
 use laminarmq_types::topic_names::SCHEMAS_TOPIC;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The timestamps with which ListOffsets asks for them.
@@ -38,35 +40,13 @@ pub(super) fn leader(node: &NodeContext) -> Option<i32> {
     Some(leader_and_epoch(node).ok()?.0)
 }
 
-async fn ask<R: Request + Sync>(
-    node: &NodeContext,
-    version: i16,
-    request: &R,
-) -> Result<R::Response, ErrorCode> {
-    ask_node(node, leader_and_epoch(node)?.0, version, request).await
-}
-
-async fn ask_node<R: Request + Sync>(
-    node: &NodeContext,
-    to: i32,
-    version: i16,
-    request: &R,
-) -> Result<R::Response, ErrorCode> {
-    client(node)
-        .ask(to, version, request)
-        .await
-        .map_err(|error| error_code(&error))
+fn topic(node: &NodeContext) -> Result<Arc<TopicImage>, ErrorCode> {
+    let topic = node.image().topic(SCHEMAS_TOPIC).cloned();
+    topic.ok_or(ErrorCode::LEADER_NOT_AVAILABLE)
 }
 
 fn client(node: &NodeContext) -> RequestContext<'_> {
     RequestContext::new(node, &Caller::RELAYED_BROKER).with_client_id(Some("laminarmq-schemas"))
-}
-
-fn error_code(error: &RelayError) -> ErrorCode {
-    match error {
-        RelayError::Unconfirmed => ErrorCode::REQUEST_TIMED_OUT,
-        _ => ErrorCode::LEADER_NOT_AVAILABLE,
-    }
 }
 
 /// Returns the only result of a response.
@@ -146,8 +126,10 @@ async fn offset_at(
         ..Default::default()
     };
     only(
-        ask_node(node, to, 7, &request)
-            .await?
+        client(node)
+            .send(to, &request)
+            .await
+            .map_err(|error| missing_response(&error))?
             .topics
             .into_iter()
             .flat_map(|it| it.partitions)
@@ -166,8 +148,9 @@ pub(super) async fn fetch(
         partition_max_bytes: max_bytes,
         ..Default::default()
     }];
+    let topic = topic(node)?;
     let topics = vec![FetchTopic {
-        topic: SCHEMAS_TOPIC.to_owned(),
+        topic_id: topic.topic.id,
         partitions,
         ..Default::default()
     }];
@@ -179,7 +162,8 @@ pub(super) async fn fetch(
         ..Default::default()
     };
     only(
-        ask(node, 12, &request)
+        client(node)
+            .ask_leader(&topic, 0, &request)
             .await?
             .responses
             .into_iter()
@@ -201,19 +185,18 @@ pub(super) async fn append(node: &NodeContext, entries: &[Vec<u8>]) -> Result<()
             })
             .map_err(|_| ErrorCode::MESSAGE_TOO_LARGE)?;
     }
-    let topic = node
-        .image()
-        .topic(SCHEMAS_TOPIC)
-        .map(|image| image.topic.id);
+    let topic = topic(node)?;
     let append = Append {
-        topic: topic.ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?,
+        topic: topic.topic.id,
         batches: [(0, batch.build())],
         wait: LEADER_WAIT_MAX,
     };
-    let (leader, _) = leader_and_epoch(node)?;
+    let leader = node
+        .leader_of(&topic, 0)
+        .ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
     let appended = client(node).append(leader, append).await;
     appended.map_err(|error| match error {
-        AppendError::NoResponse(error) => error_code(&error),
+        AppendError::NoResponse(error) => missing_response(&error),
         AppendError::Rejected(rejection) => rejection.code,
     })
 }
@@ -230,8 +213,10 @@ pub(super) async fn trim(node: &NodeContext, offset: i64) -> Result<(), ErrorCod
         topics,
         timeout_ms: millis(LEADER_WAIT_MAX),
     };
+    let topic = topic(node)?;
     only(
-        ask(node, 2, &request)
+        client(node)
+            .ask_leader(&topic, 0, &request)
             .await?
             .topics
             .into_iter()

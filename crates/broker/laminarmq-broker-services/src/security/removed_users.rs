@@ -30,7 +30,7 @@ async fn try_delete(node: &NodeContext) -> Option<()> {
             break;
         }
         let request = DescribeUserScramCredentialsRequest::default();
-        let response = context.ask(other, 0, &request).await.ok()?;
+        let response = context.send(other, &request).await.ok()?;
         if !response.error_code.is_none() {
             return None;
         }

@@ -3,9 +3,9 @@
 //! A restore skips a group that has members, or has committed other offsets in the new topic. Only [`move_group`] overwrites those.
 
 use super::{Archive, RestoreError, progress};
-use crate::queues::leaders::may_retry;
 use crate::security::access::{Cluster, Permit, op};
 use crate::{Caller, NodeContext, RequestContext};
+use laminarmq_broker_node::cluster::{Attempts, Effect, Retry, Retryable};
 use laminarmq_broker_node::limits::api::RESPONSE_WAIT_MAX;
 use laminarmq_control::restores::{GroupMove, RestoreProgress};
 use laminarmq_coordinator::groups::CommittedOffset;
@@ -13,17 +13,13 @@ use laminarmq_kafka::messages::offset_commit::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use laminarmq_kafka::messages::offset_fetch::OffsetFetchRequestTopic;
-use laminarmq_kafka::messages::{FindCoordinatorRequest, OffsetCommitRequest, OffsetFetchRequest};
+use laminarmq_kafka::messages::{OffsetCommitRequest, OffsetFetchRequest};
 use laminarmq_kafka::{ErrorCode, Uuid};
 use laminarmq_metadata::Topic;
 use std::collections::BTreeMap;
 
-const FIND_COORDINATOR_VERSION: i16 = 3;
-const OFFSET_COMMIT_VERSION: i16 = 8;
-const OFFSET_FETCH_VERSION: i16 = 7;
-
 /// Why a group does not get its offsets.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, Clone, thiserror::Error)]
 enum Obstacle {
     #[error("it has members")]
     Members,
@@ -31,6 +27,16 @@ enum Obstacle {
     Committed,
     #[error("{0}")]
     Rejected(ErrorCode),
+}
+
+impl Retryable for Obstacle {
+    fn retry(&self) -> Retry {
+        match self {
+            Self::Rejected(code) if code.retry() == Retry::IfIdempotent => Retry::IfIdempotent,
+            Self::Rejected(code) if code.retriable() => Retry::Always,
+            _ => Retry::Never,
+        }
+    }
 }
 
 /// What becomes of the offsets that a group has in the new topic.
@@ -135,30 +141,20 @@ impl<'a> SavedGroup<'a> {
     }
 
     async fn restore(&self, new: NewOffsets) -> Result<Result<(), Obstacle>, RestoreError> {
-        let node = self.context.node;
-        let deadline = node.env.monotonic() + RESPONSE_WAIT_MAX;
-        loop {
-            match self.attempt(new).await {
-                Err(Obstacle::Rejected(code)) if code.retriable() => {}
-                result => return Ok(result),
+        let deadline = self.context.node.deadline(RESPONSE_WAIT_MAX);
+        let mut attempts = Attempts::new(Effect::Idempotent);
+        match attempts.run(deadline, || self.attempt(new)).await {
+            Err(obstacle) if obstacle.retry() != Retry::Never => {
+                Err(RestoreError::Coordinator(self.name.to_owned()))
             }
-            if !may_retry(node, deadline).await {
-                return Err(RestoreError::Coordinator(self.name.to_owned()));
-            }
+            result => Ok(result),
         }
     }
 
     async fn attempt(&self, new: NewOffsets) -> Result<(), Obstacle> {
-        let find = FindCoordinatorRequest {
-            key: self.name.to_owned(),
-            ..Default::default()
-        };
-        let own_id = self.context.node.node_id;
-        let found = self.context.ask(own_id, FIND_COORDINATOR_VERSION, &find);
-        let coordinator = found.await.map_err(unanswered)?.node_id;
         if new == NewOffsets::Keep {
             let saved = self.offsets();
-            let committed = self.committed(coordinator).await?;
+            let committed = self.committed().await?;
             // An interrupted attempt may have committed some or all of them.
             if committed == saved {
                 return Ok(());
@@ -168,11 +164,11 @@ impl<'a> SavedGroup<'a> {
                 return Err(Obstacle::Committed);
             }
         }
-        self.commit(coordinator).await
+        self.commit().await
     }
 
     /// The offsets of the group in the new topic, by partition.
-    async fn committed(&self, coordinator: i32) -> Result<BTreeMap<i32, i64>, Obstacle> {
+    async fn committed(&self) -> Result<BTreeMap<i32, i64>, Obstacle> {
         let request = OffsetFetchRequest {
             group_id: self.name.to_owned(),
             topics: Some(vec![OffsetFetchRequestTopic {
@@ -182,10 +178,8 @@ impl<'a> SavedGroup<'a> {
             require_stable: true,
             ..Default::default()
         };
-        let asking = self
-            .context
-            .ask(coordinator, OFFSET_FETCH_VERSION, &request);
-        let response = asking.await.map_err(unanswered)?;
+        let asking = self.context.ask_coordinator(self.name, &request);
+        let response = asking.await.map_err(Obstacle::Rejected)?;
         check(response.error_code)?;
         let mut committed = BTreeMap::new();
         for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
@@ -197,7 +191,7 @@ impl<'a> SavedGroup<'a> {
         Ok(committed)
     }
 
-    async fn commit(&self, coordinator: i32) -> Result<(), Obstacle> {
+    async fn commit(&self) -> Result<(), Obstacle> {
         let request = OffsetCommitRequest {
             group_id: self.name.to_owned(),
             topics: vec![OffsetCommitRequestTopic {
@@ -207,10 +201,8 @@ impl<'a> SavedGroup<'a> {
             }],
             ..Default::default()
         };
-        let asking = self
-            .context
-            .ask(coordinator, OFFSET_COMMIT_VERSION, &request);
-        let response = asking.await.map_err(unanswered)?;
+        let asking = self.context.ask_coordinator(self.name, &request);
+        let response = asking.await.map_err(Obstacle::Rejected)?;
         let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         partitions.try_for_each(|partition| check(partition.error_code))
     }
@@ -229,10 +221,6 @@ fn restored(
         committed_leader_epoch: -1,
         committed_metadata: old.metadata,
     })
-}
-
-fn unanswered<E>(_: E) -> Obstacle {
-    Obstacle::Rejected(ErrorCode::COORDINATOR_NOT_AVAILABLE)
 }
 
 fn check(code: ErrorCode) -> Result<(), Obstacle> {

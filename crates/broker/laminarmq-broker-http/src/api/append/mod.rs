@@ -20,12 +20,13 @@ use super::call::Call;
 use super::gateway::ByPartition;
 use super::operation::{Input, Json};
 use super::parameters::either;
-use super::problem::{Problem, Retry};
+use super::problem::Problem;
 use crate::api::operation::Concurrency;
 use crate::api::queues::job_ids::IdSource;
 use axum::extract::Request;
 use axum::http::HeaderMap;
 use bytes::Bytes;
+use laminarmq_broker_node::cluster::Effect;
 use laminarmq_broker_node::limits::api::APPEND_BYTES_MAX;
 use laminarmq_broker_services::client::produce::Stored;
 use laminarmq_broker_services::partitions;
@@ -261,12 +262,12 @@ pub(crate) async fn append(
     let sorted = sort(&topic)?;
     drop(drafts);
 
-    let retries = if sequence.is_some() {
-        Retry::IfIdempotent
+    let effect = if sequence.is_some() {
+        Effect::Idempotent
     } else {
-        Retry::Always
+        Effect::Cumulative
     };
-    let places = store(call, &topic, sorted, retries, &mut body).await?;
+    let places = store(call, &topic, sorted, effect, &mut body).await?;
     Ok(Json(match format {
         Format::Value => Appended::One(places[0]),
         _ => Appended::Lines { records: places },
@@ -277,7 +278,7 @@ async fn store(
     call: &Call,
     topic: &TopicImage,
     Sorted { places, batches }: Sorted,
-    retries: Retry,
+    effect: Effect,
     body: &mut Received,
 ) -> Result<Vec<Place>, Problem> {
     // The key and the headers of the request are repeated in each record, and schemas add defaults.
@@ -288,7 +289,7 @@ async fn store(
     let partitions = batches.keys().copied().collect();
     let append = Append {
         batches,
-        retries,
+        effect,
         is_read_only: topic.settings.is_mirror() || topic.settings.restore.is_some(),
     };
     let results = call.ask_leaders(topic, partitions, &append).await;

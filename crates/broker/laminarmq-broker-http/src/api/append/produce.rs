@@ -10,15 +10,16 @@ use laminarmq_kafka::messages::{ProduceRequest, ProduceResponse};
 use laminarmq_metadata::TopicImage;
 
 use crate::api::gateway::{ByPartition, LeaderQuery};
-use crate::api::problem::{Problem, Retry};
-use laminarmq_broker_node::cluster::RelayError;
+use crate::api::problem::Problem;
+use laminarmq_broker_node::cluster::{Effect, RelayError};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_broker_services::RequestContext;
+use laminarmq_broker_services::client::InternalRequest;
 use laminarmq_broker_services::client::produce::{self, Rejection, Stored};
 
 pub(super) struct Append {
     pub(super) batches: BTreeMap<i32, Bytes>,
-    pub(super) retries: Retry,
+    pub(super) effect: Effect,
     /// The topic is a mirror, or is being restored. Kafka's protocol has one code for that and for a full queue.
     pub(super) is_read_only: bool,
 }
@@ -26,10 +27,10 @@ pub(super) struct Append {
 impl LeaderQuery for Append {
     type Request = ProduceRequest;
     type Result = Stored;
-    const VERSION: i16 = produce::VERSION;
+    const VERSION: i16 = <ProduceRequest as InternalRequest>::VERSION;
 
-    fn may_retry(&self, problem: &Problem) -> bool {
-        problem.retry <= self.retries
+    fn effect(&self) -> Effect {
+        self.effect
     }
 
     fn request(&self, topic: &TopicImage, partitions: &[i32]) -> ProduceRequest {
@@ -83,6 +84,7 @@ fn problem(rejection: Rejection, is_read_only: bool) -> Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use laminarmq_broker_node::cluster::Retry;
 
     fn problem_of(code: ErrorCode, is_read_only: bool) -> Problem {
         let message = Some("any text".to_owned());

@@ -6,7 +6,6 @@ use crate::api::operation::{Budgeted, EmptyBody, Json};
 use crate::api::problem::Problem;
 use axum::http::StatusCode;
 use laminarmq_broker_services::backup::points::{self, ListedPoint, PointQuery};
-use laminarmq_broker_services::queues::leaders::may_retry;
 use laminarmq_broker_services::topic_restore::permit_to_read;
 use laminarmq_control::backup::{BackupRequest, PointProgress, PointTicket, PointView};
 use laminarmq_control::messages::Request;
@@ -146,7 +145,7 @@ pub(in crate::api) async fn create(
     of: OfTicket,
     _: Budgeted<EmptyBody>,
 ) -> Result<Json<WrittenPoint>, Problem> {
-    let deadline = call.node().env.monotonic() + call.leader_wait;
+    let deadline = call.node().deadline(call.leader_wait);
     let mut ticket = match of.ticket {
         Some(text) => parse_ticket(&text)
             .ok_or_else(|| Problem::invalid("the ticket is not one that this API has returned"))?,
@@ -174,7 +173,7 @@ pub(in crate::api) async fn create(
             Err(problem) if problem.status().is_server_error() => Some(problem),
             Err(problem) => return Err(problem),
         };
-        if !may_retry(call.node(), deadline).await {
+        if !deadline.pause().await {
             let running = WrittenPoint {
                 point: None,
                 history: None,

@@ -7,7 +7,7 @@ use super::record::{Found, size};
 use crate::api::call::Call;
 use crate::api::gateway::{ByPartition, LeaderQuery, all, only};
 use crate::api::isolation::Isolation;
-use crate::api::problem::{Problem, Retry};
+use crate::api::problem::Problem;
 use axum::http::StatusCode;
 use laminarmq_broker_node::base::budget::{ALLOWANCE_BYTES, Reservation};
 use laminarmq_broker_node::base::env::pause;
@@ -215,7 +215,7 @@ impl LeaderQuery for Fetch {
     const VERSION: i16 = 13;
 
     fn may_retry(&self, problem: &Problem) -> bool {
-        problem.retry <= Retry::IfIdempotent && !problem.is_other_epoch()
+        !problem.is_other_epoch()
     }
 
     fn request(&self, topic: &TopicImage, partitions: &[i32]) -> FetchRequest {

@@ -8,7 +8,7 @@ use super::describe::progress;
 use super::queue::{Queue, checked_lease, destination, find};
 use crate::configs::{self, ConfigChangeError, ConfigPermit, ConfigResource};
 use crate::queues::dead_letter_rights::DeadLetterDenial;
-use crate::queues::leaders::{concurrently, may_retry};
+use crate::queues::leaders::concurrently;
 use crate::security::access::{Permit, Topic, op};
 use crate::topics::{self, Deletion};
 use crate::{Caller, ChangeError, NodeContext, RequestContext};
@@ -18,7 +18,7 @@ use laminarmq_control::queues::shares::Change;
 use laminarmq_control::queues::{
     DeadLetters, NewQueue, Order, PurgeBounds, Purged, QueueError, QueueOptions, RemovedIds,
 };
-use laminarmq_kafka::messages::{DescribeGroupsRequest, FindCoordinatorRequest};
+use laminarmq_kafka::messages::DescribeGroupsRequest;
 use laminarmq_metadata::queues::settings::{
     DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_HELD_MAX, QUEUE_ID_WINDOW,
     QUEUE_ORDER, QUEUE_PAUSED,
@@ -147,16 +147,16 @@ pub async fn alter(
 /// Other nodes learn of a change of configs a little later, and deliver jobs until then.
 async fn await_pause(node: &NodeContext, name: &str) -> Result<(), QueueError> {
     let queue = Queue::<op::Describe>::authorized(node, &node.image(), name)?;
-    let deadline = node.env.monotonic() + LEADER_WAIT_MAX;
+    let deadline = node.deadline(LEADER_WAIT_MAX);
     loop {
-        let reports = progress(&queue, deadline).await;
+        let reports = progress(&queue, node.env.monotonic() + deadline.left()).await;
         let Some(partition) = reports
             .iter()
             .position(|report| !report.as_ref().is_ok_and(|progress| progress.is_paused))
         else {
             return Ok(());
         };
-        if !may_retry(node, deadline).await {
+        if !deadline.pause().await {
             return Err(QueueError::Unconfirmed(format!(
                 "the pause is stored, but no leader of partition {partition} has confirmed it; see `laminarmq cluster health`"
             )));
@@ -225,21 +225,12 @@ async fn check_group_name(node: &NodeContext, name: &str) -> Result<(), QueueErr
 async fn has_consumer_group(node: &NodeContext, name: &str) -> Option<bool> {
     node.image().topic(GROUPS_TOPIC)?;
     let context = RequestContext::new(node, &Caller::RELAYED_BROKER);
-    let find = FindCoordinatorRequest {
-        key: name.to_owned(),
-        ..Default::default()
-    };
-    let coordinator = context.ask(node.node_id, 3, &find).await.ok()?.node_id;
     let describe = DescribeGroupsRequest {
         groups: vec![name.to_owned()],
         ..Default::default()
     };
-    let group = context
-        .ask(coordinator, 5, &describe)
-        .await
-        .ok()?
-        .groups
-        .pop()?;
+    let described = context.ask_coordinator(name, &describe).await;
+    let group = described.ok()?.groups.pop()?;
     group
         .error_code
         .is_none()

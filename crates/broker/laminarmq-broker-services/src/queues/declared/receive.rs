@@ -3,9 +3,10 @@
 use super::acknowledge::acknowledge;
 use super::queue::Queue;
 use super::receipt::Receipt;
-use crate::queues::leaders::{ask_node, by_leader, may_retry};
+use crate::queues::leaders::ask_node;
 use crate::queues::limits::{FIRST_LEASE_MAX, JOBS_MAX};
 use crate::security::access::op;
+use laminarmq_broker_node::cluster::{Attempts, Effect};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::queues::shares::{LeaderError, Lease, ShareAction, ShareAnswer};
 use laminarmq_control::queues::{LeasedJob, Outcome, QueueError, Received};
@@ -68,19 +69,18 @@ pub(super) async fn lease(
     partitions: &[i32],
     wanted: Lease,
 ) -> Result<Vec<LeasedJob>, LeaderError> {
-    let deadline = queue.node.env.monotonic() + LEADER_WAIT_MAX;
-    loop {
-        let result = ask_each_leader(queue, partitions.to_vec(), wanted).await;
-        if !matches!(result, Err(LeaderError::NoLeader)) {
-            return result;
+    let attempt = move || async move {
+        match ask_each_leader(queue, partitions.to_vec(), wanted).await {
+            Err(LeaderError::NoLeader) if queue.node.image().topic_by_id(queue.id()).is_none() => {
+                Err(LeaderError::NoPartition)
+            }
+            result => result,
         }
-        if queue.node.image().topic_by_id(queue.id()).is_none() {
-            return Err(LeaderError::NoPartition);
-        }
-        if !may_retry(queue.node, deadline).await {
-            return result;
-        }
-    }
+    };
+    let deadline = queue.node.deadline(LEADER_WAIT_MAX);
+    Attempts::new(Effect::Cumulative)
+        .run(deadline, attempt)
+        .await
 }
 
 async fn ask_each_leader(
@@ -93,7 +93,8 @@ async fn ask_each_leader(
     partitions.sort_by_cached_key(|partition| shuffle.hash(&partition.to_le_bytes()));
     let mut has_response = false;
     let mut refusal = None;
-    for (leader, led) in by_leader(queue.node, &queue.topic, &partitions) {
+    for (leader, led) in queue.node.by_leader(&queue.topic, &partitions) {
+        let Some(leader) = leader else { continue };
         let request = queue.request(ShareAction::Lease(led, wanted));
         match ask_node(queue.node, leader, request, LEADER_WAIT_MAX).await {
             Ok(ShareAnswer::Jobs(jobs)) if !jobs.is_empty() => {

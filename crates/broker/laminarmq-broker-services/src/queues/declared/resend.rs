@@ -2,9 +2,8 @@
 
 use crate::RequestContext;
 use crate::client::produce::{Append, AppendError, REDRIVE_CLIENT_ID};
-use crate::queues::leaders::{leader_of, may_retry};
 use bytes::Bytes;
-use laminarmq_broker_node::cluster::RelayError;
+use laminarmq_broker_node::cluster::{Attempts, Effect, RelayError, Retry, Retryable};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::queues::QueueError;
 use laminarmq_control::queues::shares::LeaderError;
@@ -19,23 +18,22 @@ pub(super) async fn resend(
     batch: Bytes,
 ) -> Result<(), QueueError> {
     let context = context.with_client_id(Some(REDRIVE_CLIENT_ID));
-    let deadline = context.node.env.monotonic() + LEADER_WAIT_MAX;
-    loop {
+    let batch = &batch;
+    let attempt = move || async move {
+        let Some(leader) = context.node.leader_of(queue, partition) else {
+            return Err(QueueError::from(LeaderError::NoLeader));
+        };
         let append = Append {
             topic: queue.topic.id,
             batches: [(partition, batch.clone())],
             wait: LEADER_WAIT_MAX,
         };
-        let result = match leader_of(context.node, queue, partition) {
-            Some(leader) => context.append(leader, append).await.map_err(queue_error),
-            None => Err(LeaderError::NoLeader.into()),
-        };
-        if !matches!(result, Err(QueueError::Unavailable(_)))
-            || !may_retry(context.node, deadline).await
-        {
-            return result;
-        }
-    }
+        context.append(leader, append).await.map_err(queue_error)
+    };
+    let deadline = context.node.deadline(LEADER_WAIT_MAX);
+    Attempts::new(Effect::Cumulative)
+        .run(deadline, attempt)
+        .await
 }
 
 fn queue_error(error: AppendError) -> QueueError {
@@ -48,9 +46,7 @@ fn queue_error(error: AppendError) -> QueueError {
     match rejection.code {
         ErrorCode::POLICY_VIOLATION => QueueError::Full(reason),
         ErrorCode::TOPIC_AUTHORIZATION_FAILED => QueueError::Denied(reason),
-        ErrorCode::REQUEST_TIMED_OUT | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND => {
-            QueueError::Unconfirmed(reason)
-        }
+        code if code.retry() == Retry::IfIdempotent => QueueError::Unconfirmed(reason),
         code if code.retriable() => QueueError::Unavailable(reason),
         _ => QueueError::Invalid(reason),
     }

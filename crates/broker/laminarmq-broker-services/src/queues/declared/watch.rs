@@ -1,7 +1,7 @@
 //! Waits until a queue may have a job. It takes none, so a worker that leaves meanwhile holds nothing.
 
 use super::queue::Queue;
-use crate::queues::leaders::{ask_node, by_leader, call};
+use crate::queues::leaders::{ask_node, call};
 use crate::queues::limits::WATCH_WAIT;
 use crate::queues::watchers::Watches;
 use crate::security::access::op;
@@ -38,7 +38,8 @@ async fn watch(queue: &Queue<'_, op::Read>) -> Vec<i32> {
             return partitions;
         }
         let mut local = Vec::new();
-        for (leader, led) in by_leader(node, &queue.topic, &partitions) {
+        for (leader, led) in node.by_leader(&queue.topic, &partitions) {
+            let Some(leader) = leader else { continue };
             if leader == node.node_id {
                 local = led;
             } else {

@@ -1,7 +1,7 @@
 //! Starts a share group in the partitions of topics, at the position of `share.auto.offset.reset`.
 
 use super::leaders::{ask_each, confirmed, partitions_of};
-use crate::queues::leaders::{SharePartition, leader_of};
+use crate::queues::leaders::SharePartition;
 use crate::{Caller, NodeContext, RequestContext};
 use laminarmq_control::queues::shares::{Change, LeaderError, Position};
 use laminarmq_coordinator::groups::GroupError;
@@ -16,7 +16,6 @@ use std::collections::BTreeSet;
 
 /// The timestamp by which ListOffsets asks for the end of a partition.
 const END: i64 = -1;
-const LIST_OFFSETS_VERSION: i16 = 7;
 
 /// Returns the topics that may be assigned now. A later heartbeat tries the others again.
 pub(super) async fn start(
@@ -93,7 +92,6 @@ async fn list_offset(at: SharePartition<'_>, timestamp: i64) -> Result<i64, Lead
     let topic = image
         .topic_by_id(at.topic)
         .ok_or(LeaderError::NoPartition)?;
-    let leader = leader_of(at.node, topic, at.partition).ok_or(LeaderError::NoLeader)?;
     let request = ListOffsetsRequest {
         replica_id: -1,
         topics: vec![ListOffsetsTopic {
@@ -107,7 +105,7 @@ async fn list_offset(at: SharePartition<'_>, timestamp: i64) -> Result<i64, Lead
         ..Default::default()
     };
     let broker = RequestContext::new(at.node, &Caller::RELAYED_BROKER);
-    let response = broker.ask(leader, LIST_OFFSETS_VERSION, &request).await;
+    let response = broker.ask_leader(topic, at.partition, &request).await;
     let mut results = response
         .iter()
         .flat_map(|it| &it.topics)

@@ -11,5 +11,4 @@ mod waiting;
 pub(crate) use leader::serve;
 pub use reading::detach;
 pub(crate) use routing::{SharePartition, concurrently};
-pub(crate) use routing::{ask_node, by_leader, call};
-pub use routing::{leader_of, may_retry};
+pub(crate) use routing::{ask_node, call};

@@ -1,14 +1,13 @@
-//! Takes a request to the leader of a partition, on this node or another.
+//! The requests of share groups to the leader of a partition: a call on this node, and JSON to another.
 
 use super::leader::serve;
 use crate::queues::limits::CONCURRENT_PARTITIONS_MAX;
-use crate::{Caller, NodeContext, RequestContext, metadata};
+use crate::{Caller, NodeContext, RequestContext};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
-use laminarmq_broker_node::base::env::pause;
-use laminarmq_broker_node::cluster::RelayError;
 use laminarmq_broker_node::cluster::control::Request;
-use laminarmq_broker_node::limits::api::{NODE_WAIT_MAX, RETRY_PAUSE};
+use laminarmq_broker_node::cluster::{Attempts, Effect, RelayError};
+use laminarmq_broker_node::limits::api::NODE_WAIT_MAX;
 use laminarmq_control::queues::shares::{
     Change, LeaderError, LeaseOutcome, PartitionAction, RefusedOutcome, Searched, ShareAction,
     ShareAnswer, ShareRequest,
@@ -17,8 +16,6 @@ use laminarmq_control::queues::{
     Job, JobAction, JobRefusal, JobReport, PartitionProgress, QueueError, share_response,
 };
 use laminarmq_kafka::Uuid;
-use laminarmq_metadata::TopicImage;
-use laminarmq_types::topic_names::is_internal;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -148,20 +145,22 @@ impl SharePartition<'_> {
             group: group.to_owned(),
             action: ShareAction::At(self.partition, action),
         };
-        let deadline = self.node.env.monotonic() + self.wait;
-        let mut attempts = Attempts::default();
-        loop {
-            if let Some(leader) = self.leader()? {
-                let left = deadline.saturating_sub(self.node.env.monotonic());
-                let result =
-                    ask_node(self.node, leader, request.clone(), left.max(NODE_WAIT_MAX)).await;
-                if let Some(result) = attempts.record(result) {
-                    return result;
-                }
+        let request = &request;
+        let deadline = self.node.deadline(self.wait);
+        let attempt = move || async move {
+            let leader = self.leader()?.ok_or(LeaderError::NoLeader)?;
+            let wait = deadline.left().max(NODE_WAIT_MAX);
+            match ask_node(self.node, leader, request.clone(), wait).await {
+                // The other node may not have the latest metadata yet.
+                Err(LeaderError::NoPartition) => Err(LeaderError::NoLeader),
+                result => result,
             }
-            if !may_retry(self.node, deadline).await {
-                return Err(attempts.error(LeaderError::NoLeader));
-            }
+        };
+        let mut attempts = Attempts::new(Effect::Idempotent);
+        match attempts.run(deadline, attempt).await {
+            Ok(answer) => with_earlier(&attempts, answer),
+            // No attempt has an effect that outlasts its partition.
+            Err(error) => self.leader().and(Err(error)),
         }
     }
 
@@ -169,104 +168,30 @@ impl SharePartition<'_> {
         let image = self.node.image();
         let topic = image
             .topic_by_id(self.topic)
-            .filter(|topic| topic.topic.partition(self.partition).is_some());
-        Ok(leader_of(
-            self.node,
-            topic.ok_or(LeaderError::NoPartition)?,
-            self.partition,
-        ))
+            .filter(|topic| topic.topic.partition(self.partition).is_some())
+            .ok_or(LeaderError::NoPartition)?;
+        Ok(self.node.leader_of(topic, self.partition))
     }
 }
 
-/// What the earlier attempts of a request mean for its result.
-#[derive(Default)]
-struct Attempts {
-    may_have_had_effect: bool,
-}
-
-impl Attempts {
-    /// `None`: another attempt may succeed.
-    fn record(
-        &mut self,
-        result: Result<ShareAnswer, LeaderError>,
-    ) -> Option<Result<ShareAnswer, LeaderError>> {
-        match result {
-            Err(LeaderError::Unconfirmed) => {
-                self.may_have_had_effect = true;
-                None
-            }
-            // The other node may not have the latest metadata yet.
-            Err(LeaderError::NoLeader | LeaderError::NoPartition) => None,
-            Err(error) => Some(Err(self.error(error))),
-            Ok(ShareAnswer::Acknowledged(mut results)) if self.may_have_had_effect => {
-                for result in &mut results {
-                    if result.as_ref().is_err_and(|stale| stale.may_be_duplicate) {
-                        *result = Ok(());
-                    }
+/// Corrects the rejections in a response, if an earlier attempt may have finished those jobs.
+fn with_earlier(
+    attempts: &Attempts<LeaderError>,
+    answer: ShareAnswer,
+) -> Result<ShareAnswer, LeaderError> {
+    match answer {
+        answer if !attempts.may_have_had_effect() => Ok(answer),
+        ShareAnswer::Acknowledged(mut results) => {
+            for result in &mut results {
+                if result.as_ref().is_err_and(|stale| stale.may_be_duplicate) {
+                    *result = Ok(());
                 }
-                Some(Ok(ShareAnswer::Acknowledged(results)))
             }
-            Ok(ShareAnswer::Job(Err(JobRefusal::Finished))) if self.may_have_had_effect => {
-                Some(Err(LeaderError::Unconfirmed))
-            }
-            Ok(answer) => Some(Ok(answer)),
+            Ok(ShareAnswer::Acknowledged(results))
         }
+        ShareAnswer::Job(Err(JobRefusal::Finished)) => Err(LeaderError::Unconfirmed),
+        answer => Ok(answer),
     }
-
-    fn error(&self, last: LeaderError) -> LeaderError {
-        if self.may_have_had_effect {
-            LeaderError::Unconfirmed
-        } else {
-            last
-        }
-    }
-}
-
-pub fn leader_of(node: &NodeContext, topic: &TopicImage, partition: i32) -> Option<i32> {
-    let context = RequestContext::internal(node);
-    let placed = topic.topic.partition(partition)?;
-    let (leader, _) = metadata::leader(context, placed.group)?;
-    if leader == node.node_id {
-        return Some(leader);
-    }
-    // No node reports that the leader is gone with the only replica, or has lost its majority.
-    let down = metadata::unreachable_nodes(context);
-    let is_up = |id: i32| down.iter().all(|other| other.get() != id);
-    let has_majority =
-        |nodes: &[u32]| 2 * nodes.iter().filter(|id| is_up(id.cast_signed())).count() > nodes.len();
-    // An internal topic may have replicas that do not vote.
-    let may_lead = is_internal(&topic.topic.name)
-        || has_majority(placed.source_nodes())
-        || has_majority(placed.target_nodes());
-    (is_up(leader) && may_lead).then_some(leader)
-}
-
-/// Groups the partitions that have a leader, and keeps their order.
-pub(crate) fn by_leader(
-    node: &NodeContext,
-    topic: &TopicImage,
-    partitions: &[i32],
-) -> Vec<(i32, Vec<i32>)> {
-    let mut leaders = Vec::<(i32, Vec<i32>)>::new();
-    for &partition in partitions {
-        let Some(leader) = leader_of(node, topic, partition) else {
-            continue;
-        };
-        match leaders.iter_mut().find(|(known, _)| *known == leader) {
-            Some((_, led)) => led.push(partition),
-            None => leaders.push((leader, vec![partition])),
-        }
-    }
-    leaders
-}
-
-/// Pauses before another attempt, if there is time for one.
-pub async fn may_retry(node: &NodeContext, deadline: Duration) -> bool {
-    if node.env.monotonic() >= deadline {
-        return false;
-    }
-    pause(RETRY_PAUSE).await;
-    !*node.stopping.borrow()
 }
 
 /// Makes one attempt.
@@ -319,9 +244,9 @@ mod tests {
     use super::*;
 
     fn successes_after(earlier: &[LeaderError]) -> Vec<bool> {
-        let mut attempts = Attempts::default();
+        let mut attempts = Attempts::new(Effect::Idempotent);
         for error in earlier {
-            assert!(attempts.record(Err(error.clone())).is_none());
+            attempts.record(error.clone());
         }
         let stale = |may_be_duplicate| {
             Err(RefusedOutcome {
@@ -330,7 +255,7 @@ mod tests {
             })
         };
         let answer = ShareAnswer::Acknowledged(vec![Ok(()), stale(true), stale(false)]);
-        let Some(Ok(ShareAnswer::Acknowledged(results))) = attempts.record(Ok(answer)) else {
+        let Ok(ShareAnswer::Acknowledged(results)) = with_earlier(&attempts, answer) else {
             panic!("the answer has changed its kind");
         };
         results.iter().map(Result::is_ok).collect()

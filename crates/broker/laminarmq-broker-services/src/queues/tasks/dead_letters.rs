@@ -8,7 +8,7 @@ use crate::client::produce::{Append, AppendError};
 use crate::queues::Excerpts;
 use crate::queues::limits::{DEAD_LETTER_MOVES_MAX, DEAD_LETTER_WAIT_MAX};
 use crate::queues::signals::SharedPartition;
-use crate::{Caller, NodeContext, RequestContext, metadata};
+use crate::{Caller, NodeContext, RequestContext};
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -193,16 +193,13 @@ async fn move_some(
 async fn append(from: LocalPartition<'_>, to: &TopicImage, batch: Bytes) -> Result<(), String> {
     let context = RequestContext::new(from.node, &Caller::RELAYED_BROKER)
         .with_client_id(Some("laminarmq-dead-letters"));
-    let partitions = &to.topic.partitions;
-    let number = from.number.unsigned_abs() as usize % partitions.len();
-    let (leader, _) =
-        metadata::leader(context, partitions[number].group).ok_or("its partition has no leader")?;
+    let number = from.number.unsigned_abs() as usize % to.topic.partitions.len();
+    let number = i32::try_from(number).expect("at most that of the source");
+    let leader = from.node.leader_of(to, number);
+    let leader = leader.ok_or("its partition has no leader")?;
     let append = Append {
         topic: to.topic.id,
-        batches: [(
-            i32::try_from(number).expect("at most that of the source"),
-            batch,
-        )],
+        batches: [(number, batch)],
         wait: DEAD_LETTER_WAIT_MAX,
     };
     let appended = context.append(leader, append).await;
