@@ -5,6 +5,7 @@ use super::problem::Problem;
 use laminarmq_broker_node::cluster::control::{self, ControlError};
 use laminarmq_broker_node::cluster::{Attempts, Effect, RelayError};
 use laminarmq_broker_node::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX};
+use laminarmq_broker_services::client::InternalRequest;
 use laminarmq_broker_services::{RequestContext, metadata};
 
 use futures_util::future::{BoxFuture, join_all};
@@ -19,9 +20,8 @@ pub(super) type ByPartition<T> = BTreeMap<i32, Result<T, Problem>>;
 
 /// A request about partitions of one topic, which only their leaders serve.
 pub(super) trait LeaderQuery: Sync {
-    type Request: Request<Response: Send> + Send + Sync;
+    type Request: InternalRequest<Response: Send> + Send;
     type Result: Send;
-    const VERSION: i16;
 
     fn effect(&self) -> Effect {
         Effect::None
@@ -40,7 +40,7 @@ pub(super) trait LeaderQuery: Sync {
         node: i32,
         request: &'a Self::Request,
     ) -> BoxFuture<'a, Result<<Self::Request as Request>::Response, RelayError>> {
-        Box::pin(context.ask(node, Self::VERSION, request))
+        Box::pin(context.send(node, request))
     }
 
     fn results(&self, response: <Self::Request as Request>::Response) -> ByPartition<Self::Result>;

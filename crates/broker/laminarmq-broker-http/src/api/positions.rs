@@ -77,7 +77,6 @@ impl OffsetAt {
 impl LeaderQuery for OffsetAt {
     type Request = ListOffsetsRequest;
     type Result = i64;
-    const VERSION: i16 = 7;
 
     fn request(&self, topic: &TopicImage, partitions: &[i32]) -> ListOffsetsRequest {
         let partitions = partitions

@@ -14,7 +14,6 @@ use crate::api::problem::Problem;
 use laminarmq_broker_node::cluster::{Effect, RelayError};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_broker_services::RequestContext;
-use laminarmq_broker_services::client::InternalRequest;
 use laminarmq_broker_services::client::produce::{self, Rejection, Stored};
 
 pub(super) struct Append {
@@ -27,7 +26,6 @@ pub(super) struct Append {
 impl LeaderQuery for Append {
     type Request = ProduceRequest;
     type Result = Stored;
-    const VERSION: i16 = <ProduceRequest as InternalRequest>::VERSION;
 
     fn effect(&self) -> Effect {
         self.effect

@@ -61,7 +61,6 @@ struct CurrentEpoch;
 impl LeaderQuery for CurrentEpoch {
     type Request = ListOffsetsRequest;
     type Result = i32;
-    const VERSION: i16 = OffsetAt::VERSION;
 
     fn request(&self, topic: &TopicImage, partitions: &[i32]) -> ListOffsetsRequest {
         OffsetAt::END.request(topic, partitions)
@@ -84,7 +83,6 @@ struct EndOfEpoch<'a>(&'a BTreeMap<i32, i32>);
 impl LeaderQuery for EndOfEpoch<'_> {
     type Request = OffsetForLeaderEpochRequest;
     type Result = Option<i64>;
-    const VERSION: i16 = 4;
 
     fn request(&self, topic: &TopicImage, partitions: &[i32]) -> OffsetForLeaderEpochRequest {
         let partitions = partitions.iter().map(|partition| OffsetForLeaderPartition {

@@ -212,7 +212,6 @@ impl Fetch {
 impl LeaderQuery for Fetch {
     type Request = FetchRequest;
     type Result = PartitionData;
-    const VERSION: i16 = 13;
 
     fn may_retry(&self, problem: &Problem) -> bool {
         !problem.is_other_epoch()
