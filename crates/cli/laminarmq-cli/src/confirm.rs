@@ -59,15 +59,18 @@ impl ConfirmArgs {
         })
     }
 
+    /// Whether [`Self::warn_and_ask`] waits for an answer. A script would wait for ever at a question that is not displayed.
+    pub(super) fn asks_of_losses(self) -> bool {
+        !self.yes && !self.dry_run && can_ask() && io::stderr().is_terminal()
+    }
+
     /// Warns of each loss, and asks `question` if there is one. Without a terminal it proceeds, because scripts use these commands
     /// without `--yes`.
     pub(super) fn warn_and_ask(self, losses: &[String], question: &str) -> Decision {
         losses.iter().for_each(output::warn);
-        // A script would wait for ever at a question that is not displayed.
-        let is_interactive = can_ask() && io::stderr().is_terminal();
         if self.dry_run {
             Decision::DryRun
-        } else if losses.is_empty() || self.yes || !is_interactive || ask(question) {
+        } else if losses.is_empty() || !self.asks_of_losses() || ask(question) {
             Decision::Apply
         } else {
             Decision::Declined

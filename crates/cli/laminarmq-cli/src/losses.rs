@@ -2,14 +2,11 @@
 //!
 //! It never makes the command fail: the broker may be a Kafka, and deletions are how an operator frees a full disk.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use laminarmq_admin::losses::JobLoss;
 use laminarmq_client::{Client, Node, SettingChange};
-use laminarmq_control::losses::{
-    ConfigChange, ConfigLoss, ConfigLosses, ConfigTarget, LossCause, OffsetGaps,
-};
+use laminarmq_control::losses::{ConfigChange, ConfigLoss, ConfigLosses, ConfigTarget, LossCause};
 use laminarmq_control::messages::{ControlError, Request};
 use laminarmq_control::usage::UsageRequest;
 use laminarmq_text::output::{self, human};
@@ -21,7 +18,7 @@ use crate::brokers::control;
 use crate::values::quantity;
 
 /// A node that hangs delays each count by at most this time.
-pub(crate) const WAIT_MAX: Duration = Duration::from_secs(3);
+const WAIT_MAX: Duration = Duration::from_secs(3);
 
 pub(crate) const CONFIG_QUESTION: &str = "Change the configs, and delete these records?";
 
@@ -104,35 +101,6 @@ pub(crate) fn warn_of_jobs(topic: &str, loss: Option<JobLoss>) {
     output::warn(format_args!(
         "`{topic}` is a queue, and the records to delete include {jobs}"
     ));
-}
-
-/// The gaps in the offsets of topics. Where they are unknown, all offsets count as records.
-#[derive(Debug, Default)]
-pub(crate) struct GapsByPartition(BTreeMap<(String, i32), OffsetGaps>);
-
-impl GapsByPartition {
-    /// Call it before the deletion.
-    pub(crate) async fn ask(client: &Client, topics: &[&str]) -> Self {
-        let mut found = Self::default();
-        let asking = async {
-            let nodes = counting_nodes(client).await;
-            for &topic in topics {
-                let request = UsageRequest::Gaps(topic.to_owned());
-                let responses = ask::<BTreeMap<i32, OffsetGaps>>(client, &nodes, request).await;
-                for (partition, gaps) in responses.into_iter().flatten().flatten() {
-                    found.0.insert((topic.to_owned(), partition), gaps);
-                }
-            }
-        };
-        // The gaps that are known by then still improve the counts.
-        timeout(2 * WAIT_MAX, asking).await.ok();
-        found
-    }
-
-    pub(crate) fn of(&self, topic: &str, partition: i32) -> OffsetGaps {
-        let gaps = self.0.get(&(topic.to_owned(), partition));
-        gaps.cloned().unwrap_or_default()
-    }
 }
 
 /// Empty unless the brokers know the requests.

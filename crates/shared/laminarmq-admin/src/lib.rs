@@ -32,6 +32,7 @@ mod requests;
 mod routing;
 mod security;
 pub mod spread;
+pub mod topics;
 mod transport;
 pub mod trim;
 pub mod users;

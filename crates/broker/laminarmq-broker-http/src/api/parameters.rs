@@ -18,6 +18,17 @@ pub(super) struct OfTopic {
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+pub(super) struct OfTopicChange {
+    pub(super) topic: String,
+    /// Only says what would be deleted.
+    #[serde(default)]
+    pub(super) dry_run: bool,
+    /// From a dry run. If more would be deleted than that has shown, the status is 409.
+    pub(super) plan: Option<String>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 pub(super) struct Listing {
     /// Only names with this text, in either case.
     #[serde(default)]

@@ -130,21 +130,6 @@ impl Call {
         zip_bounds(starts, ends)
     }
 
-    /// The start and the end of the partitions whose leaders respond now.
-    pub(super) async fn known_bounds(
-        &self,
-        topic: &TopicImage,
-        partitions: &[i32],
-    ) -> BTreeMap<i32, Bounds> {
-        let starts = self
-            .ask_leaders_once(topic, partitions, &OffsetAt::START)
-            .await;
-        let ends = self
-            .ask_leaders_once(topic, partitions, &OffsetAt::END)
-            .await;
-        available(&zip_bounds(starts, ends))
-    }
-
     /// A position outside of a log stands for its nearest end, and a time for a record that the reader gets.
     pub(super) async fn resolve_to_read(
         &self,

@@ -3,29 +3,25 @@
 pub(super) mod traits;
 
 use self::traits::{NodesDown, TopicHealth, TopicMirror, TopicRetention, TopicTrait};
-use super::call::{Call, partitions};
+use super::call::Call;
 use super::configs::Configs;
-use super::gateway::{only, timeout_ms};
 use super::operation::{Created, Json, NoParameters};
-use super::parameters::{Listing, OfTopic};
+use super::parameters::{Listing, OfTopic, OfTopicChange};
 use super::problem::Problem;
-use laminarmq_broker_node::cluster::control::usage::{LogUsage, UsageRequest};
+use laminarmq_admin::losses::JobLoss;
+use laminarmq_admin::topics::{self, Description, Partitions, plan_deletion, plan_partitions};
+use laminarmq_admin::{Missing, plan};
+use laminarmq_broker_node::cluster::control::usage::LogUsage;
 use laminarmq_broker_node::cluster::control::{PartitionMove, Request};
 use laminarmq_broker_services::RequestContext;
-use laminarmq_broker_services::metadata::describe_partitions;
 use laminarmq_broker_services::monitoring::search::matches;
 use laminarmq_broker_services::security::access::{self, Permit, op};
-use laminarmq_kafka::messages::create_partitions::CreatePartitionsTopic;
-use laminarmq_kafka::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
-use laminarmq_kafka::messages::{
-    CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
-};
 use laminarmq_metadata::TopicImage;
 use laminarmq_types::topic_names::is_internal;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::num::NonZeroU16;
+use std::time::Duration;
 
 #[derive(Serialize, JsonSchema)]
 pub(super) struct TopicPage {
@@ -108,31 +104,6 @@ fn is_unhealthy(health: &TopicHealth, mirror: Option<&TopicMirror>) -> bool {
     health.has_problem() || mirror.is_some_and(|mirror| !mirror.healthy)
 }
 
-/// Asks all nodes for the usage of a page of topics.
-async fn usage_of(
-    call: &Call,
-    page: &[VisibleTopic<'_>],
-    search: &str,
-) -> (BTreeMap<String, LogUsage>, NodesDown) {
-    let mut reports = BTreeMap::new();
-    if let (Some(first), Some(last)) = (page.first(), page.last()) {
-        let request = Request::Usage(UsageRequest::Topics {
-            first: first.name().to_owned(),
-            last: last.name().to_owned(),
-            search: search.to_owned(),
-        });
-        reports = call
-            .control_all::<BTreeMap<String, LogUsage>>(request)
-            .await;
-    }
-    let down = NodesDown::of(call.context(), &reports);
-    let mut usage = BTreeMap::<String, LogUsage>::new();
-    for (name, part) in reports.into_values().flatten().flatten() {
-        *usage.entry(name).or_default() += part;
-    }
-    (usage, down)
-}
-
 pub(super) async fn list(call: Call, listing: Listing, (): ()) -> Result<Json<TopicPage>, Problem> {
     let context = call.context();
     let image = call.node().image();
@@ -145,9 +116,11 @@ pub(super) async fn list(call: Call, listing: Listing, (): ()) -> Result<Json<To
     let start = topics.partition_point(|topic| Some(topic.name()) <= listing.after.as_deref());
     let (earlier, rest) = topics.split_at(start);
     let (page, later) = rest.split_at(rest.len().min(listing.limit()));
-    let (usage, down) = usage_of(&call, page, &listing.search).await;
+    let names: Vec<&str> = page.iter().map(|topic| topic.name()).collect();
+    let usage = topics::usage_of_range(&call.admin(), &names, &listing.search).await;
+    let down = NodesDown::of(context, usage.silent);
     let summaries = Vec::from_iter(page.iter().map(|topic| {
-        let usage = usage.get(topic.name()).copied().unwrap_or_default();
+        let usage = usage.found.get(topic.name()).copied().unwrap_or_default();
         summary(context, *topic, usage, &down)
     }));
     let on_page = summaries
@@ -194,43 +167,41 @@ pub(super) async fn describe(
     OfTopic { topic: name }: OfTopic,
     (): (),
 ) -> Result<Json<Topic>, Problem> {
-    let topic = call.topic(&name)?;
-    let numbers = partitions(&topic, None)?;
-    let reports =
-        call.control_all::<BTreeMap<i32, LogUsage>>(Request::Usage(UsageRequest::Partitions(name)));
-    let (bounds, reports) = tokio::join!(call.known_bounds(&topic, &numbers), reports);
-    let down = NodesDown::of(call.context(), &reports);
-    let usage = BTreeMap::from_iter(reports.into_values().flatten().flatten());
+    let image = call.topic(&name)?;
+    // The description shows a missing leader, instead of waiting for one.
+    let call = Call {
+        leader_wait: Duration::ZERO,
+        ..call
+    };
+    let admin = call.admin();
+    let (described, usage) = tokio::join!(
+        topics::describe(&admin, &name),
+        topics::usage_of_partitions(&admin, &name)
+    );
+    let Description { topic, bounds } = described?;
+    let down = NodesDown::of(call.context(), usage.silent);
     let mut sum = LogUsage::default();
-    usage.values().for_each(|part| sum += *part);
+    usage.found.values().for_each(|part| sum += *part);
     let permit = call
         .context()
-        .permit(op::Describe, access::Topic(&*topic))?;
-    let states = (0..)
-        .zip(describe_partitions(
-            call.context(),
-            permit,
-            0..numbers.len(),
-        ))
-        .map(|(partition, state)| Partition {
-            partition,
-            leader: state.leader.ok().map(|(node, _)| node),
+        .permit(op::Describe, access::Topic(&*image))?;
+    let states = topic.partitions.into_iter().map(|mut state| {
+        let span = bounds.found.get(&state.index);
+        let usage = usage.found.get(&state.index);
+        state.in_sync.retain(|node| !down.contains(*node));
+        Partition {
+            partition: state.index,
+            leader: state.leader,
             replicas: state.replicas,
-            in_sync: Vec::from_iter(
-                state
-                    .in_sync
-                    .into_iter()
-                    .filter(|node| !down.contains(*node)),
-            ),
-            start_offset: bounds.get(&partition).map(|bounds| bounds.start),
-            local_start_offset: usage
-                .get(&partition)
-                .and_then(|usage| usage.local_start_offset),
-            end_offset: bounds.get(&partition).map(|bounds| bounds.end),
-            size: Size::of(usage.get(&partition), 1),
-        });
+            in_sync: state.in_sync,
+            start_offset: span.map(|(start, _)| *start),
+            local_start_offset: usage.and_then(|usage| usage.local_start_offset),
+            end_offset: span.map(|(_, end)| *end),
+            size: Size::of(usage, 1),
+        }
+    });
     Ok(Json(Topic {
-        id: topic.topic.id.to_string(),
+        id: topic.id.to_string(),
         summary: summary(call.context(), permit, sum, &down),
         partition_states: states.collect(),
     }))
@@ -258,30 +229,21 @@ pub(super) async fn create(
     _: NoParameters,
     Json(new): Json<NewTopic>,
 ) -> Result<Created<CreatedTopic>, Problem> {
-    let topic = CreatableTopic {
+    let configs = new.configs.texts();
+    let topic = laminarmq_admin::NewTopic {
         name: new.name,
-        num_partitions: new.partitions.map_or(-1, |count| count.get().into()),
-        replication_factor: new
+        partitions: new.partitions.map(|count| count.get().into()),
+        replicas: new
             .replication_factor
-            .map_or(-1, |count| count.get().try_into().unwrap_or(i16::MAX)),
-        assignments: Vec::new(),
-        configs: new
-            .configs
-            .texts()
-            .filter(|(_, value)| value.is_some())
-            .map(|(name, value)| CreatableTopicConfig { name, value })
+            .map(|count| count.get().try_into().unwrap_or(i16::MAX)),
+        configs: configs
+            .filter_map(|(name, value)| Some((name, value?)))
             .collect(),
     };
-    let request = CreateTopicsRequest {
-        topics: vec![topic],
-        timeout_ms: timeout_ms(),
-        validate_only: false,
-    };
-    let result = only(call.ask(7, &request).await?.topics)?;
-    Problem::check(result.error_code, result.error_message)?;
+    let created = call.admin().create_topic(&topic, false).await?;
     Ok(Created(CreatedTopic {
-        name: result.name,
-        id: result.topic_id.to_string(),
+        name: topic.name,
+        id: created.id.to_string(),
     }))
 }
 
@@ -299,23 +261,14 @@ pub(super) async fn change(
     OfTopic { topic }: OfTopic,
     Json(change): Json<TopicChange>,
 ) -> Result<(), Problem> {
-    let count = call.topic(&topic)?.topic.partitions.len();
-    if let Some(wanted) = change
-        .partitions
-        .filter(|wanted| usize::from(wanted.get()) != count)
-    {
-        let topics = vec![CreatePartitionsTopic {
-            name: topic.clone(),
-            count: wanted.get().into(),
-            assignments: None,
-        }];
-        let request = CreatePartitionsRequest {
-            topics,
-            timeout_ms: timeout_ms(),
-            validate_only: false,
-        };
-        let result = only(call.ask(3, &request).await?.results)?;
-        Problem::check(result.error_code, result.error_message)?;
+    call.topic(&topic)?;
+    let admin = call.admin();
+    let present = admin.topic(&topic, Missing::Refuse).await?;
+    if let Some(total) = change.partitions {
+        let planned = plan_partitions(&present, Partitions::Total(total.get().into()));
+        if planned.total != planned.before {
+            planned.apply(&admin).await?;
+        }
     }
     if let Some(replicas) = change.replication_factor {
         let request = Request::AlterReplication {
@@ -323,18 +276,50 @@ pub(super) async fn change(
             replicas: replicas.get(),
             dry_run: false,
         };
-        call.control::<Vec<PartitionMove>>(call.node().node_id, &request)
-            .await?;
+        admin.control_any::<Vec<PartitionMove>>(&request).await?;
     }
     Ok(())
 }
 
-pub(super) async fn delete(call: Call, OfTopic { topic }: OfTopic, (): ()) -> Result<(), Problem> {
-    let request = DeleteTopicsRequest {
-        topic_names: vec![topic],
-        timeout_ms: timeout_ms(),
-        ..Default::default()
-    };
-    let result = only(call.ask(5, &request).await?.responses)?;
-    Problem::check(result.error_code, result.error_message)
+#[derive(Serialize, JsonSchema)]
+pub(super) struct TopicDeletion {
+    partitions: usize,
+    /// An upper bound. Null if a leader has not responded.
+    records: Option<u64>,
+    /// As `total_bytes` of the topic.
+    bytes: Option<u64>,
+    /// Null unless the topic is a queue.
+    unfinished_jobs: Option<JobLoss>,
+    /// The queues that need the topic for their dead letters.
+    dead_letters_of: Vec<String>,
+    plan: String,
+}
+
+pub(super) async fn delete(
+    call: Call,
+    of: OfTopicChange,
+    (): (),
+) -> Result<Option<Json<TopicDeletion>>, Problem> {
+    let admin = call.admin();
+    if !of.dry_run && of.plan.is_none() {
+        admin.delete_topic(&of.topic).await?;
+        return Ok(None);
+    }
+    let topic = topics::deletable(&admin, &of.topic).await?;
+    let planned = plan_deletion(&admin, &[topic]).await.remove(0);
+    if let Some(text) = &of.plan {
+        planned.check_within(&plan::decode(text)?)?;
+    }
+    if !of.dry_run {
+        planned.apply(&admin).await?;
+        return Ok(None);
+    }
+    Ok(Some(Json(TopicDeletion {
+        plan: plan::encode(&planned.extent()),
+        partitions: planned.topic.partitions.len(),
+        records: planned.records,
+        bytes: planned.bytes,
+        unfinished_jobs: planned.jobs,
+        dead_letters_of: planned.dead_letters_of,
+    })))
 }

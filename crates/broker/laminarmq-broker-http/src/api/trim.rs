@@ -44,6 +44,7 @@ pub(super) async fn handle(
     OfTopic { topic }: OfTopic,
     Json(given): Json<Trim>,
 ) -> Result<Json<Trimmed>, Problem> {
+    call.topic(&topic)?;
     let admin = call.admin();
     let topic = admin.topic(&topic, Missing::Refuse).await?;
     let request = trim::Trim {

@@ -6,7 +6,7 @@ use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 use laminarmq_text::output::page::Page;
 
-use crate::tiering::{end, sizes};
+use crate::tiering::end;
 
 /// Returns the tiered topics, and adds their losses to the plan.
 pub(super) async fn plan(
@@ -24,7 +24,7 @@ pub(super) async fn plan(
     let mut tiered = Vec::new();
     for topic in client.topics().await? {
         let settings = client.topic_settings(&topic.name).await?;
-        if sizes::is_enabled(&settings.unwrap_or_default()) {
+        if end::is_enabled(&settings.unwrap_or_default()) {
             let losses = end::losses(client, &topic.name).await?;
             plan.line(format_args!("`{}` loses {losses}", topic.name));
             tiered.push(topic.name);

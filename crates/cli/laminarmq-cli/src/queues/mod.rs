@@ -7,7 +7,6 @@ mod describe;
 mod job;
 pub(crate) mod job_id;
 mod limits;
-pub(super) mod losses;
 mod options;
 mod peek;
 mod redrive;

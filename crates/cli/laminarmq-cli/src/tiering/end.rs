@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use laminarmq_admin::topics::{usage_of_partitions, usage_of_topics};
 use laminarmq_client::{Client, ClientError, DiskUsage, Missing, Setting, SettingChange, clock};
 use laminarmq_control::usage::LogUsage;
 use laminarmq_text::failure::Failure;
@@ -10,26 +11,29 @@ use laminarmq_text::output::page::Page;
 use laminarmq_text::output::{self, Out, human};
 use tokio::time::timeout;
 
-use super::sizes;
 use crate::JsonArgs;
 use crate::confirm::{ConfirmArgs, Decision};
 use crate::topic::typed_setting;
 
+const ENABLE: &str = "remote.storage.enable";
 const DELETE_ON_DISABLE: &str = "remote.log.delete.on.disable";
 
 /// The leaders delete their tiers within seconds, unless a disk is full or a majority is missing.
 const DELETION_WAIT_MAX: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
+pub(crate) fn is_enabled(settings: &[Setting]) -> bool {
+    let mut settings = settings.iter();
+    settings.any(|setting| setting.name == ENABLE && setting.value.as_deref() == Some("true"))
+}
+
 /// Whether these changes turn off the tiered storage of a topic with these configs.
 pub(crate) fn is_requested(before: &[Setting], changes: &[SettingChange]) -> bool {
     let turns_off = |change: &SettingChange| match change {
-        SettingChange::Set { name, value } => {
-            name == sizes::ENABLE && value.eq_ignore_ascii_case("false")
-        }
-        SettingChange::Unset { name } => name == sizes::ENABLE,
+        SettingChange::Set { name, value } => name == ENABLE && value.eq_ignore_ascii_case("false"),
+        SettingChange::Unset { name } => name == ENABLE,
     };
-    sizes::is_enabled(before) && changes.iter().any(turns_off)
+    is_enabled(before) && changes.iter().any(turns_off)
 }
 
 /// Adds the consent that brokers want to `changes`, and fails unless the user gives it.
@@ -88,15 +92,13 @@ pub(crate) async fn withdraw_consent(
 
 /// For a caller that has asked already.
 pub(crate) async fn turn_off(client: &Client, topic: &str) -> Result<(), Failure> {
-    let changes = [set(sizes::ENABLE, false), set(DELETE_ON_DISABLE, true)];
+    let changes = [set(ENABLE, false), set(DELETE_ON_DISABLE, true)];
     client.alter_topic(topic, &changes, false).await?;
     withdraw_consent(client, topic, false).await
 }
 
 pub(crate) async fn turn_on(client: &Client, topic: &str) -> Result<(), ClientError> {
-    client
-        .alter_topic(topic, &[set(sizes::ENABLE, true)], false)
-        .await
+    client.alter_topic(topic, &[set(ENABLE, true)], false).await
 }
 
 fn set(name: &str, value: bool) -> SettingChange {
@@ -131,7 +133,7 @@ async fn is_deleted(client: &Client, topic: &str) -> bool {
         Ok(topic) => topic.partitions.len(),
         Err(error) => return matches!(error, ClientError::NoSuchTopic(_)),
     };
-    are_all_local(partitions, &sizes::of_partitions(client, topic).await)
+    are_all_local(partitions, &usage_of_partitions(client, topic).await.found)
 }
 
 /// Whether the leader of each partition reports that it has no tier. A partition without a report may still have one.
@@ -142,7 +144,7 @@ fn are_all_local(partitions: usize, reports: &BTreeMap<i32, LogUsage>) -> bool {
 
 /// Says how to download the evicted records first, if there are any, and if all nodes have room for a copy of the topic.
 async fn offer_of_copy(client: &Client, topic: &str) -> Option<String> {
-    let sum = sizes::of_topics(client, &[topic]).await.remove(topic)?;
+    let sum = usage_of_topics(client, &[topic]).await.remove(topic)?;
     let bytes = sum.remote_bytes.saturating_add(sum.bytes);
     let nodes = client.cluster().await.ok()?.nodes;
     let has_room = |usage: Result<DiskUsage, ClientError>| {
@@ -157,7 +159,7 @@ async fn offer_of_copy(client: &Client, topic: &str) -> Option<String> {
 
 pub(crate) async fn losses(client: &Client, topic: &str) -> Result<String, Failure> {
     let partitions = client.topic(topic, Missing::Refuse).await?.partitions.len();
-    let sum = sizes::of_topics(client, &[topic]).await.remove(topic);
+    let sum = usage_of_topics(client, &[topic]).await.remove(topic);
     Ok(match sum.filter(|sum| sum.partitions == partitions) {
         Some(sum) => format!(
             "{} of remote data, with {} that the disks no longer have",

@@ -1,4 +1,3 @@
 //! What the commands for topics do for tiered ones.
 
 pub(crate) mod end;
-pub(crate) mod sizes;

@@ -1,6 +1,7 @@
 //! `laminarmq topic add-partitions`.
 
 use clap::Args;
+use laminarmq_admin::topics::{Partitions, PartitionsPlan, plan_partitions};
 use laminarmq_client::Client;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out, human};
@@ -40,21 +41,28 @@ pub(crate) struct AddArgs {
 pub(super) async fn run(args: &AddArgs) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
     let mut out = Out::stdout();
-    // Partitions cannot be removed, and a repeated --num would add more of them.
-    if args.names.len() > 1 && !args.dry_run {
-        for name in &args.names {
-            let validated = add(&client, name, args, true).await;
-            validated.map_err(|failure| failure.also("no topic was changed"))?;
+    let is_single = args.names.len() == 1;
+    // Partitions cannot be removed, so all topics are checked first.
+    let mut plans = Vec::new();
+    for name in &args.names {
+        match plan(&client, name, args, args.dry_run || !is_single).await {
+            Ok(plan) => plans.push(plan),
+            Err(failure) if is_single => return Err(failure),
+            Err(failure) => return Err(failure.also("no topic was changed")),
         }
     }
-    for name in &args.names {
-        let (before, total) = match add(&client, name, args, args.dry_run).await {
-            Ok(counts) => counts,
-            Err(failure) => {
-                out.flush()?;
-                return Err(failure);
-            }
-        };
+    for plan in plans {
+        if !args.dry_run
+            && let Err(error) = plan.apply(&client).await
+        {
+            out.flush()?;
+            return Err(error.into());
+        }
+        let PartitionsPlan {
+            topic: name,
+            before,
+            total,
+        } = &plan;
         warn_if_queue(&client, name).await;
         if args.json.json {
             out.json(&json!({
@@ -74,25 +82,25 @@ pub(super) async fn run(args: &AddArgs) -> Result<(), Failure> {
     out.flush()
 }
 
-/// Returns the number of partitions before and after the change.
-async fn add(
+async fn plan(
     client: &Client,
     name: &str,
     args: &AddArgs,
-    dry_run: bool,
-) -> Result<(usize, i32), Failure> {
-    let before = existing::topic(client, name).await?.partitions.len();
-    let known = i32::try_from(before).unwrap_or(i32::MAX);
-    let more = known.saturating_add(args.num.unwrap_or(0));
-    let total = args.partitions.unwrap_or(more);
-    if total <= known {
-        let have = human::plural(before as u64, "partition");
+    validates: bool,
+) -> Result<PartitionsPlan, Failure> {
+    let more = Partitions::More(args.num.unwrap_or(0));
+    let wanted = args.partitions.map_or(more, Partitions::Total);
+    let plan = plan_partitions(&existing::topic(client, name).await?, wanted);
+    if plan.total <= plan.before {
+        let have = human::plural(plan.before.unsigned_abs().into(), "partition");
         let what =
             format_args!("topic `{name}` has {have} already, and partitions cannot be removed");
         return Err(Failure::failed(what).hint("-p is the total number of partitions"));
     }
-    client.add_partitions(name, total, dry_run).await?;
-    Ok((before, total))
+    if validates {
+        plan.validate(client).await?;
+    }
+    Ok(plan)
 }
 
 async fn warn_if_queue(client: &Client, name: &str) {

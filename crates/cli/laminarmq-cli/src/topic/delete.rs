@@ -1,22 +1,22 @@
 //! `laminarmq topic delete`.
 
 use clap::Args;
-use laminarmq_client::{Client, ClientError, Missing, Topic};
+use laminarmq_admin::losses::freed_space;
+use laminarmq_admin::topics::{DeletionPlan, deletable, plan_deletion};
+use laminarmq_client::{Client, ClientError};
 use laminarmq_control::usage::Deletion;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{self, Out, human};
 use serde_json::json;
-use tokio::time::timeout;
 
 use super::existing;
 use super::freed_space::FreedByTopic;
 use crate::backup::missed_points;
-use crate::confirm::{self, ConfirmArgs};
-use crate::losses::{GapsByPartition, WAIT_MAX, up_to};
+use crate::confirm::ConfirmArgs;
+use crate::losses::{up_to, warn_of_jobs};
 use crate::pattern::{self, Patterns};
-use crate::queues::losses::{self, Removal};
 use crate::{BrokerArgs, JsonArgs, names};
 
 pub(super) const EXAMPLES: &str = "\
@@ -28,7 +28,7 @@ Examples:
 
 It says how many records it deletes, and asks; without a terminal it proceeds. --regex needs --yes
 there, and never matches internal topics. For a queue, a warning has the number of its unfinished
-jobs, also with --dry-run.";
+jobs, also with --dry-run. If records arrive while it asks, nothing is deleted.";
 
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
@@ -68,75 +68,91 @@ async fn delete_named(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure> {
         existing::reject_patterns("delete", &args.names)?;
     }
     let client = args.brokers.connect().await?;
-    let removals = args.names.iter().map(|name| (name, Removal::Everything));
-    losses::warn(&client, removals.collect()).await;
-    let topics = timeout(WAIT_MAX, deletable(&client, &args.names)).await;
-    let topics = topics.unwrap_or_default();
-    let counts = count_records(&client, &topics).await;
-    let warnings = topics.iter().zip(counts).filter_map(|(topic, records)| {
-        let amount = match records {
+    let names = Vec::from_iter(args.names.iter().map(String::as_str));
+    let plans = plan_named(&client, &names).await?;
+    plans.iter().for_each(warn_of_queues);
+    let warnings = plans.iter().filter_map(|plan| {
+        let amount = match plan.records {
             Some(0) => return None,
             Some(records) => up_to(records),
             None => String::from("an unknown number of records"),
         };
-        Some(format!("topic `{}` loses {amount}", topic.name))
+        Some(format!("topic `{}` loses {amount}", plan.topic.name))
     });
     let question = "Delete these records permanently, with their topics?";
     let decision = args
         .confirm
         .warn_and_ask(&Vec::from_iter(warnings), question);
     decision.finish("delete these topics", out)?;
-    if decision.applies() && confirm::can_ask() {
-        existing::check_not_replaced(&client, &topics).await?;
+    if args.confirm.asks_of_losses() {
+        check_unchanged(&client, &names, &plans).await?;
     }
-    let freed = freed_by(&client, args.names.iter()).await;
-    let names = Vec::from_iter(args.names.iter().map(String::as_str));
-    delete_all(&client, &names, args, &freed, out).await
+    delete_all(&client, &names, &plans, args, out).await
 }
 
 /// Leaves out the names for which the deletion itself reports an error.
-async fn deletable(client: &Client, names: &[String]) -> Vec<Topic> {
+async fn plan_named(client: &Client, names: &[&str]) -> Result<Vec<DeletionPlan>, ClientError> {
     let mut topics = Vec::new();
     for name in names {
-        topics.extend(client.topic(name, Missing::Refuse).await);
+        match deletable(client, name).await {
+            Ok(topic) => topics.push(topic),
+            Err(error) if error.retriable() => return Err(error),
+            Err(_) => {}
+        }
     }
-    topics.retain(|topic| !topic.internal);
-    topics
+    Ok(plan_deletion(client, &topics).await)
 }
 
-/// The records of each topic; `None` if one of its leaders does not respond.
-async fn count_records(client: &Client, topics: &[Topic]) -> Vec<Option<u64>> {
-    let names = Vec::from_iter(topics.iter().map(|topic| topic.name.as_str()));
-    let (bounds, gaps) = tokio::join!(
-        timeout(WAIT_MAX, client.all_bounds(topics)),
-        GapsByPartition::ask(client, &names)
-    );
-    let bounds = bounds.unwrap_or_default();
-    let of_topic = |topic: &Topic| {
-        let counts = topic.partitions.iter().map(|partition| {
-            let (start, end) = bounds.get(&(topic.name.clone(), partition.index))?;
-            let gaps = gaps.of(&topic.name, partition.index);
-            Some(gaps.records_between(*start, *end))
-        });
-        counts.sum()
-    };
-    topics.iter().map(of_topic).collect()
+fn warn_of_queues(plan: &DeletionPlan) {
+    let name = &plan.topic.name;
+    warn_of_jobs(name, plan.jobs);
+    for queue in &plan.dead_letters_of {
+        output::warn(format_args!(
+            "the queue `{queue}` needs `{name}` for its dead letters; without it, its failed jobs stay unfinished"
+        ));
+    }
+}
+
+/// Fails if the topics have records that were not shown. The user may have taken long to answer.
+async fn check_unchanged(
+    client: &Client,
+    names: &[&str],
+    shown: &[DeletionPlan],
+) -> Result<(), Failure> {
+    for plan in plan_named(client, names).await? {
+        let name = &plan.topic.name;
+        let checked = match shown.iter().find(|shown| shown.topic.name == *name) {
+            Some(shown) => plan.check_within(&shown.extent()),
+            None => Err(ClientError::PlanOutdated {
+                what: format!("topic `{name}` was created meanwhile"),
+            }),
+        };
+        checked.map_err(|error| Failure::from(error).also("--yes also deletes new records"))?;
+    }
+    Ok(())
 }
 
 async fn delete_all(
     client: &Client,
     names: &[&str],
+    plans: &[DeletionPlan],
     args: &DeleteArgs,
-    freed: &FreedByTopic,
     out: &mut Out,
 ) -> Result<(), Failure> {
-    let deletions = async {
+    let deletions = Vec::from_iter(names.iter().map(|name| Deletion::Topic((*name).to_owned())));
+    let freed = FreedByTopic(freed_space(client, &deletions).await);
+    let deleting = async {
         for name in names {
-            delete(client, name, args, freed, out).await?;
+            let result = match plans.iter().find(|plan| plan.topic.name == *name) {
+                _ if args.confirm.dry_run => deletable(client, name).await.map(drop),
+                Some(plan) => plan.apply(client).await,
+                None => client.delete_topic(name).await,
+            };
+            report(name, result, args, &freed, out)?;
         }
         Ok(())
     };
-    missed_points::watch(client, names, deletions).await
+    missed_points::watch(client, names, deleting).await
 }
 
 async fn delete_matching(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure> {
@@ -150,22 +166,19 @@ async fn delete_matching(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure
         (false, _) => {}
     }
     let count = human::plural(topics.len() as u64, "topic");
-    let mut plan = Page::default();
-    plan.line(format_args!("{count} to delete"));
-    plan.table(table(&topics, &count_records(&client, &topics).await));
-    let removals = topics
-        .iter()
-        .map(|topic| (&topic.name, Removal::Everything));
-    losses::warn(&client, removals.collect()).await;
+    let plans = plan_deletion(&client, &topics).await;
+    let mut page = Page::default();
+    page.line(format_args!("{count} to delete"));
+    page.table(table(&plans));
+    plans.iter().for_each(warn_of_queues);
     let question = format!("Delete {count} with all records?");
-    let decision = args.confirm.decide(&plan, &question, args.json, out)?;
-    if decision.applies() {
-        existing::check_not_replaced(&client, &topics).await?;
-    }
-    let freed = freed_by(&client, topics.iter().map(|topic| &topic.name)).await;
+    let decision = args.confirm.decide(&page, &question, args.json, out)?;
     let names = Vec::from_iter(topics.iter().map(|topic| topic.name.as_str()));
     if decision.applies() {
-        delete_all(&client, &names, args, &freed, out).await?;
+        if !args.confirm.yes {
+            check_unchanged(&client, &names, &plans).await?;
+        }
+        delete_all(&client, &names, &plans, args, out).await?;
     } else if args.json.json {
         for name in names {
             out.json(&json!({ "topic": name, "deleted": false }))?;
@@ -174,40 +187,30 @@ async fn delete_matching(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure
     decision.finish("delete the listed topics", out)
 }
 
-async fn freed_by(client: &Client, names: impl Iterator<Item = &String>) -> FreedByTopic {
-    let deletions = Vec::from_iter(names.cloned().map(Deletion::Topic));
-    FreedByTopic(laminarmq_admin::losses::freed_space(client, &deletions).await)
-}
-
-fn table(topics: &[Topic], counts: &[Option<u64>]) -> Table {
+fn table(plans: &[DeletionPlan]) -> Table {
     let mut table = Table::new(&[
         ("TOPIC", Align::Left),
         ("PARTITIONS", Align::Right),
         ("RECORDS", Align::Right),
     ]);
-    for (topic, records) in topics.iter().zip(counts) {
+    for plan in plans {
         table.row([
-            topic.name.clone(),
-            topic.partitions.len().to_string(),
-            human::or_dash(*records),
+            plan.topic.name.clone(),
+            plan.topic.partitions.len().to_string(),
+            human::or_dash(plan.records),
         ]);
     }
     table
 }
 
-async fn delete(
-    client: &Client,
+fn report(
     name: &str,
+    result: Result<(), ClientError>,
     args: &DeleteArgs,
     freed: &FreedByTopic,
     out: &mut Out,
 ) -> Result<(), Failure> {
     let dry_run = args.confirm.dry_run;
-    let result = if dry_run {
-        client.topic(name, Missing::Refuse).await.map(drop)
-    } else {
-        client.delete_topic(name).await
-    };
     let (is_deleted, text) = match result {
         Ok(()) if dry_run => (false, "would delete topic"),
         Ok(()) => (true, "deleted topic"),

@@ -3,18 +3,19 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use laminarmq_client::{Client, ClientError, Missing, Setting, Topic};
+use laminarmq_admin::topics::{Description, describe, usage_of_partitions};
+use laminarmq_client::{Client, ClientError, Setting, Topic};
 use laminarmq_control::usage::LogUsage;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{Out, human};
 use serde_json::{Value, json};
 
-use super::sizes::size_text;
+use super::list::size_text;
 use super::{existing, replicas};
 use crate::brokers::denied;
 use crate::gaps::Gaps;
-use crate::tiering::sizes;
+use crate::tiering::end;
 use crate::{BrokerArgs, JsonArgs, names};
 
 pub(super) const EXAMPLES: &str = "\
@@ -81,21 +82,13 @@ struct View {
 
 impl View {
     async fn of(client: &Client, name: &str, gaps: &mut Gaps) -> Result<Self, ClientError> {
-        let topic = client.topic(name, Missing::Refuse).await?;
-        let bounds = client.known_bounds(name, &topic.numbers()).await;
-        // Leaders may have changed during the requests, and a node that does not respond leads no
-        // partition.
-        let mut topic = client.topic(name, Missing::Refuse).await?;
-        for partition in &mut topic.partitions {
-            let answers = bounds.found.contains_key(&partition.index);
-            partition.leader = partition.leader.filter(|_| answers);
-        }
+        let Description { topic, bounds } = describe(client, name).await?;
         gaps.partitions(name, bounds.missing);
         let settings = client.topic_settings(name).await;
         let settings: Option<Vec<Setting>> =
             denied::or_nothing(settings, "the settings are not shown")?;
-        let tiers = if settings.as_deref().is_some_and(sizes::is_enabled) {
-            Some(sizes::of_partitions(client, name).await)
+        let tiers = if settings.as_deref().is_some_and(end::is_enabled) {
+            Some(usage_of_partitions(client, name).await.found)
         } else {
             None
         };

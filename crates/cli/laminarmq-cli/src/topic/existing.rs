@@ -36,17 +36,3 @@ pub(super) async fn matching(client: &Client, patterns: &Patterns) -> Result<Vec
     topics.retain(|topic| !topic.internal && patterns.matches(&topic.name));
     Ok(topics)
 }
-
-/// Fails if another topic has got the name of a listed one, for example while the command waited for an answer.
-pub(super) async fn check_not_replaced(client: &Client, listed: &[Topic]) -> Result<(), Failure> {
-    let topics = client.topics().await?;
-    let is_replaced = |listed: &&Topic| {
-        let at = topics.binary_search_by(|topic| topic.name.cmp(&listed.name));
-        at.is_ok_and(|at| topics[at].id != listed.id)
-    };
-    let Some(Topic { name, .. }) = listed.iter().find(is_replaced) else {
-        return Ok(());
-    };
-    let what = format_args!("topic `{name}` was deleted and created again after it was listed");
-    Err(Failure::failed(what).hint("nothing was changed; repeat the command"))
-}

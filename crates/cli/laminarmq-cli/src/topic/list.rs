@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use laminarmq_admin::Place;
+use laminarmq_admin::topics::{Sizes, places};
 use laminarmq_client::clock;
 use laminarmq_client::{Client, ClientError, Topic};
 use laminarmq_text::failure::Failure;
@@ -13,7 +15,6 @@ use laminarmq_text::output::{self, Out, human};
 use serde_json::{Value, json};
 
 use super::existing;
-use super::sizes::{self, Place, Sizes};
 use crate::pattern::Patterns;
 use crate::watch::{self, Previous, Sample, WatchArgs};
 use crate::{BrokerArgs, JsonArgs, names, rate};
@@ -32,6 +33,9 @@ SIZE is that of one replica, with its records in tiered storage. REMOTE is the p
 
 /// The time for which the rate of a topic is measured without `--watch`.
 const RATE_SECONDS: u32 = 60;
+
+/// Maximum number of partitions in a warning.
+const NAMED_MAX: usize = 10;
 
 const COLUMNS: [(&str, Align); 6] = [
     ("TOPIC", Align::Left),
@@ -164,14 +168,37 @@ async fn print(
             ));
         }
     }
-    sizes.warning(topics).into_iter().for_each(output::warn);
+    warning(&sizes, topics).into_iter().for_each(output::warn);
     Ok(())
+}
+
+/// Names the partitions whose leaders did not respond, if there are any.
+fn warning(sizes: &Sizes, topics: &[Topic]) -> Option<String> {
+    let all = topics.iter().flat_map(places);
+    let mut unknown = all.filter(|place| sizes.end(place).is_none());
+    let named = unknown.by_ref().take(NAMED_MAX);
+    let named = Vec::from_iter(named.map(|(topic, partition)| format!("{topic}/{partition}")));
+    let more = match unknown.count() {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    (!named.is_empty()).then(|| {
+        format!(
+            "the size of {}{more} is unknown: no response from the leader; see `laminarmq cluster health`",
+            named.join(", ")
+        )
+    })
+}
+
+/// Without a space, for `awk`.
+pub(super) fn size_text(bytes: Option<u64>) -> String {
+    human::or_dash(bytes.map(|bytes| human::bytes(bytes).replace(' ', "")))
 }
 
 /// Records per second; `None` if it is unknown for one of the partitions. `recent` has the first offset of the last
 /// [`RATE_SECONDS`], or `None` if there were no records.
 fn recent_rate(topic: &Topic, sizes: &Sizes, recent: &BTreeMap<Place, Option<i64>>) -> Option<f64> {
-    let counts = sizes::places(topic).map(|place| {
+    let counts = places(topic).map(|place| {
         let end = sizes.end(&place)?;
         let first = recent.get(&place)?.unwrap_or(end);
         // The two requests are concurrent, so the first record may be newer than the end.
@@ -193,7 +220,7 @@ fn table(
     columns.extend(has_tiers.then_some(("REMOTE", Align::Right)));
     let mut table = Table::new(&columns);
     for (topic, mut row) in topics.iter().zip(rows) {
-        row.extend(has_tiers.then(|| sizes::size_text(sizes.remote_bytes(topic))));
+        row.extend(has_tiers.then(|| size_text(sizes.remote_bytes(topic))));
         table.row(row);
     }
     table
@@ -205,7 +232,7 @@ fn cells(topic: &Topic, sizes: &Sizes, rate: Option<f64>) -> [String; COLUMNS.le
         topic.partitions.len().to_string(),
         replicas(topic).to_string(),
         human::or_dash(sizes.records(topic)),
-        sizes::size_text(sizes.total_bytes(topic)),
+        size_text(sizes.total_bytes(topic)),
         rate::text(rate),
     ]
 }
@@ -247,7 +274,7 @@ impl Listing {
             let topics = &before.selected.topics;
             let at = topics.binary_search_by(|other| other.name.cmp(&topic.name));
             at.ok().filter(|at| topics[*at].id == topic.id)?;
-            let growth = self.sizes.growth(&before.sizes, sizes::places(topic))?;
+            let growth = self.sizes.growth(&before.sizes, places(topic))?;
             let bytes = growth.bytes.map(|bytes| human::per_second(bytes, elapsed));
             Some((rate::per_second(growth.records, elapsed), bytes))
         });
@@ -286,7 +313,7 @@ impl Sample for Listing {
 
     fn warnings(&self) -> Vec<String> {
         let missing = self.selected.missing.iter().map(ToString::to_string);
-        let unknown = self.sizes.warning(&self.selected.topics);
+        let unknown = warning(&self.sizes, &self.selected.topics);
         missing.chain(unknown).collect()
     }
 }

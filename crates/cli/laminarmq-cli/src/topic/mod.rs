@@ -13,7 +13,6 @@ mod freed_space;
 mod list;
 mod reassign;
 mod restore;
-mod sizes;
 mod skipped_groups;
 mod trim;
 pub(crate) mod two_replicas;

@@ -8,7 +8,7 @@ use laminarmq_metadata::TopicImage;
 use laminarmq_metadata::topics::TopicSettings;
 use schemars::JsonSchema;
 use serde::Serialize;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// Numbers of partitions. One partition can count in all of them.
 #[derive(Default, PartialEq, Eq, Serialize, JsonSchema)]
@@ -25,19 +25,9 @@ pub(super) struct TopicHealth {
 pub(super) struct NodesDown(BTreeSet<i32>);
 
 impl NodesDown {
-    pub(super) fn of<T, E>(
-        context: RequestContext<'_>,
-        responses: &BTreeMap<i32, Result<T, E>>,
-    ) -> Self {
-        let silent = responses
-            .iter()
-            .filter_map(|(node, response)| response.is_err().then_some(*node));
-        let unreachable = unreachable_nodes(context);
-        Self(
-            silent
-                .chain(unreachable.iter().map(|node| node.get()))
-                .collect(),
-        )
+    pub(super) fn of(context: RequestContext<'_>, mut silent: BTreeSet<i32>) -> Self {
+        silent.extend(unreachable_nodes(context).iter().map(|node| node.get()));
+        Self(silent)
     }
 
     pub(super) fn contains(&self, node: i32) -> bool {

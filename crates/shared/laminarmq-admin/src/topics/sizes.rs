@@ -2,21 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use laminarmq_client::{Client, Topic};
 use laminarmq_control::usage::LogUsage;
-use laminarmq_text::output::human;
 
-use crate::tiering::sizes;
-
-/// Maximum number of partitions in a warning.
-const NAMED_MAX: usize = 10;
-
-/// A topic and the index of a partition.
-pub(super) type Place = (String, i32);
+use super::usage_of_topics;
+use crate::{Admin, Place, Topic};
 
 /// The offsets and bytes of the partitions whose leaders respond.
 #[derive(Debug, Default)]
-pub(super) struct Sizes {
+pub struct Sizes {
     bounds: BTreeMap<Place, (i64, i64)>,
     bytes: BTreeMap<Place, u64>,
     /// By the names of the topics. Empty unless the cluster can have tiers.
@@ -25,29 +18,24 @@ pub(super) struct Sizes {
 
 /// The records that were written to a topic, and their bytes in one replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Growth {
-    pub(super) records: i64,
+pub struct Growth {
+    pub records: i64,
     /// `None`: old data was deleted in all partitions that were written to.
-    pub(super) bytes: Option<u64>,
+    pub bytes: Option<u64>,
 }
 
-pub(super) fn places(topic: &Topic) -> impl Iterator<Item = Place> {
+pub fn places(topic: &Topic) -> impl Iterator<Item = Place> {
     let partitions = topic.partitions.iter();
     partitions.map(|partition| (topic.name.clone(), partition.index))
 }
 
-/// Without a space, for `awk`.
-pub(super) fn size_text(bytes: Option<u64>) -> String {
-    human::or_dash(bytes.map(|bytes| human::bytes(bytes).replace(' ', "")))
-}
-
 impl Sizes {
-    pub(super) async fn fetch(client: &Client, topics: &[Topic]) -> Self {
+    pub async fn fetch(admin: &Admin, topics: &[Topic]) -> Self {
         let names = Vec::from_iter(topics.iter().map(|topic| topic.name.as_str()));
         let (bounds, bytes, usage) = tokio::join!(
-            client.all_bounds(topics),
-            client.all_bytes(topics),
-            sizes::of_topics(client, &names)
+            admin.all_bounds(topics),
+            admin.all_bytes(topics),
+            usage_of_topics(admin, &names)
         );
         Self {
             bounds,
@@ -57,13 +45,13 @@ impl Sizes {
     }
 
     /// The size in tiered storage; `None` if that of one of the partitions is unknown.
-    pub(super) fn remote_bytes(&self, topic: &Topic) -> Option<u64> {
+    pub fn remote_bytes(&self, topic: &Topic) -> Option<u64> {
         let usage = self.usage.get(&topic.name)?;
         (usage.partitions == topic.partitions.len()).then_some(usage.remote_bytes)
     }
 
     /// Whether one of these topics has records in tiered storage.
-    pub(super) fn has_tiers(&self, topics: &[Topic]) -> bool {
+    pub fn has_tiers(&self, topics: &[Topic]) -> bool {
         let mut usage = topics
             .iter()
             .filter_map(|topic| self.usage.get(&topic.name));
@@ -76,12 +64,12 @@ impl Sizes {
             .map_or(0, |usage| usage.evicted_records)
     }
 
-    pub(super) fn end(&self, place: &Place) -> Option<i64> {
+    pub fn end(&self, place: &Place) -> Option<i64> {
         self.bounds.get(place).map(|(_, end)| *end)
     }
 
     /// `None` if one of the partitions is unknown.
-    pub(super) fn records(&self, topic: &Topic) -> Option<u64> {
+    pub fn records(&self, topic: &Topic) -> Option<u64> {
         let records = places(topic).map(|place| {
             let (start, end) = self.bounds.get(&place)?;
             u64::try_from(end - start).ok()
@@ -90,14 +78,14 @@ impl Sizes {
     }
 
     /// `None` if one of the partitions is unknown.
-    pub(super) fn bytes(&self, topic: &Topic) -> Option<u64> {
+    pub fn bytes(&self, topic: &Topic) -> Option<u64> {
         places(topic)
             .map(|place| self.bytes.get(&place).copied())
             .sum()
     }
 
     /// With the records that only tiered storage has. `None` if one of the partitions is unknown.
-    pub(super) fn total_bytes(&self, topic: &Topic) -> Option<u64> {
+    pub fn total_bytes(&self, topic: &Topic) -> Option<u64> {
         let usage = LogUsage {
             bytes: self.bytes(topic)?,
             ..self.usage.get(&topic.name).copied().unwrap_or_default()
@@ -109,11 +97,7 @@ impl Sizes {
     ///
     /// If old data of a partition was deleted or evicted, its size does not show the bytes that were written. Its new records then
     /// count with the mean size of those in the other partitions.
-    pub(super) fn growth(
-        &self,
-        before: &Self,
-        places: impl Iterator<Item = Place>,
-    ) -> Option<Growth> {
+    pub fn growth(&self, before: &Self, places: impl Iterator<Item = Place>) -> Option<Growth> {
         let mut records = 0_u64;
         let mut measured_records = 0_u64;
         let mut measured_bytes = 0_u64;
@@ -139,24 +123,6 @@ impl Sizes {
         Some(Growth {
             records: i64::try_from(records).ok()?,
             bytes: bytes.and_then(|bytes| u64::try_from(bytes).ok()),
-        })
-    }
-
-    /// Names the partitions whose leaders did not respond, if there are any.
-    pub(super) fn warning(&self, topics: &[Topic]) -> Option<String> {
-        let all = topics.iter().flat_map(places);
-        let mut unknown = all.filter(|place| !self.bounds.contains_key(place));
-        let named = unknown.by_ref().take(NAMED_MAX);
-        let named: Vec<_> = named.map(|(topic, it)| format!("{topic}/{it}")).collect();
-        let more = match unknown.count() {
-            0 => String::new(),
-            more => format!(" and {more} more"),
-        };
-        (!named.is_empty()).then(|| {
-            format!(
-                "the size of {}{more} is unknown: no response from the leader; see `laminarmq cluster health`",
-                named.join(", ")
-            )
         })
     }
 }
