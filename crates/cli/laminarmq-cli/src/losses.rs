@@ -1,47 +1,47 @@
-//! Asks the nodes how many records a command would delete.
-//!
-//! It never makes the command fail: the broker may be a Kafka, and deletions are how an operator frees a full disk.
+//! Says how many records and jobs a command would delete.
 
 use std::time::Duration;
 
+use laminarmq_admin::configs::{ConfigPlan, plan_configs};
 use laminarmq_admin::losses::JobLoss;
-use laminarmq_client::{Client, Node, SettingChange};
-use laminarmq_control::losses::{ConfigChange, ConfigLoss, ConfigLosses, ConfigTarget, LossCause};
-use laminarmq_control::messages::{ControlError, Request};
-use laminarmq_control::usage::UsageRequest;
+use laminarmq_client::{Client, ClientError, SettingChange};
+use laminarmq_control::losses::{ConfigLoss, ConfigLosses, ConfigTarget, LossCause};
 use laminarmq_text::output::{self, human};
-use serde::de::DeserializeOwned;
-use tokio::task::JoinSet;
-use tokio::time::timeout;
 
-use crate::brokers::control;
 use crate::values::quantity;
-
-/// A node that hangs delays each count by at most this time.
-const WAIT_MAX: Duration = Duration::from_secs(3);
 
 pub(crate) const CONFIG_QUESTION: &str = "Change the configs, and delete these records?";
 
-/// What these changes would delete. Empty also if the brokers cannot count, or reject the changes.
+/// Warns if the nodes do not respond. The change itself reports other errors, and it may be how an operator frees a full disk.
+pub(crate) async fn plan_change(
+    client: &Client,
+    target: ConfigTarget,
+    changes: &[SettingChange],
+) -> ConfigPlan {
+    let plan = plan_configs(client, target, changes.to_vec()).await;
+    if plan.uncounted.as_ref().is_some_and(ClientError::retriable) {
+        output::warn(
+            "no node has said whether this change deletes records; see `laminarmq cluster health`",
+        );
+    }
+    plan
+}
+
 pub(crate) async fn of_change(
     client: &Client,
     target: ConfigTarget,
     changes: &[SettingChange],
 ) -> ConfigLosses {
-    let values = changes.iter().map(|change| match change {
-        SettingChange::Set { name, value } => (name.clone(), Some(value.clone())),
-        SettingChange::Unset { name } => (name.clone(), None),
-    });
-    let values = values.collect();
-    let request = UsageRequest::LostBy(ConfigChange { target, values });
-    let responses = ask(client, &counting_nodes(client).await, request).await;
-    let is_silent = |response: &Result<_, _>| matches!(response, Err(ControlError::Unavailable(_)));
-    if !responses.is_empty() && responses.iter().all(is_silent) {
-        output::warn(
-            "no node has said whether this change deletes records; see `laminarmq cluster health`",
-        );
-    }
-    ConfigLoss::sum(responses.into_iter().flatten())
+    plan_change(client, target, changes).await.losses
+}
+
+/// Fails if the change would delete more than when the user was asked.
+pub(crate) async fn check_unchanged(
+    client: &Client,
+    shown: &ConfigPlan,
+) -> Result<(), ClientError> {
+    let plan = plan_change(client, shown.target.clone(), &shown.changes).await;
+    plan.check_within(&shown.extent())
 }
 
 /// One sentence for each topic.
@@ -101,36 +101,4 @@ pub(crate) fn warn_of_jobs(topic: &str, loss: Option<JobLoss>) {
     output::warn(format_args!(
         "`{topic}` is a queue, and the records to delete include {jobs}"
     ));
-}
-
-/// Empty unless the brokers know the requests.
-async fn counting_nodes(client: &Client) -> Vec<Node> {
-    let asking = async {
-        if !control::is_available(client).await.ok()? {
-            return None;
-        }
-        Some(client.cluster().await.ok()?.nodes)
-    };
-    let nodes = timeout(WAIT_MAX, asking).await;
-    nodes.ok().flatten().unwrap_or_default()
-}
-
-/// Each node has its own time limit, so that one that hangs does not hide the counts of the others.
-async fn ask<T: DeserializeOwned + Send + 'static>(
-    client: &Client,
-    nodes: &[Node],
-    request: UsageRequest,
-) -> Vec<Result<T, ControlError>> {
-    let request = Request::Usage(request);
-    let mut asking = JoinSet::new();
-    for node in nodes {
-        let client = client.clone();
-        let address = node.address.clone();
-        let request = request.clone();
-        asking.spawn(async move {
-            let response = timeout(WAIT_MAX, control::call(&client, &address, &request)).await;
-            response.map_err(ControlError::unavailable)?
-        });
-    }
-    asking.join_all().await
 }

@@ -17,6 +17,7 @@
 pub mod acls;
 mod address;
 pub mod clock;
+pub mod configs;
 pub mod consumer_protocol;
 mod error;
 pub mod groups;

@@ -20,7 +20,7 @@ pub enum ConfigTarget {
 }
 
 /// Why records would be deleted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum LossCause {
     /// They are older than this number of milliseconds. All of them count, although they go only with their segments.
     Age(u64),

@@ -1,29 +1,18 @@
 //! The configs of topics and of nodes.
 
 use super::call::Call;
-use super::gateway::only;
 use super::nodes::{OfNode, known};
 use super::operation::{Json, NoParameters};
-use super::parameters::OfTopic;
+use super::parameters::{OfTopic, OfTopicChange};
 use super::problem::Problem;
+use laminarmq_admin::configs::{ConfigPlan, alter, plan_configs};
+use laminarmq_admin::{Admin, Resource, Setting, SettingChange, plan};
+use laminarmq_broker_node::cluster::RelayError;
 use laminarmq_broker_services::security::access::{Cluster, Topic, op};
-use laminarmq_control::losses::{ConfigChange, ConfigLoss, ConfigLosses, ConfigTarget, LossCause};
-use laminarmq_control::messages::Request;
-use laminarmq_control::usage::UsageRequest;
-use laminarmq_kafka::messages::describe_configs::DescribeConfigsResource;
-use laminarmq_kafka::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
-use laminarmq_kafka::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+use laminarmq_control::losses::{ConfigLoss, ConfigTarget, LossCause};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-/// Kafka's numbers of the resource types.
-const TOPIC: i8 = 2;
-const BROKER: i8 = 4;
-/// Its numbers of the sources of a value.
-const SET_FOR_TOPIC: i8 = 1;
-const SET_FOR_BROKER: i8 = 2;
-const SET_FOR_ALL_BROKERS: i8 = 3;
 
 /// Values by the name of the config.
 #[derive(Default, Deserialize, JsonSchema)]
@@ -48,6 +37,14 @@ impl Configs {
             .into_iter()
             .map(move |(name, value)| (name, value.map(text)))
     }
+
+    fn changes(self) -> Vec<SettingChange> {
+        let changes = self.texts().map(|(name, value)| match value {
+            Some(value) => SettingChange::Set { name, value },
+            None => SettingChange::Unset { name },
+        });
+        changes.collect()
+    }
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -66,77 +63,116 @@ struct Config {
     documentation: String,
 }
 
+impl From<Vec<Setting>> for ConfigList {
+    fn from(settings: Vec<Setting>) -> Self {
+        let configs = settings.into_iter().map(|setting| Config {
+            name: setting.name,
+            value: setting.value,
+            is_set: setting.is_set,
+            is_read_only: setting.read_only,
+            documentation: setting.documentation.unwrap_or_default(),
+        });
+        Self {
+            configs: configs.collect(),
+        }
+    }
+}
+
 pub(super) async fn describe(
     call: Call,
     OfTopic { topic }: OfTopic,
     (): (),
 ) -> Result<Json<ConfigList>, Problem> {
-    describe_at(&call, call.node().node_id, TOPIC, topic).await
+    let admin = call.admin();
+    let describing = admin.documented_settings(Resource::Topic(&topic), None);
+    Ok(Json(describing.await?.into()))
 }
 
 pub(super) async fn of_node(
     call: Call,
-    OfNode { node }: OfNode,
+    OfNode { node: id }: OfNode,
     (): (),
 ) -> Result<Json<ConfigList>, Problem> {
-    known(&call, node)?;
-    describe_at(&call, node, BROKER, node.to_string()).await
+    known(&call, id)?;
+    let admin = call.admin();
+    let nodes = admin.cluster().await?.nodes;
+    let node = nodes.into_iter().find(|node| node.id == id);
+    let node = node.ok_or(RelayError::NotServed)?;
+    let name = id.to_string();
+    let describing = admin.documented_settings(Resource::Nodes(&name), Some(&node));
+    Ok(Json(describing.await?.into()))
 }
 
-async fn describe_at(
-    call: &Call,
-    node: i32,
-    resource_type: i8,
-    resource_name: String,
-) -> Result<Json<ConfigList>, Problem> {
-    let resources = vec![DescribeConfigsResource {
-        resource_type,
-        resource_name,
-        configuration_keys: None,
-    }];
-    let request = DescribeConfigsRequest {
-        resources,
-        include_synonyms: false,
-        include_documentation: true,
-    };
-    let result = only(call.ask_node(node, 4, &request).await?.results)?;
-    Problem::check(result.error_code, result.error_message)?;
-    let configs = result.configs.into_iter().map(|config| Config {
-        name: config.name,
-        value: config.value,
-        is_set: matches!(
-            (resource_type, config.config_source),
-            (TOPIC, SET_FOR_TOPIC) | (BROKER, SET_FOR_BROKER | SET_FOR_ALL_BROKERS)
-        ),
-        is_read_only: config.read_only,
-        documentation: config.documentation.unwrap_or_default(),
-    });
-    Ok(Json(ConfigList {
-        configs: configs.collect(),
-    }))
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Confirmation {
+    /// Only says what would be deleted.
+    #[serde(default)]
+    dry_run: bool,
+    /// From a dry run. If more would be deleted than that has shown, the status is 409.
+    plan: Option<String>,
 }
 
 pub(super) async fn change(
     call: Call,
-    OfTopic { topic }: OfTopic,
+    OfTopicChange {
+        topic,
+        dry_run,
+        plan,
+    }: OfTopicChange,
     Json(configs): Json<Configs>,
-) -> Result<(), Problem> {
-    alter(&call, TOPIC, topic, configs).await
+) -> Result<Option<Json<ConfigPreview>>, Problem> {
+    let confirmation = Confirmation { dry_run, plan };
+    let target = ConfigTarget::Topic(topic);
+    change_of(&call.admin(), target, configs, confirmation).await
 }
 
 pub(super) async fn change_cluster(
     call: Call,
-    _: NoParameters,
+    confirmation: Confirmation,
     Json(configs): Json<Configs>,
-) -> Result<(), Problem> {
-    // The empty name stands for all brokers.
-    alter(&call, BROKER, String::new(), configs).await
+) -> Result<Option<Json<ConfigPreview>>, Problem> {
+    let target = ConfigTarget::Defaults(None);
+    change_of(&call.admin(), target, configs, confirmation).await
+}
+
+async fn change_of(
+    admin: &Admin,
+    target: ConfigTarget,
+    configs: Configs,
+    given: Confirmation,
+) -> Result<Option<Json<ConfigPreview>>, Problem> {
+    let changes = configs.changes();
+    let needs_count = given.dry_run || given.plan.is_some();
+    alter(admin, &target, &changes, needs_count).await?;
+    if !needs_count {
+        return Ok(None);
+    }
+    let planned = count_losses(admin, target, changes).await?;
+    if let Some(text) = &given.plan {
+        planned.check_within(&plan::decode(text)?)?;
+    }
+    if given.dry_run {
+        return Ok(Some(Json(planned.into())));
+    }
+    planned.apply(admin).await?;
+    Ok(None)
 }
 
 #[derive(Serialize, JsonSchema)]
 pub(super) struct ConfigPreview {
     /// Those that would lose records, or may, among the topics whose configs the caller may describe.
     topics: Vec<TopicLoss>,
+    plan: String,
+}
+
+impl From<ConfigPlan> for ConfigPreview {
+    fn from(planned: ConfigPlan) -> Self {
+        Self {
+            plan: plan::encode(&planned.extent()),
+            topics: planned.losses.into_iter().map(TopicLoss::from).collect(),
+        }
+    }
 }
 
 #[derive(Default, Serialize, JsonSchema)]
@@ -183,7 +219,9 @@ pub(super) async fn preview(
 ) -> Result<Json<ConfigPreview>, Problem> {
     call.context().permit(op::DescribeConfigs, Topic(&topic))?;
     call.topic(&topic)?;
-    count_losses(&call, ConfigTarget::Topic(topic), configs).await
+    let planned =
+        count_losses(&call.admin(), ConfigTarget::Topic(topic), configs.changes()).await?;
+    Ok(Json(planned.into()))
 }
 
 pub(super) async fn preview_cluster(
@@ -192,51 +230,23 @@ pub(super) async fn preview_cluster(
     Json(configs): Json<Configs>,
 ) -> Result<Json<ConfigPreview>, Problem> {
     call.context().permit(op::DescribeConfigs, Cluster)?;
-    count_losses(&call, ConfigTarget::Defaults(None), configs).await
+    let planned = count_losses(
+        &call.admin(),
+        ConfigTarget::Defaults(None),
+        configs.changes(),
+    )
+    .await?;
+    Ok(Json(planned.into()))
 }
 
 async fn count_losses(
-    call: &Call,
+    admin: &Admin,
     target: ConfigTarget,
-    configs: Configs,
-) -> Result<Json<ConfigPreview>, Problem> {
-    let values = configs.texts().collect();
-    let request = Request::Usage(UsageRequest::LostBy(ConfigChange { target, values }));
-    let mut responses = call.control_all::<ConfigLosses>(request).await;
-    // This node names all affected topics, so the partitions of a node that fails appear as uncounted.
-    let own = responses.remove(&call.node().node_id).ok_or_else(|| {
-        Problem::unavailable("this node is not in the list of the cluster's nodes; ask another one")
-    })??;
-    let losses = ConfigLoss::sum(responses.into_values().flatten().chain([own]));
-    Ok(Json(ConfigPreview {
-        topics: losses.into_iter().map(TopicLoss::from).collect(),
-    }))
-}
-
-async fn alter(
-    call: &Call,
-    resource_type: i8,
-    resource_name: String,
-    configs: Configs,
-) -> Result<(), Problem> {
-    // Kafka's operations are 0 to set, and 1 to delete.
-    let configs = configs
-        .texts()
-        .map(|(name, value)| AlterableConfig {
-            name,
-            config_operation: value.is_none().into(),
-            value,
-        })
-        .collect();
-    let resources = vec![AlterConfigsResource {
-        resource_type,
-        resource_name,
-        configs,
-    }];
-    let request = IncrementalAlterConfigsRequest {
-        resources,
-        validate_only: false,
-    };
-    let result = only(call.ask(1, &request).await?.responses)?;
-    Problem::check(result.error_code, result.error_message)
+    changes: Vec<SettingChange>,
+) -> Result<ConfigPlan, Problem> {
+    let mut planned = plan_configs(admin, target, changes).await;
+    match planned.uncounted.take() {
+        Some(error) => Err(error.into()),
+        None => Ok(planned),
+    }
 }

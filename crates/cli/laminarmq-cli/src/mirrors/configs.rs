@@ -224,7 +224,7 @@ pub(super) async fn rejection(
 }
 
 fn not_mirrored(resource: Resource<'_>, error: &ClientError) -> String {
-    let (Resource::Topic(name) | Resource::Group(name)) = resource;
+    let (Resource::Topic(name) | Resource::Group(name) | Resource::Nodes(name)) = resource;
     format!("a config of `{name}` is not mirrored: {error}")
 }
 

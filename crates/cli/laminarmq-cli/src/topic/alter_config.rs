@@ -175,7 +175,8 @@ async fn confirm_losses(
     changes: &[SettingChange],
     confirm: ConfirmArgs,
 ) -> Result<(), Failure> {
-    let mut lost = losses::of_change(client, ConfigTarget::Topic(topic.to_owned()), changes).await;
+    let plan = losses::plan_change(client, ConfigTarget::Topic(topic.to_owned()), changes).await;
+    let mut lost = plan.losses.clone();
     // The end of tiering has a question of its own.
     lost.retain(|_, loss| !loss.causes.iter().eq(&[LossCause::EndOfTier]));
     if confirm.warn_and_ask(&losses::describe(&lost), losses::CONFIG_QUESTION) == Decision::Declined
@@ -184,6 +185,9 @@ async fn confirm_losses(
         return Err(
             Failure::failed(what).hint("to delete these records, repeat the command with --yes")
         );
+    }
+    if confirm.asks_of_losses() && !lost.is_empty() {
+        losses::check_unchanged(client, &plan).await?;
     }
     Ok(())
 }

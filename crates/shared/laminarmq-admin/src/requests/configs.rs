@@ -12,7 +12,7 @@ use laminarmq_kafka::messages::{
     DescribeConfigsRequest, DescribeConfigsResponse, IncrementalAlterConfigsRequest,
 };
 
-use crate::{Admin, ClientError, Missing, Purpose, Right, Topic};
+use crate::{Admin, ClientError, Missing, Node, Purpose, Right, Topic};
 
 const SET: i8 = 0;
 const DELETE: i8 = 1;
@@ -22,6 +22,8 @@ const DELETE: i8 = 1;
 pub enum Resource<'a> {
     Topic(&'a str),
     Group(&'a str),
+    /// The id of a node. The empty name stands for all.
+    Nodes(&'a str),
 }
 
 impl<'a> Resource<'a> {
@@ -29,6 +31,7 @@ impl<'a> Resource<'a> {
     fn on_wire(self) -> (i8, String) {
         match self {
             Self::Topic(name) => (2, name.to_owned()),
+            Self::Nodes(name) => (4, name.to_owned()),
             Self::Group(name) => (32, name.to_owned()),
         }
     }
@@ -37,6 +40,7 @@ impl<'a> Resource<'a> {
         match self {
             Self::Topic(name) => Right::OnTopic(operation, name),
             Self::Group(name) => Right::OnGroup(operation, name),
+            Self::Nodes(_) => Right::OnCluster(operation),
         }
     }
 }
@@ -46,6 +50,8 @@ impl fmt::Display for Resource<'_> {
         match self {
             Self::Topic(name) => write!(f, "topic `{name}`"),
             Self::Group(name) => write!(f, "group `{name}`"),
+            Self::Nodes("") => f.write_str("the nodes"),
+            Self::Nodes(id) => write!(f, "node {id}"),
         }
     }
 }
@@ -95,6 +101,10 @@ pub struct Setting {
     pub source: SettingSource,
     pub read_only: bool,
     pub secret: bool,
+    /// Whether a client has set it for this resource, or for all nodes.
+    pub is_set: bool,
+    /// Only [`Admin::documented_settings`] returns it.
+    pub documentation: Option<String>,
 }
 
 /// A change of one config.
@@ -144,6 +154,23 @@ impl Admin {
                 .map(Some)
                 .map_err(|error| error.needing(resource.right("describe-configs"), self.options())),
         }
+    }
+
+    /// The configs with their documentation. `node` must be given for its own configs.
+    pub async fn documented_settings(
+        &self,
+        resource: Resource<'_>,
+        node: Option<&Node>,
+    ) -> Result<Vec<Setting>, ClientError> {
+        let request = DescribeConfigsRequest {
+            include_documentation: true,
+            ..describe(resource)
+        };
+        let response = match node {
+            Some(node) => self.ask_node(node, &request).await?,
+            None => self.ask(&request).await?,
+        };
+        settings(resource, response)
     }
 
     /// Waits until the leaders of all partitions know a topic, and have configs for which `is_current` is true. Brokers
@@ -261,7 +288,11 @@ fn settings(
     let result = result
         .ok_or_else(|| ClientError::refused(what(), ErrorCode::UNKNOWN_SERVER_ERROR, None))?;
     done(what, resource, result.error_code, result.error_message)?;
-    let mut settings: Vec<_> = result.configs.into_iter().map(setting).collect();
+    let mut settings: Vec<_> = result
+        .configs
+        .into_iter()
+        .map(|reported| setting(resource, reported))
+        .collect();
     settings.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(settings)
 }
@@ -281,8 +312,13 @@ fn done(
     }
 }
 
-fn setting(reported: DescribeConfigsResourceResult) -> Setting {
+fn setting(resource: Resource<'_>, reported: DescribeConfigsResourceResult) -> Setting {
     Setting {
+        is_set: matches!(
+            (resource, reported.config_source),
+            (Resource::Topic(_), 1) | (Resource::Nodes(_), 2 | 3) | (Resource::Group(_), 8)
+        ),
+        documentation: reported.documentation,
         name: reported.name,
         value: reported.value,
         source: SettingSource::of(reported.config_source),

@@ -248,13 +248,17 @@ async fn confirm_losses(
     let unset = args.delete_config.iter().map(|name| SettingChange::Unset {
         name: name.trim().to_owned(),
     });
-    let lost = losses::of_change(client, target, &Vec::from_iter(set.chain(unset))).await;
+    let plan = losses::plan_change(client, target, &Vec::from_iter(set.chain(unset))).await;
     let confirm = ConfirmArgs {
         yes: args.yes,
         dry_run: false,
     };
-    let decision = confirm.warn_and_ask(&losses::describe(&lost), losses::CONFIG_QUESTION);
-    decision.finish("delete these records", out)
+    let decision = confirm.warn_and_ask(&losses::describe(&plan.losses), losses::CONFIG_QUESTION);
+    decision.finish("delete these records", out)?;
+    if confirm.asks_of_losses() && !plan.losses.is_empty() {
+        losses::check_unchanged(client, &plan).await?;
+    }
+    Ok(())
 }
 
 async fn alter(client: &Client, entity: &Entity, args: &ConfigsArgs) -> Result<(), ClientError> {
