@@ -126,7 +126,9 @@ pub enum GrowError {
          first raise that limit with `laminarmq queue alter --max-held`"
     )]
     HeldLimit { held_max: usize, wanted: usize },
-    #[error("the node would have {wanted} partitions, at most {max} are allowed")]
+    #[error(
+        "the node would have {wanted} partitions, at most {max} are allowed; delete topics, or give a node with little memory a higher --memory"
+    )]
     TooManyOnNode { wanted: usize, max: usize },
     #[error(transparent)]
     TierCapacity(#[from] TierCapacityError),

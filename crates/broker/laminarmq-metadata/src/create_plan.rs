@@ -68,7 +68,9 @@ pub enum CreateError {
     Twice,
     #[error("{0} partitions, 1 to {TOPIC_PARTITIONS_MAX} are allowed")]
     Partitions(i64),
-    #[error("the node would have {wanted} partitions, at most {max} are allowed")]
+    #[error(
+        "the node would have {wanted} partitions, at most {max} are allowed; delete topics, or give a node with little memory a higher --memory"
+    )]
     TooManyPartitions { wanted: usize, max: usize },
     #[error(transparent)]
     TierCapacity(#[from] TierCapacityError),

@@ -19,8 +19,8 @@ use laminarmq_kafka::messages::{MetadataRequest, MetadataResponse};
 use laminarmq_kafka::{ErrorCode, Request, Uuid};
 
 use crate::{
-    Attempts, BrokerAddress, Channel, ClientError, ClientOptions, Isolation, Node, Purpose, Right,
-    Transport,
+    Attempts, BrokerAddress, Channel, ClientError, ClientOptions, Isolation, NewTopic, Node,
+    Purpose, Right, Transport,
 };
 
 /// Kafka reports a topic as unknown while it creates it, like one that it will never create.
@@ -288,10 +288,25 @@ impl Admin {
                         Missing::Create => Right::Produce { topic: name },
                         Missing::Refuse => Right::OnTopic("describe", name),
                     };
-                    let error = ClientError::refused(what, code, None);
+                    let mut error = ClientError::refused(what, code, None);
+                    if missing == Missing::Create && !error.retriable() && !error.is_denied() {
+                        error = Box::pin(self.why_not_created(name, error)).await;
+                    }
                     attempts.after(error.needing(right, self.options())).await?;
                 }
             }
+        }
+    }
+
+    /// Metadata has only the code of an error. The validation of the same creation has the cause too.
+    async fn why_not_created(&self, name: &str, error: ClientError) -> ClientError {
+        let topic = NewTopic {
+            name: name.to_owned(),
+            ..NewTopic::default()
+        };
+        match self.create_topic(&topic, true).await {
+            Err(explained) if explained.code() == error.code() => explained,
+            _ => error,
         }
     }
 
