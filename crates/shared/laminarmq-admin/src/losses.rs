@@ -95,8 +95,8 @@ async fn gaps(admin: &Admin, topics: &[Topic]) -> BTreeMap<Place, OffsetGaps> {
     found
 }
 
-/// `None`: the node has not responded.
-pub(crate) async fn ask_about_queues<T: DeserializeOwned>(
+/// Asks once, because a retry would delay the deletion. `None`: the node has not responded.
+async fn ask_about_queues<T: DeserializeOwned>(
     admin: &Admin,
     request: QueueRequest,
 ) -> Option<Result<T, QueueError>> {

@@ -4,7 +4,7 @@ use super::call::Call;
 use super::problem::Problem;
 use laminarmq_broker_node::cluster::control::{self, ControlError};
 use laminarmq_broker_node::cluster::{Attempts, Effect, RelayError};
-use laminarmq_broker_node::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX};
+use laminarmq_broker_node::limits::api::NODE_WAIT_MAX;
 use laminarmq_broker_services::client::InternalRequest;
 use laminarmq_broker_services::{RequestContext, metadata};
 
@@ -67,10 +67,6 @@ pub(super) fn all<T>(results: ByPartition<T>) -> Result<BTreeMap<i32, T>, Proble
         .collect()
 }
 
-pub(super) fn timeout_ms() -> i32 {
-    i32::try_from(LEADER_WAIT_MAX.as_millis()).expect("some seconds")
-}
-
 impl Call {
     pub(super) async fn ask_node<R: Request + Sync>(
         &self,
@@ -80,15 +76,6 @@ impl Call {
     ) -> Result<R::Response, Problem> {
         self.check_login()?;
         Ok(self.context().ask(node, version, request).await?)
-    }
-
-    /// For a request that any node serves.
-    pub(super) async fn ask<R: Request + Sync>(
-        &self,
-        version: i16,
-        request: &R,
-    ) -> Result<R::Response, Problem> {
-        self.ask_node(self.node().node_id, version, request).await
     }
 
     pub(super) async fn control<T: DeserializeOwned>(

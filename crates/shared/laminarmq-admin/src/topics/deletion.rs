@@ -1,14 +1,13 @@
 //! Deletes topics with all their records.
 
-use laminarmq_control::queues::{QueuePage, QueueRequest};
 use laminarmq_control::usage::LogUsage;
 use laminarmq_kafka::ErrorCode;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::{places, usage_of_topics};
-use crate::losses::{Contents, JobLoss, ask_about_queues};
-use crate::{Admin, ClientError, Missing, Topic};
+use crate::losses::{Contents, JobLoss};
+use crate::{Admin, ClientError, Missing, Topic, queues};
 
 #[derive(Debug, Clone)]
 pub struct DeletionPlan {
@@ -57,8 +56,8 @@ pub async fn plan_deletion(admin: &Admin, topics: &[Topic]) -> Vec<DeletionPlan>
         Contents::fetch(admin, topics)
     );
     let bounds = bounds.unwrap_or_default();
-    let routes = if names.iter().any(|name| contents.may_hold_letters(name)) {
-        dead_letter_routes(admin).await
+    let all_queues = if names.iter().any(|name| contents.may_hold_letters(name)) {
+        queues::list(admin).await.unwrap_or_default()
     } else {
         Vec::new()
     };
@@ -77,7 +76,9 @@ pub async fn plan_deletion(admin: &Admin, topics: &[Topic]) -> Vec<DeletionPlan>
             records = records.map(|sum| sum.saturating_add(count));
             ends = ends.map(|sum| sum.wrapping_add_signed(end));
         }
-        let senders = routes.iter().filter(|(_, letters)| letters == name);
+        let senders = all_queues
+            .iter()
+            .filter(|queue| queue.policy.dead_letter_topic.as_ref() == Some(name));
         plans.push(DeletionPlan {
             topic: topic.clone(),
             records,
@@ -85,34 +86,11 @@ pub async fn plan_deletion(admin: &Admin, topics: &[Topic]) -> Vec<DeletionPlan>
                 .filter(|usage| usage.partitions == topic.partitions.len())
                 .map(LogUsage::total_bytes),
             jobs: contents.jobs(name, |_| Some(i64::MAX)),
-            dead_letters_of: senders.map(|(queue, _)| queue.clone()).collect(),
+            dead_letters_of: senders.map(|queue| queue.name.clone()).collect(),
             ends,
         });
     }
     plans
-}
-
-/// Each queue that the user may describe, with the topic of its dead letters.
-async fn dead_letter_routes(admin: &Admin) -> Vec<(String, String)> {
-    let mut routes = Vec::new();
-    let mut after = None;
-    loop {
-        let request = QueueRequest::List {
-            after: after.clone(),
-        };
-        let Some(Ok(page)) = ask_about_queues::<QueuePage>(admin, request).await else {
-            return routes;
-        };
-        for queue in page.queues {
-            if let Some(letters) = queue.policy.dead_letter_topic {
-                routes.push((queue.name, letters));
-            }
-        }
-        if page.next <= after {
-            return routes;
-        }
-        after = page.next;
-    }
 }
 
 impl DeletionPlan {
