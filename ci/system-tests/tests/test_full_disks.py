@@ -387,6 +387,22 @@ def test_trim_behind_inherited_batches_fails_and_names_remedies_that_work(tmp_pa
 
 
 @pytest.mark.long
+def test_trim_over_http_frees_a_partition_whose_new_leader_cannot_commit(tmp_path):
+    def trim(**more):
+        response = node.send("POST", "/v1/topics/t/trim", {"before": "end", **more})
+        return response.status == 200 and response.data
+
+    with cluster_on_small_disks(tmp_path, 2) as nodes:
+        node = nodes[0]
+        fill_disk(nodes[1].directory)
+        node.restart()
+        shown = eventually("the plan", lambda: trim(dry_run=True))
+        assert shown["blocked_partitions"] == [0]
+        assert trim(plan=shown["plan"])["partitions"][0]["to"] == 12
+        eventually("a write", lambda: write(node, 0))
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("full", [[0], [1], [0, 1]], ids=str)
 def test_trim_frees_a_partition_with_two_replicas(tmp_path, full):
     with cluster_on_small_disks(tmp_path, 2) as nodes:
