@@ -33,7 +33,7 @@ fn described_member(member: Member) -> DescribedMember {
     DescribedMember {
         id: member.member_id,
         instance: member.instance_id,
-        admin: member.client_id,
+        client: member.client_id,
         host: member.client_host.trim_start_matches('/').to_owned(),
         assignment: topics
             .map(|topic| (topic.topic_name, topic.partitions))

@@ -123,7 +123,7 @@ pub struct DescribedGroup {
 pub struct DescribedMember {
     pub id: String,
     pub instance: Option<String>,
-    pub admin: String,
+    pub client: String,
     pub host: String,
     /// The assigned partitions; empty if this is neither a consumer group nor a share group.
     pub assignment: TopicPartitions,
@@ -262,7 +262,7 @@ fn described_member(member: ReportedMember, consumers: bool) -> DescribedMember 
     DescribedMember {
         id: member.member_id,
         instance: member.group_instance_id,
-        admin: member.client_id,
+        client: member.client_id,
         host: member.client_host.trim_start_matches('/').to_owned(),
         assignment,
     }

@@ -10,7 +10,7 @@ pub(crate) mod group_offsets;
 pub(crate) mod groups;
 pub(crate) mod offsets;
 pub(crate) mod reassignments;
-mod records;
+pub(crate) mod records;
 pub(crate) mod share_groups;
 pub(crate) mod sizes;
 pub(crate) mod topics;

@@ -198,7 +198,7 @@ fn described_member(member: Member) -> DescribedMember {
     DescribedMember {
         id: member.member_id,
         instance: None,
-        admin: member.client_id,
+        client: member.client_id,
         host: member.client_host.trim_start_matches('/').to_owned(),
         assignment: topics.map(|it| (it.topic_name, it.partitions)).collect(),
     }
