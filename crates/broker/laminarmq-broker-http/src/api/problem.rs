@@ -328,6 +328,7 @@ impl From<ClientError> for Problem {
                 what,
                 code,
                 message,
+                ..
             } => match message.filter(|text| !text.is_empty()) {
                 None => Self::kafka(code, None).about(what),
                 message => Self::kafka(code, message),
