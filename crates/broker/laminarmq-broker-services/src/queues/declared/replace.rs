@@ -330,7 +330,7 @@ fn revise(old: &Job, revision: Revision) -> Result<Record, QueueError> {
             ));
         }
     }
-    // The header of a job that was told to run now has no effect any more.
+    // After `run-now`, the header of the old job has no effect.
     let awaited = delay::due_ms(&old.record).ok().flatten();
     let due_ms = match revision.due {
         Due::Unchanged => due_in_content.or(awaited.filter(|due_ms| old.due_ms == Some(*due_ms))),
