@@ -40,6 +40,17 @@ def test_a_delayed_job_is_shown_run_and_cancelled(node):
     queue.reaches(held=1)
 
 
+@pytest.mark.parametrize("skew", ["-1h", "+1h"])
+def test_a_delay_counts_from_the_clock_of_the_broker(node, skew):
+    queue = Queue.create([node], f"skewed-{skew.replace('+', 'fast')}", max_delay=600)
+    queue.send("before", delay=300)
+    sender = ["env", "FAKETIME_DONT_FAKE_MONOTONIC=1", "faketime", "-m", "-f", skew, BINARY]
+    subprocess.run([*sender, "queue", "send", queue.name, "-b", node.kafka, "--value", "job", "--delay", "5m"], check=True)
+    queue.send("after", delay=400)
+    before, job, after = (node.get(f"{queue.path}/jobs/0-{offset}")["due"] for offset in range(3))
+    assert before <= job <= after
+
+
 def test_a_dead_letter_keeps_its_reason_and_returns_alone(node):
     queue = Queue.create([node], "reasons", max_deliveries=1)
     queue.send("first", id="one")

@@ -200,7 +200,7 @@ def test_errors_name_their_cause(node):
     assert queue.failure("jobs", b"x", due=1_800_000_000) == (422, "invalid_record")
     assert {queue.failure("jobs", b"x", delay=delay)[0] for delay in ("-1", "nan", "1h")} == {400}
     assert queue.failure("receive", lease=0) == queue.failure("receive", lease=43_201) == INVALID
-    assert queue.failure("purge", {"dry_run": True}) == queue.failure("receive", {"wait": 1}) == (400, "malformed_request")
+    assert queue.failure("purge", {"free_ids": True}) == queue.failure("receive", {"wait": 1}) == (400, "malformed_request")
     assert queue.failure("redrive", cursor="7.1.1") == queue.dead_letters.failure("redrive") == INVALID
 
     queue.send("job")
