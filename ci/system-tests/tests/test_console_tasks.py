@@ -350,7 +350,7 @@ def one_topic_for_a_user(console, node):
         console.sees("allow User:shop")
         console.check("grant")
         console.submit("Grant")
-    expect(console.page.locator("tbody tr")).to_have_count(2)
+    expect(console.page.locator("tbody tr")).to_have_count(len(["read", "write", "create", "describe"]))
     console.press("Log out")
     log_in(console, ("shop", "secret"))
     console.sees("User:shop")

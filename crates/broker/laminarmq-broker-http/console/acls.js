@@ -16,6 +16,7 @@ import {
   update,
   warning,
 } from "./dom.js";
+import { plural } from "./format.js";
 import { ask, choice, field, form, withDependent, withPreview } from "./forms.js";
 import { filtered } from "./live.js";
 import { needing } from "./permissions.js";
@@ -47,15 +48,6 @@ export const forAdministrators = (control) => needing(control, ["Alter", "cluste
 function principal(typed) {
   const name = typed.trim();
   return name === "" || name.includes(":") ? name : `User:${name}`;
-}
-
-/**
- * A name that ends with * is a prefix. Alone, * is the literal that matches all names.
- * @param {string} typed
- */
-function patternOf(typed) {
-  const prefix = typed.trim().match(/^(.+)\*$/)?.[1];
-  return { name: prefix ?? typed.trim(), pattern: prefix ? "prefixed" : "literal" };
 }
 
 /** @param {Acl} acl */
@@ -120,6 +112,19 @@ export function aclCard({ signal, reload }, topic) {
 }
 
 /**
+ * The broker takes a name that ends with * as a prefix.
+ * @param {object} rights
+ * @returns {Promise<Granted>}
+ */
+const grant = (rights) => send("POST", "acls/grants", rights);
+
+/** @param {Granted} granted */
+function report({ created, existing }) {
+  const rest = existing.length > 0 ? ` ${plural(existing.length, "ACL")} existed already.` : "";
+  notify(`Created ${plural(created.length, "ACL")}.${rest}`);
+}
+
+/**
  * @param {string | undefined} topic
  * @param {() => unknown} reload
  */
@@ -139,14 +144,14 @@ function create(topic, reload) {
     ),
   ];
   ask({ title: "Create ACL", action: "Create" }, fields, async (values) => {
-    const { name, pattern } = patternOf(values.name);
-    await send("POST", "acls", {
-      ...values,
+    const { permission, operation, resource_type, name, host } = values;
+    await grant({
       principal: principal(values.principal),
-      name: name || null,
-      pattern,
-      host: values.host.trim() || null,
-    });
+      permission,
+      operations: [operation],
+      resources: [{ resource_type, name: name.trim() || null }],
+      host: host.trim() || null,
+    }).then(report);
     reload();
   });
 }
@@ -161,32 +166,12 @@ function remove(acl, reload) {
   );
 }
 
-/**
- * Read and Write include Describe.
- * @param {Values} values
- * @returns {Acl[]}
- */
-function rulesOf({ user, role, topic, group, transactional_id: transactionalId }) {
-  const rights =
-    role === "produce"
-      ? [
-          ["write", "topic", topic],
-          ["write", "transactional_id", transactionalId],
-        ]
-      : [
-          ["read", "topic", topic],
-          ["read", "group", group],
-        ];
-  return rights
-    .filter(([, , name]) => name.trim())
-    .map(([operation, type, typed]) => ({
-      principal: principal(user),
-      permission: "allow",
-      operation,
-      resource_type: type,
-      ...patternOf(typed),
-      host: "*",
-    }));
+/** @param {Values} values */
+function roleIn({ user, role, ...names }) {
+  const resources = Object.entries(names)
+    .map(([type, name]) => ({ resource_type: type, name: name.trim() }))
+    .filter(({ name }) => name);
+  return { principal: principal(user), [role]: true, resources };
 }
 
 /**
@@ -209,12 +194,15 @@ export function grantAccess({ user, topic }, reload) {
       }),
     ),
   ];
-  const content = withPreview(fields, async (values) =>
-    rulesOf(values).map((acl) => hint(sentence(acl))),
-  );
+  const content = withPreview(fields, async (values) => {
+    const { created, existing } = await grant({ ...roleIn(values), dry_run: true });
+    return [
+      created.map((acl) => hint(sentence(acl))),
+      existing.map((acl) => hint(`${sentence(acl)} (exists)`)),
+    ];
+  });
   ask({ title: "Grant access", action: "Grant" }, content, async (values) => {
-    for (const acl of rulesOf(values)) await send("POST", "acls", acl);
-    notify("The rights are granted.");
+    report(await grant(roleIn(values)));
     reload();
   });
 }

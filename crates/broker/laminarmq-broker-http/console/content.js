@@ -1,4 +1,6 @@
-// The bytes of keys and values.
+// The bytes of keys, values and headers.
+
+import { splitOnce } from "./format.js";
 
 /** The numbers that Kafka's serializers write. */
 export const NUMBER_FORMS = [
@@ -64,4 +66,19 @@ export function numberToBase64(text, form) {
   else if (form === "int64") view.setBigInt64(0, BigInt(text));
   else view.setFloat64(0, Number(text));
   return toBase64(new Uint8Array(view.buffer));
+}
+
+/**
+ * The name of a typed header, and its value if it has one.
+ * @param {string} text
+ * @param {boolean} needsValue
+ */
+export function headerIn(text, needsValue) {
+  const parts = text.includes("=") ? splitOnce(text, "=") : [text];
+  const [name] = parts;
+  // In "link: /a?b=c", the equals sign is a part of the value.
+  if (!name.trim() || /:\s+\S/.test(name) || (needsValue && parts.length === 1)) {
+    throw new Error(`Write the header “${text.trim()}” as name=value.`);
+  }
+  return parts.map((part) => part.trim());
 }

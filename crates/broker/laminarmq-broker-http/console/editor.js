@@ -1,7 +1,14 @@
 // The fields of a record or a job, and how they are encoded with the schemas of a topic.
 
 import { get, hasStatus, inRegistry, isTemporary, newProducer, path } from "./api.js";
-import { NUMBER_FORMS, asNumber, isNumberForm, keyOf, numberToBase64 } from "./content.js";
+import {
+  NUMBER_FORMS,
+  asNumber,
+  headerIn,
+  isNumberForm,
+  keyOf,
+  numberToBase64,
+} from "./content.js";
 import { hint, messageOf, pair, update } from "./dom.js";
 import { FORMATS } from "./format.js";
 import { area, choice, controlOf, field } from "./forms.js";
@@ -137,12 +144,8 @@ function headerEditor(original) {
   /** @param {string} line */
   function parse(line) {
     if (lines.includes(line)) return original[lines.indexOf(line)];
-    const [, name, value] = line.match(/^([^=]*)=(.*)$/) ?? [];
-    // In "link: /a?b=c", the equals sign is a part of the value.
-    if (!name?.trim() || /:\s/.test(name)) {
-      throw new Error(`Write the header “${line.trim()}” as name=value.`);
-    }
-    return { key: name.trim(), value: value.trim() };
+    const [key, value] = headerIn(line, true);
+    return { key, value };
   }
   const read = () =>
     controlOf(input)

@@ -46,10 +46,8 @@ export function sendJob({ name, max_delay: max }, onChange) {
     }
     const once = { producer, sequence: 0, format: "records" };
     const target = withQuery(path`queues/${name}/jobs`, { ...query, ...once, id, delay });
-    /** @type {{records: [Place]}} */
-    const {
-      records: [job],
-    } = await send("POST", target, line);
+    /** @type {Place} */
+    const job = (await send("POST", target, line)).records[0];
     if (job.original && id) {
       removed = { id, job };
       update(freeing, checkbox(`Free the id of the ${job.original} job`, "free_id"));

@@ -32,7 +32,8 @@ const CONTROLS = [
  * @type {[RegExp, string][]}
  */
 const WORDS = [
-  [/^invalid (body|parameters): /, ""],
+  [/^invalid (body|parameter): /, ""],
+  [/; repeat the dry run$/, ""],
   [/; `end` stands for all records/, ""],
   [/see (\/v1\/cluster( or `[^`]*`)?|`laminarmq cluster health`)/g, "see the overview"],
   [/see \/v1\/acls\/explanation/, "see “Explain” on the page Access"],

@@ -2,7 +2,7 @@
 // can be passed on.
 
 import { isTemporary, path, withQuery } from "./api.js";
-import { NUMBER_FORMS } from "./content.js";
+import { NUMBER_FORMS, headerIn } from "./content.js";
 import {
   bar,
   button,
@@ -113,6 +113,7 @@ function searchForm({ reload }, topic, values) {
     const wanted = isLive && chosen.kind === "live" ? { ...chosen, ...paused } : chosen;
     location.hash = withQuery(path`#/topics/${topic.name}`, {
       ...wanted,
+      header: wanted.header && headerIn(wanted.header, false).join("="),
       time: toInstant(wanted.time, values.time),
       until: toInstant(wanted.until, values.until),
     });

@@ -91,6 +91,10 @@ interface Acl {
   pattern: string;
   host: string;
 }
+interface Granted {
+  created: Acl[];
+  existing: Acl[];
+}
 interface Explanation {
   principal: string;
   allowed: boolean;
