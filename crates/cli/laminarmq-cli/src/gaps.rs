@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
 use laminarmq_client::{ClientError, Coverage};
-use laminarmq_kafka::ErrorCode;
 use laminarmq_text::failure::Failure;
 use serde_json::{Value, json};
 
