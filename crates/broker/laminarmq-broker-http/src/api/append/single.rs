@@ -30,6 +30,7 @@ impl Records {
             timestamp: 0,
             key: None,
             key_field: None,
+            has_format: true,
         };
         let mut draft = lines::parse(text, Number::Line(1), &common)
             .map_err(|why| Problem::invalid(format!("invalid body: {why}")))?;
@@ -37,7 +38,7 @@ impl Records {
         if let Some(encoded) = encoded {
             let values = Values {
                 message,
-                are_rows: false,
+                rows: None,
             };
             let drafts = std::slice::from_mut(&mut draft);
             Box::pin(encoding::encode(call, topic, encoded, values, drafts)).await?;
