@@ -68,16 +68,6 @@ pub(super) fn all<T>(results: ByPartition<T>) -> Result<BTreeMap<i32, T>, Proble
 }
 
 impl Call {
-    pub(super) async fn ask_node<R: Request + Sync>(
-        &self,
-        node: i32,
-        version: i16,
-        request: &R,
-    ) -> Result<R::Response, Problem> {
-        self.check_login()?;
-        Ok(self.context().ask(node, version, request).await?)
-    }
-
     pub(super) async fn control<T: DeserializeOwned>(
         &self,
         node: i32,

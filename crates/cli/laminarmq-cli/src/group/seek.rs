@@ -164,7 +164,7 @@ fn mention(group: &str, topic: &str, remark: &Remark) {
             Position::At(*asked).resolve(*bounds, &Lookups::new())
         )),
         Remark::Mistaken(partition, mistake) => {
-            output::warn(format_args!("partition {partition} of `{topic}` {mistake}"))
+            output::warn(format_args!("partition {partition} of `{topic}` {mistake}"));
         }
         Remark::WithoutOffset(partitions) => super::warn_without_offset(group, topic, partitions),
     }

@@ -124,7 +124,7 @@ pub async fn plan_reset(
     for name in names {
         match admin.topic(&name, Missing::Refuse).await {
             Err(ClientError::NoSuchTopic(_)) if reset.topics.is_empty() => {
-                plan.remarks.push((name, Remark::Deleted))
+                plan.remarks.push((name, Remark::Deleted));
             }
             topic => {
                 let (target, known) = plan.look_up(admin, records, &topic?, reset).await?;
