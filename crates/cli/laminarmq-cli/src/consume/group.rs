@@ -170,7 +170,7 @@ impl Reader<'_> {
                 GAPS_EVERY.as_secs()
             ));
         }
-        self.tell_begin(&known);
+        self.report_begin(&known);
         let mut in_pipe = self.output.last_marks();
         let mut assignments = Vec::new();
         let mut positions = BTreeMap::new();
@@ -222,7 +222,7 @@ impl Reader<'_> {
     }
 
     /// Says once that a new group skips the existing records, unless the user has chosen that.
-    fn tell_begin(&self, known: &Known) {
+    fn report_begin(&self, known: &Known) {
         let existing = known.values().map(|(bounds, _)| bounds.end - bounds.start);
         let existing: i64 = existing.sum();
         if self.tells_begin.take() && self.had_offsets.get() == Some(false) && existing > 0 {
