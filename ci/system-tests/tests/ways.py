@@ -158,6 +158,7 @@ REGISTRY = {
 }
 
 ACL = {"principal": "User:other", "operation": "read", "resource_type": "topic", "name": "other"}
+GRANT = {"principal": "User:other", "consume": True, "resources": [{"resource_type": "group", "name": "g"}]}
 ACL_QUERY = "&".join(f"{name}={value}" for name, value in ACL.items())
 
 # The other operations are sent only after the end. Without a right, a listing names nothing, and any other request is denied.
@@ -247,7 +248,7 @@ ADMINISTRATION = {
     "deleteUser": ("DELETE", "/v1/users/admin"),
     "listAcls": ("GET", "/v1/acls"),
     "createAcl": ("POST", "/v1/acls", ACL),
-    "grant": ("POST", "/v1/acls/grants", {"principal": "User:other", "consume": True, "resources": [{"resource_type": "group", "name": "g"}]}),
+    "grant": ("POST", "/v1/acls/grants", GRANT),
     "deleteAcl": ("DELETE", f"/v1/acls?{ACL_QUERY}"),
     "explain": ("GET", f"/v1/acls/explanation?{ACL_QUERY}"),
 }

@@ -44,10 +44,10 @@ pub(super) struct Control {
 
 /// Describes the nodes, if the broker is a part of a cluster that has a registry.
 pub(super) async fn describe(client: &Client) -> Option<Description> {
-    if !control::is_available(client).await.ok()? {
+    if !client.has_control().await.ok()? {
         return None;
     }
-    control::ask(client, &Request::Describe).await.ok()
+    client.control_any(&Request::Describe).await.ok()
 }
 
 impl Control {

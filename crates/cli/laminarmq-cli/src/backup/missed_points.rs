@@ -11,7 +11,6 @@ use laminarmq_control::messages::Request;
 use laminarmq_text::output;
 use tokio::time::timeout;
 
-use crate::brokers::control;
 use crate::disks;
 
 /// A node that hangs delays the command by at most this time.
@@ -40,7 +39,7 @@ pub(crate) async fn watch<T>(
 /// `None`: the broker is a Kafka, or does not respond.
 async fn ask_nodes(client: &Client, duration: Duration) -> Option<BTreeSet<String>> {
     let began = clock::now();
-    if !control::is_available(client).await.ok()? {
+    if !client.has_control().await.ok()? {
         return None;
     }
     let nodes = client.cluster().await.ok()?.nodes;

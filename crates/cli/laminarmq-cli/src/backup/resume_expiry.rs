@@ -15,7 +15,6 @@ use laminarmq_text::output::{self, Out, human};
 use serde_json::json;
 
 use super::survey;
-use crate::brokers::control;
 use crate::confirm::ConfirmArgs;
 use crate::topic::existing;
 use crate::values::quantity;
@@ -93,8 +92,9 @@ pub(super) async fn run(args: &ResumeArgs) -> Result<(), Failure> {
 
 /// Those of the named topics, or of all, whose expiry is suspended.
 async fn suspended(client: &Client, named: &[String]) -> Result<Topics, Failure> {
-    let all: Vec<String> =
-        control::ask(client, &Request::Backup(BackupRequest::SuspendedTopics)).await?;
+    let all: Vec<String> = client
+        .control_any(&Request::Backup(BackupRequest::SuspendedTopics))
+        .await?;
     let mut topics = Topics::new();
     for name in if named.is_empty() { &all } else { named } {
         let settings = client

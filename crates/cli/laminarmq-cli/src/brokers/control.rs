@@ -9,12 +9,7 @@ use laminarmq_control::messages::{ControlError, Request};
 use laminarmq_text::failure::Failure;
 use serde::de::DeserializeOwned;
 
-/// Whether the cluster takes these requests, for a command that also works without them.
-pub(crate) async fn is_available(admin: &Admin) -> Result<bool, ClientError> {
-    admin.has_control().await
-}
-
-/// As [`is_available`], but fails for a laminarmq cluster below the level, of which Kafka's protocol shows only a part.
+/// Whether the cluster takes these requests. It fails for a laminarmq cluster below the level, of which Kafka's protocol shows only a part.
 pub(crate) async fn is_laminarmq(admin: &Admin) -> Result<bool, Failure> {
     match admin.require_control().await {
         Err(ClientError::NotLaminarmq { .. }) => Ok(false),
@@ -41,14 +36,6 @@ pub(crate) async fn call<T: DeserializeOwned>(
     request: &Request,
 ) -> Result<T, ControlError> {
     call_with(admin.options(), node, request).await
-}
-
-/// Sends a request to the node that the client is connected to, once.
-pub(crate) async fn ask<T: DeserializeOwned>(
-    admin: &Admin,
-    request: &Request,
-) -> Result<T, Failure> {
-    Ok(admin.control_any(request).await?)
 }
 
 /// As [`call`], without a client.

@@ -7,7 +7,6 @@ use laminarmq_client::{
 };
 use laminarmq_text::failure::Failure;
 
-use crate::brokers::control;
 use crate::topic_config::{TopicConfig, is_on, visible_configs};
 
 /// The hint for a transfer that stops because of finished jobs.
@@ -23,7 +22,7 @@ pub(crate) fn is_queue(config: &TopicConfig) -> bool {
 pub(crate) async fn takes_jobs(client: &Client, target: &str) -> Result<bool, Failure> {
     match client.topic(target, Missing::Refuse).await {
         Ok(_) => Ok(is_on(&visible_configs(client, target).await?, QUEUE_ENABLE)),
-        Err(ClientError::NoSuchTopic(_)) => Ok(control::is_available(client).await?),
+        Err(ClientError::NoSuchTopic(_)) => Ok(client.has_control().await?),
         Err(error) => Err(error.into()),
     }
 }

@@ -9,7 +9,6 @@ use laminarmq_query::quoting::shell_operand;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 
-use crate::brokers::control;
 use crate::topic_config::{RETENTION_MS, TopicConfig, default_retention, expiry_age_ms};
 
 /// In a request, the default number of partitions.
@@ -49,7 +48,7 @@ pub(crate) async fn find_or_create(
             None => return Ok((client.topic(name, Missing::Create).await?, None)),
         },
     };
-    let has_config = control::is_available(client).await?;
+    let has_config = client.has_control().await?;
     let mut limiting = config.configs.clone();
     if !has_config {
         // Kafka has neither, so the topic is created without them.
