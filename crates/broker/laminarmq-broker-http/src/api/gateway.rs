@@ -1,20 +1,14 @@
-//! Sends requests to this node or another on behalf of the caller, and repeats them while leaders and coordinators change.
+//! Takes appends and reads to the leaders of their partitions on behalf of the caller, and repeats them while those change.
 
 use super::call::Call;
 use super::problem::Problem;
-use laminarmq_broker_node::cluster::control::{self, ControlError};
-use laminarmq_broker_node::cluster::{Attempts, Effect, RelayError};
-use laminarmq_broker_node::limits::api::NODE_WAIT_MAX;
-use laminarmq_broker_services::client::InternalRequest;
-use laminarmq_broker_services::{RequestContext, metadata};
-
 use futures_util::future::{BoxFuture, join_all};
-
+use laminarmq_broker_node::cluster::{Attempts, Effect, RelayError};
+use laminarmq_broker_services::RequestContext;
+use laminarmq_broker_services::client::InternalRequest;
 use laminarmq_kafka::{ErrorCode, Request};
 use laminarmq_metadata::TopicImage;
-use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
-use tokio::time::timeout;
 
 pub(super) type ByPartition<T> = BTreeMap<i32, Result<T, Problem>>;
 
@@ -68,53 +62,6 @@ pub(super) fn all<T>(results: ByPartition<T>) -> Result<BTreeMap<i32, T>, Proble
 }
 
 impl Call {
-    pub(super) async fn control<T: DeserializeOwned>(
-        &self,
-        node: i32,
-        request: &control::Request,
-    ) -> Result<T, Problem> {
-        self.check_login()?;
-        let response = self.context().exchange(node, request.encode()).await?;
-        let response: Result<T, ControlError> =
-            serde_json::from_slice(&response).map_err(|_| RelayError::Unconfirmed)?;
-        Ok(response?)
-    }
-
-    /// Runs a query for all nodes at once. It does not wait long for any of them.
-    pub(super) async fn on_all_nodes<T, F: Future<Output = Result<T, Problem>>>(
-        &self,
-        query: impl Fn(i32) -> F,
-    ) -> BTreeMap<i32, Result<T, Problem>> {
-        let nodes = Vec::from_iter(
-            metadata::brokers(self.context())
-                .into_iter()
-                .map(|broker| broker.id),
-        );
-        let results = join_all(Vec::from_iter(
-            nodes
-                .iter()
-                .map(|node| timeout(NODE_WAIT_MAX, query(*node))),
-        ))
-        .await;
-        nodes
-            .into_iter()
-            .zip(results)
-            .map(|(node, result)| {
-                (
-                    node,
-                    result.unwrap_or_else(|_| Err(RelayError::NotServed.into())),
-                )
-            })
-            .collect()
-    }
-
-    pub(super) async fn control_all<T: DeserializeOwned>(
-        &self,
-        request: control::Request,
-    ) -> BTreeMap<i32, Result<T, Problem>> {
-        self.on_all_nodes(|node| self.control(node, &request)).await
-    }
-
     pub(super) fn leader(&self, topic: &TopicImage, partition: i32) -> Option<i32> {
         self.node().leader_of(topic, partition)
     }

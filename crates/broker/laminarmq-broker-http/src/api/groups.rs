@@ -2,13 +2,12 @@
 
 use super::call::Call;
 use super::gateway::only;
-use super::nodes::briefly;
+use super::nodes::ask_briefly;
 use super::operation::Json;
 use super::parameters::{OfTopic, check_position, page_size};
 use super::problem::Problem;
 use laminarmq_admin::groups::{self, Elections, PartitionLag};
 use laminarmq_admin::{Coordinator, SHARE, plan};
-use laminarmq_broker_node::cluster::control::Request;
 use laminarmq_broker_node::cluster::control::usage::{
     GroupOrder, GroupQuery, GroupStalls, UsageRequest,
 };
@@ -295,15 +294,16 @@ pub(super) async fn describe(
     }: GroupInquiry,
     (): (),
 ) -> Result<Json<Group>, Problem> {
-    let mut described = groups::describe(&call.admin(), &[name], Elections::Ignore).await?;
+    let admin = call.admin();
+    let mut described = groups::describe(&admin, &[name], Elections::Ignore).await?;
     if let Some(error) = described.errors.pop() {
         return Err(error.into());
     }
     let mut group = Group::from(only(described.found)?);
     if group.protocol_type != SHARE {
-        let request = Request::Usage(UsageRequest::Stalls(group.name.clone()));
-        let stalls = briefly(call.control(group.coordinator, &request)).await;
-        add_stalls(&mut group, stalls.ok(), stuck_after.into());
+        let request = UsageRequest::Stalls(group.name.clone());
+        let stalls = ask_briefly(&admin, group.coordinator, request).await;
+        add_stalls(&mut group, stalls, stuck_after.into());
     }
     Ok(Json(group))
 }

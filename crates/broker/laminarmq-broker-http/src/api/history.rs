@@ -122,7 +122,7 @@ impl Sum {
 }
 
 impl History<Sum> {
-    fn of(call: &Call, range: Range, responses: BTreeMap<i32, Result<Recording, Problem>>) -> Self {
+    fn of(call: &Call, range: Range, responses: BTreeMap<i32, Option<Recording>>) -> Self {
         let range = HistoryRange::from(range);
         let interval_ms = range.resolution().interval_ms();
         let settled_ms = call.node().env.now_ms() - millis(HISTORY_DELAY).cast_signed();
@@ -132,7 +132,7 @@ impl History<Sum> {
         let mut silent_nodes = Vec::new();
         let mut is_left_out = false;
         for (node, response) in responses {
-            let Ok(recording) = response else {
+            let Some(recording) = response else {
                 silent_nodes.push(node);
                 continue;
             };
@@ -155,8 +155,12 @@ impl History<Sum> {
 
     async fn ask_all(call: &Call, subject: &HistorySubject, range: Range) -> Result<Self, Problem> {
         permit_history(call.context(), subject)?;
-        let asking = call.on_all_nodes(|node| ask(call, node, subject, range));
-        Ok(Self::of(call, range, asking.await))
+        let request = Request::Usage(UsageRequest::Recording(subject.clone(), range.into()));
+        let responses = call.admin().control_all::<Recording>(&request).await?;
+        let responses = responses
+            .into_iter()
+            .map(|(node, response)| (node, response.ok()));
+        Ok(Self::of(call, range, responses.collect()))
     }
 
     /// A sum that lacks a part would be too low, so it becomes a gap.
@@ -175,16 +179,6 @@ impl History<Sum> {
             silent_nodes: self.silent_nodes,
         })
     }
-}
-
-async fn ask(
-    call: &Call,
-    node: i32,
-    subject: &HistorySubject,
-    range: Range,
-) -> Result<Recording, Problem> {
-    let request = UsageRequest::Recording(subject.clone(), range.into());
-    call.control(node, &Request::Usage(request)).await
 }
 
 /// Rates are per second.
@@ -235,7 +229,8 @@ pub(super) async fn of_node(
     (): (),
 ) -> Result<Json<History<NodeSample>>, Problem> {
     nodes::known(&call, node)?;
-    let recording = nodes::briefly(ask(&call, node, &HistorySubject::Node, range)).await;
+    let request = UsageRequest::Recording(HistorySubject::Node, range.into());
+    let recording = nodes::ask_briefly(&call.admin(), node, request).await;
     let history = History::of(&call, range, BTreeMap::from([(node, recording)]));
     Ok(history.respond(|sum| {
         Some(NodeSample {

@@ -1,5 +1,5 @@
-//! The HTTP API. Its operations translate to Kafka's requests, which the [`gateway`] takes to the node that can serve them
-//! (`docs/adr/0036-http-api.md`). The [`table`] lists them, for the router and for the OpenAPI document.
+//! The HTTP API. Appends and reads go through the [`gateway`], and administration through the [`transport`] of `laminarmq-admin`
+//! (`docs/adr/0036-http-api.md`). The [`table`] lists the operations, for the router and for the OpenAPI document.
 
 mod acls;
 mod append;

@@ -5,7 +5,7 @@ use super::operation::{Json, NoParameters};
 use super::parameters::{check_position, page_size};
 use super::problem::Problem;
 use axum::http::StatusCode;
-use laminarmq_broker_node::cluster::RelayError;
+use laminarmq_admin::Admin;
 use laminarmq_broker_node::cluster::control::usage::{
     NodeUsage, ReplicaQuery, ReplicaUsage, Resources, UsageRequest,
 };
@@ -80,9 +80,8 @@ impl Node {
 
 pub(super) async fn list(call: Call, _: NoParameters, (): ()) -> Result<Json<Nodes>, Problem> {
     call.context().permit(op::Describe, Cluster)?;
-    let reports = call
-        .control_all::<NodeUsage>(Request::Usage(UsageRequest::Node))
-        .await;
+    let request = Request::Usage(UsageRequest::Node);
+    let reports = call.admin().control_all::<NodeUsage>(&request).await?;
     let partitions = health::partitions(call.context(), Visibility::Visible);
     let nodes = metadata::brokers(call.context()).into_iter().map(|broker| {
         let usage = reports
@@ -95,23 +94,15 @@ pub(super) async fn list(call: Call, _: NoParameters, (): ()) -> Result<Json<Nod
     }))
 }
 
-/// Does not wait long for a node, which may be down.
-pub(super) async fn briefly<T>(
-    asking: impl Future<Output = Result<T, Problem>>,
-) -> Result<T, Problem> {
-    let response = timeout(NODE_WAIT_MAX, asking).await;
-    response.unwrap_or_else(|_| Err(RelayError::NotServed.into()))
-}
-
-/// `None` if the node does not respond.
-async fn ask_briefly<T: DeserializeOwned>(
-    call: &Call,
+/// `None` if the node does not respond soon.
+pub(super) async fn ask_briefly<T: DeserializeOwned>(
+    admin: &Admin,
     node: i32,
     request: UsageRequest,
 ) -> Option<T> {
-    briefly(call.control(node, &Request::Usage(request)))
-        .await
-        .ok()
+    let request = Request::Usage(request);
+    let response = timeout(NODE_WAIT_MAX, admin.control(node, &request)).await;
+    response.ok()?.ok()
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -165,14 +156,14 @@ pub(super) async fn describe(
     (): (),
 ) -> Result<Json<NodeDescription>, Problem> {
     let broker = find(&call, node)?;
-    let request = Request::Usage(UsageRequest::Node);
+    let admin = call.admin();
     let (usage, resources) = tokio::join!(
-        briefly(call.control::<NodeUsage>(node, &request)),
-        ask_briefly::<Resources>(&call, node, UsageRequest::Resources)
+        ask_briefly::<NodeUsage>(&admin, node, UsageRequest::Node),
+        ask_briefly::<Resources>(&admin, node, UsageRequest::Resources)
     );
     let partitions = health::partitions(call.context(), Visibility::Visible);
     Ok(Json(NodeDescription {
-        node: Node::of(&call, broker, usage.ok().as_ref(), &partitions),
+        node: Node::of(&call, broker, usage.as_ref(), &partitions),
         resources: resources.map(NodeResources::from),
     }))
 }
@@ -224,7 +215,7 @@ pub(super) async fn replicas(
         search: listing.search,
         limit: limit + 1,
     };
-    let reported = ask_briefly(&call, node, UsageRequest::Replicas(query.clone())).await;
+    let reported = ask_briefly(&call.admin(), node, UsageRequest::Replicas(query.clone())).await;
     let mut rows: Vec<ReplicaUsage> =
         reported.unwrap_or_else(|| resources::replicas(call.context(), node, &query));
     let last = rows.get(limit - 1).filter(|_| rows.len() > limit);
@@ -298,17 +289,20 @@ pub(super) async fn change(
         NodeState::Leaving => control::NodeState::Leaving,
     };
     let node = known(&call, node)?;
-    let own = call.node().node_id;
+    let admin = call.admin();
     if !change.lower_replication {
-        return call.control(own, &Request::SetState { node, state }).await;
+        admin
+            .control_any::<()>(&Request::SetState { node, state })
+            .await?;
+        return Ok(());
     }
     let request = Request::Shrink {
         node,
         state,
         dry_run: false,
     };
-    let lowering = call.control::<control::Lowering>(own, &request).await;
-    lowering.map(drop)
+    admin.control_any::<control::Lowering>(&request).await?;
+    Ok(())
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -344,9 +338,9 @@ pub(super) async fn clients(
     ClientListing { node, before }: ClientListing,
     (): (),
 ) -> Result<Json<Clients>, Problem> {
-    let page: ConnectionPage = call
-        .control(known(&call, node)?.get(), &Request::Connections { before })
-        .await?;
+    let node = known(&call, node)?.get();
+    let request = Request::Connections { before };
+    let page: ConnectionPage = call.admin().control(node, &request).await?;
     let clients = page.connections.into_iter().map(|client| Client {
         address: client.peer.to_string(),
         principal: client.principal,

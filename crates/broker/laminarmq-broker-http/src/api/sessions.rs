@@ -165,8 +165,8 @@ async fn end_everywhere(call: &Call, expires_ms: i64) -> Result<(), Problem> {
     let is_ended_here = sessions::end(call.context(), expires_ms).is_ok();
     let notifying = async {
         let request = control::Request::EndSession { expires_ms };
-        let results = call.control_all::<()>(request).await;
-        results.values().all(Result::is_ok)
+        let results = call.admin().control_all::<()>(&request).await;
+        results.is_ok_and(|results| results.values().all(Result::is_ok))
     };
     let (have_all_ended, stored) =
         tokio::join!(notifying, sessions::store_end(call.context(), expires_ms));

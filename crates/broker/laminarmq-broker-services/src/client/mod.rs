@@ -12,7 +12,7 @@ use super::RequestContext;
 use bytes::Bytes;
 use laminarmq_broker_node::cluster::RelayError;
 use laminarmq_broker_node::limits::api::RESPONSE_WAIT_MAX;
-use laminarmq_kafka::{Request, decode_response, encode_request};
+use laminarmq_kafka::{decode_response, encode_request};
 use laminarmq_types::ids::NodeId;
 use tokio::time::timeout;
 
@@ -67,19 +67,10 @@ impl RequestContext<'_> {
         node: i32,
         request: &R,
     ) -> Result<R::Response, RelayError> {
-        self.ask(node, R::VERSION, request).await
-    }
-
-    pub async fn ask<R: Request + Sync>(
-        self,
-        node: i32,
-        version: i16,
-        request: &R,
-    ) -> Result<R::Response, RelayError> {
-        let frame = encode_request(version, 0, Some(self.client_id), request)
+        let frame = encode_request(R::VERSION, 0, Some(self.client_id), request)
             .map_err(|it| RelayError::Invalid(it.to_string()))?;
         let response = self.exchange(node, frame.concat().into()).await?;
-        Ok(decode_response::<R>(response, version)
+        Ok(decode_response::<R>(response, R::VERSION)
             .map_err(|_| RelayError::Unconfirmed)?
             .1)
     }

@@ -193,6 +193,5 @@ fn parse_ticket(text: &str) -> Option<PointTicket> {
 }
 
 async fn ask<T: DeserializeOwned>(call: &Call, request: BackupRequest) -> Result<T, Problem> {
-    call.control(call.node().node_id, &Request::Backup(request))
-        .await
+    Ok(call.admin().control_any(&Request::Backup(request)).await?)
 }

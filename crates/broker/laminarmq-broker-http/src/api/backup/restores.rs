@@ -95,8 +95,11 @@ pub(in crate::api) async fn start(
         with_groups: wanted.groups.unwrap_or(topic == wanted.source),
         dry_run: wanted.dry_run,
     }));
-    let planning = call.control::<RestorePlan>(call.node().node_id, &request);
-    let plan = call.wait_for(planning).await?.map_err(explain_timeout)?;
+    let admin = call.admin();
+    let planned = call
+        .wait_for(admin.control_any::<RestorePlan>(&request))
+        .await?;
+    let plan = planned.map_err(|error| explain_timeout(error.into()))?;
     Ok(Json(PlannedRestore {
         topic,
         source: wanted.source,
@@ -201,7 +204,7 @@ fn is_listed(topic: &TopicImage) -> bool {
 
 async fn progress_of(call: &Call, topic: &TopicImage) -> Result<RestoreProgress, Problem> {
     let request = Request::Restore(RestoreRequest::Progress(topic.topic.id.0));
-    call.control(call.node().node_id, &request).await
+    Ok(call.admin().control_any(&request).await?)
 }
 
 pub(in crate::api) async fn list(
@@ -281,7 +284,8 @@ pub(in crate::api) async fn move_group(
         topic_id: topic.topic.id.0,
         group: group.clone(),
     }));
-    let moving = call.control::<RestoreProgress>(call.node().node_id, &request);
+    let admin = call.admin();
+    let moving = admin.control_any::<RestoreProgress>(&request);
     let progress = call.wait_for(moving).await??;
     if let Some(reason) = progress.skipped_groups.get(&group) {
         return Err(Problem::invalid(format!(
