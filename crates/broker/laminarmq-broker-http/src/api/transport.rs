@@ -54,7 +54,7 @@ impl Call {
             .has_port
             .then(|| self.accounts.dependency());
         let response = self.context().exchange(node, frame).await;
-        response.map_err(|error| client_error(broker, error))
+        response.map_err(|error| client_error(broker, &error))
     }
 }
 
@@ -80,7 +80,7 @@ impl InProcess {
             }
             match timeout(NODE_WAIT_MAX, self.negotiate(node, broker)).await {
                 Ok(result) => result.map(Ok),
-                Err(_) => Ok(Err(client_error(broker, RelayError::NotServed))),
+                Err(_) => Ok(Err(client_error(broker, &RelayError::NotServed))),
             }
         };
         greeting.get_or_try_init(greet).await?.clone()
@@ -91,7 +91,7 @@ impl InProcess {
         let request = ApiVersionsRequest::default();
         // No request of the caller has been sent yet, so none has had an effect.
         let response = self.call.context().send(node, &request).await;
-        let response = response.map_err(|_| client_error(broker, RelayError::NotServed))?;
+        let response = response.map_err(|_| client_error(broker, &RelayError::NotServed))?;
         Ok(Channel::new(Arc::new(NodeLink {
             call: self.call.clone(),
             node,
@@ -170,7 +170,7 @@ impl Link for NodeLink {
 }
 
 /// The conversion to a [`Problem`] reverses this.
-fn client_error(broker: &BrokerAddress, error: RelayError) -> ClientError {
+fn client_error(broker: &BrokerAddress, error: &RelayError) -> ClientError {
     let detail = Problem::from(error.clone()).detail().to_owned();
     match error {
         RelayError::NotServed => ClientError::Unreachable {
