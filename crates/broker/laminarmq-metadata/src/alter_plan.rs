@@ -122,7 +122,7 @@ pub enum GrowError {
     )]
     Partitioned,
     #[error(
-        "the queue lets workers hold {held_max} jobs at once, and each of {wanted} partitions would need at least one; \
+        "the limit of held jobs of the queue is {held_max}, and each of {wanted} partitions would need at least one; \
          first raise that limit with `laminarmq queue alter --max-held`"
     )]
     HeldLimit { held_max: usize, wanted: usize },
