@@ -205,7 +205,7 @@ def test_a_write_checks_its_headers_and_creates_no_topic(node, console):
     console.open_dialog("Write record")
     node.call("DELETE", "topics/console-headers")
     console.press("Write")
-    expect(console.failure()).to_contain_text("exist")
+    expect(console.failure()).to_contain_text("no such topic")
     assert node.failure("GET", "topics/console-headers")[0] == 404
 
 

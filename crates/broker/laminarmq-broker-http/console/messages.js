@@ -1,6 +1,6 @@
 // The broker's messages advise commands and routes. The console has pages and buttons for many.
 
-import { capitalized, reworded, time } from "./format.js";
+import { capitalized, reworded } from "./format.js";
 
 /**
  * A command without its first word or its arguments, and the console's way to do the same.
@@ -34,7 +34,6 @@ const CONTROLS = [
 const WORDS = [
   [/^invalid (body|parameter): /, ""],
   [/; repeat the dry run$/, ""],
-  [/; `end` stands for all records/, ""],
   [/see (\/v1\/cluster( or `[^`]*`)?|`laminarmq cluster health`)/g, "see the overview"],
   [/see \/v1\/acls\/explanation/, "see “Explain” on the page Access"],
   [/see \/v1\/(nodes|mirrors)/, "see the list of $1"],
@@ -49,7 +48,4 @@ const WORDS = [
 ];
 
 /** @param {string} message of the broker */
-export const worded = (message) =>
-  capitalized(
-    reworded(message, WORDS).replace(/(?<= )@(\d{1,15})\b/g, (_, digits) => time(Number(digits))),
-  );
+export const worded = (message) => capitalized(reworded(message, WORDS));
