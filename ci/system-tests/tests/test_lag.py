@@ -33,3 +33,31 @@ def test_partitions_without_a_commit_count_from_their_start(trio):
     eventually("the lag with one commit", lambda: unread(trio, "stuck") == ({19}, 3))
     partitions = trio[1].get("groups/stuck")["partitions"]
     assert [(row["committed"], row["unread"]) for row in partitions] == [(7, 3), (None, 8), (None, 8)]
+
+
+def test_a_plan_skips_and_deletes_no_more_than_it_has_shown(node):
+    path, group = node.create("planned", 2), "groups/planned"
+    reset = {"topic": "planned", "partition": 0, "to": "end"}
+
+    def commit(partition, offset):
+        node.call("POST", f"{group}/offsets", {"offsets": [{"topic": "planned", "partition": partition, "offset": offset}]})
+
+    node.append(path, [{"partition": 0, "value": "shown"}] * 40)
+    commit(0, 0)
+    node.call("POST", "topics/planned/trim", {"before": "20", "partition": 0})
+    shown = node.call("POST", f"{group}/reset", reset | {"dry_run": True})
+    assert shown["skipped"] == node.get(group)["unread"] == 20
+    node.append(path, [{"partition": 0, "value": "later"}] * 3)
+    confirmed = reset | {"plan": shown["plan"]}
+    assert [node.call("POST", f"{group}/reset", confirmed)["skipped"] for _ in range(2)] == [20, 0]
+    assert node.get(group)["unread"] == 3
+    commit(0, 41)
+    assert node.failure("POST", f"{group}/reset", confirmed) == (409, "plan_outdated")
+
+    deletions = {route: node.call("DELETE", route, dry_run="true") for route in [group, f"{group}/offsets/planned"]}
+    commit(1, 0)
+    for route, shown in deletions.items():
+        assert (shown["offsets"], node.failure("DELETE", route, plan=shown["plan"])) == (1, (409, "plan_outdated"))
+    assert [row["offset"] for row in node.get(f"{group}/offsets")["offsets"]] == [41, 0]
+    node.call("DELETE", group, plan=node.call("DELETE", group, dry_run="true")["plan"])
+    assert node.failure("GET", group) == (404, "group_id_not_found")
