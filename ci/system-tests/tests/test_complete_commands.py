@@ -134,6 +134,7 @@ def test_a_transfer_fails_at_an_open_transaction_and_continues_after_it(node, tm
     assert values(map(json.loads, file.read_text().splitlines())) == consumed(node, "decided", "-o", "start") == ["open", "later"]
 
 
+@pytest.mark.slow
 def test_the_copy_of_a_queue_repeats_no_finished_job(node, tmp_path):
     queue = Queue.create([node], "renamed", partitions=1)
     queue.send("a", "b", "c", "d")
