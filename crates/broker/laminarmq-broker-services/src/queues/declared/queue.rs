@@ -2,7 +2,7 @@
 
 use crate::queues::leaders::SharePartition;
 use crate::queues::limits::LEASE_MIN;
-use crate::security::access::{Group, Topic};
+use crate::security::access::{Group, Topic, op};
 use crate::{NodeContext, RequestContext};
 use laminarmq_broker_node::net::HeldJobs;
 use laminarmq_control::queues::QueueError;
@@ -127,4 +127,21 @@ pub fn find(image: &Image, name: &str) -> Result<Arc<TopicImage>, QueueError> {
 /// The topic for the dead letters of a queue. It need not exist.
 pub(super) fn destination(image: &Image, queue: &TopicImage) -> Option<String> {
     Some(image.dead_letter_route(queue, &queue.topic.name)?.topic)
+}
+
+pub(super) fn open_dead_letters<'a>(
+    context: RequestContext<'a>,
+    queue: &TopicImage,
+) -> Result<Queue<'a, op::Read>, QueueError> {
+    let Some(name) = destination(&context.node.image(), queue) else {
+        return Err(QueueError::Invalid(
+            "this is a queue of dead letters; name the queue in which they have failed".to_owned(),
+        ));
+    };
+    Queue::open(context, op::Read, &name).map_err(|error| match error {
+        QueueError::Unknown | QueueError::NotAQueue => {
+            QueueError::Invalid(format!("cannot read the dead letters in {name}: {error}"))
+        }
+        other => other,
+    })
 }

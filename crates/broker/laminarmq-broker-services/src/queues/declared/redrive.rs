@@ -5,11 +5,11 @@
 
 use super::acknowledge::acknowledge;
 use super::describe::progress;
-use super::queue::{Queue, destination};
+use super::queue::{Queue, open_dead_letters};
 use super::receive::{lease, new_lease};
-use super::replace::{find_replacement, remove_letter};
+use super::replace::remove_letter;
 use super::resend::resend;
-use super::single_jobs::act;
+use super::single_jobs::{act, find_replacement};
 use crate::RequestContext;
 use crate::queues::limits::{FIRST_LEASE_MAX, JOBS_MAX, REDRIVE_STEP};
 use crate::security::access::{Topic, op};
@@ -18,7 +18,6 @@ use laminarmq_control::queues::shares::LeaderError;
 use laminarmq_control::queues::{
     Job, JobAction, JobId, JobRefusal, JobState, LeasedJob, QueueError, RedriveStep,
 };
-use laminarmq_metadata::TopicImage;
 use laminarmq_types::queues::redrive::{Home, Round};
 use laminarmq_types::queues::replacement::producer_for_letter;
 use std::time::Duration;
@@ -128,23 +127,6 @@ pub async fn redrive_letter(
         remove_letter(&redrive.source, letter, None).await?;
     }
     Ok(redrive.step)
-}
-
-pub(super) fn open_dead_letters<'a>(
-    context: RequestContext<'a>,
-    queue: &TopicImage,
-) -> Result<Queue<'a, op::Read>, QueueError> {
-    let Some(name) = destination(&context.node.image(), queue) else {
-        return Err(QueueError::Invalid(
-            "this is a queue of dead letters; name the queue in which they have failed".to_owned(),
-        ));
-    };
-    Queue::open(context, op::Read, &name).map_err(|error| match error {
-        QueueError::Unknown | QueueError::NotAQueue => {
-            QueueError::Invalid(format!("cannot read the dead letters in {name}: {error}"))
-        }
-        other => other,
-    })
 }
 
 async fn begin(source: &Queue<'_, op::Read>) -> Result<Vec<Rest>, QueueError> {

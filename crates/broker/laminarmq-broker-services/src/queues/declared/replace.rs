@@ -5,16 +5,14 @@
 //! redrive finds the replacement, and only removes the letter.
 
 use super::acknowledge::acknowledge;
-use super::queue::{Queue, destination};
+use super::queue::{Queue, destination, open_dead_letters};
 use super::receive::{lease, new_lease};
-use super::redrive::open_dead_letters;
 use super::resend::resend;
-use super::single_jobs::act;
+use super::single_jobs::{act, find_replacement};
 use crate::RequestContext;
 use crate::queues::limits::{FIRST_LEASE_MAX, NEW_JOB_BYTES_MAX, REPLACEMENT_ATTEMPTS_MAX};
 use crate::security::access::{Topic, op};
 use bytes::Bytes;
-use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::queues::shares::LeaderError;
 use laminarmq_control::queues::{
     Job, JobAction, JobId, JobRefusal, JobReport, JobState, Order, Outcome, QueueError,
@@ -144,20 +142,6 @@ pub async fn replace_letter(
     context.record_use(op::Read, &Topic(source.name()), &format!("job {letter}"));
     remove_letter(&source, letter, receipt).await?;
     successor.place().await
-}
-
-/// The job that a replacing producer has stored in this partition.
-pub(super) async fn find_replacement(
-    queue: &Queue<'_, impl Op>,
-    partition: i32,
-    producer: i64,
-) -> Result<Option<JobId>, QueueError> {
-    if !queue.node.image().level().has(Feature::JobReplacements) {
-        return Ok(None);
-    }
-    let leader = queue.partition(partition, queue.node.env.monotonic() + LEADER_WAIT_MAX);
-    let offset = leader.find_replacement(queue.name(), producer).await?;
-    Ok(offset.map(|offset| JobId { partition, offset }))
 }
 
 fn invalid(reason: &str) -> QueueError {

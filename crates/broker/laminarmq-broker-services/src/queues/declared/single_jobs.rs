@@ -2,7 +2,6 @@
 
 use super::id_search::{self, Matches};
 use super::queue::Queue;
-use super::replace::find_replacement;
 use crate::RequestContext;
 use crate::queues::limits::CANCEL_TIME_MAX;
 use crate::security::access::{Topic, op};
@@ -11,6 +10,8 @@ use laminarmq_control::queues::{
     Cancellation, JobAction, JobId, JobRefusal, JobReport, JobSelector, JobState, QueueError,
     RemovedIds,
 };
+use laminarmq_metadata::access::Op;
+use laminarmq_types::features::Feature;
 use laminarmq_types::queues::replacement::producer_for_job;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -69,6 +70,20 @@ pub(super) async fn act(
         .partition(partition, deadline)
         .act_on_job(queue.name(), offset, action)
         .await
+}
+
+/// The job that a replacing producer has stored in this partition.
+pub(super) async fn find_replacement(
+    queue: &Queue<'_, impl Op>,
+    partition: i32,
+    producer: i64,
+) -> Result<Option<JobId>, QueueError> {
+    if !queue.node.image().level().has(Feature::JobReplacements) {
+        return Ok(None);
+    }
+    let leader = queue.partition(partition, queue.node.env.monotonic() + LEADER_WAIT_MAX);
+    let offset = leader.find_replacement(queue.name(), producer).await?;
+    Ok(offset.map(|offset| JobId { partition, offset }))
 }
 
 /// Prefers an unfinished job to a finished one, and among those the job that has the id now.
