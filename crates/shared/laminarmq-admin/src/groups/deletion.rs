@@ -15,7 +15,7 @@ pub struct DeletionPlan {
     offsets: TopicOffsets,
 }
 
-/// Fails if the coordinator would reject the deletion.
+/// Fails if the group does not exist, or its members would prevent the deletion.
 pub async fn plan_deletion(
     admin: &Admin,
     group: &str,
