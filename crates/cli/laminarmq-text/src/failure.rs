@@ -16,6 +16,8 @@ use crate::output::shown::{self, Keep};
 pub const EXIT_FAILED: u8 = 1;
 /// Exit code of a usage error; the same as clap's.
 pub const EXIT_USAGE: u8 = 2;
+/// Exit code of a check that has found a difference.
+const EXIT_DIFFERS: u8 = 3;
 /// Exit code of a broker after a failed sync, so that a service manager does not restart it; `EX_IOERR` of `sysexits.h`.
 pub(crate) const EXIT_FAILED_SYNC: u8 = 74;
 
@@ -26,7 +28,7 @@ pub enum Failure {
     ClosedPipe,
     /// Usage error: exit code 2.
     Usage(Report),
-    /// The command failed: exit code 1, or that of a failed sync.
+    /// The command failed: exit code 1, unless its report has another.
     Failed(Report),
 }
 
@@ -39,7 +41,8 @@ pub struct Report {
     details: Map<String, Value>,
     /// The failure was already reported.
     reported: bool,
-    is_failed_sync: bool,
+    /// In place of [`EXIT_FAILED`].
+    exit_code: Option<u8>,
     cause: Option<Box<ClientError>>,
 }
 
@@ -74,8 +77,17 @@ impl Failure {
 
     pub fn failed_sync(what: impl Display) -> Self {
         Self::Failed(Report {
-            is_failed_sync: true,
+            exit_code: Some(EXIT_FAILED_SYNC),
             ..Report::new(what)
+        })
+    }
+
+    /// The result of a check, which has printed the differences.
+    pub fn differs() -> Self {
+        Self::Failed(Report {
+            exit_code: Some(EXIT_DIFFERS),
+            reported: true,
+            ..Report::new("there are differences")
         })
     }
 
@@ -149,8 +161,7 @@ impl Failure {
         match self {
             Self::ClosedPipe => 0,
             Self::Usage(_) => EXIT_USAGE,
-            Self::Failed(report) if report.is_failed_sync => EXIT_FAILED_SYNC,
-            Self::Failed(_) => EXIT_FAILED,
+            Self::Failed(report) => report.exit_code.unwrap_or(EXIT_FAILED),
         }
     }
 
@@ -184,7 +195,7 @@ impl Report {
             hint: None,
             details: Map::new(),
             reported: false,
-            is_failed_sync: false,
+            exit_code: None,
             cause: None,
         }
     }

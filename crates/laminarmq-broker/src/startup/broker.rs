@@ -489,6 +489,7 @@ impl Start {
             "the broker is ready to accept connections"
         );
         Running {
+            start_file: node.monitoring.start_file.clone(),
             log_levels: LogLevels::new(
                 &node.config.log_levels,
                 node.node_id.unsigned_abs(),

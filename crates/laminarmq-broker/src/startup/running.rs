@@ -11,6 +11,7 @@ use laminarmq_broker_node::disk::data_dir::DataDir;
 use laminarmq_broker_node::limits::FAILED_SYNC_MARK_WAIT_MAX;
 use laminarmq_broker_node::net::LocalName;
 use laminarmq_broker_services::configs::retention;
+use laminarmq_broker_services::monitoring::StartFile;
 use laminarmq_metadata::Image;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -26,6 +27,7 @@ pub struct Running {
     pub(super) log_levels: LogLevels,
     pub(super) image: watch::Receiver<Arc<Image>>,
     pub(super) health: Health,
+    pub(super) start_file: StartFile,
     pub(super) http: Option<HttpServer>,
     pub(super) has_http_api: bool,
     pub(super) dir: Arc<DataDir>,
@@ -125,6 +127,13 @@ impl Running {
     pub fn warn_of_earlier_expiry(&self, age: Option<Duration>) {
         let image = Arc::clone(&self.image.borrow());
         retention::warn_of_earlier_expiry(&image, age);
+    }
+
+    /// What health says about the file of `serve --apply`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn start_file(&self) -> &StartFile {
+        &self.start_file
     }
 
     /// Waits until the broker fails. It acknowledges nothing from then on.

@@ -16,6 +16,7 @@
 
 pub mod acls;
 mod address;
+pub mod chosen;
 pub mod clock;
 pub mod configs;
 pub mod consumer_protocol;
@@ -25,6 +26,7 @@ pub mod health;
 mod isolation;
 pub mod losses;
 mod options;
+mod pinned;
 pub mod plan;
 pub mod positions;
 pub mod queues;

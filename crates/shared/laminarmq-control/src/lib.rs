@@ -8,6 +8,7 @@
 
 pub mod authorities;
 pub mod backup;
+pub mod chosen;
 pub mod explain;
 pub mod health;
 mod host_port;
@@ -25,5 +26,6 @@ pub mod tokens;
 pub mod usage;
 
 pub use host_port::{HostPort, host_name};
+pub use laminarmq_types::access::OPERATOR_PREFIX;
 pub use local_brokers::{LocalBrokers, LocalName};
 pub use security_protocol::SecurityProtocol;

@@ -101,6 +101,11 @@ pub enum Request {
         /// [`ConnectionPage::next`] of the previous page.
         before: Option<u64>,
     },
+    /// Returns a [`ChosenPage`](crate::chosen::ChosenPage).
+    ChosenConfigs {
+        /// The field `next` of the previous page.
+        after: Option<String>,
+    },
     Token(tokens::TokenRequest),
     Authority(authorities::AuthorityRequest),
     Explain(explain::ExplainRequest),

@@ -43,6 +43,11 @@ impl Schema {
         Self::with_texts(source).map(|(schema, _)| schema)
     }
 
+    /// The text by which a registry recognizes all spellings of a schema.
+    pub fn normal_form(source: &Source) -> Result<String, String> {
+        Self::with_texts(source).map(|(_, texts)| texts.normal)
+    }
+
     pub(crate) fn with_texts(source: &Source) -> Result<(Self, Texts), String> {
         let text = source.definition.text.trim_start_matches('\u{feff}');
         check_size(text)?;

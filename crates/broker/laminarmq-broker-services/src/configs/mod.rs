@@ -1,5 +1,6 @@
 //! Describes and changes the configs of topics, brokers, loggers and groups.
 
+pub(crate) mod chosen;
 pub(crate) mod losses;
 mod node_settings;
 pub mod retention;

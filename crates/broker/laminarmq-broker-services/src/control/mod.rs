@@ -2,6 +2,7 @@
 
 pub mod node_port;
 
+use crate::configs::chosen;
 use crate::membership::{Consent, replication};
 use crate::monitoring::{self, connections, usage};
 use crate::queues::{declared, leaders};
@@ -63,6 +64,7 @@ fn name(request: &Request) -> &'static str {
         Request::DiscardLost { .. } => "DiscardLost",
         Request::ConfirmTime => "ConfirmTime",
         Request::Connections { .. } => "ListConnections",
+        Request::ChosenConfigs { .. } => "DescribeChosenConfigs",
         Request::Token(_) => "Token",
         Request::Authority(_) => "Authority",
         Request::Explain(_) => "ExplainAcl",
@@ -179,6 +181,7 @@ async fn handle(
         } => discard_lost(context, topic, partitions, loss).await?,
         Request::ConfirmTime => json!(clock_checks::confirm(context, alter(String::new())?).await?),
         Request::Connections { before } => json!(connections::list(context, describe()?, before)),
+        Request::ChosenConfigs { after } => json!(chosen::page(context, after.as_deref())),
         Request::Token(request) => tokens::handle(context, request).await?,
         Request::Authority(request) => authorities::handle(context, request).await?,
         Request::Explain(request) => explain::handle(context, request)?,

@@ -12,11 +12,13 @@ pub mod resources;
 pub mod search;
 mod series;
 mod stalls;
+mod start_file;
 mod state;
 pub mod usage;
 pub mod waits;
 
 pub use history::whole;
 pub(crate) use report::report;
+pub use start_file::StartFile;
 pub use state::Behind;
 pub(crate) use state::{EndOffsets, Monitoring, TopicSize, TopicSizes};

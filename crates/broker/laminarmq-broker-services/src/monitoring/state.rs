@@ -2,6 +2,7 @@
 
 use super::series::{Series, Table};
 use super::stalls::Stalls;
+use super::start_file::StartFile;
 use laminarmq_broker_node::cluster::LogBound;
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::{GroupId, Offset};
@@ -15,6 +16,7 @@ pub struct Monitoring {
     pub end_offsets: EndOffsets,
     pub catch_up: CatchUp,
     pub history: History,
+    pub start_file: StartFile,
     /// The oldest first.
     pub(crate) topic_sizes: Mutex<VecDeque<TopicSizes>>,
     /// Whether active idempotent producers fill their share of the memory.

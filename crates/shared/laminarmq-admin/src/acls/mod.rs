@@ -4,7 +4,7 @@ mod requests;
 mod rule;
 mod selection;
 
-pub use requests::{Flaw, create, delete, explain, list, stored_flaws};
+pub use requests::{Flaw, create, delete, explain, first_flaw, list, stored_flaws};
 pub use rule::{
     ALLOW, Acl, CLUSTER, CLUSTER_NAME, DENY, GROUP, LITERAL, Operation, PREFIXED, Pattern, TOPIC,
     TRANSACTIONAL_ID, USER_PREFIX, WILDCARD, operation_word, principal,
@@ -40,7 +40,7 @@ pub async fn plan_create(
 ) -> Result<CreatePlan, CreateError> {
     selection.check_complete()?;
     let wanted = selection.expand(permission);
-    if let Some(flaw) = requests::first_flaw(admin, &wanted).await {
+    if let Some(flaw) = first_flaw(admin, &wanted).await {
         return Err(flaw.into());
     }
     let present = match list(admin).await {

@@ -141,7 +141,7 @@ pub async fn stored_flaws(admin: &Admin, acls: &[Acl]) -> Vec<Flaw> {
 }
 
 /// The same for ACLs that are not stored yet.
-pub(super) async fn first_flaw(admin: &Admin, acls: &BTreeSet<Acl>) -> Option<Flaw> {
+pub async fn first_flaw(admin: &Admin, acls: &BTreeSet<Acl>) -> Option<Flaw> {
     // Each request takes a connection, and a flaw is in the user or in the resource.
     let mut users = BTreeSet::new();
     let mut patterns = BTreeSet::new();

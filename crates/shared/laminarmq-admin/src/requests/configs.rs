@@ -156,6 +156,36 @@ impl Admin {
         }
     }
 
+    /// The configs of resources of one type by their names, with one request. It lacks those that are gone, or hidden from the caller.
+    pub async fn visible_settings(
+        &self,
+        resources: &[Resource<'_>],
+    ) -> Result<BTreeMap<String, Vec<Setting>>, ClientError> {
+        let mut found = BTreeMap::new();
+        let Some(&kind) = resources.first() else {
+            return Ok(found);
+        };
+        let mut request = DescribeConfigsRequest::default();
+        for resource in resources {
+            request.resources.extend(describe(*resource).resources);
+        }
+        for result in self.ask(&request).await?.results {
+            let name = result.resource_name;
+            let what = || format!("cannot read the settings of `{name}`");
+            match done(what, kind, result.error_code, result.error_message) {
+                Err(ClientError::NoSuchTopic(_)) => continue,
+                Err(error) if error.is_denied() => continue,
+                outcome => outcome?,
+            }
+            let configs = result.configs.into_iter();
+            found.insert(
+                name,
+                configs.map(|reported| setting(kind, reported)).collect(),
+            );
+        }
+        Ok(found)
+    }
+
     /// The configs with their documentation. `node` must be given for its own configs.
     pub async fn documented_settings(
         &self,

@@ -46,6 +46,8 @@ pub enum Kind {
     DifferentSettings,
     /// Only a reminder, because the rolling restart that adopts TLS waits for a healthy cluster.
     PlaintextLinks,
+    /// About the file of `serve --apply`. Only a reminder, because a restart does not end a conflict.
+    UnappliedFile,
     /// One of a later version.
     #[serde(other)]
     Other,
@@ -73,6 +75,7 @@ impl Kind {
             | Self::SuspendedExpiry
             | Self::OlderReplicas
             | Self::DifferentSettings
+            | Self::UnappliedFile
             | Self::PlaintextLinks => Severity::Reminder,
             Self::Backup
             | Self::TieredStorage

@@ -3,6 +3,7 @@
 //! The value of a response is a `Result<T, QueueError>`. A missing right is a
 //! [`ControlError::Denied`](crate::messages::ControlError::Denied), as in all control requests.
 
+pub mod configs;
 mod description;
 mod error;
 mod job_id;

@@ -14,25 +14,19 @@ use crate::topics::{self, Deletion};
 use crate::{Caller, ChangeError, NodeContext, RequestContext};
 use laminarmq_broker_node::limits::BATCH_BYTES_MAX;
 use laminarmq_broker_node::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX};
+use laminarmq_control::queues::configs::OptionConfig;
 use laminarmq_control::queues::shares::Change;
 use laminarmq_control::queues::{
-    DeadLetters, NewQueue, Order, PurgeBounds, Purged, QueueError, QueueOptions, RemovedIds,
+    DeadLetters, NewQueue, PurgeBounds, Purged, QueueError, QueueOptions, RemovedIds,
 };
 use laminarmq_kafka::messages::DescribeGroupsRequest;
-use laminarmq_metadata::queues::settings::{
-    DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_HELD_MAX, QUEUE_ID_WINDOW,
-    QUEUE_ORDER, QUEUE_PAUSED,
-};
-use laminarmq_metadata::queues::share_settings::{
-    BACKOFF, BACKOFF_MAX, DELIVERY_LIMIT, LOCK_DURATION,
-};
+use laminarmq_metadata::queues::settings::{DEAD_LETTERS_ENABLE, QUEUE_ENABLE};
 use laminarmq_metadata::topics::{
     Edit, Operation, ReplicationOrigin, Resource, default_dead_letter_topic,
 };
 use laminarmq_metadata::{
     AlterError, CreateError, DeleteError, Image, NewTopic, SettingsChange, TopicImage,
 };
-use laminarmq_types::limits::CREATED_QUEUE_SEGMENT_BYTES;
 use laminarmq_types::queues::dead_letter;
 use laminarmq_types::topic_names::GROUPS_TOPIC;
 use std::collections::BTreeMap;
@@ -133,8 +127,8 @@ pub async fn alter(
     };
     for pass in [Pass::Validate, Pass::Apply] {
         let topic = ConfigResource::Topic(name.to_owned());
-        let of_topic = permit_edits(context, topic, edits(&topic_configs(options)))?;
-        let of_group = permit_edits(context, group(name), edits(&group_configs(options)))?;
+        let of_topic = permit_edits(context, topic, edits(&options.topic_configs()))?;
+        let of_group = permit_edits(context, group(name), edits(&options.group_configs()))?;
         alter_configs(context, of_topic, pass).await?;
         alter_configs(context, of_group, pass).await?;
     }
@@ -167,45 +161,7 @@ async fn await_pause(node: &NodeContext, name: &str) -> Result<(), QueueError> {
 fn check_options(queue: &TopicImage, options: &QueueOptions) -> Result<(), QueueError> {
     options.lease_ms.map(checked_lease).transpose()?;
     let partitions = queue.topic.partitions.len() as u64;
-    if options
-        .held_max
-        .is_some_and(|max| (1..partitions).contains(&max))
-    {
-        return Err(QueueError::Invalid(format!(
-            "each of the {partitions} partitions needs a share of the held jobs; allow at least {partitions}, or use a queue with fewer partitions"
-        )));
-    }
-    if holds_dead_letters(queue) && options.deliveries_max.is_some() {
-        let reason = "a queue of dead letters has no delivery limit; leave that option out";
-        return Err(QueueError::Invalid(reason.to_owned()));
-    }
-    Ok(())
-}
-
-/// The name of a config, and its value if the option is given.
-type OptionConfig = (&'static str, Option<String>);
-
-fn config(name: &'static str, value: Option<impl ToString>) -> OptionConfig {
-    (name, value.map(|value| value.to_string()))
-}
-
-fn topic_configs(options: &QueueOptions) -> [OptionConfig; 5] {
-    [
-        config(QUEUE_DELAY_MAX, options.delay_max_ms),
-        config("retention.bytes", options.bytes_max),
-        config(QUEUE_HELD_MAX, options.held_max),
-        config(QUEUE_ID_WINDOW, options.id_window_ms),
-        config(QUEUE_PAUSED, options.is_paused),
-    ]
-}
-
-fn group_configs(options: &QueueOptions) -> [OptionConfig; 4] {
-    [
-        config(DELIVERY_LIMIT, options.deliveries_max),
-        config(BACKOFF, options.backoff_ms),
-        config(BACKOFF_MAX, options.backoff_max_ms),
-        config(LOCK_DURATION, options.lease_ms),
-    ]
+    options.check(partitions, holds_dead_letters(queue))
 }
 
 fn group(name: &str) -> ConfigResource {
@@ -238,32 +194,14 @@ async fn has_consumer_group(node: &NodeContext, name: &str) -> Option<bool> {
 }
 
 fn new_topic(name: &str, new: &NewQueue) -> NewTopic {
-    let mut configs = BTreeMap::from([
-        ("flush", "sync".to_owned()),
-        // A default of the node is meant to delete old records, and would reject new jobs here.
-        ("retention.bytes", "-1".to_owned()),
-        ("segment.bytes", CREATED_QUEUE_SEGMENT_BYTES.to_string()),
-    ]);
-    if name.starts_with(dead_letter::TOPIC_PREFIX) {
-        configs.insert(DEAD_LETTERS_ENABLE, true.to_string());
-    }
-    configs.extend(
-        new.configs
-            .iter()
-            .map(|(name, value)| (name.as_str(), value.clone())),
-    );
-    configs.insert(QUEUE_ENABLE, true.to_string());
-    configs.extend((new.order == Order::Key).then(|| (QUEUE_ORDER, "key".to_owned())));
-    for (name, value) in topic_configs(&new.options) {
-        configs.extend(value.map(|value| (name, value)));
-    }
+    let configs = new.topic_configs(name);
     NewTopic {
         name: name.to_owned(),
         partitions: new.partitions,
         replication_factor: new.replicas,
         settings: configs
             .into_iter()
-            .map(|(name, value)| (name.to_owned(), Some(value)))
+            .map(|(name, value)| (name, Some(value)))
             .collect(),
         ..NewTopic::default()
     }
@@ -333,7 +271,8 @@ async fn create_topic(
 /// An option that is left out is reset, because a failed attempt may have set it.
 fn group_edits(image: &Image, group: &str, options: &QueueOptions) -> Vec<Edit> {
     let stored = image.configs_of(&Resource::Group(group.to_owned()));
-    let changed = group_configs(options)
+    let changed = options
+        .group_configs()
         .into_iter()
         .filter(|(name, value)| value.is_some() || stored.contains_key(*name));
     changed.map(|(name, value)| edit(name, value)).collect()

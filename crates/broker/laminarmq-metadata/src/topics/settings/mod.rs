@@ -266,6 +266,26 @@ impl TopicSettings {
         })
     }
 
+    /// Those of the `stored` configs of a topic that a client has set. `defaults` has the present retention of new topics.
+    pub fn chosen(
+        stored: &BTreeMap<String, String>,
+        defaults: TopicDefaults,
+    ) -> BTreeMap<String, String> {
+        let mut chosen = stored.clone();
+        chosen.retain(|name, _| !HIDDEN.contains(&name.as_str()));
+        let has_default_retention = match RetentionOrigin::of(stored) {
+            Some(origin) => origin == RetentionOrigin::Default,
+            None => {
+                stored.get(RETENTION_MS).and_then(|ms| ms.parse().ok()) == defaults.retention_ms
+            }
+        };
+        // A retention without a limit is never stored as a default.
+        if has_default_retention && stored.get(RETENTION_MS).is_some_and(|ms| ms != "-1") {
+            chosen.remove(RETENTION_MS);
+        }
+        chosen
+    }
+
     /// Returns all configs with their values and sources. `given` contains the configs of the topic itself, `defaults`
     /// those of the node.
     pub fn describe(

@@ -85,6 +85,7 @@ fn needs(request: &Request) -> Needs {
         Request::Usage(request) => return needs_for_usage(request),
         Request::EndSession { .. }
         | Request::ApiAddress
+        | Request::ChosenConfigs { .. }
         | Request::Backup(BackupRequest::SuspendedTopics | BackupRequest::MissedPoints { .. })
         | Request::Queue(QueueRequest::List { .. })
         | Request::Authority(AuthorityRequest::List)
@@ -161,6 +162,7 @@ fn requests() -> Vec<Request> {
         Request::Describe,
         Request::Locate,
         Request::ApiAddress,
+        Request::ChosenConfigs { after: None },
         Request::EndSession { expires_ms: 0 },
         Request::Usage(UsageRequest::GroupsOfTopic(SECRET.to_owned())),
         Request::Join {
