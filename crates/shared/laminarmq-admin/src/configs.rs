@@ -99,8 +99,12 @@ impl ConfigPlan {
         }
     }
 
-    /// Fails if this plan deletes more than an earlier one has shown.
+    /// Fails if this plan may delete more than an earlier one has shown.
     pub fn check_within(&self, shown: &ConfigExtent) -> Result<(), ClientError> {
+        if let Some(error) = &self.uncounted {
+            let what = format!("the records cannot be counted again ({error})");
+            return Err(ClientError::PlanOutdated { what });
+        }
         let ConfigExtent { digest, records } = self.extent();
         let allowed = shown.records.saturating_add(shown.records / GROWTH_DIVISOR);
         if self.losses.is_empty() || (digest == shown.digest && records <= allowed) {
@@ -142,5 +146,15 @@ mod tests {
         assert!(is_within(&[]) && is_within(&[("a", 5)]) && is_within(&[("a", 1010)]));
         assert!(!is_within(&[("a", 1011)]));
         assert!(!is_within(&[("a", 5), ("b", 1)]));
+    }
+
+    #[test]
+    fn a_failed_count_is_not_a_count_of_zero() {
+        let failed = ConfigPlan {
+            uncounted: Some(ClientError::NoSuchTopic(String::from("a"))),
+            ..plan(&[])
+        };
+        let checked = failed.check_within(&plan(&[("a", 1000)]).extent());
+        assert!(matches!(checked, Err(ClientError::PlanOutdated { .. })));
     }
 }
