@@ -158,7 +158,7 @@ async fn open(
             .is_some_and(|config| config.has_finished_jobs)
         && finished_jobs::takes_jobs(&client, &args.topic).await?
     {
-        let what = "the export has jobs that its queue had finished";
+        let what = "the export may have jobs that its queue had finished";
         return Err(Failure::failed(what).hint(format_args!(
             "`laminarmq topic copy` leaves them out; {ALL_JOBS}"
         )));

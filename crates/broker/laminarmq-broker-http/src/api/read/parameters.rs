@@ -34,7 +34,8 @@ pub(in crate::api) struct Parameters {
     offset: Option<GivenPosition>,
     /// Where to stop, in the same form.
     until: Option<GivenPosition>,
-    /// Begins at the committed offsets of this group, in the partitions that have one. It commits nothing.
+    /// Begins at the committed offsets of this group, in the partitions that have one. If some have one, the others begin at
+    /// their start instead of their end. It commits nothing.
     group: Option<String>,
     /// Continues after an earlier page. It takes precedence over `offset` and `group`.
     cursor: Option<String>,
