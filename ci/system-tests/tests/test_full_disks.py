@@ -387,19 +387,19 @@ def test_trim_behind_inherited_batches_fails_and_names_remedies_that_work(tmp_pa
 
 
 @pytest.mark.long
-def test_trim_over_http_frees_a_partition_whose_new_leader_cannot_commit(tmp_path):
-    def trim(**more):
-        response = node.send("POST", "/v1/topics/t/trim", {"before": "end", **more})
+def test_plan_over_http_has_the_blocked_partition_and_ends_with_the_block(tmp_path):
+    def plan():
+        response = leader.send("POST", "/v1/topics/t/trim", {"before": "end", "dry_run": True})
         return response.status == 200 and response.data
 
-    with cluster_on_small_disks(tmp_path, 2) as nodes:
-        node = nodes[0]
-        fill_disk(nodes[1].directory)
-        node.restart()
-        shown = eventually("the plan", lambda: trim(dry_run=True))
-        assert shown["blocked_partitions"] == [0]
-        assert trim(plan=shown["plan"])["partitions"][0]["to"] == 12
-        eventually("a write", lambda: write(node, 0))
+    with cluster_on_small_disks(tmp_path, 2) as [leader, follower]:
+        fill_under_batches(leader, [follower])
+        leader.restart()
+        shown = eventually("the plan", plan)
+        assert (shown["records"], shown["blocked_partitions"]) == (0, [0])
+        (follower.directory / "filler").unlink()
+        eventually("the end of the partition", lambda: (now := plan()) and now["records"])
+        assert leader.failure("POST", "topics/t/trim", {"before": "end", "plan": shown["plan"]}) == (409, "plan_outdated")
 
 
 @pytest.mark.long
