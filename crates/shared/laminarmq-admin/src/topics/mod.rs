@@ -12,7 +12,7 @@ use crate::{Admin, ClientError, Missing, Partial, Span, Topic};
 
 #[derive(Debug)]
 pub struct Description {
-    /// A partition without bounds has no leader here, although the metadata may still name one.
+    /// It names no leader that has not responded, although the metadata may still do so.
     pub topic: Topic,
     pub bounds: Partial<Span>,
 }
@@ -23,7 +23,8 @@ pub async fn describe(admin: &Admin, name: &str) -> Result<Description, ClientEr
     // Leaders may have changed during the requests.
     let mut topic = admin.topic(name, Missing::Refuse).await?;
     for partition in &mut topic.partitions {
-        let has_responded = bounds.found.contains_key(&partition.index);
+        let error = bounds.missing.get(&partition.index);
+        let has_responded = error.is_none_or(ClientError::is_leader_blocked);
         partition.leader = partition.leader.filter(|_| has_responded);
     }
     Ok(Description { topic, bounds })
