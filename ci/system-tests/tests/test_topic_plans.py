@@ -8,6 +8,7 @@ from queues import Queue
 from terminal import on_terminal
 
 OUTDATED = (409, "plan_outdated")
+MALFORMED = (400, "malformed_request")
 COMPACT = {"cleanup.policy": "compact"}
 
 
@@ -41,8 +42,44 @@ def test_trim_with_a_plan_keeps_later_records_and_partitions(node):
     node.create(name)
     write(node, name, 5)
     assert node.failure("POST", path, confirmed) == OUTDATED
-    assert node.failure("POST", path, confirmed | {"plan": "other"}) == (400, "malformed_request")
+    assert node.failure("POST", path, confirmed | {"plan": "other"}) == MALFORMED
     assert records(node, name) == 5
+
+
+def test_deletions_reject_a_dry_run_in_their_body(node):
+    node.create("body")
+    write(node, "body", 3)
+    node.call("POST", "groups/body/reset", {"topic": "body", "to": "start"})
+    queue = Queue.create([node], "body-jobs", partitions=1)
+    queue.send("a")
+    for path in "groups/body/offsets/body", "groups/body", "topics/body", f"{queue.path}/jobs/0-0", queue.path:
+        assert node.failure("DELETE", path, {"dry_run": True}) == MALFORMED, path
+    assert node.get("groups/body")["unread"] == 3
+    queue.reaches(ready=1)
+
+
+def test_plan_confirms_no_other_request(node):
+    name, path = "other-request", "topics/other-request"
+    node.create(name)
+    write(node, name, 3)
+    of_trim = node.call("POST", f"{path}/trim", {"before": "1", "dry_run": True})["plan"]
+    assert node.failure("DELETE", path, plan=of_trim) == MALFORMED
+    of_configs = node.call("PATCH", f"{path}/configs", {"retention.ms": 86_400_000}, dry_run="true")["plan"]
+    assert node.failure("PATCH", f"{path}/configs", {"retention.ms": 3_600_000}, plan=of_configs) == MALFORMED
+
+    reset = {"topic": name, "to": "end"}
+    confirmed = reset | {"plan": node.call("POST", "groups/shown/reset", reset | {"dry_run": True})["plan"]}
+    assert node.failure("POST", "groups/unshown/reset", confirmed) == MALFORMED
+    assert node.failure("POST", "groups/shown/reset", confirmed | {"to": "start"}) == MALFORMED
+    node.call("DELETE", path)
+    node.create(name)
+    write(node, name, 5)
+    assert node.failure("POST", "groups/shown/reset", confirmed) == OUTDATED
+
+    for group in "shown", "unshown":
+        node.call("POST", f"groups/{group}/reset", reset)
+    of_group = node.call("DELETE", "groups/shown", dry_run="true")["plan"]
+    assert node.failure("DELETE", "groups/unshown", plan=of_group) == MALFORMED
 
 
 def test_plan_of_a_trim_fails_for_a_compacted_topic_as_the_trim_does(node):

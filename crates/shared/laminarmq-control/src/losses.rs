@@ -12,7 +12,7 @@ pub struct ConfigChange {
     pub values: BTreeMap<String, Option<String>>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ConfigTarget {
     Topic(String),
     /// The defaults of one node, or of all.

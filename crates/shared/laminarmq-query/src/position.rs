@@ -6,7 +6,7 @@ use std::fmt::{self, Display};
 /// A time may be this far ahead of the clock, which can differ from that of its sender.
 const CLOCK_SKEW_MS: i64 = 300_000;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Position {
     Start,
     End,

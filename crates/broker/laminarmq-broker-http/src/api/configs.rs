@@ -150,7 +150,8 @@ async fn change_of(
     }
     let planned = count_losses(admin, target, changes).await?;
     if let Some(text) = &given.plan {
-        planned.check_within(&plan::decode(text)?)?;
+        let change = ("configure", &planned.target, &planned.changes);
+        planned.check_within(&plan::decode(&change, text)?)?;
     }
     if given.dry_run {
         return Ok(Some(Json(planned.into())));
@@ -168,8 +169,9 @@ pub(super) struct ConfigPreview {
 
 impl From<ConfigPlan> for ConfigPreview {
     fn from(planned: ConfigPlan) -> Self {
+        let change = ("configure", &planned.target, &planned.changes);
         Self {
-            plan: plan::encode(&planned.extent()),
+            plan: plan::encode(&change, &planned.extent()),
             topics: planned.losses.into_iter().map(TopicLoss::from).collect(),
         }
     }

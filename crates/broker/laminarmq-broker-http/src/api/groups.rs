@@ -395,15 +395,16 @@ async fn delete_planned(
 ) -> Result<Option<Json<LostOffsets>>, Problem> {
     let admin = call.admin();
     let deletion = groups::plan_deletion(&admin, group, topic).await?;
+    let change = ("delete offsets", group, topic);
     if let Some(shown) = shown {
-        deletion.check_at_most(plan::decode(&shown)?)?;
+        deletion.check_at_most(plan::decode(&change, &shown)?)?;
     }
     if !is_dry_run {
         deletion.apply(&admin).await?;
         return Ok(None);
     }
     let offsets = deletion.partitions().len();
-    let plan = plan::encode(&offsets);
+    let plan = plan::encode(&change, &offsets);
     Ok(Some(Json(LostOffsets { offsets, plan })))
 }
 

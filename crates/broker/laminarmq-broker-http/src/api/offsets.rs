@@ -111,7 +111,7 @@ pub(super) async fn reset(
     let admin = call.admin();
     let request = groups::Reset {
         group: &group,
-        topics: &[reset.topic],
+        topics: std::slice::from_ref(&reset.topic),
         partitions: reset.partition.as_slice(),
         target: Target::To(reset.to.0),
     };
@@ -128,14 +128,15 @@ pub(super) async fn reset(
             return Err(Problem::mistake(*partition, mistake).about("no offset was changed"));
         }
     }
+    let change = ("reset", &group, &reset.topic, reset.partition, reset.to.0);
     if let Some(shown) = &reset.plan {
-        planned.keep_to(&plan::decode(shown)?)?;
+        planned.keep_to(&plan::decode(&change, shown)?)?;
     }
     if !reset.dry_run {
         planned.apply(&admin).await?;
     }
     let shown = planned.shown();
-    let changes = shown.iter().map(|(&partition, &(from, to))| OffsetChange {
+    let changes = shown.offsets.iter().map(|(&partition, &(from, to))| OffsetChange {
         partition,
         from,
         to,
@@ -144,7 +145,7 @@ pub(super) async fn reset(
         partitions: changes.collect(),
         skipped: planned.skipped(),
         repeated: planned.repeated(),
-        plan: reset.dry_run.then(|| plan::encode(&shown)),
+        plan: reset.dry_run.then(|| plan::encode(&change, &shown)),
     }))
 }
 

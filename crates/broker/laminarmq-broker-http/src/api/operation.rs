@@ -62,7 +62,11 @@ pub(super) struct Created<T>(pub(super) T);
 pub(super) struct NoParameters {}
 
 impl Input for () {
-    async fn read(_: &Call, _: Request) -> Result<Self, Problem> {
+    async fn read(call: &Call, request: Request) -> Result<Self, Problem> {
+        // A deletion must not ignore a `dry_run` in its body.
+        if !request.method().is_safe() {
+            EmptyBody::read(call, request).await?;
+        }
         Ok(())
     }
 }

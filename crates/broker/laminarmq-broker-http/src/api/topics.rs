@@ -307,15 +307,16 @@ pub(super) async fn delete(
     }
     let topic = topics::deletable(&admin, &of.topic).await?;
     let planned = plan_deletion(&admin, &[topic]).await.remove(0);
+    let change = ("delete topic", &of.topic);
     if let Some(text) = &of.plan {
-        planned.check_within(&plan::decode(text)?)?;
+        planned.check_within(&plan::decode(&change, text)?)?;
     }
     if !of.dry_run {
         planned.apply(&admin).await?;
         return Ok(None);
     }
     Ok(Some(Json(TopicDeletion {
-        plan: plan::encode(&planned.extent()),
+        plan: plan::encode(&change, &planned.extent()),
         partitions: planned.topic.partitions.len(),
         records: planned.records,
         bytes: planned.bytes,

@@ -57,8 +57,9 @@ pub(super) async fn handle(
     if let Some((_, error)) = planned.missing.pop_first() {
         return Err(error.into());
     }
+    let change = ("trim", &topic.name, given.partition, given.before.0);
     if let Some(text) = &given.plan {
-        planned.limit_to(&plan::decode(text)?)?;
+        planned.limit_to(&plan::decode(&change, text)?)?;
     }
     let partitions = if given.dry_run {
         planned.partitions.clone()
@@ -76,7 +77,7 @@ pub(super) async fn handle(
         partitions: changes.collect(),
         blocked_partitions: planned.blocked.keys().copied().collect(),
         unfinished_jobs: planned.jobs,
-        plan: given.dry_run.then(|| plan::encode(&planned.extent())),
+        plan: given.dry_run.then(|| plan::encode(&change, &planned.extent())),
     }))
 }
 

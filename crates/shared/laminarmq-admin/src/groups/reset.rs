@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use laminarmq_query::{Bounds, Lookups, Mistake, Position};
 use laminarmq_types::lag::read_position;
+use serde::{Deserialize, Serialize};
 
 use super::lag::MissingPartitions;
 use crate::positions::{self, Records};
@@ -80,6 +81,7 @@ impl OffsetMove {
 #[derive(Debug, Default)]
 pub struct ResetPlan {
     group: String,
+    topics: Vec<Topic>,
     /// By topic and partition.
     pub moves: BTreeMap<(String, i32), OffsetMove>,
     /// Each with its topic.
@@ -88,8 +90,13 @@ pub struct ResetPlan {
     pub missing: MissingPartitions,
 }
 
-/// The old and the new offset of each partition of one topic, as a plan has shown them.
-pub type ShownMoves = BTreeMap<i32, (Option<i64>, i64)>;
+/// What a plan for one topic has shown.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ShownMoves {
+    topic_ids: Vec<String>,
+    /// The old and the new offset of each partition.
+    pub offsets: BTreeMap<i32, (Option<i64>, i64)>,
+}
 
 /// Fails if the coordinator would reject a commit from outside of the group.
 pub async fn check_resettable(coordinator: &Coordinator) -> Result<(), ResetError> {
@@ -127,8 +134,10 @@ pub async fn plan_reset(
                 plan.remarks.push((name, Remark::Deleted));
             }
             topic => {
-                let (target, known) = plan.look_up(admin, records, &topic?, reset).await?;
+                let topic = topic?;
+                let (target, known) = plan.look_up(admin, records, &topic, reset).await?;
                 plan.add(&name, target, known, committed.get(&name))?;
+                plan.topics.push(topic);
             }
         }
     }
@@ -236,20 +245,26 @@ impl ResetPlan {
     /// For a plan of one topic.
     pub fn shown(&self) -> ShownMoves {
         let moves = self.moves.iter();
-        moves
-            .map(|((_, partition), change)| (*partition, (change.from, change.to)))
-            .collect()
+        let offsets = moves.map(|((_, partition), change)| (*partition, (change.from, change.to)));
+        let topic_ids = self.topics.iter().map(|topic| topic.id.to_string());
+        ShownMoves {
+            topic_ids: topic_ids.collect(),
+            offsets: offsets.collect(),
+        }
     }
 
     /// Takes the partitions and the new offsets of an earlier plan of the same request, which may have been applied already.
     pub fn keep_to(&mut self, shown: &ShownMoves) -> Result<(), ClientError> {
+        for (topic, id) in self.topics.iter().zip(&shown.topic_ids) {
+            topic.check_id(id)?;
+        }
         self.moves
-            .retain(|(_, partition), _| shown.contains_key(partition));
-        if self.moves.len() != shown.len() {
+            .retain(|(_, partition), _| shown.offsets.contains_key(partition));
+        if self.moves.len() != shown.offsets.len() {
             return Err(ClientError::InvalidPlan);
         }
         for ((topic, partition), change) in &mut self.moves {
-            let (from, to) = shown[partition];
+            let (from, to) = shown.offsets[partition];
             let has_committed = change.from != from && change.from != Some(to);
             if has_committed || !(0..=change.bounds.end).contains(&to) {
                 let what =

@@ -108,7 +108,7 @@ pub struct Setting {
 }
 
 /// A change of one config.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum SettingChange {
     Set {
         name: String,

@@ -47,17 +47,18 @@ pub(in crate::api) async fn delete(
         Some(true) => DeadLetters::Keep,
         Some(false) | None => DeadLetters::Delete,
     };
+    let change = ("delete queue", name);
     if deletion.dry_run {
         let planned = queues::plan_deletion(&call.admin(), name, dead_letters).await?;
         return Ok(Some(Json(PlannedQueueDeletion {
             unfinished: planned.unfinished(),
             dead: planned.dead,
-            plan: plan::encode(&planned.bounds),
+            plan: plan::encode(&change, &planned.bounds),
             dead_letters_of: planned.queue.sources,
         })));
     }
     if let Some(text) = &deletion.plan {
-        let mut bounds: queues::DeletionBounds = plan::decode(text)?;
+        let mut bounds: queues::DeletionBounds = plan::decode(&change, text)?;
         if dead_letters == DeadLetters::Keep {
             bounds.dead_letters = dead_letters;
         }
@@ -127,15 +128,16 @@ pub(in crate::api) async fn purge(
     scope: PurgeScope,
 ) -> Result<Json<Purged>, Problem> {
     let context = call.checked_context()?;
+    let change = ("purge", &queue);
     let (jobs, id_count, plan) = if scope.dry_run {
         let planned = queues::plan_purge(&call.admin(), &queue).await?;
         let jobs = planned.queue.counts.ok_or_else(|| {
             Problem::unavailable("the jobs cannot be counted, because a leader does not respond")
         })?;
-        (jobs, 0, Some(plan::encode(&planned.bounds)))
+        (jobs, 0, Some(plan::encode(&change, &planned.bounds)))
     } else {
-        let bounds = scope.plan.as_deref().map(plan::decode::<PurgeBounds>);
-        let bounds = bounds.transpose()?;
+        let decode = |text: &str| plan::decode::<PurgeBounds>(&change, text);
+        let bounds = scope.plan.as_deref().map(decode).transpose()?;
         let ids = RemovedIds::free_if(free_ids);
         let purged = declared::purge(context, &queue, bounds.as_ref(), ids).await?;
         (purged.jobs, purged.id_count, None)
